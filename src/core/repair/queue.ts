@@ -48,11 +48,14 @@ export interface RunningCopy<P, F> {
   readonly item: RepairItem<F>
   readonly plan: P
   readonly startedMs: number
+  /** It is on its target, and holds no slot any more. */
+  readonly landed: boolean
 }
 
 /** The same as the queue itself has it. */
 interface Running<P, F> extends RunningCopy<P, F> {
   readonly item: { -readonly [K in keyof RepairItem<F>]: RepairItem<F>[K] }
+  landed: boolean
 }
 
 export interface QueuePlace<P, F> {
@@ -67,6 +70,8 @@ const looksMax = 512
 const lotCost = 8
 /** Ids of lots that are gone which are forgotten in one call of `start`. */
 const forgetMax = 8192
+/** Copies that are made and do not count yet, without a slot: what a new leader may have to look at again. */
+export const landedMax = 256
 
 export class RepairQueue<P extends CopyPlan, F> {
   readonly #slots: Slots
@@ -81,6 +86,7 @@ export class RepairQueue<P extends CopyPlan, F> {
   readonly #counts = repairClasses.map(() => 0)
   readonly #running = new Map<ChunkId, Running<P, F>>()
   #size = 0
+  #landed = 0
   /** The last `start` looked at as many lots as it may and left some. */
   #unfinished = false
   /** Nothing of this class or a lower one starts; undefined: everything may. */
@@ -107,10 +113,12 @@ export class RepairQueue<P extends CopyPlan, F> {
     return (this.#size + lotCost * lots) / this.#capacity
   }
 
+  /** Copies that hold slots. */
   get running(): number {
-    return this.#running.size
+    return this.#running.size - this.#landed
   }
 
+  /** Those that have landed too. */
   runningCopies(): RunningCopy<P, F>[] {
     return [...this.#running.values()]
   }
@@ -281,19 +289,34 @@ export class RepairQueue<P extends CopyPlan, F> {
     return started
   }
 
+  /** The copy of `chunk` is made and has yet to count: its nodes are free for the next one, unless too many wait like that. */
+  land(chunk: ChunkId): void {
+    const running = this.#running.get(chunk)
+    assert(running?.landed === false, 'only a running copy lands, and once')
+    if (this.#landed >= landedMax) return
+    running.landed = true
+    this.#landed++
+    this.#release(running.plan, true)
+  }
+
   /** The copy of `chunk` ended. `retryMs`: it failed and is tried again at that time; undefined: it leaves the queue. */
   finish(chunk: ChunkId, retryMs: number | undefined): void {
     const running = this.#running.get(chunk)
     assert(running !== undefined, 'only a running copy finishes')
-    const { plan, item } = running
+    const { plan, item, landed } = running
     this.#running.delete(chunk)
-    this.#slots.release(plan, retryMs === undefined)
+    if (landed) this.#landed--
+    else this.#release(plan, retryMs === undefined)
     this.#where.delete(chunk)
     this.#count(item.class, -1)
     if (retryMs !== undefined) {
       const again = { ...item, attempts: item.attempts + 1, readyMs: retryMs }
       this.#add(chunk, again, this.#lotLike(again))
     }
+  }
+
+  #release(plan: P, made: boolean): void {
+    this.#slots.release(plan, made)
     this.wake('source-busy')
     this.wake('target-busy')
   }
@@ -306,7 +329,7 @@ export class RepairQueue<P extends CopyPlan, F> {
   #run(item: RepairItem<F>, plan: P, nowMs: number): RunningCopy<P, F> {
     this.#slots.take(plan)
     this.#remove(item.chunk)
-    const running = { item, plan, startedMs: nowMs }
+    const running = { item, plan, startedMs: nowMs, landed: false }
     this.#running.set(item.chunk, running)
     this.#where.set(item.chunk, running)
     this.#count(item.class, 1)

@@ -3,7 +3,7 @@
 import { readFileSync } from 'node:fs'
 import { expect } from 'chai'
 import fc from 'fast-check'
-import { type RepairItem, RepairQueue } from '../../../src/core/repair/queue.ts'
+import { landedMax, type RepairItem, RepairQueue } from '../../../src/core/repair/queue.ts'
 import type { CopyPlan, SlotView } from '../../../src/core/repair/slots.ts'
 import { parkReasons, type RepairClass, repairClasses } from '../../../src/model/words.ts'
 
@@ -25,6 +25,7 @@ const step = fc.oneof(
     target: fc.option(nodeName, { nil: undefined }),
   }),
   fc.record({ kind: fc.constant('finish' as const), pick: fc.nat(), failed: fc.boolean() }),
+  fc.record({ kind: fc.constant('land' as const), pick: fc.nat() }),
   fc.record({ kind: fc.constant('drop' as const), chunk: fc.integer({ min: 1, max: 30 }) }),
   fc.record({ kind: fc.constant('time' as const), byMs: fc.nat(200) }),
   fc.record({ kind: fc.constant('wake' as const) }),
@@ -57,7 +58,13 @@ function before(a: RepairItem<Facts>, b: RepairItem<Facts>): boolean {
 /** What is known of the queue without looking into it. */
 class Oracle {
   readonly items = new Map<number, RepairItem<Facts>>()
+  /** Those that hold slots. */
   readonly running = new Map<number, CopyPlan>()
+  readonly landed = new Set<number>()
+
+  isBegun(chunk: number): boolean {
+    return this.running.has(chunk) || this.landed.has(chunk)
+  }
 
   used(side: 'source' | 'target', node: string): number {
     return [...this.running.values()].filter((one) => one[side] === node).length
@@ -67,7 +74,7 @@ class Oracle {
   startable(nowMs: number): RepairItem<Facts>[] {
     return [...this.items.values()].filter(
       (item) =>
-        !this.running.has(item.chunk) &&
+        !this.isBegun(item.chunk) &&
         item.readyMs <= nowMs &&
         item.facts.target !== undefined &&
         this.used('source', item.facts.source) < slots.copiesPerNode &&
@@ -88,16 +95,17 @@ describe('repair queue', () => {
           else if (one.kind === 'wake') queue.wakeParked()
           else if (one.kind === 'drop') {
             queue.drop(one.chunk)
-            if (!oracle.running.has(one.chunk)) oracle.items.delete(one.chunk)
+            if (!oracle.isBegun(one.chunk)) oracle.items.delete(one.chunk)
           } else if (one.kind === 'put') {
             const facts = { source: one.source, target: one.target }
             queue.put(one.chunk, entry(one.class, facts, nowMs, nowMs + one.waitMs))
             const known = queue.get(one.chunk)?.item
-            if (known !== undefined && !oracle.running.has(one.chunk)) {
+            if (known !== undefined && !oracle.isBegun(one.chunk)) {
               expect(known.facts).to.deep.equal(facts)
               oracle.items.set(one.chunk, known)
             }
-          } else finishOne(queue, oracle, one, nowMs)
+          } else if (one.kind === 'land') landOne(queue, oracle, one.pick)
+          else finishOne(queue, oracle, one, nowMs)
           startAll(queue, oracle, nowMs)
         }
       }),
@@ -105,17 +113,26 @@ describe('repair queue', () => {
     )
   })
 
+  function landOne(queue: RepairQueue<CopyPlan, Facts>, oracle: Oracle, pick: number): void {
+    const chunk = [...oracle.running.keys()][pick % Math.max(1, oracle.running.size)]
+    if (chunk === undefined) return
+    queue.land(chunk)
+    oracle.running.delete(chunk)
+    oracle.landed.add(chunk)
+  }
+
   function finishOne(
     queue: RepairQueue<CopyPlan, Facts>,
     oracle: Oracle,
     one: { pick: number; failed: boolean },
     nowMs: number,
   ): void {
-    const chunks = [...oracle.running.keys()]
+    const chunks = [...oracle.running.keys(), ...oracle.landed]
     const chunk = chunks[one.pick % Math.max(1, chunks.length)]
     if (chunk === undefined) return
     queue.finish(chunk, one.failed ? nowMs + 100 : undefined)
     oracle.running.delete(chunk)
+    oracle.landed.delete(chunk)
     oracle.items.delete(chunk)
     const again = queue.get(chunk)?.item
     expect(again !== undefined).to.equal(one.failed)
@@ -137,6 +154,19 @@ describe('repair queue', () => {
     expect(queue.size).to.equal(oracle.items.size)
     expect(queue.running).to.equal(oracle.running.size)
   }
+
+  it('goes on while copies wait to count, but not without end', () => {
+    const queue = new RepairQueue<CopyPlan, Facts>({ copiesMax: 1, copiesPerNode: 1 }, 10_000)
+    for (let chunk = 1; chunk <= 2 * landedMax; chunk++) queue.put(chunk, entry('degraded', fromAToB))
+    let made = 0
+    for (let [copy] = queue.start(0, plan); copy !== undefined; [copy] = queue.start(0, plan)) {
+      queue.land(copy.item.chunk)
+      made++
+    }
+    expect([made, queue.short]).to.deep.equal([landedMax + 1, 2 * landedMax])
+    queue.finish(made, undefined)
+    expect(queue.start(0, plan)).to.have.length(1)
+  })
 
   it('holds a class and everything below it back while it is told to', () => {
     const queue = new RepairQueue<CopyPlan, Facts>(slots, 100)

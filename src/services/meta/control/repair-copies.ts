@@ -35,6 +35,9 @@ export type CopyOutcome =
   | { readonly kind: 'failed'; readonly retryMs: number }
   | { readonly kind: 'over' }
 
+/** A copy of so many bytes is on its target, and has yet to count. */
+type Landed = (bytes: number) => void
+
 export interface CopyParts {
   readonly topology: Topology
   readonly sessions: Sessions
@@ -88,12 +91,12 @@ export class RepairCopies {
   }
 
   /** `expectedBytes`: what the budget was charged for it. */
-  async make(item: CopyItem, plan: Plan, expectedBytes: number): Promise<CopyOutcome> {
+  async make(item: CopyItem, plan: Plan, expectedBytes: number, landed?: Landed): Promise<CopyOutcome> {
     const { chunk } = item
     const key = `${plan.targetDisk}/${chunk}`
     this.#running.add(key)
     try {
-      const bytes = await this.#order(item, plan, expectedBytes)
+      const bytes = await this.#order(item, plan, expectedBytes, landed)
       this.#failures.delete(chunk)
       this.#replaceNext.delete(key)
       return bytes === undefined ? { kind: 'unneeded' } : { kind: 'made', bytes }
@@ -105,7 +108,12 @@ export class RepairCopies {
   }
 
   /** Bytes of the copy; undefined when the chunk is not needed any more. */
-  async #order({ chunk, attempts }: CopyItem, plan: Plan, expectedBytes: number): Promise<number | undefined> {
+  async #order(
+    { chunk, class: urgency, attempts }: CopyItem,
+    plan: Plan,
+    expectedBytes: number,
+    landed: Landed | undefined,
+  ): Promise<number | undefined> {
     const { topology, sessions, changes } = this.#parts
     const record = await this.#term.queries.chunk(chunk)
     if (record === undefined || !isHeld(record)) return undefined
@@ -128,7 +136,11 @@ export class RepairCopies {
     for (const disk of done.ids) if (plan.sourceDisks.includes(disk)) this.#parts.evidence.report(chunk, disk)
     // Members of cluster version 1 know no `repaired`.
     const news = this.#term.version >= 2 ? 'repaired' : 'copied'
-    await changes.add([change(chunk, plan.targetDisk, done.generation, news, '')])
+    const counts = changes.gather([change(chunk, plan.targetDisk, done.generation, news, '')])
+    // Its chunk is in danger, or lacks another copy, which is planned when this one counts.
+    if (urgency === 'last-copy' || urgency === 'at-risk') changes.flush()
+    landed?.(length)
+    await counts
     const corrupt = record.replicas.flatMap(({ disk, state }) => (state === 'corrupt' ? [disk] : []))
     this.#parts.repaired(chunk, stored === 'corrupt' ? [plan.targetDisk] : corrupt, done.source)
     const from = topology.nodeOf(done.source)?.id

@@ -56,15 +56,20 @@ export class RepairMeter {
     this.#term.log.info('repair started', counts)
   }
 
-  copied(bytes: number): void {
-    this.repaired++
-    this.repairedBytes += bytes
+  /** A copy is on its target. */
+  landed(bytes: number): void {
     this.#expire()
     if (this.#samples.full) this.#windowBytes -= this.#samples.shift()?.bytes ?? 0
     this.#samples.push({ atMs: this.#term.nowMs(), bytes })
     this.#windowBytes += bytes
     const workedMs = Math.max(workedMinMs, this.#term.nowMs() - this.#workingSinceMs)
     this.pace = (this.#windowBytes * 1000) / Math.min(workedMs, this.#spanMs)
+  }
+
+  /** It counts. */
+  copied(bytes: number): void {
+    this.repaired++
+    this.repairedBytes += bytes
     this.#term.env.metrics.count('holdfast_repair_chunks_total')
     this.#term.env.metrics.count('holdfast_repair_bytes_total', bytes)
   }

@@ -78,7 +78,10 @@ export async function repairDetails(
   const nowMs = term.nowMs()
   const { preset, rateMax } = repair.holds.settings
   const { bytesPerSecond, reason } = repair.budget.view()
-  const copies = repair.queue.runningCopies().slice(0, copiesMax)
+  const copies = repair.queue
+    .runningCopies()
+    .filter(({ landed }) => !landed)
+    .slice(0, copiesMax)
   return {
     repair: repairSummary(term, topology, repair, stored, measured, surplus),
     copies: copies.map(({ item, plan, startedMs }) => ({

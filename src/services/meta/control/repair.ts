@@ -274,7 +274,8 @@ export class Repair {
     for (const { item, plan } of started) {
       this.#parts.ordered(item.facts.replicas, item.class, plan.source, plan.target)
       this.#term.run('repair a chunk', async () => {
-        this.#copied(item.chunk, await this.#copies.make(item, plan, expectedBytes))
+        const landed = (bytes: number): void => this.#landed(item.chunk, bytes)
+        this.#copied(item.chunk, await this.#copies.make(item, plan, expectedBytes, landed))
       })
     }
     this.#alarm.set(this.queue.nextMs(nowMs))
@@ -399,6 +400,14 @@ export class Repair {
     )
     const readyMs = this.#planner.readyMs(need, facts, counted, since)
     this.queue.put(chunk, { class: need, sinceMs: since, readyMs, facts, kind: kindOf(facts) })
+  }
+
+  /** The next copy need not wait until this one counts. It is committed with those that follow, if any do. */
+  #landed(chunk: ChunkId, bytes: number): void {
+    this.meter.landed(bytes)
+    this.queue.land(chunk)
+    this.schedule()
+    if (this.queue.running === 0) this.#parts.changes.flush()
   }
 
   #copied(chunk: ChunkId, outcome: CopyOutcome): void {

@@ -15,7 +15,7 @@ import { promisify } from 'node:util'
 import { assert } from '../base/assert.ts'
 import { StoreError } from '../model/errors.ts'
 import type { ExtentFile, ExtentFiles } from '../ports/extents.ts'
-import { pieceMemory } from '../wire/byte-pool.ts'
+import { pageAligned, pieceMemory } from '../wire/byte-pool.ts'
 import { preallocate, punch, resizeBallast } from './file-space.ts'
 import { changeNames, fileError, isFull, makeDirectory, syncDirectory, systemCode } from './files-node.ts'
 
@@ -197,6 +197,7 @@ async function takesDirect(directory: string): Promise<boolean> {
   try {
     fd = await openFd(path, constants.O_RDWR | constants.O_CREAT | constants.O_DIRECT, 0o644)
     await writeAt(fd, arena(alignment), 0)
+    await readAt(fd, new Uint8Array(pageAligned(alignment)), 0)
     return true
   } catch (error) {
     const code = systemCode(error)
@@ -327,6 +328,7 @@ export async function openExtentFiles(directory: string): Promise<ExtentFiles> {
       }
     },
     scratch: (size) => pieceMemory.take(size),
+    ...(direct ? { directScratch: (size) => pieceMemory.takeAligned(size) } : {}),
     space: async () => {
       // What is kept back for root is neither free nor used, as in the percentage of `df`.
       const { bsize, bfree, bavail, blocks } = await statfs(directory)

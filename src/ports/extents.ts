@@ -23,7 +23,7 @@ export interface ExtentFile {
    * is a part of. What cannot be read of it counts as one damage, however many reads meet it.
    */
   read(into: Uint8Array, offset: number, spot?: number): Promise<number>
-  /** Like `read`, past the page cache; `into` from `arena`, whole sectors. Absent where nothing is cached or it cannot. */
+  /** Like `read`, past the page cache; `into` from `arena` or `directScratch`, whole sectors. Absent where nothing is cached or it cannot. */
   readDirect?(into: Uint8Array, offset: number, spot?: number): Promise<number>
   /** False when somebody removed the file or put another in its place: what is written from then on ends with the descriptor. */
   hasName?(): Promise<boolean>
@@ -75,6 +75,8 @@ export interface ExtentFiles {
   arena(size: number): Uint8Array
   /** Memory to read into, which may hold anything; zeroing it would cost as much as reading. Absent: any will do. */
   scratch?(size: number): Uint8Array
+  /** The same for `readDirect`. Absent where only an arena will do. */
+  directScratch?(size: number): Uint8Array
   /** Bytes that we may still use, and those with what is used by anybody: `total - free` is what is used. */
   space(): Promise<{ free: number; total: number }>
 }

@@ -14,12 +14,18 @@ const largestBytes = 1024 * 1024
 export const unwritten: (size: number) => Uint8Array =
   typeof Buffer === 'undefined' ? (size) => new Uint8Array(size) : (size) => Buffer.allocUnsafeSlow(size)
 
+/** V8 maps memory that may be resized by whole pages, so it begins with one. Whoever relies on that tries it first. */
+export function pageAligned(size: number): ArrayBuffer {
+  return new ArrayBuffer(size, { maxByteLength: size })
+}
+
 export class BytePool {
   readonly #keptBytesMax: number
-  /** By size, a power of two. */
-  readonly #free = new Map<number, ArrayBufferLike[]>()
-  /** Given out, and not back yet. */
-  readonly #out = new WeakSet<ArrayBufferLike>()
+  /** By the exponent of their size, which is a power of two. */
+  readonly #free: ArrayBufferLike[][] = []
+  readonly #freeAligned: ArrayBufferLike[][] = []
+  /** Given out and not back yet, with where it belongs. */
+  readonly #out = new WeakMap<ArrayBufferLike, ArrayBufferLike[]>()
   #keptBytes = 0
 
   constructor(keptBytesMax: number) {
@@ -29,26 +35,36 @@ export class BytePool {
   /** `length` bytes with any content. */
   take(length: number): Uint8Array {
     if (length < smallestBytes || length > largestBytes) return unwritten(length)
-    const size = 2 ** (32 - Math.clz32(length - 1))
-    const known = this.#free.get(size)?.pop()
-    if (known !== undefined) this.#keptBytes -= size
-    const buffer = known ?? unwritten(size).buffer
-    this.#out.add(buffer)
+    return this.#take(length, this.#free, (size) => unwritten(size).buffer)
+  }
+
+  /** The same at the beginning of a page, as a read past the page cache needs it. */
+  takeAligned(length: number): Uint8Array {
+    return this.#take(length, this.#freeAligned, pageAligned)
+  }
+
+  #take(length: number, shelves: ArrayBufferLike[][], make: (size: number) => ArrayBufferLike): Uint8Array {
+    const exponent = 32 - Math.clz32(Math.max(length, smallestBytes) - 1)
+    const shelf = shelves[exponent] ?? []
+    shelves[exponent] = shelf
+    const known = shelf.pop()
+    this.#keptBytes -= known?.byteLength ?? 0
+    const buffer = known ?? make(2 ** exponent)
+    this.#out.set(buffer, shelf)
     return new Uint8Array(buffer, 0, length)
   }
 
   /** The memory that `piece` is a part of is not looked at any more. Memory of another origin is left alone. */
   giveBack(piece: Uint8Array): void {
     const { buffer } = piece
-    if (!this.#out.delete(buffer)) return
-    const size = buffer.byteLength
-    if (this.#keptBytes + size > this.#keptBytesMax) return
-    this.#keptBytes += size
-    const free = this.#free.get(size)
-    if (free === undefined) this.#free.set(size, [buffer])
-    else free.push(buffer)
+    const shelf = this.#out.get(buffer)
+    if (shelf === undefined) return
+    this.#out.delete(buffer)
+    if (this.#keptBytes + buffer.byteLength > this.#keptBytesMax) return
+    this.#keptBytes += buffer.byteLength
+    shelf.push(buffer)
   }
 }
 
 /** The pool of this process: what drivers receive and disks read goes through it. */
-export const pieceMemory: BytePool = new BytePool(16 * 1024 * 1024)
+export const pieceMemory: BytePool = new BytePool(32 * 1024 * 1024)

@@ -30,6 +30,16 @@ describe('byte pool', () => {
     expect(pool.take(MiB).buffer).not.equal(foreign.buffer)
   })
 
+  it('keeps memory that begins with a page apart from the rest', () => {
+    const pool = new BytePool(4 * MiB)
+    const [plain, aligned] = [pool.take(MiB), pool.takeAligned(MiB)]
+    pool.giveBack(aligned)
+    pool.giveBack(plain)
+    expect(pool.takeAligned(MiB).buffer).equal(aligned.buffer)
+    expect(pool.takeAligned(MiB).buffer).not.equal(plain.buffer)
+    expect(pool.takeAligned(4096).length).equal(4096)
+  })
+
   it('gives any length', () => {
     const pool = new BytePool(MiB)
     for (const length of [0, 1, 16_384, 16_385, MiB, MiB + 1]) expect(pool.take(length).length).equal(length)

@@ -46,6 +46,8 @@ const arenaBytesDefault = 64 * 1024 * 1024
 const readsMax = 8
 /** Of these, those that chunks of several pieces may take for all but their first one. */
 const bulkReadsMax = 6
+/** Reads from this size on go past the page cache when they are the first of their chunk. */
+const coldBytesMin = 1024 * 1024
 const probeMsDefault = 10_000
 /** A disk that clients used so lately is busy. */
 const busyMs = 1000
@@ -73,6 +75,7 @@ export class Disk implements DiskEngine {
   readonly #scrubber: Scrubber
   readonly #compactor: Compactor
   readonly #reading: ReadParts
+  readonly #readingCold: ReadParts
   #usedMs = Number.NEGATIVE_INFINITY
   #identity: DiskIdentity
   #idMax: ChunkId
@@ -92,6 +95,7 @@ export class Disk implements DiskEngine {
     this.#room = new DiskRoom(options.path, parts, options.reserveBytes)
     const { clock, extents } = deps
     this.#reading = this.#readParts(extents.scratch ?? ((bytes) => new Uint8Array(bytes)))
+    this.#readingCold = { directScratch: extents.directScratch?.bind(extents), ...this.#reading }
     const shared = {
       path: options.path,
       deps,
@@ -273,7 +277,8 @@ export class Disk implements DiskEngine {
     this.#gate.check()
     this.#used()
     const kept = damaged && !(await this.#parts.index.has(id)) ? await this.#replicas.secondLooks.find(id) : undefined
-    const { record, held } = kept ?? this.#replicas.tryFind(id) ?? (await this.#replicas.find(id))
+    const recent = kept ?? this.#replicas.tryFind(id)
+    const { record, held } = recent ?? (await this.#replicas.find(id))
     try {
       const range = blockRange(id, record.length, offset, length)
       if (record.inline !== undefined) {
@@ -287,6 +292,9 @@ export class Disk implements DiskEngine {
           disk: this.path,
           chunk: formatChunkId(id),
         })
+      }
+      if (recent === undefined && range.end - range.start >= coldBytesMin) {
+        return new ExtentReader(id, record, range, held, this.#readingCold)
       }
       // That bytes in quarantine are bad is no news.
       const reading = kept === undefined ? this.#reading : { ...this.#reading, onBad: () => Promise.resolve() }

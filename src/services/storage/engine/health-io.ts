@@ -324,6 +324,7 @@ export function watchExtents(files: ExtentFiles, watch: IoWatch): ExtentFiles {
   const holesOf = files.holesOf?.bind(files)
   const ballast = files.ballast?.bind(files)
   const scratch = files.scratch?.bind(files)
+  const directScratch = files.directScratch?.bind(files)
   return {
     ...(probe === undefined ? {} : { openProbe: async () => wrap(await run('write', 'probe', probe)) }),
     // Quiet: what it fails of is space, not data.
@@ -344,6 +345,7 @@ export function watchExtents(files: ExtentFiles, watch: IoWatch): ExtentFiles {
             watch.run({ kind: 'write', place: 'ballast', patience: patient, quiet: true }, () => ballast(bytes)),
         }),
     ...(scratch === undefined ? {} : { scratch }),
+    ...(directScratch === undefined ? {} : { directScratch }),
     alignment: files.alignment,
     mode: files.mode,
     arena: (size) => files.arena(size),

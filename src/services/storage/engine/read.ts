@@ -1,7 +1,10 @@
 /**
  * One chunk on its way out, in pieces of up to limits.frameBytes, as many read at once as the caller has room for.
  *
- * They are not read in order. A system that sees a file read in order reads ahead in it, up to 8 MiB on some machines; behind a
+ * Much of a chunk that nobody has asked for lately is read past the page cache: a repair or a pass over all objects then pushes nothing out of it,
+ * and pays neither for its pages nor for the copy out of them.
+ *
+ * Through the page cache pieces are not read in order. A system that sees a file read in order reads ahead in it, up to 8 MiB on some machines; behind a
  * chunk lies another one, which was most likely asked of another node. Reads in order were measured to cost 2.4 bytes from the
  * disk for each that was wanted, and to take a third longer.
  *
@@ -12,6 +15,7 @@
 
 import type { Semaphore } from '../../../base/async/semaphore.ts'
 import type { ChunkRecord } from '../../../core/chunk/index-record.ts'
+import { alignUp } from '../../../core/chunk/position.ts'
 import { firstBadBlock, type Sum } from '../../../core/chunk/sums.ts'
 import { ioErrorClass } from '../../../core/health/disk.ts'
 import { StoreError } from '../../../model/errors.ts'
@@ -45,6 +49,8 @@ export interface ReadParts {
   readonly bulk: Semaphore
   /** Memory that may hold anything. */
   readonly scratch: (bytes: number) => Uint8Array
+  /** The same for reads past the page cache; undefined: none are made. */
+  readonly directScratch?: ((bytes: number) => Uint8Array) | undefined
   /** Intact bytes came from the disk. */
   onRead(bytes: number): void
   /** Deals with a replica that is not intact; resolves when it is no longer served. */
@@ -120,11 +126,14 @@ export class ExtentReader implements ChunkReader {
       // Its file may be closed by now.
       this.#parts.gate.check()
       if (this.#closed) throw new StoreError('CANCELLED', `read chunk ${formatChunkId(this.#id)}: nobody waits for it`)
-      const into = this.#parts.scratch(to - from)
+      const { file } = this.#held
       const { payload } = this.#record.location
+      const sectors = file.readDirect === undefined ? undefined : this.#parts.directScratch?.(alignUp(to - from))
+      const into = sectors?.subarray(0, to - from) ?? this.#parts.scratch(to - from)
       let finding: string | undefined
       try {
-        const read = await this.#held.file.read(into, payload + from, payload)
+        const read = await ((sectors && file.readDirect?.(sectors, payload + from, payload)) ??
+          file.read(into, payload + from, payload))
         if (read < into.length) finding = `the extent ends ${into.length - read} bytes early`
       } catch (error) {
         finding = this.#unreadable(from, error)

@@ -5,6 +5,7 @@ import { mkdtemp, open, readdir, rm, truncate } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { Clock } from '../../../../src/ports/clock.ts'
+import type { ExtentFile } from '../../../../src/ports/extents.ts'
 import { openDisk } from '../../../../src/services/storage/engine/open.ts'
 import type { DiskOptions } from '../../../../src/services/storage/engine/types.ts'
 import type { DiskEngine } from '../../../../src/services/storage/types.ts'
@@ -50,6 +51,35 @@ describe('disk engine on the real file system', () => {
       expect(await disk.verify(i + 1)).to.equal('intact')
     }
     expect(disk.status()).to.include({ chunks: 7, chunkIdMax: 7 })
+  })
+
+  it('reads a large chunk past the page cache the first time, and through it when it is asked for again', async () => {
+    const deps = await realDeps(directory)
+    let cachedBytes = 0
+    const counting = (file: ExtentFile): ExtentFile => {
+      const read = file.read.bind(file)
+      file.read = (into, offset) => {
+        cachedBytes += into.length
+        return read(into, offset)
+      }
+      return file
+    }
+    const open = async (number: number): Promise<ExtentFile> => counting(await deps.extents.open(number))
+    const options = { path: directory, extentBytes: 32 * MiB, reserveBytes: 16 * MiB }
+    const disk = await openDisk({ ...deps, extents: { ...deps.extents, open } }, options)
+    opened.push(disk)
+    const cachedOf = async (id: number, size: number): Promise<number> => {
+      cachedBytes = 0
+      expect(Buffer.compare(await get(disk, id), content(id, size))).to.equal(0)
+      return cachedBytes
+    }
+    // It ends inside a sector.
+    const large = 2 * MiB + 1234
+    await put(disk, 1, content(1, large))
+    await put(disk, 2, content(2, 100_000))
+    expect(await cachedOf(1, large)).to.equal(deps.extents.mode === 'direct' ? 0 : large)
+    expect(await cachedOf(1, large)).to.equal(large)
+    expect(await cachedOf(2, 100_000)).to.equal(100_000)
   })
 
   it('rolls over extents, deletes, and uses emptied ones again', async () => {

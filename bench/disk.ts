@@ -11,6 +11,7 @@ import { readdirSync, statSync } from 'node:fs'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { setImmediate as turn } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
 import { createXxHasher } from '../src/drivers/hasher-xxhash.ts'
 import { dropPageCache } from '../src/faces/cli/floors.ts'
@@ -124,11 +125,22 @@ function filled(bench: BenchDisk, bytes: number): Uint8Array {
   return chunk
 }
 
+interface Puts {
+  readonly chunkBytes: number
+  readonly width: number
+  readonly firstId: number
+  /**
+   * All whose answers came together begin in one turn of the event loop, and the disk rests until the last is hashed. Otherwise each begins
+   * in a turn of its own, as a socket brings them.
+   */
+  readonly lockstep?: boolean
+}
+
 /** Puts of `chunkBytes`, `width` in flight, against bare writes grouped as the engine grouped its own. */
 async function puts(
   plan: Plan,
   bench: BenchDisk,
-  { chunkBytes, width, firstId }: { chunkBytes: number; width: number; firstId: number },
+  { chunkBytes, width, firstId, lockstep = false }: Puts,
 ): Promise<Figures & { readonly meanGroup: number }> {
   const chunk = filled(bench, chunkBytes)
   const window = new Window(bench, firstId, chunkBytes)
@@ -150,12 +162,13 @@ async function puts(
       for (let at = 0; at < chunkBytes; at += 64 * KiB) hasher.sumInto(copy.subarray(at, at + 64 * KiB), sum, 0)
       return copy
     })
+  const put = (): Promise<void> => (lockstep ? window.put(chunk) : turn().then(() => window.put(chunk)))
   let group = width
   let groups = 0
   // One round more than count: in the first neither has recycled space to write into.
   for (let round = 0; round <= plan.rounds + 1; round++) {
     const before = bench.syncs()
-    const engine = await timed(() => inParallel(count, width, () => window.put(chunk)))
+    const engine = await timed(() => inParallel(count, width, put))
     group = Math.max(1, Math.round(count / Math.max(1, bench.syncs() - before)))
     await window.trim(0)
     const rest = await timed(() => recycled(bench))
@@ -400,6 +413,9 @@ async function allPuts(plan: Plan, bench: BenchDisk, results: Record<string, unk
     const figures = await puts(plan, bench, { chunkBytes: 64 * KiB, width: 16, firstId: 200_000_000 })
     show(`put 64 KiB, 16 in flight, group ${figures.meanGroup}`, 'MB/s', figures)
     results['put64KiB16'] = figures
+    const lockstep = await puts(plan, bench, { chunkBytes: 64 * KiB, width: 16, firstId: 250_000_000, lockstep: true })
+    show(`the same in lockstep, group ${lockstep.meanGroup}`, 'MB/s', lockstep)
+    results['put64KiB16Lockstep'] = lockstep
   }
   if (plan.parts.has('small')) {
     const figures = await small(plan, bench)

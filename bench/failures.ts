@@ -1,18 +1,20 @@
 /**
  * What failures cost a user, on real processes: the gap in writes after the meta leader is killed, the time until
  * everything a killed storage node held has three copies again, what clients notice of that. Usage: npm run bench -- failures
- * [--part leader,recovery,small,repair,writes,reads] [--gib 3] [--objects 20000] [--runs 5] [--with ceph,moosefs]. `recovery`, `small`
- * and `repair`: see lib/repair-cost.ts; `writes` and `reads`: lib/storage-loss.ts. Peers do `recovery` only.
+ * [--part leader,recovery,small,repair,writes,reads] [--gib 3] [--objects 20000] [--runs 5] [--rounds 1] [--with ceph,moosefs]. `recovery`, `small`
+ * and `repair`: see lib/repair-cost.ts; `writes` and `reads`: lib/storage-loss.ts. Peers do `recovery` only, in turns
+ * with Holdfast, `--rounds` times.
  *
  * The gap is the longest time between two acknowledged small puts around the kill, minus nothing: what a client sees.
  */
 
 import { randomBytes } from 'node:crypto'
+import { rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { connect, type Store } from '../src/main/index.ts'
-import { circumstances, median, say, writeResults } from './lib/figures.ts'
+import { circumstances, median, rounded, say, writeResults } from './lib/figures.ts'
 import { runInScratch, startCluster } from './lib/processes.ts'
 import { clientsDuringRepair, repairSteps, smallRepairSteps } from './lib/repair-cost.ts'
 import { readsWithout, writesWithout } from './lib/storage-loss.ts'
@@ -88,10 +90,31 @@ async function peerRecoveries(scratch: string, gib: number, peers: ReadonlySet<s
     const found = await repair(join(scratch, name), gib)
     say(`repair without clients: ${JSON.stringify(found)}`)
     out.push(found)
+    await rm(join(scratch, name), { recursive: true, force: true })
   }
   await measure('ceph', cephVersion() !== undefined, cephRepair)
   await measure('moosefs', moosefsVersion() !== undefined, moosefsRepair)
   return out
+}
+
+/** Holdfast and the peers in turns. Rates are over detection and copying; `ofBestPeer` is that of the medians. */
+async function recoveries(scratch: string, gib: number, rounds: number, peers: ReadonlySet<string>) {
+  const own = []
+  const others: PeerRepair[] = []
+  for (let round = 0; round < rounds; round++) {
+    const directory = join(scratch, `recovery-${round}`)
+    own.push(await repairSteps(join(directory, 'holdfast'), gib))
+    await rm(directory, { recursive: true })
+    others.push(...(await peerRecoveries(directory, gib, peers)))
+  }
+  const rateOf = (runs: readonly { megabytesPerSecond: number }[]): number =>
+    median(runs.map((run) => run.megabytesPerSecond))
+  const names = [...new Set(others.map(({ store }) => store))]
+  const rates = names.map((name) => rateOf(others.filter(({ store }) => store === name)))
+  const ofBestPeer = rates.length === 0 ? undefined : rounded(rateOf(own) / Math.max(...rates), 2)
+  const theirs = names.map((name, i) => `, ${name} ${rates[i]}`).join('')
+  say(`repair, medians of ${rounds}: holdfast ${rateOf(own)} MB/s${theirs}`)
+  return { recovery: own, peers: others, ofBestPeer }
 }
 
 async function main(): Promise<never> {
@@ -101,6 +124,7 @@ async function main(): Promise<never> {
       objects: { type: 'string', default: '20000' },
       gib: { type: 'string', default: '3' },
       runs: { type: 'string', default: '5' },
+      rounds: { type: 'string', default: '1' },
       with: { type: 'string', default: '' },
     },
   })
@@ -110,9 +134,8 @@ async function main(): Promise<never> {
     const result: Record<string, unknown> = {}
     if (parts.has('leader')) result['leaderGapMs'] = await leaderGaps(scratch, runs)
     if (parts.has('recovery')) {
-      const gib = Number(values.gib)
-      result['recovery'] = await repairSteps(join(scratch, 'recovery'), gib)
-      result['peers'] = await peerRecoveries(scratch, gib, new Set(values.with.split(',')))
+      const peers = new Set(values.with.split(','))
+      Object.assign(result, await recoveries(scratch, Number(values.gib), Number(values.rounds), peers))
     }
     if (parts.has('small')) result['small'] = await smallRepairSteps(join(scratch, 'small'), Number(values.objects))
     if (parts.has('repair')) result['repair'] = await clientsDuringRepair(join(scratch, 'repair'), Number(values.gib))

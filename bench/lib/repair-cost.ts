@@ -78,7 +78,7 @@ export function repairSteps(directory: string, gib: number) {
     const [decided, whole, verified] = [decidedMs ?? Number.NaN, wholeMs ?? Number.NaN, verifiedMs ?? Number.NaN]
     const floor = await appendFloor(directory, floorBytes, copies, chunkBytes)
     const copyFloor = await bareCopies(join(directory, 'copies'), floorBytes, chunkBytes, floorLanes)
-    const megabytesPerSecond = bytesRepaired / 1000 / (whole - decided)
+    const megabytesPerSecond = bytesRepaired / 1000 / (detectedMs - killedMs + whole - decided)
     const putFloor = floor.megabytesPerSecond / copies
     const steps = {
       gigabytes: rounded(bytesRepaired / 1e9, 2),

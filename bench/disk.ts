@@ -154,10 +154,16 @@ async function puts(
   const hasher = await createXxHasher()
   const sum = new Uint8Array(8)
   const copies = filled(bench, chunkBytes * width)
+  let place = 0
+  /** Each chunk in flight has memory of its own: one that is written again and again comes out of the processor's cache. */
+  const held = (count: number): Uint8Array[] =>
+    Array.from({ length: count }, () => {
+      place = (place + 1) % width
+      return copies.subarray(place * chunkBytes, (place + 1) * chunkBytes)
+    })
   /** As a store does with what came in. */
   const taken = (count: number): Uint8Array[] =>
-    Array.from({ length: count }, (_, i) => {
-      const copy = copies.subarray(i * chunkBytes, (i + 1) * chunkBytes)
+    held(count).map((copy) => {
       copy.set(chunk)
       for (let at = 0; at < chunkBytes; at += 64 * KiB) hasher.sumInto(copy.subarray(at, at + 64 * KiB), sum, 0)
       return copy
@@ -172,12 +178,11 @@ async function puts(
     group = Math.max(1, Math.round(count / Math.max(1, bench.syncs() - before)))
     await window.trim(0)
     const rest = await timed(() => recycled(bench))
-    const pieces = Array.from({ length: group }, () => chunk)
     const appendAll = (piecesOf: (most: number) => Uint8Array[]): Promise<Work> =>
       timed(async () => {
         for (let done = 0; done < count; done += group) await file.append(piecesOf(Math.min(group, count - done)))
       })
-    const bare = await appendAll((most) => pieces.slice(0, most))
+    const bare = await appendAll(held)
     const least = await appendAll(taken)
     // A disk that had nothing to do may be quicker for a while: both come after the same rest.
     await pause(rest.seconds * 1000)

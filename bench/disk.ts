@@ -11,12 +11,19 @@ import { readdirSync, statSync } from 'node:fs'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { setImmediate as turn } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
 import { createXxHasher } from '../src/drivers/hasher-xxhash.ts'
 import { dropPageCache } from '../src/faces/cli/floors.ts'
 import { BareFile, bareReads, timed, type Work } from './lib/disk-floors.ts'
-import { type BenchDisk, bytesToStorage, inParallel, openBenchDisk, putChunk, readChunk } from './lib/engine.ts'
+import {
+  type BenchDisk,
+  bytesToStorage,
+  inParallel,
+  openBenchDisk,
+  putChunk,
+  readChunk,
+  receiveChunk,
+} from './lib/engine.ts'
 import { circumstances, median, pause, rounded, say, writeResults } from './lib/figures.ts'
 
 const KiB = 1024
@@ -102,8 +109,8 @@ class Window {
     this.#oldest = firstId
   }
 
-  async put(chunk: Uint8Array): Promise<void> {
-    await putChunk(this.#disk.disk, this.#next++, chunk)
+  async put(chunk: Uint8Array, how: typeof putChunk = receiveChunk): Promise<void> {
+    await how(this.#disk.disk, this.#next++, chunk)
   }
 
   /** Deletes what is beyond the window. */
@@ -130,8 +137,8 @@ interface Puts {
   readonly width: number
   readonly firstId: number
   /**
-   * All whose answers came together begin in one turn of the event loop, and the disk rests until the last is hashed. Otherwise each begins
-   * in a turn of its own, as a socket brings them.
+   * All whose answers came together begin in one turn of the event loop, and the disk rests until the last is hashed. Otherwise they
+   * come as a socket brings them.
    */
   readonly lockstep?: boolean
 }
@@ -168,19 +175,19 @@ async function puts(
       for (let at = 0; at < chunkBytes; at += 64 * KiB) hasher.sumInto(copy.subarray(at, at + 64 * KiB), sum, 0)
       return copy
     })
-  const put = (): Promise<void> => (lockstep ? window.put(chunk) : turn().then(() => window.put(chunk)))
-  let group = width
+  const put = (): Promise<void> => window.put(chunk, lockstep ? putChunk : receiveChunk)
   let groups = 0
   // One round more than count: in the first neither has recycled space to write into.
   for (let round = 0; round <= plan.rounds + 1; round++) {
     const before = bench.syncs()
     const engine = await timed(() => inParallel(count, width, put))
-    group = Math.max(1, Math.round(count / Math.max(1, bench.syncs() - before)))
+    const syncs = Math.min(count, Math.max(1, bench.syncs() - before))
     await window.trim(0)
     const rest = await timed(() => recycled(bench))
     const appendAll = (piecesOf: (most: number) => Uint8Array[]): Promise<Work> =>
       timed(async () => {
-        for (let done = 0; done < count; done += group) await file.append(piecesOf(Math.min(group, count - done)))
+        const doneAfter = (sync: number): number => Math.round((sync * count) / syncs)
+        for (let sync = 0; sync < syncs; sync++) await file.append(piecesOf(doneAfter(sync + 1) - doneAfter(sync)))
       })
     const bare = await appendAll(held)
     const least = await appendAll(taken)
@@ -190,7 +197,7 @@ async function puts(
     engines.push(engine)
     bares.push(bare)
     leasts.push(least)
-    groups += group
+    groups += count / syncs
   }
   await file.close()
   const figures = figuresOf({ engine: engines, bare: bares, least: leasts }, bytes / 1e6, bytes)

@@ -9,13 +9,13 @@
  */
 
 import { randomBytes } from 'node:crypto'
-import { rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { connect, type Store } from '../src/main/index.ts'
 import { circumstances, median, rounded, say, writeResults } from './lib/figures.ts'
-import { runInScratch, startCluster } from './lib/processes.ts'
+import { MachineWatch } from './lib/machine-watch.ts'
+import { alone, runInScratch, startCluster } from './lib/processes.ts'
 import { clientsDuringRepair, repairSteps, smallRepairSteps } from './lib/repair-cost.ts'
 import { readsWithout, writesWithout } from './lib/storage-loss.ts'
 import { cephRepair, cephVersion } from './peers/ceph.ts'
@@ -87,10 +87,9 @@ async function peerRecoveries(scratch: string, gib: number, peers: ReadonlySet<s
       say(`${name} is not installed: left out`)
       return
     }
-    const found = await repair(join(scratch, name), gib)
+    const found = await alone(join(scratch, name), (directory) => repair(directory, gib))
     say(`repair without clients: ${JSON.stringify(found)}`)
     out.push(found)
-    await rm(join(scratch, name), { recursive: true, force: true })
   }
   await measure('ceph', cephVersion() !== undefined, cephRepair)
   await measure('moosefs', moosefsVersion() !== undefined, moosefsRepair)
@@ -99,13 +98,12 @@ async function peerRecoveries(scratch: string, gib: number, peers: ReadonlySet<s
 
 /** Holdfast and the peers in turns. Rates are over detection and copying; `ofBestPeer` is that of the medians. */
 async function recoveries(scratch: string, gib: number, rounds: number, peers: ReadonlySet<string>) {
+  const machine = new MachineWatch()
   const own = []
   const others: PeerRepair[] = []
   for (let round = 0; round < rounds; round++) {
-    const directory = join(scratch, `recovery-${round}`)
-    own.push(await repairSteps(join(directory, 'holdfast'), gib))
-    await rm(directory, { recursive: true })
-    others.push(...(await peerRecoveries(directory, gib, peers)))
+    own.push(await alone(join(scratch, 'recovery'), (directory) => repairSteps(directory, gib)))
+    others.push(...(await peerRecoveries(scratch, gib, peers)))
   }
   const rateOf = (runs: readonly { megabytesPerSecond: number }[]): number =>
     median(runs.map((run) => run.megabytesPerSecond))
@@ -114,7 +112,14 @@ async function recoveries(scratch: string, gib: number, rounds: number, peers: R
   const ofBestPeer = rates.length === 0 ? undefined : rounded(rateOf(own) / Math.max(...rates), 2)
   const theirs = names.map((name, i) => `, ${name} ${rates[i]}`).join('')
   say(`repair, medians of ${rounds}: holdfast ${rateOf(own)} MB/s${theirs}`)
-  return { recovery: own, peers: others, ofBestPeer }
+  machine.stop()
+  const costs = [...own.map((run) => ({ store: 'holdfast', ...run })), ...others].map((run) => {
+    const { cpuSeconds, ...parts } = machine.between(run.wholeMs - run.copyMs - run.detectionMs, run.wholeMs)
+    const cpuSecondsPerGigabyte = rounded(cpuSeconds / run.gigabytes, 1)
+    return { store: run.store, megabytesPerSecond: run.megabytesPerSecond, cpuSecondsPerGigabyte, ...parts }
+  })
+  for (const cost of costs) say(`the machine during that repair: ${JSON.stringify(cost)}`)
+  return { recovery: own, peers: others, ofBestPeer, costs }
 }
 
 async function main(): Promise<never> {

@@ -1,6 +1,7 @@
 /** The disk engine over the real drivers, for benches: a disk in a directory, its syncs counted, chunks put and read. */
 
 import { readFileSync } from 'node:fs'
+import { setImmediate as turn } from 'node:timers/promises'
 import { createNodeClock } from '../../src/drivers/clock-node.ts'
 import { openExtentFiles } from '../../src/drivers/extents-node.ts'
 import { createFiles } from '../../src/drivers/files-node.ts'
@@ -52,6 +53,16 @@ const { signal } = new AbortController()
 export async function putChunk(disk: DiskEngine, id: number, chunk: Uint8Array): Promise<void> {
   const writer = await disk.beginPut({ id, length: chunk.length, lease: 1 }, signal)
   for (let at = 0; at < chunk.length; at += frameBytes) writer.write(chunk.subarray(at, at + frameBytes))
+  await writer.commit()
+}
+
+/** The same as a socket brings it: each frame in a turn of the event loop, so that the disk's answers get in between. */
+export async function receiveChunk(disk: DiskEngine, id: number, chunk: Uint8Array): Promise<void> {
+  const writer = await disk.beginPut({ id, length: chunk.length, lease: 1 }, signal)
+  for (let at = 0; at < chunk.length; at += frameBytes) {
+    await turn()
+    writer.write(chunk.subarray(at, at + frameBytes))
+  }
   await writer.commit()
 }
 

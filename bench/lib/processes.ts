@@ -22,6 +22,15 @@ export function stopAtEnd(stop: () => Promise<void>): void {
   stops.push(stop)
 }
 
+/** Does `work` in `directory`. What it started is stopped then and its files are removed, so that the next has the machine to itself. */
+export async function alone<T>(directory: string, work: (directory: string) => Promise<T>): Promise<T> {
+  const before = stops.length
+  const result = await work(directory)
+  while (stops.length > before) await stops.pop()?.()
+  await rm(directory, { recursive: true, force: true })
+  return result
+}
+
 /** Resolves when the bench is told to end. */
 function interrupted(): Promise<void> {
   return new Promise((done) => {

@@ -85,6 +85,7 @@ export function repairSteps(directory: string, gib: number) {
       detectionMs: detectedMs - killedMs,
       waitMs: decided - detectedMs,
       copyMs: whole - decided,
+      wholeMs: whole,
       rereadMs: verified - whole,
       megabytesPerSecond: rounded(megabytesPerSecond),
       putFloorMegabytesPerSecond: rounded(putFloor),

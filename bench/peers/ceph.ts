@@ -247,5 +247,5 @@ export async function cephRepair(directory: string, gib: number): Promise<PeerRe
   const brokenMs = (): number | undefined => after((line) => line.includes('pgmap') && !isClean(line), outMs)
   await soon(() => brokenMs() !== undefined && after(isClean, brokenMs() as number) !== undefined)
   const wholeMs = after(isClean, brokenMs() as number) as number
-  return peerRepair('ceph', bytes, (noticed()[0] as number) - killedMs, wholeMs - outMs)
+  return peerRepair('ceph', bytes, (noticed()[0] as number) - killedMs, wholeMs - outMs, wholeMs)
 }

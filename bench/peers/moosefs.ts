@@ -261,5 +261,6 @@ export async function moosefsRepair(directory: string, gib: number): Promise<Pee
   while (held.servers > dataPorts.length) held = await moosefs.held()
   const noticedMs = Date.now()
   for (; held.copies < files * 3; await pause(100)) held = await moosefs.held()
-  return peerRepair('moosefs', Number.parseInt(stdout, 10), noticedMs - killedMs, Date.now() - noticedMs)
+  const wholeMs = Date.now()
+  return peerRepair('moosefs', Number.parseInt(stdout, 10), noticedMs - killedMs, wholeMs - noticedMs, wholeMs)
 }

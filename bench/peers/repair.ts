@@ -11,14 +11,23 @@ export interface PeerRepair {
   readonly copyMs: number
   /** Over both. */
   readonly megabytesPerSecond: number
+  /** When the last copy was there, in milliseconds since 1970. */
+  readonly wholeMs: number
 }
 
-export function peerRepair(store: string, bytes: number, detectionMs: number, copyMs: number): PeerRepair {
+export function peerRepair(
+  store: string,
+  bytes: number,
+  detectionMs: number,
+  copyMs: number,
+  wholeMs: number,
+): PeerRepair {
   return {
     store,
     gigabytes: rounded(bytes / 1e9, 2),
     detectionMs: Math.round(detectionMs),
     copyMs: Math.round(copyMs),
     megabytesPerSecond: rounded(bytes / 1000 / (detectionMs + copyMs)),
+    wholeMs,
   }
 }

@@ -235,6 +235,11 @@ export class Objects {
       const page = await this.#within(options, 'list', { bucket }, (call) =>
         this.#deps.upload.meta.call('listObjects', request, { ...call, attemptMs: listMs }),
       )
+      if (options.consistent === true && index !== 0 && page.index !== index) {
+        const why =
+          'the state that it began with is not kept any more, after a change of the meta leader or a long time'
+        throw new StoreError('CHANGED', `list ${bucket}: ${why}: list again`)
+      }
       for (const entry of page.entries) {
         if (entry.isPrefix) yield { isPrefix: true, bucket, key: entry.key }
         else yield { isPrefix: false, ...objectOf(entry, bucket) }

@@ -131,6 +131,8 @@ export interface ListOptions extends CallLimits {
   readonly after?: string | undefined
   /** Folds keys into one prefix entry for all that are the same up to the next delimiter: "/", or any other text of at most 8 bytes. */
   readonly delimiter?: string | undefined
+  /** The list ends with CHANGED when its rest would be of another moment than its beginning. */
+  readonly consistent?: boolean | undefined
 }
 
 /** Options of a list without a delimiter: it has objects only. */
@@ -269,7 +271,8 @@ export interface Store {
   delete(bucket: string, key: string, options?: CallLimits & Pick<Conditions, 'ifMatch'>): Promise<void>
   /**
    * The objects as they are when the first one is asked for, in byte order of their keys, whatever is put and deleted meanwhile. When
-   * another meta node takes over, after a pause of a minute and after ten minutes in all the rest is as it is then.
+   * another meta node takes over, after a pause of a minute and after ten minutes in all the rest is as it is then, unless
+   * `consistent` is asked for.
    */
   list(bucket: string, options?: FlatListOptions): AsyncGenerator<FlatListEntry, void, void>
   list(bucket: string, options: ListOptions): AsyncGenerator<ListEntry, void, void>

@@ -7,6 +7,7 @@ import { expect } from 'chai'
 import { connect } from '../../src/main/index.ts'
 import { TestCluster } from '../support/cluster.ts'
 import { content, sha256, sha256File, treeSums } from '../support/content.ts'
+import { codeOf } from '../support/outcomes.ts'
 import { peakResidentMiB, spawnCli } from '../support/processes.ts'
 
 interface Stored {
@@ -106,6 +107,26 @@ describe('real processes: store', () => {
     await cluster.ok(['rm', 'files/a/one'])
     expect((await cluster.run(['get', 'files/a/one', '-'])).code).to.equal(3)
     expect(await cluster.ok(['get', 'files/a/two', '-'])).to.equal('one')
+  })
+
+  it('tells who asks for a consistent list that another leader has to give the rest of it', async () => {
+    const store = await connect({ meta: cluster.meta })
+    try {
+      await store.buckets.create('handed-over')
+      const puts = Array.from({ length: 1_100 }, (_, i) => ({ put: { bucket: 'handed-over', key: `o${i}`, body: '' } }))
+      for (let from = 0; from < puts.length; from += 100) await store.commit(puts.slice(from, from + 100))
+      const count = async (consistent: boolean, meanwhile: () => Promise<unknown>): Promise<number> => {
+        let objects = 0
+        for await (const _ of store.list('handed-over', { consistent })) if (objects++ === 0) await meanwhile()
+        return objects
+      }
+      const handOver = (): Promise<unknown> => cluster.ok(['meta', 'transfer'])
+      expect(await count(true, () => store.delete('handed-over', 'o999'))).to.equal(1_100)
+      expect(await count(false, handOver)).to.equal(1_099)
+      expect(await codeOf(count(true, handOver))).to.equal('CHANGED')
+    } finally {
+      await store.close()
+    }
   })
 
   it('lists a bucket as it was when the list began, whatever is put and removed meanwhile', async () => {

@@ -114,6 +114,8 @@ interface Opened {
   readonly readFd: number
   readonly direct: boolean
   readonly durable: boolean
+  /** Why it could not be opened for writes: they fail with that. */
+  readonly readOnly?: Error | undefined
 }
 
 class NodeExtentFile implements ExtentFile {
@@ -124,14 +126,16 @@ class NodeExtentFile implements ExtentFile {
   readonly #path: string
   readonly #writeFd: number
   readonly #readFd: number
+  readonly #readOnly: Error | undefined
 
-  constructor({ number, size, path, writeFd, readFd, direct, durable }: Opened) {
+  constructor({ number, size, path, writeFd, readFd, direct, durable, readOnly }: Opened) {
     this.number = number
     this.size = size
     this.durable = durable
     this.#path = path
     this.#writeFd = writeFd
     this.#readFd = readFd
+    this.#readOnly = readOnly
     if (direct) this.readDirect = (into, offset) => readAt(writeFd, into, offset)
   }
 
@@ -139,7 +143,7 @@ class NodeExtentFile implements ExtentFile {
     try {
       await writeAt(this.#writeFd, bytes, offset)
     } catch (error) {
-      throw fileError(error, `write ${this.number === 0 ? probeName : nameOf(this.number)}`)
+      throw fileError(this.#readOnly ?? error, `write ${this.number === 0 ? probeName : nameOf(this.number)}`)
     }
   }
 
@@ -149,7 +153,7 @@ class NodeExtentFile implements ExtentFile {
       const done = await writePieces(this.#writeFd, pieces, offset)
       if (done < bytes) await this.#writeRest(pieces, offset, done)
     } catch (error) {
-      throw fileError(error, `write ${nameOf(this.number)}`)
+      throw fileError(this.#readOnly ?? error, `write ${nameOf(this.number)}`)
     }
   }
 
@@ -226,12 +230,20 @@ async function readsDirect(directory: string): Promise<boolean> {
   }
 }
 
-/** The same file for writes and, buffered, for reads; nothing stays open when it fails. */
-async function openBoth(path: string, flags: number): Promise<{ writeFd: number; readFd: number }> {
+/**
+ * The same file for writes and, buffered, for reads; nothing stays open when it fails. A filesystem that has turned read-only still gives
+ * what it holds, which may be last copies.
+ */
+async function openBoth(path: string, flags: number): Promise<Pick<Opened, 'writeFd' | 'readFd' | 'readOnly'>> {
   let writeFd: number | undefined
+  let readOnly: Error | undefined
   try {
-    writeFd = await openFd(path, constants.O_RDWR | flags, 0o644)
-    return { writeFd, readFd: await openFd(path, constants.O_RDONLY) }
+    writeFd = await openFd(path, constants.O_RDWR | flags, 0o644).catch((error: unknown) => {
+      if (systemCode(error) !== 'EROFS' || (flags & constants.O_CREAT) !== 0) throw error
+      readOnly = error as Error
+      return openFd(path, constants.O_RDONLY | flags)
+    })
+    return { writeFd, readFd: await openFd(path, constants.O_RDONLY), readOnly }
   } catch (error) {
     if (writeFd !== undefined) await closeFd(writeFd)
     throw fileError(error, `open ${path}`)

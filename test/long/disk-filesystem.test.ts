@@ -3,6 +3,7 @@
  * than it says (thin provisioning), so that syncs fail with ENOSPC where writes did not.
  */
 
+import { readdir } from 'node:fs/promises'
 import { expect } from 'chai'
 import { runInspect } from '../../src/main/storage-tools.ts'
 import { isStoreError } from '../../src/model/errors.ts'
@@ -84,6 +85,31 @@ if (tried !== undefined) {
       let shown = ''
       await runInspect(thin.directory, {}, (text) => (shown += text))
       expect(shown).to.match(new RegExp(`${held.length} verified, 0 corrupt[^]*\nsound`))
+    })
+
+    it('and turns read-only when no extent is open: what they hold is served', async () => {
+      held = Array.from({ length: 50 }, (_, i) => i + 1)
+      for (const id of held) await put(disk, id, content(id, lengthOf(id)))
+      await disk.close()
+      await open()
+      await thin.fail()
+      expect(await readAll()).to.deep.equal([])
+      expect(await disk.verify(1)).to.equal('intact')
+    })
+
+    it('and turns read-only just before the log goes on in the next extent: the disk is read-only, and not failed', async () => {
+      // Three fill an extent, and the next one is made meanwhile.
+      const bytes = content(1, 1_200_000)
+      for (const id of [1, 2, 3]) await put(disk, id, bytes)
+      await until(
+        'the next extent',
+        async () => (await readdir(thin.directory)).filter((name) => name.startsWith('extent-')).length === 2,
+      )
+      await put(disk, 4, content(4, 900))
+      await thin.fail()
+      expect(await codeOf(put(disk, 5, bytes))).to.equal('DISK_FAILED')
+      expect(disk.status().state).to.equal('read-only')
+      expect(Buffer.compare(await get(disk, 1), bytes)).to.equal(0)
     })
 
     it('and has no room when it is synced: nothing wrong is served, and all is there when there is room again', async () => {

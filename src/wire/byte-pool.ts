@@ -60,9 +60,17 @@ export class BytePool {
     const shelf = this.#out.get(buffer)
     if (shelf === undefined) return
     this.#out.delete(buffer)
-    if (this.#keptBytes + buffer.byteLength > this.#keptBytesMax) return
     this.#keptBytes += buffer.byteLength
     shelf.push(buffer)
+    if (this.#keptBytes > this.#keptBytesMax) this.#makeRoom(shelf)
+  }
+
+  /** Other kinds go first: what one burst has left must not keep out what is in use now. */
+  #makeRoom(inUse: ArrayBufferLike[]): void {
+    const others = [...this.#free, ...this.#freeAligned].filter((shelf) => shelf !== undefined && shelf !== inUse)
+    for (const shelf of [...others, inUse]) {
+      while (this.#keptBytes > this.#keptBytesMax && shelf.length > 0) this.#keptBytes -= shelf.pop()?.byteLength ?? 0
+    }
   }
 }
 

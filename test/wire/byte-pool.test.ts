@@ -40,6 +40,14 @@ describe('byte pool', () => {
     expect(pool.takeAligned(4096).length).equal(4096)
   })
 
+  it('has room for what is in use now after a burst of another kind', () => {
+    const pool = new BytePool(4 * MiB)
+    for (const piece of Array.from({ length: 10 }, () => pool.takeAligned(MiB))) pool.giveBack(piece)
+    const piece = pool.take(100_000)
+    pool.giveBack(piece)
+    expect(pool.take(100_000).buffer).equal(piece.buffer)
+  })
+
   it('gives any length', () => {
     const pool = new BytePool(MiB)
     for (const length of [0, 1, 16_384, 16_385, MiB, MiB + 1]) expect(pool.take(length).length).equal(length)

@@ -35,7 +35,7 @@ import type { LogItem } from './group-layout.ts'
 import type { DiskParts } from './open.ts'
 import { Probe } from './health-probe.ts'
 import { checkPut, slotBytes, SlotWriter } from './put.ts'
-import { blockRange, ExtentReader, InlineReader, type ReadParts } from './read.ts'
+import { blockRange, ExtentReader, InlineReader, type ReadParts, RecentReads } from './read.ts'
 import { holds, Replicas } from './replicas.ts'
 import { Scrubber } from './scrubber.ts'
 import type { DiskDeps, DiskGate, DiskOptions } from './types.ts'
@@ -46,8 +46,6 @@ const arenaBytesDefault = 64 * 1024 * 1024
 const readsMax = 8
 /** Of these, those that chunks of several pieces may take for all but their first one. */
 const bulkReadsMax = 6
-/** Reads from this size on go past the page cache when they are the first of their chunk. */
-const coldBytesMin = 1024 * 1024
 const probeMsDefault = 10_000
 /** A disk that clients used so lately is busy. */
 const busyMs = 1000
@@ -76,6 +74,7 @@ export class Disk implements DiskEngine {
   readonly #compactor: Compactor
   readonly #reading: ReadParts
   readonly #readingCold: ReadParts
+  readonly #recent = new RecentReads()
   #usedMs = Number.NEGATIVE_INFINITY
   #identity: DiskIdentity
   #idMax: ChunkId
@@ -277,8 +276,7 @@ export class Disk implements DiskEngine {
     this.#gate.check()
     this.#used()
     const kept = damaged && !(await this.#parts.index.has(id)) ? await this.#replicas.secondLooks.find(id) : undefined
-    const recent = kept ?? this.#replicas.tryFind(id)
-    const { record, held } = recent ?? (await this.#replicas.find(id))
+    const { record, held } = kept ?? this.#replicas.tryFind(id) ?? (await this.#replicas.find(id))
     try {
       const range = blockRange(id, record.length, offset, length)
       if (record.inline !== undefined) {
@@ -293,7 +291,7 @@ export class Disk implements DiskEngine {
           chunk: formatChunkId(id),
         })
       }
-      if (recent === undefined && range.end - range.start >= coldBytesMin) {
+      if (kept === undefined && this.#recent.isCold(id, range.end - range.start)) {
         return new ExtentReader(id, record, range, held, this.#readingCold)
       }
       // That bytes in quarantine are bad is no news.

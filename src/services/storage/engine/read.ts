@@ -40,6 +40,26 @@ export function blockRange(id: ChunkId, size: number, offset: number, length: nu
   }
 }
 
+/** Reads from this size on go past the page cache when they are the first of their chunk. */
+const coldBytesMin = 1024 * 1024
+/** Of such chunks at least so many are remembered, and at most twice as many: more than a page cache holds. */
+const rememberedMin = 32_768
+
+/** Tells the first large read of a chunk from those that show it to be in demand. */
+export class RecentReads {
+  #newer = new Set<ChunkId>()
+  #older = new Set<ChunkId>()
+
+  /** Notes a read of so many bytes. True when it is to go past the page cache. */
+  isCold(id: ChunkId, bytes: number): boolean {
+    if (bytes < coldBytesMin || this.#newer.has(id)) return false
+    const isKnown = this.#older.has(id)
+    if (this.#newer.size === rememberedMin) [this.#older, this.#newer] = [this.#newer, new Set()]
+    this.#newer.add(id)
+    return !isKnown
+  }
+}
+
 export interface ReadParts {
   readonly sum: Sum
   readonly gate: DiskGate

@@ -77,6 +77,8 @@ describe('disk engine on the real file system', () => {
     const large = 2 * MiB + 1234
     await put(disk, 1, content(1, large))
     await put(disk, 2, content(2, 100_000))
+    // What looks after a chunk does not ask for it.
+    expect([await disk.missing([1]), await disk.verify(1)]).to.deep.equal([[], 'intact'])
     expect(await cachedOf(1, large)).to.equal(deps.extents.mode === 'direct' ? 0 : large)
     expect(await cachedOf(1, large)).to.equal(large)
     expect(await cachedOf(2, 100_000)).to.equal(100_000)

@@ -307,7 +307,10 @@ export class ExtentTable {
     if (this.#ahead !== undefined || this.#aheadWork !== undefined) return
     this.#aheadWork = this.#making
       .run(async () => {
-        if (this.#ahead === undefined) this.#ahead = await this.#free.make(needed, 'chunk')
+        if (this.#ahead !== undefined) return
+        this.#ahead = await this.#free.make(needed, 'chunk')
+        // Its header is read again when the log comes to it: out of the page cache then, and not behind all that the disk has to write.
+        await (await this.#openFile(this.#ahead.sequence)).file.close()
       })
       .catch(() => undefined)
       .finally(() => {

@@ -42,6 +42,8 @@ export const urgentTailBytes = 64 * 1024
 /** Groups written by one call. */
 const runPiecesMax = 256
 const runBytesMax = 2 * 1024 * 1024
+/** To make an extent takes a dozen calls one after another, and on a busy disk each waits for a batch. */
+const batchesAhead = 32
 /** Another append took the place of what was written early: the log is not as idle as it looked, and nothing is for so long. */
 const earlyPauseMs = 1000
 
@@ -274,7 +276,7 @@ export class LogWriter {
     const failed = results.find((result) => result.status === 'rejected')
     if (failed === undefined) {
       this.#written.push({ placed, extent: held, end: tail, chain, headBytes: heads })
-      if (tail.offset > this.#endOf(active) / 2) this.#parts.table.prepareAhead()
+      if (this.#isNextDue(active, tail.offset - before.tail.offset)) this.#parts.table.prepareAhead()
       this.#kickSync()
       return
     }
@@ -288,6 +290,12 @@ export class LogWriter {
     this.#unmarked = true
     const error: Error = full ? (failed.reason as Error) : this.#parts.gate.stop('writing', failed.reason)
     for (const { item } of placed) item.reject(error)
+  }
+
+  /** True when half of the extent is written, or the rest lasts for few batches like the last one. */
+  #isNextDue(active: HeldExtent, batchBytes: number): boolean {
+    const isHeavy = batchBytes >= runBytesMax && this.roomBytes < batchesAhead * batchBytes
+    return isHeavy || this.#layout.tail.offset > this.#endOf(active) / 2
   }
 
   #endOf(extent: HeldExtent): number {

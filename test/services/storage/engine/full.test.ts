@@ -66,7 +66,7 @@ describe('a disk whose filesystem takes no further file although it has bytes fr
   it('has only the room that its files have, says why, and is as before when files can be made', async () => {
     const world = new DiskWorld(1, { extentBytes: 24 * mib, reserveBytes: mib, compaction }, 200 * mib)
     const disk = await world.open()
-    await put(disk, 1, content(1, chunkBytes))
+    await put(disk, 1, content(1, 1000))
     const { create } = world.extents
     world.extents.create = () => Promise.reject(new StoreError('NO_SPACE', 'make an extent: ENOSPC'))
     const count = await fill(disk, 2)

@@ -8,7 +8,7 @@
  * Read checksums are off in LevelDB as Node can open it: whoever stores a value here gives it its own checksum, or looks for rot.
  */
 
-import { mkdir, rename, rm, stat, symlink } from 'node:fs/promises'
+import { mkdir, readdir, rename, rm, stat, symlink } from 'node:fs/promises'
 import { join } from 'node:path'
 import { Level } from 'level'
 import { emptyBytes } from '../base/bytes.ts'
@@ -227,6 +227,11 @@ export function createLevelFactory(directory: string, options: LevelOptions = {}
       }
       return wrap(db, name)
     },
+    list: () =>
+      guard(`list the stores in ${directory}`, async () => {
+        const entries = await readdir(directory, { withFileTypes: true })
+        return entries.flatMap((entry) => (entry.isDirectory() ? [entry.name] : [])).sort()
+      }),
     destroy: (name) => guard(`remove store ${name}`, () => removeStore(directory, name)),
     rename: (from, to) =>
       guard(`rename store ${from}`, async () => {

@@ -30,7 +30,7 @@ export const healthCodes = {
       'The meta nodes that answer here are those of before a recovery or a restore: the storage nodes follow the new ones and refuse these.',
     check:
       'Which addresses do you ask? The restored meta node is at the address that `holdfast restore` was given with `--listen`.',
-    act: 'Stop the meta nodes that say this, and leave their addresses out of `--meta`. To use their machines again: empty the directory, start the node, `holdfast meta add`. If these are the ones that you restored last: restore once more, with `--seen` and the number in the line.',
+    act: 'If these are the ones that you recovered or restored last, they may hold the only copy: stop one and run `holdfast meta recover` on its directory again, until the incarnation is above the number in the line, or restore once more with `--seen` and that number. Otherwise stop the meta nodes that say this, and leave their addresses out of `--meta`. To use their machines again when the cluster works without them: empty the directory, start the node, `holdfast meta add`.',
     verify: '`holdfast status`, asked at the restored meta node, shows the storage nodes as up.',
     undo: 'Nothing to undo: what these meta nodes hold is not touched.',
     page: 'backup-and-restore.md',

@@ -69,6 +69,8 @@ export interface KvFactory {
    * were made, moved or removed in it before, also by a process that was killed, are durable when it resolves.
    */
   open(name: string): Promise<Kv>
+  /** What may be stores. Absent where they have no names of their own. */
+  list?(): Promise<string[]>
   /** Removes a closed store and everything in it: the next open finds it empty, or, after a crash in between, as it was. */
   destroy(name: string): Promise<void>
   /**

@@ -1,14 +1,17 @@
 /** Recovery of a directory as it lies on disk: damage that takes nothing with it costs nothing. */
 
 import { expect } from 'chai'
-import { cp, mkdtemp, readdir, rm, truncate } from 'node:fs/promises'
+import { cp, mkdtemp, readdir, rename, rm, truncate, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import type { MetaConfig } from '../../src/config/types.ts'
 import { metaStores } from '../../src/main/meta-stores.ts'
-import { logFormats } from '../../src/services/meta/identity.ts'
+import type { Env } from '../../src/ports/env.ts'
+import { Formation } from '../../src/services/meta/formation.ts'
+import { type Identity, logFormats, readIdentity, writeIdentity } from '../../src/services/meta/identity.ts'
 import { openPlace } from '../../src/services/meta/log-place.ts'
 import { createMachine } from '../../src/services/meta/machine.ts'
-import { mendMeta, recoverMeta } from '../../src/services/meta/recover.ts'
+import { mendMeta, type Presence, recoverMeta } from '../../src/services/meta/recover.ts'
 import { bucketsTo, lastIndex, makeSurvivor } from '../services/meta/survivor.ts'
 import { codeOf } from '../support/outcomes.ts'
 
@@ -53,6 +56,40 @@ describe('meta recover on real files', () => {
       for (const path of await filesOf('raft-lock', start)) await damage(path)
       const report = await recoverMeta(metaStores(directory))
       expect(report).to.deep.include({ lastIndex, damaged: [] })
+      expect(await buckets()).to.deep.equal(bucketsTo(lastIndex))
+    })
+  }
+
+  it('gives up no record beside a member that the log alone knows of', async () => {
+    const { files } = metaStores(directory)
+    const identity = (await readIdentity(files, 'test')) as Identity
+    const founders = { members: identity.config.members.slice(0, 1), outgoing: [] }
+    await writeIdentity(files, { ...identity, config: founders })
+    for (const path of await filesOf('state', 'CURRENT')) await rm(path)
+    const presenceAt = (): Promise<Presence> => Promise.resolve('runs')
+    const refusal = await mendMeta(metaStores(directory), { presenceAt, ...drop }, false).catch(String)
+    expect(refusal).to.contain('other members are still there (m2 runs, m3 runs)')
+    expect(await filesOf('state', 'CURRENT')).to.deep.equal([])
+  })
+
+  it('lets no node start with a mended state before its recovery has finished', async () => {
+    const config = { id: 'm1', witness: false, peers: [], advertise: [], listen: 'm1:1' } as unknown as MetaConfig
+    const start = (): Promise<unknown> => new Formation({} as Env, metaStores(directory).files, config, 2).load()
+    for (const path of await filesOf('state', 'CURRENT')) await rm(path)
+    await mendMeta(metaStores(directory), drop, false)
+    expect(await start().catch(String)).to.contain('gave up records here and did not finish')
+    await recoverMeta(metaStores(directory), drop)
+    expect(await codeOf(start())).to.equal('none')
+  })
+
+  for (const pointer of [undefined, 'statd-1']) {
+    it(`says where the state is when the file that names it holds ${pointer ?? 'nothing, being gone'}`, async () => {
+      await rename(join(directory, 'state'), join(directory, 'state-1'))
+      if (pointer !== undefined) await writeFile(join(directory, 'state-current'), pointer)
+      const refusal = await recoverMeta(metaStores(directory), drop).catch(String)
+      expect(refusal).to.contain('"printf state-1 > state-current"')
+      await writeFile(join(directory, 'state-current'), 'state-1')
+      expect(await recoverMeta(metaStores(directory))).to.deep.include({ lastIndex, damaged: [] })
       expect(await buckets()).to.deep.equal(bucketsTo(lastIndex))
     })
   }

@@ -20,6 +20,7 @@ import { type Member, memberRoles } from '../../core/raft/types.ts'
 import { raftMethods } from '../../wire/methods.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import { type Identity, type LogFormat, newIdentity, readIdentity, writeIdentity } from './identity.ts'
+import { mendedFile } from './state-rot.ts'
 
 const helloTimeoutMs = 2000
 const retryMs = 200
@@ -97,6 +98,14 @@ export class Formation {
     if (stored.recoveryTerm > 0) {
       const command = stored.ready ? 'holdfast meta recover' : 'holdfast restore'
       throw new StoreError('CONDITION_FAILED', `${doing}: "${command}" did not finish here: run it again`)
+    }
+    if ((await this.#files.read(mendedFile)) !== undefined) {
+      const remedy =
+        'run it again; if the cluster works without this member, remove it and add it with an empty directory'
+      throw new StoreError(
+        'CONDITION_FAILED',
+        `${doing}: "holdfast meta recover --drop-damaged" gave up records here and did not finish: ${remedy}`,
+      )
     }
     if (stored.clusterId === '') this.#checkPeers()
     this.#identity = stored

@@ -31,7 +31,7 @@ import type { AppliedEntry, AppliedReply, StateImage, StateMachine } from './typ
 export const commandVersion: number = newestVersion
 
 /** The file that names the store that holds the state. Without it, that is the first one. */
-const pointerFile = 'state-current'
+export const pointerFile = 'state-current'
 export const stateName = 'state'
 
 /** The part of the cluster record that seldom changes. */

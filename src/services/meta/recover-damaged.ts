@@ -8,14 +8,14 @@
 import { isStoreError, StoreError } from '../../model/errors.ts'
 import type { AppliedRecord } from '../../core/meta/records.ts'
 import { isWitness } from '../../core/raft/membership.ts'
-import type { Entry } from '../../core/raft/types.ts'
+import type { ClusterConfig, Entry } from '../../core/raft/types.ts'
 import { metaIdentityName } from '../identity-names.ts'
 import { slotOwner } from './hard-state.ts'
 import { type Identity, type LogFormat, logFormats, newIdentity } from './identity.ts'
 import { beginLog, type NodeStores, openPlace } from './log-place.ts'
 import { Salvage } from './log-salvage.ts'
 import type { LogPlace, RaftLog, RecoveredLog } from './log-types.ts'
-import { createMachine } from './machine.ts'
+import { createMachine, pointerFile } from './machine.ts'
 import { openLog } from './raft-boot.ts'
 import { toApplied } from './raft-lanes.ts'
 
@@ -102,6 +102,32 @@ export async function carryOut(stores: NodeStores, from: (first: number) => Prom
   }
 }
 
+/** The newest configuration that can be read of the log, whatever the state is like. */
+export async function newestConfig(stores: NodeStores, log: LogFormat): Promise<ClusterConfig | undefined> {
+  const salvage = new Salvage({ index: Number.POSITIVE_INFINITY, term: 0 })
+  const place = await openPlace(stores, log)
+  try {
+    await place.salvage(salvage)
+  } finally {
+    await place.close()
+  }
+  return salvage.config
+}
+
+/** Throws CONDITION_FAILED when there are states that came by snapshots: to be called when the file that names one of them says nothing. */
+export async function refuseUnnamedState({ kv }: NodeStores, doing: string): Promise<void> {
+  const names = ((await kv.list?.()) ?? []).filter((name) => /^state-[1-9]\d*$/.test(name))
+  const [first] = names
+  if (first === undefined) return
+  const which =
+    names.length === 1 ? first : `${names.join(' or ')} (copy the directory first: the other one is removed)`
+  const remedy = `write its name there, as with "printf ${first} > ${pointerFile}", and run this again`
+  throw new StoreError(
+    'CONDITION_FAILED',
+    `${doing}: file ${pointerFile} is missing or damaged, and the state is in ${which}: ${remedy}`,
+  )
+}
+
 /**
  * The identity that a damaged or missing file had. The slots of the hard state say whose the directory is, the configuration in the log
  * knows the name of that member; what else there was ends with the recovery. Throws CORRUPT when one of the two is silent.
@@ -110,14 +136,7 @@ export async function rebuildIdentity(stores: NodeStores, doing: string): Promis
   const owner = await slotOwner(stores.files)
   const inSegments = (await (await stores.segments()).list()).length > 0
   const log: LogFormat = inSegments ? logFormats.segments : logFormats.level
-  const salvage = new Salvage({ index: Number.POSITIVE_INFINITY, term: 0 })
-  const place = await openPlace(stores, log)
-  try {
-    await place.salvage(salvage)
-  } finally {
-    await place.close()
-  }
-  const { config } = salvage
+  const config = await newestConfig(stores, log)
   const self = config?.members.find(({ incarnation }) => incarnation === owner?.incarnation)
   if (owner === undefined || config === undefined || self === undefined) {
     throw new StoreError(

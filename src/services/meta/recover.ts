@@ -32,8 +32,17 @@ import { clusterLost, type Leap, leapAhead, leapOver, recoveryLeap } from './lea
 import { type NodeStores, openPlace } from './log-place.ts'
 import type { RaftLog, RecoveredLog } from './log-types.ts'
 import { createMachine, currentState } from './machine.ts'
-import { carryOut, findingOf, isDamage, openSurvivorLog, rebuildIdentity, type SurvivorLog } from './recover-damaged.ts'
-import { mendState } from './state-rot.ts'
+import {
+  carryOut,
+  findingOf,
+  isDamage,
+  newestConfig,
+  openSurvivorLog,
+  rebuildIdentity,
+  refuseUnnamedState,
+  type SurvivorLog,
+} from './recover-damaged.ts'
+import { mendedFile, mendState } from './state-rot.ts'
 
 /** A process that is paused or busy `does not answer`: it is there, and would go on. */
 export type Presence = 'runs' | 'does not answer'
@@ -121,6 +130,7 @@ export function recoverMeta(stores: NodeStores, options: RecoverOptions = {}): P
     const copies = await keepIdentity(stores, survivor)
     const intent = { recoveryTerm: term, recoveryIndex: index, recoveryIncarnation: clusterIncarnation }
     if (!survivor.isBegun) await writeIdentity(stores.files, { ...identity, ...intent })
+    await stores.files.remove(mendedFile)
     await markRecovered(stores)
     const { store, copy } = await log.renew()
     await takeAhead(stores, store, survivor.leap, {
@@ -226,8 +236,10 @@ export function drawIncarnation(entropy: Entropy, before: number): number {
 export async function mendMeta(stores: NodeStores, options: RecoverOptions, dry: boolean): Promise<KvMended> {
   const { identity } = await survivorIdentity(stores, options)
   // Who is refused its recovery later starts the node as it is, which a mended state would not bear.
-  if (!dry && options.presenceAt !== undefined)
-    await refuseBeside(options.presenceAt, identity, identity.config.members)
+  if (!dry && options.presenceAt !== undefined) {
+    const { members } = (await newestConfig(stores, identity.log as LogFormat)) ?? identity.config
+    await refuseBeside(options.presenceAt, identity, members)
+  }
   const mended = await mendState(stores, await currentState(stores), dry)
   if (!dry || mended.lost.length === 0) return mended
   return { ...mended, lost: [...mended.lost, ...(await faultOfLog(stores, identity))] }
@@ -266,6 +278,10 @@ async function survivorIdentity(
   if (options.expect !== undefined && options.expect !== identity.node) {
     throw refuse(`the directory belongs to node ${identity.node}, not ${options.expect}: give its own`)
   }
+  await currentState(stores).catch(async (error: unknown) => {
+    if (isDamage(error)) await refuseUnnamedState(stores, doing)
+    throw error
+  })
   return { identity, badIdentity }
 }
 
@@ -355,6 +371,7 @@ async function lookAtState(
   const machine = createMachine(stores)
   await machine.open()
   try {
+    if (machine.appliedIndex() === 0) await refuseUnnamedState(stores, doing)
     const { queries } = machine
     const nodes = await queries.nodes()
     // The first command founds the cluster: whatever else is in a state, its record has to be.

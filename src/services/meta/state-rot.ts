@@ -25,6 +25,9 @@ const startFilesMax = 512
 /** Names the store that was found damaged while a node ran: by now a merge may have given the damage good sums. */
 const markFile = 'state-rot'
 
+/** There from before records are given up until a recovery has begun: other members have them, so this one must not go on beside them. */
+export const mendedFile = 'state-mended'
+
 /** Notes what was found, so that no later start opens the store. */
 export async function markRot({ files }: MetaStores, name: string, error: StoreError): Promise<void> {
   await files.write(markFile, utf8(`${name}\n${error.message}\n`))
@@ -55,6 +58,8 @@ export async function mendState({ files, kv }: MetaStores, name: string, dry: bo
     const reason = `what says how far the metadata state goes is lost (${found.lost.join('; ')}): restore a backup`
     throw new StoreError('CORRUPT', `mend the metadata state: ${reason}`)
   }
+  if (!dry && (found.lost.length > 0 || (await files.read(markFile)) !== undefined))
+    await files.write(mendedFile, utf8(name))
   const mended = dry ? found : ((await kv.mend?.(name, false)) ?? found)
   const mark = await files.read(markFile)
   if (mark === undefined) return mended

@@ -185,7 +185,7 @@ export class Registrations {
     if (termSeen <= this.#term.fence) return
     const [seen, own] = [incarnationOf(termSeen), incarnationOf(this.#term.fence)]
     if (seen <= own) throw notLeader(this.#term.replicator)
-    const why = `node ${node} has followed incarnation ${seen} of the cluster and this is ${own}: stop these meta nodes, or if they were restored last, restore them again with --seen ${seen}`
+    const why = `node ${node} has followed incarnation ${seen} of the cluster and this is ${own}: stop these meta nodes, or if they were recovered last, recover again until it is above that; if restored, restore again with --seen ${seen}`
     // Nodes come back every second.
     if (seen > this.#incarnationSeen)
       this.#term.log.warn('a storage node follows a later incarnation', { node, seen, own, reason: why })

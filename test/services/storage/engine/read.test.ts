@@ -4,9 +4,9 @@ import { expect } from 'chai'
 import type { ExtentFile, ExtentFiles } from '../../../../src/ports/extents.ts'
 import { limits } from '../../../../src/model/limits.ts'
 import { openDisk } from '../../../../src/services/storage/engine/open.ts'
-import type { ChunkReader } from '../../../../src/services/storage/types.ts'
+import type { ChunkReader, DiskEngine } from '../../../../src/services/storage/types.ts'
 import { content, DiskWorld, put } from '../../../support/disk-world.ts'
-import { turn, turnsUntil } from '../../../support/turns.ts'
+import { turn, turns, turnsUntil } from '../../../support/turns.ts'
 import { codeOf } from '../../../support/outcomes.ts'
 
 const chunkBytes = limits.chunkBytesDefault
@@ -54,6 +54,12 @@ async function slowDisk() {
   return { disk, reads, clock: world.clock }
 }
 
+/** Resolves when the next extent, which a large chunk has made, is there too: that is read once. */
+async function stored(disk: DiskEngine, id: number, bytes: Uint8Array): Promise<void> {
+  await put(disk, id, bytes)
+  await turns(40)
+}
+
 async function rest(reader: ChunkReader, room: number): Promise<Uint8Array[]> {
   const pieces: Uint8Array[] = []
   for (let piece = await reader.next(room); piece !== undefined; piece = await reader.next(room)) pieces.push(piece)
@@ -64,7 +70,7 @@ describe('reads of a chunk', () => {
   it('never go on where the one before ended, which would make the system read on behind the chunk', async () => {
     const { disk, reads } = await slowDisk()
     const bytes = content(1, chunkBytes + 100_000)
-    await put(disk, 1, bytes)
+    await stored(disk, 1, bytes)
     const reader = await disk.openRead(1, 0, 0)
     reads.holds = true
     const all = rest(reader, chunkBytes)
@@ -84,7 +90,7 @@ describe('reads of a chunk', () => {
 
   it('take no more at once than there is room for', async () => {
     const { disk, reads } = await slowDisk()
-    await put(disk, 1, content(1, chunkBytes))
+    await stored(disk, 1, content(1, chunkBytes))
     const reader = await disk.openRead(1, 0, 0)
     reads.holds = true
     const first = reader.next(2 * limits.frameBytes)
@@ -100,8 +106,8 @@ describe('reads of a chunk', () => {
 
   it('do not keep a short one waiting until long ones are done', async () => {
     const { disk, reads } = await slowDisk()
-    for (const id of [1, 2, 3]) await put(disk, id, content(id, chunkBytes))
-    await put(disk, 4, content(4, 100_000))
+    for (const id of [1, 2, 3]) await stored(disk, id, content(id, chunkBytes))
+    await stored(disk, 4, content(4, 100_000))
     reads.holds = true
     const readers = await Promise.all([1, 2, 3, 4].map((id) => disk.openRead(id, 0, 0)))
     const all = readers.map((reader) => rest(reader, chunkBytes))
@@ -121,7 +127,7 @@ describe('reads of a chunk', () => {
 
   it('that nobody waits for any more are not begun', async () => {
     const { disk, reads } = await slowDisk()
-    for (const id of [1, 2]) await put(disk, id, content(id, chunkBytes))
+    for (const id of [1, 2]) await stored(disk, id, content(id, chunkBytes))
     reads.holds = true
     const [left, other] = await Promise.all([disk.openRead(1, 0, 0), disk.openRead(2, 0, 0)])
     left.next(chunkBytes).catch(() => undefined)
@@ -141,7 +147,7 @@ describe('reads of a chunk', () => {
 
   it('that all fail are one damage, which leaves the disk in use', async () => {
     const { disk, reads, clock } = await slowDisk()
-    await put(disk, 1, content(1, chunkBytes))
+    await stored(disk, 1, content(1, chunkBytes))
     const reader = await disk.openRead(1, 0, 0)
     reads.fails = true
     const reading = codeOf(reader.next(chunkBytes))

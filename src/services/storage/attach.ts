@@ -100,7 +100,7 @@ export class Attach implements SessionOwner {
     if (session === undefined || this.#stopped) return
     session.replace()
     this.#session = undefined
-    this.#findings.detach()
+    this.#findings.detach(this.#env.clock.monotonicMs(), session.registered)
     this.#hints = [session.address]
     this.#connect()
   }
@@ -241,7 +241,7 @@ export class Attach implements SessionOwner {
   }
 
   copied(disk: string, chunk: number): void {
-    this.#findings.replaced(disk, chunk)
+    this.#findings.copied(disk, chunk, this.#env.clock.monotonicMs())
   }
 
   acknowledged(sequence: number, meta: readonly string[]): void {
@@ -296,7 +296,7 @@ export class Attach implements SessionOwner {
   sessionEnded(session: Session, error: StoreError | undefined): void {
     if (session !== this.#session) return
     this.#session = undefined
-    this.#findings.detach()
+    this.#findings.detach(this.#env.clock.monotonicMs(), session.registered)
     if (this.#stopped) return
     this.#logLoss(error, session.registered)
     const fatal = this.#fatalOf(error)

@@ -12,6 +12,8 @@ import type { DiskSlot } from './disks.ts'
 const findingsMax = 4096
 /** Findings in one heartbeat. */
 const perHeartbeat = 256
+/** A copy that is older than this when its leader goes was committed, or was looked after. */
+const copiedLatelyMs = 60_000
 
 /** What a disk said of one of its chunks. */
 export interface Finding {
@@ -40,6 +42,10 @@ export class Findings {
   readonly #dropped = new Map<string, number>()
   /** What `comparisons` gave last, by disk. */
   readonly #compared = new Map<string, number>()
+  /** When the last copy was made, by disk. */
+  readonly #copiedMs = new Map<string, number>()
+  /** Disks with copies that the last leader may not have come to commit: no other would know of them. */
+  #unsure = new Set<string>()
 
   add(entry: Finding): void {
     const { id } = entry.slot.engine
@@ -49,8 +55,9 @@ export class Findings {
     else this.#pending.set(key, { entry, sentIn: undefined })
   }
 
-  /** An intact copy took the place of the replica: told now, the finding would be taken for one of the copy. */
-  replaced(disk: string, chunk: ChunkId): void {
+  /** An intact copy was made. Where it took the place of a bad replica the finding, told now, would be taken for one of the copy. */
+  copied(disk: string, chunk: ChunkId, nowMs: number): void {
+    this.#copiedMs.set(disk, nowMs)
     this.#pending.delete(`${disk}/${chunk}`)
   }
 
@@ -67,7 +74,7 @@ export class Findings {
     const isAwaited = [...this.#pending.values()].some(({ entry }) => entry.slot.engine.id === disk)
     const told = isAwaited ? (this.#compared.get(disk) ?? 0) : wanted
     this.#compared.set(disk, told)
-    return told + this.#droppedOf(disk)
+    return told + this.#droppedOf(disk) + Number(this.#unsure.has(disk))
   }
 
   /** What the heartbeat `sequence` shall carry, oldest first. */
@@ -99,7 +106,11 @@ export class Findings {
   }
 
   /** A new stream: what was sent on the old one may not have arrived. */
-  detach(): void {
+  detach(nowMs: number, wasRegistered: boolean): void {
+    if (wasRegistered) {
+      const lately = [...this.#copiedMs].filter(([, atMs]) => nowMs - atMs < copiedLatelyMs)
+      this.#unsure = new Set(lately.map(([disk]) => disk))
+    }
     for (const pending of this.#pending.values()) pending.sentIn = undefined
   }
 }

@@ -14,6 +14,19 @@ import { MetaLine } from './meta-line.ts'
 import { silentLog, silentMetrics } from '../../support/sinks.ts'
 
 describe('storage node: findings', () => {
+  it('have a disk compared whose last copies a leader may have taken with it, however long the next one takes', () => {
+    const findings = new Findings()
+    const asked = (): number[] => ['a', 'b'].map((disk) => findings.comparisons(disk, 0))
+    findings.copied('a', 1, 0)
+    findings.copied('b', 2, 100_000)
+    expect(asked()).to.deep.equal([0, 0])
+    findings.detach(100_100, true)
+    findings.detach(900_000, false)
+    expect(asked()).to.deep.equal([0, 1])
+    findings.detach(990_000, true)
+    expect(asked()).to.deep.equal([0, 0])
+  })
+
   it('are told no more once a copy took the place of the bad replica', async () => {
     const clock = new ManualClock()
     const meta = new MetaLine()

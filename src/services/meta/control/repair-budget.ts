@@ -2,13 +2,15 @@
  * How much repair may move now: a budget for each node that follows what clients meet there, and the operator's cap for all.
  *
  * It lies with the leader and not with the nodes, for a copy costs two of them, and only the leader knows both and how urgent
- * the copy is. A copy is charged to both when it is ordered. What is urgent enough goes through all the same, and is charged.
+ * the copy is. A copy is charged to both when it is ordered. What is urgent enough goes through all the same, and keeps the others waiting
+ * while it does.
  */
 
 import { type BudgetRules, budgetRules, type ClientLoad, NodeBudget } from '../../../core/repair/budget.ts'
 import { Pacer } from '../../../core/repair/pacer.ts'
 import type { NodeId } from '../../../model/ids.ts'
 import type { RepairPreset } from '../../../model/words.ts'
+import type { Plan } from './repair-plan.ts'
 import type { Term } from './term.ts'
 
 interface NodePace {
@@ -44,7 +46,7 @@ export class RepairBudget {
   /** `rateMax` 0: no cap. */
   set(preset: RepairPreset, rateMax: number): void {
     this.#rules = budgetRules[preset]
-    this.#all.rate = rateMax === 0 ? Number.POSITIVE_INFINITY : rateMax
+    this.#all.setRate(rateMax === 0 ? Number.POSITIVE_INFINITY : rateMax, this.#term.nowMs())
   }
 
   /** A heartbeat told what clients met; undefined from a node that does not measure it. */
@@ -53,7 +55,7 @@ export class RepairBudget {
     const nowMs = this.#term.nowMs()
     const pace = this.#paceOf(node)
     pace.budget.sample({ ...clients, copiedBytes: pace.copiedBytes, elapsedMs: nowMs - pace.heardMs }, this.#rules)
-    pace.pacer.rate = pace.budget.rate
+    pace.pacer.setRate(pace.budget.rate, nowMs)
     pace.heardMs = nowMs
     pace.copiedBytes = 0
   }
@@ -87,15 +89,21 @@ export class RepairBudget {
   }
 
   /** A copy of so many bytes is ordered between these nodes; `charged`: it was taken for one of so many. */
-  charge(nodes: readonly NodeId[], bytes: number, charged?: number): void {
+  charge(
+    { source, target, urgent }: Pick<Plan, 'source' | 'target' | 'urgent'>,
+    bytes: number,
+    charged?: number,
+  ): void {
     const nowMs = this.#term.nowMs()
-    this.#all.charge(bytes - (charged ?? 0), nowMs)
+    if (urgent) this.#all.overrun(bytes, nowMs)
+    else this.#all.charge(bytes - (charged ?? 0), nowMs)
     const before = charged === undefined ? 0 : Math.max(copyBytesMin, charged)
     const cost = Math.max(copyBytesMin, bytes) - before
-    for (const node of nodes) {
+    for (const node of [source, target]) {
       const pace = this.#paceOf(node)
       pace.copiedBytes += cost
-      pace.pacer.charge(cost, nowMs)
+      if (urgent) pace.pacer.overrun(before + cost, nowMs)
+      else pace.pacer.charge(cost, nowMs)
       if (!pace.pacer.isOpen(nowMs)) this.#shut.add(node)
     }
   }

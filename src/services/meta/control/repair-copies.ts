@@ -109,11 +109,12 @@ export class RepairCopies {
 
   /** Bytes of the copy; undefined when the chunk is not needed any more. */
   async #order(
-    { chunk, class: urgency, attempts }: CopyItem,
+    item: CopyItem,
     plan: Plan,
     expectedBytes: number,
     landed: Landed | undefined,
   ): Promise<number | undefined> {
+    const { chunk, attempts } = item
     const { topology, sessions, changes } = this.#parts
     const record = await this.#term.queries.chunk(chunk)
     if (record === undefined || !isHeld(record)) return undefined
@@ -124,11 +125,13 @@ export class RepairCopies {
     const facts = { wanted: record.copies, replicas: record.replicas, moving: this.#parts.moving(chunk) }
     const { need } = worthOf(topology, facts)
     if (need === 'none' || need === 'surplus') return undefined
+    // Copies that were planned with this one may have been larger than they were taken for.
+    if (item.class === 'misplaced' && topology.disks.get(plan.targetDisk)?.takesMoves === false) return undefined
     const session = sessions.ofDisk(plan.targetDisk)
     if (session === undefined) return undefined
     const sources = plan.sourceDisks.flatMap((disk) => topology.addresses([disk]))
     const { length, root } = record
-    this.#budget.charge([plan.source, plan.target], length, expectedBytes)
+    this.#budget.charge(plan, length, expectedBytes)
     topology.copied(plan.targetDisk, length)
     const replace = stored === 'corrupt' || this.#replaceNext.has(`${plan.targetDisk}/${chunk}`)
     const copy = { disk: plan.targetDisk, chunk, length, root, sources, replace }
@@ -138,9 +141,12 @@ export class RepairCopies {
     const news = this.#term.version >= 2 ? 'repaired' : 'copied'
     const counts = changes.gather([change(chunk, plan.targetDisk, done.generation, news, '')])
     // Its chunk is in danger, or lacks another copy, which is planned when this one counts.
-    if (urgency === 'last-copy' || urgency === 'at-risk') changes.flush()
+    if (item.class === 'last-copy' || item.class === 'at-risk') changes.flush()
     landed?.(length)
     await counts
+    // Its node has registered anew meanwhile: the copy does not count then, and the report passed it over as one under way.
+    if (topology.disks.get(plan.targetDisk)?.record.generation !== done.generation)
+      this.#parts.doubt(plan.targetDisk, chunk)
     const corrupt = record.replicas.flatMap(({ disk, state }) => (state === 'corrupt' ? [disk] : []))
     this.#parts.repaired(chunk, stored === 'corrupt' ? [plan.targetDisk] : corrupt, done.source)
     const from = topology.nodeOf(done.source)?.id

@@ -26,6 +26,8 @@ export interface ChunkFacts {
 }
 
 export interface Plan extends CopyPlan {
+  /** It does not wait for the budget. */
+  readonly urgent: boolean
   readonly targetDisk: DiskNumber
   /** Best first. */
   readonly sourceDisks: readonly DiskNumber[]
@@ -160,7 +162,10 @@ export class Planner {
     if (typeof target !== 'number') return { kind: 'park', ...target }
     const source = this.#node(sources[0])
     this.#spent = undefined
-    return { kind: 'start', plan: { source, target: this.#node(target), targetDisk: target, sourceDisks: sources } }
+    return {
+      kind: 'start',
+      plan: { source, target: this.#node(target), targetDisk: target, sourceDisks: sources, urgent },
+    }
   }
 
   /** Disks to copy from, firm ones first; those that are as good take turns. */

@@ -263,7 +263,7 @@ export class Repair {
     this.#planner.begin()
     const started = this.queue.start(nowMs, (item, slots) => {
       const answer = this.#planner.plan(item, slots)
-      if (answer.kind === 'start') this.budget.charge([answer.plan.source, answer.plan.target], expectedBytes)
+      if (answer.kind === 'start') this.budget.charge(answer.plan, expectedBytes)
       // It has enough copies without the one that is too many, and waits for a better place: that may be for ever.
       else if (answer.kind === 'park' && answer.reason === 'no-better-zone' && answer.alone === true) {
         this.#parts.surplus(item.chunk)

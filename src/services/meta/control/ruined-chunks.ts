@@ -100,7 +100,7 @@ export class RuinedChunks {
     const source = topology.nodeOf(sourceDisks[0] ?? 0)?.id
     const target = topology.nodeOf(targetDisk ?? 0)?.id
     if (source !== undefined && targetDisk !== undefined && target !== undefined) {
-      const plan = { source, target, targetDisk, sourceDisks }
+      const plan = { source, target, targetDisk, sourceDisks, urgent: true }
       const { kind } = await this.#copies.make({ chunk, class: 'last-copy', attempts }, plan, 0)
       if (kind !== 'failed') return
     }

@@ -42,6 +42,40 @@ describe('controllers: copies on their way into the log', () => {
     for (const [tenth, count] of counts.entries()) expect(count).to.be.at.least(tenth - 2)
   })
 
+  it('none stays unknown on a node that restarts before they count', async () => {
+    world = await ControlWorld.make(['a', 'a', 'a', 'a', 'a', 'a'], { repair: { ...repair, copiesPerNode: 4 } }, 2)
+    world.chunkBytes = 4 << 20
+    const lease = await world.lease(1000)
+    for (let i = 0; i < 200; i++) await world.chunk(lease, i, 3, [1, 2, 3])
+    for (const node of world.nodes) node.copyAnswerMs = 100
+    await world.advance(20_000)
+    world.node(1).kill()
+    await world.until('copying', () => world.copied.length > 30)
+    world.node(4).kill()
+    world.node(4).restart()
+    const held = (): number => world.nodes.slice(1).reduce((sum, node) => sum + node.chunks.size, 0)
+    await world.until('whole', async () => (await world.control.status()).chunks.full === 200)
+    await world.until('no copy too many', () => held() === 600)
+  })
+
+  it('those of a drain leave clients their room, also when they are larger than those before', async () => {
+    world = await ControlWorld.make(['a', 'a', 'a', 'a'], { repair: { ...repair, copiesPerNode: 4 } }, 2)
+    const lease = await world.lease()
+    for (let i = 0; i < 200; i++) {
+      world.chunkBytes = i < 100 ? 4096 : 4 << 20
+      await world.chunk(lease, i, 3, [1, 2, 3])
+    }
+    const target = world.node(4)
+    target.copyAnswerMs = 100
+    const large = (): number => world.copied.filter((chunk) => chunk - lease >= 100).length
+    // Five of them, and the twentieth that is left to clients.
+    target.freeForNewBytes = target.capacityBytes / 20 + (20 << 20)
+    await world.advance(1000)
+    await world.control.directNode({ node: 's1', action: 'drain', forMs: 0, disk: 0, force: true })
+    await world.until('large ones are copied', () => large() > 0)
+    expect(large()).to.be.at.most(5)
+  })
+
   it('the second copy of a chunk counts at once', async () => {
     await lose([1, 2], 2)
     expect(await counted()).to.deep.equal(Array.from({ length: chunks + 1 }, (_, tenth) => tenth))

@@ -131,8 +131,10 @@ class Ceph {
     await this.tool('ceph', 'osd', 'new', id, `${osd}`)
     await this.tool('ceph-osd', '-i', `${osd}`, '--mkfs', '--osd-uuid', id)
     let daemon = this.#daemon('ceph-osd', `${osd}`)
+    // The monitor refuses a question now and then while it starts.
+    const up = (): Promise<string> => this.tool('ceph', 'osd', 'tree', 'up')
     // One that reaches the monitor before it has its map is refused ("wrong fsid") and ends.
-    for (let tries = 1; !(await this.tool('ceph', 'osd', 'tree', 'up')).includes(`osd.${osd} `); await pause(200)) {
+    for (let tries = 1; !(await up().catch(up)).includes(`osd.${osd} `); await pause(200)) {
       if (daemon.exitCode === null) continue
       if (tries++ === 5) throw new Error(`osd.${osd} of Ceph ends as soon as it is started`)
       daemon = this.#daemon('ceph-osd', `${osd}`)

@@ -3,8 +3,9 @@
  * than it says (thin provisioning), so that syncs fail with ENOSPC where writes did not.
  */
 
-import { readdir } from 'node:fs/promises'
+import { readFile } from 'node:fs/promises'
 import { expect } from 'chai'
+import { extentPathOf } from '../../src/drivers/extents-node.ts'
 import { runInspect } from '../../src/main/storage-tools.ts'
 import { isStoreError } from '../../src/model/errors.ts'
 import type { DiskEngine } from '../../src/services/storage/types.ts'
@@ -101,10 +102,10 @@ if (tried !== undefined) {
       // Three fill an extent, and the next one is made meanwhile.
       const bytes = content(1, 1_200_000)
       for (const id of [1, 2, 3]) await put(disk, id, bytes)
-      await until(
-        'the next extent',
-        async () => (await readdir(thin.directory)).filter((name) => name.startsWith('extent-')).length === 2,
-      )
+      await until('the next extent has its header', async () => {
+        const extent = await readFile(extentPathOf(thin.directory, 2)).catch(() => Buffer.alloc(0))
+        return extent.subarray(0, 64).some((byte) => byte !== 0)
+      })
       await put(disk, 4, content(4, 900))
       await thin.fail()
       expect(await codeOf(put(disk, 5, bytes))).to.equal('DISK_FAILED')

@@ -22,7 +22,7 @@ RUN npm ci --omit=dev
 
 FROM node:20-bookworm-slim
 LABEL org.opencontainers.image.title=holdfast
-ENV NODE_ENV=production UV_THREADPOOL_SIZE=16
+ENV NODE_ENV=production UV_THREADPOOL_SIZE=16 GLIBC_TUNABLES=glibc.malloc.hugetlb=1
 WORKDIR /opt/holdfast
 COPY --from=packages /src/node_modules node_modules
 COPY --from=build /src/dist/src dist/src

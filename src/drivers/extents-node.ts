@@ -15,7 +15,8 @@ import { promisify } from 'node:util'
 import { assert } from '../base/assert.ts'
 import { StoreError } from '../model/errors.ts'
 import type { ExtentFile, ExtentFiles } from '../ports/extents.ts'
-import { pageAligned, pieceMemory } from '../wire/byte-pool.ts'
+import { pieceMemory } from '../wire/byte-pool.ts'
+import { alignedMemory, hugeMemory, hugePageBytes } from './aligned-memory.ts'
 import { preallocate, punch, resizeBallast } from './file-space.ts'
 import { changeNames, fileError, isFull, makeDirectory, syncDirectory, systemCode } from './files-node.ts'
 
@@ -54,9 +55,17 @@ export function extentNumberOf(name: string): number | undefined {
 }
 
 function arena(size: number): Uint8Array {
+  const huge = hugeMemory(size)
+  if (huge !== undefined) return huge
   const pages = Math.ceil(size / pageBytes)
   const memory = new WebAssembly.Memory({ initial: pages, maximum: pages })
   return new Uint8Array(memory.buffer, 0, size)
+}
+
+/** Half a huge page is worth a whole one. */
+function directScratch(size: number): Uint8Array {
+  const taken = 2 * size >= hugePageBytes ? Math.max(size, hugePageBytes) : size
+  return pieceMemory.takeAligned(taken, alignedMemory).subarray(0, size)
 }
 
 type Transfer = (
@@ -201,7 +210,7 @@ async function takesDirect(directory: string): Promise<boolean> {
   try {
     fd = await openFd(path, constants.O_RDWR | constants.O_CREAT | constants.O_DIRECT, 0o644)
     await writeAt(fd, arena(alignment), 0)
-    await readAt(fd, new Uint8Array(pageAligned(alignment)), 0)
+    await readAt(fd, alignedMemory(alignment), 0)
     return true
   } catch (error) {
     const code = systemCode(error)
@@ -340,7 +349,7 @@ export async function openExtentFiles(directory: string): Promise<ExtentFiles> {
       }
     },
     scratch: (size) => pieceMemory.take(size),
-    ...(direct ? { directScratch: (size) => pieceMemory.takeAligned(size) } : {}),
+    ...(direct ? { directScratch } : {}),
     space: async () => {
       // What is kept back for root is neither free nor used, as in the percentage of `df`.
       const { bsize, bfree, bavail, blocks } = await statfs(directory)

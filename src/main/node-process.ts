@@ -16,6 +16,15 @@ import { fileURLToPath } from 'node:url'
  */
 export const v8Flags: readonly string[] = ['--max-semi-space-size=32']
 
+/**
+ * What else cannot be told later. Threads: the default of 4 lets bulk reads hold up a sync that acknowledgements wait for.
+ * Huge pages: src/drivers/aligned-memory.ts.
+ */
+const environments = {
+  meta: { UV_THREADPOOL_SIZE: '16' },
+  storage: { UV_THREADPOOL_SIZE: '16', GLIBC_TUNABLES: 'glibc.malloc.hugetlb=1' },
+} as const
+
 export class NodeProcess {
   readonly id: string
   readonly kind: 'meta' | 'storage'
@@ -59,8 +68,7 @@ export class NodeProcess {
     const started = spawn(process.execPath, [...v8Flags, script, ...this.#args, '--end-with-stdin'], {
       stdio: ['pipe', log, log],
       detached: true,
-      // The default of 4 lets bulk reads hold up a sync that acknowledgements wait for.
-      env: { UV_THREADPOOL_SIZE: '16', ...process.env },
+      env: { ...environments[this.kind], ...process.env },
     })
     closeSync(log)
     started.stdin?.on('error', () => undefined) // the child is gone; its exit says so

@@ -14,18 +14,16 @@ const largestBytes = 1024 * 1024
 export const unwritten: (size: number) => Uint8Array =
   typeof Buffer === 'undefined' ? (size) => new Uint8Array(size) : (size) => Buffer.allocUnsafeSlow(size)
 
-/** V8 maps memory that may be resized by whole pages, so it begins with one. Whoever relies on that tries it first. */
-export function pageAligned(size: number): ArrayBuffer {
-  return new ArrayBuffer(size, { maxByteLength: size })
-}
+/** Memory of one size and kind that is free. */
+type Shelf = Uint8Array[]
 
 export class BytePool {
   readonly #keptBytesMax: number
   /** By the exponent of their size, which is a power of two. */
-  readonly #free: ArrayBufferLike[][] = []
-  readonly #freeAligned: ArrayBufferLike[][] = []
+  readonly #free: Shelf[] = []
+  readonly #freeAligned: Shelf[] = []
   /** Given out and not back yet, with where it belongs. */
-  readonly #out = new WeakMap<ArrayBufferLike, ArrayBufferLike[]>()
+  readonly #out = new WeakMap<ArrayBufferLike, { readonly memory: Uint8Array; readonly shelf: Shelf }>()
   #keptBytes = 0
 
   constructor(keptBytesMax: number) {
@@ -35,41 +33,40 @@ export class BytePool {
   /** `length` bytes with any content. */
   take(length: number): Uint8Array {
     if (length < smallestBytes || length > largestBytes) return unwritten(length)
-    return this.#take(length, this.#free, (size) => unwritten(size).buffer)
+    return this.#take(length, this.#free, unwritten)
   }
 
-  /** The same at the beginning of a page, as a read past the page cache needs it. */
-  takeAligned(length: number): Uint8Array {
-    return this.#take(length, this.#freeAligned, pageAligned)
+  /** The same as a read past the page cache needs it. `make` gives such memory, each with a buffer of its own. */
+  takeAligned(length: number, make: (size: number) => Uint8Array): Uint8Array {
+    return this.#take(length, this.#freeAligned, make)
   }
 
-  #take(length: number, shelves: ArrayBufferLike[][], make: (size: number) => ArrayBufferLike): Uint8Array {
+  #take(length: number, shelves: Shelf[], make: (size: number) => Uint8Array): Uint8Array {
     const exponent = 32 - Math.clz32(Math.max(length, smallestBytes) - 1)
     const shelf = shelves[exponent] ?? []
     shelves[exponent] = shelf
     const known = shelf.pop()
-    this.#keptBytes -= known?.byteLength ?? 0
-    const buffer = known ?? make(2 ** exponent)
-    this.#out.set(buffer, shelf)
-    return new Uint8Array(buffer, 0, length)
+    this.#keptBytes -= known?.length ?? 0
+    const memory = known ?? make(2 ** exponent)
+    this.#out.set(memory.buffer, { memory, shelf })
+    return new Uint8Array(memory.buffer, memory.byteOffset, length)
   }
 
   /** The memory that `piece` is a part of is not looked at any more. Memory of another origin is left alone. */
-  giveBack(piece: Uint8Array): void {
-    const { buffer } = piece
-    const shelf = this.#out.get(buffer)
-    if (shelf === undefined) return
+  giveBack({ buffer }: Uint8Array): void {
+    const out = this.#out.get(buffer)
+    if (out === undefined) return
     this.#out.delete(buffer)
-    this.#keptBytes += buffer.byteLength
-    shelf.push(buffer)
-    if (this.#keptBytes > this.#keptBytesMax) this.#makeRoom(shelf)
+    this.#keptBytes += out.memory.length
+    out.shelf.push(out.memory)
+    if (this.#keptBytes > this.#keptBytesMax) this.#makeRoom(out.shelf)
   }
 
   /** Other kinds go first: what one burst has left must not keep out what is in use now. */
-  #makeRoom(inUse: ArrayBufferLike[]): void {
+  #makeRoom(inUse: Shelf): void {
     const others = [...this.#free, ...this.#freeAligned].filter((shelf) => shelf !== undefined && shelf !== inUse)
     for (const shelf of [...others, inUse]) {
-      while (this.#keptBytes > this.#keptBytesMax && shelf.length > 0) this.#keptBytes -= shelf.pop()?.byteLength ?? 0
+      while (this.#keptBytes > this.#keptBytesMax && shelf.length > 0) this.#keptBytes -= shelf.pop()?.length ?? 0
     }
   }
 }

@@ -6,6 +6,7 @@ import { expect } from 'chai'
 import { BytePool } from '../../src/wire/byte-pool.ts'
 
 const MiB = 1024 * 1024
+const make = (size: number): Uint8Array => new Uint8Array(size + 4096).subarray(4096)
 
 describe('byte pool', () => {
   it('gives memory again that came back, and never to two at a time', () => {
@@ -32,17 +33,18 @@ describe('byte pool', () => {
 
   it('keeps memory that begins with a page apart from the rest', () => {
     const pool = new BytePool(4 * MiB)
-    const [plain, aligned] = [pool.take(MiB), pool.takeAligned(MiB)]
+    const [plain, aligned] = [pool.take(MiB), pool.takeAligned(MiB, make)]
     pool.giveBack(aligned)
     pool.giveBack(plain)
-    expect(pool.takeAligned(MiB).buffer).equal(aligned.buffer)
-    expect(pool.takeAligned(MiB).buffer).not.equal(plain.buffer)
-    expect(pool.takeAligned(4096).length).equal(4096)
+    const again = pool.takeAligned(MiB, make)
+    expect([again.buffer, again.byteOffset]).members([aligned.buffer, 4096])
+    expect(pool.takeAligned(MiB, make).buffer).not.equal(plain.buffer)
+    expect(pool.takeAligned(4096, make).length).equal(4096)
   })
 
   it('has room for what is in use now after a burst of another kind', () => {
     const pool = new BytePool(4 * MiB)
-    for (const piece of Array.from({ length: 10 }, () => pool.takeAligned(MiB))) pool.giveBack(piece)
+    for (const piece of Array.from({ length: 10 }, () => pool.takeAligned(MiB, make))) pool.giveBack(piece)
     const piece = pool.take(100_000)
     pool.giveBack(piece)
     expect(pool.take(100_000).buffer).equal(piece.buffer)

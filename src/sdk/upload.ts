@@ -17,7 +17,7 @@ import { asStoreError, StoreError } from '../model/errors.ts'
 import { limits } from '../model/limits.ts'
 import type { WriteConcern } from '../model/words.ts'
 import type { Env } from '../ports/env.ts'
-import { type BufferPool, type ChunkSource, openBody, type Piece, sizeOfBody } from './body.ts'
+import { type BufferPool, type ChunkSource, isInMemory, openBody, type Piece, sizeOfBody } from './body.ts'
 import type { ByteBudget } from './byte-budget.ts'
 import { ChunkWrite, neededAcks, type WriteDeps } from './chunk-write.ts'
 import { retryFenced, type Stored, storedBy } from './fenced.ts'
@@ -35,6 +35,11 @@ import { stragglerMs } from './write-pace.ts'
 const putTries = 3
 /** A chunk takes at least so much of the budget: what it needs beside its bytes is bounded with them. */
 const chargeMin = 16 * 1024
+/**
+ * Bytes that the caller holds anyway count so much. They cost the client no memory, and more of them share a sync; all of the
+ * budget is then still less than a disk has room for (engine/disk.ts).
+ */
+const heldByCallerPart = 1 / 2
 
 export interface UploadDeps extends WriteDeps {
   readonly meta: MetaCaller
@@ -173,7 +178,7 @@ export class Upload {
     const source = openBody(body, this.#deps.pool, this.#deps.chunkBytes, size)
     let failure: Error | undefined
     try {
-      await this.#storeAll(source)
+      await this.#storeAll(source, isInMemory(body) ? heldByCallerPart : 1)
     } catch (error) {
       failure = error as Error
       throw error
@@ -197,7 +202,8 @@ export class Upload {
     )
   }
 
-  async #storeAll(source: ChunkSource): Promise<void> {
+  /** `part`: what a byte takes of the budget. */
+  async #storeAll(source: ChunkSource, part: number): Promise<void> {
     for (;;) {
       const piece = await withSignal(this.#options.sourced(source.next()), this.#scope.signal)
       this.#checkSize(piece?.bytes.length ?? 0)
@@ -208,7 +214,7 @@ export class Upload {
         this.#admitted = await withSignal(this.#options.admit(bytes), this.#scope.signal)
       }
       if (this.#page.length === limits.pageChunksMax) await this.#turnPage()
-      await this.#send(piece)
+      await this.#send(piece, part)
     }
     if (this.#staged > 0 && this.#page.length > 0) this.#stagePage()
     await this.#staging
@@ -218,7 +224,7 @@ export class Upload {
     this.#isStored = true
   }
 
-  async #send(piece: Piece): Promise<void> {
+  async #send(piece: Piece, part: number): Promise<void> {
     const { bytes } = piece
     const { env, budget, stragglers } = this.#deps
     const sumInto = env.hasher.sumInto.bind(env.hasher)
@@ -226,13 +232,14 @@ export class Upload {
     const root = chunkRoot(sumInto, bytes.length, blockSums)
     this.#etag.add(bytes.length, root)
     const { copies, concern } = this.#options
-    const charge = Math.max(bytes.length, chargeMin)
+    const charge = Math.max(Math.ceil(bytes.length * part), chargeMin)
+    const lateCharge = Math.max(bytes.length, chargeMin)
     await budget.take(charge, this.#scope.signal)
     let straggling = false
     // Copies that are late give their room to new chunks while there is other room for them; else repair makes them.
     const keepStragglers = (): boolean => {
       if (straggling) return true
-      straggling = stragglers.tryTake(charge)
+      straggling = stragglers.tryTake(lateCharge)
       if (straggling) budget.release(charge)
       return straggling
     }
@@ -249,7 +256,7 @@ export class Upload {
     }
     this.#page.push(write)
     this.#running.add(write)
-    this.#follow(write, piece, () => (straggling ? stragglers : budget).release(charge))
+    this.#follow(write, piece, () => (straggling ? stragglers.release(lateCharge) : budget.release(charge)))
   }
 
   /** Accounts for one chunk until its last target is done with it. */

@@ -16,8 +16,8 @@ import { createFakeCluster, type FakeCluster, type FakeStorage } from './fake-cl
 
 const MiB = 1024 * 1024
 const chunkBytes: number = 8 * MiB
-/** Each holds two chunks of the budget of 48 MiB when it has given its first piece. */
-const readers = 4
+/** Each holds two chunks of the budget of 64 MiB when it has given its first piece. */
+const readers = 5
 
 describe('a read that is left', () => {
   let clock: ManualClock

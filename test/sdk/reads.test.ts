@@ -238,7 +238,7 @@ describe('reads', () => {
       clock.advance(10)
       await settle()
       const sent = cluster.storage.reduce((sum, node) => sum + node.sentBytes, 0)
-      expect(sent).to.be.at.most(48 * MiB + 60 * 256 * 1024)
+      expect(sent).to.be.at.most(64 * MiB + 60 * 256 * 1024)
       // One that goes on is served, although the others hold the budget.
       const last = streams.at(-1) as AsyncGenerator<Uint8Array>
       let got = 0

@@ -6,7 +6,7 @@ import { expect } from 'chai'
 import { isStoreError, StoreError } from '../../src/model/errors.ts'
 import { limits } from '../../src/model/limits.ts'
 import { createClient } from '../../src/sdk/client.ts'
-import type { Store } from '../../src/sdk/types.ts'
+import type { Body, Store } from '../../src/sdk/types.ts'
 import type { holdfast } from '../../src/wire/messages.ts'
 import { metaMethods } from '../../src/wire/methods.ts'
 import { createFakeCluster, type FakeCluster, FakeMeta } from './fake-cluster.ts'
@@ -139,6 +139,25 @@ describe('store over a fake cluster', () => {
       })
       expect(most, 'bytes read and not yet stored').to.be.at.most(56 * MiB)
       expect(Math.max(...cluster.storage.map((node) => node.inFlightPeak))).to.be.at.most(48 * MiB)
+    })
+
+    it('has twice as many bytes on their way when the caller holds them anyway', async () => {
+      const onTheirWay = async (body: Body): Promise<number> => {
+        const stop = new AbortController()
+        const asked = new Set<number>()
+        const hang = (id: number): 'hang' => {
+          asked.add(id)
+          return 'hang'
+        }
+        for (const node of cluster.storage) node.onPut = hang
+        const putting = store.put('photos', 'big', body, { signal: stop.signal }).catch(() => undefined)
+        await turns(200)
+        stop.abort()
+        await putting
+        return asked.size * 4
+      }
+      const bytes = new Uint8Array(64 * MiB)
+      expect([await onTheirWay([bytes]), await onTheirWay(bytes)]).to.deep.equal([24, 48])
     })
 
     it('gives everything up when it is aborted: nothing visible, the lease given back', async () => {

@@ -26,6 +26,8 @@ interface Family {
 export interface TextMetrics extends Metrics {
   /** The whole page. */
   render(): string
+  /** Over all its series: what a counter has counted, or how many values a histogram has seen. */
+  total(name: MetricName): number
   /**
    * `source` is asked at every scrape for values that are cheap to read and dear to keep. A series it no longer gives is
    * gone from the page: a leader that was deposed must not go on saying what it knew. Its names are used nowhere else.
@@ -131,6 +133,14 @@ class SeriesStore {
     this.#sources.push(source)
   }
 
+  total(name: MetricName): number {
+    const family = this.#families.get(name)
+    let total = 0
+    for (const value of family?.values.values() ?? []) total += value
+    for (const { count } of family?.histograms.values() ?? []) total += count
+    return total
+  }
+
   #sample(): void {
     for (const name of this.#sampled) {
       const { values } = this.#family(name)
@@ -201,6 +211,10 @@ class TextMetricsDriver extends LabelledMetrics implements TextMetrics {
 
   render(): string {
     return this.store.render()
+  }
+
+  total(name: MetricName): number {
+    return this.store.total(name)
   }
 }
 

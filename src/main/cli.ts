@@ -8,6 +8,7 @@
 
 import { setFlagsFromString } from 'node:v8'
 import { endTracing } from '../drivers/open-telemetry.ts'
+import { compile } from '../drivers/v8-compiler.ts'
 import { runCli } from '../faces/cli/cli.ts'
 import { reportError, type Surroundings } from '../faces/cli/context.ts'
 import { asStoreError, StoreError } from '../model/errors.ts'
@@ -23,9 +24,7 @@ import { readStdin, watchStdout, writeStdout } from './standard-streams.ts'
 // Hardly anything young survives here: to share its collection among threads costs more than the work itself. Measured:
 // bench/README.md, "What V8 is told".
 setFlagsFromString('--no-parallel-scavenge')
-// V8 compiles well what has run for long enough: by its own measure that is after a minute of load, in which each call costs up to
-// twice as much. Later versions have a quick compiler before that, and do not know the flag.
-if (Number.parseInt(process.versions.node, 10) < 22) setFlagsFromString('--interrupt-budget=20000')
+compile('early')
 
 /** An exit waits so long for spans to be sent, where somebody records them. */
 const spansMs = 2_000

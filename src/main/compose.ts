@@ -15,6 +15,7 @@ import { createJsonLog, type LogLevel } from '../drivers/log-json.ts'
 import { findTracer } from '../drivers/open-telemetry.ts'
 import { createTextMetrics, type NodeRole, type TextMetrics } from '../drivers/metrics-text.ts'
 import { processSamples, watchEventLoop } from '../drivers/process-node.ts'
+import { compileByWork } from '../drivers/v8-compiler.ts'
 import { packageVersion } from './package-version.ts'
 
 /** `HOLDFAST_LANE=off`: chunks travel by gRPC too, between nodes and to this process's clients. */
@@ -41,6 +42,7 @@ export async function createNodeEnv(options: NodeEnvOptions = {}): Promise<NodeE
     const version = packageVersion()
     metrics.onScrape(() => processSamples(version))
     watchEventLoop(metrics)
+    compileByWork((name) => metrics.total(name))
   }
   const log = createJsonLog({ level: options.level ?? 'info', ...(options.fields ? { fields: options.fields } : {}) })
   const by = options.fields?.['by']

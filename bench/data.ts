@@ -1,8 +1,8 @@
 /**
  * The data path beside the floors of this machine and beside the stores that people would choose instead: the same work, in
  * turn, in one run. Usage: npm run bench -- data [--kind put,get] [--size 4MiB,64KiB,4KiB] [--flight 1,16,64]
- * [--write all,quorum] [--chunks] [--seconds 3] [--rounds 1] [--warm 10] [--with floors,ceph,moosefs] [--goals] [--dir DIR]
- * [--profile DIR]
+ * [--write all,quorum] [--chunks] [--seconds 3] [--rounds 1] [--warm 10] [--with floors,ceph,moosefs] [--goals] [--only-goals]
+ * [--dir DIR] [--profile DIR]
  *
  * Every round does each piece of work with each store in turn; medians of the rounds count, and the first work of each kind
  * and size is done for `--warm` seconds before. Gets read what the puts of the same size left: each object once, off the disk, or single
@@ -17,7 +17,7 @@ import { parseSize } from '../src/faces/cli/operate.ts'
 import { runCopyLoad, startCopyFloor } from './lib/copy-floor.ts'
 import { runCopyStore } from './lib/copy-store.ts'
 import { circumstances, say, writeResults } from './lib/figures.ts'
-import { showGoals } from './lib/goals.ts'
+import { hasGoal, showGoals } from './lib/goals.ts'
 import { startHoldfast } from './lib/holdfast-store.ts'
 import { runInScratch } from './lib/processes.ts'
 import { measureRows, type Row, showRows } from './lib/rows.ts'
@@ -34,6 +34,8 @@ interface Plan {
   readonly directory: string
   readonly profile: string | undefined
   readonly goals: boolean
+  /** Nothing is measured that no goal is about. */
+  readonly onlyGoals: boolean
 }
 
 function planOf(args: readonly string[]): Plan {
@@ -52,25 +54,30 @@ function planOf(args: readonly string[]): Plan {
       dir: { type: 'string', default: tmpdir() },
       profile: { type: 'string' },
       goals: { type: 'boolean', default: false },
+      'only-goals': { type: 'boolean', default: false },
     },
   })
-  const works: Work[] = []
+  const onlyGoals = values['only-goals']
+  const all: Work[] = []
   const seconds = Number(values.seconds)
   for (const bytes of values.size.split(',').map((size) => parseSize(size, '--size'))) {
     for (const kind of values.kind.split(',') as Work['kind'][]) {
       // Reads do not depend on how the object was acknowledged.
       for (const write of (kind === 'put' ? values.write.split(',') : ['all']) as Work['write'][]) {
         for (const inFlight of values.flight.split(',').map(Number)) {
-          works.push({ kind, bytes, inFlight, seconds, write, chunks: false })
-          if (values.chunks && kind === 'get') works.push({ kind, bytes, inFlight, seconds, write, chunks: true })
+          all.push({ kind, bytes, inFlight, seconds, write, chunks: false })
+          if ((values.chunks || onlyGoals) && kind === 'get')
+            all.push({ kind, bytes, inFlight, seconds, write, chunks: true })
         }
       }
     }
   }
   const stores = new Set(values.with.split(','))
-  const { dir: directory, profile, goals } = values
+  const works = all.filter((work) => !onlyGoals || hasGoal(work))
+  const { dir: directory, profile } = values
+  const goals = values.goals || onlyGoals
   const warmSeconds = Number(values.warm)
-  return { works, rounds: Number(values.rounds), warmSeconds, stores, directory, profile, goals }
+  return { works, rounds: Number(values.rounds), warmSeconds, stores, directory, profile, goals, onlyGoals }
 }
 
 async function startStores(scratch: string, plan: Plan): Promise<BenchStore[]> {
@@ -101,7 +108,8 @@ async function measureAll(scratch: string, plan: Plan): Promise<void> {
   const warmed = new Set<string>()
   for (const work of plan.works) {
     const sort = `${work.kind} ${work.bytes} ${work.chunks}`
-    const measured = await measureRows(stores, work, plan.rounds, warmed.has(sort) ? 0 : plan.warmSeconds)
+    const taking = stores.filter(({ name }, at) => at === 0 || !plan.onlyGoals || hasGoal(work, name))
+    const measured = await measureRows(taking, work, plan.rounds, warmed.has(sort) ? 0 : plan.warmSeconds)
     warmed.add(sort)
     rows.push(...measured)
     process.stdout.write(`${showRows(measured)}\n`)

@@ -38,10 +38,15 @@ const goals: readonly Goal[] = [
 
 const verdict = (met: boolean): string => (met ? 'met' : 'missed')
 
-function isFor(goal: Goal, { work }: Row): boolean {
+function isFor(goal: Goal, { work }: Pick<Row, 'work'>): boolean {
   const { kind, bytes, inFlight, chunks = false } = goal
   const same = work.kind === kind && work.bytes === bytes && work.inFlight === inFlight
   return same && work.chunks === chunks && work.write === 'all'
+}
+
+/** True when a goal is about this work; with `store`: when it compares Holdfast to that one. */
+export function hasGoal(work: Work, store?: string): boolean {
+  return goals.some((goal) => isFor(goal, { work }) && (store === undefined || store === goal.against))
 }
 
 /** The goals that the rows tell something about. */

@@ -20,7 +20,7 @@ export const v8Flags: readonly string[] = ['--max-semi-space-size=32']
  * What else cannot be told later. Threads: the default of 4 lets bulk reads hold up a sync that acknowledgements wait for.
  * Huge pages: src/drivers/aligned-memory.ts.
  */
-const environments = {
+export const environments = {
   meta: { UV_THREADPOOL_SIZE: '16' },
   storage: { UV_THREADPOOL_SIZE: '16', GLIBC_TUNABLES: 'glibc.malloc.hugetlb=1' },
 } as const

@@ -16,7 +16,7 @@ import { assert } from '../base/assert.ts'
 import { StoreError } from '../model/errors.ts'
 import type { ExtentFile, ExtentFiles } from '../ports/extents.ts'
 import { pieceMemory } from '../wire/byte-pool.ts'
-import { alignedMemory, hugeMemory, hugePageBytes } from './aligned-memory.ts'
+import { alignedMemory, hugeMemory } from './aligned-memory.ts'
 import { preallocate, punch, resizeBallast } from './file-space.ts'
 import { changeNames, fileError, isFull, makeDirectory, syncDirectory, systemCode } from './files-node.ts'
 
@@ -60,12 +60,6 @@ function arena(size: number): Uint8Array {
   const pages = Math.ceil(size / pageBytes)
   const memory = new WebAssembly.Memory({ initial: pages, maximum: pages })
   return new Uint8Array(memory.buffer, 0, size)
-}
-
-/** Half a huge page is worth a whole one. */
-function directScratch(size: number): Uint8Array {
-  const taken = 2 * size >= hugePageBytes ? Math.max(size, hugePageBytes) : size
-  return pieceMemory.takeAligned(taken, alignedMemory).subarray(0, size)
 }
 
 type Transfer = (
@@ -349,7 +343,7 @@ export async function openExtentFiles(directory: string): Promise<ExtentFiles> {
       }
     },
     scratch: (size) => pieceMemory.take(size),
-    ...(direct ? { directScratch } : {}),
+    ...(direct ? { directScratch: (size) => pieceMemory.takeAligned(size, alignedMemory) } : {}),
     space: async () => {
       // What is kept back for root is neither free nor used, as in the percentage of `df`.
       const { bsize, bfree, bavail, blocks } = await statfs(directory)

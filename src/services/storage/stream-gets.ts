@@ -159,33 +159,11 @@ export class StreamGets {
       get.room -= room
       if (this.#sendingBytes === 0) this.#takenMs = nowMs
       this.#sendingBytes += room
-      if (room > limits.frameBytes) await this.#sendFrames(request, get, piece)
-      else this.#host.send({ request, getData: { data: piece } }, () => this.#taken(piece))
+      this.#host.send({ request, getData: { data: piece } }, () => {
+        pieceMemory.giveBack(piece)
+        this.#taken(room)
+      })
     }
-  }
-
-  /** Sends a piece of several frames as the stream takes them. Its memory is in use until the last one that was sent is taken. */
-  async #sendFrames(request: number, get: Get, piece: Uint8Array): Promise<void> {
-    let users = 1
-    const leave = (): void => {
-      if (--users === 0) this.#taken(piece)
-    }
-    const sent = (): void => {
-      this.#takenMs = this.#host.progress()
-      leave()
-    }
-    for (let at = 0; at < piece.length && !get.over; ) {
-      const writable = this.#host.writable()
-      if (writable !== undefined) {
-        await writable
-        continue
-      }
-      const data = piece.subarray(at, at + limits.frameBytes)
-      at += data.length
-      users++
-      this.#host.send({ request, getData: { data } }, sent)
-    }
-    leave()
   }
 
   /**
@@ -202,19 +180,18 @@ export class StreamGets {
         if (turn !== undefined) await turn
         get.room = room
       }
-      const piece = get.over ? undefined : await reader.next(get.room, get.message.repair)
+      const piece = get.over ? undefined : await reader.next(get.room)
       return get.over ? undefined : piece
     } finally {
       release()
     }
   }
 
-  /** The client took a piece, or all of it that it gets. */
-  #taken(piece: Uint8Array): void {
-    pieceMemory.giveBack(piece)
+  /** The client took bytes that had `room`. */
+  #taken(room: number): void {
     if (this.#released) return
     this.#takenMs = this.#host.clock.monotonicMs()
-    this.#sendingBytes -= piece.length
-    this.#host.admission.sending.giveBack(piece.length)
+    this.#sendingBytes -= room
+    this.#host.admission.sending.giveBack(room)
   }
 }

@@ -1,11 +1,10 @@
 /**
- * One chunk on its way out, in pieces, of which as many are read at once as the caller has room for.
+ * One chunk on its way out, in pieces of up to limits.frameBytes, as many read at once as the caller has room for.
  *
  * Much of a chunk that nobody has asked for lately is read past the page cache: a repair or a pass over all objects then pushes nothing out of it,
- * and pays neither for its pages nor for the copy out of them. It is one piece, which costs disk and processor least; only where somebody
- * waits for it and the disk has nothing else to read, one piece is read while the one before is sent.
+ * and pays neither for its pages nor for the copy out of them.
  *
- * Through the page cache pieces have limits.frameBytes, and are not read in order. A system that sees a file read in order reads ahead in it, up to 8 MiB on some machines; behind a
+ * Through the page cache pieces are not read in order. A system that sees a file read in order reads ahead in it, up to 8 MiB on some machines; behind a
  * chunk lies another one, which was most likely asked of another node. Reads in order were measured to cost 2.4 bytes from the
  * disk for each that was wanted, and to take a third longer.
  *
@@ -43,8 +42,6 @@ export function blockRange(id: ChunkId, size: number, offset: number, length: nu
 
 /** Reads from this size on go past the page cache when they are the first of their chunk. */
 const coldBytesMin = 1024 * 1024
-/** Of such a read on a disk that has no other. */
-const lonePieceBytes = 1024 * 1024
 /** Of such chunks at least so many are remembered, and at most twice as many: more than a page cache holds. */
 const rememberedMin = 32_768
 
@@ -68,7 +65,7 @@ export interface ReadParts {
   readonly gate: DiskGate
   /** Bounds reads that run at once, so that they do not keep the log's writes waiting. */
   readonly permits: Semaphore
-  /** The same for large pieces, and all but the first of a chunk: a short read does not wait behind long ones. The largest take two. */
+  /** The same for all but the first piece of a chunk: a short read does not wait behind long ones. */
   readonly bulk: Semaphore
   /** Memory that may hold anything. */
   readonly scratch: (bytes: number) => Uint8Array
@@ -117,57 +114,38 @@ export class ExtentReader implements ChunkReader {
     this.#end = range.end
   }
 
-  next(room: number = limits.frameBytes, unhurried = false): Promise<Uint8Array | undefined> {
+  next(room: number = limits.frameBytes): Promise<Uint8Array | undefined> {
     const { obstacle } = this.#parts.gate
     if (obstacle !== undefined) return Promise.reject(obstacle)
-    if (this.#pieces.length === 0) this.#start(room, unhurried)
+    if (this.#pieces.length === 0) this.#start(room)
     return this.#pieces.shift() ?? Promise.resolve(undefined)
   }
 
-  /** Starts the reads of the next `room` bytes. */
-  #start(room: number, unhurried: boolean): void {
+  /** Starts the reads of the next `room` bytes: the first piece, then the others from the last one on. */
+  #start(room: number): void {
+    if (this.#closed) return
     const first = this.#at
-    if (this.#closed || first === this.#end) return
-    const end = Math.min(first + Math.ceil(Math.max(room, 1) / limits.frameBytes) * limits.frameBytes, this.#end)
-    this.#at = end
-    const isDirect = this.#parts.directScratch !== undefined && this.#held.file.readDirect !== undefined
-    if (!isDirect) this.#startBackwards(first, end)
-    else if (!unhurried && this.#parts.permits.isIdle) this.#startInTurn(first, end)
-    else this.#pieces[0] = this.#read(first, end, end - first > limits.frameBytes)
-    // They may fail with nobody waiting for them yet; who waits then sees the failure all the same.
-    for (let piece = 1; piece < this.#pieces.length; piece++) this.#pieces[piece]?.catch(() => undefined)
-  }
-
-  /** The first piece, then the others from the last one on. */
-  #startBackwards(first: number, end: number): void {
-    this.#pieces[0] = this.#read(first, Math.min(first + limits.frameBytes, end), false)
-    for (let piece = Math.ceil((end - first) / limits.frameBytes) - 1; piece > 0; piece--) {
+    const count = Math.ceil(Math.min(this.#end - first, Math.max(room, 1)) / limits.frameBytes)
+    if (count === 0) return
+    this.#pieces[0] = this.#read(first, Math.min(first + limits.frameBytes, this.#end), false)
+    for (let piece = count - 1; piece > 0; piece--) {
       const from = first + piece * limits.frameBytes
-      this.#pieces[piece] = this.#read(from, Math.min(from + limits.frameBytes, end), true)
+      const read = this.#read(from, Math.min(from + limits.frameBytes, this.#end), true)
+      // It may fail with nobody waiting for it yet; who waits then sees the failure all the same.
+      read.catch(() => undefined)
+      this.#pieces[piece] = read
     }
-  }
-
-  /** Each when the one before has come: a disk that is asked for all at once may answer all at once. */
-  #startInTurn(first: number, end: number): void {
-    for (let from = first; from < end; from += lonePieceBytes) {
-      const read = (): Promise<Uint8Array> => this.#read(from, Math.min(from + lonePieceBytes, end), from > first)
-      this.#pieces.push(this.#pieces.at(-1)?.then(read) ?? read())
-    }
-  }
-
-  #checkOpen(): void {
-    if (this.#closed) throw new StoreError('CANCELLED', `read chunk ${formatChunkId(this.#id)}: nobody waits for it`)
+    this.#at = Math.min(first + count * limits.frameBytes, this.#end)
   }
 
   async #read(from: number, to: number, isBulk: boolean): Promise<Uint8Array> {
-    this.#checkOpen()
     this.#reading++
-    const releaseBulk = isBulk ? await this.#parts.bulk.acquire(to - from > lonePieceBytes ? 2 : 1) : undefined
+    const releaseBulk = isBulk ? await this.#parts.bulk.acquire() : undefined
     const release = this.#parts.permits.tryAcquire() ?? (await this.#parts.permits.acquire())
     try {
       // Its file may be closed by now.
       this.#parts.gate.check()
-      this.#checkOpen()
+      if (this.#closed) throw new StoreError('CANCELLED', `read chunk ${formatChunkId(this.#id)}: nobody waits for it`)
       const { file } = this.#held
       const { payload } = this.#record.location
       const sectors = file.readDirect === undefined ? undefined : this.#parts.directScratch?.(alignUp(to - from))

@@ -8,7 +8,7 @@ import type { Clock } from '../../../../src/ports/clock.ts'
 import type { ExtentFile } from '../../../../src/ports/extents.ts'
 import { openDisk } from '../../../../src/services/storage/engine/open.ts'
 import type { DiskOptions } from '../../../../src/services/storage/engine/types.ts'
-import type { ChunkReader, DiskEngine } from '../../../../src/services/storage/types.ts'
+import type { DiskEngine } from '../../../../src/services/storage/types.ts'
 import { ManualClock } from '../../../support/manual-clock.ts'
 import { content, get, put } from '../../../support/disk-world.ts'
 import { realDeps } from '../../../support/real-engine.ts'
@@ -82,55 +82,6 @@ describe('disk engine on the real file system', () => {
     expect(await cachedOf(1, large)).to.equal(deps.extents.mode === 'direct' ? 0 : large)
     expect(await cachedOf(1, large)).to.equal(large)
     expect(await cachedOf(2, 100_000)).to.equal(100_000)
-  })
-
-  describe('the first read of a large chunk', () => {
-    const size = 4 * MiB - 1234
-
-    /** A disk with the chunks 1 and 2, and the most reads past the page cache that it had under way at once. */
-    async function watched() {
-      const deps = await realDeps(directory)
-      const reads = { now: 0, most: 0 }
-      const open = async (number: number): Promise<ExtentFile> => {
-        const file = await deps.extents.open(number)
-        // Where the filesystem cannot, this stands in for it.
-        const read = (file.readDirect ?? file.read).bind(file)
-        const readDirect = (into: Uint8Array, offset: number): Promise<number> => {
-          reads.most = Math.max(reads.most, ++reads.now)
-          return read(into, offset).finally(() => reads.now--)
-        }
-        return Object.assign(file, { readDirect })
-      }
-      const extents = { directScratch: (bytes: number) => new Uint8Array(bytes), ...deps.extents, open }
-      const disk = await openDisk({ ...deps, extents }, { path: directory, extentBytes: 32 * MiB, reserveBytes: 0 })
-      opened.push(disk)
-      for (const id of [1, 2]) await put(disk, id, content(id, size))
-      return { disk, reads }
-    }
-
-    async function sizesOf(reader: ChunkReader, id: number, room: number, unhurried = false): Promise<number[]> {
-      const pieces: Uint8Array[] = []
-      for (let piece = await reader.next(room, unhurried); piece; piece = await reader.next(room, unhurried)) {
-        pieces.push(piece)
-      }
-      reader.close()
-      expect(Buffer.compare(Buffer.concat(pieces), content(id, size))).to.equal(0)
-      return pieces.map(({ length }) => length)
-    }
-
-    it('comes a MiB after the other from an idle disk, and in one piece from a busy one', async () => {
-      const { disk, reads } = await watched()
-      const [first, second] = [await disk.openRead(1, 0, 0), await disk.openRead(2, 0, 0)]
-      const sizes = await Promise.all([sizesOf(first, 1, size), sizesOf(second, 2, size)])
-      expect(sizes).to.deep.equal([[MiB, MiB, MiB, MiB - 1234], [size]])
-      expect(reads.most).to.equal(2)
-    })
-
-    it('is one piece for a repair, but never more than there is room for', async () => {
-      const { disk } = await watched()
-      expect(await sizesOf(await disk.openRead(1, 0, 0), 1, size, true)).to.deep.equal([size])
-      expect(await sizesOf(await disk.openRead(2, 0, 0), 2, 2 * MiB, true)).to.deep.equal([2 * MiB, 2 * MiB - 1234])
-    })
   })
 
   it('rolls over extents, deletes, and uses emptied ones again', async () => {

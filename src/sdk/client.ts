@@ -41,7 +41,7 @@ const MiB = 1024 * 1024
  * with 48 MiB a 5 GiB put peaked at 318 MiB resident, with 24 MiB it stays below 200 at the same rate.
  */
 const uploadBytesMax = 24 * MiB
-/** Sixteen chunks: with twelve, gets of 4 MiB at 16 in flight were a fifth slower. One read alone takes less (download.ts). */
+/** Sixteen chunks: gets beyond the budget go on in small parts. One read alone takes less (download.ts). */
 const downloadBytesMax = 64 * MiB
 const releaseMs = 1_000
 

@@ -121,10 +121,11 @@ export function whyChunk(term: Term, topology: Topology, repair: Repair, chunk: 
   const place = repair.queue.get(chunk)
   const failures = repair.failuresOf(chunk)
   const ahead = place?.at === 'ready' ? repair.queue.ahead(chunk) : 0
-  const held = need === 'lost' ? undefined : holdOf(repair, place)
+  const held = need === 'lost' ? holdOfLost(repair, replicas) : holdOf(repair, place)
   const startsMs = Math.max(place?.item.readyMs ?? 0, held?.untilMs ?? 0)
   const readyInMs = place?.at === 'waiting' ? Math.max(0, Math.ceil(startsMs - term.nowMs())) : 0
-  const summary = need === 'lost' ? lostSummary(replicas, topology) : summaryOf(need, place, held, ahead, readyInMs)
+  const summary =
+    need === 'lost' ? lostSummary(replicas, topology, held) : summaryOf(need, place, held, ahead, readyInMs)
   return {
     worth: replicas.map((replica) => ({
       disk: replica.disk,
@@ -151,9 +152,17 @@ function stateOf(place: Place): { readonly state: string; readonly reason: strin
   return { state: 'parked', reason: at }
 }
 
-function lostSummary(replicas: readonly ReplicaRecord[], topology: Topology): string {
+function lostSummary(replicas: readonly ReplicaRecord[], topology: Topology, held: ActiveHold | undefined): string {
+  if (held !== undefined)
+    return `no copy counts now, and none is made of what is good in those that are left: ${held.reason}`
   if (mayReturn(replicas, topology)) return 'no copy counts now: it is back as soon as one of its disks is'
   return 'no disk has a good copy any more: put the object again, from wherever else it is'
+}
+
+/** What keeps a copy from being made of bad ones and of those that were given up. */
+function holdOfLost({ holds }: Repair, replicas: readonly ReplicaRecord[]): ActiveHold | undefined {
+  if (!replicas.some(({ state }) => state === 'corrupt' || state === 'deleting')) return undefined
+  return holds.active.find((hold) => concernsClass(hold, 'last-copy'))
 }
 
 /** What keeps a chunk from being copied for longer than it waits anyway. */

@@ -289,6 +289,7 @@ export class Repair {
     this.budget.set(preset, rateMax)
     this.queue.heldFrom = this.holds.from
     this.queue.wake('budget')
+    this.#ruined.wake()
     this.schedule()
   }
 

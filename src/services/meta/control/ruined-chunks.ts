@@ -4,7 +4,7 @@
  *
  * Such an order names these copies as sources, and first those that were given up, which are good as a rule. It is given again later and
  * later, for a block may be bad everywhere, a node away, or too old to give what is in quarantine; and soon when there is news of the
- * chunk, or of one of its disks, or when no disk took a copy and there may be one now.
+ * chunk, or of one of its disks, or when no disk took a copy, or a pause held it, and that may be over.
  * Bounded: what finds no room is looked at when its disks are walked again.
  */
 
@@ -37,7 +37,7 @@ export class RuinedChunks {
   readonly #copies: RepairCopies
   readonly #isPaused: () => boolean
   readonly #waiting = new IndexedHeap<ChunkId, Waiting>((a, b) => a.dueMs - b.dueMs)
-  /** No disk took a copy of these. */
+  /** No disk took a copy of these, or none was asked to because of a pause. */
   readonly #placeless = new Set<ChunkId>()
   readonly #pump: Pump
   readonly #alarm: Alarm

@@ -57,6 +57,18 @@ describe('controllers: a chunk of which every copy is bad', () => {
     await world.until('made', async () => (await world.copiesOf(chunk)).includes('s3'), 10_000)
   })
 
+  it('says that a pause holds it, and is made as soon as that ends', async () => {
+    world = await ControlWorld.make(['a', 'b', 'c'], {}, 2)
+    for (const node of world.nodes) node.mends = true
+    await world.propose({ kind: 'pauseRepair', forMs: 3_600_000, all: true })
+    await spoil(3)
+    await world.advance(120_000)
+    expect(copies()).to.equal(0)
+    expect((await why()).summary).to.contain('an operator paused all repair')
+    await world.propose({ kind: 'resumeRepair' })
+    await world.until('made', async () => (await world.copiesOf(chunk)).length > 0, 5_000)
+  })
+
   it('is tried less and less often while a block is bad everywhere, and at once when a disk comes back', async () => {
     world = await ControlWorld.make(['a', 'b', 'c'])
     await spoil(3)

@@ -40,7 +40,7 @@ export interface SessionOwner {
   /** True while there are findings that meta was not told on this stream. */
   readonly unsent: boolean
   /** A copy of the chunk was made on the disk. */
-  copied(disk: string, chunk: number): void
+  copied(disk: string, chunk: number, isLate: boolean): void
   /** A heartbeat was answered; `meta`: where the meta nodes are. */
   acknowledged(sequence: number, meta: readonly string[]): void
   /** A fence below the highest seen. */
@@ -93,7 +93,7 @@ export class Session {
       result: (result) => this.#send({ result }),
       report: (report) => this.#send({ report }),
       drained: () => (this.#over ? Promise.resolve() : new Promise((resolve) => this.#drained.push(resolve))),
-      copied: ({ engine }, chunk) => owner.copied(engine.id, chunk),
+      copied: ({ engine }, chunk, isLate) => owner.copied(engine.id, chunk, isLate),
     })
     this.#timer = env.clock.after(registerMs, () =>
       this.#drop(new StoreError('TIMEOUT', `register at ${address}: no answer within ${registerMs} ms`)),

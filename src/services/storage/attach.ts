@@ -240,8 +240,8 @@ export class Attach implements SessionOwner {
     return { sequence, message }
   }
 
-  copied(disk: string, chunk: number): void {
-    this.#findings.copied(disk, chunk, this.#env.clock.monotonicMs())
+  copied(disk: string, chunk: number, isLate: boolean): void {
+    this.#findings.copied(disk, chunk, this.#env.clock.monotonicMs(), isLate)
   }
 
   acknowledged(sequence: number, meta: readonly string[]): void {

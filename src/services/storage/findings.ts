@@ -44,8 +44,8 @@ export class Findings {
   readonly #compared = new Map<string, number>()
   /** When the last copy was made, by disk. */
   readonly #copiedMs = new Map<string, number>()
-  /** Disks with copies that the last leader may not have come to commit: no other would know of them. */
-  #unsure = new Set<string>()
+  /** Disks with copies that no leader may have come to commit, and how often that was so since the last one went. */
+  #unsure = new Map<string, number>()
 
   add(entry: Finding): void {
     const { id } = entry.slot.engine
@@ -55,9 +55,13 @@ export class Findings {
     else this.#pending.set(key, { entry, sentIn: undefined })
   }
 
-  /** An intact copy was made. Where it took the place of a bad replica the finding, told now, would be taken for one of the copy. */
-  copied(disk: string, chunk: ChunkId, nowMs: number): void {
+  /**
+   * An intact copy was made; `isLate`: when nobody waited for it any more. Where it took the place of a bad replica the finding,
+   * told now, would be taken for one of the copy.
+   */
+  copied(disk: string, chunk: ChunkId, nowMs: number, isLate = false): void {
     this.#copiedMs.set(disk, nowMs)
+    if (isLate) this.#unsure.set(disk, (this.#unsure.get(disk) ?? 0) + 1)
     this.#pending.delete(`${disk}/${chunk}`)
   }
 
@@ -74,7 +78,7 @@ export class Findings {
     const isAwaited = [...this.#pending.values()].some(({ entry }) => entry.slot.engine.id === disk)
     const told = isAwaited ? (this.#compared.get(disk) ?? 0) : wanted
     this.#compared.set(disk, told)
-    return told + this.#droppedOf(disk) + Number(this.#unsure.has(disk))
+    return told + this.#droppedOf(disk) + (this.#unsure.get(disk) ?? 0)
   }
 
   /** What the heartbeat `sequence` shall carry, oldest first. */
@@ -109,7 +113,7 @@ export class Findings {
   detach(nowMs: number, wasRegistered: boolean): void {
     if (wasRegistered) {
       const lately = [...this.#copiedMs].filter(([, atMs]) => nowMs - atMs < copiedLatelyMs)
-      this.#unsure = new Set(lately.map(([disk]) => disk))
+      this.#unsure = new Map(lately.map(([disk]) => [disk, 1]))
     }
     for (const pending of this.#pending.values()) pending.sentIn = undefined
   }

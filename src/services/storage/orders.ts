@@ -29,8 +29,8 @@ export interface OrderReplies {
   /** False: wait for `drained` before the next page. */
   report(report: holdfast.v1.RangeReport.$Properties): boolean
   drained(): Promise<void>
-  /** A copy of the chunk was made on the disk; told before its result. */
-  copied(slot: DiskSlot, chunk: ChunkId): void
+  /** A copy of the chunk was made on the disk; told before its result. `isLate`: after its deadline, or after the stream. */
+  copied(slot: DiskSlot, chunk: ChunkId, isLate: boolean): void
 }
 
 const queueMax = 1024
@@ -266,7 +266,7 @@ export class Orders {
     }
     const parts = { env: this.#env, engine: slot.engine, streams: this.#streams }
     const { bytes, source, without } = await copyChunk(parts, copy, signal)
-    this.#replies.copied(slot, copy.chunk)
+    this.#replies.copied(slot, copy.chunk, signal.aborted)
     return { bytes, source, ids: without }
   }
 }

@@ -27,7 +27,8 @@ describe('storage node: findings', () => {
     expect(asked()).to.deep.equal([0, 0])
   })
 
-  it('are told no more once a copy took the place of the bad replica', async () => {
+  /** A node with one disk, attached to a leader. What it is to copy is there already, as soon as `verify` says so. */
+  async function attached(verify: DiskEngine['verify']) {
     const clock = new ManualClock()
     const meta = new MetaLine()
     const entropy = { bytes: (length: number) => new Uint8Array(length), unit: () => 0 }
@@ -38,9 +39,8 @@ describe('storage node: findings', () => {
       onCorrupt: (handler) => (found = handler),
       onFailed: () => undefined,
       adopt: async () => undefined,
-      // The copy is there already, so that none has to be fetched.
       missing: async () => [],
-      verify: async () => 'intact',
+      verify,
     }
     const disks = new Disks([engine], clock, silentLog, 5000, () => undefined)
     const attach = new Attach(env, disks, {
@@ -54,10 +54,31 @@ describe('storage node: findings', () => {
       clients: new ClientLoad(env, () => 0),
       onFatal: () => undefined,
     })
-    const told = (): number[] | undefined => meta.sent.at(-1)?.heartbeat?.corrupt?.map(({ chunk }) => chunk ?? 0)
     attach.start()
     meta.register([engine.id])
     await turn()
+    return { clock, meta, found }
+  }
+
+  it('have a disk compared on which a copy landed when nobody waited for it any more', async () => {
+    let land = (): void => undefined
+    const { clock, meta } = await attached(() => new Promise((resolve) => (land = () => resolve('intact'))))
+    const askedAfter = async (chunk: number, ms: number): Promise<unknown> => {
+      const copy = { disk: 1, chunk, length: 1000, root: new Uint8Array(8), sources: [], replace: false }
+      meta.say({ term: 1, order: chunk, deadlineMs: 200, copy })
+      await turn()
+      clock.advance(ms)
+      land()
+      await turn()
+      clock.advance(500)
+      return meta.sent.at(-1)?.heartbeat?.disks?.[0]?.unnamedLosses
+    }
+    expect([await askedAfter(1, 100), await askedAfter(2, 300), await askedAfter(3, 300)]).to.deep.equal([0, 1, 2])
+  })
+
+  it('are told no more once a copy took the place of the bad replica', async () => {
+    const { clock, meta, found } = await attached(async () => 'intact')
+    const told = (): number[] | undefined => meta.sent.at(-1)?.heartbeat?.corrupt?.map(({ chunk }) => chunk ?? 0)
     for (const chunk of [82, 83]) found(chunk, 'block 0 does not match its checksum')
     clock.advance(500)
     expect(told()).to.deep.equal([82, 83])

@@ -37,7 +37,8 @@ const putTries = 3
 const chargeMin = 16 * 1024
 /**
  * Bytes that the caller holds anyway count so much. They cost the client no memory, and more of them share a sync; all of the
- * budget is then still less than a disk has room for (engine/disk.ts).
+ * budget is then still less than a disk has room for (engine/disk.ts). Only where all copies are waited for: else more chunks could
+ * be late at once than there is room for stragglers, and would be left to repair.
  */
 const heldByCallerPart = 1 / 2
 
@@ -178,7 +179,7 @@ export class Upload {
     const source = openBody(body, this.#deps.pool, this.#deps.chunkBytes, size)
     let failure: Error | undefined
     try {
-      await this.#storeAll(source, isInMemory(body) ? heldByCallerPart : 1)
+      await this.#storeAll(source, isInMemory(body) && this.#options.concern === 'all' ? heldByCallerPart : 1)
     } catch (error) {
       failure = error as Error
       throw error

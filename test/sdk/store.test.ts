@@ -141,8 +141,8 @@ describe('store over a fake cluster', () => {
       expect(Math.max(...cluster.storage.map((node) => node.inFlightPeak))).to.be.at.most(48 * MiB)
     })
 
-    it('has twice as many bytes on their way when the caller holds them anyway', async () => {
-      const onTheirWay = async (body: Body): Promise<number> => {
+    it('has twice as many bytes on their way when the caller holds them anyway and no copy can straggle', async () => {
+      const onTheirWay = async (body: Body, write: 'all' | 'quorum'): Promise<number> => {
         const stop = new AbortController()
         const asked = new Set<number>()
         const hang = (id: number): 'hang' => {
@@ -150,14 +150,15 @@ describe('store over a fake cluster', () => {
           return 'hang'
         }
         for (const node of cluster.storage) node.onPut = hang
-        const putting = store.put('photos', 'big', body, { signal: stop.signal }).catch(() => undefined)
+        const putting = store.put('photos', 'big', body, { write, signal: stop.signal }).catch(() => undefined)
         await turns(200)
         stop.abort()
         await putting
         return asked.size * 4
       }
       const bytes = new Uint8Array(64 * MiB)
-      expect([await onTheirWay([bytes]), await onTheirWay(bytes)]).to.deep.equal([24, 48])
+      expect([await onTheirWay([bytes], 'all'), await onTheirWay(bytes, 'all')]).to.deep.equal([24, 48])
+      expect(await onTheirWay(bytes, 'quorum')).to.equal(24)
     })
 
     it('gives everything up when it is aborted: nothing visible, the lease given back', async () => {

@@ -41,6 +41,11 @@ export class Semaphore {
     return this.#waiters.length
   }
 
+  /** Nobody holds a permit. */
+  get isIdle(): boolean {
+    return this.#left === this.#total
+  }
+
   /** One permit at once, or undefined when none is free or others wait. */
   tryAcquire(): Release | undefined {
     return this.#waiters.length === 0 && this.#left > 0 ? this.#take(1) : undefined

@@ -5,6 +5,7 @@
 
 import { Line } from '../../base/line.ts'
 import { StoreError } from '../../model/errors.ts'
+import { limits } from '../../model/limits.ts'
 
 /** Puts and gets of all clients; each costs a few hundred bytes to a few KiB beside its content. */
 const operationsMax = 8192
@@ -12,6 +13,8 @@ const operationsMax = 8192
 const waitingBytesMax = 32 * 1024 * 1024
 /** Bytes read for clients that have not taken them yet: what thousands of them can make a node hold by not reading. */
 const sendingBytesMax = 128 * 1024 * 1024
+/** Beside them, for short reads alone. */
+const shortRoomBytes = 8 * 1024 * 1024
 /** Nobody got room on a disk for so long: to wait on would hold up whatever else the client asks of this node. */
 const stuckMs = 2000
 /** Chunks of which so much came lately are on their way: their room will be free soon. */
@@ -48,39 +51,51 @@ interface Waiter {
   readonly admit: () => void
 }
 
-/** A bound on bytes that one waits for, first come first served. Whoever gives up still gets its turn, and gives it back. */
-export class SendRoom {
-  readonly #bound: Bound
-  readonly #waiters = new Line<Waiter>()
-  readonly #plenty: number
+/** True for a read of a block, or of as much across two: it waits behind no long one. */
+export function isShortRead(bytes: number): boolean {
+  return bytes <= 2 * limits.blockBytes
+}
 
-  constructor(bytesMax: number = sendingBytesMax) {
-    this.#bound = new Bound(bytesMax)
-    this.#plenty = bytesMax / 2
-  }
+/**
+ * A bound on bytes that one waits for, first come first served. Short reads come before the others and have some room that those do not
+ * get. Whoever gives up still gets its turn, and gives it back.
+ */
+export class SendRoom {
+  readonly #bound = new Bound(sendingBytesMax + shortRoomBytes)
+  readonly #short = new Line<Waiter>()
+  readonly #long = new Line<Waiter>()
 
   /** False when half of it is taken: then nobody should take more than he needs to get on. */
   get isPlenty(): boolean {
-    return this.#bound.left >= this.#plenty
+    return this.#bound.left >= sendingBytesMax / 2 + shortRoomBytes
   }
 
   /** True while somebody waits: who holds room and does nothing with it is in the way. */
   get isCrowded(): boolean {
-    return this.#waiters.length > 0
+    return this.#short.length + this.#long.length > 0
   }
 
   /** Takes `bytes`, now (undefined) or when the promise resolves. */
-  take(bytes: number): Promise<void> | undefined {
-    if (this.#waiters.length === 0 && this.#bound.take(bytes)) return undefined
-    return new Promise((resolve) => void this.#waiters.push({ bytes, admit: resolve }))
+  take(bytes: number, isShort: boolean): Promise<void> | undefined {
+    const line = isShort ? this.#short : this.#long
+    if (line.length === 0 && this.#tryTake(bytes, line)) return undefined
+    return new Promise((resolve) => void line.push({ bytes, admit: resolve }))
   }
 
   giveBack(bytes: number): void {
     this.#bound.giveBack(bytes)
-    for (let next = this.#waiters.peek(); next !== undefined && this.#bound.take(next.bytes); ) {
-      this.#waiters.shift()
+    this.#admit(this.#short)
+    this.#admit(this.#long)
+  }
+
+  #tryTake(bytes: number, line: Line<Waiter>): boolean {
+    return (line === this.#short || this.#bound.left - bytes >= shortRoomBytes) && this.#bound.take(bytes)
+  }
+
+  #admit(line: Line<Waiter>): void {
+    for (let next = line.peek(); next !== undefined && this.#tryTake(next.bytes, line); next = line.peek()) {
+      line.shift()
       next.admit()
-      next = this.#waiters.peek()
     }
   }
 }

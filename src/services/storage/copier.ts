@@ -128,6 +128,7 @@ class Pull {
       blockSums,
       root: order.root,
       replace: order.replace,
+      unhurried: true,
     }
     // Room for the chunk is waited for here; the source is no longer the one that is quiet.
     this.#stream.pause()

@@ -19,6 +19,8 @@ import type { ChunkReader, DiskEngine } from './types.ts'
 
 /** Pieces read from one disk at once, for all streams. */
 const readsMax = 16
+/** The same for short reads, which so never wait for those that hold their turn while there is no room to send. */
+const shortReadsMax = 32
 /** Chunks looked up on one disk at once. More than clients can wait for: those of a disk that hangs stay when nobody does. */
 const lookupsMax = 8192
 
@@ -32,6 +34,7 @@ export interface DiskSlot {
   /** Set when meta does not take it as a new disk: why. It is none of the node's then. */
   refused: string | undefined
   readonly reads: Semaphore
+  readonly shortReads: Semaphore
   readonly lookups: Bound
   /** What is being deleted, by whatever leader's order: no copy of it counts before that has ended. */
   readonly deleting: Set<ReadonlySet<ChunkId>>
@@ -100,6 +103,7 @@ export class Disks {
       failed: false,
       refused: undefined,
       reads: new Semaphore(readsMax),
+      shortReads: new Semaphore(shortReadsMax),
       lookups: new Bound(lookupsMax),
       deleting: new Set(),
       room: new RoomWatch(),

@@ -20,7 +20,7 @@ import { storageMethods } from '../../wire/methods.ts'
 import { beginSpan, failSpan, type Traced } from '../request-span.ts'
 import { Attach } from './attach.ts'
 import { ClientLoad } from './client-load.ts'
-import { Admission, noMoreStreams, overloaded } from './bounds.ts'
+import { Admission, isShortRead, noMoreStreams, overloaded } from './bounds.ts'
 import { serveChunkStream } from './chunk-stream.ts'
 import { type DiskFault, Disks, type OpenedDisks } from './disks.ts'
 import { HealthCheck, type HealthCheckOptions } from './health-check.ts'
@@ -253,10 +253,11 @@ class StorageNodeService implements StorageNode {
     const { sending } = this.#admission
     try {
       // The turn at the disk comes first: who waits for one that hangs holds no room that others need.
-      const release = await slot.reads.acquire(1, signal)
+      const isShort = isShortRead(reader.bytes)
+      const release = await (isShort ? slot.shortReads : slot.reads).acquire(1, signal)
       const room = Math.min(limits.unaryChunkBytesMax, reader.bytes)
       try {
-        await sending.take(room)
+        await sending.take(room, isShort)
         return await readWhole(reader).finally(() => sending.giveBack(room))
       } finally {
         release()

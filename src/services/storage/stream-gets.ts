@@ -3,7 +3,7 @@
  *
  * Bounded by the room for bytes on their way out that all streams of the node share: more of a chunk is read only when the
  * stream takes more, one of few read slots of the disk is free, and there is room for it. Gets of one disk never wait for
- * those of another: it may hang.
+ * those of another: it may hang. Nor do short ones wait for long ones, whose clients may read nothing.
  *
  * Invariant: the room that was taken is given back as the client takes the bytes, as the get ends, or with the stream.
  */
@@ -15,14 +15,16 @@ import type { Clock } from '../../ports/clock.ts'
 import { pieceMemory } from '../../wire/byte-pool.ts'
 import { chunkId, safeCounter } from '../../wire/checks.ts'
 import type { holdfast } from '../../wire/messages.ts'
-import type { Admission } from './bounds.ts'
+import { type Admission, isShortRead } from './bounds.ts'
 import type { ClientLoad } from './client-load.ts'
 import type { Disks, DiskSlot } from './disks.ts'
 import type { Get } from './operations.ts'
 import type { ChunkReader } from './types.ts'
 
-/** Gets of one stream and disk that deliver at once; the rest wait in order. */
+/** Gets of one stream and disk that deliver at once, long ones and short ones each; the rest wait in order. */
 const activeMax = 4
+/** Short ones while the node has plenty of room: what is asked together is then looked up and answered together. */
+const shortActiveMax = 32
 /** Bytes of a chunk that are read at once while the node has plenty of room for them; else piece by piece. */
 const readBytesMax = limits.chunkBytesDefault
 /** A client that takes nothing for so long is cut off when others wait for the room that its bytes take. */
@@ -49,7 +51,8 @@ export class StreamGets {
   readonly #host: GetsHost
   readonly #queued: { readonly request: number; readonly get: Get }[] = []
   /** Gets that deliver, by the disk that was asked for. */
-  readonly #active = new Map<DiskNumber, number>()
+  readonly #long = new Map<DiskNumber, number>()
+  readonly #short = new Map<DiskNumber, number>()
   /** Bytes on their way out, and when the client last took some. */
   #sendingBytes = 0
   #takenMs = 0
@@ -78,22 +81,25 @@ export class StreamGets {
   }
 
   #startQueued(): void {
+    const shortMax = this.#host.admission.sending.isPlenty ? shortActiveMax : activeMax
     for (let at = 0; at < this.#queued.length; ) {
       const { request, get } = this.#queued[at] as { request: number; get: Get }
-      const { disk } = get.message
-      const active = this.#active.get(disk) ?? 0
-      if (!get.over && active >= activeMax) {
+      const { disk, length } = get.message
+      const isShort = length > 0 && length <= limits.blockBytes
+      const counts = isShort ? this.#short : this.#long
+      const active = counts.get(disk) ?? 0
+      if (!get.over && active >= (isShort ? shortMax : activeMax)) {
         at++
         continue
       }
       this.#queued.splice(at, 1)
       if (get.over) continue
-      this.#active.set(disk, active + 1)
-      this.#start(request, get)
+      counts.set(disk, active + 1)
+      this.#start(request, get, counts)
     }
   }
 
-  #start(request: number, get: Get): void {
+  #start(request: number, get: Get, counts: Map<DiskNumber, number>): void {
     const { disk } = get.message
     this.#deliver(request, get)
       .then(
@@ -106,9 +112,9 @@ export class StreamGets {
         },
       )
       .then(() => {
-        const active = (this.#active.get(disk) ?? 1) - 1
-        if (active > 0) this.#active.set(disk, active)
-        else this.#active.delete(disk)
+        const active = (counts.get(disk) ?? 1) - 1
+        if (active > 0) counts.set(disk, active)
+        else counts.delete(disk)
         this.#startQueued()
       })
       .catch((error: unknown) => this.#host.broken(asStoreError(error, 'chunk stream')))
@@ -146,52 +152,76 @@ export class StreamGets {
         continue
       }
       const piece = await this.#nextPiece(get, reader, slot, left)
-      if (piece === undefined) return
-      const { length: room } = piece
+      if (piece === undefined || get.over) return
       const nowMs = this.#host.progress()
+      // Before anything is sent, which may end the stream.
+      get.room -= piece.length
+      if (this.#sendingBytes === 0) this.#takenMs = nowMs
+      this.#sendingBytes += piece.length
       if (left === reader.bytes) {
         if (!message.repair) this.#host.clients.get(nowMs - get.askedMs, reader.bytes, message.trace, message.id)
         // Announced only now, so that a short answer leaves in one piece.
         const { length, root, blockSums, offset, bytes } = reader
         this.#host.send({ request, getBegin: { length, root, blockSums, offset, bytes } })
       }
-      left -= room
-      get.room -= room
-      if (this.#sendingBytes === 0) this.#takenMs = nowMs
-      this.#sendingBytes += room
-      this.#host.send({ request, getData: { data: piece } }, () => {
-        pieceMemory.giveBack(piece)
-        this.#taken(room)
-      })
+      left -= piece.length
+      if (piece.length > limits.frameBytes) await this.#sendFrames(request, get, piece)
+      else this.#host.send({ request, getData: { data: piece } }, () => this.#taken(piece))
     }
   }
 
+  /** Sends a piece of several frames as the stream takes them. Its memory is in use until the last one that was sent is taken. */
+  async #sendFrames(request: number, get: Get, piece: Uint8Array): Promise<void> {
+    let users = 1
+    const leave = (): void => {
+      if (--users === 0) this.#taken(piece)
+    }
+    const sent = (): void => {
+      this.#takenMs = this.#host.progress()
+      leave()
+    }
+    for (let at = 0; at < piece.length && !get.over; ) {
+      const writable = this.#host.writable()
+      if (writable !== undefined) {
+        await writable
+        continue
+      }
+      const data = piece.subarray(at, at + limits.frameBytes)
+      at += data.length
+      users++
+      this.#host.send({ request, getData: { data } }, sent)
+    }
+    leave()
+  }
+
   /**
-   * The next piece, for which room was taken (`get.room`); undefined when the get is over. The turn at the disk comes first:
+   * The next piece, for which room was taken (`get.room`); undefined when the get ended before it was read. The turn at the disk comes first:
    * who waits for a disk that hangs holds no room that others need.
    */
   async #nextPiece(get: Get, reader: ChunkReader, slot: DiskSlot, left: number): Promise<Uint8Array | undefined> {
-    const release = await slot.reads.acquire()
+    const isShort = isShortRead(reader.bytes)
+    const turns = isShort ? slot.shortReads : slot.reads
+    const release = turns.tryAcquire() ?? (await turns.acquire())
     try {
       if (get.room === 0) {
         const { sending } = this.#host.admission
         const room = Math.min(left, sending.isPlenty ? readBytesMax : limits.frameBytes)
-        const turn = sending.take(room)
+        const turn = sending.take(room, isShort)
         if (turn !== undefined) await turn
         get.room = room
       }
-      const piece = get.over ? undefined : await reader.next(get.room)
-      return get.over ? undefined : piece
+      return get.over ? undefined : await reader.next(get.room, get.message.repair)
     } finally {
       release()
     }
   }
 
-  /** The client took bytes that had `room`. */
-  #taken(room: number): void {
+  /** The client took a piece, or all of it that it gets. */
+  #taken(piece: Uint8Array): void {
+    pieceMemory.giveBack(piece)
     if (this.#released) return
     this.#takenMs = this.#host.clock.monotonicMs()
-    this.#sendingBytes -= room
-    this.#host.admission.sending.giveBack(room)
+    this.#sendingBytes -= piece.length
+    this.#host.admission.sending.giveBack(piece.length)
   }
 }

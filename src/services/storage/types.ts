@@ -19,6 +19,8 @@ export interface PutRequest {
   readonly root?: Uint8Array
   /** Replace what is held under this id even if it is corrupt (repair). */
   readonly replace?: boolean
+  /** No client waits for it (repair): it is written in one piece when it is here, which costs the disk least. */
+  readonly unhurried?: boolean
 }
 
 export interface PutResult {
@@ -49,11 +51,11 @@ export interface ChunkReader {
   /** Bytes that `next` will give in all. */
   readonly bytes: number
   /**
-   * The next piece, at most limits.frameBytes, block-aligned except at the end; undefined after the last. Its memory may be
-   * given back to `pieceMemory`. `room` is looked at when all that was read has been given: bytes that may be read and held
-   * at once, one piece when it is left out.
+   * The next piece, block-aligned except at the end; undefined after the last. Its memory may be given back to `pieceMemory`.
+   * The arguments are looked at when all that was read has been given. `room`: bytes that may be read and held at once, in
+   * whole frames, one when it is left out. `unhurried`: no client waits for the first of them. A piece is a frame at most, or a whole chunk.
    */
-  next(room?: number): Promise<Uint8Array | undefined>
+  next(room?: number, unhurried?: boolean): Promise<Uint8Array | undefined>
   /** Must be called; lets the extent be recycled. */
   close(): void
 }

@@ -137,7 +137,7 @@ function readerOf(next: () => Promise<Uint8Array | undefined>) {
 }
 
 function wholeReader() {
-  const pieces = [new Uint8Array(1 << 20)]
+  const pieces = [new Uint8Array(1 << 19), new Uint8Array(1 << 19)]
   return Promise.resolve(readerOf(() => Promise.resolve(pieces.shift())))
 }
 
@@ -240,13 +240,30 @@ describe('a storage node under pressure', () => {
     for (let request = 1; request <= 200; request++) deaf.say({ request, get })
     await turns(500)
     const dataOf = ({ replies }: Line): number => replies.filter(({ getData }) => getData).length
-    expect(dataOf(deaf), 'no more is read for it').to.equal(128)
+    expect(dataOf(deaf), 'no more is read for it').to.equal(256)
     other.say({ request: 1, get })
     await turns(20)
     expect(dataOf(other)).to.equal(0)
     node.clock.advance(5_000)
     await turns(20)
-    expect([deaf.closed, other.closed, dataOf(other)]).to.deep.equal(['TIMEOUT', undefined, 1])
+    expect([deaf.closed, other.closed, dataOf(other)]).to.deep.equal(['TIMEOUT', undefined, 2])
+  })
+
+  it('answers a short read at once while clients that read nothing have all the room and all turns at the disk', async () => {
+    const short = { bytes: 4096, next: async () => new Uint8Array(4096), close: () => undefined }
+    const node = nodeOf(async (id) => (id === 2 ? short : wholeReader()))
+    for (let client = 0; client < 200; client++) {
+      const deaf = node.connect()
+      deaf.reads = false
+      for (let request = 1; request <= 4; request++)
+        deaf.say({ request, get: { id: 1, disk: 0, offset: 0, length: 0 } })
+    }
+    await turns(500)
+    const other = node.connect()
+    for (let request = 1; request <= 4; request++) other.say({ request, get: { id: 1, disk: 0, offset: 0, length: 0 } })
+    other.say({ request: 5, get: { id: 2, disk: 0, offset: 0, length: 4096 } })
+    await turns(20)
+    expect(other.replies.filter(({ getData }) => getData).map(({ request }) => request)).to.deep.equal([5])
   })
 
   /** What chunk streams on these disks need, with one bound on what they hold. */

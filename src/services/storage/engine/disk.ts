@@ -94,7 +94,8 @@ export class Disk implements DiskEngine {
     this.#room = new DiskRoom(options.path, parts, options.reserveBytes)
     const { clock, extents } = deps
     this.#reading = this.#readParts(extents.scratch ?? ((bytes) => new Uint8Array(bytes)))
-    this.#readingCold = { directScratch: extents.directScratch?.bind(extents), ...this.#reading }
+    const scratch = extents.directScratch?.bind(extents)
+    this.#readingCold = { direct: scratch && { clock, recent: this.#recent, scratch }, ...this.#reading }
     const shared = {
       path: options.path,
       deps,

@@ -94,7 +94,7 @@ export class SlotWriter implements ChunkWriter {
       at += piece.length
       if (this.#received === end) this.#hash(end)
     }
-    if (length <= limits.inlineBytesMax) return
+    if (length <= limits.inlineBytesMax || this.#request.unhurried === true) return
     this.#early ??= this.#parts.early(this.#slot.bytes)
     this.#early?.advance(sectorBytes + this.#received)
   }

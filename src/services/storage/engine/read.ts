@@ -1,10 +1,12 @@
 /**
- * One chunk on its way out, in pieces of up to limits.frameBytes, as many read at once as the caller has room for.
+ * One chunk on its way out, in pieces, of which as many are read at once as the caller has room for.
  *
  * Much of a chunk that nobody has asked for lately is read past the page cache: a repair or a pass over all objects then pushes nothing out of it,
- * and pays neither for its pages nor for the copy out of them.
+ * and pays neither for its pages nor for the copy out of them. All of such a chunk is one piece, which costs disk and processor least, but where
+ * a client waits for its first bytes and they would come much later so: on an idle disk, and on a slow one. What is wrong with a whole chunk
+ * is found out by reading it again in frames, so that the good ones before a bad one are given.
  *
- * Through the page cache pieces are not read in order. A system that sees a file read in order reads ahead in it, up to 8 MiB on some machines; behind a
+ * Other pieces have limits.frameBytes, and are not read in order. A system that sees a file read in order reads ahead in it, up to 8 MiB on some machines; behind a
  * chunk lies another one, which was most likely asked of another node. Reads in order were measured to cost 2.4 bytes from the
  * disk for each that was wanted, and to take a third longer.
  *
@@ -21,6 +23,7 @@ import { ioErrorClass } from '../../../core/health/disk.ts'
 import { StoreError } from '../../../model/errors.ts'
 import { type ChunkId, formatChunkId } from '../../../model/ids.ts'
 import { limits } from '../../../model/limits.ts'
+import type { Clock } from '../../../ports/clock.ts'
 import type { ChunkReader } from '../types.ts'
 import type { HeldExtent } from './extent-table.ts'
 import type { DiskGate } from './types.ts'
@@ -45,10 +48,26 @@ const coldBytesMin = 1024 * 1024
 /** Of such chunks at least so many are remembered, and at most twice as many: more than a page cache holds. */
 const rememberedMin = 32_768
 
+/** Read in one piece. Less is not: memory for a piece is a power of two, and a huge page more. */
+const wholeBytes = limits.chunkBytesDefault
+/** A disk is slow that takes longer for so many bytes: a client would ask another one meanwhile, and have both read them. */
+const wholeMsMax = 400
+
 /** Tells the first large read of a chunk from those that show it to be in demand. */
 export class RecentReads {
   #newer = new Set<ChunkId>()
   #older = new Set<ChunkId>()
+  #isQuick = false
+
+  /** True when the last read past the page cache was. */
+  get isQuick(): boolean {
+    return this.#isQuick
+  }
+
+  /** Such a read took so long. */
+  took(bytes: number, ms: number): void {
+    if (bytes >= limits.frameBytes) this.#isQuick = ms <= (wholeMsMax * bytes) / wholeBytes
+  }
 
   /** Notes a read of so many bytes. True when it is to go past the page cache. */
   isCold(id: ChunkId, bytes: number): boolean {
@@ -60,17 +79,24 @@ export class RecentReads {
   }
 }
 
+interface DirectParts {
+  readonly clock: Clock
+  readonly recent: RecentReads
+  /** Memory as such a read needs it. */
+  readonly scratch: (bytes: number) => Uint8Array
+}
+
 export interface ReadParts {
   readonly sum: Sum
   readonly gate: DiskGate
   /** Bounds reads that run at once, so that they do not keep the log's writes waiting. */
   readonly permits: Semaphore
-  /** The same for all but the first piece of a chunk: a short read does not wait behind long ones. */
+  /** The same for all but the first frame of a chunk: a short read does not wait behind long ones. A whole chunk takes two. */
   readonly bulk: Semaphore
   /** Memory that may hold anything. */
   readonly scratch: (bytes: number) => Uint8Array
-  /** The same for reads past the page cache; undefined: none are made. */
-  readonly directScratch?: ((bytes: number) => Uint8Array) | undefined
+  /** Undefined: no reads past the page cache are made. */
+  readonly direct?: DirectParts | undefined
   /** Intact bytes came from the disk. */
   onRead(bytes: number): void
   /** Deals with a replica that is not intact; resolves when it is no longer served. */
@@ -90,7 +116,7 @@ export class ExtentReader implements ChunkReader {
   readonly #end: number
   #at: number
   /** Read or being read, in order. */
-  #pieces: Promise<Uint8Array>[] = []
+  #pieces: Promise<Uint8Array | undefined>[] = []
   #reading = 0
   #closed = false
 
@@ -114,14 +140,32 @@ export class ExtentReader implements ChunkReader {
     this.#end = range.end
   }
 
-  next(room: number = limits.frameBytes): Promise<Uint8Array | undefined> {
+  next(room: number = limits.frameBytes, unhurried = false): Promise<Uint8Array | undefined> {
     const { obstacle } = this.#parts.gate
     if (obstacle !== undefined) return Promise.reject(obstacle)
+    if (this.#pieces.length === 0 && this.#isWhole(room, unhurried)) return this.#readWhole(room)
+    return this.#nextFrame(room)
+  }
+
+  #isWhole(room: number, unhurried: boolean): boolean {
+    const { direct, permits } = this.#parts
+    if (direct === undefined || this.#closed || Math.min(room, this.#end - this.#at) < wholeBytes) return false
+    return unhurried || (direct.recent.isQuick && !permits.isIdle)
+  }
+
+  async #readWhole(room: number): Promise<Uint8Array | undefined> {
+    const piece = await this.#read(this.#at, this.#at + wholeBytes, true)
+    if (piece === undefined) return this.#nextFrame(room)
+    this.#at += wholeBytes
+    return piece
+  }
+
+  #nextFrame(room: number): Promise<Uint8Array | undefined> {
     if (this.#pieces.length === 0) this.#start(room)
     return this.#pieces.shift() ?? Promise.resolve(undefined)
   }
 
-  /** Starts the reads of the next `room` bytes: the first piece, then the others from the last one on. */
+  /** Starts the reads of the next `room` bytes: the first frame, then the others from the last one on. */
   #start(room: number): void {
     if (this.#closed) return
     const first = this.#at
@@ -138,9 +182,12 @@ export class ExtentReader implements ChunkReader {
     this.#at = Math.min(first + count * limits.frameBytes, this.#end)
   }
 
-  async #read(from: number, to: number, isBulk: boolean): Promise<Uint8Array> {
+  /** Undefined: more than a frame, and not all of it is intact. */
+  async #read(from: number, to: number, isBulk: boolean): Promise<Uint8Array | undefined> {
     this.#reading++
-    const releaseBulk = isBulk ? await this.#parts.bulk.acquire() : undefined
+    const { direct } = this.#parts
+    const isWhole = to - from > limits.frameBytes
+    const releaseBulk = isBulk ? await this.#parts.bulk.acquire(isWhole ? 2 : 1) : undefined
     const release = this.#parts.permits.tryAcquire() ?? (await this.#parts.permits.acquire())
     try {
       // Its file may be closed by now.
@@ -148,8 +195,9 @@ export class ExtentReader implements ChunkReader {
       if (this.#closed) throw new StoreError('CANCELLED', `read chunk ${formatChunkId(this.#id)}: nobody waits for it`)
       const { file } = this.#held
       const { payload } = this.#record.location
-      const sectors = file.readDirect === undefined ? undefined : this.#parts.directScratch?.(alignUp(to - from))
+      const sectors = file.readDirect === undefined ? undefined : direct?.scratch(alignUp(to - from))
       const into = sectors?.subarray(0, to - from) ?? this.#parts.scratch(to - from)
+      const askedMs = direct?.clock.monotonicMs() ?? 0
       let finding: string | undefined
       try {
         const read = await ((sectors && file.readDirect?.(sectors, payload + from, payload)) ??
@@ -158,12 +206,14 @@ export class ExtentReader implements ChunkReader {
       } catch (error) {
         finding = this.#unreadable(from, error)
       }
+      direct?.recent.took(to - from, direct.clock.monotonicMs() - askedMs)
       // Not within `try`: what fails here says nothing about the disk.
       finding ??= this.#mismatch(into, from)
       if (finding === undefined) {
         this.#parts.onRead(into.length)
         return into
       }
+      if (isWhole) return undefined
       await this.#parts.onBad(this.#id, this.#record, finding)
       throw new StoreError('CORRUPT', `read chunk ${formatChunkId(this.#id)}: ${finding}; use another replica`)
     } finally {

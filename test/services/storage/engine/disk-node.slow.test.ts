@@ -4,11 +4,12 @@ import { expect } from 'chai'
 import { mkdtemp, open, readdir, rm, truncate } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { asStoreError } from '../../../../src/model/errors.ts'
 import type { Clock } from '../../../../src/ports/clock.ts'
 import type { ExtentFile } from '../../../../src/ports/extents.ts'
 import { openDisk } from '../../../../src/services/storage/engine/open.ts'
 import type { DiskOptions } from '../../../../src/services/storage/engine/types.ts'
-import type { DiskEngine } from '../../../../src/services/storage/types.ts'
+import type { ChunkReader, DiskEngine } from '../../../../src/services/storage/types.ts'
 import { ManualClock } from '../../../support/manual-clock.ts'
 import { content, get, put } from '../../../support/disk-world.ts'
 import { realDeps } from '../../../support/real-engine.ts'
@@ -59,7 +60,8 @@ describe('disk engine on the real file system', () => {
     const counting = (file: ExtentFile): ExtentFile => {
       const read = file.read.bind(file)
       file.read = (into, offset) => {
-        cachedBytes += into.length
+        // The header of the extent that is made ahead is read at any time.
+        if (offset > 0) cachedBytes += into.length
         return read(into, offset)
       }
       return file
@@ -82,6 +84,81 @@ describe('disk engine on the real file system', () => {
     expect(await cachedOf(1, large)).to.equal(deps.extents.mode === 'direct' ? 0 : large)
     expect(await cachedOf(1, large)).to.equal(large)
     expect(await cachedOf(2, 100_000)).to.equal(100_000)
+  })
+
+  describe('the first read of a whole chunk', () => {
+    const size = 4 * MiB
+    const frames = Array.from({ length: 8 }, () => size / 8)
+    const mark = Buffer.from('in the sixth frame')
+    const bytes = Buffer.alloc(size, content(1, 100_003))
+    mark.copy(bytes, (5 * size) / 8 + 100)
+
+    /** A disk with the chunks 1 to 5. Its reads past the page cache take `device.ms`, and give the mark wrong when it `isBad`. */
+    async function watched() {
+      const deps = await realDeps(directory)
+      const clock = new ManualClock()
+      const device = { ms: 0, isBad: false }
+      const open = async (number: number): Promise<ExtentFile> => {
+        const file = await deps.extents.open(number)
+        // Where the filesystem cannot, this stands in for it.
+        const read = (file.readDirect ?? file.read).bind(file)
+        const readDirect = async (into: Uint8Array, offset: number): Promise<number> => {
+          const count = await read(into, offset)
+          const at = device.isBad ? Buffer.from(into.buffer, into.byteOffset, into.length).indexOf(mark) : -1
+          if (at >= 0) into[at] = 0
+          clock.advance(device.ms)
+          return count
+        }
+        return Object.assign(file, { readDirect })
+      }
+      const extents = { directScratch: (bytes: number) => new Uint8Array(bytes), ...deps.extents, open }
+      const options = { path: directory, extentBytes: 32 * MiB, reserveBytes: 0 }
+      const disk = await openDisk({ ...deps, clock, extents }, options)
+      opened.push(disk)
+      for (let id = 1; id <= 5; id++) await put(disk, id, bytes)
+      return { disk, device }
+    }
+
+    /** Sizes of the pieces, and the code of what ended them. */
+    async function piecesOf(reader: ChunkReader, room: number, unhurried = false): Promise<(number | string)[]> {
+      const pieces: Uint8Array[] = []
+      const readAll = async (): Promise<void> => {
+        for (let piece = await reader.next(room, unhurried); piece; piece = await reader.next(room, unhurried)) {
+          pieces.push(piece)
+        }
+      }
+      const failure = await readAll().catch((error: unknown) => asStoreError(error, 'read').code)
+      reader.close()
+      const all = Buffer.concat(pieces)
+      expect(Buffer.compare(all, bytes.subarray(0, all.length))).to.equal(0)
+      return [...pieces.map(({ length }) => length), ...(failure === undefined ? [] : [failure])]
+    }
+
+    async function together(disk: DiskEngine, ids: readonly number[]): Promise<unknown> {
+      const readers = await Promise.all(ids.map((id) => disk.openRead(id, 0, 0)))
+      return Promise.all(readers.map((reader) => piecesOf(reader, size)))
+    }
+
+    it('comes in frames from an idle disk and from a slow one, and in one piece from one that is busy and quick', async () => {
+      const { disk, device } = await watched()
+      expect(await together(disk, [1])).to.deep.equal([frames])
+      device.ms = 500
+      expect(await together(disk, [2, 3])).to.deep.equal([frames, [size]])
+      expect(await together(disk, [4, 5])).to.deep.equal([frames, frames])
+    })
+
+    it('is one piece for a repair, but never more than there is room for', async () => {
+      const { disk } = await watched()
+      expect(await piecesOf(await disk.openRead(1, 0, 0), size, true)).to.deep.equal([size])
+      expect(await piecesOf(await disk.openRead(2, 0, 0), size / 2, true)).to.deep.equal(frames)
+    })
+
+    it('gives the good frames before a bad one', async () => {
+      const { disk, device } = await watched()
+      device.isBad = true
+      const pieces = await piecesOf(await disk.openRead(1, 0, 0), size, true)
+      expect(pieces).to.deep.equal([...frames.slice(0, 5), 'CORRUPT'])
+    })
   })
 
   it('rolls over extents, deletes, and uses emptied ones again', async () => {

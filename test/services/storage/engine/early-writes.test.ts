@@ -91,6 +91,18 @@ describe('disk engine, a large chunk on its way in', () => {
     await again.close()
   })
 
+  it('is written by one call when no client waits for it', async () => {
+    const world = new DiskWorld(1, { earlyBytes: 8192 })
+    const disk = await world.open()
+    await put(disk, 1, content(1, 100))
+    const before = world.faults.count('write')
+    const writer = await disk.beginPut({ id: 2, length: large, lease: 0, unhurried: true }, never)
+    writer.write(content(2, large))
+    await writer.commit()
+    expect(world.faults.count('write') - before).to.equal(1)
+    await disk.close()
+  })
+
   it('gives its place to what is stored before it, and is stored whole behind that', async () => {
     const world = new DiskWorld(1, { earlyBytes: 8192 })
     const disk = await world.open()

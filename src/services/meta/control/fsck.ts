@@ -38,7 +38,7 @@ const unheardRetryMs = 200
 /** Nodes that an error names. */
 const namedMax = 8
 
-type Problem = holdfast.v1.ChunkProblem.$Properties
+type Problem = holdfast.v1.ChunkProblem.$Properties & { readonly chunk: ChunkId }
 
 export interface FsckParts {
   readonly term: Term
@@ -98,7 +98,7 @@ export async function checkChunks(
   const held = page.filter(({ record }) => isHeld(record))
   const read = deep ? await readCopies(parts, held) : { copies: 0, bad: [], unread: 0 }
   const reply = { chunks: held.length, short: 0, lost: 0, ruined: 0, bytes: 0 }
-  const problems: Problem[] = deep ? [...knownBad(topology, held), ...read.bad] : []
+  const badCopies = deep ? [...knownBad(topology, held), ...read.bad] : []
   const bad = new Set(read.bad.map(({ chunk, disk }) => `${chunk}/${disk}`))
   const failures = await failuresFor(
     term,
@@ -111,8 +111,11 @@ export async function checkChunks(
     const counted = worth.counted.filter(({ disk }) => isGood(disk))
     return { chunk, record, counted, lost: counted.length === 0 && !worth.spared.some(isGood) }
   })
-  const gone = checked.filter(({ counted }) => counted.length === 0)
-  const discarded = await discardedOf(term.queries, gone)
+  const spoiled = new Set(badCopies.map(({ chunk }) => chunk))
+  const harmed = checked.filter(({ chunk, counted }) => counted.length === 0 || spoiled.has(chunk))
+  const discarded = await discardedOf(term.queries, harmed)
+  // Nobody misses these, and one of which all copies are bad would be named until its grace is over.
+  const problems = badCopies.filter(({ chunk }) => !discarded.has(chunk))
   for (const { chunk, record, counted, lost } of checked) {
     reply.bytes += record.length
     if (counted.length >= record.copies || discarded.has(chunk)) continue

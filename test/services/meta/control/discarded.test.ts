@@ -43,6 +43,21 @@ describe('controllers: chunks of deleted objects', () => {
     expect(await removeFirst()).to.deep.include({ done: true })
   })
 
+  it('have no bad copies for a deep check, whether it finds them or they were known', async () => {
+    const [cat = 0, dog = 0, owl = 0] = await world.put({ cat: [[1, 2]], dog: [[1, 2]], owl: [[1, 2]] }, undefined, 2)
+    const named = async () => {
+      const { problems = [] } = await world.control.checkChunks(0, true)
+      return [...new Set(problems.map(({ chunk }) => chunk))]
+    }
+    for (const number of [1, 2]) for (const chunk of [cat, dog]) world.node(number).chunks.set(chunk, 'bad')
+    expect(await named()).to.have.members([cat, dog])
+    await world.settle()
+    await remove('dog')
+    await remove('owl')
+    world.node(1).chunks.set(owl, 'bad')
+    expect(await named()).to.deep.equal([cat])
+  })
+
   it('keep no node that is up, and do not say how many nodes may be lost', async () => {
     await world.put({ cat: [[1]], dog: [[1], [2]] })
     await world.put(

@@ -132,10 +132,11 @@ export class RepairCopies {
     const sources = plan.sourceDisks.flatMap((disk) => topology.addresses([disk]))
     const { length, root } = record
     this.#budget.charge(plan, length, expectedBytes)
-    topology.copied(plan.targetDisk, length)
     const replace = stored === 'corrupt' || this.#replaceNext.has(`${plan.targetDisk}/${chunk}`)
     const copy = { disk: plan.targetDisk, chunk, length, root, sources, replace }
-    const done = await session.orders.give({ copy }, Math.min(copyDeadlineMaxMs, copyDeadlineMs * 2 ** attempts))
+    const deadlineMs = Math.min(copyDeadlineMaxMs, copyDeadlineMs * 2 ** attempts)
+    topology.copying(plan.targetDisk, length)
+    const done = await session.orders.give({ copy }, deadlineMs).finally(() => topology.copied(plan.targetDisk, length))
     for (const disk of done.ids) if (plan.sourceDisks.includes(disk)) this.#parts.evidence.report(chunk, disk)
     // Members of cluster version 1 know no `repaired`.
     const news = this.#term.version >= 2 ? 'repaired' : 'copied'

@@ -51,6 +51,11 @@ const inflightHalvingBytes = 64 * 1024 * 1024
 const keptShare = 0.05
 const keptBytesMin = 4 * limits.chunkBytesMax
 const keptBytesMax = 8 * 2 ** 30
+/**
+ * Until a heartbeat tells, a copy is taken to need so many times its length: where it does not fit the rest of an extent, that rest, which
+ * may be nearly as long, is no room any more.
+ */
+const unheardCopyFactor = 2
 /** What the room of an unsteady node is worth: less than that of any other, and more than none. */
 const unsteadyShare = 1 / 1024
 
@@ -342,12 +347,20 @@ export class Topology {
     this.#reweigh(view)
   }
 
-  /** A copy of so many bytes is made here. */
+  /** A copy of so many bytes is ordered here. */
+  copying(disk: DiskNumber, bytes: number): void {
+    const view = this.disks.get(disk)
+    if (view === undefined) return
+    view.copyingBytes += bytes
+    this.#reweigh(view)
+  }
+
+  /** That order is over, made or not: the next heartbeat says what room it took. */
   copied(disk: DiskNumber, bytes: number): void {
     const view = this.disks.get(disk)
     if (view === undefined) return
+    view.copyingBytes -= bytes
     view.copiedBytes += bytes
-    this.#reweigh(view)
   }
 
   /** What the room of the disk is worth, whatever the disk's state; 0: it takes nothing. */
@@ -363,9 +376,10 @@ export class Topology {
   }
 
   /** Bytes that the disk takes of what is moved though nothing is short. */
-  roomForMoves({ weight, capacityBytes, freeForNewBytes, copiedBytes }: DiskView): number {
+  roomForMoves({ weight, capacityBytes, freeForNewBytes, copyingBytes, copiedBytes }: DiskView): number {
     const keptBytes = Math.min(keptBytesMax, Math.max(keptBytesMin, keptShare * capacityBytes))
-    return weight === 0 ? 0 : Math.max(0, freeForNewBytes - copiedBytes - keptBytes)
+    const unheardBytes = unheardCopyFactor * (copyingBytes + copiedBytes)
+    return weight === 0 ? 0 : Math.max(0, freeForNewBytes - unheardBytes - keptBytes)
   }
 
   #setNode(id: NodeId, record: NodeRecord): void {

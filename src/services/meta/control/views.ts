@@ -38,7 +38,9 @@ export interface DiskView {
   unlisted: boolean
   /** Bytes placed here since its last heartbeat. */
   placedBytes: number
-  /** The same of the copies that repair ordered. */
+  /** Bytes of the copies that repair ordered here and that are under way: a heartbeat may not know of them yet. */
+  copyingBytes: number
+  /** The same of those that ended since its last heartbeat. */
   copiedBytes: number
   /** As `isFirm` said last. */
   firm: boolean
@@ -91,6 +93,7 @@ export function diskView(number: DiskNumber, record: DiskRecord): DiskView {
     gone: false,
     unlisted: false,
     placedBytes: 0,
+    copyingBytes: 0,
     copiedBytes: 0,
     firm: true,
     weight: 0,

@@ -164,6 +164,8 @@ export class FakeNode {
   tellsSource = true
   /** True: of bad copies in quarantine, no two of which are bad in the same block, it makes a good one. */
   mends = false
+  /** How long it takes to copy. */
+  copyMs = 0
   /** How long it takes to answer a copy that is done. */
   copyAnswerMs = 0
   /** How long it takes to answer what it saw when it looked chunks up or read them. */
@@ -328,13 +330,14 @@ export class FakeNode {
       else send()
       return
     }
-    if (!order.delete || this.deleteMs === 0) {
+    const takesMs = order.delete ? this.deleteMs : order.copy ? this.copyMs : 0
+    if (takesMs === 0) {
       this.#answer(order, end)
       return
     }
     const { incarnation } = this
-    this.#around.clock.after(this.deleteMs, () => {
-      // A process that was killed meanwhile deletes nothing more.
+    this.#around.clock.after(takesMs, () => {
+      // A process that was killed meanwhile does nothing more.
       if (this.alive && this.incarnation === incarnation) this.#answer(order, end)
     })
   }

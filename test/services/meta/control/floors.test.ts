@@ -99,4 +99,26 @@ describe('controllers: floors and room of node modes', () => {
     freeMib = 200
     await world.until('drained', async () => (await listed(1)) === 0)
   })
+
+  /** MiB that a drain leaves of 172 on its only target, which keeps 32 for clients. A copy takes `takesMib` there, and `copyMs`. */
+  const leftByDrain = async (takesMib: number, copyMs: number): Promise<number> => {
+    await make(['a', 'b', 'a', 'b'])
+    world.chunkBytes = 4 * mib
+    const lease = await world.lease()
+    for (let i = 0; i < 50; i++) await world.chunk(lease, i, 3, [1, 2, 3])
+    const target = Object.assign(world.node(4), { capacityBytes: 400 * mib, copyMs })
+    Object.defineProperty(target, 'freeForNewBytes', { get: () => (172 - target.chunks.size * takesMib) * mib })
+    await world.advance(1000)
+    await direct('s1', 'drain', true)
+    await world.advance(60_000)
+    return target.freeForNewBytes / mib
+  }
+
+  it('leaves clients their room though heartbeats come while copies are under way', async () => {
+    expect(await leftByDrain(4, 1200)).to.equal(32)
+  })
+
+  it('leaves clients their room though copies take more of a disk than their length', async () => {
+    expect(await leftByDrain(5, 0)).to.equal(32)
+  })
 })

@@ -49,6 +49,8 @@ export const limits = {
   stragglerBytesMax: 32 * MiB,
   /** Sum of advertised receive windows of one process (docs/RULES.md, rule 16). */
   windowBytesMax: 192 * MiB,
+  /** Lowest cap on repair, in bytes per second: below it repair would take years. */
+  repairRateMin: 1 * MiB,
 } as const
 
 /** Blocks of a chunk of `length` bytes; a zero-byte chunk has none. */

@@ -4,6 +4,7 @@
  * Invariant: a pause ends by itself, `pauseMaxMs` after the command at the latest.
  */
 
+import { limits } from '../../model/limits.ts'
 import type { RepairPreset } from '../../model/words.ts'
 import { keys } from './keys.ts'
 import { repairDefault, type RepairRecord, repairRecord } from './records.ts'
@@ -11,8 +12,6 @@ import { demand } from './refuse.ts'
 import type { Transaction } from './view.ts'
 
 export const pauseMaxMs = 24 * 3_600_000
-/** Below it repair would take years. */
-export const rateMin = 1024 * 1024
 
 function change(tx: Transaction, changes: Partial<RepairRecord>): void {
   const before = tx.get(keys.repair(), repairRecord) ?? repairDefault
@@ -23,7 +22,7 @@ function change(tx: Transaction, changes: Partial<RepairRecord>): void {
 /** `rateMax` 0: no cap. Undefined: as it is. */
 export function setRepair(tx: Transaction, preset: RepairPreset | undefined, rateMax: number | undefined): void {
   demand(
-    rateMax === undefined || rateMax === 0 || rateMax >= rateMin,
+    rateMax === undefined || rateMax === 0 || rateMax >= limits.repairRateMin,
     'the rate is below 1 MiB/s: use more, or 0 for no cap',
   )
   change(tx, { ...(preset === undefined ? {} : { preset }), ...(rateMax === undefined ? {} : { rateMax }) })

@@ -35,7 +35,7 @@ export function parseSize(text: string, option: string): number {
  * `value` as a bound, of which 0 means none to the cluster. Throws USAGE for a 0 that was not written as "none": who writes it
  * wants to let nothing through, and would let everything.
  */
-export function boundOf(value: number, text: string, option: string): number {
+function boundOf(value: number, text: string, option: string): number {
   if (value > 0 || text === 'none') return value
   throw new StoreError('USAGE', `${option} ${quote(text)} would allow nothing: use 1 or more, or none for no bound`)
 }

@@ -4,6 +4,7 @@
 
 import type { Command } from 'commander'
 import { StoreError } from '../../model/errors.ts'
+import { limits } from '../../model/limits.ts'
 import { lostAdvice } from '../../model/lost.ts'
 import { quote } from '../../model/names.ts'
 import { repairPresets } from '../../model/words.ts'
@@ -11,7 +12,7 @@ import type { RepairDetails } from '../../sdk/admin-types.ts'
 import type { ChunkExplained } from '../../sdk/types.ts'
 import { type CommonOptions, parseTime, type Run, runWithStore, type Surroundings, withCommon } from './context.ts'
 import { examples, plural, showBytes, showSeconds, showTime, table } from './format.ts'
-import { boundOf, parseSize } from './operate.ts'
+import { parseSize } from './operate.ts'
 
 /** The cluster takes no longer pause. */
 const pauseMaxMs = 24 * 3_600_000
@@ -104,6 +105,15 @@ interface SetFlags extends CommonOptions {
   readonly rate?: string
 }
 
+/** Null: no cap. Throws USAGE for too low a rate, also for 0, which the cluster would take for no cap. */
+function parseRate(text: string): number | null {
+  const size = text.replace(/\/s$/, '')
+  if (size === 'none') return null
+  const rate = parseSize(size, '--rate')
+  if (rate >= limits.repairRateMin) return rate
+  throw new StoreError('USAGE', `--rate ${quote(text)} is too low: use 1MiB or more, or none for no cap`)
+}
+
 async function set(run: Run, flags: SetFlags): Promise<void> {
   const preset = repairPresets.find((name) => name === flags.preset)
   if (flags.preset !== undefined && preset === undefined) {
@@ -112,11 +122,9 @@ async function set(run: Run, flags: SetFlags): Promise<void> {
   if (preset === undefined && flags.rate === undefined) {
     throw new StoreError('USAGE', 'nothing is given to set: give --preset, --rate, or both')
   }
-  const written = flags.rate?.replace(/\/s$/, '')
-  const rate = written === undefined ? undefined : boundOf(parseSize(written, '--rate'), written, '--rate')
   const settings = {
     ...(preset === undefined ? {} : { preset }),
-    ...(rate === undefined ? {} : { rateMax: rate === 0 ? null : rate }),
+    ...(flags.rate === undefined ? {} : { rateMax: parseRate(flags.rate) }),
   }
   const repair = await run.store.admin.repair.set(settings, run.limits)
   run.result(repair, showRepair(repair))

@@ -9,7 +9,7 @@ import { fromHex, utf8 } from '../../base/bytes.ts'
 import type { Command, CommittedChunk, Operation } from '../../core/meta/commands.ts'
 import { manifestPagesMax } from '../../core/meta/manifests.ts'
 import type { Change } from '../../core/meta/commit.ts'
-import { pauseMaxMs, rateMin } from '../../core/meta/repair.ts'
+import { pauseMaxMs } from '../../core/meta/repair.ts'
 import { userMetadataOf } from '../../core/meta/records.ts'
 import { sessionTtlMs } from '../../core/meta/sessions.ts'
 import { StoreError } from '../../model/errors.ts'
@@ -127,7 +127,7 @@ export function toPauseRepair(request: holdfast.v1.PauseRepairRequest, nowMs: nu
 export function toSetRepair(request: holdfast.v1.SetRepairRequest, nowMs: number): Of<'setRepair'> {
   const { preset, bytesPerSecond, keepRate } = request
   const rate = safeCounter(bytesPerSecond, 'bytes_per_second')
-  if (rate > 0 && rate < rateMin) {
+  if (rate > 0 && rate < limits.repairRateMin) {
     throw new StoreError(
       'INVALID_ARGUMENT',
       `a rate of ${rate} bytes per second is too low: use 1 MiB or more, or no cap`,

@@ -4,7 +4,8 @@ import { expect } from 'chai'
 import { decode } from '../../../src/base/schema.ts'
 import { keys } from '../../../src/core/meta/keys.ts'
 import { type RepairRecord, repairRecord } from '../../../src/core/meta/records.ts'
-import { pauseMaxMs, rateMin } from '../../../src/core/meta/repair.ts'
+import { pauseMaxMs } from '../../../src/core/meta/repair.ts'
+import { limits } from '../../../src/model/limits.ts'
 import { World } from './world.ts'
 
 function settings(world: World): RepairRecord | undefined {
@@ -17,12 +18,12 @@ describe('settings of repair', () => {
     const world = World.founded(3, 2)
     expect(settings(world)).to.equal(undefined)
     world.ok({ kind: 'setRepair', preset: ['fast'], rateMax: [] })
-    world.ok({ kind: 'setRepair', preset: [], rateMax: [rateMin] })
+    world.ok({ kind: 'setRepair', preset: [], rateMax: [limits.repairRateMin] })
     expect(world.effects).to.deep.equal([{ kind: 'repair' }])
-    expect(settings(world)).to.include({ preset: 'fast', rateMax: rateMin, pausedUntilMs: 0 })
+    expect(settings(world)).to.include({ preset: 'fast', rateMax: limits.repairRateMin, pausedUntilMs: 0 })
     world.ok({ kind: 'setRepair', preset: [], rateMax: [0] })
     expect(settings(world)).to.include({ preset: 'fast', rateMax: 0 })
-    world.refused({ kind: 'setRepair', preset: [], rateMax: [rateMin - 1] }, 'INVALID_ARGUMENT')
+    world.refused({ kind: 'setRepair', preset: [], rateMax: [limits.repairRateMin - 1] }, 'INVALID_ARGUMENT')
   })
 
   it('hold a pause that ends by itself within a day, and forget it when somebody says to go on', () => {

@@ -86,6 +86,15 @@ describe('repair commands', () => {
     expect(await json('repair', 'set', '--rate', 'none')).to.include({ rateMax: null })
   })
 
+  it('says of each rate that is too low the least that it takes', async () => {
+    for (const rate of ['0', '1', '1023KiB/s']) {
+      const { code, err } = await run('repair', 'set', '--rate', rate)
+      expect(code, rate).to.equal(2)
+      expect(err, rate).to.include('is too low: use 1MiB or more, or none for no cap')
+    }
+    expect(await json('repair', 'set', '--rate', '1MiB')).to.include({ rateMax: 2 ** 20 })
+  })
+
   it('is paused for last copies, too, only with --yes: without it says what would stay short', async () => {
     const some = [65_536, 65_537, 65_538, 65_539]
     fake.repair = { preset: 'balanced', repair: {}, belowFloor: 4, belowFloorExamples: some }

@@ -108,7 +108,7 @@ async function benchRepair(flags: RepairFlags, { stdout, stderr }: Surroundings)
   const signal = signalOfCommand(flags.timeout)
   const { measureRepair } = await import('./bench-repair.ts')
   const incident = await measureRepair(bytes, stderr, signal)
-  const floor = flags.floors === false ? undefined : await appendFloor(directory, floorBytes, 1, floorBlock)
+  const floor = flags.floors === false ? undefined : await appendFloor(directory, floorBytes, 1, floorBlock, signal)
   signal.throwIfAborted()
   const outcome = outcomeOf(incident, floor)
   const floors = floor === undefined ? undefined : { disk: floor }

@@ -59,9 +59,9 @@ async function measureMeta(run: Run, loop: Omit<LoopPlan, 'bytes'>, bucket: stri
   ]
 }
 
-async function measureFloors(): Promise<MetaFloors> {
+async function measureFloors(signal: AbortSignal): Promise<MetaFloors> {
   const bytes = floorAppends * metadataBytes
-  const { megabytesPerSecond, cpuSecondsPerGigabyte } = await appendFloor(tmpdir(), bytes, 1, metadataBytes)
+  const { megabytesPerSecond, cpuSecondsPerGigabyte } = await appendFloor(tmpdir(), bytes, 1, metadataBytes, signal)
   const perSecond = (megabytesPerSecond * 1e6) / metadataBytes
   return { appends: { perSecond, cpuSeconds: (cpuSecondsPerGigabyte * bytes) / 1e9, operations: floorAppends } }
 }
@@ -100,7 +100,7 @@ async function benchMeta(run: Run, flags: MetaFlags): Promise<void> {
     await deleteBelow(run.store, bucket, '')
     await run.store.buckets.delete(bucket)
   }
-  const floors = flags.floors === false ? undefined : await measureFloors()
+  const floors = flags.floors === false ? undefined : await measureFloors(run.limits.signal)
   const runs = outcomes.map((one) => ({ ...one, ofFloor: ofFloor(one, floors) }))
   run.result({ runs, floors }, showMeta(outcomes, floors))
 }

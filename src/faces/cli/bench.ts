@@ -25,6 +25,8 @@ import { parseSize } from './operate.ts'
 const payloadSlack = 64 * 1024
 const bucketDefault = 'holdfast-bench'
 const floorMiB = { large: 512, small: 8 }
+/** Each write of a floor waits for a sync however small it is: 8 MiB of single bytes would take hours. */
+const floorWritesMax = 2048
 
 type Work = 'put' | 'get'
 
@@ -168,19 +170,21 @@ interface Floors {
   readonly tcp: Rate
 }
 
-async function measureFloors(plans: readonly Plan[]): Promise<Map<number, Floors>> {
+async function measureFloors(plans: readonly Plan[], signal: AbortSignal): Promise<Map<number, Floors>> {
   const tcp = await tcpFloor(1 << 30)
   const floors = new Map<number, Floors>()
-  for (const plan of plans) if (!floors.has(plan.bytes)) floors.set(plan.bytes, { ...(await diskFloors(plan)), tcp })
+  for (const plan of plans) {
+    if (!floors.has(plan.bytes)) floors.set(plan.bytes, { ...(await diskFloors(plan, signal)), tcp })
+  }
   return floors
 }
 
-async function diskFloors(plan: Plan): Promise<Omit<Floors, 'tcp'>> {
+async function diskFloors(plan: Plan, signal: AbortSignal): Promise<Omit<Floors, 'tcp'>> {
   const block = Math.min(plan.bytes, 4 << 20)
-  const total = (block < 1 << 20 ? floorMiB.small : floorMiB.large) << 20
+  const total = Math.min((block < 1 << 20 ? floorMiB.small : floorMiB.large) << 20, floorWritesMax * block)
   const copies = plan.replicas ?? copiesDefault
-  const disk = await appendFloor(tmpdir(), total, 1, block)
-  const written = await appendFloor(tmpdir(), total, copies, block)
+  const disk = await appendFloor(tmpdir(), total, 1, block, signal)
+  const written = await appendFloor(tmpdir(), total, copies, block, signal)
   return { disk, copies: perCopies(written, copies) }
 }
 
@@ -247,7 +251,7 @@ async function bench(run: Run, flags: BenchFlags, works: readonly Work[]): Promi
         outcomes.push({ work, size, inFlight, ...(work === 'put' ? { write } : {}), ...figures })
       }
     }
-    if (flags.floors !== false) floors = await measureFloors(plans)
+    if (flags.floors !== false) floors = await measureFloors(plans, run.limits.signal)
   } finally {
     if (flags.keep !== true) await clean(run, bucket, new Set(plans.map(prefixOf)), isOurs)
   }

@@ -21,23 +21,29 @@ function rateOf(bytes: number, seconds: number, cpu: NodeJS.CpuUsage): Rate {
   }
 }
 
-/** Appends `bytes` in writes of `blockBytes` to `files` growing files at once, each write followed by fdatasync. */
+/**
+ * Appends `bytes` in writes of `blockBytes` to `files` growing files at once, each write followed by fdatasync. The files are
+ * gone when it ends, also when `signal` ends it.
+ */
 export async function appendFloor(
   directory: string,
   bytes: number,
   files: number,
   blockBytes: number = blockDefault,
+  signal?: AbortSignal,
 ): Promise<Rate> {
   const block = Buffer.alloc(blockBytes, 0x5a)
   const each = Math.floor(bytes / files / block.length)
   const startCpu = process.cpuUsage()
   const start = process.hrtime.bigint()
-  await Promise.all(
+  // All are awaited: the process may end upon the first failure, before the others have removed their files.
+  const ended = await Promise.allSettled(
     Array.from({ length: files }, async (_, index) => {
       const path = join(directory, `floor-${process.pid}-${index}`)
       const file = await open(path, 'w')
       try {
         for (let i = 0; i < each; i++) {
+          signal?.throwIfAborted()
           await file.write(block, 0, block.length, i * block.length)
           await file.datasync()
         }
@@ -47,6 +53,8 @@ export async function appendFloor(
       }
     }),
   )
+  const failed = ended.find((one) => one.status === 'rejected')
+  if (failed !== undefined) throw failed.reason
   const seconds = Number(process.hrtime.bigint() - start) / 1e9
   return rateOf(each * files * block.length, seconds, process.cpuUsage(startCpu))
 }

@@ -14,6 +14,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { parseSize } from '../src/faces/cli/operate.ts'
+import { writeConcerns } from '../src/model/words.ts'
 import { runCopyLoad, startCopyFloor } from './lib/copy-floor.ts'
 import { runCopyStore } from './lib/copy-store.ts'
 import { circumstances, say, writeResults } from './lib/figures.ts'
@@ -22,6 +23,7 @@ import { startHoldfast } from './lib/holdfast-store.ts'
 import { runInScratch } from './lib/processes.ts'
 import { measureRows, type Row, showRows } from './lib/rows.ts'
 import type { BenchStore, Work } from './lib/store.ts'
+import { countsOf, wordsOf } from './lib/words.ts'
 import { cephVersion, startCeph } from './peers/ceph.ts'
 import { moosefsVersion, runFileLoad, startMoosefs } from './peers/moosefs.ts'
 
@@ -58,13 +60,16 @@ function planOf(args: readonly string[]): Plan {
     },
   })
   const onlyGoals = values['only-goals']
+  const kinds = wordsOf('--kind', values.kind, ['put', 'get'])
+  const writes = wordsOf('--write', values.write, writeConcerns)
+  const flights = countsOf('--flight', values.flight)
   const all: Work[] = []
   const seconds = Number(values.seconds)
   for (const bytes of values.size.split(',').map((size) => parseSize(size, '--size'))) {
-    for (const kind of values.kind.split(',') as Work['kind'][]) {
+    for (const kind of kinds) {
       // Reads do not depend on how the object was acknowledged.
-      for (const write of (kind === 'put' ? values.write.split(',') : ['all']) as Work['write'][]) {
-        for (const inFlight of values.flight.split(',').map(Number)) {
+      for (const write of kind === 'put' ? writes : (['all'] as const)) {
+        for (const inFlight of flights) {
           all.push({ kind, bytes, inFlight, seconds, write, chunks: false })
           if ((values.chunks || onlyGoals) && kind === 'get')
             all.push({ kind, bytes, inFlight, seconds, write, chunks: true })
@@ -72,7 +77,7 @@ function planOf(args: readonly string[]): Plan {
       }
     }
   }
-  const stores = new Set(values.with.split(','))
+  const stores = wordsOf('--with', values.with, ['floors', 'ceph', 'moosefs'])
   const works = all.filter((work) => !onlyGoals || hasGoal(work))
   const { dir: directory, profile } = values
   const goals = values.goals || onlyGoals

@@ -25,7 +25,9 @@ import {
   receiveChunk,
 } from './lib/engine.ts'
 import { circumstances, median, pause, rounded, say, writeResults } from './lib/figures.ts'
+import { wordsOf } from './lib/words.ts'
 
+const partsKnown = ['large', 'medium', 'small', 'read', 'amplification']
 const KiB = 1024
 const MiB = 1024 * KiB
 const extentBytes = 128 * MiB
@@ -43,14 +45,14 @@ function planOf(args: readonly string[]): Plan {
   const { values } = parseArgs({
     args: [...args],
     options: {
-      part: { type: 'string', default: 'large,medium,small,read,amplification' },
+      part: { type: 'string', default: partsKnown.join(',') },
       rounds: { type: 'string', default: '5' },
       mib: { type: 'string', default: '1024' },
       dir: { type: 'string', default: tmpdir() },
     },
   })
   return {
-    parts: new Set(values.part.split(',')),
+    parts: wordsOf('--part', values.part, partsKnown),
     rounds: Number(values.rounds),
     bytes: Number(values.mib) * MiB,
     directory: values.dir,

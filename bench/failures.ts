@@ -18,9 +18,12 @@ import { MachineWatch } from './lib/machine-watch.ts'
 import { alone, runInScratch, startCluster } from './lib/processes.ts'
 import { clientsDuringRepair, repairSteps, smallRepairSteps } from './lib/repair-cost.ts'
 import { readsWithout, writesWithout } from './lib/storage-loss.ts'
+import { wordsOf } from './lib/words.ts'
 import { cephRepair, cephVersion } from './peers/ceph.ts'
 import { moosefsRepair, moosefsVersion } from './peers/moosefs.ts'
 import type { PeerRepair } from './peers/repair.ts'
+
+const partsKnown = ['leader', 'recovery', 'small', 'repair', 'writes', 'reads']
 
 const now = (): number => Number(process.hrtime.bigint()) / 1e6
 const pause = (ms: number): Promise<void> => new Promise((done) => setTimeout(done, ms))
@@ -125,7 +128,7 @@ async function recoveries(scratch: string, gib: number, rounds: number, peers: R
 async function main(): Promise<never> {
   const { values } = parseArgs({
     options: {
-      part: { type: 'string', default: 'leader,recovery,small,repair,writes,reads' },
+      part: { type: 'string', default: partsKnown.join(',') },
       objects: { type: 'string', default: '20000' },
       gib: { type: 'string', default: '3' },
       runs: { type: 'string', default: '5' },
@@ -133,13 +136,13 @@ async function main(): Promise<never> {
       with: { type: 'string', default: '' },
     },
   })
-  const parts = new Set(values.part.split(','))
+  const parts = wordsOf('--part', values.part, partsKnown)
+  const peers = wordsOf('--with', values.with, ['ceph', 'moosefs'])
   const runs = Number(values.runs)
   return runInScratch(tmpdir(), async (scratch) => {
     const result: Record<string, unknown> = {}
     if (parts.has('leader')) result['leaderGapMs'] = await leaderGaps(scratch, runs)
     if (parts.has('recovery')) {
-      const peers = new Set(values.with.split(','))
       Object.assign(result, await recoveries(scratch, Number(values.gib), Number(values.rounds), peers))
     }
     if (parts.has('small')) result['small'] = await smallRepairSteps(join(scratch, 'small'), Number(values.objects))

@@ -15,9 +15,12 @@ import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import type { LoopFigures } from '../src/faces/cli/closed-loop.ts'
 import { connect, type FillSource, type Store } from '../src/main/index.ts'
+import { type WriteConcern, writeConcerns } from '../src/model/words.ts'
 import { circumstances, cpuOf, nowMs, rounded, say, writeResults } from './lib/figures.ts'
 import { type BenchCluster, clusterPids, peakMebibytes, runCli, runInScratch, startCluster } from './lib/processes.ts'
+import { wordOf, wordsOf } from './lib/words.ts'
 
+const partsKnown = ['file', 'stream']
 const gibibyte = 2 ** 30
 const benchSeconds = '5s'
 
@@ -25,7 +28,7 @@ interface Plan {
   readonly scratch: string
   readonly gib: number
   readonly streamGib: number
-  readonly write: 'all' | 'quorum'
+  readonly write: WriteConcern
 }
 
 const metaOf = (cluster: BenchCluster): string => cluster.file.meta.map((node) => node.address).join(',')
@@ -151,15 +154,15 @@ async function streams(cluster: BenchCluster, { streamGib, write }: Plan) {
 async function main(): Promise<never> {
   const { values } = parseArgs({
     options: {
-      part: { type: 'string', default: 'file,stream' },
+      part: { type: 'string', default: partsKnown.join(',') },
       gib: { type: 'string', default: '5' },
       stream: { type: 'string', default: '12' },
       dir: { type: 'string', default: tmpdir() },
       write: { type: 'string', default: 'all' },
     },
   })
-  const parts = new Set(values.part.split(','))
-  const write = values.write as Plan['write']
+  const parts = wordsOf('--part', values.part, partsKnown)
+  const write = wordOf('--write', values.write, writeConcerns)
   return runInScratch(values.dir, async (scratch) => {
     const plan: Plan = { scratch, gib: Number(values.gib), streamGib: Number(values.stream), write }
     // Deleted objects give their space back at once.

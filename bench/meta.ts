@@ -18,6 +18,7 @@ import { circumstances, residentMebibytes, say, writeResults } from './lib/figur
 import { gapsAfter, gapsAtTransfer, termsUnderLoad } from './lib/leader-loss.ts'
 import { load, runLoad } from './lib/load.ts'
 import { startMeta } from './lib/meta-cluster.ts'
+import { countsOf, wordOf, wordsOf } from './lib/words.ts'
 
 type Kind = Contender['kind']
 
@@ -32,6 +33,7 @@ interface Plan {
   readonly profile: string | undefined
 }
 
+const kindsKnown: readonly Kind[] = ['holdfast', 'etcd']
 const partsDefault = ['put', 'read', 'kill', 'stop', 'transfer']
 const readClients = 64
 /** Both ends compile their code and etcd its pages before anything is measured. */
@@ -52,13 +54,13 @@ function planOf(args: readonly string[]): Plan {
     },
   })
   return {
-    parts: new Set(values.part.split(',')),
-    clients: values.clients.split(',').map(Number),
+    parts: wordsOf('--part', values.part, [...partsDefault, 'terms']),
+    clients: countsOf('--clients', values.clients),
     seconds: Number(values.seconds),
     warmSeconds: Number(values.warm),
     runs: Number(values.runs),
     minutes: Number(values.minutes),
-    only: values.only,
+    only: values.only === undefined ? undefined : wordOf('--only', values.only, kindsKnown),
     profile: values.profile,
   }
 }
@@ -131,7 +133,7 @@ async function main(): Promise<void> {
   const plan = planOf(process.argv.slice(2))
   const version = etcdVersion()
   if (version === undefined) say('etcd is not installed (Debian: etcd-server): ours is measured alone')
-  const kinds = (['holdfast', 'etcd'] as const).filter((kind) =>
+  const kinds = kindsKnown.filter((kind) =>
     plan.only === undefined ? kind === 'holdfast' || version !== undefined : kind === plan.only,
   )
   const scratch = mkdtempSync(join(tmpdir(), 'holdfast-bench-'))

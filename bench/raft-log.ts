@@ -17,6 +17,7 @@ import { metaStores } from '../src/main/meta-stores.ts'
 import { type LogFormat, logFormats } from '../src/services/meta/identity.ts'
 import { openPlace } from '../src/services/meta/log-place.ts'
 import { median, say } from './lib/figures.ts'
+import { countsOf } from './lib/words.ts'
 
 interface Figures {
   readonly perSecond: number
@@ -73,7 +74,7 @@ const { values } = parseArgs({
     dir: { type: 'string', default: tmpdir() },
   },
 })
-for (const batch of values.batch.split(',').map(Number)) {
+for (const batch of countsOf('--batch', values.batch)) {
   const figures = new Map<string, Figures[]>()
   for (let i = 0; i < Number(values.runs); i++) {
     for (const [name, format] of Object.entries(logFormats)) {

@@ -25,6 +25,7 @@ import { turns } from '../tools/turns.ts'
 import { chunkBytes, ChunkImage, ImageStore, noFiles } from './lib/chunk-image.ts'
 import { circumstances, rounded, say, writeResults } from './lib/figures.ts'
 import { type CopyWork, deadNet, foundState, leaderConfig, OneLeader, StandInNode, watchLog } from './lib/one-leader.ts'
+import { wordsOf } from './lib/words.ts'
 
 /** Heartbeats of the stand-ins: as seldom as health lets them be, for they are most of the events. */
 const beatMs = 2000
@@ -280,6 +281,7 @@ const { values } = parseArgs({
     'copies-max': { type: 'string', default: '32' },
   },
 })
+const wanted = wordsOf('--loss', values.loss, losses)
 const plan: Plan = {
   nodes: Number(values.nodes),
   zones: Number(values.zones),
@@ -294,7 +296,7 @@ await cluster.walked()
 const walk = { cpuSeconds: rounded(cpuSeconds()), seconds: rounded(cluster.world.nowMs / 1000) }
 say(`a new leader has looked at all of it: ${JSON.stringify(walk)}`)
 const results = []
-for (const loss of losses.filter((one) => values.loss.split(',').includes(one))) {
+for (const loss of losses.filter((one) => wanted.has(one))) {
   const result = await measure(cluster, plan, loss)
   say(JSON.stringify(result, undefined, 2))
   results.push(result)

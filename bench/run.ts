@@ -7,6 +7,7 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { table } from '../src/faces/cli/format.ts'
+import { isStoreError } from '../src/model/errors.ts'
 
 const directory = resolve(import.meta.dirname, '../../bench')
 const names = readdirSync(directory)
@@ -19,6 +20,11 @@ function firstSentence(name: string): string {
   return /^.*?[.:](?=\s|$)/.exec(text)?.[0].replace(/:$/, '.') ?? text
 }
 
+function isOfUsage(error: unknown): error is Error {
+  if (isStoreError(error)) return error.code === 'USAGE'
+  return error instanceof Error && 'code' in error && String(error.code).startsWith('ERR_PARSE_ARGS')
+}
+
 async function run(name: string): Promise<void> {
   const script = join(import.meta.dirname, `${name}.js`)
   // Benches start themselves again for their clients and stores.
@@ -26,7 +32,7 @@ async function run(name: string): Promise<void> {
   try {
     await import(pathToFileURL(script).href)
   } catch (error) {
-    if (!(error instanceof Error && 'code' in error && String(error.code).startsWith('ERR_PARSE_ARGS'))) throw error
+    if (!isOfUsage(error)) throw error
     refuse(`${name}: ${error.message}`)
   }
 }

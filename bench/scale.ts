@@ -28,7 +28,9 @@ import { connectMeta, startMeta } from './lib/meta-cluster.ts'
 import { cliPath, endProcess } from './lib/processes.ts'
 import { type Filled, fillState } from './lib/state-image.ts'
 import { runSteadyLoad, type SpanFigures, SteadyLoad } from './lib/steady-load.ts'
+import { wordsOf } from './lib/words.ts'
 
+const partsKnown = ['state', 'object']
 const clients = 64
 /** A member that is sent the state gets so long to have it and what came meanwhile. */
 const memberMs = 400_000
@@ -47,7 +49,7 @@ function planOf(args: readonly string[]): Plan {
   const { values } = parseArgs({
     args: [...args],
     options: {
-      part: { type: 'string', default: 'state,object' },
+      part: { type: 'string', default: partsKnown.join(',') },
       chunks: { type: 'string', default: '10000000' },
       runs: { type: 'string', default: '3' },
       seconds: { type: 'string', default: '5' },
@@ -56,7 +58,7 @@ function planOf(args: readonly string[]): Plan {
     },
   })
   return {
-    parts: new Set(values.part.split(',')),
+    parts: wordsOf('--part', values.part, partsKnown),
     chunks: Number(values.chunks),
     runs: Number(values.runs),
     seconds: Number(values.seconds),

@@ -4,6 +4,7 @@
  */
 
 import type { LoopFigures } from '../../src/faces/cli/closed-loop.ts'
+import type { WriteConcern } from '../../src/model/words.ts'
 import type { ProcessWatch } from './watch.ts'
 
 export interface Work {
@@ -13,7 +14,7 @@ export interface Work {
   readonly inFlight: number
   readonly seconds: number
   /** When a put is acknowledged. Floors and peers know `all` only. */
-  readonly write: 'all' | 'quorum'
+  readonly write: WriteConcern
   /** Single chunks by id, and not objects by name; of Holdfast only. */
   readonly chunks: boolean
 }

@@ -65,6 +65,8 @@ function planOf(flags: BenchFlags): Plan {
 /** One for each combination of what --size, --parallel and --write list. Reads are the same whatever wrote the objects. */
 function plansOf(flags: BenchFlags, works: readonly Work[]): Plan[] {
   const writes = (flags.write ?? 'all').split(',')
+  // A typo is refused also in those that gets leave out.
+  for (const write of writes) putOptions({ write })
   if (!works.includes('put')) writes.length = 1
   const plans: Plan[] = []
   for (const size of flags.size.split(',')) {

@@ -104,6 +104,11 @@ describe('bench', () => {
     expect(cluster.meta.objects.size).to.equal(0)
   })
 
+  it('refuses an unknown write concern, also one that gets have no use for', async () => {
+    const { err } = await bench('get', '--write', 'all,qourum', '--size', '1KiB', '--time', '20ms', '--no-floors')
+    expect(err).to.include('--write "qourum" is unknown')
+  })
+
   it('measures metadata in a bucket of its own, and leaves nothing behind', async () => {
     await putOfOthers('mine')
     const { code, out, err } = await bench('meta', '--time', '100ms', '--parallel', '4', '--json', '--no-floors')

@@ -1,0 +1,30 @@
+/**
+ * Options of a bench that take words or counts. A typo is refused before anything starts: left out in silence, it would be
+ * noticed only when a long run has ended without the line that it was made for.
+ */
+
+import { StoreError } from '../../src/model/errors.ts'
+import { quote } from '../../src/model/names.ts'
+
+/** Throws USAGE. */
+export function wordOf<Word extends string>(option: string, text: string, known: readonly Word[]): Word {
+  const word = known.find((one) => one === text)
+  if (word === undefined) throw new StoreError('USAGE', `${option} ${quote(text)} is unknown: use ${known.join(', ')}`)
+  return word
+}
+
+/** Words with commas between them; none for an empty text. Throws USAGE. */
+export function wordsOf<Word extends string>(option: string, text: string, known: readonly Word[]): Set<Word> {
+  return new Set(text === '' ? [] : text.split(',').map((one) => wordOf(option, one, known)))
+}
+
+/** Throws USAGE. */
+export function countOf(option: string, text: string): number {
+  if (!/^[1-9]\d*$/.test(text)) throw new StoreError('USAGE', `${option} ${quote(text)} is no count: use 1 or more`)
+  return Number(text)
+}
+
+/** Counts with commas between them. Throws USAGE. */
+export function countsOf(option: string, text: string): number[] {
+  return text.split(',').map((one) => countOf(option, one))
+}

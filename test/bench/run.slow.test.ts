@@ -1,0 +1,38 @@
+/** What `npm run bench` makes of its arguments. */
+
+import { spawnSync } from 'node:child_process'
+import { resolve } from 'node:path'
+import { expect } from 'chai'
+
+const script = resolve(import.meta.dirname, '../../bench/run.js')
+
+/** There is no place for a scratch directory, so a bench that does begin fails at once. */
+function bench(...args: string[]) {
+  const env = { ...process.env, TMPDIR: '/nowhere' }
+  return spawnSync(process.execPath, [script, ...args], { env, encoding: 'utf8', timeout: 30_000 })
+}
+
+describe('npm run bench', () => {
+  const typos = {
+    'data --with floors,cehp': '--with "cehp" is unknown: use floors, ceph, moosefs',
+    'data --kind putt': '--kind "putt" is unknown: use put, get',
+    'data --kind get --write al': '--write "al" is unknown: use ',
+    'data --flight 1,many': '--flight "many" is no count',
+    'failures --part leader --with cehp': '--with "cehp" is unknown: use ceph, moosefs',
+    'failures --part leeder': '--part "leeder" is unknown: use leader, recovery',
+    'large-file --part fiel': '--part "fiel" is unknown: use file, stream',
+    'large-file --write al': '--write "al" is unknown: use ',
+    'disk --part reads': '--part "reads" is unknown: use large, medium',
+    'meta --part term': '--part "term" is unknown: use put, read, kill, stop, transfer, terms',
+    'meta --only ectd': '--only "ectd" is unknown: use holdfast, etcd',
+    'scale --part objects': '--part "objects" is unknown: use state, object',
+    'repair-scale --loss zones': '--loss "zones" is unknown: use node, five, zone',
+  }
+  for (const [line, said] of Object.entries(typos)) {
+    it(`refuses ${line} before anything starts`, () => {
+      const { status, stderr } = bench(...line.split(' '))
+      expect(stderr).to.include(said)
+      expect(status).to.equal(2)
+    })
+  }
+})

@@ -88,9 +88,11 @@ function planOf(args: readonly string[]): Plan {
 async function startStores(scratch: string, plan: Plan): Promise<BenchStore[]> {
   const stores = [await startHoldfast(join(scratch, 'holdfast'), plan.profile)]
   if (plan.stores.has('floors')) {
-    stores.push(await startCopyFloor(scratch, 'grpc', 'recycled'))
-    stores.push(await startCopyFloor(scratch, 'tcp', 'recycled'))
-    stores.push(await startCopyFloor(join(scratch, 'fresh'), 'tcp', 'fresh'))
+    for (const space of ['recycled', 'fresh'] as const) {
+      for (const transport of ['grpc', 'tcp'] as const) {
+        stores.push(await startCopyFloor(join(scratch, space), transport, space))
+      }
+    }
   }
   if (plan.stores.has('ceph')) {
     if (cephVersion() === undefined) say('ceph is not installed (Debian: ceph-mon ceph-mgr ceph-osd): left out')

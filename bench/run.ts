@@ -1,6 +1,6 @@
 /**
- * Runs a bench by its name, or tells which there are: `npm run bench -- [NAME [options]]`. Each says what it measures in the first
- * sentence of its file.
+ * Runs a bench by its name, `data` without one: `npm run bench -- [NAME [options]]`. `--help` tells which there are; each says
+ * what it measures in the first sentence of its file.
  */
 
 import { readdirSync, readFileSync } from 'node:fs'
@@ -38,13 +38,23 @@ async function run(name: string): Promise<void> {
 }
 
 function refuse(what: string): void {
-  process.stderr.write(`bench ${what}; bench/README.md tells the options of each, "npm run bench" lists them\n`)
+  process.stderr.write(
+    `bench ${what}; bench/README.md tells the options of each, "npm run bench -- --help" lists them\n`,
+  )
   process.exitCode = 2
 }
 
 const [name] = process.argv.slice(2)
 if (name === undefined) {
+  process.stderr.write(
+    'bench data, with its default matrix: about a quarter of an hour, 30 GiB of scratch space, and root for the gets. ' +
+      '"npm run bench -- --help" lists the others\n',
+  )
+  await run('data')
+} else if (name === '--help' || name === '-h') {
   const rows = names.map((one) => [one, firstSentence(one)])
-  process.stdout.write(`npm run bench -- NAME [options]; bench/README.md tells the options\n\n${table([], rows)}\n`)
+  process.stdout.write(
+    `npm run bench -- [NAME [options]], data without a name; bench/README.md tells the options\n\n${table([], rows)}\n`,
+  )
 } else if (names.includes(name)) await run(name)
 else refuse(`${name}: there is none of this name`)

@@ -13,6 +13,20 @@ function bench(...args: string[]) {
 }
 
 describe('npm run bench', () => {
+  it('alone says how long it takes and where the others are, then begins the data bench', () => {
+    const [first, ...rest] = bench().stderr.split('\n')
+    expect(first).to.match(/^bench data.* hour.*npm run bench -- --help/)
+    expect(rest.join('\n')).to.match(/ENOENT.*mkdtemp.*bench\/data\./s)
+  })
+
+  it('lists the benches for --help', () => {
+    const { status, stdout } = bench('--help')
+    expect(stdout)
+      .to.match(/^data +The data path/m)
+      .and.to.match(/^failures +What failures cost/m)
+    expect(status).to.equal(0)
+  })
+
   const typos = {
     'data --with floors,cehp': '--with "cehp" is unknown: use floors, ceph, moosefs',
     'data --kind putt': '--kind "putt" is unknown: use put, get',

@@ -273,10 +273,19 @@ function withBench(command: Command, size: string, parallel: string): Command {
     .option('--no-floors', 'leave out what this machine could do at best')
 }
 
+const coldHelp = `
+--cold warms up with reads of the same objects, drops the page cache of this
+machine, and then reads each object at most once. It leaves alone the page cache
+of other machines and what nodes hold in their own memory. A storage node reads
+1 MiB or more of a chunk past the page cache (O_DIRECT) only the first time: what
+it remembers from the warming up or from an earlier run comes off the disk too,
+but through the page cache, as smaller reads always do.`
+
 function withReads(command: Command): Command {
   return command
     .option('--chunks', 'read single chunks by id and not objects by name')
-    .option('--cold', 'drop the page cache of this machine first and read each object once (needs root)')
+    .option('--cold', 'drop the page cache of this machine and read each object once (needs root; see below)')
+    .addHelpText('after', coldHelp)
 }
 
 /** Adds the commands that measure. */

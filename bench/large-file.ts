@@ -1,10 +1,10 @@
 /**
- * Large objects through a real local cluster. Usage: npm run bench -- large-file [--part file,stream] [--gib 5] [--stream 12]
- * [--write all] [--dir DIR]
+ * Large objects, and very many, through a real local cluster. Usage: npm run bench -- large-file [--part file,stream,objects]
+ * [--gib 5] [--stream 12] [--objects 1000000] [--rounds 6] [--seconds 5] [--write all] [--dir DIR]
  *
  * `file`: put and get of one file with the command line beside objects of 4 MiB, 16 in flight, in the same cluster: rates,
  * CPU seconds per GB over all processes, peak memory. `stream`: time and CPU per GiB of one long generated stream beside those
- * of 1 GiB before and after it.
+ * of 1 GiB before and after it. `objects`: time per put with so many objects stored beside an empty cluster (lib/many-objects.ts).
  */
 
 import { createHash, randomBytes } from 'node:crypto'
@@ -17,10 +17,19 @@ import type { LoopFigures } from '../src/faces/cli/closed-loop.ts'
 import { connect, type FillSource, type Store } from '../src/main/index.ts'
 import { type WriteConcern, writeConcerns } from '../src/model/words.ts'
 import { circumstances, cpuOf, nowMs, rounded, say, writeResults } from './lib/figures.ts'
-import { type BenchCluster, clusterPids, peakMebibytes, runCli, runInScratch, startCluster } from './lib/processes.ts'
-import { wordOf, wordsOf } from './lib/words.ts'
+import { manyObjects } from './lib/many-objects.ts'
+import {
+  alone,
+  type BenchCluster,
+  clusterPids,
+  peakMebibytes,
+  runCli,
+  runInScratch,
+  startCluster,
+} from './lib/processes.ts'
+import { countOf, wordOf, wordsOf } from './lib/words.ts'
 
-const partsKnown = ['file', 'stream']
+const partsKnown = ['file', 'stream', 'objects']
 const gibibyte = 2 ** 30
 const benchSeconds = '5s'
 
@@ -157,19 +166,32 @@ async function main(): Promise<never> {
       part: { type: 'string', default: partsKnown.join(',') },
       gib: { type: 'string', default: '5' },
       stream: { type: 'string', default: '12' },
+      objects: { type: 'string', default: '1000000' },
+      rounds: { type: 'string', default: '6' },
+      seconds: { type: 'string', default: '5' },
       dir: { type: 'string', default: tmpdir() },
       write: { type: 'string', default: 'all' },
     },
   })
   const parts = wordsOf('--part', values.part, partsKnown)
   const write = wordOf('--write', values.write, writeConcerns)
-  return runInScratch(values.dir, async (scratch) => {
-    const plan: Plan = { scratch, gib: Number(values.gib), streamGib: Number(values.stream), write }
-    // Deleted objects give their space back at once.
-    const cluster = await startCluster(join(scratch, 'cluster'), ['--port', '17400'], { HOLDFAST_GC_GRACE: '1s' })
+  const objects = countOf('--objects', values.objects)
+  const rounds = countOf('--rounds', values.rounds)
+  const seconds = countOf('--seconds', values.seconds)
+  return runInScratch(values.dir, async (root) => {
     const result: Record<string, unknown> = {}
-    if (parts.has('file')) result['file'] = await largeFile(cluster, plan)
-    if (parts.has('stream')) result['streams'] = await streams(cluster, plan)
+    if (parts.has('file') || parts.has('stream')) {
+      await alone(join(root, 'large'), async (scratch) => {
+        const plan: Plan = { scratch, gib: Number(values.gib), streamGib: Number(values.stream), write }
+        // Deleted objects give their space back at once.
+        const cluster = await startCluster(join(scratch, 'cluster'), ['--port', '17400'], { HOLDFAST_GC_GRACE: '1s' })
+        if (parts.has('file')) result['file'] = await largeFile(cluster, plan)
+        if (parts.has('stream')) result['streams'] = await streams(cluster, plan)
+      })
+    }
+    if (parts.has('objects')) {
+      result['objects'] = await manyObjects(join(root, 'objects'), { objects, rounds, seconds, write })
+    }
     process.stdout.write(`${JSON.stringify(result, null, 2)}\n`)
     writeResults('large-file', { ...circumstances(), ...result })
   })

@@ -7,7 +7,7 @@ import { prefixOf } from '../../src/faces/cli/bench.ts'
 import type { LoopFigures } from '../../src/faces/cli/closed-loop.ts'
 import { type CommitOperation, connect, type Store } from '../../src/main/index.ts'
 import { pause } from './figures.ts'
-import { cliPath, outputOf, startCluster, stopAtEnd } from './processes.ts'
+import { type BenchCluster, cliPath, outputOf, startCluster, stopAtEnd } from './processes.ts'
 import { type BenchStore, figuresOf, type Figures, type Work } from './store.ts'
 import { ProcessWatch } from './watch.ts'
 
@@ -45,30 +45,39 @@ async function recycle(store: Store, bytes: number): Promise<void> {
   }
 }
 
+/** One run of `holdfast bench`, whose objects stay, with what the nodes used for it. */
+export async function measureCluster(
+  cluster: BenchCluster,
+  work: Work,
+  nodeArgs: readonly string[] = [],
+): Promise<Figures> {
+  const meta = cluster.file.meta.map((node) => node.address).join(',')
+  const watch = new ProcessWatch({
+    storage: cluster.file.storage.map((node) => node.pid),
+    meta: cluster.file.meta.map((node) => node.pid),
+  })
+  try {
+    const client = spawn(process.execPath, [...nodeArgs, cliPath, ...argumentsOf(work, meta)], {
+      stdio: ['ignore', 'pipe', 'inherit'],
+    })
+    const { runs } = JSON.parse(await outputOf(client)) as { runs: [LoopFigures] }
+    return figuresOf(work, runs[0], watch)
+  } finally {
+    watch.stop()
+  }
+}
+
 /** Three storage nodes, so that each holds a copy of everything, as with the floors and peers. */
 export async function startHoldfast(directory: string, profile: string | undefined): Promise<BenchStore> {
   const cluster = await startCluster(directory, ['--port', port, '--storage', '3', '--zones', '3'], {
     HOLDFAST_GC_GRACE: grace,
   })
-  const meta = cluster.file.meta.map((node) => node.address).join(',')
   const nodeArgs = profile === undefined ? [] : ['--cpu-prof', '--cpu-prof-dir', profile]
   const store = await connect({ meta: cluster.file.meta.map((node) => node.address) })
   stopAtEnd(() => store.close())
   const run = async (work: Work): Promise<Figures> => {
     if (work.kind === 'put') await recycle(store, work.bytes)
-    const watch = new ProcessWatch({
-      storage: cluster.file.storage.map((node) => node.pid),
-      meta: cluster.file.meta.map((node) => node.pid),
-    })
-    try {
-      const client = spawn(process.execPath, [...nodeArgs, cliPath, ...argumentsOf(work, meta)], {
-        stdio: ['ignore', 'pipe', 'inherit'],
-      })
-      const { runs } = JSON.parse(await outputOf(client)) as { runs: [LoopFigures] }
-      return figuresOf(work, runs[0], watch)
-    } finally {
-      watch.stop()
-    }
+    return measureCluster(cluster, work, nodeArgs)
   }
   return { name: 'holdfast', can: () => true, run }
 }

@@ -113,9 +113,15 @@ async function measureAll(scratch: string, plan: Plan): Promise<void> {
   const rows: Row[] = []
   // Processes that have just started run code that V8 has not compiled yet, and caches of their own that are empty.
   const warmed = new Set<string>()
+  /** Sizes of which there are objects to get. */
+  const filled = new Set<number>()
   for (const work of plan.works) {
     const sort = `${work.kind} ${work.bytes} ${work.chunks}`
     const taking = stores.filter(({ name }, at) => at === 0 || !plan.onlyGoals || hasGoal(work, name))
+    if (!filled.has(work.bytes) && work.kind === 'get') {
+      for (const store of stores) await store.run({ ...work, kind: 'put', inFlight: 16, chunks: false })
+    }
+    filled.add(work.bytes)
     const measured = await measureRows(taking, work, plan.rounds, warmed.has(sort) ? 0 : plan.warmSeconds)
     warmed.add(sort)
     rows.push(...measured)

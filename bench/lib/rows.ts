@@ -50,6 +50,13 @@ export function showRows(rows: readonly Row[]): string {
   return `${rows[0]?.name}\n${table(header, lines, header.slice(1))}\n`
 }
 
+/** Large objects are put anew for each round of gets: a store that remembers a chunk to be in demand reads it in another way. */
+async function runOnce(store: BenchStore, work: Work): Promise<Figures> {
+  if (work.kind === 'get' && !work.chunks && work.bytes >= 1 << 20)
+    await store.run({ ...work, kind: 'put', inFlight: 16 })
+  return store.run(work)
+}
+
 /** One piece of work, with each store that can do it, in turn; for `warmSeconds` once before, which does not count. */
 export async function measureRows(
   stores: readonly BenchStore[],
@@ -61,7 +68,7 @@ export async function measureRows(
   if (warmSeconds > 0) for (const store of able) await store.run({ ...work, seconds: warmSeconds })
   const runs = new Map<BenchStore, Figures[]>(able.map((store) => [store, []]))
   for (let round = 0; round < rounds; round++) {
-    for (const store of round % 2 === 0 ? able : [...able].reverse()) runs.get(store)?.push(await store.run(work))
+    for (const store of round % 2 === 0 ? able : [...able].reverse()) runs.get(store)?.push(await runOnce(store, work))
   }
   const medians = able.map((store) => mediansOf(runs.get(store) ?? []))
   const ours = medians[0]?.perSecond ?? Number.NaN

@@ -136,12 +136,14 @@ async function measureGet(run: Run, plan: Plan): Promise<LoopFigures> {
     // Bytes are verified by the SDK and dropped.
     for await (const _ of object.stream({ lend: true }));
   }
-  const again = async (number: number): Promise<boolean> => {
-    await readOne(names[number % names.length] as string)
+  const again = (some: readonly string[]) => async (number: number) => {
+    await readOne(some[number % some.length] as string)
     return true
   }
-  if (!plan.cold) return closedLoop(plan, again)
-  await closedLoop({ ...plan, seconds: plan.warmSeconds, warmSeconds: 0 }, again)
+  if (!plan.cold) return closedLoop(plan, again(names))
+  // Nodes remember what was read: the objects of the warming up would not be cold.
+  const warm = names.splice(0, Math.floor(names.length / 4))
+  if (warm.length > 0) await closedLoop({ ...plan, seconds: plan.warmSeconds, warmSeconds: 0 }, again(warm))
   await dropPageCache().catch((error: unknown) => {
     throw new StoreError('USAGE', '--cold drops the page cache of this machine: it needs Linux and root', {
       cause: error,
@@ -274,12 +276,12 @@ function withBench(command: Command, size: string, parallel: string): Command {
 }
 
 const coldHelp = `
---cold warms up with reads of the same objects, drops the page cache of this
-machine, and then reads each object at most once. It leaves alone the page cache
-of other machines and what nodes hold in their own memory. A storage node reads
-1 MiB or more of a chunk past the page cache (O_DIRECT) only the first time: what
-it remembers from the warming up or from an earlier run comes off the disk too,
-but through the page cache, as smaller reads always do.`
+--cold warms up with a quarter of the objects, drops the page cache of this
+machine, and then reads each of the others at most once. It leaves alone the page
+cache of other machines and what nodes hold in their own memory. A storage node
+reads 1 MiB or more of a chunk past the page cache (O_DIRECT) only the first
+time: what it remembers from an earlier run comes off the disk too, but through
+the page cache, as smaller reads always do.`
 
 function withReads(command: Command): Command {
   return command

@@ -82,7 +82,7 @@ const leaderOptions: readonly ConfigOption[] = [
   ),
   count(
     'repair-copies-per-node',
-    '4',
+    '8',
     1,
     1000,
     'repair copies at once from and to one node; up to 16 times as many of small chunks',

@@ -53,10 +53,10 @@ export interface CopyParts {
 
 const copyDeadlineMs = 30_000
 /**
- * Each try has twice the time of the one before, up to this: as long as 8 MiB take when four copies share a line of 128 KB/s. A node that
+ * Each try has twice the time of the one before, up to this: as long as 8 MiB take when eight copies share a line of 128 KB/s. A node that
  * answers nothing holds a copy up for no longer than the first.
  */
-const copyDeadlineMaxMs = 300_000
+const copyDeadlineMaxMs = 600_000
 /** After these the chunk is not on the target, or was there before. */
 const copyNotMade: readonly string[] = ['CORRUPT', 'CONFLICT', 'NOT_FOUND', 'NO_SPACE', 'DISK_FAILED']
 const replaceMax = 4096

@@ -83,8 +83,8 @@ describe('controllers: repair', () => {
     const node = world.node(3)
     node.copyCode = 'TIMEOUT'
     world.node(1).kill()
-    await world.until('tried', () => node.copyDeadlines.length === 5, 120_000)
-    expect(node.copyDeadlines).to.deep.equal([30_000, 60_000, 120_000, 240_000, 300_000])
+    await world.until('tried', () => node.copyDeadlines.length === 6, 240_000)
+    expect(node.copyDeadlines).to.deep.equal([30_000, 60_000, 120_000, 240_000, 480_000, 600_000])
   })
 
   it('replaces a corrupt replica in its place and closes the finding', async () => {

@@ -1,8 +1,8 @@
 /**
  * One stream on a TCP connection of its own, for duplex.ts: what both ends of the lane share (why: lane-frames.ts).
  *
- * What is sent in one turn of the event loop leaves in one system call: heads and short messages joined, long payloads as
- * they lie. Invariants: frames keep their order; `end` comes after everything that was written.
+ * What is sent in one turn of the event loop leaves in one system call, after all that has come in it was dealt with: heads and short
+ * messages joined, long payloads as they lie. Invariants: frames keep their order; `end` comes after everything that was written.
  */
 
 import type { Socket } from 'node:net'
@@ -106,7 +106,7 @@ export class LaneStream implements FrameStream<LaneFrame> {
       this.#ends.broken(new StoreError('INVALID_ARGUMENT', message))
       return false
     }
-    if (this.#queue.length === 0) process.nextTick(() => this.#flush())
+    if (this.#queue.length === 0) setImmediate(() => this.#flush())
     this.#queue.push({ frame, callback })
     return true
   }
@@ -132,7 +132,7 @@ export class LaneStream implements FrameStream<LaneFrame> {
   end(): void {
     if (this.#ending) return
     this.#ending = true
-    if (this.#queue.length === 0) process.nextTick(() => this.#flush())
+    if (this.#queue.length === 0) setImmediate(() => this.#flush())
   }
 
   /** Forgets what was not handed to the socket yet, and delivers nothing any more. */

@@ -7,7 +7,7 @@ import { randomBytes } from 'node:crypto'
 import { EventEmitter } from 'node:events'
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net'
 import { expect } from 'chai'
-import { headBytes, kinds, layHello, layWelcome, putHead } from '../../src/drivers/lane-frames.ts'
+import { headBytes, kinds, laneFrame, layHello, layWelcome, putHead } from '../../src/drivers/lane-frames.ts'
 import { LaneStream } from '../../src/drivers/lane-stream.ts'
 import type { StoreError } from '../../src/model/errors.ts'
 import type { Duplex } from '../../src/ports/net.ts'
@@ -191,6 +191,19 @@ describe('the lane', () => {
     }
     await until(() => bytes === 3 * 8 * 200_000, 'all has come')
     expect(memory.size).equal(1)
+  })
+
+  it('sends in one write what several callbacks of one turn have to say', async () => {
+    const writes: number[] = []
+    const ignored = () => undefined
+    const write = (bytes: Uint8Array) => writes.push(bytes.length)
+    const socket = Object.assign(new EventEmitter(), { write, cork: ignored, uncork: ignored })
+    const stream = new LaneStream('server', { end: ignored, failure: ignored, broken: ignored, closed: ignored })
+    stream.attach(socket as unknown as Socket)
+    for (const request of [1, 2, 3]) setImmediate(() => stream.write(laneFrame(request, new Uint8Array(100)), ignored))
+    await until(() => writes.length > 0, 'a write')
+    socket.emit('close')
+    expect(writes).deep.equal([3 * (headBytes + 100)])
   })
 
   it('tells it once at a time: what a client does not read is not said again and again', async () => {

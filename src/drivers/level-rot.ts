@@ -21,7 +21,9 @@ export async function* findRot(directory: string, isOpen: boolean): AsyncGenerat
   // LevelDB makes CURRENT before anything else: without it, it would take the newest log for all that there ever was.
   const isBeheaded = !isOpen && !names.includes('CURRENT') && names.some((name) => /^\d+\.(log|ldb|sst)$/.test(name))
   if (isBeheaded) yield 'CURRENT is missing'
-  await damageOf(readManifest(directory, names, files))
+  const ofManifest = await damageOf(readManifest(directory, names, files))
+  // Up to the record that first names a log it was whole before CURRENT named it: no crash tore that.
+  if (!isOpen && names.includes('CURRENT') && files.firstLog === 0 && ofManifest !== undefined) yield ofManifest
   // What is in the log of an open store is in memory too, and that is what the next table is made of.
   if (!isOpen) {
     yield await damageOf(checkLogs(directory, names, files.firstLog))

@@ -117,8 +117,16 @@ describe('meta machine: rot in the files of the state', () => {
     const names = await readdir(join(directory, 'state'))
     const path = join(directory, 'state', names.find((name) => name.startsWith('MANIFEST')) ?? '')
     await truncate(path, (await readFile(path)).length - 5)
-    // The record that is cut off says that tables were made of a log, or of other tables: those were removed then.
-    expect(await refusal()).to.match(/^CORRUPT .*\.(log|ldb) is missing.*: remove this member/)
+    // The record that is cut off says that tables were made of a log, or of other tables: those were removed then. Or the store was closed
+    // while it made its first table, and it is the one that names the first log.
+    expect(await refusal()).to.match(/^CORRUPT .*(\.(log|ldb) is missing|MANIFEST-\d+: it ends).*: remove this member/)
+  })
+
+  it('in the records that its MANIFEST begins with: the node does not start, and says what to do', async () => {
+    const names = await readdir(join(directory, 'state'))
+    const path = join(directory, 'state', names.find((name) => name.startsWith('MANIFEST')) ?? '')
+    await truncate(path, (await readFile(path)).length - 5)
+    expect(await refusal()).to.match(/^CORRUPT .*MANIFEST-\d+: it ends within.*: remove this member/)
   })
 
   it('that took away a table: the node does not start, and says what to do', async () => {

@@ -26,6 +26,9 @@ import type { Call } from './trace.ts'
 import { startingOver } from './upload.ts'
 import type { CallLimits, ChunkDetails, ChunkExplained, ChunkPutOptions, Chunks, GetOptions } from './types.ts'
 
+/** For where 16,000 chunks are at least: to ask meta costs nearly as much as to read a small one. */
+const knownBytesMax = 32 * 1024 * 1024
+
 /** The id in `text`. Throws INVALID_ARGUMENT. */
 export function chunkIdOf(text: string): number {
   checkText(text, 'the chunk id')
@@ -95,7 +98,7 @@ export function createChunks(deps: ObjectDeps): Chunks {
   const { env, meta } = deps.upload
 
   /** Where chunks were lately. A chunk never changes, so what is read there is right, whatever meta would say today. */
-  const known = new Recent<number, LocatedChunk>(env.clock, () => locatedBytes)
+  const known = new Recent<number, LocatedChunk>(env.clock, () => locatedBytes, knownBytesMax)
 
   async function read(chunk: LocatedChunk, range: GetOptions['range'], { signal, trace }: Call): Promise<Uint8Array> {
     const span = spanOfRange(chunk.length, range)

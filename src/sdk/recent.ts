@@ -11,7 +11,7 @@
 
 import type { Clock } from '../ports/clock.ts'
 
-const bytesMax = 8 * 1024 * 1024
+const bytesMaxDefault = 8 * 1024 * 1024
 const freshMs = 10_000
 /** Rough size in memory of an entry without its value. */
 const entryBytes = 512
@@ -47,13 +47,15 @@ class Share<K, T> {
 export class Recent<K extends string | number, T> {
   readonly #clock: Clock
   readonly #sizeOf: (value: T) => number
+  readonly #bytesMax: number
   /** What came or was used since the older half was let go, and what was there then. No key is in both. */
   #newer = new Share<K, T>()
   #older = new Share<K, T>()
 
-  constructor(clock: Clock, sizeOf: (value: T) => number) {
+  constructor(clock: Clock, sizeOf: (value: T) => number, bytesMax: number = bytesMaxDefault) {
     this.#clock = clock
     this.#sizeOf = sizeOf
+    this.#bytesMax = bytesMax
   }
 
   /** Bytes held now, roughly. */
@@ -77,7 +79,7 @@ export class Recent<K extends string | number, T> {
   }
 
   #add(key: K, entry: Entry<T>): void {
-    if (this.#newer.bytes + entry.bytes > bytesMax / 2) {
+    if (this.#newer.bytes + entry.bytes > this.#bytesMax / 2) {
       this.#older = this.#newer
       this.#newer = new Share()
     }
@@ -87,7 +89,7 @@ export class Recent<K extends string | number, T> {
   set(key: K, value: T): void {
     this.delete(key)
     const bytes = entryBytes + (typeof key === 'string' ? 2 * key.length : 8) + this.#sizeOf(value)
-    if (bytes > bytesMax / 8) return
+    if (bytes > this.#bytesMax / 8) return
     this.#add(key, { value, atMs: this.#clock.monotonicMs(), bytes })
   }
 

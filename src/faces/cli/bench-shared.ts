@@ -10,6 +10,7 @@ import type { LoopPlan } from './closed-loop.ts'
 import { parseTime } from './context.ts'
 
 const inFlightMax = 1024
+const secondsMax = 24 * 3600
 /** The client's code is compiled while it runs: before it counts, it works so long, or as long as it counts if that is less. */
 const warmSecondsMax = 3
 /** Names are held in memory: no more of them at once. */
@@ -29,6 +30,7 @@ export function parseLoop({ parallel, time }: LoopFlags): Omit<LoopPlan, 'bytes'
     throw new StoreError('USAGE', `--parallel ${quote(parallel)} is out of range: use 1 to ${inFlightMax}`)
   }
   const seconds = parseTime(time, '--time') / 1000
+  if (seconds > secondsMax) throw new StoreError('USAGE', `--time ${quote(time)} is too long: use 24h at most`)
   return { inFlight, seconds, warmSeconds: Math.min(warmSecondsMax, seconds) }
 }
 

@@ -10,7 +10,7 @@ import { randomBytes } from 'node:crypto'
 import { tmpdir } from 'node:os'
 import type { Command } from 'commander'
 import { isStoreError, StoreError } from '../../model/errors.ts'
-import { copiesDefault } from '../../model/limits.ts'
+import { copiesDefault, limits } from '../../model/limits.ts'
 import { quote } from '../../model/names.ts'
 import { addBenchMeta } from './bench-meta.ts'
 import { deleteBelow, keysBelow, type LoopFlags, parseLoop, short, whole } from './bench-shared.ts'
@@ -59,6 +59,10 @@ function planOf(flags: BenchFlags): Plan {
   }
   const { write = 'all', replicas } = putOptions(flags)
   const { bucket, chunks = false, cold = false } = flags
+  if (chunks && bytes > limits.chunkBytesDefault) {
+    const most = showBytes(limits.chunkBytesDefault)
+    throw new StoreError('USAGE', `--chunks reads objects of one chunk: use a --size of ${most} at most`)
+  }
   return { ...parseLoop(flags), bytes, bucket, write, replicas, chunks, cold }
 }
 
@@ -120,19 +124,19 @@ async function chunksOf(run: Run, plan: Plan, keys: readonly string[]): Promise<
 
 /** Reads each object (or chunk) that is there; again from the first one unless reads are to be cold. */
 async function measureGet(run: Run, plan: Plan): Promise<LoopFigures> {
-  const { store, limits } = run
-  let keys = await keysBelow(store, plan.bucket, prefixOf(plan), limits)
+  const { store } = run
+  let keys = await keysBelow(store, plan.bucket, prefixOf(plan), run.limits)
   if (keys.length === 0) {
     await measurePut(run, { ...plan, inFlight: 16 })
-    keys = await keysBelow(store, plan.bucket, prefixOf(plan), limits)
+    keys = await keysBelow(store, plan.bucket, prefixOf(plan), run.limits)
   }
   const names = plan.chunks ? await chunksOf(run, plan, keys) : keys
   const readOne = async (name: string): Promise<void> => {
     if (plan.chunks) {
-      await store.chunks.get(name, limits)
+      await store.chunks.get(name, run.limits)
       return
     }
-    const object = await store.get(plan.bucket, name, limits)
+    const object = await store.get(plan.bucket, name, run.limits)
     // Bytes are verified by the SDK and dropped.
     for await (const _ of object.stream({ lend: true }));
   }
@@ -231,11 +235,12 @@ function floorRows(floors: FloorsBySize): string[][] {
 export function showFigures(outcomes: readonly Outcome[], floors: FloorsBySize): string {
   const rows = outcomes.map((one) => {
     const { work, size, inFlight, write, megabytesPerSecond, perSecond, p50Ms, p99Ms, cpuSeconds } = one
+    const concern = write === undefined ? '' : `, write ${write}`
+    const name = `${work} ${showBytes(size)}, ${inFlight} in flight${concern}`
+    if (one.operations === 0) return [`${name}: none ended, use a longer --time`, '', '', '', '', '', '']
     const rate = [short(megabytesPerSecond), whole(perSecond), short(p50Ms), short(p99Ms)]
     const cpu = short(cpuSeconds / ((one.operations * size) / 1e9))
-    const ratio = ofFloor(one, floors)?.toFixed(2) ?? ''
-    const concern = write === undefined ? '' : `, write ${write}`
-    return [`${work} ${showBytes(size)}, ${inFlight} in flight${concern}`, ...rate, cpu, ratio]
+    return [name, ...rate, cpu, ofFloor(one, floors)?.toFixed(2) ?? '']
   })
   const header = ['WORK', 'MB/S', 'PER S', 'P50 MS', 'P99 MS', 'CLIENT CPU S/GB', 'OF FLOOR']
   return table(header, [...rows, ...floorRows(floors)], header.slice(1))

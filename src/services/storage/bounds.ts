@@ -133,6 +133,11 @@ export class Admission {
   readonly waitingBytes = new Bound(waitingBytesMax)
   readonly sending = new SendRoom()
 
+  /** True while who holds room or operations and does nothing with them is in the way. */
+  get isCrowded(): boolean {
+    return this.sending.isCrowded || this.operations.left < operationsMax / 8
+  }
+
   /** Counts one operation, until `operations.giveBack(1)`. Throws OVERLOADED. */
   begin(): void {
     if (!this.operations.take(1)) throw overloaded(`this node works on ${operationsMax} operations already`)

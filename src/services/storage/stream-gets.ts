@@ -27,8 +27,10 @@ const activeMax = 4
 const shortActiveMax = 32
 /** Bytes of a chunk that are read at once while the node has plenty of room for them; else piece by piece. */
 const readBytesMax = limits.chunkBytesDefault
-/** A client that takes nothing for so long is cut off when others wait for the room that its bytes take. */
+/** A client that takes nothing for so long is cut off when others need the room that its bytes take, or its operations. */
 const deafMs = 5000
+/** Room that an answer takes at least: its messages and what waits for them to leave are memory too. */
+const roomMin = 4096
 
 /** What gets need of their stream. */
 export interface GetsHost {
@@ -68,9 +70,9 @@ export class StreamGets {
     this.#startQueued()
   }
 
-  /** True when the client takes nothing of what it asked for, and others wait for the room. */
+  /** True when the client takes nothing of what it asked for, and others need what it holds. */
   isDeaf(nowMs: number): boolean {
-    return this.#sendingBytes > 0 && nowMs - this.#takenMs >= deafMs && this.#host.admission.sending.isCrowded
+    return this.#sendingBytes > 0 && nowMs - this.#takenMs >= deafMs && this.#host.admission.isCrowded
   }
 
   /** The stream is over. */
@@ -155,9 +157,10 @@ export class StreamGets {
       if (piece === undefined || get.over) return
       const nowMs = this.#host.progress()
       // Before anything is sent, which may end the stream.
-      get.room -= piece.length
+      const room = piece.length === left ? get.room : piece.length
+      get.room -= room
       if (this.#sendingBytes === 0) this.#takenMs = nowMs
-      this.#sendingBytes += piece.length
+      this.#sendingBytes += room
       if (left === reader.bytes) {
         if (!message.repair) this.#host.clients.get(nowMs - get.askedMs, reader.bytes, message.trace, message.id)
         // Announced only now, so that a short answer leaves in one piece.
@@ -165,16 +168,16 @@ export class StreamGets {
         this.#host.send({ request, getBegin: { length, root, blockSums, offset, bytes } })
       }
       left -= piece.length
-      if (piece.length > limits.frameBytes) await this.#sendFrames(request, get, piece)
-      else this.#host.send({ request, getData: { data: piece } }, () => this.#taken(piece))
+      if (piece.length > limits.frameBytes) await this.#sendFrames(request, get, piece, room)
+      else this.#host.send({ request, getData: { data: piece } }, () => this.#taken(piece, room))
     }
   }
 
   /** Sends a piece of several frames as the stream takes them. Its memory is in use until the last one that was sent is taken. */
-  async #sendFrames(request: number, get: Get, piece: Uint8Array): Promise<void> {
+  async #sendFrames(request: number, get: Get, piece: Uint8Array, room: number): Promise<void> {
     let users = 1
     const leave = (): void => {
-      if (--users === 0) this.#taken(piece)
+      if (--users === 0) this.#taken(piece, room)
     }
     const sent = (): void => {
       this.#takenMs = this.#host.progress()
@@ -205,7 +208,7 @@ export class StreamGets {
     try {
       if (get.room === 0) {
         const { sending } = this.#host.admission
-        const room = Math.min(left, sending.isPlenty ? readBytesMax : limits.frameBytes)
+        const room = Math.min(Math.max(left, roomMin), sending.isPlenty ? readBytesMax : limits.frameBytes)
         const turn = sending.take(room, isShort)
         if (turn !== undefined) await turn
         get.room = room
@@ -216,12 +219,12 @@ export class StreamGets {
     }
   }
 
-  /** The client took a piece, or all of it that it gets. */
-  #taken(piece: Uint8Array): void {
+  /** The client took a piece that had `room`, or all of it that it gets. */
+  #taken(piece: Uint8Array, room: number): void {
     pieceMemory.giveBack(piece)
     if (this.#released) return
     this.#takenMs = this.#host.clock.monotonicMs()
-    this.#sendingBytes -= piece.length
-    this.#host.admission.sending.giveBack(piece.length)
+    this.#sendingBytes -= room
+    this.#host.admission.sending.giveBack(room)
   }
 }

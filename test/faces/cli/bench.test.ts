@@ -109,6 +109,11 @@ describe('bench', () => {
     expect(err).to.include('--write "qourum" is unknown')
   })
 
+  it('refuses what it would tell wrong figures of', async () => {
+    expect((await bench('get', '--chunks', '--size', '32MiB', '--no-floors')).err).to.include('objects of one chunk')
+    expect((await bench('put', '--time', '2147483647ms', '--no-floors')).err).to.include('24h at most')
+  })
+
   it('measures metadata in a bucket of its own, and leaves nothing behind', async () => {
     await putOfOthers('mine')
     const { code, out, err } = await bench('meta', '--time', '100ms', '--parallel', '4', '--json', '--no-floors')

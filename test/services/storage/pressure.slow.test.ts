@@ -32,6 +32,8 @@ class Line {
   readonly replies: ReplyOut[] = []
   /** False: the client reads nothing. */
   reads = true
+  /** False: the stream is full after the first message. */
+  takesMore = true
   closed: ErrorCode | undefined
   #unsent: Request[] = []
   #paused = false
@@ -66,7 +68,7 @@ class Line {
       send: (reply, sent) => {
         this.replies.push(reply)
         if (this.reads) sent?.()
-        return true
+        return this.takesMore
       },
       destroy: (error) => this.destroy(error),
       pause: () => {
@@ -247,6 +249,34 @@ describe('a storage node under pressure', () => {
     node.clock.advance(5_000)
     await turns(20)
     expect([deaf.closed, other.closed, dataOf(other)]).to.deep.equal(['TIMEOUT', undefined, 2])
+  })
+
+  it('cuts off clients that read nothing when their gets are nearly all operations of the node, though there is room', async () => {
+    const node = nodeOf(wholeReader)
+    const deaf = Array.from({ length: 16 }, () => node.connect())
+    const get = { id: 1, disk: 0, offset: 0, length: 0 }
+    for (const line of deaf) {
+      line.reads = false
+      line.takesMore = false
+      for (let request = 1; request <= 512; request++) line.say({ request, get })
+    }
+    await turns(50)
+    node.clock.advance(5_000)
+    const other = node.connect()
+    other.say({ request: 1, get })
+    await turns(20)
+    expect([deaf[0]?.closed, other.replies[0]?.getBegin?.bytes]).to.deep.equal(['TIMEOUT', 1 << 20])
+  })
+
+  it('holds no more answers of a byte for clients that read nothing than of 4 KiB', async () => {
+    const node = nodeOf(async () => ({ bytes: 1, next: async () => new Uint8Array(1), close: () => undefined }))
+    const deaf = node.connect()
+    deaf.reads = false
+    for (let request = 1; request <= 40_000; request++) {
+      deaf.say({ request, get: { id: 1, disk: 0, offset: 0, length: 1 } })
+      if (request % 400 === 0) await turn()
+    }
+    expect(deaf.replies.filter(({ getData }) => getData).length).to.equal((136 << 20) / 4096)
   })
 
   it('answers a short read at once while clients that read nothing have all the room and all turns at the disk', async () => {

@@ -2,8 +2,8 @@
  * One chunk on its way out, in pieces, of which as many are read at once as the caller has room for.
  *
  * Much of a chunk that nobody has asked for lately is read past the page cache: a repair or a pass over all objects then pushes nothing out of it,
- * and pays neither for its pages nor for the copy out of them. All of such a chunk is one piece, which costs disk and processor least, but where
- * a client waits for its first bytes and they would come much later so: on an idle disk, and on a slow one. What is wrong with a whole chunk
+ * and pays neither for its pages nor for the copy out of them. All of such a chunk is one piece, which costs disk and processor least, but on a slow
+ * disk, where others would wait long behind it, and for a client on an idle one, whose first bytes would come much later. What is wrong with a whole chunk
  * is found out by reading it again in frames, so that the good ones before a bad one are given.
  *
  * Other pieces have limits.frameBytes, and are not read in order. A system that sees a file read in order reads ahead in it, up to 8 MiB on some machines; behind a
@@ -50,7 +50,7 @@ const rememberedMin = 32_768
 
 /** Read in one piece. Less is not: memory for a piece is a power of two, and a huge page more. */
 const wholeBytes = limits.chunkBytesDefault
-/** A disk is slow that takes longer for so many bytes: a client would ask another one meanwhile, and have both read them. */
+/** A disk is slow that takes longer for so many bytes: others would wait behind them, and a client would have another disk read them too. */
 const wholeMsMax = 400
 
 /** Tells the first large read of a chunk from those that show it to be in demand. */
@@ -150,7 +150,7 @@ export class ExtentReader implements ChunkReader {
   #isWhole(room: number, unhurried: boolean): boolean {
     const { direct, permits } = this.#parts
     if (direct === undefined || this.#closed || Math.min(room, this.#end - this.#at) < wholeBytes) return false
-    return unhurried || (direct.recent.isQuick && !permits.isIdle)
+    return direct.recent.isQuick && (unhurried || !permits.isIdle)
   }
 
   async #readWhole(room: number): Promise<Uint8Array | undefined> {

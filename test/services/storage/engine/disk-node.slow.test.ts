@@ -147,14 +147,19 @@ describe('disk engine on the real file system', () => {
       expect(await together(disk, [4, 5])).to.deep.equal([frames, frames])
     })
 
-    it('is one piece for a repair, but never more than there is room for', async () => {
-      const { disk } = await watched()
+    it('is one piece for a repair, but not from a slow disk, and never more than there is room for', async () => {
+      const { disk, device } = await watched()
+      await together(disk, [5])
       expect(await piecesOf(await disk.openRead(1, 0, 0), size, true)).to.deep.equal([size])
       expect(await piecesOf(await disk.openRead(2, 0, 0), size / 2, true)).to.deep.equal(frames)
+      device.ms = 500
+      await together(disk, [3])
+      expect(await piecesOf(await disk.openRead(4, 0, 0), size, true)).to.deep.equal(frames)
     })
 
     it('gives the good frames before a bad one', async () => {
       const { disk, device } = await watched()
+      await together(disk, [5])
       device.isBad = true
       const pieces = await piecesOf(await disk.openRead(1, 0, 0), size, true)
       expect(pieces).to.deep.equal([...frames.slice(0, 5), 'CORRUPT'])

@@ -94,8 +94,7 @@ export class Disk implements DiskEngine {
     this.#room = new DiskRoom(options.path, parts, options.reserveBytes)
     const { clock, extents } = deps
     this.#reading = this.#readParts(extents.scratch ?? ((bytes) => new Uint8Array(bytes)))
-    const scratch = extents.directScratch?.bind(extents)
-    this.#readingCold = { direct: scratch && { clock, recent: this.#recent, scratch }, ...this.#reading }
+    this.#readingCold = { directScratch: extents.directScratch?.bind(extents), ...this.#reading }
     const shared = {
       path: options.path,
       deps,
@@ -312,6 +311,8 @@ export class Disk implements DiskEngine {
     return {
       sum: this.#sum,
       gate: this.#gate,
+      clock: this.#deps.clock,
+      recent: this.#recent,
       permits: this.#permits,
       bulk: this.#bulk,
       scratch,

@@ -6,6 +6,8 @@
  * disk, where others would wait long behind it, and for a client on an idle one, whose first bytes would come much later. What is wrong with a whole chunk
  * is found out by reading it again in frames, so that the good ones before a bad one are given.
  *
+ * A repair gets one frame after the other from a slow disk: all copies under way then move on, and none is given up for its silence.
+ *
  * Other pieces have limits.frameBytes, and are not read in order. A system that sees a file read in order reads ahead in it, up to 8 MiB on some machines; behind a
  * chunk lies another one, which was most likely asked of another node. Reads in order were measured to cost 2.4 bytes from the
  * disk for each that was wanted, and to take a third longer.
@@ -59,7 +61,7 @@ export class RecentReads {
   #older = new Set<ChunkId>()
   #isQuick = false
 
-  /** True when the last read past the page cache was. */
+  /** True when the last read that came from the disk for certain was, or the last one at all where none does. */
   get isQuick(): boolean {
     return this.#isQuick
   }
@@ -79,24 +81,19 @@ export class RecentReads {
   }
 }
 
-interface DirectParts {
-  readonly clock: Clock
-  readonly recent: RecentReads
-  /** Memory as such a read needs it. */
-  readonly scratch: (bytes: number) => Uint8Array
-}
-
 export interface ReadParts {
   readonly sum: Sum
   readonly gate: DiskGate
+  readonly clock: Clock
+  readonly recent: RecentReads
   /** Bounds reads that run at once, so that they do not keep the log's writes waiting. */
   readonly permits: Semaphore
   /** The same for all but the first frame of a chunk: a short read does not wait behind long ones. A whole chunk takes two. */
   readonly bulk: Semaphore
   /** Memory that may hold anything. */
   readonly scratch: (bytes: number) => Uint8Array
-  /** Undefined: no reads past the page cache are made. */
-  readonly direct?: DirectParts | undefined
+  /** The same for reads past the page cache; undefined: none are made. */
+  readonly directScratch?: ((bytes: number) => Uint8Array) | undefined
   /** Intact bytes came from the disk. */
   onRead(bytes: number): void
   /** Deals with a replica that is not intact; resolves when it is no longer served. */
@@ -144,13 +141,13 @@ export class ExtentReader implements ChunkReader {
     const { obstacle } = this.#parts.gate
     if (obstacle !== undefined) return Promise.reject(obstacle)
     if (this.#pieces.length === 0 && this.#isWhole(room, unhurried)) return this.#readWhole(room)
-    return this.#nextFrame(room)
+    return this.#nextFrame(unhurried && !this.#parts.recent.isQuick ? limits.frameBytes : room)
   }
 
   #isWhole(room: number, unhurried: boolean): boolean {
-    const { direct, permits } = this.#parts
-    if (direct === undefined || this.#closed || Math.min(room, this.#end - this.#at) < wholeBytes) return false
-    return direct.recent.isQuick && (unhurried || !permits.isIdle)
+    const { directScratch, recent, permits } = this.#parts
+    if (directScratch === undefined || this.#closed || Math.min(room, this.#end - this.#at) < wholeBytes) return false
+    return recent.isQuick && (unhurried || !permits.isIdle)
   }
 
   async #readWhole(room: number): Promise<Uint8Array | undefined> {
@@ -185,7 +182,7 @@ export class ExtentReader implements ChunkReader {
   /** Undefined: more than a frame, and not all of it is intact. */
   async #read(from: number, to: number, isBulk: boolean): Promise<Uint8Array | undefined> {
     this.#reading++
-    const { direct } = this.#parts
+    const { clock, recent, directScratch } = this.#parts
     const isWhole = to - from > limits.frameBytes
     const releaseBulk = isBulk ? await this.#parts.bulk.acquire(isWhole ? 2 : 1) : undefined
     const release = this.#parts.permits.tryAcquire() ?? (await this.#parts.permits.acquire())
@@ -195,9 +192,9 @@ export class ExtentReader implements ChunkReader {
       if (this.#closed) throw new StoreError('CANCELLED', `read chunk ${formatChunkId(this.#id)}: nobody waits for it`)
       const { file } = this.#held
       const { payload } = this.#record.location
-      const sectors = file.readDirect === undefined ? undefined : direct?.scratch(alignUp(to - from))
+      const sectors = file.readDirect === undefined ? undefined : directScratch?.(alignUp(to - from))
       const into = sectors?.subarray(0, to - from) ?? this.#parts.scratch(to - from)
-      const askedMs = direct?.clock.monotonicMs() ?? 0
+      const askedMs = clock.monotonicMs()
       let finding: string | undefined
       try {
         const read = await ((sectors && file.readDirect?.(sectors, payload + from, payload)) ??
@@ -206,7 +203,7 @@ export class ExtentReader implements ChunkReader {
       } catch (error) {
         finding = this.#unreadable(from, error)
       }
-      direct?.recent.took(to - from, direct.clock.monotonicMs() - askedMs)
+      if (sectors !== undefined || file.readDirect === undefined) recent.took(to - from, clock.monotonicMs() - askedMs)
       // Not within `try`: what fails here says nothing about the disk.
       finding ??= this.#mismatch(into, from)
       if (finding === undefined) {

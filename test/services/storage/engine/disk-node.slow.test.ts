@@ -97,12 +97,13 @@ describe('disk engine on the real file system', () => {
     async function watched() {
       const deps = await realDeps(directory)
       const clock = new ManualClock()
-      const device = { ms: 0, isBad: false }
+      const device = { ms: 0, isBad: false, reads: 0 }
       const open = async (number: number): Promise<ExtentFile> => {
         const file = await deps.extents.open(number)
         // Where the filesystem cannot, this stands in for it.
         const read = (file.readDirect ?? file.read).bind(file)
         const readDirect = async (into: Uint8Array, offset: number): Promise<number> => {
+          device.reads++
           const count = await read(into, offset)
           const at = device.isBad ? Buffer.from(into.buffer, into.byteOffset, into.length).indexOf(mark) : -1
           if (at >= 0) into[at] = 0
@@ -155,6 +156,18 @@ describe('disk engine on the real file system', () => {
       device.ms = 500
       await together(disk, [3])
       expect(await piecesOf(await disk.openRead(4, 0, 0), size, true)).to.deep.equal(frames)
+    })
+
+    it('is read for a repair no further than it is sent when the disk is slow, so that other copies get their turn', async () => {
+      const { disk, device } = await watched()
+      device.ms = 500
+      await together(disk, [5])
+      device.reads = 0
+      const reader = await disk.openRead(1, 0, 0)
+      await reader.next(size, true)
+      await reader.next(size, true)
+      reader.close()
+      expect(device.reads).to.equal(2)
     })
 
     it('gives the good frames before a bad one', async () => {

@@ -147,10 +147,19 @@ export const healthCodes = {
   REPAIR_PAUSED: {
     meaning: 'Somebody paused repair. Chunks at their last copy are copied all the same unless that was paused, too.',
     check: '`holdfast repair status` says until when.',
-    act: '`holdfast repair resume` when the reason for the pause is gone.',
+    act: '`holdfast repair resume` when the reason for the pause is gone, and before you take any chunk for lost: it may be mended from bad copies.',
     verify: '`holdfast repair status` shows no hold.',
     undo: '`holdfast repair pause --for 2h`.',
     page: 'repair.md',
+  },
+  DRAIN_STUCK: {
+    meaning:
+      'A node is drained, and no other node has room or a place for some of its chunks. They keep all their copies, but the drain does not end.',
+    check: '`holdfast repair status` says what is parked and why; `holdfast node show ID` what the node still holds.',
+    act: 'Add a node or a disk, or delete objects. The drain goes on by itself.',
+    verify: '`holdfast node show ID` shows fewer chunks each time.',
+    undo: '`holdfast node activate ID` ends the drain.',
+    page: 'take-a-node-out.md',
   },
   META_DOWN: {
     meaning: 'A meta node does not answer. With a majority up everything works; the line says how many more may fail.',

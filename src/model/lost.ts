@@ -3,8 +3,8 @@
 const bringBack =
   'bring nodes back, restart those with a failed disk or a damaged index, and take removed ones back with "holdfast node activate"'
 
-/** A copy may still be made of what is good in bad ones. */
-const ifItStays = 'from wherever else they are, if this is still so in a minute'
+/** A copy may still be made of what is good in bad ones, unless that is paused. */
+const ifItStays = 'from wherever else they are, if this is still so after a minute without "repair pause --all"'
 
 /** In a few words; no disk has a good copy any more of those that are `ruined`. */
 export function lostAdvice(lost: number, ruined: number): string {

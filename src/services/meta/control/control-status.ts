@@ -10,7 +10,7 @@ import { lostAdvice } from '../../../model/lost.ts'
 import type { RepairClass } from '../../../model/words.ts'
 import type { holdfast } from '../../../wire/messages.ts'
 import { diskCodes, shownHealth } from './disk-health.ts'
-import { openOf } from './findings.ts'
+import { judge, openOf } from './findings.ts'
 import type { HealthControl } from './health-control.ts'
 import { putCodes } from './put-room.ts'
 import type { Repair } from './repair.ts'
@@ -60,6 +60,7 @@ export async function controlStatus(term: Term, sources: StatusSources): Promise
   const lastCopies = await sources.repair.lastCopyBytes.measure()
   const findings = (await term.queries.findings()).sort((a, b) => b.foundMs - a.foundMs || a.chunk - b.chunk)
   const open = await openOf(term.queries, findings)
+  const newest = await judge(term.queries, findings.slice(0, corruptionsMax))
   const foundOn = await sources.scrub.nodesOf(findings)
   const counts = countsOf(sources.repair)
   const total = applied?.chunks ?? 0
@@ -92,11 +93,14 @@ export async function controlStatus(term: Term, sources: StatusSources): Promise
       found: applied?.findings ?? 0,
       open: open.size,
     },
-    corruptions: findings.slice(0, corruptionsMax).map((finding) => ({
-      ...finding,
-      repaired: !open.has(finding),
-      node: foundOn.get(finding.disk) ?? '',
-    })),
+    // What was deleted is neither repaired nor to be; the status of the scrub names it.
+    corruptions: newest
+      .filter(({ state }) => state !== 'deleted')
+      .map(({ finding, state }) => ({
+        ...finding,
+        repaired: state === 'repaired',
+        node: foundOn.get(finding.disk) ?? '',
+      })),
   }
 }
 
@@ -192,6 +196,15 @@ function codesOf(term: Term, sources: StatusSources, counts: Counts, open: numbe
   }
   codes.push(...diskCodes(sources.topology.disks.values(), nodes))
   for (const hold of sources.repair.holds.active) codes.push(...holdCode(hold, term.nowMs()))
+  const drained = nodes.filter(({ record }) => record.mode === 'draining').map(({ id }) => id)
+  const stuck = drained.length === 0 ? 0 : sources.repair.stuck(['misplaced'])
+  if (stuck > 0) {
+    add(
+      'DRAIN_STUCK',
+      'warning',
+      `the drain of ${drained.join(', ')} waits: no other node takes ${plural(stuck, 'chunk')}`,
+    )
+  }
   if (open > 0) add('CORRUPTION_FOUND', 'warning', `${plural(open, 'corrupt replica')} not repaired yet`)
   return codes
 }

@@ -19,6 +19,7 @@ interface JudgedFinding {
 
 /** The findings in their order, each with its state. */
 export async function judge(queries: MetaQueries, findings: readonly FindingRecord[]): Promise<JudgedFinding[]> {
+  if (findings.length === 0) return []
   const records = await queries.chunks(findings.map(({ chunk }) => chunk))
   const discarded = await discardedOf(
     queries,
@@ -57,7 +58,6 @@ export async function openOf(
   findings: readonly FindingRecord[],
 ): Promise<ReadonlySet<FindingRecord>> {
   const unrepaired = findings.filter(({ repaired }) => !repaired)
-  if (unrepaired.length === 0) return new Set()
   const judged = await judge(queries, unrepaired)
   return new Set(judged.flatMap(({ finding, state }) => (state === 'quarantined' ? [finding] : [])))
 }

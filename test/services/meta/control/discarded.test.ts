@@ -125,6 +125,7 @@ describe('controllers: chunks of deleted objects', () => {
     await remove('cat')
     const state = async () => (await world.control.scrubStatus()).findings?.[0]?.state
     expect([await state(), (await world.control.status()).scrub.open]).to.deep.equal(['deleted', 0])
+    expect((await world.control.status()).corruptions).to.deep.equal([])
     await world.advance(910_000)
     expect((await world.machine.queries.findings())[0]?.repaired).to.equal(true)
     expect(await state()).to.equal('deleted')

@@ -96,8 +96,11 @@ describe('controllers: floors and room of node modes', () => {
     expect(await listed(1)).to.be.within(60 - 3 * 9, 60 - 3 * 7)
     expect(world.control.place({ chunks: 1, copies: 3, chunkBytes: 4 * mib }).placements?.[0]?.disks).to.have.length(3)
     expect(await refusal()).to.equal(undefined)
+    const codes = async (): Promise<unknown> => (await world.control.status()).codes?.map(({ code }) => code)
+    expect(await codes()).to.deep.equal(['DRAIN_STUCK'])
     freeMib = 200
     await world.until('drained', async () => (await listed(1)) === 0)
+    expect(await codes()).to.deep.equal([])
   })
 
   /** MiB that a drain leaves of 172 on its only target, which keeps 32 for clients. A copy takes `takesMib` there, and `copyMs`. */

@@ -2,8 +2,8 @@
  * One chunk on its way out, in pieces, of which as many are read at once as the caller has room for.
  *
  * Much of a chunk that nobody has asked for lately is read past the page cache: a repair or a pass over all objects then pushes nothing out of it,
- * and pays neither for its pages nor for the copy out of them. All of such a chunk is one piece, which costs disk and processor least, but on a slow
- * disk, where others would wait long behind it, and for a client on an idle one, whose first bytes would come much later. What is wrong with a whole chunk
+ * and pays neither for its pages nor for the copy out of them. All of such a chunk is one piece, which costs disk and processor least. Not so on a slow
+ * disk, where others would wait long behind it, nor for a client on an idle one, whose first bytes would come much later. What is wrong with a whole chunk
  * is found out by reading it again in frames, so that the good ones before a bad one are given.
  *
  * A repair gets one frame after the other from a slow disk: all copies under way then move on, and none is given up for its silence.

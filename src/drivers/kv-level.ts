@@ -65,7 +65,7 @@ async function* iterateLevel(
   const iterator = db.iterator(rangeOptions(range, snapshot))
   try {
     for (;;) {
-      const entries = await guard(`read store ${name}`, () => iterator.nextv(iterateBatch))
+      const entries = await guard(`read store ${name}`, () => iterator.nextv(range.atOnce ?? iterateBatch))
       if (entries.length === 0) return
       for (const [key, value] of entries) yield { key, value: value ?? emptyBytes }
     }

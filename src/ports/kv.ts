@@ -18,6 +18,8 @@ export interface KvRange {
   readonly lt?: Uint8Array
   readonly reverse?: boolean
   readonly limit?: number
+  /** Entries to make in one turn of the event loop, where a driver makes many at once; fewer cost a little more each. */
+  readonly atOnce?: number
 }
 
 export interface KvEntry {

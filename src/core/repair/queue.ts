@@ -142,17 +142,10 @@ export class RepairQueue<P extends CopyPlan, F> {
     return counts
   }
 
-  /** Chunks of a class, running ones included, up to `limit`. */
-  chunksOf(of: RepairClass, limit: number): ReadonlySet<ChunkId> {
-    const running = this.runningCopies().filter(({ item }) => item.class === of)
-    const chunks = new Set(running.map(({ item }) => item.chunk))
-    for (const lot of this.#lotsOf(of)) {
-      for (const chunk of lot.chunks()) {
-        if (chunks.size >= limit) return chunks
-        chunks.add(chunk)
-      }
-    }
-    return chunks
+  /** Chunks of a class, running ones included. One may come twice; and not at all, when the queue changes before the last is taken. */
+  *chunksOf(of: RepairClass): Generator<ChunkId> {
+    for (const { item } of this.runningCopies()) if (item.class === of) yield item.chunk
+    for (const lot of this.#lotsOf(of)) yield* lot.chunks()
   }
 
   /** All that does not run, by what is alike in it, the most urgent class first. */

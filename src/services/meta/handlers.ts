@@ -116,7 +116,7 @@ export interface ControlView extends DiskLookup {
   directScrub(action: ScrubAction, node: string): Promise<holdfast.v1.DirectScrubReply.$Properties>
   repairStatus(): Promise<holdfast.v1.RepairStatusReply.$Properties>
   heldByPause(all: boolean): Promise<BelowFloor>
-  whyChunk(chunk: ChunkId, record: AskedChunk): WhyPart
+  whyChunk(chunk: ChunkId, record: AskedChunk): Promise<WhyPart>
   directNode(direction: NodeDirection): Promise<holdfast.v1.DirectNodeReply.$Properties>
   balanceStatus(): Promise<holdfast.v1.BalanceReply.$Properties>
   checkChunks(from: ChunkId, deep: boolean, caller?: Caller): Promise<holdfast.v1.CheckChunksReply.$Properties>
@@ -273,7 +273,7 @@ function readCalls(deps: HandlerDeps): ReadCalls {
       await caller.wait(deps.control.ready())
       const stat = await statChunk(view, deps.control, request)
       const record = points.chunk(request.id)
-      return { stat, ...(record === undefined ? {} : deps.control.whyChunk(request.id, record)) }
+      return { stat, ...(record === undefined ? {} : await deps.control.whyChunk(request.id, record)) }
     },
   }
 }

@@ -115,6 +115,12 @@ export function createPoints(
   }
 }
 
+/** A chunk as the list of one of its disks has it. */
+export interface DiskEntry {
+  readonly chunk: ChunkId
+  readonly record: DiskChunkRecord
+}
+
 /** Reads of the state. Byte fields of the answers belong to the caller. */
 export interface MetaQueries {
   /** Undefined until the first command was applied. */
@@ -153,12 +159,9 @@ export interface MetaQueries {
   /** Manifests staged under the lease and not committed: what `abortUpload` is for once it expired. */
   uploads(lease: LeaseId, limit: number): Promise<string[]>
   /** Chunks with a replica (of any stored state, `deleting` included) on the disk, by id, below `toChunk` when given. */
-  diskChunks(
-    disk: DiskNumber,
-    fromChunk: ChunkId,
-    limit: number,
-    toChunk?: ChunkId,
-  ): Promise<{ chunk: ChunkId; record: DiskChunkRecord }[]>
+  diskChunks(disk: DiskNumber, fromChunk: ChunkId, limit: number, toChunk?: ChunkId): Promise<DiskEntry[]>
+  /** The same one by one, of one moment: what has been taken is not kept. */
+  walkDisk(disk: DiskNumber, fromChunk: ChunkId, limit: number): AsyncIterable<DiskEntry>
   /** Chunks whose stored copies put them in the class (position in `repairClasses`), by id. */
   short(classIndex: number, fromChunk: ChunkId, limit: number): Promise<{ chunk: ChunkId; sinceMs: number }[]>
   /** Chunks that lost their last reference at or before `beforeMs`, oldest first. */
@@ -272,6 +275,18 @@ function singleQueries(current: () => KvReader): Pick<MetaQueries, Single> {
   }
 }
 
+/** A walk goes on for many seconds, and whatever else the node does waits for a step of it each time. */
+const walkedAtOnce = 128
+
+function diskRange(disk: DiskNumber, fromChunk: ChunkId, limit: number, toChunk?: ChunkId): KvRange {
+  const lt = toChunk === undefined ? keys.diskChunk(disk + 1, 0) : keys.diskChunk(disk, toChunk)
+  return { gte: keys.diskChunk(disk, fromChunk), lt, limit }
+}
+
+function diskEntryOf({ key, value }: KvEntry): DiskEntry {
+  return { chunk: keyParts.diskChunk(key).chunk, record: decode(diskChunkRecord, value) }
+}
+
 function scanQueries(current: () => KvReader): Omit<MetaQueries, Single> {
   async function scan<T>(range: KvRange, take: (entry: KvEntry) => T): Promise<T[]> {
     const out: T[] = []
@@ -315,15 +330,11 @@ function scanQueries(current: () => KvReader): Omit<MetaQueries, Single> {
         chunk: keyParts.chunk(entry.key),
         record: decode(chunkRecord, entry.value),
       })),
-    diskChunks: (disk, fromChunk, limit, toChunk) =>
-      scan(
-        {
-          gte: keys.diskChunk(disk, fromChunk),
-          lt: toChunk === undefined ? keys.diskChunk(disk + 1, 0) : keys.diskChunk(disk, toChunk),
-          limit,
-        },
-        (entry) => ({ chunk: keyParts.diskChunk(entry.key).chunk, record: decode(diskChunkRecord, entry.value) }),
-      ),
+    diskChunks: (disk, fromChunk, limit, toChunk) => scan(diskRange(disk, fromChunk, limit, toChunk), diskEntryOf),
+    walkDisk: async function* (disk, fromChunk, limit) {
+      const range = { ...diskRange(disk, fromChunk, limit), atOnce: walkedAtOnce }
+      for await (const entry of current().iterate(range)) yield diskEntryOf(entry)
+    },
     short: (classIndex, fromChunk, limit) =>
       scan({ gte: keys.short(classIndex, fromChunk), lt: keys.short(classIndex + 1, 0), limit }, (entry) => ({
         chunk: keyParts.short(entry.key).chunk,

@@ -180,7 +180,7 @@ class FakeControl implements ControlView {
     return Promise.resolve({ belowFloor: this.heldBelowFloor.length, belowFloorExamples: this.heldBelowFloor })
   }
 
-  whyChunk(chunk: number) {
+  async whyChunk(chunk: number) {
     return { need: 'none', summary: `chunk ${chunk}` }
   }
 

@@ -83,7 +83,7 @@ export class Answers {
     return belowFloorOf(this.#from.repair, this.#from.topology, pausedFrom(all))
   }
 
-  whyChunk(chunk: ChunkId, record: AskedChunk): WhyPart {
+  whyChunk(chunk: ChunkId, record: AskedChunk): Promise<WhyPart> {
     return whyChunk(this.#term, this.#from.topology, this.#from.repair, chunk, record)
   }
 

@@ -28,6 +28,8 @@ export interface Look {
 const batchMax = 256
 const waitingMax = 65_536
 const gatherMs = 200
+/** An entry is applied in one turn of the event loop: it is larger only while the log is behind. */
+const gatheredMax = 48
 
 export class Changes {
   readonly #term: Term
@@ -67,7 +69,7 @@ export class Changes {
       throw new StoreError('OVERLOADED', 'too many replica changes wait for the log')
     }
     const applied = changes.map((change) => this.#one(change))
-    if (this.#waiting.length >= batchMax / 2) this.flush()
+    if (this.#waiting.length >= gatheredMax) this.flush()
     else this.#alarm.setEarlier(this.#term.nowMs() + gatherMs)
     await Promise.all(applied)
   }

@@ -57,7 +57,7 @@ export interface Control {
   /** Chunks below their floor that would stay there during a pause; `all`: one that holds last copies, too. */
   heldByPause(all: boolean): Promise<BelowFloor>
   /** What the copies of a chunk with this record are worth, and what is done about it. */
-  whyChunk(chunk: ChunkId, record: AskedChunk): WhyPart
+  whyChunk(chunk: ChunkId, record: AskedChunk): Promise<WhyPart>
   /** NOT_FOUND, CONDITION_FAILED, or INCOMPATIBLE_VERSION while the cluster version is too low. */
   directNode(direction: NodeDirection): Promise<holdfast.v1.DirectNodeReply.$Properties>
   balanceStatus(): Promise<holdfast.v1.BalanceReply.$Properties>
@@ -184,7 +184,7 @@ class Controllers implements Control {
     return (await this.#informed()).answers.heldByPause(all)
   }
 
-  whyChunk(chunk: ChunkId, record: AskedChunk): WhyPart {
+  whyChunk(chunk: ChunkId, record: AskedChunk): Promise<WhyPart> {
     return this.#leading().answers.whyChunk(chunk, record)
   }
 

@@ -15,7 +15,7 @@ import { Pump, type Term } from './term.ts'
 interface Entry {
   readonly chunk: ChunkId
   /** Undefined: it is forgotten. */
-  readonly record: ChunkRecord | undefined
+  readonly record: Pick<ChunkRecord, 'commitId' | 'references' | 'pinned'> | undefined
 }
 
 /** Those of the chunks that no object refers to. All are asked for at once, so at most a few hundred. */

@@ -3,8 +3,9 @@
  * and once over every disk when a leadership starts (what is misplaced, what is still to be deleted?).
  *
  * One page at a time, urgent disks first. Each read waits until what was applied is in the store, so pages of an urgent disk grow:
- * the first ones are there at once, and a million chunks do not wait for two thousand syncs. They are looked at in slices, between
- * which everything else runs. What is not urgent takes a share of the time only, so that clients hardly notice
+ * the first ones are there at once, and a million chunks do not wait for two thousand syncs. They are looked at as they are read, in
+ * slices between which everything else runs: a page that is kept whole grows old, and the collector stops everything for it.
+ * What is not urgent takes a share of the time only, so that clients hardly notice
  * a new leader that walks over millions of chunks. While the repair queue has overflowed, a disk is walked again after the queue
  * has emptied by half.
  */
@@ -29,8 +30,11 @@ export interface DiskScanParts {
 
 const pageEntries = 512
 const pageEntriesMax = 8192
-/** Looked at without a pause: a few milliseconds. */
+/** Looked at without a pause, at most. The time ends a slice while the code is not compiled yet, or the machine is busy. */
 const sliceEntries = 1024
+const sliceMs = 3
+/** Entries between two looks at the clock. */
+const stepEntries = 64
 const roomRetryMs = 1000
 /** Pause after a page of a calm walk, in times of what the page took. */
 const calmPauses = 3
@@ -104,10 +108,9 @@ export class DiskScan {
     for (;;) {
       this.#walking = true
       const startedMs = this.#term.nowMs()
-      const page = await this.#page(disk, from, limit)
-      const last = page.at(-1)
-      if (last === undefined || page.length < limit) break
-      from = last.chunk + 1
+      const next = await this.#page(disk, from, limit)
+      if (next === undefined) break
+      from = next
       if (urgent) {
         limit = Math.min(2 * limit, pageEntriesMax)
         continue
@@ -119,18 +122,25 @@ export class DiskScan {
     if (this.#parts.overflowed()) this.#again.add(disk)
   }
 
-  async #page(disk: DiskNumber, from: ChunkId, limit: number): Promise<readonly { readonly chunk: ChunkId }[]> {
+  /** Answers where the next page begins; undefined when this was the last. */
+  async #page(disk: DiskNumber, from: ChunkId, limit: number): Promise<ChunkId | undefined> {
     const reading = this.#parts.reading()
+    let last = from
+    let seen = 0
+    let untilMs = this.#term.nowMs() + sliceMs
     try {
-      const page = await this.#term.queries.diskChunks(disk, from, limit)
-      for (let at = 0; at < page.length; at += sliceEntries) {
-        if (at > 0) await this.#term.sleep(0)
-        for (const { chunk, record } of page.slice(at, at + sliceEntries)) {
-          this.#parts.look(disk, chunk, record, reading.overtaken(chunk))
+      for await (const { chunk, record } of this.#term.queries.walkDisk(disk, from, limit)) {
+        if (seen > 0 && seen % stepEntries === 0 && (seen % sliceEntries === 0 || this.#term.nowMs() >= untilMs)) {
+          this.#parts.looked()
+          await this.#term.sleep(0)
+          untilMs = this.#term.nowMs() + sliceMs
         }
-        this.#parts.looked()
+        this.#parts.look(disk, chunk, record, reading.overtaken(chunk))
+        last = chunk
+        seen++
       }
-      return page
+      if (seen > 0) this.#parts.looked()
+      return seen < limit ? undefined : last + 1
     } finally {
       reading.end()
     }

@@ -255,14 +255,20 @@ export class Incidents {
     let chunks = 0
     for (const disk of disks) {
       const told = this.#parts.topology.disks.get(disk)?.chunks ?? 0
-      chunks += told
-      for (let from: number | undefined = told > 0 ? undefined : 0; from !== undefined; ) {
-        const page = await this.#term.queries.diskChunks(disk, from, pageEntries)
-        chunks += page.length
-        from = page.length < pageEntries ? undefined : (page.at(-1)?.chunk ?? 0) + 1
-      }
+      chunks += told > 0 ? told : await this.#listedOn(disk)
     }
     return chunks
+  }
+
+  async #listedOn(disk: DiskNumber): Promise<number> {
+    let listed = 0
+    for (let from = 0, pages = 0; listed === pages * pageEntries; pages++) {
+      for await (const { chunk } of this.#term.queries.walkDisk(disk, from, pageEntries)) {
+        listed++
+        from = chunk + 1
+      }
+    }
+    return listed
   }
 
   /** Nobody led for a while before this leader. */

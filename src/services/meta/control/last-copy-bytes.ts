@@ -6,6 +6,7 @@
 
 import type { RepairQueue } from '../../../core/repair/queue.ts'
 import type { ChunkId } from '../../../model/ids.ts'
+import type { RepairClass } from '../../../model/words.ts'
 import type { Term } from './term.ts'
 
 export interface LastCopySize {
@@ -22,10 +23,21 @@ export interface MeasuredChunks {
   readonly bytes: number
 }
 
+/** One answer in the making. */
+interface Round {
+  readonly known: ReadonlyMap<ChunkId, number>
+  readonly lengths: Map<ChunkId, number>
+  /** Lengths that may still be read. */
+  reads: number
+}
+
 /** Lengths that are kept. */
 const knownMax = 65_536
 /** Lengths read for one question. */
 const readMax = 16_384
+/** In one turn of the event loop: lengths that are read, and chunks that are looked up. */
+const readAtOnce = 512
+const sliceChunks = 4096
 /** Chunks of each other class that are measured. */
 const othersMax = 1024
 
@@ -41,33 +53,41 @@ export class LastCopyBytes {
 
   async measure(): Promise<LastCopySize> {
     const count = this.#queue.count('last-copy')
-    const last = this.#queue.chunksOf('last-copy', knownMax)
-    const others = [...this.#queue.chunksOf('at-risk', othersMax), ...this.#queue.chunksOf('degraded', othersMax)]
-    const lengths = await this.#measure([...last, ...others])
-    const sum = { last: 0, lastBytes: 0, bytes: 0 }
-    for (const [chunk, length] of lengths) {
-      sum.bytes += length
-      if (!last.has(chunk)) continue
-      sum.last++
-      sum.lastBytes += length
-    }
-    return { bytes: sum.lastBytes, exact: sum.last === count, short: { chunks: lengths.size, bytes: sum.bytes } }
+    const round: Round = { known: this.#lengths, lengths: new Map(), reads: readMax }
+    const last = await this.#measure('last-copy', knownMax, round)
+    const atRisk = await this.#measure('at-risk', othersMax, round)
+    const degraded = await this.#measure('degraded', othersMax, round)
+    this.#lengths = round.lengths
+    const short = { chunks: round.lengths.size, bytes: last.bytes + atRisk.bytes + degraded.bytes }
+    return { bytes: last.bytes, exact: last.chunks === count, short }
   }
 
-  /** The lengths of the first ones of `chunks` that are not known yet, and of all that are. */
-  async #measure(chunks: readonly ChunkId[]): Promise<ReadonlyMap<ChunkId, number>> {
-    const known = this.#lengths
-    const lengths = new Map<ChunkId, number>()
-    const unknown: ChunkId[] = []
-    for (const chunk of chunks) {
-      const length = known.get(chunk)
-      if (length !== undefined) lengths.set(chunk, length)
-      else if (unknown.length < readMax) unknown.push(chunk)
+  /** Of the first `limit` chunks of the class: all whose length is known, and as many others as may still be read. */
+  async #measure(of: RepairClass, limit: number, round: Round): Promise<MeasuredChunks> {
+    const sum = { chunks: 0, bytes: 0 }
+    const add = (chunk: ChunkId, length: number): void => {
+      if (round.lengths.has(chunk)) return
+      round.lengths.set(chunk, length)
+      sum.chunks++
+      sum.bytes += length
     }
-    const records = unknown.length === 0 ? [] : await this.#term.queries.chunks(unknown)
-    // One without a record was deleted meanwhile.
-    for (const [i, chunk] of unknown.entries()) lengths.set(chunk, records[i]?.length ?? 0)
-    this.#lengths = lengths
-    return lengths
+    const unknown: ChunkId[] = []
+    let seen = 0
+    for (const chunk of this.#queue.chunksOf(of)) {
+      const length = round.known.get(chunk)
+      if (length !== undefined) add(chunk, length)
+      else if (unknown.length < round.reads) unknown.push(chunk)
+      if (++seen === limit) break
+      if (seen % sliceChunks === 0) await this.#term.turn()
+    }
+    round.reads -= unknown.length
+    for (let at = 0; at < unknown.length; at += readAtOnce) {
+      if (at > 0) await this.#term.turn()
+      const page = unknown.slice(at, at + readAtOnce)
+      const records = await this.#term.queries.chunks(page)
+      // One without a record was deleted meanwhile.
+      for (const [i, chunk] of page.entries()) add(chunk, records[i]?.length ?? 0)
+    }
+    return sum
   }
 }

@@ -9,6 +9,7 @@ import type { ChunkId } from '../../../model/ids.ts'
 import { limits } from '../../../model/limits.ts'
 import { type ParkReason, repairClasses } from '../../../model/words.ts'
 import type { holdfast } from '../../../wire/messages.ts'
+import { discardedOf } from './discarded.ts'
 import type { LastCopySize } from './last-copy-bytes.ts'
 import { mayReturn } from './lost-chunks.ts'
 import type { Repair } from './repair.ts'
@@ -24,7 +25,7 @@ type Status = Required<holdfast.v1.RepairStatus.$Properties>
 /** What the controllers say of a chunk; the rest of the answer is that of StatChunk. */
 export type WhyPart = Omit<holdfast.v1.WhyChunkReply.$Properties, 'stat'>
 /** What has to be known of the chunk for that. */
-export type AskedChunk = Pick<ChunkRecord, 'copies' | 'replicas' | 'references' | 'pinned'>
+export type AskedChunk = Pick<ChunkRecord, 'copies' | 'replicas' | 'references' | 'pinned' | 'commitId'>
 
 /** Copies that are listed. */
 const copiesMax = 256
@@ -115,9 +116,18 @@ export async function repairDetails(
 }
 
 /** `record` is as of now; the queue may be a moment behind it. */
-export function whyChunk(term: Term, topology: Topology, repair: Repair, chunk: ChunkId, record: AskedChunk): WhyPart {
+export async function whyChunk(
+  term: Term,
+  topology: Topology,
+  repair: Repair,
+  chunk: ChunkId,
+  record: AskedChunk,
+): Promise<WhyPart> {
   const { copies, replicas } = record
-  const { need, counted } = worthOf(topology, { wanted: isHeld(record) ? copies : 0, replicas })
+  // What was deleted is repaired like any other while its grace lasts, but it is no loss.
+  const hasCopy = topology.counted(replicas).length > 0
+  const isNeeded = hasCopy ? isHeld(record) : !(await discardedOf(term.queries, [{ chunk, record }])).has(chunk)
+  const { need, counted } = worthOf(topology, { wanted: isNeeded ? copies : 0, replicas })
   const place = repair.queue.get(chunk)
   const failures = repair.failuresOf(chunk)
   const ahead = place?.at === 'ready' ? repair.queue.ahead(chunk) : 0
@@ -130,11 +140,11 @@ export function whyChunk(term: Term, topology: Topology, repair: Repair, chunk: 
     worth: replicas.map((replica) => ({
       disk: replica.disk,
       counts: counted.some(({ disk }) => disk === replica.disk),
-      reason: reasonOf(topology, replica, isHeld(record) && counted.length === 0),
+      reason: reasonOf(topology, replica, isNeeded && counted.length === 0),
     })),
     need,
     ...stateOf(place),
-    summary: isHeld(record) ? summary : unneeded,
+    summary: isNeeded ? summary : unneeded,
     ahead,
     readyInMs,
     attempts: failures?.attempts ?? 0,

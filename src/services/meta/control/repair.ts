@@ -38,7 +38,7 @@ export interface RepairParts extends PlannerParts, CopyParts {
   leftOut(replicas: readonly ReplicaRecord[]): void
   /** A copy of a chunk with these replicas was ordered. */
   ordered(replicas: readonly ReplicaRecord[], need: RepairClass, from: NodeId, to: NodeId): void
-  /** A copy was made or given up, and others were begun in its place. */
+  /** Copies were made or given up, and others were begun in their place. */
   copyEnded(): void
   /** Copies were made, and what became of their chunks is known: none that is short is copied now. */
   rested(): void
@@ -78,6 +78,8 @@ export class Repair {
   #dirtyOverflow = false
   /** Since it last rested. */
   #hasCopied = false
+  /** Copies have ended in this turn of the event loop. */
+  #isReplacing = false
 
   constructor(term: Term, parts: RepairParts) {
     this.#term = term
@@ -407,8 +409,7 @@ export class Repair {
   #landed(chunk: ChunkId, bytes: number): void {
     this.meter.landed(bytes)
     this.queue.land(chunk)
-    this.schedule()
-    if (this.queue.running === 0) this.#parts.changes.flush()
+    this.#replace()
   }
 
   #copied(chunk: ChunkId, outcome: CopyOutcome): void {
@@ -422,7 +423,20 @@ export class Repair {
     this.#dirty.add(chunk)
     this.#unclear.add(chunk)
     this.changed(chunk)
-    this.schedule()
-    this.#parts.copyEnded()
+    this.#replace()
+  }
+
+  /** Starts copies in the place of those that end in this turn: an entry makes hundreds count at once, and each round looks at all that is parked. */
+  #replace(): void {
+    if (this.#isReplacing) return
+    this.#isReplacing = true
+    this.#term.run('start further copies', async () => {
+      await this.#term.turn()
+      this.#isReplacing = false
+      if (this.#term.over) return
+      this.schedule()
+      if (this.queue.running === 0) this.#parts.changes.flush()
+      this.#parts.copyEnded()
+    })
   }
 }

@@ -175,6 +175,12 @@ export class Term {
     return timer
   }
 
+  /** Resolves when all that has arrived by now was handled. */
+  turn(): Promise<void> {
+    const { clock } = this.env
+    return new Promise((resolve) => (clock.turn === undefined ? resolve() : clock.turn(resolve)))
+  }
+
   /** Rejects with NOT_LEADER when the term ends meanwhile. */
   sleep(delayMs: number): Promise<void> {
     return new Promise((resolve, reject) => {

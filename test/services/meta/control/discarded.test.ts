@@ -122,7 +122,11 @@ describe('controllers: chunks of deleted objects', () => {
     expect(await lost()).to.match(/: bring nodes back, .*; of 1 no disk has a good copy any more/)
     expect(await world.control.repairStatus()).to.include({ lost: 2, ruined: 1 })
     expect(await world.control.checkChunks(0, false)).to.include({ lost: 2, ruined: 1 })
+    const why = async () => world.control.whyChunk(bad, (await world.machine.queries.chunk(bad)) ?? expect.fail())
+    expect((await why()).summary).to.contain('put the object again')
     await remove('cat')
+    expect((await why()).summary).to.contain('nothing refers to it any more')
+    expect((await why()).need).to.not.equal('lost')
     const state = async () => (await world.control.scrubStatus()).findings?.[0]?.state
     expect([await state(), (await world.control.status()).scrub.open]).to.deep.equal(['deleted', 0])
     expect((await world.control.status()).corruptions).to.deep.equal([])

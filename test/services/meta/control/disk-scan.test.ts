@@ -1,4 +1,4 @@
-/** Walks over the chunks of disks: what there was no room for is found again. */
+/** Walks over the chunks of disks: they hold nobody up, and what there was no room for is found again. */
 
 import { expect } from 'chai'
 import { DiskScan } from '../../../../src/services/meta/control/disk-scan.ts'
@@ -10,25 +10,64 @@ function nothing(): void {
   return undefined
 }
 
+/** A term in whose state each disk lists the chunks from 1 to `chunks`; `read` is told each entry that is taken. */
+function termWith(clock: ManualClock, chunks: number, read: (disk: number) => void): Term {
+  const log = { debug: nothing, info: nothing, warn: nothing, error: nothing, with: () => log }
+  async function* walkDisk(disk: number, from: number, limit: number): AsyncGenerator<{ chunk: number }> {
+    for (let chunk = Math.max(1, from); chunk <= chunks && chunk < Math.max(1, from) + limit; chunk++) {
+      read(disk)
+      yield { chunk }
+    }
+  }
+  const deps = { machine: { queries: { walkDisk } }, replicator: {} }
+  return new Term(1, { log, clock } as never, deps as never, {} as never)
+}
+
+const idle = {
+  reading: () => ({ overtaken: () => false, end: nothing }),
+  look: nothing,
+  looked: nothing,
+  overflowed: () => false,
+  room: () => true,
+}
+
 describe('controllers: walks over disks', () => {
+  for (const [machine, entryMs, turnEntriesMax] of [
+    ['on which no time passes', 0, 3000],
+    ['that is slow', 0.05, 128],
+  ] as const) {
+    it(`look at each chunk once, keep none that was read, and let others run, on a machine ${machine}`, async () => {
+      const clock = new ManualClock()
+      const chunks = 20_000
+      const seen: number[] = []
+      let read = 0
+      let kept = 0
+      const scan = new DiskScan(
+        termWith(clock, chunks, () => read++),
+        {
+          ...idle,
+          look: (_disk, chunk) => {
+            kept = Math.max(kept, read - seen.push(chunk))
+            if (entryMs > 0) clock.advance(entryMs)
+          },
+        },
+      )
+      scan.add(1, true)
+      for (let before = 0; !scan.complete; before = seen.length, clock.advance(0)) {
+        await turns(1)
+        expect(seen.length - before).to.be.within(1, turnEntriesMax)
+      }
+      expect(seen).to.deep.equal(Array.from({ length: chunks }, (_, i) => i + 1))
+      expect(kept).to.equal(0)
+    })
+  }
+
   it('go once more over one disk of chunks that were given up for lack of room, when there is some', async () => {
     const clock = new ManualClock()
     const walked: number[] = []
-    const log = { debug: nothing, info: nothing, warn: nothing, error: nothing, with: () => log }
-    const diskChunks = async (disk: number): Promise<unknown[]> => {
-      walked.push(disk)
-      return []
-    }
-    const deps = { machine: { queries: { diskChunks } }, replicator: {} }
-    const term = new Term(1, { log, clock } as never, deps as never, {} as never)
+    const term = termWith(clock, 1, (disk) => walked.push(disk))
     let hasRoom = false
-    const scan = new DiskScan(term, {
-      reading: () => ({ overtaken: () => false, end: nothing }),
-      look: nothing,
-      looked: nothing,
-      overflowed: () => false,
-      room: () => hasRoom,
-    })
+    const scan = new DiskScan(term, { ...idle, room: () => hasRoom })
     const pass = async (): Promise<void> => {
       clock.advance(1000)
       await turns(10)

@@ -35,7 +35,7 @@ describe('controllers: a disk that its node runs without', () => {
   async function worthOfGone(): Promise<string | undefined> {
     const record = await world.machine.queries.chunk(chunk)
     if (record === undefined) throw new Error('no chunk')
-    return world.control.whyChunk(chunk, record).worth?.find(({ disk }) => disk === 2)?.reason
+    return (await world.control.whyChunk(chunk, record)).worth?.find(({ disk }) => disk === 2)?.reason
   }
 
   it('is waited for no more when the node is back without it, nor when another copy turns out to be bad', async () => {

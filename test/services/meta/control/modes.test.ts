@@ -233,7 +233,7 @@ describe('controllers: node modes', () => {
     const advice = codes.find(({ code }) => code === 'CHUNKS_LOST')?.summary
     expect(advice).to.include('take removed ones back with "holdfast node activate"')
     const record = await world.machine.queries.chunk(only)
-    const [worth] = record === undefined ? [] : (world.control.whyChunk(only, record).worth ?? [])
+    const [worth] = record === undefined ? [] : ((await world.control.whyChunk(only, record)).worth ?? [])
     expect(worth?.reason).to.match(/^removed with s1: .* "holdfast node activate s1"$/)
     expect(await world.copiesOf(chunk)).to.deep.equal(['s2', 's3'])
     // What was forgotten there is found again.
@@ -311,7 +311,9 @@ describe('controllers: node modes', () => {
     expect(refused.impact).to.include({ stuck: 1 })
     await direct('s1', 'drain', { force: true })
     await world.advance(10_000)
-    expect(world.control.whyChunk(chunk, { copies: 8, replicas: [], references: 0, pinned: true })).to.include({
+    expect(
+      await world.control.whyChunk(chunk, { commitId: '', copies: 8, replicas: [], references: 0, pinned: true }),
+    ).to.include({
       reason: 'list-full',
     })
     expect(world.copied).to.deep.equal([])

@@ -5,7 +5,7 @@ import type { holdfast } from '../../../../src/wire/messages.ts'
 import { ControlWorld } from './world.ts'
 
 const repair = { waitDegradedMs: 0, waitAtRiskMs: 0, stopGraceMs: 0, copiesMax: 8, copiesPerNode: 4, stormMs: 60_000 }
-const unknown = { copies: 0, replicas: [], references: 0, pinned: true }
+const unknown = { commitId: '', copies: 0, replicas: [], references: 0, pinned: true }
 type Details = holdfast.v1.RepairStatusReply.$Properties
 
 describe('controllers: what holds repair', () => {
@@ -52,7 +52,7 @@ describe('controllers: what holds repair', () => {
     world.node(1).kill()
     await world.advance(10_000)
     expect(world.copied).to.deep.equal([])
-    const why = world.control.whyChunk(last, (await world.machine.queries.chunk(last)) ?? unknown)
+    const why = await world.control.whyChunk(last, (await world.machine.queries.chunk(last)) ?? unknown)
     expect(why).to.include({ need: 'last-copy', state: 'ready' })
     expect(why.summary).to.include('paused')
     await world.propose({ kind: 'resumeRepair' })
@@ -208,7 +208,7 @@ describe('controllers: what holds repair', () => {
     expect(now.copies?.[0]).to.deep.include({ chunk: last, class: 'last-copy', from: 's2', to: 's3' })
     expect(now.repair?.parked).to.deep.equal({ 'no-target': 1 })
     expect(now).to.deep.include({ lastCopies: 1, short: 2, lost: 0, preset: 'balanced' })
-    const why = world.control.whyChunk(degraded, (await world.machine.queries.chunk(degraded)) ?? unknown)
+    const why = await world.control.whyChunk(degraded, (await world.machine.queries.chunk(degraded)) ?? unknown)
     expect(why).to.include({ need: 'degraded', state: 'parked', reason: 'no-target' })
     expect(why.worth?.map(({ counts }) => counts)).to.deep.equal([false, true, true])
   })

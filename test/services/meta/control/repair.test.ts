@@ -4,7 +4,7 @@ import { expect } from 'chai'
 import type { FakeNode } from './fake-node.ts'
 import { ControlWorld } from './world.ts'
 
-const whole = { copies: 2, replicas: [], references: 0, pinned: true }
+const whole = { commitId: '', copies: 2, replicas: [], references: 0, pinned: true }
 
 describe('controllers: repair', () => {
   let world: ControlWorld
@@ -154,7 +154,7 @@ describe('controllers: repair', () => {
     world = await ControlWorld.make(['a', 'b'])
     const chunk = await world.chunk(await world.lease(), 0, 1, [1])
     const summary = async (): Promise<string | undefined> =>
-      world.control.whyChunk(chunk, (await world.machine.queries.chunk(chunk)) ?? whole).summary
+      (await world.control.whyChunk(chunk, (await world.machine.queries.chunk(chunk)) ?? whole)).summary
     world.node(1).kill()
     await world.until('lost', async () => (await world.control.status()).chunks.lost === 1)
     expect(await summary()).to.include('it is back as soon as')
@@ -271,7 +271,10 @@ describe('controllers: repair', () => {
     world.node(3).deleteMs = 10_000
     await world.until('ordered away', () => world.node(3).orders.includes(`delete ${chunk}`))
     world.node(2).kill()
-    await world.until('waits for the deletion', () => world.control.whyChunk(chunk, whole).reason === 'being-deleted')
+    await world.until(
+      'waits for the deletion',
+      async () => (await world.control.whyChunk(chunk, whole)).reason === 'being-deleted',
+    )
     await world.until('whole again', async () => (await world.copiesOf(chunk)).length === 2, 15_000)
     expect(world.node(3).chunks.get(chunk)).to.equal('good')
   })
@@ -306,16 +309,17 @@ describe('controllers: repair', () => {
     const chunk = await world.chunk(lease, 0, 3, [1, 2, 3])
     // A walk over the disk begins, and gets its page only after the replica was found missing and judged.
     const { queries } = world.machine
-    const diskChunks = queries.diskChunks.bind(queries)
+    const walkDisk = queries.walkDisk.bind(queries)
     let pages = 0
     let release = (): void => undefined
     const held = new Promise<void>((resolve) => {
       release = resolve
     })
-    queries.diskChunks = async (disk, from, limit, to) => {
-      const page = await diskChunks(disk, from, limit, to)
-      if (disk === world.node(2).disk && to === undefined && pages++ === 0) await held
-      return page
+    queries.walkDisk = async function* (disk, from, limit) {
+      for await (const entry of walkDisk(disk, from, limit)) {
+        if (disk === world.node(2).disk && pages++ === 0) await held
+        yield entry
+      }
     }
     for (const node of world.nodes) node.mute = true
     world.node(2).cut()
@@ -373,7 +377,9 @@ describe('controllers: repair', () => {
     }
     world.node(1).kill()
     await world.until('planned', async () => (await world.control.status()).repair.running === 1)
-    const { id, disk, generation } = world.node(world.control.whyChunk(chunk, whole).summary?.endsWith('s4') ? 5 : 4)
+    const { id, disk, generation } = world.node(
+      (await world.control.whyChunk(chunk, whole)).summary?.endsWith('s4') ? 5 : 4,
+    )
     world.nodes.find((node) => node.id === id)?.chunks.set(chunk, 'good')
     await world.propose({ kind: 'replicas', changes: [{ chunk, disk, generation, change: 'copied', finding: '' }] })
     release()

@@ -26,7 +26,7 @@ describe('controllers: a chunk of which every copy is bad', () => {
     }
     await world.until('lost', async () => (await world.control.status()).chunks.lost === 1)
   }
-  const why = async (): Promise<ReturnType<typeof world.control.whyChunk>> => {
+  const why = async (): ReturnType<typeof world.control.whyChunk> => {
     const record = await world.machine.queries.chunk(chunk)
     if (record === undefined) throw new Error('the chunk is known')
     return world.control.whyChunk(chunk, record)

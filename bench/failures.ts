@@ -1,8 +1,8 @@
 /**
  * What failures cost a user, on real processes: the gap in writes after the meta leader is killed, the time until
  * everything a killed storage node held has three copies again, what clients notice of that. Usage: npm run bench -- failures
- * [--part leader,recovery,small,repair,writes,reads] [--gib 3] [--objects 20000] [--runs 5] [--rounds 1] [--with ceph,moosefs]. `recovery`, `small`
- * and `repair`: see lib/repair-cost.ts; `writes` and `reads`: lib/storage-loss.ts. Peers do `recovery` only, in turns
+ * [--part leader,recovery,small,repair,writes,reads] [--gib 3] [--objects 20000] [--runs 5] [--rounds 1] [--with ceph,moosefs,moosefs-default].
+ * `recovery`, `small` and `repair`: see lib/repair-cost.ts; `writes` and `reads`: lib/storage-loss.ts. Peers do `recovery` only, in turns
  * with Holdfast, `--rounds` times.
  *
  * The gap is the longest time between two acknowledged small puts around the kill, minus nothing: what a client sees.
@@ -95,7 +95,9 @@ async function peerRecoveries(scratch: string, gib: number, peers: ReadonlySet<s
     out.push(found)
   }
   await measure('ceph', cephVersion() !== undefined, cephRepair)
-  await measure('moosefs', moosefsVersion() !== undefined, moosefsRepair)
+  for (const store of ['moosefs', 'moosefs-default'] as const) {
+    await measure(store, moosefsVersion() !== undefined, (directory) => moosefsRepair(directory, gib, store))
+  }
   return out
 }
 
@@ -137,7 +139,7 @@ async function main(): Promise<never> {
     },
   })
   const parts = wordsOf('--part', values.part, partsKnown)
-  const peers = wordsOf('--with', values.with, ['ceph', 'moosefs'])
+  const peers = wordsOf('--with', values.with, ['ceph', 'moosefs', 'moosefs-default'])
   const runs = Number(values.runs)
   return runInScratch(tmpdir(), async (scratch) => {
     const result: Record<string, unknown> = {}

@@ -2,14 +2,15 @@
  * How soon repair of a dead node begins, and what planning it costs the leader: the real controllers over the real state
  * machine on LevelDB, with storage nodes that answer every order at once.
  *
- * Usage: npm run bench repair-plan [-- --chunks 1000000] [--nodes 12] [--seconds 10] [--state DIR]. The state is made anew, or once
- * in DIR, which is then copied for each run. Every chunk has a copy on the node that
- * dies and two on others, drawn at random. Told are the times from the committed death of the node to the first order of a
- * copy and to the last chunk in the queue, the longest time that the event loop was blocked in each phase, the heap, and
- * how many copies were ordered in a second.
+ * Usage: npm run bench repair-plan [-- --chunks 1000000] [--copies 3] [--nodes 12] [--runs 3] [--seconds 10] [--state DIR]. The state is
+ * made anew, or once in DIR. Each run has a copy of it, and a process of its own whose V8 is told what that of a meta node is. Every chunk
+ * has a copy on the node that dies and the others elsewhere, drawn at random: with `--copies 2` all are at their last one. The status is asked for
+ * twenty times a second. Told are the times from the committed death of the node to the first order of a copy and to the last chunk in the
+ * queue, the longest time that the event loop was blocked in each phase, the heap, and how many copies were ordered in a second.
  */
 
-import { cpSync, existsSync, mkdtempSync, rmSync } from 'node:fs'
+import { spawn } from 'node:child_process'
+import { cpSync, existsSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
@@ -26,7 +27,9 @@ import {
 import { createNodeClock } from '../src/drivers/clock-node.ts'
 import { createLevelFactory } from '../src/drivers/kv-level.ts'
 import { createTextMetrics } from '../src/drivers/metrics-text.ts'
+import { compile, compileByWork } from '../src/drivers/v8-compiler.ts'
 import { metaStores } from '../src/main/meta-stores.ts'
+import { environments, v8Flags } from '../src/main/node-process.ts'
 import { leaseSpan } from '../src/model/ids.ts'
 import type { KvOperation } from '../src/ports/kv.ts'
 import { createMachine } from '../src/services/meta/machine.ts'
@@ -41,7 +44,9 @@ import {
   StandInNode,
   watchLog,
 } from './lib/one-leader.ts'
+import { alone, endProcess, outputOf, runInScratch, stopAtEnd } from './lib/processes.ts'
 import { type LongestTurn, Turns } from './lib/turns.ts'
+import { wordsOf } from './lib/words.ts'
 
 const firstChunk = 1 << 16
 /** A copy takes a moment, or the machine would only ever be asked to note copies. */
@@ -56,21 +61,23 @@ async function found(directory: string, nodes: readonly StandInNode[]): Promise<
   await machine.close()
 }
 
-/** Chunks with a copy on disk 1 and two on others, as commits leave them. */
-async function fill(directory: string, chunks: number, nodes: number): Promise<void> {
+/** Chunks with a copy on disk 1 and the rest on others, as commits leave them. */
+async function fill(directory: string, { chunks, copies, nodes }: Plan): Promise<void> {
   const kv = await createLevelFactory(directory).open('state')
   const random = new Prng(2)
   let operations: KvOperation[] = []
   const put = <T>(key: Uint8Array, schema: Schema<T>, value: T): void =>
     void operations.push({ type: 'put', key, value: encode(schema, value) })
-  const about = { length: 4 * 2 ** 20, root: new Uint8Array(8), copies: 3, references: 1, pinned: true }
+  const about = { length: 4 * 2 ** 20, root: new Uint8Array(8), copies, references: 1, pinned: true }
   const times = { commitId: hex(7), committedMs: Date.now() - 60_000, garbageMs: 0 }
   for (let chunk = firstChunk; chunk < firstChunk + chunks; chunk++) {
     // One copy in each of the three zones, as placement has it.
     const others = [2, 3].map((zone) => zone + 3 * random.below(Math.floor((nodes - zone) / 3) + 1))
-    const replicas: ReplicaRecord[] = [1, ...others].map((disk) => ({ disk, generation: 1, state: 'current' }))
+    const replicas: ReplicaRecord[] = [1, ...others]
+      .slice(0, copies)
+      .map((disk) => ({ disk, generation: 1, state: 'current' }))
     put(keys.chunk(chunk), chunkRecord, { ...about, ...times, replicas })
-    for (const { disk } of replicas) put(keys.diskChunk(disk, chunk), diskChunkRecord, { copies: 3, replicas })
+    for (const { disk } of replicas) put(keys.diskChunk(disk, chunk), diskChunkRecord, { copies, replicas })
     if (operations.length < 4096) continue
     await kv.batch(operations, { sync: false })
     operations = []
@@ -87,9 +94,9 @@ async function fill(directory: string, chunks: number, nodes: number): Promise<v
 
 interface Plan {
   readonly chunks: number
+  readonly copies: number
   readonly nodes: number
   readonly seconds: number
-  readonly state: string | undefined
 }
 
 interface Phase {
@@ -100,19 +107,19 @@ interface Phase {
 const shown = ({ longestTurn: { wallMs, cpuMs }, heapMiB }: Phase): string =>
   `longest turn of the event loop ${wallMs} ms (of CPU ${cpuMs} ms), heap ${heapMiB} MiB`
 
-async function run(directory: string, { chunks, nodes: nodeCount, seconds, state }: Plan): Promise<object> {
+const standIns = (count: number, copy: CopyWork): StandInNode[] =>
+  Array.from({ length: count }, (_, i) => new StandInNode(i + 1, `z${(i + 1) % 3}`, copy))
+
+async function lead(directory: string, { chunks, nodes: nodeCount, seconds }: Plan) {
+  const metrics = createTextMetrics()
+  compile('early')
+  compileByWork((name) => metrics.total(name))
   const ordered: number[] = []
   const copy: CopyWork = (_copy, _to, done) => {
     ordered.push(performance.now())
     setTimeout(done, copyMs)
   }
-  const nodes = Array.from({ length: nodeCount }, (_, i) => new StandInNode(i + 1, `z${(i + 1) % 3}`, copy))
-  const source = state ?? directory
-  if (!existsSync(join(source, 'state'))) {
-    await found(source, nodes)
-    await fill(source, chunks, nodeCount)
-  }
-  if (source !== directory) cpSync(source, directory, { recursive: true })
+  const nodes = standIns(nodeCount, copy)
   const clock = createNodeClock()
   const machine = createMachine(metaStores(directory), clock)
   await machine.open()
@@ -122,7 +129,7 @@ async function run(directory: string, { chunks, nodes: nodeCount, seconds, state
     clock,
     entropy: { bytes: (length: number) => new Uint8Array(length), unit: () => random.unit() },
     hasher: { sumInto: () => undefined },
-    metrics: createTextMetrics(),
+    metrics,
     log: watchLog((event) => {
       if (event === 'disk does not count') downMs ??= performance.now()
     }),
@@ -148,7 +155,6 @@ async function run(directory: string, { chunks, nodes: nodeCount, seconds, state
   const from = ordered.length
   await pause(seconds * 1000)
   const copying = { ...phase(), copiesPerSecond: Math.round((ordered.length - from) / seconds) }
-  say(`${chunks} chunks of a dead node, ${nodeCount} nodes`)
   say(`before: ${shown(before)}`)
   say(`first copy ordered after ${firstCopyMs} ms; all in the queue after ${queuedMs} ms`)
   say(`planning: ${shown(planning)}`)
@@ -157,7 +163,7 @@ async function run(directory: string, { chunks, nodes: nodeCount, seconds, state
   turns.end()
   await leader.control.stop()
   await machine.close()
-  return { chunks, nodes: nodeCount, firstCopyMs, queuedMs, before, planning, copying }
+  return { firstCopyMs, queuedMs, before, planning, copying }
 }
 
 async function queued({ control }: OneLeader): Promise<number> {
@@ -165,19 +171,49 @@ async function queued({ control }: OneLeader): Promise<number> {
   return Object.values(queue ?? {}).reduce((sum, count) => sum + count, 0)
 }
 
+async function runAll(scratch: string, plan: Plan, count: number, state = join(scratch, 'made')): Promise<void> {
+  if (!existsSync(join(state, 'state'))) {
+    await found(
+      state,
+      standIns(plan.nodes, () => undefined),
+    )
+    await fill(state, plan)
+  }
+  say(`${plan.chunks} chunks of a dead node with ${plan.copies} copies each, ${plan.nodes} nodes`)
+  const runs: unknown[] = []
+  while (runs.length < count) {
+    const told = await alone(join(scratch, 'run'), (directory) => {
+      cpSync(state, directory, { recursive: true })
+      const args = [...v8Flags, ...process.argv.slice(1), '--lead', directory]
+      const env = { ...environments.meta, ...process.env }
+      const leader = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'inherit'], env })
+      stopAtEnd(() => endProcess(leader, 'SIGKILL'))
+      return outputOf(leader)
+    })
+    runs.push(JSON.parse(told))
+  }
+  say(`results in ${writeResults('repair-plan', { ...circumstances(), ...plan, runs })}`)
+}
+
 const { values } = parseArgs({
   options: {
     chunks: { type: 'string', default: '1000000' },
+    copies: { type: 'string', default: '3' },
     nodes: { type: 'string', default: '12' },
+    runs: { type: 'string', default: '3' },
     seconds: { type: 'string', default: '10' },
     state: { type: 'string' },
+    lead: { type: 'string' },
   },
 })
-const directory = mkdtempSync(join(process.env['HOLDFAST_BENCH_DIR'] ?? tmpdir(), 'holdfast-repair-plan-'))
-try {
-  const { chunks, nodes, seconds, state } = values
-  const result = await run(directory, { chunks: Number(chunks), nodes: Number(nodes), seconds: Number(seconds), state })
-  say(`results in ${writeResults('repair-plan', { ...circumstances(), ...result })}`)
-} finally {
-  rmSync(directory, { recursive: true, force: true })
+const plan: Plan = {
+  chunks: Number(values.chunks),
+  copies: Number([...wordsOf('--copies', values.copies, ['2', '3'])][0]),
+  nodes: Number(values.nodes),
+  seconds: Number(values.seconds),
+}
+if (values.lead !== undefined) process.stdout.write(`${JSON.stringify(await lead(values.lead, plan))}\n`)
+else {
+  const parent = process.env['HOLDFAST_BENCH_DIR'] ?? tmpdir()
+  await runInScratch(parent, (scratch) => runAll(scratch, plan, Number(values.runs), values.state))
 }

@@ -30,7 +30,7 @@ export const leaderConfig: MetaConfig = {
   raft: { tickMs: 50, heartbeatTicks: 2, electionTicks: 10, electionSpreadTicks: 10, leaseReads: false },
   witness: false,
   reserveBytes: 0,
-  repair: { waitDegradedMs: 0, waitAtRiskMs: 0, stopGraceMs: 0, copiesMax: 32, copiesPerNode: 4, stormMs: 0 },
+  repair: { waitDegradedMs: 0, waitAtRiskMs: 0, stopGraceMs: 0, copiesMax: 32, copiesPerNode: 8, stormMs: 0 },
   placement: { minCopies: 1, minZones: 1, scatterWidth: 0 },
   health: { heartbeatMs: 500, suspectMs: 3000, downMs: 10_000 },
   gcGraceMs: 600_000,

@@ -229,8 +229,11 @@ export async function startMoosefs(directory: string): Promise<BenchStore> {
   }
 }
 
-/** What the master holds back by itself while it replicates; lifted, it is as quick as it can be. */
-const lifted = { CHUNKS_WRITE_REP_LIMIT: 50, CHUNKS_READ_REP_LIMIT: 50, REPLICATIONS_DELAY_INIT: 5 }
+/** What the master holds back by itself while it replicates: lifted, so that it is as quick as it can be, or as it comes. */
+const replicationLimits = {
+  moosefs: { CHUNKS_WRITE_REP_LIMIT: 50, CHUNKS_READ_REP_LIMIT: 50 },
+  'moosefs-default': {},
+}
 /** A master that was just started replicates nothing for a while. */
 const settleMs = 20_000
 
@@ -239,9 +242,16 @@ const settleMs = 20_000
  * files when they close them. The master answers late while it is busy with a loss, so its detection and its copying are told
  * apart badly; their sum is right.
  */
-export async function moosefsRepair(directory: string, gib: number): Promise<PeerRepair> {
+export async function moosefsRepair(
+  directory: string,
+  gib: number,
+  store: keyof typeof replicationLimits,
+): Promise<PeerRepair> {
   const startMs = Date.now()
-  const moosefs = new MooseFs(directory, [...dataPorts, 9504], lifted)
+  const moosefs = new MooseFs(directory, [...dataPorts, 9504], {
+    ...replicationLimits[store],
+    REPLICATIONS_DELAY_INIT: 5,
+  })
   await moosefs.start()
   const files = Math.round((gib * 1024) / 3)
   const payload = randomBytes(4 << 20)
@@ -262,5 +272,5 @@ export async function moosefsRepair(directory: string, gib: number): Promise<Pee
   const noticedMs = Date.now()
   for (; held.copies < files * 3; await pause(100)) held = await moosefs.held()
   const wholeMs = Date.now()
-  return peerRepair('moosefs', Number.parseInt(stdout, 10), noticedMs - killedMs, wholeMs - noticedMs, wholeMs)
+  return peerRepair(store, Number.parseInt(stdout, 10), noticedMs - killedMs, wholeMs - noticedMs, wholeMs)
 }

@@ -27,7 +27,7 @@ import {
 import { createNodeClock } from '../src/drivers/clock-node.ts'
 import { createLevelFactory } from '../src/drivers/kv-level.ts'
 import { createTextMetrics } from '../src/drivers/metrics-text.ts'
-import { compile, compileByWork } from '../src/drivers/v8-compiler.ts'
+import { compileByWork, tellV8 } from '../src/drivers/v8-compiler.ts'
 import { metaStores } from '../src/main/meta-stores.ts'
 import { environments, v8Flags } from '../src/main/node-process.ts'
 import { leaseSpan } from '../src/model/ids.ts'
@@ -104,15 +104,15 @@ interface Phase {
   readonly heapMiB: number
 }
 
-const shown = ({ longestTurn: { wallMs, cpuMs }, heapMiB }: Phase): string =>
-  `longest turn of the event loop ${wallMs} ms (of CPU ${cpuMs} ms), heap ${heapMiB} MiB`
+const shown = ({ longestTurn: { wallMs, waitedMs, cpuMs }, heapMiB }: Phase): string =>
+  `longest turn of the event loop ${wallMs} ms (${waitedMs} without a core), most CPU in one ${cpuMs} ms, heap ${heapMiB} MiB`
 
 const standIns = (count: number, copy: CopyWork): StandInNode[] =>
   Array.from({ length: count }, (_, i) => new StandInNode(i + 1, `z${(i + 1) % 3}`, copy))
 
 async function lead(directory: string, { chunks, nodes: nodeCount, seconds }: Plan) {
   const metrics = createTextMetrics()
-  compile('early')
+  tellV8()
   compileByWork((name) => metrics.total(name))
   const ordered: number[] = []
   const copy: CopyWork = (_copy, _to, done) => {

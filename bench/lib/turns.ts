@@ -8,6 +8,8 @@ import { rounded } from './figures.ts'
 
 export interface LongestTurn {
   readonly wallMs: number
+  /** Of these, the thread could have run and had no core. */
+  readonly waitedMs: number
   /** Of the turn that used most; garbage collection included. */
   readonly cpuMs: number
 }
@@ -19,28 +21,38 @@ export class Turns {
   readonly #text = Buffer.alloc(96)
   readonly #timer = setInterval(() => this.#look(), periodMs)
   #lastMs = performance.now()
-  #lastCpuMs = this.#cpuMs()
+  #last = this.#times()
   #wallMs = 0
+  #waitedMs = 0
   #longestCpuMs = 0
 
-  /** Its first field is the time on a core, in nanoseconds. */
-  #cpuMs(): number {
+  /** Its first fields are the time on a core and in line for one, in nanoseconds. */
+  #times(): { readonly cpuMs: number; readonly waitedMs: number } {
     const length = readSync(this.#stat, this.#text, 0, this.#text.length, 0)
-    return Number(this.#text.toString('latin1', 0, length).split(' ')[0]) / 1e6
+    const [cpu, waited] = this.#text.toString('latin1', 0, length).split(' ')
+    return { cpuMs: Number(cpu) / 1e6, waitedMs: Number(waited) / 1e6 }
   }
 
   #look(): void {
     const nowMs = performance.now()
-    const cpuMs = this.#cpuMs()
-    this.#wallMs = Math.max(this.#wallMs, nowMs - this.#lastMs - periodMs)
-    this.#longestCpuMs = Math.max(this.#longestCpuMs, cpuMs - this.#lastCpuMs)
+    const times = this.#times()
+    const wallMs = nowMs - this.#lastMs - periodMs
+    if (wallMs > this.#wallMs) {
+      this.#wallMs = wallMs
+      this.#waitedMs = times.waitedMs - this.#last.waitedMs
+    }
+    this.#longestCpuMs = Math.max(this.#longestCpuMs, times.cpuMs - this.#last.cpuMs)
     this.#lastMs = nowMs
-    this.#lastCpuMs = cpuMs
+    this.#last = times
   }
 
   /** The longest ones since the last call. */
   take(): LongestTurn {
-    const longest = { wallMs: rounded(this.#wallMs), cpuMs: rounded(this.#longestCpuMs) }
+    const longest = {
+      wallMs: rounded(this.#wallMs),
+      waitedMs: rounded(this.#waitedMs),
+      cpuMs: rounded(this.#longestCpuMs),
+    }
     this.#wallMs = 0
     this.#longestCpuMs = 0
     return longest

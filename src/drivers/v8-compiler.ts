@@ -29,8 +29,15 @@ const ofCalls: readonly MetricName[] = ['holdfast_chunk_seconds', 'holdfast_meta
 const quietLooksMax = 5
 
 /** Holds from the next look of V8's at each function on. */
-export function compile(when: Compiling): void {
+function compile(when: Compiling): void {
   if (isOfUse) setFlagsFromString(`--interrupt-budget=${budgets[when]}`)
+}
+
+/** What every process of ours tells V8 as it starts. */
+export function tellV8(): void {
+  // Hardly anything young survives here: to share its collection among threads costs more than the work itself.
+  setFlagsFromString('--no-parallel-scavenge')
+  compile('early')
 }
 
 /** Gives a function to be called at even times, which says how to compile by what was counted since. `total`: of a metric, so far. */

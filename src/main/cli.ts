@@ -6,9 +6,8 @@
  * does not need is loaded only when it runs, so that `--help` is quick.
  */
 
-import { setFlagsFromString } from 'node:v8'
 import { endTracing } from '../drivers/open-telemetry.ts'
-import { compile } from '../drivers/v8-compiler.ts'
+import { tellV8 } from '../drivers/v8-compiler.ts'
 import { runCli } from '../faces/cli/cli.ts'
 import { reportError, type Surroundings } from '../faces/cli/context.ts'
 import { asStoreError, StoreError } from '../model/errors.ts'
@@ -21,10 +20,7 @@ import { addNodeCommands } from './node-commands.ts'
 import { packageVersion } from './package-version.ts'
 import { readStdin, watchStdout, writeStdout } from './standard-streams.ts'
 
-// Hardly anything young survives here: to share its collection among threads costs more than the work itself. Measured:
-// bench/README.md, "What V8 is told".
-setFlagsFromString('--no-parallel-scavenge')
-compile('early')
+tellV8()
 
 /** An exit waits so long for spans to be sent, where somebody records them. */
 const spansMs = 2_000

@@ -251,15 +251,22 @@ export class RepairQueue<P extends CopyPlan, F> {
     this.#slots.expect(bytes)
   }
 
-  /** Starts what can start, first things first. */
-  start(nowMs: number, plan: (item: RepairItem<F>, slots: SlotView) => PlanAnswer<P>): RunningCopy<P, F>[] {
+  /**
+   * Starts what can start, first things first. `isLong`: this call has had its time, and leaves the rest to the next (`nextMs`). Not before it
+   * has started a copy, or what wakes up and is parked again could take all of that time, each time.
+   */
+  start(
+    nowMs: number,
+    plan: (item: RepairItem<F>, slots: SlotView) => PlanAnswer<P>,
+    isLong = (): boolean => false,
+  ): RunningCopy<P, F>[] {
     this.#order.ripen(nowMs)
     const started: RunningCopy<P, F>[] = []
     this.#unfinished = this.#forget()
     for (let looks = 0; this.#slots.free; looks++) {
       const lot = this.#order.first
       if (lot === undefined || this.isHeld(lot.class)) break
-      if (looks === looksMax) {
+      if (looks === looksMax || (started.length > 0 && isLong())) {
         this.#unfinished = true
         break
       }

@@ -168,6 +168,17 @@ describe('repair queue', () => {
     expect(queue.start(0, plan)).to.have.length(1)
   })
 
+  it('leaves to the next call what there is no time for, but gets past all that cannot start', () => {
+    const queue = new RepairQueue<CopyPlan, Facts>({ copiesMax: 4, copiesPerNode: 4 }, 1000)
+    for (let chunk = 1; chunk <= 20; chunk++)
+      queue.put(chunk, entry('last-copy', { source: `s${chunk}`, target: undefined }))
+    for (const chunk of [21, 22]) queue.put(chunk, entry('degraded', fromAToB))
+    const startLate = (): number[] => queue.start(7, plan, () => true).map(({ item }) => item.chunk)
+    expect([startLate(), queue.nextMs(7)]).to.deep.equal([[21], 7])
+    queue.wakeParked()
+    expect([startLate(), queue.nextMs(7)]).to.deep.equal([[22], undefined])
+  })
+
   it('holds a class and everything below it back while it is told to', () => {
     const queue = new RepairQueue<CopyPlan, Facts>(slots, 100)
     const put = (chunk: number, of: RepairClass): void => queue.put(chunk, entry(of, fromAToB))

@@ -29,7 +29,7 @@ const batchMax = 256
 const waitingMax = 65_536
 const gatherMs = 200
 /** An entry is applied in one turn of the event loop: it is larger only while the log is behind. */
-const gatheredMax = 48
+const gatheredMax = 32
 
 export class Changes {
   readonly #term: Term

@@ -32,9 +32,9 @@ const pageEntries = 512
 const pageEntriesMax = 8192
 /** Looked at without a pause, at most. The time ends a slice while the code is not compiled yet, or the machine is busy. */
 const sliceEntries = 1024
-const sliceMs = 3
+const sliceMs = 2
 /** Entries between two looks at the clock. */
-const stepEntries = 64
+const stepEntries = 32
 const roomRetryMs = 1000
 /** Pause after a page of a calm walk, in times of what the page took. */
 const calmPauses = 3

@@ -9,7 +9,8 @@
 import { IndexedHeap } from '../../../base/heap.ts'
 import { isHeld } from '../../../core/meta/chunks.ts'
 import type { ChunkRecord, ReplicaRecord } from '../../../core/meta/records.ts'
-import { RepairQueue } from '../../../core/repair/queue.ts'
+import { type PlanAnswer, type RepairItem, RepairQueue } from '../../../core/repair/queue.ts'
+import type { SlotView } from '../../../core/repair/slots.ts'
 import { type ChunkId, type DiskNumber, formatChunkId, type NodeId } from '../../../model/ids.ts'
 import { type ParkReason, type RepairClass, repairClasses, shortClasses } from '../../../model/words.ts'
 import { discardedOf } from './discarded.ts'
@@ -49,6 +50,8 @@ const queueMax = 1_048_576
 const dirtyMax = 65_536
 const shortPage = 512
 const dirtyPage = 64
+/** Of a round of plans, after which others have their turn. */
+const roundMs = 2
 /** What is parked for these has no place for another copy. */
 export const placeless: readonly ParkReason[] = ['no-target', 'no-space', 'list-full']
 
@@ -263,7 +266,7 @@ export class Repair {
     const expectedBytes = this.meter.meanBytes
     this.queue.expect(this.meter.recentBytes)
     this.#planner.begin()
-    const started = this.queue.start(nowMs, (item, slots) => {
+    const planOf = (item: RepairItem<ChunkFacts>, slots: SlotView): PlanAnswer<Plan> => {
       const answer = this.#planner.plan(item, slots)
       if (answer.kind === 'start') this.budget.charge(answer.plan, expectedBytes)
       // It has enough copies without the one that is too many, and waits for a better place: that may be for ever.
@@ -271,7 +274,8 @@ export class Repair {
         this.#parts.surplus(item.chunk)
       }
       return answer
-    })
+    }
+    const started = this.queue.start(nowMs, planOf, () => this.#term.nowMs() - nowMs >= roundMs)
     if (started.length > 0) this.meter.started(this.queue, started.length)
     for (const { item, plan } of started) {
       this.#parts.ordered(item.facts.replicas, item.class, plan.source, plan.target)

@@ -49,6 +49,30 @@ describe('controllers: repair', () => {
     expect(world.events('repair finished')).to.have.length(1)
   })
 
+  it('starts a copy as soon as another one is made, and has them count in small entries, the last one at once', async () => {
+    const repair = { waitDegradedMs: 0, waitAtRiskMs: 0, stopGraceMs: 0, copiesMax: 2, copiesPerNode: 2, stormMs: 0 }
+    world = await ControlWorld.make(['a', 'b', 'c', 'a'], { repair }, 2)
+    world.chunkBytes = 4 * 1024 * 1024
+    const lease = await world.lease()
+    for (let i = 0; i < 110; i++) await world.chunk(lease, i, 3, [1, 2, 3])
+    await world.propose({ kind: 'pauseRepair', forMs: 3_600_000, all: true })
+    world.node(1).kill()
+    await world.until('queued', async () => (await world.control.status()).chunks.degraded === 110)
+    await world.advance(2000)
+    const counted: number[] = []
+    const apply = world.machine.apply.bind(world.machine)
+    world.machine.apply = async (entries) => {
+      const results = await apply(entries)
+      counted.push(results.flatMap(({ effects }) => effects).filter(({ kind }) => kind === 'chunk').length)
+      return results
+    }
+    // No time passes from here on.
+    await world.propose({ kind: 'resumeRepair' })
+    await world.settle()
+    expect((await world.control.status()).repair.repaired).to.equal(110)
+    expect(Math.max(...counted)).to.be.within(10, 64)
+  })
+
   it('waits for the zone that has no copy, and does not copy twice because its nodes are busy', async () => {
     const repair = { waitDegradedMs: 0, waitAtRiskMs: 0, stopGraceMs: 0, copiesMax: 8, copiesPerNode: 1, stormMs: 0 }
     world = await ControlWorld.make(['a', 'a', 'b', 'b', 'c', 'c'], { repair }, 2)

@@ -5,6 +5,8 @@
  * not waited for, and whichever copies are done first count. Once the concern is met the rest are stragglers: they get two
  * more seconds, then they are given up and named as `copying` in the commit, for meta to finish (docs/RULES.md, rule 10).
  *
+ * The copies that meet the concern stand in as many zones as the cluster's floor asks for: the quickest are often those of one zone.
+ *
  * Invariants: a disk is counted once. An acknowledgement counts only for the disk and root that were asked for. After
  * `settled` no target holds on to the chunk's bytes, except a stream that may still be reading them (`tainted`).
  */
@@ -12,7 +14,7 @@
 import { onAbort } from '../base/async/on-abort.ts'
 import { emptyBytes, equalBytes } from '../base/bytes.ts'
 import { asStoreError, StoreError } from '../model/errors.ts'
-import { majority } from '../model/limits.ts'
+import { limits, majority } from '../model/limits.ts'
 import type { WriteConcern } from '../model/words.ts'
 import type { Env } from '../ports/env.ts'
 import type { holdfast } from '../wire/messages.ts'
@@ -28,6 +30,7 @@ const allPatienceMs = 5_000
 const overloadTries = 6
 /** When to put again what nodes had no room for, where they do not say. */
 const busyMs = 1_000
+const fewZones = 'store a chunk: its copies stand in fewer zones than --min-zones asks for: bring nodes back'
 
 export interface WriteDeps {
   readonly env: Env
@@ -155,6 +158,16 @@ export class ChunkWrite implements LateWrite {
     }
   }
 
+  /** True when copies on these disks meet the concern. */
+  suffices(copies: readonly { readonly target: Target }[]): boolean {
+    return copies.length >= this.needed && this.#zonesLacking(copies) === 0
+  }
+
+  #zonesLacking(copies: readonly { readonly target: Target }[]): number {
+    const least = Math.min(this.#deps.placements.minZones, this.needed)
+    return least <= 1 ? 0 : Math.max(0, least - new Set(copies.map(({ target }) => target.zone)).size)
+  }
+
   /** What has acknowledged by now. */
   get acks(): readonly Ack[] {
     return this.#acks
@@ -212,7 +225,7 @@ export class ChunkWrite implements LateWrite {
     writes.stored(this, target.disk, env.clock.monotonicMs() - askedMs)
     this.#open.delete(target.disk)
     this.#acks.push({ target, generation: done.generation })
-    if (!this.#isMet && this.#acks.length >= this.needed) {
+    if (!this.#isMet && this.suffices(this.#acks)) {
       this.#isMet = true
       this.#resolveMet()
       writes.straggles(this)
@@ -251,10 +264,11 @@ export class ChunkWrite implements LateWrite {
   /** Settles when nothing is left to wait for. */
   #look(): void {
     if (this.#over) return
-    const isDone = this.#acks.length >= this.#options.copies
+    const isDone = this.#isMet && this.#acks.length >= this.#options.copies
     if (!isDone && this.#open.size + this.#searches > 0) return
     if (!this.#isMet) {
-      const found = `only ${this.#acks.length} of ${this.needed} needed copies could be stored`
+      const isFew = this.#acks.length < this.needed
+      const found = isFew ? `only ${this.#acks.length} of ${this.needed} needed copies could be stored` : fewZones
       this.#rejectMet(new StoreError('NO_PLACEMENT', found))
     }
     this.#settle()
@@ -319,9 +333,9 @@ export class ChunkWrite implements LateWrite {
 
   /** Copies that nobody is expected to make soon. */
   get #lacking(): number {
-    let expected = this.#acks.length
-    for (const { isLate } of this.#open.values()) if (!isLate) expected++
-    return this.#options.copies - expected
+    const expected = [...this.#acks, ...[...this.#open.values()].filter(({ isLate }) => !isLate)]
+    const hasRoom = this.#acks.length + this.#open.size < limits.replicasMax
+    return Math.max(this.#options.copies - expected.length, hasRoom ? this.#zonesLacking(expected) : 0)
   }
 
   async #find(target: Target, reason: StoreError | undefined): Promise<void> {
@@ -342,7 +356,7 @@ export class ChunkWrite implements LateWrite {
         return
       }
       // One that is late is better than none, and so are the others while they may do.
-      if (reason === undefined || this.#isMet || have.length >= this.needed) return
+      if (reason === undefined || this.#isMet || this.suffices([...this.#acks, ...this.#open.values()])) return
       const patienceMs = concern === 'all' && away < this.#lacking ? Math.min(allPatienceMs, retryMs) : retryMs
       if (env.clock.monotonicMs() - sinceMs >= patienceMs) throw this.#noPlacement(target, reason)
       await sleep(env.clock, 100 + env.entropy.unit() * 200 * round, signal)
@@ -352,6 +366,9 @@ export class ChunkWrite implements LateWrite {
 
   #noPlacement(failed: Target, reason: StoreError): StoreError {
     const { concern, copies } = this.#options
+    if (this.#acks.length >= this.needed && reason.code !== 'NO_SPACE' && reason.code !== 'OVERLOADED') {
+      return new StoreError('NO_PLACEMENT', `${fewZones} (${failed.node}: ${reason.message})`, { cause: reason })
+    }
     const stored = `store a chunk with ${copies} copies, write ${concern}: ${this.#acks.length} stored and no disk `
     if (reason.code === 'NO_SPACE') {
       return new StoreError('NO_SPACE', `${stored}with room is left: ${roomAdvice}`, { cause: reason })

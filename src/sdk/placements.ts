@@ -67,6 +67,8 @@ interface Shortage {
 }
 
 export class Placements {
+  /** The floor of zones, as the leader said last. */
+  minZones = 1
   readonly #env: Env
   readonly #meta: MetaCaller
   readonly #batches = new Map<number, Batch>()
@@ -154,6 +156,7 @@ export class Placements {
     const failing = (error: StoreError): void => void (this.#obstacle = error)
     try {
       const reply = await this.#meta.call('place', request, { signal: this.#lifetime.signal, failing })
+      this.minZones = reply.minZones
       const targets = targetsOf(reply.disks)
       const sets = reply.placements.map((placement) =>
         placement.disks.map((disk) => targets.get(disk)).filter((target) => target !== undefined),

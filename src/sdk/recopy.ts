@@ -64,7 +64,7 @@ export async function replaceLostCopies(
   let made = 0
   for (const write of writes) {
     const kept = write.acks.filter(inForce)
-    if (kept.length >= write.needed) continue
+    if (write.suffices(kept)) continue
     const lost = write.acks.filter((ack) => !inForce(ack))
     try {
       made += await recopy(deps, write, kept, lost, signal)
@@ -94,16 +94,17 @@ async function recopy(
     ]
     const { id, root } = write.fields
     const bytes = await readBack(deps, { id, length: write.length, root, candidates }, signal)
-    const have = kept.map((ack) => ack.target.disk)
+    const have = kept.map(({ target }) => ({ target }))
     const failed: number[] = []
     let made = 0
-    while (have.length < write.needed && failed.length < targetTries) {
-      const { target } = await deps.placements.replacement(have, failed, signal)
+    while (!write.suffices(have) && failed.length < targetTries) {
+      const disks = have.map(({ target }) => target.disk)
+      const { target } = await deps.placements.replacement(disks, failed, signal)
       if (target === undefined) break
       try {
         const done = await putOnce(deps.streams, target, write.fields, bytes, signal)
         write.addCopy(target, done, lost)
-        have.push(target.disk)
+        have.push({ target })
         made++
       } catch (error) {
         throwIfAborted(signal)

@@ -242,6 +242,8 @@ export class FakeMeta {
   full = 0
   /** The same of nodes that are expected back. */
   away = 0
+  /** Disks with odd numbers are in one zone, the others in another. */
+  minZones = 1
   /** True: no disk has a good copy of any chunk. */
   isRuined = false
   /** Called before a request is answered: an error to answer with, or 'hang' or 'break'. */
@@ -314,13 +316,12 @@ export class FakeMeta {
 
   #place(request: holdfast.v1.PlaceRequest): Reply {
     this.placeRequests.push(request)
-    const order = this.preferred ?? this.storage.map(({ disk }) => disk)
-    const disks = order
+    const disks = (this.preferred ?? this.storage.map(({ disk }) => disk))
       .filter((disk) => !request.exclude.includes(disk) && !request.have.includes(disk))
       .slice(0, request.copies)
     if (disks.length === 0) throw new StoreError('NO_PLACEMENT', 'no disks')
     const placements = Array.from({ length: request.chunks }, () => ({ disks }))
-    return { place: { placements, disks: this.#disks(), full: this.full, away: this.away } }
+    return { place: { placements, disks: this.#disks(), full: this.full, away: this.away, minZones: this.minZones } }
   }
 
   #located(chunks: readonly holdfast.v1.ChunkRef[]): holdfast.v1.ChunkRef.$Properties[] {

@@ -50,6 +50,26 @@ describe('sdk: writes beside slow and broken disks', () => {
     while (first.cancels === 0) await turn()
   })
 
+  it('are not done with the copies of one zone where the floor is two, however many these are', async () => {
+    await use(6)
+    cluster.meta.minZones = 2
+    cluster.meta.preferred = [1, 3, 2, 5, 4, 6]
+    await put('warm')
+    const [second, fourth, sixth] = cluster.storage.filter(({ disk }) => disk % 2 === 0) as [
+      FakeStorage,
+      FakeStorage,
+      FakeStorage,
+    ]
+    second.onPut = () => 'hang'
+    await put('cat', 'quorum')
+    expect(disksOf('cat')).to.include(4)
+    for (const node of [second, fourth, sixth]) node.onPut = () => new StoreError('DISK_FAILED', 'it is broken')
+    const { code, outcome, message } = await failureOf(put('dog', 'quorum'))
+    expect([code, outcome]).to.deep.equal(['NO_PLACEMENT', 'definite'])
+    expect(message).to.include('fewer zones than --min-zones')
+    await store.put('photos', 'owl', randomBytes(100), { write: 'one' })
+  })
+
   it('keep away from a disk that hung, try it with one write now and then, and trust it when it is back', async () => {
     let asked = 0
     first.onPut = () => {

@@ -43,7 +43,8 @@ export function placeChunks(
     placements.push({ disks })
   }
   const isShort = placements.some(({ disks }) => disks.length < copies)
-  return { placements, disks: topology.addresses(used), ...(isShort ? othersOf(term, topology) : { full: 0, away: 0 }) }
+  const others = isShort ? othersOf(term, topology) : { full: 0, away: 0 }
+  return { placements, disks: topology.addresses(used), minZones: term.config.placement.minZones, ...others }
 }
 
 /** Nodes that take no chunk now: those that are full, and those that are expected to take some soon. */

@@ -111,7 +111,12 @@ export function metaConfig(values: ConfigValues, witness = false): MetaConfig {
       minZones: numberOf(values, 'min-zones'),
       scatterWidth: numberOf(values, 'scatter-width'),
     },
-    health: { heartbeatMs: numberOf(values, 'heartbeat'), suspectMs, downMs },
+    health: {
+      heartbeatMs: numberOf(values, 'heartbeat'),
+      suspectMs,
+      downMs,
+      refusalsDown: numberOf(values, 'down-after-refusals'),
+    },
     gcGraceMs: numberOf(values, 'gc-grace'),
   }
 }

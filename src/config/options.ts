@@ -106,6 +106,13 @@ const leaderOptions: readonly ConfigOption[] = [
   heartbeatOption,
   duration('suspect-after', '3s', 200, dayMs, 'silence after which a storage node is suspected'),
   duration('down-after', '10s', 500, dayMs, 'silence after which a storage node is down, fenced and repaired'),
+  count(
+    'down-after-refusals',
+    '3',
+    1,
+    1000,
+    'connections in a row, 300 ms apart, that its machine refuses until a storage node is down without that silence',
+  ),
   duration(
     'gc-grace',
     '15m',

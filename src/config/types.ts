@@ -46,6 +46,8 @@ export interface HealthConfig {
   /** Silence after which a node is suspected, and after which it is down. */
   readonly suspectMs: number
   readonly downMs: number
+  /** Connections in a row that its machine must refuse until it is down sooner. */
+  readonly refusalsDown?: number
 }
 
 export interface MetaConfig {

@@ -1,5 +1,13 @@
 /** What to do about chunks without a copy now: the status, fsck and the status of repair say the same. */
 
+/** A status counts so many at most; fsck counts all. */
+export const lostCountedMax = 65_536
+
+/** `3 chunks`, for a count of a status. */
+export function lostChunks(lost: number): string {
+  return `${lost >= lostCountedMax ? 'at least ' : ''}${lost} chunk${lost === 1 ? '' : 's'}`
+}
+
 const bringBack =
   'bring nodes back, restart those with a failed disk or a damaged index, and take removed ones back with "holdfast node activate"'
 

@@ -139,6 +139,11 @@ function createNodes(env: Env, meta: MetaCaller): NodesAdmin {
   }
 }
 
+function checkedTolerance(tolerance: number): number {
+  if (Number.isInteger(tolerance) && tolerance >= 1 && tolerance <= 50) return tolerance
+  throw new StoreError('INVALID_ARGUMENT', `a tolerance of ${tolerance} percent is out of range: use 1 to 50`)
+}
+
 function createBalance(env: Env, meta: MetaCaller): BalanceAdmin {
   const ask = async (request: { change: boolean; tolerance: number }, signal: AbortSignal): Promise<BalanceStatus> => {
     const { tolerance, share, moving, movedBytes, leftBytes, disks } = await meta.call('balance', request, { signal })
@@ -153,14 +158,16 @@ function createBalance(env: Env, meta: MetaCaller): BalanceAdmin {
   }
   return {
     status: (options = {}) =>
-      within(env.clock, options, 'balance status', (signal) => ask({ change: false, tolerance: 0 }, signal)),
+      within(env.clock, options, 'balance status', async (signal) =>
+        ask(
+          { change: false, tolerance: options.tolerance === undefined ? 0 : checkedTolerance(options.tolerance) },
+          signal,
+        ),
+      ),
     set: (tolerance, options = {}) =>
-      within(env.clock, options, 'set the balance', async (signal) => {
-        if (tolerance !== null && !(Number.isInteger(tolerance) && tolerance >= 1 && tolerance <= 50)) {
-          throw new StoreError('INVALID_ARGUMENT', `a tolerance of ${tolerance} percent is out of range: use 1 to 50`)
-        }
-        return ask({ change: true, tolerance: tolerance ?? 0 }, signal)
-      }),
+      within(env.clock, options, 'set the balance', async (signal) =>
+        ask({ change: true, tolerance: tolerance === null ? 0 : checkedTolerance(tolerance) }, signal),
+      ),
   }
 }
 

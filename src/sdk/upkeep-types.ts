@@ -76,7 +76,8 @@ export interface BalanceStatus {
 }
 
 export interface BalanceAdmin {
-  status(options?: CallLimits): Promise<BalanceStatus>
+  /** `tolerance`: what would move by this one, in percent (1 to 50), and not by the one that is set. */
+  status(options?: CallLimits & { readonly tolerance?: number | undefined }): Promise<BalanceStatus>
   /** Moves chunks from disks that are fuller by more than `tolerance` percent (1 to 50); null: no more. */
   set(tolerance: number | null, options?: CallLimits): Promise<BalanceStatus>
 }

@@ -20,6 +20,8 @@ import type { Health } from '../../model/words.ts'
 export interface HealthTimes {
   readonly suspectMs: number
   readonly downMs: number
+  /** Probes in a row that must be refused; 3 unless it is given. */
+  readonly refusalsDown?: number
 }
 
 export type ProbeOutcome = 'alive' | 'refused' | 'silent'
@@ -49,8 +51,7 @@ export type HealthVerdict =
   /** Dial the node and feed `probed`. At most one is outstanding for a node. */
   | { readonly kind: 'probe'; readonly node: NodeId }
 
-/** Probes in a row that must be refused. */
-const refusalsDown = 3
+const refusalsDownDefault = 3
 const missesSuspected = 3
 const answersUp = 2
 const refusedProbeMs = 300
@@ -217,6 +218,7 @@ export class HealthWatch {
       verdicts.push({ kind: 'suspected', node: watched.id, reason: 'nothing listens at its address' })
     }
     watched.refusals = outcome === 'refused' ? watched.refusals + 1 : 0
+    const { refusalsDown = refusalsDownDefault } = this.#times
     if (watched.refusals >= refusalsDown) {
       this.#down(watched, `nothing listens at its address (${refusalsDown} probes refused)`, verdicts)
       return

@@ -13,7 +13,10 @@ function percent(part: number): string {
   return `${(100 * part).toFixed(1)} %`
 }
 
-function showBalance({ tolerance, share, moving, movedBytes, leftBytes, disks }: BalanceStatus): string {
+function showBalance(
+  { tolerance, share, moving, movedBytes, leftBytes, disks }: BalanceStatus,
+  planned?: number,
+): string {
   const total = disks.reduce((sum, disk) => sum + disk.toMoveBytes, 0)
   const rows = disks.map(({ disk, node, capacityBytes, usedBytes, toMoveBytes }) => [
     node,
@@ -21,7 +24,7 @@ function showBalance({ tolerance, share, moving, movedBytes, leftBytes, disks }:
     capacityBytes === 0 ? '-' : percent(usedBytes / capacityBytes),
     toMoveBytes === 0 ? '-' : showBytes(toMoveBytes),
   ])
-  const off = 'off: "holdfast balance on" moves what is listed'
+  const off = `off: "holdfast balance on${planned === undefined ? '' : ` --tolerance ${planned}`}" moves what is listed`
   const on = `on: disks may be ${tolerance} % fuller than all together`
   const work = `${plural(moving, 'chunk')} on the move, ${showBytes(leftBytes)} left, ${showBytes(movedBytes)} moved`
   return [
@@ -44,10 +47,12 @@ export function addBalanceCommands(program: Command, surroundings: Surroundings)
   withCommon(balance.command('plan'))
     .alias('status')
     .description('how full the disks are beside each other, what would move, and what moves now')
-    .action((flags: CommonOptions) =>
+    .option('--tolerance <percent>', 'what would move by this one (default: the one that is set, else 5)')
+    .action((flags: CommonOptions & { tolerance?: string }) =>
       runWithStore(surroundings, flags, async (run) => {
-        const status = await run.store.admin.balance.status(run.limits)
-        run.result(status, showBalance(status))
+        const tolerance = flags.tolerance === undefined ? undefined : parseTolerance(flags.tolerance)
+        const status = await run.store.admin.balance.status({ ...run.limits, tolerance })
+        run.result(status, showBalance(status, tolerance))
       }),
     )
   withCommon(balance.command('on'))

@@ -79,7 +79,9 @@ export function showImpact(impact: NodeImpact): string {
   if (chunks === 0 && left.length === 0) return `it holds no copy that is needed${puts}`
   const held = chunks === 0 ? 'it holds no copy now' : `it holds copies of ${plural(chunks, 'chunk')}`
   const worst = left.length === 0 ? 'each keeps a majority of its copies' : left.join(', ')
-  const named = left.length === 0 ? '' : ` (${some.slice(0, 3).join(', ')}${some.length > 3 ? ', ...' : ''})`
+  // The worst come first; those behind them only lack a copy.
+  const meant = some.slice(0, Math.max(belowFloor, lost + lastCopy) + fewerZones)
+  const named = left.length === 0 ? '' : ` (${meant.slice(0, 3).join(', ')}${meant.length > 3 ? ', ...' : ''})`
   return `${held}; without it: ${worst}${named}${puts}`
 }
 

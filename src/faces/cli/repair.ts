@@ -5,7 +5,7 @@
 import type { Command } from 'commander'
 import { StoreError } from '../../model/errors.ts'
 import { limits } from '../../model/limits.ts'
-import { lostAdvice } from '../../model/lost.ts'
+import { lostAdvice, lostChunks } from '../../model/lost.ts'
 import { quote } from '../../model/names.ts'
 import { repairPresets } from '../../model/words.ts'
 import type { RepairDetails } from '../../sdk/admin-types.ts'
@@ -32,7 +32,7 @@ function showHeadline(repair: RepairDetails): string {
   const { lost, ruined, short, shortBytes, lastCopies, lastCopyBytes, lastCopyBytesExact } = repair
   const { misplaced = 0, surplus = 0 } = repair.queue
   const parts: string[] = []
-  if (lost > 0) parts.push(`${plural(lost, 'chunk')} without a copy now: ${lostAdvice(lost, ruined)}`)
+  if (lost > 0) parts.push(`${lostChunks(lost)} without a copy now: ${lostAdvice(lost, ruined)}`)
   if (short > 0) parts.push(`${plural(short, 'chunk')} to copy, about ${showBytes(shortBytes)}`)
   if (lastCopies > 0) parts.push(showLastCopies(`${lastCopies} of them`, lastCopyBytes, lastCopyBytesExact))
   if (misplaced > 0) parts.push(`${plural(misplaced, 'chunk')} to move`)

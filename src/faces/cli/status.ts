@@ -4,6 +4,7 @@
 
 import type { Command } from 'commander'
 import { asStoreError, errorTable, StoreError } from '../../model/errors.ts'
+import { lostCountedMax } from '../../model/lost.ts'
 import type { ClusterStatus, StatusMeta } from '../../sdk/admin-types.ts'
 import {
   type CommonOptions,
@@ -131,7 +132,7 @@ export function showStatus(status: ClusterStatus): string {
         ['stored', `${plural(status.objects, 'object')}, ${showBytes(status.bytes)}`],
         [
           'chunks',
-          `${chunks.total}: ${chunks.full} full, ${chunks.degraded - chunks.lost} short of copies (${lastCopies}), ${chunks.lost} lost`,
+          `${chunks.total}: ${chunks.full} full, ${chunks.degraded - chunks.lost} short of copies (${lastCopies}), ${chunks.lost} lost${chunks.lost >= lostCountedMax ? ', and maybe all others: "holdfast fsck" counts them' : ''}`,
         ],
         ['can lose', showSpare(status)],
         ['scrub', status.scrub === null ? 'not known' : showScrubLine(status.scrub)],

@@ -118,7 +118,7 @@ export interface ControlView extends DiskLookup {
   heldByPause(all: boolean): Promise<BelowFloor>
   whyChunk(chunk: ChunkId, record: AskedChunk): Promise<WhyPart>
   directNode(direction: NodeDirection): Promise<holdfast.v1.DirectNodeReply.$Properties>
-  balanceStatus(): Promise<holdfast.v1.BalanceReply.$Properties>
+  balanceStatus(tolerance: number): Promise<holdfast.v1.BalanceReply.$Properties>
   checkChunks(from: ChunkId, deep: boolean, caller?: Caller): Promise<holdfast.v1.CheckChunksReply.$Properties>
   checkObjects(place: holdfast.v1.FsckPlace, caller?: Caller): Promise<holdfast.v1.CheckObjectsReply.$Properties>
   incidents(request: holdfast.v1.IncidentsRequest): Promise<holdfast.v1.IncidentsReply.$Properties>

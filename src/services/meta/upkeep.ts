@@ -78,7 +78,7 @@ export function createUpkeepCalls(deps: HandlerDeps): UpkeepCalls {
       mustLead(deps)
       await deps.control.ready()
       if (change) await proposeTo(deps, { kind: 'setBalance', nowMs: now(), tolerance: wanted })
-      return deps.control.balanceStatus()
+      return deps.control.balanceStatus(wanted)
     },
     checkChunks: async (request, _ticket, caller) => {
       const from = safeCounter(request.from, 'from')

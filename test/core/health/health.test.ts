@@ -32,6 +32,14 @@ describe('health', () => {
     expect(watch.nextMs()).to.equal(63_000)
   })
 
+  it('waits for as many refusals as it is told to', () => {
+    const watch = new HealthWatch({ suspectMs: 3000, downMs: 10_000, refusalsDown: 1 })
+    watch.feed({ kind: 'attached', node }, 0)
+    watch.feed({ kind: 'lost', node, orderly: false }, 100)
+    watch.feed({ kind: 'probed', node, outcome: 'refused' }, 100)
+    expect(watch.health(node)).to.equal('down')
+  })
+
   it('calls a node down within a second when its stream broke and nothing listens', () => {
     const watch = attached()
     expect(watch.feed({ kind: 'lost', node, orderly: false }, 100).map((verdict) => verdict.kind)).to.deep.equal([

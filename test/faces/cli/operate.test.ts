@@ -312,6 +312,8 @@ describe('operators’ commands', () => {
     expect(refused.err).to.equal(
       'holdfast: not done: remove s1: it holds copies of 5 chunks; without it: 1 chunk without any copy, 2 chunks with one copy left (0000000000010000): drain it first, or give --yes\n',
     )
+    fake.impact = { chunks: 5, lost: 1, lastCopy: 0, belowFloor: 1, examples: [65536, 65537] }
+    expect((await run('node', 'remove', 's1')).err).to.include('1 chunk without any copy (0000000000010000):')
     expect((await run('node', 'remove', 's1', '--yes')).out).to.equal(
       'node s1 is removed, and its process is refused: 1 chunk that had no other copy cannot be read unless "holdfast node activate s1" takes it back; what else it held is copied from the other nodes\n',
     )

@@ -70,10 +70,11 @@ export class Balance {
     return this.#takers.has(disk)
   }
 
-  async status(): Promise<holdfast.v1.BalanceReply.$Properties> {
+  /** `planned`: the tolerance to plan by; 0: the one that is set. */
+  async status(planned: number): Promise<holdfast.v1.BalanceReply.$Properties> {
     // Not what the last pass went by: whoever has just switched it on or off is told so.
     const tolerance = await this.#toleranceSet()
-    const plan = await this.#plan(tolerance || toleranceDefault)
+    const plan = await this.#plan(planned || tolerance || toleranceDefault)
     const moves = new Map(plan.moves.map(({ disk, bytes }) => [disk, bytes]))
     return {
       tolerance,

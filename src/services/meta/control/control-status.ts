@@ -6,7 +6,7 @@
  */
 
 import type { HealthCodeName, HealthFinding } from '../../../model/health-codes.ts'
-import { lostAdvice } from '../../../model/lost.ts'
+import { lostAdvice, lostChunks, lostCountedMax } from '../../../model/lost.ts'
 import type { RepairClass } from '../../../model/words.ts'
 import type { holdfast } from '../../../wire/messages.ts'
 import { diskCodes, shownHealth } from './disk-health.ts'
@@ -57,11 +57,11 @@ export interface Counts {
 
 export async function controlStatus(term: Term, sources: StatusSources): Promise<ControlStatus> {
   const applied = await term.queries.applied()
-  const lastCopies = await sources.repair.lastCopyBytes.measure()
   const findings = (await term.queries.findings()).sort((a, b) => b.foundMs - a.foundMs || a.chunk - b.chunk)
   const open = await openOf(term.queries, findings)
   const newest = await judge(term.queries, findings.slice(0, corruptionsMax))
   const foundOn = await sources.scrub.nodesOf(findings)
+  const lastCopies = await sources.repair.lastCopyBytes.measure()
   const counts = countsOf(sources.repair)
   const total = applied?.chunks ?? 0
   const codes = [
@@ -80,7 +80,8 @@ export async function controlStatus(term: Term, sources: StatusSources): Promise
     nodes: nodesStatus(term, sources),
     chunks: {
       total,
-      full: Math.max(0, total - counts.short),
+      // Any of the others may be lost as well.
+      full: counts.lost >= lostCountedMax ? 0 : Math.max(0, total - counts.short),
       degraded: counts.short,
       lastCopy: counts.lastCopy,
       lastCopyBytes: lastCopies.bytes,
@@ -132,7 +133,7 @@ function summaryOf(verdict: string, counts: Counts, codes: readonly HealthFindin
     return `${verdict}: the cluster was restored elsewhere, and these are the meta nodes of before`
   }
   const parts: string[] = []
-  if (counts.lost > 0) parts.push(`${plural(counts.lost, 'chunk')} without a copy now`)
+  if (counts.lost > 0) parts.push(`${lostChunks(counts.lost)} without a copy now`)
   // Those without any copy are not among them, here and in fsck and the status of repair.
   const short = counts.short - counts.lost
   if (short > 0 && counts.lastCopy === short) parts.push(`${plural(short, 'chunk')} at 1 copy`)
@@ -160,7 +161,7 @@ function chunkCodes(repair: Repair, { lost, lastCopy, atRisk, degraded }: Counts
     return stuck === 0 ? '' : `; for ${stuck} no node can take another copy: add one, or bring one back`
   }
   if (lost > 0) {
-    const summary = `${plural(lost, 'chunk')} without a copy now: ${lostAdvice(lost, repair.lost.ruined)}`
+    const summary = `${lostChunks(lost)} without a copy now: ${lostAdvice(lost, repair.lost.ruined)}`
     codes.push({ code: 'CHUNKS_LOST', severity: 'critical', summary })
   }
   if (lastCopy > 0) {

@@ -60,7 +60,7 @@ export interface Control {
   whyChunk(chunk: ChunkId, record: AskedChunk): Promise<WhyPart>
   /** NOT_FOUND, CONDITION_FAILED, or INCOMPATIBLE_VERSION while the cluster version is too low. */
   directNode(direction: NodeDirection): Promise<holdfast.v1.DirectNodeReply.$Properties>
-  balanceStatus(): Promise<holdfast.v1.BalanceReply.$Properties>
+  balanceStatus(tolerance?: number): Promise<holdfast.v1.BalanceReply.$Properties>
   checkChunks(from: ChunkId, deep: boolean, caller?: Caller): Promise<holdfast.v1.CheckChunksReply.$Properties>
   checkObjects(place: holdfast.v1.FsckPlace, caller?: Caller): Promise<holdfast.v1.CheckObjectsReply.$Properties>
   /** Gauges from memory, with these totals of the state; empty on a node that does not lead. */
@@ -192,8 +192,8 @@ class Controllers implements Control {
     return (await this.#informed()).answers.directNode(direction)
   }
 
-  async balanceStatus(): Promise<holdfast.v1.BalanceReply.$Properties> {
-    return this.#leading().balance.status()
+  async balanceStatus(tolerance = 0): Promise<holdfast.v1.BalanceReply.$Properties> {
+    return this.#leading().balance.status(tolerance)
   }
 
   async checkChunks(from: ChunkId, deep: boolean, caller?: Caller): Promise<holdfast.v1.CheckChunksReply.$Properties> {

@@ -88,7 +88,7 @@ export class DiskScan {
       const disk = this.#calm.values().next().value
       if (disk === undefined) break
       this.#calm.delete(disk)
-      await this.#walk(disk, false)
+      await this.#walk(disk, false).catch((error: unknown) => this.#keep(this.#calm, disk, error))
     }
     this.#walking = false
     this.#done = true
@@ -98,8 +98,14 @@ export class DiskScan {
   async #walkUrgent(): Promise<void> {
     for (const disk of this.#urgent) {
       this.#urgent.delete(disk)
-      await this.#walk(disk, true)
+      await this.#walk(disk, true).catch((error: unknown) => this.#keep(this.#urgent, disk, error))
     }
+  }
+
+  /** A walk failed: it is made again when the pump tries again. */
+  #keep(list: Set<DiskNumber>, disk: DiskNumber, error: unknown): never {
+    list.add(disk)
+    throw error
   }
 
   async #walk(disk: DiskNumber, urgent: boolean): Promise<void> {

@@ -38,6 +38,8 @@ const readMax = 16_384
 /** In one turn of the event loop: lengths that are read, and chunks that are looked up. */
 const readAtOnce = 512
 const sliceChunks = 4096
+/** So many are looked up without a pause, in which the queue would change. */
+const atOnceMax = 16_384
 /** Chunks of each other class that are measured. */
 const othersMax = 1024
 
@@ -52,14 +54,25 @@ export class LastCopyBytes {
   }
 
   async measure(): Promise<LastCopySize> {
+    const round = this.#round(readMax)
+    const size = await this.#sum(round)
+    // Repair went on while lengths were read: what is known now is summed again, as of one moment.
+    const isSummedAgain = round.reads < readMax && this.#queue.count('last-copy') <= atOnceMax
+    return isSummedAgain ? this.#sum(this.#round(0)) : size
+  }
+
+  #round(reads: number): Round {
+    return { known: this.#lengths, lengths: new Map(), reads }
+  }
+
+  async #sum(round: Round): Promise<LastCopySize> {
     const count = this.#queue.count('last-copy')
-    const round: Round = { known: this.#lengths, lengths: new Map(), reads: readMax }
     const last = await this.#measure('last-copy', knownMax, round)
     const atRisk = await this.#measure('at-risk', othersMax, round)
     const degraded = await this.#measure('degraded', othersMax, round)
     this.#lengths = round.lengths
     const short = { chunks: round.lengths.size, bytes: last.bytes + atRisk.bytes + degraded.bytes }
-    return { bytes: last.bytes, exact: last.chunks === count, short }
+    return { bytes: last.bytes, exact: last.chunks === count && count === this.#queue.count('last-copy'), short }
   }
 
   /** Of the first `limit` chunks of the class: all whose length is known, and as many others as may still be read. */
@@ -78,7 +91,7 @@ export class LastCopyBytes {
       if (length !== undefined) add(chunk, length)
       else if (unknown.length < round.reads) unknown.push(chunk)
       if (++seen === limit) break
-      if (seen % sliceChunks === 0) await this.#term.turn()
+      if (seen % sliceChunks === 0 && this.#queue.count(of) > atOnceMax) await this.#term.turn()
     }
     round.reads -= unknown.length
     for (let at = 0; at < unknown.length; at += readAtOnce) {

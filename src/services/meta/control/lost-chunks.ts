@@ -7,8 +7,7 @@
 
 import type { ReplicaRecord } from '../../../core/meta/records.ts'
 import type { ChunkId, DiskNumber } from '../../../model/ids.ts'
-
-const chunksMax = 65_536
+import { lostCountedMax } from '../../../model/lost.ts'
 
 /** Whether the index of a disk is damaged, as far as it is known here. */
 export interface IndexLookup {
@@ -35,7 +34,7 @@ export class LostChunks {
   #leftOut = false
 
   /** `lookAgain`: there is room for those that were left out. */
-  constructor(lookAgain: () => void, max = chunksMax) {
+  constructor(lookAgain: () => void, max = lostCountedMax) {
     this.#lookAgain = lookAgain
     this.#max = max
   }

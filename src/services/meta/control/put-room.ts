@@ -128,13 +128,20 @@ function obstacleOf(disks: Iterable<DiskView>): string {
 /** Why no disk at all takes a chunk. */
 export function noRoom({ disks, nodes }: Pick<Topology, 'disks' | 'nodes'>): StoreError {
   let broken = 0
+  let inactive = 0
   for (const disk of disks.values()) {
-    if (nodes.get(disk.record.node)?.health !== 'up' || disk.absent) continue
-    if (disk.record.live && disk.record.state !== 'read-only') {
+    const node = nodes.get(disk.record.node)
+    if (node?.health !== 'up' || disk.absent) continue
+    if (node.record.mode !== 'active') inactive++
+    else if (disk.record.live && disk.record.state !== 'read-only') {
       const message = `place a chunk: every disk that is up is full${obstacleOf(disks.values())}; add disks or remove objects`
       return new StoreError('NO_SPACE', message)
-    }
-    broken++
+    } else broken++
+  }
+  if (inactive > 0) {
+    const message =
+      'place a chunk: the nodes that could take it are in maintenance or leave; see status, and "holdfast node activate"'
+    return new StoreError('NO_PLACEMENT', message)
   }
   if (broken > 0) {
     const message = 'place a chunk: every disk of the nodes that are up is failed or read-only; see status'

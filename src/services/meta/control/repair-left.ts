@@ -40,7 +40,8 @@ export function remainingBytes(
 ): number {
   const { short } = repair.queue
   if (short === 0) return 0
-  const once = known.bytes + Math.max(0, short - known.chunks) * meanBytes(repair, stored)
+  const mean = stored.bytes === 0 && known.chunks > 0 ? known.bytes / known.chunks : meanBytes(repair, stored)
+  const once = known.bytes + Math.max(0, short - known.chunks) * mean
   return Math.round((once / short) * repair.copiesMissing)
 }
 

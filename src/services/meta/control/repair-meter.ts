@@ -85,10 +85,11 @@ export class RepairMeter {
     this.#sinceMs = undefined
   }
 
-  /** Mean of the last 10 s. */
+  /** Mean of the last 10 s, or since it began to work, at least of a second. */
   bytesPerSecond(): number {
     this.#expire()
-    return Math.round((this.#windowBytes * 1000) / this.#spanMs)
+    const workedMs = Math.max(1000, this.#term.nowMs() - this.#workingSinceMs)
+    return Math.round((this.#windowBytes * 1000) / Math.min(workedMs, this.#spanMs))
   }
 
   /** The time that the samples are of: less than the window when more was copied in it than there is room for. */

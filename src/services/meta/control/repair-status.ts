@@ -60,7 +60,7 @@ export function repairSummary(
     queue: { ...counted, surplus },
     running: queue.running,
     parked: Object.fromEntries(queue.parkedCounts()),
-    bytesPerSecond: meter.bytesPerSecond(),
+    bytesPerSecond: queue.size === 0 ? 0 : meter.bytesPerSecond(),
     etaSeconds: etaSeconds(repair, topology, stored, lastCopies, term.nowMs()),
     repaired: meter.repaired,
     repairedBytes: meter.repairedBytes,

@@ -437,7 +437,6 @@ export class Repair {
     this.#term.run('start further copies', async () => {
       await this.#term.turn()
       this.#isReplacing = false
-      if (this.#term.over) return
       this.schedule()
       if (this.queue.running === 0) this.#parts.changes.flush()
       this.#parts.copyEnded()

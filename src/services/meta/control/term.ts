@@ -175,10 +175,11 @@ export class Term {
     return timer
   }
 
-  /** Resolves when all that has arrived by now was handled. */
-  turn(): Promise<void> {
+  /** Resolves when all that has arrived by now was handled. Rejects with NOT_LEADER when the term is over then. */
+  async turn(): Promise<void> {
     const { clock } = this.env
-    return new Promise((resolve) => (clock.turn === undefined ? resolve() : clock.turn(resolve)))
+    await new Promise<void>((resolve) => (clock.turn === undefined ? resolve() : clock.turn(resolve)))
+    this.check()
   }
 
   /** Rejects with NOT_LEADER when the term ends meanwhile. */

@@ -41,6 +41,8 @@ describe('controllers: balance', () => {
     await world.advance(1000)
     const toMove = async () => (await world.control.balanceStatus()).disks?.map(({ toMoveBytes }) => toMoveBytes)
     expect(await toMove()).to.deep.equal([0, 3000, 0, 0])
+    const planned = await world.control.balanceStatus(50)
+    expect([planned.tolerance, planned.disks?.map(({ toMoveBytes }) => toMoveBytes)]).to.deep.equal([0, [0, 0, 0, 0]])
     await world.propose({ kind: 'setBalance', tolerance: 5 })
     await world.until('have left', async () => (await world.machine.queries.diskChunks(2, 0, 100)).length === 0)
     world.node(2).liveBytes = 0

@@ -1,6 +1,7 @@
 /** Walks over the chunks of disks: they hold nobody up, and what there was no room for is found again. */
 
 import { expect } from 'chai'
+import { StoreError } from '../../../../src/model/errors.ts'
 import { DiskScan } from '../../../../src/services/meta/control/disk-scan.ts'
 import { Term } from '../../../../src/services/meta/control/term.ts'
 import { ManualClock } from '../../../support/manual-clock.ts'
@@ -59,6 +60,24 @@ describe('controllers: walks over disks', () => {
       }
       expect(seen).to.deep.equal(Array.from({ length: chunks }, (_, i) => i + 1))
       expect(kept).to.equal(0)
+    })
+  }
+
+  for (const urgent of [true, false]) {
+    it(`are made again when a read failed, ${urgent ? 'urgent' : 'calm'} ones`, async () => {
+      const clock = new ManualClock()
+      const seen = new Set<number>()
+      let read = 0
+      const failOnce = (): void => {
+        if (++read === 700) throw new StoreError('IO', 'too many open files')
+      }
+      const scan = new DiskScan(termWith(clock, 1000, failOnce), {
+        ...idle,
+        look: (_disk, chunk) => void seen.add(chunk),
+      })
+      scan.add(1, urgent)
+      for (; !scan.complete; clock.advance(1000)) await turns(1)
+      expect(seen.size).to.equal(1000)
     })
   }
 

@@ -39,6 +39,19 @@ describe('controllers: floors and room of node modes', () => {
     expect(await direct('s5', 'maintenance')).to.include({ putsRefused: '' })
   })
 
+  it('tells writers the floor of zones', async () => {
+    await make(['a', 'b', 'a'], 1, 2)
+    expect(world.control.place({ chunks: 1, copies: 3 } as never).minZones).to.equal(2)
+  })
+
+  it('does not call disks full whose nodes are in maintenance', async () => {
+    await make(['a', 'b'])
+    for (const node of ['s1', 's2']) await direct(node, 'maintenance', true)
+    expect((await refusal())?.summary)
+      .to.include('in maintenance')
+      .and.not.include('full')
+  })
+
   it('asks before puts are refused also of a node that holds nothing', async () => {
     await make(['a', 'b', 'a'], 1, 2)
     expect((await direct('s1', 'maintenance')).done).to.equal(true)

@@ -40,4 +40,20 @@ describe('controllers: the bytes of very many last copies', () => {
     expect(longest.taken).to.be.at.most(5000)
     expect(longest.read).to.be.at.most(1000)
   })
+
+  it('are of one moment though repair goes on while they are read', async () => {
+    const queued = Array.from({ length: 10_000 }, (_, i) => i + 1)
+    const term = {
+      turn: async () => void queued.splice(0, 7),
+      queries: { chunks: async (chunks: readonly number[]) => chunks.map(() => ({ length: 100 })) },
+    }
+    const sizes = new LastCopyBytes(term as never, {
+      count: (of) => (of === 'last-copy' ? queued.length : 0),
+      *chunksOf(of) {
+        if (of === 'last-copy') yield* queued
+      },
+    })
+    expect(await sizes.measure()).to.include({ bytes: 100 * queued.length, exact: true })
+    expect(queued.length).to.be.below(10_000)
+  })
 })

@@ -69,7 +69,7 @@ describe('controllers: repair', () => {
     // No time passes from here on.
     await world.propose({ kind: 'resumeRepair' })
     await world.settle()
-    expect((await world.control.status()).repair.repaired).to.equal(110)
+    expect((await world.control.status()).repair).to.include({ repaired: 110, bytesPerSecond: 0 })
     expect(Math.max(...counted)).to.be.within(10, 64)
   })
 

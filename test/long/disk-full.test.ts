@@ -13,6 +13,7 @@ import type { DiskEngine } from '../../src/services/storage/types.ts'
 import { TestCluster } from '../support/cluster.ts'
 import { fillUntil, type SmallFilesystem, smallFilesystem } from '../support/damage.ts'
 import { content, get, put } from '../support/disk-world.ts'
+import { expectWhole } from '../support/fsck.ts'
 import { until } from '../support/processes.ts'
 import { openRealDisk } from '../support/real-engine.ts'
 import { codeOf } from '../support/outcomes.ts'
@@ -195,10 +196,12 @@ if (tried !== undefined) {
           const object = await store.get('full', 'c')
           expect(Buffer.compare(await object.bytes(), body)).to.equal(0)
           await until('a put is refused', async () => (await tryPut('new')) === 'NO_SPACE')
+          await expectWhole(cluster, 1)
           await store.delete('full', key)
           await rm(others)
           await until('a put is taken', async () => (await tryPut('new')) === 'none')
         }
+        await expectWhole(cluster, 1)
       } finally {
         await store.close()
         await cluster.stop()

@@ -11,6 +11,7 @@ import type { ClusterStatus, StatusDisk } from '../../src/sdk/admin-types.ts'
 import type { Store } from '../../src/sdk/types.ts'
 import { TestCluster } from '../support/cluster.ts'
 import { content } from '../support/disk-world.ts'
+import { expectWhole } from '../support/fsck.ts'
 import { cliPath, freePort, until } from '../support/processes.ts'
 import { mayTrace, stallCalls } from '../support/strace.ts'
 
@@ -101,6 +102,7 @@ describe('real processes: one disk of two', () => {
     await allThere()
     const shown = await cluster.ok(['node', 'ls'])
     expect(shown).to.match(/two .* up .* disk \d+ failed/)
+    await expectWhole(cluster)
   })
 
   it('is reported by its id when it does not open at the next start', async () => {
@@ -152,6 +154,7 @@ describe('real processes: one disk of two', () => {
     expect(disksOf(status).find((disk) => disk.state !== 'ok')?.reason).to.equal('its node runs without it')
     await put(4)
     await allThere()
+    await expectWhole(cluster)
   })
 
   if (mayTrace()) {

@@ -4,6 +4,7 @@ import { expect } from 'chai'
 import { connect } from '../../src/main/index.ts'
 import type { Store } from '../../src/sdk/types.ts'
 import { TestCluster } from '../support/cluster.ts'
+import { expectWhole } from '../support/fsck.ts'
 import { until } from '../support/processes.ts'
 import { PutGetStream, verifyAll } from '../support/stream.ts'
 
@@ -48,5 +49,6 @@ describe('real processes: a node leaves', () => {
     cluster.startNode('s1')
     await until('refused', () => cluster.node('s1').running?.output().includes('was removed from the cluster') === true)
     expect((await cluster.status()).nodes.map((node) => node.id)).to.deep.equal(['s2', 's3', 's4'])
+    await expectWhole(cluster)
   })
 })

@@ -1,20 +1,23 @@
 /**
- * Repair of a cluster of six storage nodes: one is killed while clients work, and the meta leader is killed at each stage of a
- * repair. Each time all copies come back, and `fsck --deep` reads every one of them.
+ * Repair of a cluster of six storage nodes: one is killed while clients work, one stands still, the meta leader is killed at each
+ * stage of a repair, a zone stops, a disk is removed. Each time all copies come back, and `fsck --deep` reads every one of them.
  */
 
+import { rm } from 'node:fs/promises'
 import { expect } from 'chai'
 import { connect } from '../../src/main/index.ts'
-import type { Fsck } from '../../src/sdk/upkeep-types.ts'
 import type { Store } from '../../src/sdk/types.ts'
 import { TestCluster } from '../support/cluster.ts'
 import { content, sha256 } from '../support/content.ts'
+import { expectWhole } from '../support/fsck.ts'
 import { until } from '../support/processes.ts'
 import { PutGetStream, verifyAll } from '../support/stream.ts'
 
 const mib = 1 << 20
 const objects = 24
 const slowRate = 4 * mib
+/** A disk is probed every 10 s; the rest is for a machine that does other things. */
+const noticedMs = 15_000
 const storage = ['s1', 's2', 's3', 's4', 's5', 's6']
 
 describe('real processes: repair', () => {
@@ -41,16 +44,7 @@ describe('real processes: repair', () => {
   /** All copies are there, read from their disks, and every object comes back byte for byte. */
   async function verify(): Promise<void> {
     await store.admin.repair.set({ rateMax: null })
-    await cluster.untilFull()
-    const report = await until('"fsck --deep" has read every copy', async () => {
-      const { code, stdout, stderr } = await cluster.run(['fsck', '--deep', '--json'])
-      // Nobody leads yet, or not every node has come to the new leader.
-      if (code === 5) throw new Error(stderr)
-      const answer = JSON.parse(stdout) as Fsck
-      return answer.copiesUnread === 0 && answer.short === 0 ? { code, ...answer } : undefined
-    })
-    expect(report).to.include({ code: 0, verdict: 'whole', lost: 0 })
-    expect(report.copiesRead).to.be.at.least(3 * report.chunks)
+    await expectWhole(cluster)
     await verifyAll(store, 'repair', acknowledged)
   }
 
@@ -144,6 +138,22 @@ describe('real processes: repair', () => {
     process.kill(cluster.pid('s6'), 'SIGCONT')
     await until('s6 is up', async () => (await healthOf('s6')) === 'up')
     expect(await repaired()).to.equal(before)
+    await verify()
+  })
+
+  it('makes the copies of a node anew that stands still for long, and trims them when it goes on', async () => {
+    const before = await repaired()
+    process.kill(cluster.pid('s6'), 'SIGSTOP')
+    try {
+      await until('it is down', async () => (await healthOf('s6')) === 'down')
+      await until('copies are made', async () => (await repaired()) > before)
+      await verify()
+    } finally {
+      process.kill(cluster.pid('s6'), 'SIGCONT')
+    }
+    await cluster.untilUp()
+    await until('three copies of everything', isExact)
+    await verify()
   })
 
   it('loses nothing with the leader that has decided to copy', async () => {
@@ -196,6 +206,39 @@ describe('real processes: repair', () => {
     await killLeader(await cluster.leader())
     process.kill(cluster.pid(reader), 'SIGCONT')
     await until('three copies of everything', isExact)
+    await verify()
+  })
+
+  it('goes on without a whole zone while clients work, and has all copies when it is back', async () => {
+    const zone = (await store.admin.status()).nodes.filter((node) => node.zone === 'z2').map(({ id }) => id)
+    expect(zone).to.have.length(3)
+    const stream = new PutGetStream(store, 'repair', 'zone', 200_000)
+    await until('some puts acknowledged', () => stream.acknowledged >= 10)
+    await Promise.all(zone.map(async (id) => await cluster.kill(id)))
+    for (const id of zone) await until(`${id} is down`, async () => (await healthOf(id)) === 'down')
+    const before = stream.acknowledged
+    await until('puts go on', () => stream.acknowledged >= before + 10)
+    const report = await stream.stop()
+    expect(report.errors).to.deep.equal([])
+    for (const [key, sum] of report.acknowledged) acknowledged.set(key, sum)
+    await verifyAll(store, 'repair', acknowledged)
+    for (const id of zone) cluster.startNode(id)
+    await cluster.untilUp()
+    await until('three copies of everything', isExact)
+    await verify()
+  })
+
+  it('notices by its probe that the directory of a running node is removed, and makes its copies anew', async () => {
+    expect(await cluster.replicas('s1')).to.be.greaterThan(0)
+    const before = await repaired()
+    // Nobody reads or writes meanwhile: only the probe can find out.
+    await rm(cluster.node('s1').directory, { recursive: true, maxRetries: 3 })
+    await until(
+      'the disk is failed',
+      async () => (await store.admin.status()).nodes.find(({ id }) => id === 's1')?.disks[0]?.state === 'failed',
+      noticedMs,
+    )
+    await until('copies are made', async () => (await repaired()) > before)
     await verify()
   })
 })

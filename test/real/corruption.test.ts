@@ -7,6 +7,7 @@ import type { Store } from '../../src/sdk/types.ts'
 import { TestCluster } from '../support/cluster.ts'
 import { content, sha256 } from '../support/content.ts'
 import { flipByte } from '../support/damage.ts'
+import { expectWhole } from '../support/fsck.ts'
 import { codeOf } from '../support/outcomes.ts'
 import { until } from '../support/processes.ts'
 
@@ -70,6 +71,30 @@ describe('real processes: one flipped byte', () => {
       return code === 0 ? stdout : undefined
     })
     expect(clean).to.match(/^whole: every chunk has all its copies/)
+  })
+
+  it('in three copies of different chunks, on three nodes, is found in each, and all are repaired', async () => {
+    const objects = [1, 2, 3].map((i) => ({ key: `one of three ${i}`, bytes: content(2000 + i, 1_500_000) }))
+    for (const { key, bytes } of objects) await store.put('rot', key, bytes, { write: 'all' })
+    const flipped: { chunk: string | undefined; node: string }[] = []
+    for (const { key, bytes } of objects) {
+      const [chunk] = (await store.stat('rot', key)).chunks
+      const node = chunk?.replicas.find((replica) => flipped.every((one) => one.node !== replica.node))?.node as string
+      expect(await flipByte(cluster.node(node).directory, bytes.subarray(500_000, 500_032))).to.equal(true)
+      flipped.push({ chunk: chunk?.id, node })
+    }
+    const found = await cluster.run(['fsck', '--deep', '--json'])
+    expect(found.code, found.stderr).to.equal(6)
+    const { badCopies } = JSON.parse(found.stdout) as Fsck
+    expect(badCopies.map(({ chunk, node }) => ({ chunk, node }))).to.have.deep.members(flipped)
+    for (const { key, bytes } of objects) {
+      expect(sha256(await (await store.get('rot', key)).bytes())).to.equal(sha256(bytes))
+      await until('the bad copy is gone', async () => {
+        const { chunks } = await store.stat('rot', key)
+        return chunks.every(({ replicas }) => replicas.every(({ state }) => state === 'current'))
+      })
+    }
+    await expectWhole(cluster)
   })
 
   it('in each copy of a chunk, in other blocks, costs nothing: a good copy is made of the good blocks', async () => {

@@ -10,6 +10,7 @@ import { expect } from 'chai'
 import { connect } from '../../src/main/index.ts'
 import type { Store } from '../../src/sdk/types.ts'
 import { TestCluster } from '../support/cluster.ts'
+import { expectWhole } from '../support/fsck.ts'
 import { PutGetStream, type StreamReport, verifyAll } from '../support/stream.ts'
 import { freePort, spawnCli, until } from '../support/processes.ts'
 
@@ -82,6 +83,7 @@ describe('real processes: kill -9', () => {
       expect(new Set(current).size).to.be.at.least(3)
       expect(current).not.to.include('s2')
     }
+    await expectWhole(cluster)
     cluster.startNode('s2')
     await cluster.untilUp()
   })

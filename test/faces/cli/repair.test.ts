@@ -62,6 +62,13 @@ describe('repair commands', () => {
     expect((await run('status')).out).to.include('(9 at one copy, 1.0 GiB), 0 lost')
   })
 
+  it('does not pass the most lost chunks that are counted off as all', async () => {
+    fake.repair = { preset: 'balanced', repair: {}, lost: 65_536 }
+    expect((await run('repair', 'status')).out).to.include('at least 65536 chunks without a copy now')
+    fake.status = { verdict: 'data-lost', chunks: { total: 68_000, degraded: 65_536, lost: 65_536 } }
+    expect((await run('status')).out).to.include('65536 lost, and maybe all others')
+  })
+
   it('says what moves when nothing is short, and how long that takes where it can be told', async () => {
     fake.repair = {
       preset: 'balanced',

@@ -27,7 +27,7 @@ export const layers: Readonly<Record<string, Layer>> = {
   ports: { folders: ['base', 'model'], packages: [], except: ['base/async/'] },
   core: { folders: ['base', 'model'], packages: [], except: ['base/async/'] },
   wire: { folders: ['base', 'model', 'ports'], packages: ['protobufjs'] },
-  config: { folders: ['base', 'model'], packages: ['node:*'] },
+  config: { folders: ['base', 'model'], packages: ['node:*', 'yaml'] },
   services: { folders: [...ground, 'config/types.ts'], packages: [] },
   sdk: { folders: [...ground, 'config/types.ts'], packages: [] },
   drivers: {
@@ -47,7 +47,10 @@ export const layers: Readonly<Record<string, Layer>> = {
   },
   sim: { folders: [...ground, 'config/types.ts', 'services', 'sdk'], packages: [] },
   drills: { folders: ['base', 'model', 'ports', 'core', 'sdk'], packages: [] },
-  faces: { folders: ['base', 'model', 'ports', 'config', 'sdk', 'drills'], packages: ['node:*', 'commander'] },
+  faces: {
+    folders: ['base', 'model', 'ports', 'config', 'sdk', 'drills'],
+    packages: ['node:*', 'commander', 'string-width'],
+  },
   // What runs in the browser knows the server by what it is told, and by types alone.
   web: {
     folders: [

@@ -1,33 +1,27 @@
 /**
- * Where configuration comes from: flags over environment over a JSON file over defaults, each value checked against the table in options.ts.
+ * Merges the configuration of a node. Flags win over the environment, the environment over the file, and the file over
+ * the defaults. Each value is checked against the table in options.ts.
  *
- * Invariant: a key that the table does not know is an error with a suggestion, wherever it was written: a setting that
- * silently does nothing is worse than a refusal.
+ * Invariant: an unknown or repeated key in the file is an error, because a setting must never silently do nothing.
  */
 
-import { readFileSync } from 'node:fs'
 import { closest } from '../base/suggest.ts'
 import { StoreError } from '../model/errors.ts'
+import { quote } from '../model/names.ts'
+import { readConfigFile } from './config-file.ts'
+import { type Environment, environmentName } from './environment.ts'
 import type { ConfigOption } from './options.ts'
-import { type ConfigValues, parseOption } from './values.ts'
+import { type ConfigValues, parseOption, unitWarning } from './values.ts'
 
-const environmentPrefix = 'HOLDFAST_'
-/** Variables with the prefix that are no node options. */
-const otherVariables = ['HOLDFAST_META', 'HOLDFAST_LANE']
 /** Meant for one start. In a file or in the environment it would stay, and take the directory below an unmounted disk some day. */
 const once: Readonly<Record<string, string>> = { 'empty-disk': 'accept' }
 
 export interface ConfigSources {
   /** Flags that were given, by option name. */
   readonly flags: Readonly<Record<string, unknown>>
-  readonly environment: Readonly<Record<string, string | undefined>>
+  readonly environment: Environment
   /** Path of the --config file, when given. */
   readonly file?: string | undefined
-}
-
-/** `gc-grace` as the environment spells it. */
-export function environmentName(option: string): string {
-  return environmentPrefix + option.toUpperCase().replaceAll('-', '_')
 }
 
 function sayMissing(missing: readonly ConfigOption[]): string {
@@ -37,87 +31,63 @@ function sayMissing(missing: readonly ConfigOption[]): string {
   return `${names} ${missing.length === 1 ? 'is' : 'are'} missing: give ${flags}, or use ${variables} or the --config file`
 }
 
+/** `gc-grace`, `gc_grace` and `gcGrace` are one key. */
+function foldKey(key: string): string {
+  return key.replace(/(?<=.)[-_]/g, '').toLowerCase()
+}
+
+/** What the file sets. Throws USAGE for an unknown or repeated key. */
+function fileValues(options: readonly ConfigOption[], path: string): Map<ConfigOption, unknown> {
+  const values = new Map<ConfigOption, unknown>()
+  for (const [key, written] of readConfigFile(path)) {
+    const option = options.find(({ name }) => foldKey(name) === foldKey(key))
+    if (option === undefined) {
+      const near = closest(
+        key,
+        options.map(({ name }) => name),
+      )
+      const hint = near === undefined ? '' : `: did you mean ${near}?`
+      throw new StoreError('USAGE', `${path}: unknown key ${quote(key)}${hint}`)
+    }
+    if (values.has(option)) {
+      throw new StoreError('USAGE', `${path}: duplicate key ${quote(key)}: set ${option.name} only once`)
+    }
+    values.set(option, written)
+  }
+  return values
+}
+
 /** All values of the options, in base units. Throws USAGE for unknown keys and bad values, IO for an unreadable file. */
 export function loadConfig(options: readonly ConfigOption[], sources: ConfigSources): ConfigValues {
-  const byName = new Map(options.map((option) => [option.name, option]))
   const values: Record<string, string | number | readonly string[]> = {}
   const places: Record<string, string> = {}
-  const set = (name: string, written: unknown, source: string, known: Iterable<string>): void => {
-    const option = byName.get(name)
-    if (option === undefined) throw unknownKey(name, source, known)
+  const warnings = new Map<string, string>()
+  const set = (option: ConfigOption, written: unknown, source: string): void => {
+    const { name } = option
     values[name] = parseOption(option, written, source)
     if (values[name] === once[name] && source !== `--${name}`) {
       const advice = `take it out and start the node once with --${name} ${once[name]}`
-      throw new StoreError('USAGE', `${source}: ${name}: ${JSON.stringify(written)} is for one start: ${advice}`)
+      throw new StoreError('USAGE', `${source}: ${name}: ${quote(String(written))} is for one start: ${advice}`)
     }
     places[name] = source === sources.file ? `${source}: ${name}` : source
+    const warning = unitWarning(option, String(written))
+    if (warning === undefined) warnings.delete(name)
+    else warnings.set(name, `${places[name]}: ${warning}`)
   }
   for (const option of options) {
     if (option.fallback !== undefined) values[option.name] = parseOption(option, option.fallback, 'default')
   }
   if (sources.file !== undefined) {
-    for (const [name, written] of Object.entries(readConfigFile(sources.file)))
-      set(name, written, sources.file, byName.keys())
+    for (const [option, written] of fileValues(options, sources.file)) set(option, written, sources.file)
   }
   for (const option of options) {
-    const written = sources.environment[environmentName(option.name)]
-    if (written !== undefined && written !== '') set(option.name, written, environmentName(option.name), byName.keys())
-  }
-  for (const [name, written] of Object.entries(sources.flags)) {
-    if (written !== undefined) set(name, written, `--${name}`, byName.keys())
+    const variable = environmentName(option.name)
+    const inherited = sources.environment[variable]
+    if (inherited !== undefined && inherited !== '') set(option, inherited, variable)
+    const flag = sources.flags[option.name]
+    if (flag !== undefined) set(option, flag, `--${option.name}`)
   }
   const missing = options.filter((option) => option.required === true && values[option.name] === undefined)
   if (missing.length > 0) throw new StoreError('USAGE', sayMissing(missing))
-  return { byName: values, places }
-}
-
-/**
- * Refuses HOLDFAST_ variables that look like a misspelt option. Others are let pass: Kubernetes, for one, sets variables
- * of that form for a service of our name. Throws USAGE.
- */
-export function checkEnvironment(
-  options: readonly ConfigOption[],
-  environment: Readonly<Record<string, string | undefined>>,
-): void {
-  const known = [...new Set([...options.map((option) => environmentName(option.name)), ...otherVariables])]
-  for (const name of Object.keys(environment).sort()) {
-    if (!name.startsWith(environmentPrefix) || known.includes(name)) continue
-    const wanted = name.slice(environmentPrefix.length)
-    const near = closest(
-      wanted,
-      known.map((one) => one.slice(environmentPrefix.length)),
-    )
-    if (near !== undefined) throw unknownKey(name, 'environment', [environmentPrefix + near])
-  }
-}
-
-function unknownKey(name: string, source: string, known: Iterable<string>): StoreError {
-  const near = closest(name, known)
-  const hint = near === undefined ? '' : `: did you mean ${near}?`
-  return new StoreError('USAGE', `${source}: unknown key ${JSON.stringify(name)}${hint}`)
-}
-
-function readConfigFile(path: string): Record<string, unknown> {
-  let text: string
-  try {
-    // Editors on Windows begin a file with a mark.
-    text = readFileSync(path, 'utf8').replace(/^\uFEFF/, '')
-  } catch (error) {
-    throw new StoreError('IO', `read the configuration ${path}: ${(error as Error).message}`, {
-      cause: error,
-      outcome: 'definite',
-    })
-  }
-  let parsed: unknown
-  try {
-    parsed = JSON.parse(text)
-  } catch (error) {
-    throw new StoreError('USAGE', `the configuration ${path} is not JSON: ${(error as Error).message}`, {
-      cause: error,
-    })
-  }
-  if (typeof parsed !== 'object' || parsed === null || Array.isArray(parsed)) {
-    throw new StoreError('USAGE', `the configuration ${path} is not one JSON object`)
-  }
-  return parsed as Record<string, unknown>
+  return { byName: values, places, warnings: [...warnings.values()] }
 }

@@ -3,22 +3,24 @@
  * a list, times that must be longer than others. Every refusal says where the value was written.
  */
 
-import { portOf } from '../model/address.ts'
+import { defaultPorts, portOf, withDefaultPort } from '../model/address.ts'
 import { isNodeId } from '../model/ids.ts'
+import { quote } from '../model/names.ts'
 import type { MetaConfig, PeerAddress, RaftTimes, ScrubConfig, StorageConfig } from './types.ts'
-import { type ConfigValues, listOf, numberOf, switchOf, textOf, wrong } from './values.ts'
+import { choiceOf, type ConfigValues, listOf, numberOf, switchOf, textOf, wrong } from './values.ts'
 
-/** Throws USAGE unless `text` is `host:port`. */
-function checkHostPort(values: ConfigValues, name: string, text: string): string {
-  if (!((portOf(text) ?? Number.NaN) <= 64_535))
-    throw wrong(values, name, `${JSON.stringify(text)} is not host:port with a port up to 64535`)
-  return text
+/** `text` as `host:port`. Throws USAGE. */
+function addressOf(values: ConfigValues, name: string, text: string, defaultPort: number): string {
+  const address = withDefaultPort(text, defaultPort)
+  if ((portOf(address) ?? Number.NaN) <= 64_535) return address
+  const ipv6 = text.split(':').length > 2 ? ': write an IPv6 address in brackets, as in [::1]:7400' : ''
+  throw wrong(values, name, `${quote(text)} is not host:port with a port up to 64535${ipv6}`)
 }
 
 function checkId(values: ConfigValues, name: string, id = textOf(values, name)): string {
   if (isNodeId(id)) return id
   const rule = 'use a-z, 0-9, ".", "_" and "-", at most 63'
-  throw wrong(values, name, `${JSON.stringify(id)} is not a node name: ${rule}`)
+  throw wrong(values, name, `${quote(id)} is not a node name: ${rule}`)
 }
 
 function isWildcard(address: string): boolean {
@@ -27,7 +29,8 @@ function isWildcard(address: string): boolean {
 
 function advertised(values: ConfigValues, listen: string): readonly string[] {
   if (values.byName['advertise'] !== undefined) {
-    const addresses = listOf(values, 'advertise').map((address) => checkHostPort(values, 'advertise', address))
+    const port = portOf(listen) ?? 0
+    const addresses = listOf(values, 'advertise').map((address) => addressOf(values, 'advertise', address, port))
     const wildcard = addresses.find(isWildcard)
     if (wildcard === undefined) return addresses
     throw wrong(
@@ -47,15 +50,18 @@ function advertised(values: ConfigValues, listen: string): readonly string[] {
 }
 
 /** Where a node listens, and where others reach it. Throws USAGE. */
-export function placeOfNode(values: ConfigValues): { listen: string; advertise: readonly string[] } {
-  const listen = checkHostPort(values, 'listen', textOf(values, 'listen'))
+export function placeOfNode(
+  values: ConfigValues,
+  defaultPort: number = defaultPorts.meta,
+): { listen: string; advertise: readonly string[] } {
+  const listen = addressOf(values, 'listen', textOf(values, 'listen'), defaultPort)
   return { listen, advertise: advertised(values, listen) }
 }
 
 function peerOf(values: ConfigValues, text: string): PeerAddress {
   const at = text.indexOf('=')
-  if (at < 1) throw wrong(values, 'peers', `${JSON.stringify(text)} is not id=host:port`)
-  const address = checkHostPort(values, 'peers', text.slice(at + 1))
+  if (at < 1) throw wrong(values, 'peers', `${quote(text)} is not id=host:port`)
+  const address = addressOf(values, 'peers', text.slice(at + 1), defaultPorts.meta)
   return { id: checkId(values, 'peers', text.slice(0, at)), address }
 }
 
@@ -139,11 +145,11 @@ export function storageConfig(values: ConfigValues): StorageConfig {
   if (new Set(disks).size !== disks.length) throw wrong(values, 'disk', 'a directory is named twice')
   return {
     id: checkId(values, 'id'),
-    ...placeOfNode(values),
+    ...placeOfNode(values, defaultPorts.storage),
     disks,
-    acceptsEmpty: switchOf(values, 'empty-disk', ['accept', 'refuse']),
+    acceptsEmpty: choiceOf(values, 'empty-disk', ['accept', 'refuse']),
     zone: checkId(values, 'zone'),
-    meta: listOf(values, 'meta').map((address) => checkHostPort(values, 'meta', address)),
+    meta: listOf(values, 'meta').map((address) => addressOf(values, 'meta', address, defaultPorts.meta)),
     extentBytes: numberOf(values, 'extent-size'),
     reserveBytes: numberOf(values, 'reserve'),
     compaction: {

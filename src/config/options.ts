@@ -6,7 +6,7 @@
  * field in types.ts, and the line in node-config.ts that joins them.
  */
 
-export type OptionType = 'text' | 'list' | 'count' | 'duration' | 'bytes'
+export type OptionType = 'text' | 'switch' | 'list' | 'count' | 'duration' | 'bytes'
 
 export interface ConfigOption {
   /** Kebab-case: the flag without its dashes. */
@@ -36,7 +36,7 @@ const listenOption: ConfigOption = {
   fallback: undefined,
   required: true,
   value: 'H:P',
-  doc: 'address to serve gRPC on; HTTP (health, metrics) is on port + 1000',
+  doc: 'address to serve gRPC on (default port: 7400, for storage 7410); HTTP (health, metrics) is on port + 1000',
 }
 const advertiseOption: ConfigOption = {
   name: 'advertise',
@@ -162,7 +162,7 @@ export const metaOptions: readonly ConfigOption[] = [
   ),
   {
     name: 'raft-lease-reads',
-    type: 'text',
+    type: 'switch',
     fallback: 'off',
     value: 'on|off',
     doc: 'the leader answers reads from its lease: faster, and wrong if the clocks of meta nodes run at very different rates',
@@ -244,7 +244,7 @@ export const storageOptions: readonly ConfigOption[] = [
   ),
   {
     name: 'scrub',
-    type: 'text',
+    type: 'switch',
     fallback: 'on',
     value: 'on|off',
     doc: 'read and verify everything on the disks, over and over; off: only on "holdfast scrub start"',

@@ -5,21 +5,32 @@
  */
 
 import { StoreError } from '../model/errors.ts'
+import { quote } from '../model/names.ts'
 import type { ConfigOption } from './options.ts'
+import {
+  bareDurationWarning,
+  bareSizeWarning,
+  parseBareNumber,
+  parseBoolean,
+  parseBytes,
+  parseDuration,
+} from './units.ts'
 
 /** Values of one kind of node, in base units. */
 export interface ConfigValues {
   readonly byName: Readonly<Record<string, string | number | readonly string[]>>
   /** Where each that is no default was written, as a message names the place. */
   readonly places: Readonly<Record<string, string>>
+  /** How numbers without a unit were read. */
+  readonly warnings: readonly string[]
 }
 
-/** What each unit is worth in the base unit, milliseconds or bytes; a bare number is in the base unit. */
-const units: Readonly<Record<'duration' | 'bytes' | 'count', Readonly<Record<string, number>>>> = {
-  duration: { '': 1, ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 },
-  bytes: { '': 1, B: 1, KiB: 2 ** 10, MiB: 2 ** 20, GiB: 2 ** 30, TiB: 2 ** 40 },
-  count: { '': 1 },
-}
+/** A number without a unit is in the base unit. */
+const numberTypes = {
+  duration: { parse: parseDuration, example: '500ms, 5s or 1h30m', unit: ' ms' },
+  bytes: { parse: parseBytes, example: '64MiB or 10GB', unit: ' bytes' },
+  count: { parse: parseBareNumber, example: 'a whole number', unit: '' },
+} as const
 
 function usage(source: string, message: string): StoreError {
   return new StoreError('USAGE', `${source}: ${message}`)
@@ -31,23 +42,21 @@ export function wrong({ places }: ConfigValues, name: string, message: string): 
 }
 
 function parseNumber(option: ConfigOption, type: 'count' | 'duration' | 'bytes', text: string, source: string): number {
-  const match = /^(\d+(?:\.\d+)?)\s*([A-Za-z]*)$/.exec(text.trim())
-  const scale = match === null ? undefined : units[type][match[2] ?? '']
-  if (match === null || scale === undefined) {
-    const example = type === 'duration' ? '500ms, 5s or 15m' : type === 'bytes' ? '64MiB or 1GiB' : 'a whole number'
-    throw usage(source, `${JSON.stringify(text)} is not a valid value of ${option.name}: write ${example}`)
-  }
-  const value = Number(match[1]) * scale
+  const { parse, example, unit } = numberTypes[type]
+  const value = parseBareNumber(text) ?? parse(option.name.includes('-rate') ? text.replace(/\/s$/, '') : text)
+  if (value === undefined)
+    throw usage(source, `${quote(text)} is not a valid value of ${option.name}: write ${example}`)
   const { min = 0, max = Number.MAX_SAFE_INTEGER } = option
   if (!Number.isInteger(value) || value < min || value > max) {
-    const unit = type === 'duration' ? ' ms' : type === 'bytes' ? ' bytes' : ''
-    throw usage(source, `${option.name} ${text} is out of bounds: use ${min} to ${max}${unit}`)
+    const shown = text.length > 40 ? quote(text) : text
+    throw usage(source, `${option.name} ${shown} is out of bounds: use ${min} to ${max}${unit}`)
   }
   return value
 }
 
 /** One value as written by a user, in base units. `source` says where it was written. Throws USAGE. */
 export function parseOption(option: ConfigOption, written: unknown, source: string): string | number | string[] {
+  if (written === null) throw usage(source, `${option.name} has no value: give ${option.value}`)
   if (option.type === 'list') {
     const parts = Array.isArray(written) ? written : typeof written === 'string' ? written.split(',') : undefined
     const list = parts?.map((part: unknown) => (typeof part === 'string' ? part.trim() : ''))
@@ -56,15 +65,24 @@ export function parseOption(option: ConfigOption, written: unknown, source: stri
     }
     return list
   }
-  if (typeof written !== 'string' && typeof written !== 'number')
-    throw usage(source, `${option.name} must be text or a number`)
+  if (option.type === 'switch' && typeof written === 'boolean') return written ? 'on' : 'off'
+  if (typeof written !== 'string' && typeof written !== 'number') {
+    const hint = Array.isArray(written) ? ', not a list: put a value that starts with "[" in quotes' : ''
+    throw usage(source, `${option.name} must be text or a number${hint}`)
+  }
   // The end of a line of Windows is no part of a directory's name.
   const text = String(written).trim()
-  if (option.type === 'text') {
+  if (option.type === 'text' || option.type === 'switch') {
     if (text === '') throw usage(source, `${option.name} is empty: give ${option.value}`)
     return text
   }
   return parseNumber(option, option.type, text, source)
+}
+
+/** A warning when `text` has no unit and may mean something else than it is read as. */
+export function unitWarning({ type }: ConfigOption, text: string): string | undefined {
+  if (type === 'duration') return bareDurationWarning(text)
+  return type === 'bytes' ? bareSizeWarning(text) : undefined
 }
 
 export function textOf(values: ConfigValues, name: string): string {
@@ -87,9 +105,17 @@ export function listOf(values: ConfigValues, name: string): readonly string[] {
   return value
 }
 
+/** A boolean in any of its usual spellings. */
+export function switchOf(values: ConfigValues, name: string): boolean {
+  const text = textOf(values, name)
+  const value = parseBoolean(text)
+  if (value === undefined) throw wrong(values, name, `${quote(text)} is neither on nor off`)
+  return value
+}
+
 /** True for the first of two words, false for the second; anything else is refused. */
-export function switchOf(values: ConfigValues, name: string, [yes, no] = ['on', 'off']): boolean {
+export function choiceOf(values: ConfigValues, name: string, [yes, no]: readonly [string, string]): boolean {
   const value = textOf(values, name)
-  if (value !== yes && value !== no) throw wrong(values, name, `${JSON.stringify(value)} is neither ${yes} nor ${no}`)
+  if (value !== yes && value !== no) throw wrong(values, name, `${quote(value)} is neither ${yes} nor ${no}`)
   return value === yes
 }

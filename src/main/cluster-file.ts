@@ -4,8 +4,9 @@
  * Invariant: the file is replaced whole (temporary file and rename), so that a reader sees one version.
  */
 
-import { readFileSync, renameSync, writeFileSync } from 'node:fs'
+import { renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { isMissingFile, readSmallFile } from '../config/small-file.ts'
 import { StoreError } from '../model/errors.ts'
 
 interface ClusterNode {
@@ -64,10 +65,9 @@ export function readClusterFile(dir: string): ClusterFile | undefined {
   const path = clusterFilePath(dir)
   let parsed: unknown
   try {
-    parsed = JSON.parse(readFileSync(path, 'utf8'))
+    parsed = JSON.parse(readSmallFile(path))
   } catch (error) {
-    const { code } = error as { code?: string }
-    if (code === 'ENOENT' || code === 'ENOTDIR') return undefined
+    if (isMissingFile(error)) return undefined
     throw new StoreError('IO', `read ${path}: ${(error as Error).message}`, { cause: error, outcome: 'definite' })
   }
   const { clusterId, pid, meta, storage } = (typeof parsed === 'object' && parsed !== null ? parsed : {}) as Record<

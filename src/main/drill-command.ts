@@ -163,7 +163,10 @@ async function run(name: string, flags: DrillFlags): Promise<void> {
   const signal = signalOfCommand(flags.timeout)
   const narrate = narrator((line) => process.stderr.write(`${line}\n`))
   const isLive = flags.live === true || flags.compose !== undefined
-  if (!isLive && (flags.hands ?? flags.meta ?? flags.dir) !== undefined) {
+  if (flags.compose !== undefined && flags.profile !== undefined) {
+    throw new StoreError('USAGE', '--profile and --compose both name a cluster: give only one')
+  }
+  if (!isLive && (flags.hands ?? flags.meta ?? flags.profile ?? flags.dir) !== undefined) {
     throw new StoreError(
       'USAGE',
       'a drill runs on a cluster of its own unless --live or --compose is given: give it too',
@@ -198,6 +201,7 @@ export function addDrillCommand(program: Command): void {
     .option('--yes', 'with --live: do it; without it only what would be done is said')
     .option('--dir <dir>', 'with --live: directory of "holdfast up" (default: ./.holdfast)')
     .option('--meta <host:port,...>', 'with --live and --hands: meta nodes of the cluster')
+    .option('--profile <name>', 'with --live and --hands: profile of the cluster')
     .option('--hands <command>', 'with --live: called as COMMAND ACTION NODE to kill, pause or start a node')
     .option('--compose [file]', 'on the cluster of a compose file (default: docker-compose.yml)')
     .option('--schedule', 'run nothing: print how cron or systemd would run this every week')

@@ -7,6 +7,7 @@ import { closest } from '../base/suggest.ts'
 import { checkDrill, runDrill } from '../drills/run.ts'
 import { type Scenario, scenarios } from '../drills/scenarios.ts'
 import type { DrillEvent, DrillReport, DrillRequest, DrillRunner } from '../drills/types.ts'
+import { warn } from '../faces/cli/context.ts'
 import { StoreError } from '../model/errors.ts'
 import { quote } from '../model/names.ts'
 import { withSignal } from '../sdk/scope.ts'
@@ -82,15 +83,17 @@ export interface LiveFlags {
   readonly hands?: string
   readonly meta?: string
   readonly dir?: string
+  readonly profile?: string
 }
 
-async function openLive({ compose, hands, meta, dir = clusterDirDefault }: LiveFlags): Promise<LiveCluster> {
+async function openLive({ compose, hands, meta, dir, profile }: LiveFlags): Promise<LiveCluster> {
   if (compose !== undefined) return composeCluster(compose === true ? 'docker-compose.yml' : compose)
   if (hands === undefined) {
-    if (meta === undefined) return upCluster(dir)
-    throw new StoreError('USAGE', '--live --meta: say with --hands COMMAND how nodes are killed and started there')
+    if (meta === undefined && profile === undefined) return upCluster(dir ?? clusterDirDefault)
+    const flag = meta === undefined ? '--profile' : '--meta'
+    throw new StoreError('USAGE', `--live ${flag}: say with --hands COMMAND how nodes are killed and started there`)
   }
-  const addresses = findMeta({ meta, dir })
+  const addresses = findMeta({ meta, dir, profile, onWarning: (message) => warn(process, message) })
   const store = await connect({ meta: addresses, sessions: false })
   try {
     return await commandCluster(hands, addresses, await store.admin.status())

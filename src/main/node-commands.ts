@@ -8,9 +8,13 @@
 
 import type { Command } from 'commander'
 import { closest } from '../base/suggest.ts'
-import { checkEnvironment, loadConfig } from '../config/load.ts'
+import { unknownVariableWarnings } from '../config/environment.ts'
+import { loadConfig } from '../config/load.ts'
 import { metaConfig, storageConfig } from '../config/node-config.ts'
 import { type ConfigOption, metaOptions, storageOptions } from '../config/options.ts'
+import { parseBoolean } from '../config/units.ts'
+import { createJsonLog } from '../drivers/log-json.ts'
+import { warn } from '../faces/cli/context.ts'
 import { examples } from '../faces/cli/format.ts'
 import { StoreError } from '../model/errors.ts'
 import { quote } from '../model/names.ts'
@@ -46,18 +50,25 @@ function makeNodeCommand(command: Command, { options, hidden, run }: NodeCommand
     const made = command.createOption(`--${option.name} <${option.value.toLowerCase()}>`, `${option.doc}${fallback}`)
     command.addOption(made.hideHelp(hidden?.(option) === true))
   }
-  command.option('--config <file>', 'JSON file with the same names; flags and HOLDFAST_* variables win over it')
+  command.option('--config <file>', 'JSON or YAML file with the same names; flags and HOLDFAST_* variables win over it')
   command.addOption(command.createOption(`--${endWithStdin}`).hideHelp())
   command.action(async (given: Record<string, unknown>) => {
     checkWords(command)
-    checkEnvironment([...metaOptions, ...storageOptions], process.env)
+    logWarnings(unknownVariableWarnings(process.env))
     const flags: Record<string, unknown> = {}
     for (const option of options) flags[option.name] = given[camelCase(option.name)]
     const file = typeof given['config'] === 'string' ? given['config'] : undefined
     const values = loadConfig(options, { flags, environment: process.env, file })
+    logWarnings(values.warnings, String(values.byName['id']))
     if (given[camelCase(endWithStdin)] === true) stopWithStdin()
     await run(values, stopSignal(), given)
   })
+}
+
+/** A node's stderr holds only JSON lines. */
+function logWarnings(warnings: readonly string[], id?: string): void {
+  const log = createJsonLog({ level: 'warn', fields: id === undefined ? {} : { by: id } })
+  for (const warning of warnings) log.warn('configuration warning', { warning })
 }
 
 /** Throws USAGE for a word that is none of the command's own commands. */
@@ -93,6 +104,8 @@ function addUp(program: Command): void {
     .option('--witness', '2 meta nodes and a witness, which keeps no data')
     .option('--storage <n>', 'storage nodes (default: 4)')
     .option('--zones <n>', 'zones the storage nodes are spread over (default: 2)')
+    .option('--min-copies <n>', 'refuse a put that cannot be stored on this many nodes (default: 1)')
+    .option('--min-zones <n>', 'refuse a put that cannot be stored in this many zones (default: 1)')
     .option('--port <n>', 'first port to try (default: 7400)')
     .option(
       '--console <port>',
@@ -104,7 +117,10 @@ function addUp(program: Command): void {
     .addHelpText('after', upHelp)
     .action(async (given: Record<string, string | boolean | undefined>) => {
       const { json, verbose: _, ...flags } = given
-      const { runUp } = await import('./up.ts')
+      // Port 0 means any free port.
+      if (flags['console'] !== '0' && parseBoolean(String(flags['console'])) === false) flags['console'] = 'off'
+      const [{ runUp }, { upWarnings }] = await Promise.all([import('./up.ts'), import('./up-plan.ts')])
+      for (const warning of upWarnings(flags, process.env)) warn(process, warning)
       if (json === undefined) return runUp(flags, { say: (line) => process.stdout.write(`${line}\n`) })
       return runUp(flags, {
         say: (line) => process.stderr.write(`${line}\n`),

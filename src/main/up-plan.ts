@@ -9,6 +9,11 @@
 
 import { existsSync } from 'node:fs'
 import { basename, join, resolve } from 'node:path'
+import { type Environment, environmentName } from '../config/environment.ts'
+import { loadConfig } from '../config/load.ts'
+import { metaOptions, storageOptions } from '../config/options.ts'
+import { numberOf, unitWarning } from '../config/values.ts'
+import { plural } from '../faces/cli/format.ts'
 import { StoreError } from '../model/errors.ts'
 import { quote } from '../model/names.ts'
 import type { StatusMeta } from '../sdk/admin-types.ts'
@@ -21,12 +26,18 @@ export const upHost = '127.0.0.1'
 export const repairWait = '5s'
 const storageMax = 64
 const metaMax = 5
+/** Flags of `up` that it passes on to the meta nodes. */
+const placementOptions = metaOptions.filter(({ name }) => name === 'min-copies' || name === 'min-zones')
+
+type UpFlags = Readonly<Record<string, string | boolean | undefined>>
 
 export interface UpPlan {
   readonly dir: string
   readonly clusterId: string
   readonly meta: readonly ClusterMeta[]
   readonly storage: readonly ClusterStorage[]
+  /** Further flags of the meta nodes. */
+  readonly metaFlags?: readonly string[]
   /** Lines to tell the user. */
   readonly notes: readonly string[]
 }
@@ -35,7 +46,7 @@ function countOf(text: string | undefined, fallback: number, name: string, min: 
   if (text === undefined) return fallback
   const value = /^\d{1,5}$/.test(text) ? Number(text) : Number.NaN
   if (!(value >= min && value <= max))
-    throw new StoreError('USAGE', `--${name} ${JSON.stringify(text)} is out of bounds: use ${min} to ${max}`)
+    throw new StoreError('USAGE', `--${name} ${quote(text)} is out of bounds: use ${min} to ${max}`)
   return value
 }
 
@@ -54,8 +65,58 @@ interface Wanted {
   readonly port: number
 }
 
+interface UpRequest {
+  readonly dir: string
+  readonly saved: ClusterFile | undefined
+  readonly wanted: Wanted
+}
+
+function placementFlags(flags: UpFlags): Record<string, string | boolean | undefined> {
+  return { 'min-copies': flags['minCopies'], 'min-zones': flags['minZones'] }
+}
+
 /** Plans a start from the flags as they were given. Throws USAGE or PORT_IN_USE. */
-export async function planUp(flags: Readonly<Record<string, string | boolean | undefined>>): Promise<UpPlan> {
+export async function planUp(flags: UpFlags): Promise<UpPlan> {
+  const { dir, saved, wanted } = readRequest(flags)
+  const plan = await (saved === undefined ? planFirst(dir, wanted) : planAgain(dir, saved, wanted))
+  const metaFlags = Object.entries(placementFlags(flags)).flatMap(([name, value]) =>
+    typeof value === 'string' ? [`--${name}`, value] : [],
+  )
+  return { ...plan, metaFlags }
+}
+
+/**
+ * Warnings about the settings that the nodes will get, from flags and from the environment that they inherit. The nodes
+ * write their own warnings only to their log files. Throws USAGE.
+ */
+export function upWarnings(flags: UpFlags, environment: Environment): string[] {
+  const { dir, saved, wanted } = readRequest(flags)
+  const warnings = new Set<string>()
+  for (const option of [...metaOptions, ...storageOptions]) {
+    const variable = environmentName(option.name)
+    const warning = unitWarning(option, environment[variable] ?? '')
+    if (warning !== undefined) warnings.add(`${variable}: ${warning}`)
+  }
+  const zones = Array.from(
+    { length: wanted.storage },
+    (_, at) => (saved?.storage[at] ?? newStorage(dir, at, wanted.zones, '')).zone,
+  )
+  const values = loadConfig(placementOptions, { flags: placementFlags(flags), environment })
+  const available = [
+    ['min-copies', wanted.storage, 'storage node', '--storage'],
+    ['min-zones', new Set(zones).size, 'zone', '--zones'],
+  ] as const
+  for (const [name, count, noun, flag] of available) {
+    const minimum = numberOf(values, name)
+    if (minimum <= count) continue
+    warnings.add(
+      `${values.places[name]} ${minimum} cannot be met: the cluster has ${plural(count, noun)}, so puts that want more copies than that are refused. Lower it, or raise ${flag}`,
+    )
+  }
+  return [...warnings]
+}
+
+function readRequest(flags: UpFlags): UpRequest {
   const text = (name: string): string | undefined => (typeof flags[name] === 'string' ? flags[name] : undefined)
   const dir = resolve(text('dir') ?? './.holdfast')
   // Storage nodes are given their disks as a list.
@@ -71,7 +132,7 @@ export async function planUp(flags: Readonly<Record<string, string | boolean | u
   if (saved !== undefined) {
     const count = saved.meta.filter((node) => node.witness !== true).length
     const meta = countOf(text('meta'), count, 'meta', 1, metaMax)
-    return planAgain(dir, saved, { ...rest, meta, witness: witness || count < saved.meta.length })
+    return { dir, saved, wanted: { ...rest, meta, witness: witness || count < saved.meta.length } }
   }
   const meta = countOf(text('meta'), witness ? 2 : 3, 'meta', 1, metaMax)
   if (witness && meta !== 2)
@@ -81,7 +142,7 @@ export async function planUp(flags: Readonly<Record<string, string | boolean | u
       'USAGE',
       `--meta ${meta}: an even number of meta nodes survives no more failures: use 1, 3 or 5, or 2 with --witness`,
     )
-  return planFirst(dir, { ...rest, meta, witness })
+  return { dir, saved, wanted: { ...rest, meta, witness } }
 }
 
 /**
@@ -224,7 +285,7 @@ export function metaArguments(plan: UpPlan, node: ClusterMeta, listen: string = 
   const waits = ['degraded', 'at-risk'].flatMap((risk) => [`--repair-wait-${risk}`, repairWait])
   waits.push('--stop-grace', repairWait)
   const place = [...placeArguments(node, listen), '--data', join(plan.dir, id), '--peers', peers]
-  return witness === true ? ['witness', ...place] : ['meta', ...place, ...waits]
+  return witness === true ? ['witness', ...place] : ['meta', ...place, ...waits, ...(plan.metaFlags ?? [])]
 }
 
 export function storageArguments(plan: UpPlan, node: ClusterStorage, listen: string = node.address): string[] {

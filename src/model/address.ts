@@ -17,3 +17,23 @@ export function portOf(text: string): number | undefined {
 export function isAddress(text: string): boolean {
   return (portOf(text) ?? 0) > 0
 }
+
+/** The port of a host that is written without one. */
+export const defaultPorts = { meta: 7400, storage: 7410 } as const
+
+/**
+ * Adds `port` to a host name, an IPv4 address or an IPv6 address. Anything else is returned unchanged, for the caller to
+ * check. That includes `7400` and `::1:7400`, in which the number is more likely a port than part of a host.
+ */
+export function withDefaultPort(text: string, port: number): string {
+  if (/^\d+$|:\d{4,5}$/.test(text)) return text
+  const isBareIpv6 = text.includes('::') || text.split(':').length === 8
+  const candidate = isBareIpv6 && !text.startsWith('[') ? `[${text}]:${port}` : `${text}:${port}`
+  return portOf(candidate) === undefined ? text : candidate
+}
+
+/** The addresses in a list of meta nodes, or in comma-separated text, each with a port. They are not checked. */
+export function metaAddresses(given: string | readonly string[]): string[] {
+  const parts = (typeof given === 'string' ? given.split(',') : given).map((address) => address.trim())
+  return parts.filter((address) => address !== '').map((address) => withDefaultPort(address, defaultPorts.meta))
+}

@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect } from 'chai'
-import { checkEnvironment, loadConfig } from '../../src/config/load.ts'
+import { loadConfig } from '../../src/config/load.ts'
 import { metaConfig, storageConfig } from '../../src/config/node-config.ts'
 import { metaOptions, storageOptions } from '../../src/config/options.ts'
 import { parseOption } from '../../src/config/values.ts'
@@ -38,13 +38,11 @@ describe('config', () => {
     expect(config.health.downMs).to.equal(10_000)
   })
 
-  it('refuses unknown keys with a suggestion, wherever they are', () => {
+  it('refuses unknown keys with a suggestion', () => {
     const path = file('{"gc-grase": "1m"}')
     expect(() => loadConfig(metaOptions, { flags: metaFlags, environment: {}, file: path })).to.throw(
       'did you mean gc-grace?',
     )
-    expect(() => checkEnvironment(metaOptions, { HOLDFAST_GC_GRASE: '1m' })).to.throw('did you mean HOLDFAST_GC_GRACE?')
-    checkEnvironment(metaOptions, { HOLDFAST_META: 'x:1', HOLDFAST_SERVICE_PORT_7400_TCP: '1', HOME: '/' })
   })
 
   it('refuses values without a unit it knows or outside their bounds', () => {
@@ -121,7 +119,7 @@ describe('config', () => {
       leaseReads: false,
     })
     expect(load({ 'raft-lease-reads': 'on' }).leaseReads).to.equal(true)
-    expect(() => load({ 'raft-lease-reads': 'yes' })).to.throw('neither on nor off')
+    expect(() => load({ 'raft-lease-reads': 'maybe' })).to.throw('neither on nor off')
     expect(() => load({ 'raft-heartbeat-ticks': '10' })).to.throw('--raft-election-ticks')
     expect(() => load({ 'raft-tick': '1ms' })).to.throw('out of bounds')
   })

@@ -21,6 +21,7 @@ export async function runHoldfast(
   const out: Uint8Array[] = []
   let err = ''
   const all: Surroundings = {
+    environment: {},
     stdout: { write: (text) => out.push(Buffer.from(text)) },
     stderr: { write: (text) => (err += text) },
     stdin: (async function* () {})(),

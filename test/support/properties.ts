@@ -4,9 +4,16 @@
  * signal, which Node tells every user of on stderr, fails the test that is under way; so does a rejection that nobody handles.
  */
 
+import { randomUUID } from 'node:crypto'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import fc from 'fast-check'
 
 fc.configureGlobal({ seed: Number(process.env['HOLDFAST_SEED'] ?? 1) })
+
+// The developer's own profiles name real clusters. No test, and no process that a test starts, may see them.
+process.env['XDG_CONFIG_HOME'] = join(tmpdir(), `holdfast-no-config-${randomUUID()}`)
+delete process.env['HOLDFAST_PROFILE']
 
 process.on('warning', (warning) => {
   if (warning.name === 'MaxListenersExceededWarning') throw warning

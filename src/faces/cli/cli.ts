@@ -6,14 +6,19 @@
 
 import { Command, CommanderError } from 'commander'
 import { closest } from '../../base/suggest.ts'
+import { unknownVariableWarnings } from '../../config/environment.ts'
 import { StoreError } from '../../model/errors.ts'
 import { quote } from '../../model/names.ts'
 import { addBenchCommands } from './bench.ts'
 import { addChunkCommands } from './chunks.ts'
-import { reportError, type Surroundings } from './context.ts'
+import { environmentOf, reportError, type Surroundings, warn } from './context.ts'
 import { addBalanceCommands } from './balance.ts'
 import { addDoctorCommand } from './doctor.ts'
+import { measureTablesWith } from './format.ts'
 import { addFsckCommand } from './fsck.ts'
+import { groupCommands } from './help/groups.ts'
+import { addHelpCommand, subcommandOf } from './help/help-command.ts'
+import { withHelpCommands } from './help/topics.ts'
 import { addIncidentCommands } from './incidents.ts'
 import { addMetaCommands } from './meta.ts'
 import { addNodeCommands } from './nodes.ts'
@@ -21,6 +26,9 @@ import { addObjectCommands } from './objects.ts'
 import { addOperateCommands } from './operate.ts'
 import { addRepairCommands } from './repair.ts'
 import { addScrubCommands } from './scrub.ts'
+import { addCompletionCommand, answerCompletion, completionRequest } from './shell/completion-command.ts'
+import { displayWidth } from './shell/display-width.ts'
+import { addProfileCommands } from './shell/profile-commands.ts'
 import { addStatusCommands } from './status.ts'
 import { addSyncCommand } from './sync.ts'
 
@@ -29,6 +37,11 @@ export interface CliOptions {
   /** Adds further commands. */
   readonly extend?: (program: Command) => void
 }
+
+/** These print the cluster's health messages. Other commands print names of objects and files, which must stay as they are. */
+const healthCommands = ['status', 'doctor', 'node', 'incident', 'repair', 'scrub']
+/** These run a node, whose stderr is a JSON log. They log their warnings themselves. */
+const nodeCommands = ['meta ', 'witness ', 'storage ']
 
 /** The command that a command line names, as far as its words name one. */
 interface Named {
@@ -49,7 +62,7 @@ function namedCommand(program: Command, args: readonly string[]): Named {
     const skip = isValue || word === 'help' || word.startsWith('-')
     isValue = !isValue && command.options.some((option) => option.required && option.long === word)
     if (skip) continue
-    const next = command.commands.find((one) => one.name() === word || one.aliases().includes(word))
+    const next = subcommandOf(command, word)
     if (next === undefined) return { command, words, unknown: word }
     command = next
     words += `${next.name()} `
@@ -61,6 +74,7 @@ function usageError(error: CommanderError, { words }: Named): StoreError {
   const message = error.message
     .replace(/^error: /, '')
     .replace(/\n\(Did you mean (.*?)\)/s, ' (did you mean $1)')
+    .replace(/'([^']{77})[^']{4,}'/g, "'$1...'")
     .trim()
   return new StoreError('USAGE', `${message}: see "holdfast ${words}--help"`)
 }
@@ -72,7 +86,7 @@ function usageError(error: CommanderError, { words }: Named): StoreError {
 function checkHelpTarget(args: readonly string[], { command, words, unknown }: Named): void {
   const end = args.indexOf('--')
   const before = end < 0 ? args : args.slice(0, end)
-  if (before[0] !== 'help' && !before.includes('--help') && !before.includes('-h')) return
+  if (before[0] === 'help' || !(before.includes('--help') || before.includes('-h'))) return
   if (unknown === undefined) return
   const suggestion = closest(
     unknown,
@@ -82,12 +96,14 @@ function checkHelpTarget(args: readonly string[], { command, words, unknown }: N
   throw new StoreError('USAGE', `unknown command ${quote(words + unknown)}${hint}: see "holdfast ${words}--help"`)
 }
 
-/** Runs `args` (without node and script); resolves to the exit code and never rejects. */
-export async function runCli(
-  args: readonly string[],
-  surroundings: Surroundings,
-  options: CliOptions,
-): Promise<number> {
+/** Makes messages name `holdfast help TOPIC` in place of the path of a runbook. JSON keeps the path. */
+function surroundingsFor(args: readonly string[], surroundings: Surroundings): Surroundings {
+  if (!healthCommands.includes(args[0] ?? '')) return surroundings
+  const stdout = args.includes('--json') ? surroundings.stdout : withHelpCommands(surroundings.stdout)
+  return { ...surroundings, stdout, stderr: withHelpCommands(surroundings.stderr) }
+}
+
+function createProgram(surroundings: Surroundings, options: CliOptions): Command {
   const program = new Command('holdfast')
     .description('a replicated object store: stores with copies, verifies what it reads, repairs what it loses')
     .version(options.version, '--version', 'print the version')
@@ -119,10 +135,30 @@ export async function runCli(
   addRepairCommands(program, surroundings)
   addIncidentCommands(program, surroundings)
   addBenchCommands(program, surroundings)
+  addProfileCommands(program, surroundings)
+  addCompletionCommand(program, surroundings)
+  addHelpCommand(program, surroundings)
   options.extend?.(program)
+  groupCommands(program)
+  return program
+}
+
+/** Runs `args` (without node and script); resolves to the exit code and never rejects. */
+export async function runCli(args: readonly string[], given: Surroundings, options: CliOptions): Promise<number> {
+  measureTablesWith(displayWidth)
+  const surroundings = surroundingsFor(args, given)
+  const program = createProgram(surroundings, options)
   const verbose = args.includes('--verbose')
   const named = namedCommand(program, args)
+  program.hook('preAction', () => {
+    if (nodeCommands.includes(named.words)) return
+    for (const warning of unknownVariableWarnings(environmentOf(surroundings))) warn(surroundings, warning)
+  })
   try {
+    if (args[0] === completionRequest) {
+      await answerCompletion(program, args.slice(1), surroundings)
+      return 0
+    }
     checkHelpTarget(args, named)
     await program.parseAsync(args, { from: 'user' })
     return 0

@@ -7,20 +7,28 @@
 
 import type { Command } from 'commander'
 import { closest } from '../../base/suggest.ts'
+import type { Environment } from '../../config/environment.ts'
+import { parseBareNumber, parseDuration } from '../../config/units.ts'
 import { asStoreError, errorTable, isStoreError, StoreError } from '../../model/errors.ts'
+import { limits } from '../../model/limits.ts'
 import { checkBucketName, quote } from '../../model/names.ts'
 import type { CallLimits, Store } from '../../sdk/types.ts'
+import { plural } from './format.ts'
 import { Progress, type Terminal } from './progress.ts'
 
 /** The outside of the command line; tests put their own in. */
 export interface Surroundings {
-  /** Opens the store that --meta, the environment or --dir name. */
+  /** Opens the store that --meta, --profile, the environment or --dir name. */
   connect(options: {
     meta?: string | undefined
     dir?: string | undefined
+    profile?: string | undefined
+    onWarning?: ((message: string) => void) | undefined
     retryMs?: number | undefined
     sessions?: boolean | undefined
   }): Promise<Store>
+  /** Default: the environment of this process. */
+  readonly environment?: Environment
   readonly stdout: Terminal
   readonly stderr: Terminal
   readonly stdin: AsyncIterable<Uint8Array | string>
@@ -45,6 +53,7 @@ export interface CommonOptions {
   readonly timeout?: string
   readonly meta?: string
   readonly dir?: string
+  readonly profile?: string
   readonly verbose?: boolean
 }
 
@@ -71,32 +80,42 @@ export class ExitWith extends Error {
   }
 }
 
+export function environmentOf(surroundings: Surroundings): Environment {
+  return surroundings.environment ?? process.env
+}
+
+/** Prints a warning on stderr. The command goes on. */
+export function warn({ stderr }: Pick<Surroundings, 'stderr'>, message: string): void {
+  stderr.write(`holdfast: warning: ${message}\n`)
+}
+
 /** Adds the options that every command has. */
 export function withCommon(command: Command): Command {
   return command
     .option('--json', 'print one JSON document on stdout')
     .option('--timeout <time>', 'most time for the whole command, for example 500ms, 30s or 5m')
     .option('--meta <host:port,...>', 'meta nodes (default: HOLDFAST_META, then cluster.json under --dir)')
+    .option('--profile <name>', 'cluster saved with "holdfast profile add" (default: HOLDFAST_PROFILE)')
     .option('--dir <dir>', 'directory of a cluster that "holdfast up" runs (default: ./.holdfast)')
     .option('--verbose', 'show what caused an error')
 }
 
-const timeUnits: Readonly<Record<string, number>> = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 }
 /** Longest time that a timer can wait. */
 const timerMaxMs = 2 ** 31 - 1
 
 /** `30s` in milliseconds. Throws USAGE. */
 export function parseTime(text: string, option: string, maxMs: number = timerMaxMs): number {
-  const match = /^(\d+(?:\.\d+)?)(ms|s|m|h|d)$/.exec(text)
-  if (match === null) {
-    throw new StoreError('USAGE', `${option} ${quote(text)} is not a time: write for example 500ms, 30s or 5m`)
+  const value = parseDuration(text)
+  if (value === undefined) {
+    const bare = parseBareNumber(text)
+    const advice = bare ? `add a unit, for example ${bare}s or ${bare}m` : 'write for example 500ms, 30s or 1h30m'
+    throw new StoreError('USAGE', `${option} ${quote(text)} is not a time: ${advice}`)
   }
-  const value = Number(match[1]) * (timeUnits[match[2] ?? ''] ?? Number.NaN)
   if (!(value >= 1 && value <= maxMs)) {
     const most = Math.floor(maxMs / 86_400_000)
     throw new StoreError('USAGE', `${option} ${quote(text)} is out of bounds: use 1ms to ${most}d`)
   }
-  return Math.round(value)
+  return value
 }
 
 /** `bucket/key` in its parts; the key may be empty. Throws INVALID_ARGUMENT. */
@@ -125,11 +144,16 @@ export function parseObject(text: string): { bucket: string; key: string } {
  */
 export async function runWithStore(
   surroundings: Surroundings,
-  options: CommonOptions,
+  options: CommonOptions & { readonly replicas?: string | undefined },
   body: (run: Run) => Promise<void>,
   { sessions }: { readonly sessions: boolean } = { sessions: false },
 ): Promise<void> {
   const timeoutMs = options.timeout === undefined ? undefined : parseTime(options.timeout, '--timeout')
+  const { meta, dir, profile } = options
+  // Checked before `connect`, which would first report on the cluster of --dir.
+  if (profile !== undefined && dir !== undefined) {
+    throw new StoreError('USAGE', '--profile and --dir both name a cluster: give only one')
+  }
   const controller = new AbortController()
   let interruptedWith: number | undefined
   const stopListening = surroundings.onInterrupt((exitCode) => {
@@ -149,9 +173,11 @@ export async function runWithStore(
         }, timeoutMs)
   let store: Store | undefined
   try {
-    const { meta, dir } = options
-    store = await surroundings.connect({ meta, dir, retryMs: timeoutMs, sessions })
-    await body(createRun(surroundings, store, options.json === true, controller.signal))
+    const onWarning = (message: string): void => warn(surroundings, message)
+    store = await surroundings.connect({ meta, dir, profile, onWarning, retryMs: timeoutMs, sessions })
+    const run = createRun(withoutOtherLogs(surroundings, options), store, options.json === true, controller.signal)
+    await warnOfTooFewNodes(run, store, options.replicas)
+    await body(run)
   } catch (error) {
     if (interruptedWith !== undefined) throw new ExitWith(interruptedWith)
     throw error
@@ -161,6 +187,26 @@ export async function runWithStore(
     stopListening()
   }
   if (interruptedWith !== undefined) throw new ExitWith(interruptedWith)
+}
+
+/** The logs under ./.holdfast do not belong to the cluster of a profile. */
+function withoutOtherLogs(surroundings: Surroundings, { profile, dir }: CommonOptions): Surroundings {
+  const name = profile ?? (dir === undefined ? environmentOf(surroundings)['HOLDFAST_PROFILE'] : undefined)
+  return (name ?? '') === '' ? surroundings : { ...surroundings, recentLogs: () => [] }
+}
+
+/** Warns when --replicas asks for more copies than `store` has storage nodes. A node holds at most one copy of a chunk. */
+export async function warnOfTooFewNodes(run: Run, store: Store, replicas: string | undefined): Promise<void> {
+  const wanted = Number(replicas)
+  if (!(wanted > 1 && wanted <= limits.replicasMax)) return
+  // The command itself reports a cluster that does not answer.
+  const status = await store.admin.status({ ...run.limits, timeoutMs: 2000 }).catch(() => undefined)
+  const nodes = status?.nodes.filter(({ mode }) => mode !== 'draining' && mode !== 'decommissioned').length
+  if (nodes === undefined || nodes >= wanted) return
+  warn(
+    run.surroundings,
+    `--replicas ${wanted} cannot be met: the cluster has ${plural(nodes, 'storage node')}, and each holds one copy. The data stays under-replicated until nodes are added`,
+  )
 }
 
 function createRun(surroundings: Surroundings, store: Store, json: boolean, signal: AbortSignal): Run {

@@ -41,20 +41,33 @@ export function showName(name: string): string {
   )
 }
 
-/** Rows in aligned columns, two spaces apart. Columns named in `right` are aligned to the right. */
+let widthOf = (text: string): number => text.length
+
+/** Sets how tables measure text. The browser bundle includes this file, so it cannot load the measuring library itself. */
+export function measureTablesWith(measure: (text: string) => number): void {
+  widthOf = measure
+}
+
+/**
+ * Rows in aligned columns, two spaces apart. Columns named in `right` are aligned to the right. Control characters are
+ * shown escaped.
+ */
 export function table(
   header: readonly string[],
   rows: readonly (readonly string[])[],
   right: readonly string[] = [],
 ): string {
-  const all = header.length === 0 ? rows : [header, ...rows]
+  const all = (header.length === 0 ? rows : [header, ...rows]).map((row) =>
+    row.map(showName).map((text) => ({ text, width: widthOf(text) })),
+  )
   const widths: number[] = []
-  for (const row of all) row.forEach((cell, at) => (widths[at] = Math.max(widths[at] ?? 0, cell.length)))
+  for (const row of all) row.forEach(({ width }, at) => (widths[at] = Math.max(widths[at] ?? 0, width)))
   const lines = all.map((row) =>
     row
-      .map((cell, at) =>
-        right.includes(header[at] ?? '') ? cell.padStart(widths[at] ?? 0) : cell.padEnd(widths[at] ?? 0),
-      )
+      .map(({ text, width }, at) => {
+        const padding = ' '.repeat((widths[at] ?? 0) - width)
+        return right.includes(header[at] ?? '') ? padding + text : text + padding
+      })
       .join('  ')
       .trimEnd(),
   )

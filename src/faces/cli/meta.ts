@@ -5,6 +5,7 @@
  */
 
 import type { Command } from 'commander'
+import { defaultPorts, withDefaultPort } from '../../model/address.ts'
 import { isStoreError, StoreError } from '../../model/errors.ts'
 import { majority } from '../../model/limits.ts'
 import { quote } from '../../model/names.ts'
@@ -32,7 +33,7 @@ export function showMeta(nodes: readonly StatusMeta[]): string {
 function parseMember(text: string): { id: string; address: string } {
   const at = text.indexOf('=')
   if (at < 1) throw new StoreError('USAGE', `${quote(text)} is not ID=HOST:PORT: write for example m4=10.0.0.4:7400`)
-  return { id: text.slice(0, at), address: text.slice(at + 1) }
+  return { id: text.slice(0, at), address: withDefaultPort(text.slice(at + 1), defaultPorts.meta) }
 }
 
 function catchingUp(id: string, members: readonly StatusMeta[]): string {

@@ -4,28 +4,18 @@
  */
 
 import type { Command } from 'commander'
+import { bareSizeWarning, parseBytes } from '../../config/units.ts'
 import { StoreError } from '../../model/errors.ts'
 import { quote } from '../../model/names.ts'
 import type { DeletesStatus, QuotaEntry, VersionStatus } from '../../sdk/admin-types.ts'
-import { type CommonOptions, type Run, runWithStore, type Surroundings, withCommon } from './context.ts'
+import { type CommonOptions, type Run, runWithStore, type Surroundings, warn, withCommon } from './context.ts'
 import { examples, plural, showBytes, table } from './format.ts'
-
-const sizeUnits: Readonly<Record<string, number>> = {
-  '': 1,
-  B: 1,
-  KiB: 1024,
-  MiB: 1024 ** 2,
-  GiB: 1024 ** 3,
-  TiB: 1024 ** 4,
-  PiB: 1024 ** 5,
-}
 
 /** `10GiB` in bytes, `none` as 0. Throws USAGE. */
 export function parseSize(text: string, option: string): number {
   if (text === 'none') return 0
-  const match = /^(\d+(?:\.\d+)?)\s*([A-Za-z]*)$/.exec(text)
-  const value = match === null ? Number.NaN : Number(match[1]) * (sizeUnits[match[2] ?? ''] ?? Number.NaN)
-  if (!Number.isSafeInteger(value)) {
+  const value = parseBytes(text)
+  if (value === undefined || !Number.isSafeInteger(value)) {
     throw new StoreError('USAGE', `${option} ${quote(text)} is not a size: write for example 500MiB, 10GiB or none`)
   }
   return value
@@ -76,6 +66,8 @@ async function setQuota(run: Run, named: string | undefined, flags: QuotaFlags):
   const bytes =
     flags.bytes === undefined ? undefined : boundOf(parseSize(flags.bytes, '--bytes'), flags.bytes, '--bytes')
   const objects = flags.objects === undefined ? undefined : parseCount(flags.objects, '--objects')
+  const unitWarning = bareSizeWarning(flags.bytes ?? '')
+  if (unitWarning !== undefined) warn(run.surroundings, `--bytes: ${unitWarning}`)
   const bucket = named ?? null
   const before = await findQuota(run, bucket)
   const bounds = { bytesMax: bytes ?? before?.bytesMax, objectsMax: objects ?? before?.objectsMax }

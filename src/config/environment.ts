@@ -1,0 +1,40 @@
+/**
+ * The HOLDFAST_* environment variables: their names, and warnings for those that nothing reads.
+ */
+
+import { closest } from '../base/suggest.ts'
+import { quote } from '../model/names.ts'
+import { metaOptions, storageOptions } from './options.ts'
+
+export type Environment = Readonly<Record<string, string | undefined>>
+
+const prefix = 'HOLDFAST_'
+/** Variables that are not node options. */
+const otherVariables = ['HOLDFAST_LANE', 'HOLDFAST_PROFILE']
+/** The tests and benchmarks read these, and the processes that they start inherit them. */
+const developerVariables = ['HOLDFAST_SEED', 'HOLDFAST_BENCH_DIR']
+
+/** `gc-grace` as the environment spells it. */
+export function environmentName(option: string): string {
+  return prefix + option.toUpperCase().replaceAll('-', '_')
+}
+
+/** Kubernetes sets such variables in every pod when a service's name starts with "holdfast". */
+function isServiceLink(name: string, value: string): boolean {
+  return /_SERVICE_(HOST|PORT)(_|$)|_PORT_\d+_(TCP|UDP)/.test(name) || (name.endsWith('_PORT') && value.includes('://'))
+}
+
+/** One warning for each unknown or wrongly cased variable, with the closest known name. */
+export function unknownVariableWarnings(environment: Environment): string[] {
+  const known = [...[...metaOptions, ...storageOptions].map(({ name }) => environmentName(name)), ...otherVariables]
+  const suffixes = known.map((name) => name.slice(prefix.length))
+  return Object.keys(environment)
+    .filter((name) => name.toUpperCase().startsWith(prefix) && !known.includes(name))
+    .filter((name) => !developerVariables.includes(name) && !isServiceLink(name, environment[name] ?? ''))
+    .sort()
+    .map((name) => {
+      const near = closest(name.slice(prefix.length).toUpperCase(), suffixes)
+      const hint = near === undefined ? 'see "holdfast help configuration"' : `did you mean ${prefix}${near}?`
+      return `unknown environment variable ${quote(name)} is ignored: ${hint}`
+    })
+}

@@ -1,0 +1,26 @@
+/**
+ * Groups the commands in `holdfast --help` by task. Every top-level command needs a place in this table.
+ */
+
+import type { Command } from 'commander'
+
+const groups: Readonly<Record<string, readonly string[]>> = {
+  'Store and read data:': 'mb rb put get cat ls find du stat cp mv rm sync chunk'.split(' '),
+  'Run a cluster:': ['up', 'meta', 'witness', 'storage'],
+  'Check health:': ['status', 'doctor', 'console', 'incident', 'fsck'],
+  'Maintain a cluster:': ['node', 'repair', 'scrub', 'balance', 'quota', 'upgrade'],
+  'Back up and recover:': ['backup', 'restore', 'deletes'],
+  'Test and measure:': ['drill', 'bench'],
+  'Set up and learn:': ['profile', 'completion', 'help'],
+}
+
+/** Puts the commands into their groups, in the order of the table. */
+export function groupCommands(program: Command): void {
+  for (const [heading, names] of Object.entries(groups)) {
+    for (const command of program.commands) if (names.includes(command.name())) command.helpGroup(heading)
+  }
+  const order = Object.values(groups).flat()
+  // Commander prints groups in the order of its own list and has no setting for it.
+  const commands = program.commands as Command[]
+  commands.sort((a, b) => order.indexOf(a.name()) - order.indexOf(b.name()))
+}

@@ -1,0 +1,16 @@
+/**
+ * The number of terminal columns that text takes: two for CJK characters and emoji, none for combining marks.
+ */
+
+import { createRequire } from 'node:module'
+import type * as StringWidth from 'string-width'
+
+// The library builds Unicode tables while it loads, so it is loaded at first use. Node 22 before 22.12 cannot do that.
+let library: typeof StringWidth | undefined =
+  process.features.require_module === true ? undefined : await import('string-width')
+
+export function displayWidth(text: string): number {
+  if (/^[ -~]*$/.test(text)) return text.length
+  library ??= createRequire(import.meta.url)('string-width') as typeof StringWidth
+  return library.default(text)
+}

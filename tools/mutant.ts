@@ -20,3 +20,14 @@ export interface Mutant {
 export function mutant(name: string, file: string, finder: Finder, ...edits: (readonly [string, string])[]): Mutant {
   return { name, file, edits, finder }
 }
+
+/** Applies the mutant's edits to the built text of its file. Throws when a text to replace is not there exactly once. */
+export function mutate({ file, edits }: Mutant, built: string): string {
+  let text = built
+  for (const [from, to] of edits) {
+    const parts = text.split(from)
+    if (parts.length !== 2) throw new Error(`stale: ${file} has ${parts.length - 1} times ${JSON.stringify(from)}`)
+    text = parts.join(to)
+  }
+  return text
+}

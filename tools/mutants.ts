@@ -7,8 +7,9 @@
  * more, others are searched for within a budget, or the rest of the file is run. A find counts only when the same seed, or the same test file, passes on the program as it
  * is. A mutant whose text is not in the program any more is stale, and that is a failure too.
  *
- * `--tested`: every test file passed on this build just now, as in `npm test`, and need not run on it again.
- * `--find` searches all anew and writes the file; `--only TEXT` takes the mutants with TEXT in their name.
+ * `--tested`: the test files run on this build anyway, as in `npm test`, and need not run on it again.
+ * `--find` searches all anew and writes the file; `--only TEXT` takes the mutants with TEXT in their name, and may be repeated.
+ * `--shard K/N` takes every N-th mutant, from the K-th on. `--workers N` examines N mutants at a time.
  */
 
 import { spawn } from 'node:child_process'
@@ -16,12 +17,11 @@ import { link, mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
 import { mutants } from './mutant-list.ts'
-import type { Mutant } from './mutant.ts'
+import { type Mutant, mutate } from './mutant.ts'
+import { parseSlice, shardOf } from './suite/slices.ts'
 
 const build = resolve(import.meta.dirname, '..')
 const tablePath = resolve('test/sim/mutants.json')
-/** Mutants looked at at a time. */
-const workers = 2
 /** Seeds searched when no known one finds a mutant, and the time that may take. */
 const raftSeedsMax = 20_000
 const clusterSeedsMax = 400
@@ -89,13 +89,7 @@ async function copyOf(mutant: Mutant, directory: string): Promise<void> {
     for (const part of ['src', 'test', 'tools']) await linkInto(directory, part)
   }
   const path = join(directory, 'src', mutant.file)
-  let text = await readFile(path, 'utf8')
-  for (const [from, to] of mutant.edits) {
-    const parts = text.split(from)
-    if (parts.length !== 2)
-      throw new Error(`stale: ${mutant.file} has ${parts.length - 1} times ${JSON.stringify(from)}`)
-    text = parts.join(to)
-  }
+  const text = mutate(mutant, await readFile(path, 'utf8'))
   // The file is the build's own until it is replaced.
   await rm(path)
   await writeFile(path, text)
@@ -117,7 +111,7 @@ async function raftFailure(directory: string, args: readonly string[]): Promise<
 
 async function clusterFailure(directory: string, faults: string | undefined, args: readonly string[]) {
   const only = faults === undefined ? [] : ['--faults', faults]
-  const sim = [join(directory, 'tools/sim.js'), '--level', 'cluster', '--limit', '30', ...only, ...args]
+  const sim = [join(directory, 'tools/sim.js'), '--level', 'cluster', '--limit', '120', ...only, ...args]
   const { output, code } = await run(sim)
   const failed = /seed (\d+) FAILED: (.*)/.exec(output)
   if (failed !== null) return { seed: Number(failed[1]), why: failed[2] ?? '' }
@@ -170,14 +164,15 @@ const tested = process.argv.includes('--tested')
 /** Verdicts on the program as it is, by what was run. */
 const originals = new Map<string, Promise<Verdict>>()
 
-function original(mutant: Mutant, seed: number | undefined): Promise<Verdict> {
+/** `title`: the one test that failed on the mutant. Without it, the finder's whole file runs. */
+function original(mutant: Mutant, seed: number | undefined, title: string | undefined): Promise<Verdict> {
   const { finder } = mutant
   if (tested && finder.by === 'test') return Promise.resolve({ ok: true })
-  const what = finder.by === 'test' ? finder.file : `${JSON.stringify(finder)} ${seed}`
+  const what = finder.by === 'test' ? `${finder.file} ${title}` : `${JSON.stringify(finder)} ${seed}`
   const known = originals.get(what)
   if (known !== undefined) return known
   const failing = async (): Promise<Found | undefined> => {
-    if (finder.by === 'test') return testFailure(build, finder.file)
+    if (finder.by === 'test') return testFailure(build, finder.file, title)
     if (finder.by === 'raft')
       return raftFailure(build, seed === undefined ? ['--count', '1'] : ['--seeds', String(seed)])
     return clusterFailure(build, finder.faults, ['--seed', String(seed)])
@@ -200,7 +195,7 @@ async function examine(mutant: Mutant, known: Known | undefined): Promise<Result
     for (let tries = 0; tries < soundTries; tries++) {
       const found = await find(mutant, directory, tries === 0 ? known : undefined, from)
       if (found === undefined) break
-      const sound = await original(mutant, found.seed)
+      const sound = await original(mutant, found.seed, found.test === known ? found.test : undefined)
       if (sound.ok) return { mutant, found, fault: undefined, seconds: seconds() }
       fault = `the program as it is fails too: ${sound.why}`
       if (found.seed === undefined) break
@@ -233,25 +228,30 @@ async function readTable(): Promise<Record<string, Known>> {
   return JSON.parse(await readFile(tablePath, 'utf8')) as Record<string, Known>
 }
 
-const usage = 'usage: npm run mutants -- [--only TEXT] [--find] [--tested]'
+const usage = 'usage: npm run mutants -- [--only TEXT]... [--shard K/N] [--workers N] [--find] [--tested]'
 
 interface Flags {
   readonly find: boolean
+  readonly workers: number
   readonly chosen: readonly Mutant[]
 }
 
 /** Throws what is wrong in the command line. */
 function parseFlags(): Flags {
-  const { find, only } = parseArgs({
+  const { find, only, shard, workers } = parseArgs({
     options: {
       find: { type: 'boolean', default: false },
-      only: { type: 'string', default: '' },
+      only: { type: 'string', multiple: true, default: [''] },
+      shard: { type: 'string', default: '1/1' },
+      workers: { type: 'string', default: '2' },
       tested: { type: 'boolean', default: false },
     },
   }).values
-  const chosen = mutants.filter(({ name }) => name.includes(only))
-  if (chosen.length === 0) throw new Error(`no mutant has ${JSON.stringify(only)} in its name`)
-  return { find, chosen }
+  const unknown = only.find((text) => !mutants.some(({ name }) => name.includes(text)))
+  if (unknown !== undefined) throw new Error(`no mutant has ${JSON.stringify(unknown)} in its name`)
+  if (!/^[1-9]\d?$/.test(workers)) throw new Error(`--workers ${JSON.stringify(workers)} is not a number from 1 to 99`)
+  const named = mutants.filter(({ name }) => only.some((text) => name.includes(text)))
+  return { find, workers: Number(workers), chosen: shardOf(named, parseSlice(shard)) }
 }
 
 async function main(): Promise<number> {
@@ -262,7 +262,7 @@ async function main(): Promise<number> {
     process.stderr.write(`mutants: ${(error as Error).message}\n${usage}\n`)
     return 2
   }
-  const { find: searches, chosen } = flags
+  const { find: searches, workers, chosen } = flags
   const startMs = performance.now()
   const table = await readTable()
   const queue = [...chosen]

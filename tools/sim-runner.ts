@@ -5,7 +5,7 @@
 
 import { fileURLToPath } from 'node:url'
 import { isMainThread, parentPort, Worker } from 'node:worker_threads'
-import { type Ended, type Report, runTask, type Task } from './sim-tasks.ts'
+import type { Ended, Report, Task } from './sim-tasks.ts'
 
 /** A worker thread that survives good seeds and is replaced after bad ones. */
 export class Runner {
@@ -56,7 +56,9 @@ export class Runner {
 }
 
 /** The worker's side. An unhandled rejection or exception ends the thread and so fails the seed. */
-function serveTasks(port: NonNullable<typeof parentPort>): void {
+async function serveTasks(port: NonNullable<typeof parentPort>): Promise<void> {
+  // Loaded here, because the main thread does not need the simulators.
+  const { runTask } = await import('./sim-tasks.ts')
   const send = (report: Report): void => port.postMessage(report)
   port.on('message', (task: Task) => {
     runTask(task, (line) => send({ kind: 'trace', line }))
@@ -70,4 +72,4 @@ function serveTasks(port: NonNullable<typeof parentPort>): void {
   })
 }
 
-if (!isMainThread && parentPort !== null) serveTasks(parentPort)
+if (!isMainThread && parentPort !== null) await serveTasks(parentPort)

@@ -1,4 +1,4 @@
-/** The crash points of test/sim/disk with many more of their states, and with other orders of what overlaps. */
+/** The crash points of disk-crash-points.test.ts with many more of their states, and with other orders of what overlaps. */
 
 import { crashEverywhere } from '../support/crash-driver.ts'
 import { procedures } from '../support/crash-procedures.ts'

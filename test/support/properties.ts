@@ -8,6 +8,7 @@ import { randomUUID } from 'node:crypto'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import fc from 'fast-check'
+import { endFileTime, startFileTime } from './file-times.ts'
 
 fc.configureGlobal({ seed: Number(process.env['HOLDFAST_SEED'] ?? 1) })
 
@@ -25,5 +26,6 @@ function failTest(reason: unknown): never {
 
 /** By itself mocha passes over such rejections. Its workers drop all listeners after each file, so each begins with a new one. */
 export const mochaHooks = {
-  beforeAll: (): void => void process.on('unhandledRejection', failTest),
+  beforeAll: [(): void => void process.on('unhandledRejection', failTest), startFileTime],
+  afterAll: endFileTime,
 }

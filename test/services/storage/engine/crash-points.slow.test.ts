@@ -1,4 +1,4 @@
-/** The crash points of the disk engine with a few of their states: all of them are in test/sim/disk, and at length in test/long. */
+/** The crash points of the disk engine with a few of their states. test/long/disk-crash-points.test.ts has the rest. */
 
 import { expect } from 'chai'
 import { crashEverywhere } from '../../../support/crash-driver.ts'

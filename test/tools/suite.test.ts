@@ -1,0 +1,137 @@
+/** The test runner leaves nothing out, keeps its limits, and reports every failure. */
+
+import { mkdtemp, rm } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { expect } from 'chai'
+import { mutants } from '../../tools/mutant-list.ts'
+import { readCosts } from '../../tools/suite/costs.ts'
+import { findTestFiles, type Group, type Inputs, type Part, stages } from '../../tools/suite/parts.ts'
+import { summary } from '../../tools/suite/report.ts'
+import { type Result, runPart } from '../../tools/suite/run-part.ts'
+import { schedule } from '../../tools/suite/schedule.ts'
+import { parseSlice, partsOfSlice, shardOf, sliceOfCommit } from '../../tools/suite/slices.ts'
+import { turn } from '../support/turns.ts'
+
+const newFiles = ['long/install-new', 'long/new', 'long/new/nested', 'new/folder', 'real/new', 'sim/new']
+const inputs: Inputs = { files: [...findTestFiles('.'), ...newFiles], costs: readCosts(), cores: 2, mochaArgs: [] }
+
+function filesOf(parts: readonly Part[]): string[] {
+  return parts.flatMap(({ command }) => command.flatMap((arg) => /^dist\/test\/(.*)\.test\.js$/.exec(arg)?.[1] ?? []))
+}
+
+function flagOf({ command }: Part, flag: string): string {
+  return command[command.indexOf(flag) + 1] ?? ''
+}
+
+function partOf(name: string, group: Group): Part {
+  return { name, group, command: ['true'] }
+}
+
+describe('test runner: stages', () => {
+  it('npm test and test:long together run every test file once', () => {
+    expect(inputs.files).to.include('tools/suite')
+    expect(filesOf([...stages.test(inputs), ...stages.long(inputs)]).sort()).to.deep.equal(inputs.files.toSorted())
+  })
+
+  it('the single stages together run every test file once', () => {
+    const names = ['unit', 'unit:slow', 'sim', 'real', 'long:pairs', 'long:alone'] as const
+    expect(filesOf(names.flatMap((name) => stages[name](inputs))).sort()).to.deep.equal(inputs.files.toSorted())
+  })
+
+  it('check leaves out slow files and starts with the longest of the others', () => {
+    const few = { ...inputs, files: ['a', 'b', 'c', 'd.slow'], costs: { b: 0.6, c: 9 } }
+    expect(filesOf(stages.check(few))).to.deep.equal(['b', 'a'])
+  })
+})
+
+describe('test runner: slices', () => {
+  const long = stages.long(inputs)
+  const { count } = sliceOfCommit(long, inputs.costs, '0000000')
+  const slices = Array.from({ length: count }, (_, i) => partsOfSlice(long, inputs.costs, { index: i + 1, count }))
+  const all = slices.flat()
+
+  it('together cover every long test file, new ones too', () => {
+    expect([...new Set(filesOf(all))]).to.have.members(inputs.files.filter((file) => file.startsWith('long/')))
+  })
+
+  it('together cover every mutant once', () => {
+    const shards = all.filter(({ command }) => command.includes('--shard'))
+    expect(shards.flatMap((part) => shardOf(mutants, parseSlice(flagOf(part, '--shard'))))).to.have.members(mutants)
+  })
+
+  it('together cover the simulator seeds from 1 to 1,000 once', () => {
+    const range = (from: number, length: number): number[] => Array.from({ length }, (_, i) => from + i)
+    const swarms = all.filter(({ command }) => command.includes('--swarm'))
+    const seeds = swarms.flatMap((part) => range(Number(flagOf(part, '--from')), Number(flagOf(part, '--swarm'))))
+    expect(seeds.sort((a, b) => a - b)).to.deep.equal(range(1, 1000))
+  })
+
+  it('each have the install tests', () => {
+    for (const slice of slices) expect(filesOf(slice)).to.include('long/install-new')
+  })
+
+  it('rotate with the commit, and an abbreviated hash gives the same one', () => {
+    const hashes = Array.from({ length: count }, (_, i) => i.toString(16).padStart(7, '0'))
+    const indexOf = (hash: string): number => sliceOfCommit(long, inputs.costs, hash).index
+    expect(count).to.be.greaterThan(1)
+    expect(hashes.map(indexOf)).to.deep.equal(hashes.map((_, i) => i + 1))
+    expect(hashes.map((hash) => indexOf(hash.padEnd(40, 'f')))).to.deep.equal(hashes.map(indexOf))
+    expect(() => indexOf('HEAD')).to.throw(/not a commit hash/)
+  })
+
+  it('are balanced by recorded time, in which a part that runs alone counts double', () => {
+    const parts = [partOf('b', 'pairs'), partOf('a', 'alone'), partOf('c', 'pairs'), partOf('d', 'pairs')]
+    const costs = { a: 100, b: 100, c: 60, d: 40 }
+    const names = (index: number): string[] => partsOfSlice(parts, costs, { index, count: 2 }).map(({ name }) => name)
+    expect([names(1), names(2)]).to.deep.equal([['a'], ['b', 'c', 'd']])
+  })
+
+  it('are written K/N with K from 1 to N', () => {
+    expect(parseSlice('2/7')).to.deep.equal({ index: 2, count: 7 })
+    for (const text of ['0/3', '4/3', '1/0', '2', '', '1/2/3']) expect(() => parseSlice(text), text).to.throw(/K\/N/)
+  })
+})
+
+describe('test runner: schedule', () => {
+  it('starts the longest part first, and runs only background parts beside one that runs alone', async () => {
+    const parts = [partOf('x', 'alone'), partOf('y', 'alone'), partOf('sim', 'background')]
+    parts.push(...['a', 'b', 'c'].map((name) => partOf(name, 'pairs')))
+    const running = new Set<string>()
+    const seen: string[] = []
+    await schedule(parts, { a: 1, b: 3, c: 2, x: 1, y: 2 }, async ({ name }) => {
+      running.add(name)
+      seen.push([...running].join(' '))
+      await turn()
+      if (name !== 'sim') running.delete(name)
+    })
+    expect(seen).to.deep.equal(['sim', 'sim b', 'sim b c', 'sim c a', 'sim y', 'sim x'])
+  })
+})
+
+describe('test runner: results', () => {
+  let directory: string
+
+  before(async () => {
+    directory = await mkdtemp(join(tmpdir(), 'holdfast-runner-'))
+  })
+
+  after(() => rm(directory, { recursive: true }))
+
+  const run = (group: Group, ...command: Part['command']): Promise<Result> =>
+    runPart({ name: 'part', group, command }, join(directory, 'log'), {})
+
+  it('count the tests that a part reports, and the summary repeats its failures', async () => {
+    const good = await run('background', 'sh', '-c', 'echo "112 runs passed"')
+    const bad = await run('real', 'sh', '-c', 'printf "  3 passing\\n  2 failing\\n  1) the reason\\n"; exit 2')
+    expect(summary([bad, good], 1)).to.match(
+      /^== part failed\n {2}2 failing\n {2}1\) the reason\n.*\n115 passed, 2 failed$/s,
+    )
+  })
+
+  it('fail a part that exits with an error, is killed or cannot start, whatever it printed', async () => {
+    expect(await run('background', 'sh', '-c', 'echo "1 passing"; exit 1')).to.include({ failed: 1 })
+    expect(await run('real', 'sh', '-c', 'kill -9 $$')).to.include({ passed: 0, failed: 1 })
+    expect(await run('real', join(directory, 'missing'))).to.include({ passed: 0, failed: 1 })
+  })
+})

@@ -1,0 +1,29 @@
+/** Recorded run times. They decide the order of parts, the slices, and which unit test files count as slow. */
+
+import { readFileSync, writeFileSync } from 'node:fs'
+
+/** Seconds by the name of a part or of a unit test file. */
+export type Costs = Readonly<Record<string, number>>
+
+const path = 'test/costs.json'
+/** Shorter times change no decision, and would make every recording a large diff. */
+const recordedSecondsMin = 0.5
+/** A part without a record is assumed to be fairly long, so that it starts early. */
+const unknownSeconds = 60
+
+export function readCosts(): Costs {
+  return JSON.parse(readFileSync(path, 'utf8')) as Costs
+}
+
+export function secondsOf(costs: Costs, part: { readonly name: string }): number {
+  return costs[part.name] ?? unknownSeconds
+}
+
+/** Replaces the records of what was measured, and drops those whose name is not in `known`. */
+export function recordCosts(measured: Costs, known: ReadonlySet<string>): void {
+  const entries = Object.entries({ ...readCosts(), ...measured })
+    .filter(([name, seconds]) => known.has(name) && seconds >= recordedSecondsMin)
+    .map(([name, seconds]) => [name, Number(seconds.toFixed(seconds < 10 ? 1 : 0))] as const)
+    .sort(([a], [b]) => (a < b ? -1 : 1))
+  writeFileSync(path, `${JSON.stringify(Object.fromEntries(entries), undefined, 2)}\n`)
+}

@@ -1,0 +1,151 @@
+/** The parts of the test suite, and which of them each npm script runs. docs/TESTING.md describes the stages. */
+
+import { readdirSync } from 'node:fs'
+import { basename } from 'node:path'
+import type { Costs } from './costs.ts'
+
+/**
+ * What a part may run beside. The groups run in this order, except for `background`, which runs all the time at low
+ * priority. Only parts that do not depend on real time belong there: they use the cores while clusters wait.
+ */
+export type Group = 'static' | 'unit' | 'real' | 'pairs' | 'alone' | 'background'
+
+/** One process with one result. */
+export interface Part {
+  readonly name: string
+  readonly group: Group
+  readonly command: readonly [program: string, ...args: string[]]
+}
+
+/** What the parts are made from. */
+export interface Inputs {
+  /** Test files, named by their path below test/ without `.test.ts`. */
+  readonly files: readonly string[]
+  readonly costs: Costs
+  readonly cores: number
+  /** Further arguments of every mocha process. */
+  readonly mochaArgs: readonly string[]
+}
+
+/** A unit test file that is recorded with this many seconds is left out of `npm run check`, like a `*.slow.test.ts`. */
+const slowSeconds = 1.5
+const seedsPerPart = 100
+const mutantShards = 8
+
+/** Long tests that load the whole machine, or that look at its temporary directory. */
+const alone = ['backup', 'compose', 'disk-full', 'disk-kill', 'drain', 'drills', 'history', 'large', 'upgrade']
+/** Long tests that only compute. */
+const simulated = ['disk-crash', 'disk-crash-points']
+
+/** The mutants of `npm test`: each kind of finder, on Raft, the metadata, the disk engine and repair. */
+export const sampleMutants: readonly string[] = [
+  'a vote is told before it is on the disk',
+  'if-match is not looked at',
+  'engine: chunks are acknowledged before the log is synced',
+  'repair: the storm brake holds last copies',
+]
+
+/** The test files below `root`/test. */
+export function findTestFiles(root: string): string[] {
+  return readdirSync(`${root}/test`, { recursive: true, encoding: 'utf8' })
+    .filter((path) => path.endsWith('.test.ts'))
+    .map((path) => path.slice(0, -'.test.ts'.length))
+    .sort()
+}
+
+function node(...args: readonly string[]): Part['command'] {
+  return [process.execPath, '--enable-source-maps', ...args]
+}
+
+function mocha(inputs: Inputs, files: readonly string[], ...flags: readonly string[]): Part['command'] {
+  // bin/mocha.js would start this file as a second process, only to pass it the options of Node.
+  const paths = files.map((file) => `dist/test/${file}.test.js`)
+  return node('node_modules/mocha/lib/cli/cli.js', ...flags, ...inputs.mochaArgs, ...paths)
+}
+
+function filePart(inputs: Inputs, file: string, group: Group): Part {
+  // With --exit, a failed test that leaves a cluster running does not keep the process alive.
+  return { name: file, group, command: mocha(inputs, [file], '--exit', '--timeout', '900000') }
+}
+
+function filesIn({ files }: Inputs, ...folders: readonly string[]): string[] {
+  return files.filter((file) => folders.some((folder) => file.startsWith(`${folder}/`)))
+}
+
+function staticParts(): Part[] {
+  const scripts = ['dead', 'lint', 'format:check', 'tidy']
+  return scripts.map((name) => ({ name, group: 'static', command: ['npm', 'run', '-s', name] }))
+}
+
+/** Unit test files are many and short, so they share worker processes, which load each module once. */
+function unitPart(inputs: Inputs, name: 'unit' | 'unit:slow' | 'unit:all'): Part {
+  const seconds = (file: string): number => inputs.costs[file] ?? 0
+  const isSlow = (file: string): boolean => file.endsWith('.slow') || seconds(file) >= slowSeconds
+  const others = new Set(filesIn(inputs, 'real', 'foreign', 'long', 'sim'))
+  const files = inputs.files
+    .filter((file) => !others.has(file) && (name === 'unit:all' || isSlow(file) === (name === 'unit:slow')))
+    .sort((a, b) => seconds(b) - seconds(a))
+  const flags = ['--parallel', '--jobs', String(inputs.cores), '--reporter', 'dot']
+  return { name, group: 'unit', command: mocha(inputs, files, ...flags) }
+}
+
+/** The simulator's seeds from 1 to `count`. */
+function swarmParts(count: number): Part[] {
+  return Array.from({ length: count / seedsPerPart }, (_, i) => {
+    const from = i * seedsPerPart + 1
+    // The limit is in real time, and a background process can wait long for a core.
+    const flags = ['--from', String(from), '--swarm', String(seedsPerPart), '--workers', '1', '--limit', '600']
+    const name = `swarm/${from}-${from + seedsPerPart - 1}`
+    return { name, group: 'background', command: node('dist/tools/sim.js', ...flags) }
+  })
+}
+
+function simParts(inputs: Inputs, seeds: number): Part[] {
+  return [...filesIn(inputs, 'sim').map((file) => filePart(inputs, file, 'background')), ...swarmParts(seeds)]
+}
+
+function realParts(inputs: Inputs): Part[] {
+  return filesIn(inputs, 'real', 'foreign').map((file) => filePart(inputs, file, 'real'))
+}
+
+function mutantPart(name: string, group: Group, flags: readonly string[]): Part {
+  return { name: `mutants/${name}`, group, command: node('dist/tools/mutants.js', '--workers', '1', ...flags) }
+}
+
+function longFileParts(inputs: Inputs): Part[] {
+  return filesIn(inputs, 'long').map((file) => {
+    const name = basename(file)
+    return filePart(inputs, file, simulated.includes(name) ? 'background' : alone.includes(name) ? 'alone' : 'pairs')
+  })
+}
+
+function testParts(inputs: Inputs): Part[] {
+  const sample = sampleMutants.flatMap((name) => ['--only', name])
+  return [
+    ...staticParts(),
+    unitPart(inputs, 'unit:all'),
+    ...simParts(inputs, seedsPerPart),
+    mutantPart('sample', 'real', ['--tested', ...sample]),
+    ...realParts(inputs),
+  ]
+}
+
+function longParts(inputs: Inputs): Part[] {
+  // Mutants stay out of the background: a test that timed out for lack of a core would count as a find.
+  const shards = Array.from({ length: mutantShards }, (_, i) =>
+    mutantPart(String(i + 1), 'pairs', ['--shard', `${i + 1}/${mutantShards}`]),
+  )
+  return [...longFileParts(inputs), ...shards, ...swarmParts(1000)]
+}
+
+export const stages = {
+  check: (inputs: Inputs): Part[] => [...staticParts(), unitPart(inputs, 'unit')],
+  unit: (inputs: Inputs): Part[] => [unitPart(inputs, 'unit')],
+  'unit:slow': (inputs: Inputs): Part[] => [unitPart(inputs, 'unit:slow')],
+  sim: (inputs: Inputs): Part[] => simParts(inputs, 500),
+  real: realParts,
+  test: testParts,
+  long: longParts,
+  'long:pairs': (inputs: Inputs): Part[] => longFileParts(inputs).filter(({ group }) => group !== 'alone'),
+  'long:alone': (inputs: Inputs): Part[] => longFileParts(inputs).filter(({ group }) => group === 'alone'),
+} as const

@@ -1,0 +1,47 @@
+/** Runs one part as a process and reads its result. */
+
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { open, readFile } from 'node:fs/promises'
+import { stripVTControlCharacters } from 'node:util'
+import type { Part } from './parts.ts'
+
+export interface Result {
+  readonly part: Part
+  readonly seconds: number
+  /** Tests, seeds or mutants. A part that reports none counts as one. */
+  readonly passed: number
+  /** At least 1 when the process did not exit with 0. */
+  readonly failed: number
+  readonly output: string
+}
+
+/** A part that runs longer hangs. */
+const limitMs = 30 * 60_000
+
+function sumOf(output: string, pattern: RegExp): number {
+  return [...output.matchAll(pattern)].reduce((sum, match) => sum + Number(match[1]), 0)
+}
+
+/** The output goes to the file `log`, not to a pipe, which a process that a test left behind would keep open. */
+export async function runPart(part: Part, log: string, env: Readonly<Record<string, string>>): Promise<Result> {
+  const [program, ...args] = part.group === 'background' ? ['nice', '-n', '15', ...part.command] : part.command
+  const startMs = performance.now()
+  const file = await open(log, 'w')
+  const child = spawn(program, args, {
+    stdio: ['ignore', file.fd, file.fd],
+    env: { ...process.env, ...env },
+    timeout: limitMs,
+  })
+  const failure = await once(child, 'exit').then(
+    ([code, signal]) => (code === 0 ? undefined : `ended with ${code ?? signal}`),
+    (error: unknown) => `did not start: ${String(error)}`,
+  )
+  await file.close()
+  const seconds = (performance.now() - startMs) / 1000
+  const output = stripVTControlCharacters(await readFile(log, 'utf8'))
+  const passed = sumOf(output, /^ *(\d+) (?:passing|runs passed|of \d+ mutants found)/gm)
+  if (failure === undefined) return { part, seconds, passed: Math.max(1, passed), failed: 0, output }
+  const failed = Math.max(1, sumOf(output, /^ *(\d+) (?:failing|runs failed)/gm))
+  return { part, seconds, passed, failed, output: `${output}${part.name} ${failure}\n` }
+}

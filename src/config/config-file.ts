@@ -48,12 +48,14 @@ function yamlEntries(path: string, text: string): ConfigEntry[] {
   const yaml = createRequire(import.meta.url)('yaml') as typeof Yaml
   const lineCounter = new yaml.LineCounter()
   const options = { schema: 'failsafe', uniqueKeys: false, prettyErrors: false, lineCounter } as const
-  const all = yaml.parseAllDocuments(text.replace(/\r\n?/g, '\n'), options)
+  const source = text.replace(/\r\n?/g, '\n')
+  const all = yaml.parseAllDocuments(source, options)
   // A warning is an unknown tag, such as `!env`, whose value would otherwise be taken literally.
   const [problem] = all.flatMap((one) => [...one.errors, ...one.warnings])
   if (problem !== undefined) {
     const { line } = lineCounter.linePos(problem.pos[0])
-    throw invalid(path, `is not valid YAML: line ${line}: ${shorten(problem.message)}`)
+    const hint = source.includes('\u00a0') ? ' (the file has no-break spaces: replace them with plain spaces)' : ''
+    throw invalid(path, `is not valid YAML: line ${line}: ${shorten(problem.message)}${hint}`)
   }
   const isNull = (node: unknown): boolean =>
     node === null || (yaml.isScalar(node) && node.type === 'PLAIN' && /^(|~|null)$/i.test(String(node.value)))
@@ -68,6 +70,17 @@ function yamlEntries(path: string, text: string): ConfigEntry[] {
     const value = resolve(pair.value)
     const key = scalar(pair.key)
     if (typeof key !== 'string') throw invalid(path, 'has a key that is not text')
+    // YAML joins such lines with spaces, so a list without its dashes would become one directory.
+    if (
+      yaml.isScalar(value) &&
+      value.type === 'PLAIN' &&
+      source.slice(value.range?.[0], value.range?.[1]).includes('\n')
+    ) {
+      throw invalid(
+        path,
+        `has a value of ${quote(key)} on several lines: start each list item with "- ", or use quotes`,
+      )
+    }
     return [key, yaml.isSeq(value) ? value.items.map((item) => scalar(resolve(item))) : scalar(value)]
   })
 }

@@ -89,8 +89,9 @@ export interface LiveFlags {
 async function openLive({ compose, hands, meta, dir, profile }: LiveFlags): Promise<LiveCluster> {
   if (compose !== undefined) return composeCluster(compose === true ? 'docker-compose.yml' : compose)
   if (hands === undefined) {
-    if (meta === undefined && profile === undefined) return upCluster(dir ?? clusterDirDefault)
-    const flag = meta === undefined ? '--profile' : '--meta'
+    const usesProfile = profile !== undefined || (dir === undefined && (process.env['HOLDFAST_PROFILE'] ?? '') !== '')
+    if (meta === undefined && !usesProfile) return upCluster(dir ?? clusterDirDefault)
+    const flag = meta === undefined ? 'with a profile' : '--meta'
     throw new StoreError('USAGE', `--live ${flag}: say with --hands COMMAND how nodes are killed and started there`)
   }
   const addresses = findMeta({ meta, dir, profile, onWarning: (message) => warn(process, message) })

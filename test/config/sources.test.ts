@@ -107,6 +107,8 @@ compact-rate: 10M/s
       'listen: [::1]': 'in quotes',
       'disk: &a [*a, *a]': 'must be a list',
       'scrub:\n  period: 1d': 'must be text',
+      'disk:\n  /a\n  /b': 'start each list item with',
+      'zone:\u00a0a\nscrub: on': 'no-break spaces',
       '- zone': 'neither a JSON object nor YAML',
     }
     for (const [text, message] of Object.entries(refusals)) expect(() => load('n.yml', text), text).to.throw(message)

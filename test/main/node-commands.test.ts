@@ -64,6 +64,11 @@ describe('commands that run nodes', () => {
     expect(weekly.err).to.match(/needs --yes/)
   })
 
+  it('drill does not take the local cluster for the one that a profile names', async () => {
+    const { code, err } = await run('drill', 'power-cut', '--live', '--profile', 'prod')
+    expect([code, err.includes('--live with a profile: say with --hands')]).to.deep.equal([2, true])
+  })
+
   it('meta without one runs a node: what it needs is named', async () => {
     const { code, err } = await run('meta')
     expect(code).to.equal(2)

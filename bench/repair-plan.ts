@@ -29,7 +29,7 @@ import { createLevelFactory } from '../src/drivers/kv-level.ts'
 import { createTextMetrics } from '../src/drivers/metrics-text.ts'
 import { compileByWork, tellV8 } from '../src/drivers/v8-compiler.ts'
 import { metaStores } from '../src/main/meta-stores.ts'
-import { environments, v8Flags } from '../src/main/node-process.ts'
+import { nodeSettings } from '../src/main/node-settings.ts'
 import { leaseSpan } from '../src/model/ids.ts'
 import type { KvOperation } from '../src/ports/kv.ts'
 import { createMachine } from '../src/services/meta/machine.ts'
@@ -184,8 +184,8 @@ async function runAll(scratch: string, plan: Plan, count: number, state = join(s
   while (runs.length < count) {
     const told = await alone(join(scratch, 'run'), (directory) => {
       cpSync(state, directory, { recursive: true })
-      const args = [...v8Flags, ...process.argv.slice(1), '--lead', directory]
-      const env = { ...environments.meta, ...process.env }
+      const args = [...process.argv.slice(1), '--lead', directory]
+      const env = { ...process.env, ...nodeSettings('meta', process.env) }
       const leader = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'inherit'], env })
       stopAtEnd(() => endProcess(leader, 'SIGKILL'))
       return outputOf(leader)

@@ -16,7 +16,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { connect } from '../src/main/index.ts'
-import { v8Flags } from '../src/main/node-process.ts'
+import { nodeSettings } from '../src/main/node-settings.ts'
 import { compare } from './lib/compare.ts'
 import type { Contender } from './lib/contender.ts'
 import { circumstances, nowMs, pause, rounded, say, writeResults } from './lib/figures.ts'
@@ -120,9 +120,9 @@ async function wipeAndAdd(cluster: Contender, directory: string, load: SteadyLoa
     const named = cluster.members.map(({ id, address }) => `${id === wiped.id ? 'm4' : id}=${address}`)
     const peers = named.join(',')
     const args = ['meta', '--id', 'm4', '--listen', wiped.address, '--data', join(directory, 'm4'), '--peers', peers]
-    child = spawn(process.execPath, [...v8Flags, cliPath, ...args, '--end-with-stdin'], {
+    child = spawn(process.execPath, [cliPath, ...args, '--end-with-stdin'], {
       stdio: ['pipe', log, log],
-      env: { UV_THREADPOOL_SIZE: '16', ...process.env },
+      env: { ...process.env, ...nodeSettings('meta', process.env) },
     })
     const from = load.at
     const startMs = nowMs()

@@ -8,7 +8,7 @@ FROM node:20-bookworm-slim AS build
 LABEL org.opencontainers.image.title=holdfast
 WORKDIR /src
 COPY package.json package-lock.json .npmrc tsconfig.json ./
-RUN npm ci
+RUN npm ci --ignore-scripts
 COPY proto proto
 COPY src src
 # The tests and tools are not in the image; the compiler only needs the folders to be there.
@@ -18,20 +18,23 @@ FROM node:20-bookworm-slim AS packages
 LABEL org.opencontainers.image.title=holdfast
 WORKDIR /src
 COPY package.json package-lock.json .npmrc ./
-RUN npm ci --omit=dev
+RUN npm ci --omit=dev --ignore-scripts
 
 FROM node:20-bookworm-slim
 LABEL org.opencontainers.image.title=holdfast
-ENV NODE_ENV=production UV_THREADPOOL_SIZE=16 GLIBC_TUNABLES=glibc.malloc.hugetlb=1
+ENV NODE_ENV=production
 WORKDIR /opt/holdfast
 COPY --from=packages /src/node_modules node_modules
 COPY --from=build /src/dist/src dist/src
+COPY bin bin
+# For `holdfast help TOPIC`.
+COPY docs docs
 COPY proto proto
 COPY package.json ./
 COPY deploy/answers /usr/local/bin/
 # Runs as user 1000, by number, so that any base image will do. A fresh named volume on /data belongs to it.
-RUN mkdir /data && chown 1000:1000 /data && ln -s /opt/holdfast/dist/src/main/cli.js /usr/local/bin/holdfast && chmod +x dist/src/main/cli.js
+RUN mkdir /data && chown 1000:1000 /data && ln -s /opt/holdfast/bin/holdfast /usr/local/bin/holdfast && chmod +x bin/holdfast dist/src/main/cli.js
 USER 1000:1000
 VOLUME /data
-ENTRYPOINT ["node", "--max-semi-space-size=32", "/opt/holdfast/dist/src/main/cli.js"]
+ENTRYPOINT ["/usr/local/bin/holdfast"]
 CMD ["--help"]

@@ -11,7 +11,7 @@ import { dropPageCache } from '../../src/faces/cli/floors.ts'
 import type { CopyRun, CopyTask } from './copy-store.ts'
 import { writtenFileBytes } from './copy-store.ts'
 import { connectGrpc, connectTcp, type Link, type Transport } from './copy-wire.ts'
-import { environments } from '../../src/main/node-process.ts'
+import { nodeSettings } from '../../src/main/node-settings.ts'
 import { endProcess, outputOf, stopAtEnd } from './processes.ts'
 import { figuresOf, type BenchStore, type Figures, type Work } from './store.ts'
 import { ProcessWatch } from './watch.ts'
@@ -101,7 +101,7 @@ export async function startCopyFloor(
   const ports: number[] = []
   for (let i = 0; i < copies; i++) {
     const task: CopyTask = { transport, directory: join(directory, `${transport}-${i}`) }
-    const child = fork(script(), ['--copy-store', JSON.stringify(task)], { env: environments.storage })
+    const child = fork(script(), ['--copy-store', JSON.stringify(task)], { env: nodeSettings('storage', {}) })
     stopAtEnd(() => endProcess(child, 'SIGKILL'))
     children.push(child)
     ports.push((await messageOf(child)).port as number)

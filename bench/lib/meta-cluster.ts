@@ -10,7 +10,7 @@ import { mkdirSync, openSync } from 'node:fs'
 import { join } from 'node:path'
 import { connect } from '../../src/main/index.ts'
 import { createNodeEnv } from '../../src/main/compose.ts'
-import { v8Flags } from '../../src/main/node-process.ts'
+import { nodeSettings } from '../../src/main/node-settings.ts'
 import { MetaClient } from '../../src/sdk/meta-session.ts'
 import { toHex } from '../../src/base/bytes.ts'
 import type { Connection, Contender, MemberProcess } from './contender.ts'
@@ -65,10 +65,10 @@ class MetaCluster implements Contender {
     const node =
       profile === undefined ? [] : ['--cpu-prof', '--cpu-prof-dir', profile, '--cpu-prof-name', `${id}.cpuprofile`]
     const args = [cliPath, 'meta', '--id', id, '--listen', address, '--data', join(directory, id), '--peers', peers]
-    return spawn(process.execPath, [...v8Flags, ...node, ...args, ...flags, '--end-with-stdin'], {
+    return spawn(process.execPath, [...node, ...args, ...flags, '--end-with-stdin'], {
       // Ends with this process, however that ends.
       stdio: ['pipe', this.#log, this.#log],
-      env: { UV_THREADPOOL_SIZE: '16', ...process.env },
+      env: { ...process.env, ...nodeSettings('meta', process.env) },
     })
   }
 

@@ -9,25 +9,11 @@ import { type ChildProcess, spawn } from 'node:child_process'
 import { closeSync, openSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-
-/**
- * What V8 is to know of a node as it starts, for it cannot be told later: room for twice as many young objects as usual, so
- * that what waits for a sync is not taken for old. Measured: bench/README.md, "What V8 is told".
- */
-export const v8Flags: readonly string[] = ['--max-semi-space-size=32']
-
-/**
- * What else cannot be told later. Threads: the default of 4 lets bulk reads hold up a sync that acknowledgements wait for.
- * Huge pages: src/drivers/aligned-memory.ts.
- */
-export const environments = {
-  meta: { UV_THREADPOOL_SIZE: '16' },
-  storage: { UV_THREADPOOL_SIZE: '16', GLIBC_TUNABLES: 'glibc.malloc.hugetlb=1' },
-} as const
+import { type NodeKind, nodeSettings } from './node-settings.ts'
 
 export class NodeProcess {
   readonly id: string
-  readonly kind: 'meta' | 'storage'
+  readonly kind: NodeKind
   readonly logPath: string
   readonly #args: readonly string[]
   #child: ChildProcess
@@ -38,7 +24,7 @@ export class NodeProcess {
   ended: Promise<void>
 
   /** Starts `holdfast ARGS`; what it writes goes to a file of its own in `logs`. */
-  constructor(id: string, kind: NodeProcess['kind'], args: readonly string[], logs: string) {
+  constructor(id: string, kind: NodeKind, args: readonly string[], logs: string) {
     this.id = id
     this.kind = kind
     this.#args = args
@@ -65,10 +51,10 @@ export class NodeProcess {
     const log = openSync(this.logPath, 'a')
     const script = fileURLToPath(new URL('./cli.js', import.meta.url))
     // A group of its own: Ctrl-C reaches this process, which stops the children in order.
-    const started = spawn(process.execPath, [...v8Flags, script, ...this.#args, '--end-with-stdin'], {
+    const started = spawn(process.execPath, [script, ...this.#args, '--end-with-stdin'], {
       stdio: ['pipe', log, log],
       detached: true,
-      env: { ...environments[this.kind], ...process.env },
+      env: { ...process.env, ...nodeSettings(this.kind, process.env) },
     })
     closeSync(log)
     started.stdin?.on('error', () => undefined) // the child is gone; its exit says so

@@ -61,7 +61,7 @@ function Buckets(): VNode {
         <Panel title="Buckets" note={showCount(value.total)} wide>
           {rows.length === 0 ? (
             <p>
-              There is no bucket yet. Make one: <code>npx holdfast mb photos</code>
+              There is no bucket yet. Make one: <code>holdfast mb photos</code>
             </p>
           ) : (
             <Table label="Buckets" head={['Name', 'Objects#', 'Bytes#', 'Made (UTC)']} rows={rows} />

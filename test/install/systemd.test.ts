@@ -1,0 +1,65 @@
+/** The systemd units in deploy/systemd, and the configuration files that the install guide gives them. */
+
+import { readdirSync, readFileSync } from 'node:fs'
+import { mkdtemp, rm, writeFile } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { expect } from 'chai'
+import { loadConfig } from '../../src/config/load.ts'
+import { metaConfig, storageConfig } from '../../src/config/node-config.ts'
+import { metaOptions, storageOptions } from '../../src/config/options.ts'
+import { isInstalled, runCommand } from '../support/processes.ts'
+
+const folder = 'deploy/systemd'
+const units = readdirSync(folder)
+const linesOf = (unit: string): string[] => readFileSync(join(folder, unit), 'utf8').split('\n')
+
+describe('systemd units', () => {
+  it('wait for the network and restart after a delay, without a limit', () => {
+    expect(units).to.have.length(4)
+    for (const unit of units) {
+      const lines = linesOf(unit)
+      const wanted = ['Wants=network-online.target', 'Restart=always', 'RestartSec=2', 'StartLimitIntervalSec=0']
+      expect(lines, unit).to.include.members(wanted)
+      expect(lines.join('\n'), unit).to.match(/^After=network-online\.target/m)
+    }
+  })
+
+  it('read the configuration files of the install guide, which are valid', async () => {
+    const guide = readFileSync('docs/operating/install.md', 'utf8')
+    const directory = await mkdtemp(join(tmpdir(), 'holdfast-units-'))
+    const sourcesOf = async (unit: string): Promise<Parameters<typeof loadConfig>[1]> => {
+      const [, path] = /--config (\S+)/.exec(linesOf(unit).join('\n').replaceAll('%i', 's1')) ?? []
+      const file = join(directory, 'node.yaml')
+      await writeFile(
+        file,
+        guide
+          .split('```')
+          .find((block) => block.startsWith(`yaml\n# ${path}\n`))
+          ?.slice(5) ?? '',
+      )
+      return { flags: {}, environment: {}, file }
+    }
+    try {
+      const meta = loadConfig(metaOptions, await sourcesOf('holdfast-meta.service'))
+      expect(metaConfig(meta).id).to.equal('m1')
+      expect(linesOf('holdfast-meta.service')).to.include(`RequiresMountsFor=${metaConfig(meta).dataDir}`)
+      const storage = loadConfig(storageOptions, await sourcesOf('holdfast-storage@.service'))
+      expect(storageConfig(storage).disks).to.deep.equal(['/disks/s1'])
+    } finally {
+      await rm(directory, { recursive: true })
+    }
+  })
+
+  if (!isInstalled('systemd-analyze')) {
+    console.log('systemd-analyze is not installed: the systemd units are not verified')
+    return
+  }
+
+  it('pass systemd-analyze verify without a warning', async () => {
+    const { code, output } = await runCommand('systemd-analyze', ['verify', ...units.map((unit) => join(folder, unit))])
+    // It also warns about the machine's own units.
+    expect(output).not.to.contain('holdfast')
+    expect(code, output).to.equal(0)
+  })
+})

@@ -141,6 +141,22 @@ tests:
           - labels: 'ALERTS{alertname="HoldfastLastCopies", alertstate="firing", job="holdfast", severity="critical"}'
             value: 1
 
+  - name: 'chunks stay in one zone'
+    interval: 1m
+    input_series:
+      - series: 'holdfast_raft_is_leader{job="holdfast",instance="m1"}'
+        values: '1+0x400'
+      - series: 'holdfast_chunks_single_zone{job="holdfast",instance="m1"}'
+        values: '311+0x60'
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 14m
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 15m
+        exp_samples:
+          - labels: 'ALERTS{alertname="HoldfastChunksInOneZone", alertstate="firing", job="holdfast", severity="warning"}'
+            value: 1
+
   - name: 'repair stands still'
     interval: 1m
     input_series:

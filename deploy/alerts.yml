@@ -25,6 +25,16 @@ groups:
           description: 'One more disk may lose them. They are copied first, at once: when they stay, something is in the way of it.'
           runbook: docs/operating/lose-a-node.md
 
+      - alert: HoldfastChunksInOneZone
+        expr: max by (job) (holdfast_chunks_single_zone) > 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $value }} chunks have been in one zone only for 15 minutes'
+          description: 'A failure of that zone would lose data. Repair starts when another zone is up and has free space.'
+          runbook: docs/operating/placement.md
+
       - alert: HoldfastRepairStuck
         expr: |
           sum by (job) (max by (job, state) (holdfast_chunks{state=~"last-copy|at-risk|degraded"})) > 0

@@ -52,6 +52,15 @@ export const healthCodes = {
     undo: 'Nothing to undo.',
     page: 'repair.md',
   },
+  CHUNKS_SINGLE_ZONE: {
+    meaning:
+      'All available replicas of some chunks are in one zone, usually because another zone is down. A failure of the remaining zone would lose those that were written meanwhile.',
+    check: '`holdfast node ls`: which zone is down or full? `holdfast repair status`: is repair running?',
+    act: 'Bring the other zone back, or make room in it. Repair then starts by itself. Do not stop or wipe nodes of the remaining zone until this code is gone.',
+    verify: '`holdfast status` no longer reports chunks in one zone.',
+    undo: 'Nothing to undo.',
+    page: 'placement.md',
+  },
   CHUNKS_DEGRADED: {
     meaning: 'Some chunks have fewer copies than wanted, and more than one.',
     check: '`holdfast repair status`: what waits for what, and until when?',

@@ -67,6 +67,7 @@ export const metricTable = {
 
   // The cluster.
   holdfast_chunks: gauge('leader', 'Committed chunks by redundancy; each is counted once.', 'state'),
+  holdfast_chunks_single_zone: gauge('leader', 'Chunks whose available replicas are all in one of several zones.'),
   holdfast_node_up: gauge(
     'leader',
     '1 while the storage node is up, 0 while suspected or down.',

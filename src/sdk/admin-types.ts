@@ -123,6 +123,8 @@ export interface ClusterStatus {
     readonly lastCopyBytes: number
     readonly lastCopyBytesExact: boolean
     readonly lost: number
+    /** Chunks whose available replicas are all in one of several zones. They may also be counted above. */
+    readonly singleZone: number
   }
   readonly repair: RepairSummary
   readonly corruptions: readonly {

@@ -5,7 +5,8 @@
  * not waited for, and whichever copies are done first count. Once the concern is met the rest are stragglers: they get two
  * more seconds, then they are given up and named as `copying` in the commit, for meta to finish (docs/RULES.md, rule 10).
  *
- * The copies that meet the concern stand in as many zones as the cluster's floor asks for: the quickest are often those of one zone.
+ * The fastest copies are often those of one zone. So the write also waits for as many zones as `--min-zones` requires, and fails
+ * without them. While two zones are up it waits for a second zone in any case, but continues without it when that zone fails.
  *
  * Invariants: a disk is counted once. An acknowledgement counts only for the disk and root that were asked for. After
  * `settled` no target holds on to the chunk's bytes, except a stream that may still be reading them (`tainted`).
@@ -19,7 +20,7 @@ import type { WriteConcern } from '../model/words.ts'
 import type { Env } from '../ports/env.ts'
 import type { holdfast } from '../wire/messages.ts'
 import type { ChunkStreams, PutFields, Target } from './chunk-streams.ts'
-import { type Placements, roomAdvice } from './placements.ts'
+import { countZones, type Placements, roomAdvice } from './placements.ts'
 import { abortReason, sleep } from './scope.ts'
 import type { Trace } from './trace.ts'
 import type { LateWrite, WritePace } from './write-pace.ts'
@@ -165,7 +166,26 @@ export class ChunkWrite implements LateWrite {
 
   #zonesLacking(copies: readonly { readonly target: Target }[]): number {
     const least = Math.min(this.#deps.placements.minZones, this.needed)
-    return least <= 1 ? 0 : Math.max(0, least - new Set(copies.map(({ target }) => target.zone)).size)
+    return least <= 1 ? 0 : Math.max(0, least - countZones(copies.map(({ target }) => target)))
+  }
+
+  /** True while all acknowledgements are from one zone, and one from a second zone can still be expected. */
+  #awaitsSecondZone(): boolean {
+    const { placements, writes } = this.#deps
+    if (Math.min(placements.zonesWanted, this.needed) < 2) return false
+    const zone = this.#acks[0]?.target.zone
+    if (this.#acks.some(({ target }) => target.zone !== zone)) return false
+    if (this.#searches > 0) return true
+    return [...this.#open.values()].some(
+      ({ target, askedMs }) => target.zone !== zone && !writes.isUnresponsive(target.disk, askedMs),
+    )
+  }
+
+  #checkMet(): void {
+    if (this.#isMet || !this.suffices(this.#acks) || this.#awaitsSecondZone()) return
+    this.#isMet = true
+    this.#resolveMet()
+    this.#deps.writes.straggles(this)
   }
 
   /** What has acknowledged by now. */
@@ -225,11 +245,6 @@ export class ChunkWrite implements LateWrite {
     writes.stored(this, target.disk, env.clock.monotonicMs() - askedMs)
     this.#open.delete(target.disk)
     this.#acks.push({ target, generation: done.generation })
-    if (!this.#isMet && this.suffices(this.#acks)) {
-      this.#isMet = true
-      this.#resolveMet()
-      writes.straggles(this)
-    }
     this.#look()
   }
 
@@ -264,6 +279,7 @@ export class ChunkWrite implements LateWrite {
   /** Settles when nothing is left to wait for. */
   #look(): void {
     if (this.#over) return
+    this.#checkMet()
     const isDone = this.#isMet && this.#acks.length >= this.#options.copies
     if (!isDone && this.#open.size + this.#searches > 0) return
     if (!this.#isMet) {
@@ -298,6 +314,10 @@ export class ChunkWrite implements LateWrite {
   /** Copies are late against what is usual, and what other disks do. */
   late(): void {
     const { copies, keepStragglers } = this.#options
+    this.#look()
+    if (this.#over) return
+    // The write lacks only a second zone. The leader may know by now that it is down.
+    if (!this.#isMet && this.suffices(this.#acks)) this.#deps.placements.refreshZones(copies)
     if (this.#isMet && keepStragglers?.() === false) {
       this.giveUpStragglers()
       return

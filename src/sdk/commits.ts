@@ -171,7 +171,7 @@ export class Commits {
     commitId: string,
     call: Call,
     tell: (outcome: Outcome) => void,
-  ): Promise<Pick<holdfast.v1.CommitReply, 'objects' | 'durable'>> {
+  ): Promise<Pick<holdfast.v1.CommitReply, 'objects' | 'durable' | 'zones'>> {
     const all = [...uploads.values()]
     const upload = all.find(({ lease }) => lease > 0) ?? all[0]
     const put = this.#running > 1 && upload !== undefined ? this.#sharablePut(operations, upload) : undefined
@@ -271,6 +271,8 @@ function resultsOf(operations: readonly CommitOperation[], reply: holdfast.v1.Co
     if ('delete' in operation) return undefined
     const { bucket } = 'put' in operation ? operation.put : operation.copy
     const entry = objectOf(present(reply.objects[at], 'objects'), bucket)
-    return 'put' in operation && entry.chunks > 0 ? { ...entry, durable: reply.durable } : entry
+    if (!('put' in operation) || entry.chunks === 0) return entry
+    const zones = reply.zones[at] ?? 0
+    return zones === 0 ? { ...entry, durable: reply.durable } : { ...entry, durable: reply.durable, zones }
   })
 }

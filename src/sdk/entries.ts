@@ -243,7 +243,17 @@ export function statusOf(reply: holdfast.v1.StatusReply): ClusterStatus {
     ...pick(reply, 'canLose', 'clusterId', 'clusterVersion', 'objects', 'bytes'),
     meta: membersOf(reply.meta),
     nodes: reply.nodes.map(nodeOf),
-    chunks: pick(chunks, 'total', 'full', 'degraded', 'lastCopy', 'lastCopyBytes', 'lastCopyBytesExact', 'lost'),
+    chunks: pick(
+      chunks,
+      'total',
+      'full',
+      'degraded',
+      'lastCopy',
+      'lastCopyBytes',
+      'lastCopyBytesExact',
+      'lost',
+      'singleZone',
+    ),
     repair: repairSummaryOf(present(reply.repair, 'repair')),
     corruptions: reply.corruptions.map((found) => ({
       chunk: formatChunkId(found.chunk),

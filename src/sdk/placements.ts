@@ -19,12 +19,16 @@ import type { WritePace } from './write-pace.ts'
 const batchChunks = 32
 const aheadChunks = 8
 const freshMs = 2_000
+/** How long the client believes that only one zone is up. Puts use a zone that has returned after this time at the latest. */
+const zonesFreshMs = 100
 /**
  * How long places are waited for that nobody expects: a cluster that just started has no disks for a moment. For nodes that the leader
  * expects back a put waits as long as for a leader.
  */
 const patienceMs = 3_000
 const againMs = 200
+/** Replicas in this many zones survive the loss of one zone. */
+const survivingZones = 2
 
 /** What to do when nodes are up and full. */
 export const roomAdvice = 'add disks, remove objects or ask for fewer copies'
@@ -43,7 +47,8 @@ interface Offer {
 
 interface Batch extends Offer {
   readonly fetchedMs: number
-  /** There were too few disks without those that are avoided. */
+  readonly freshMs: number
+  /** There were too few disks or zones without those that are avoided. */
   readonly isLastResort: boolean
 }
 
@@ -59,6 +64,10 @@ export function targetsOf(disks: readonly holdfast.v1.DiskAddress[]): Targets {
   return new Map(disks.map((one) => [one.disk, one]))
 }
 
+export function countZones(targets: readonly Pick<Target, 'zone'>[]): number {
+  return new Set(targets.map(({ zone }) => zone)).size
+}
+
 /** Why a put finds no places. */
 interface Shortage {
   readonly error: StoreError
@@ -69,6 +78,9 @@ interface Shortage {
 export class Placements {
   /** The floor of zones, as the leader said last. */
   minZones = 1
+  /** Zones that accept chunks, as the leader said last. 0 from a leader of version 0.2. */
+  #zonesUp = 0
+  #zonesAway = 0
   readonly #env: Env
   readonly #meta: MetaCaller
   readonly #batches = new Map<number, Batch>()
@@ -86,6 +98,17 @@ export class Placements {
     this.#writes = writes
     this.#retryMs = retryMs
     this.#lifetime = new Scope(env.clock, {}, 'find places for chunks')
+  }
+
+  /** Zones that a write waits for as long as they answer, whatever `minZones` is. */
+  get zonesWanted(): number {
+    return Math.min(survivingZones, this.#zonesUp)
+  }
+
+  /** Asks the leader in the background which zones are up, unless it has just said so. */
+  refreshZones(copies: number): void {
+    const ageMs = this.#env.clock.monotonicMs() - (this.#batches.get(copies)?.fetchedMs ?? Number.NEGATIVE_INFINITY)
+    if (ageMs > zonesFreshMs) this.#fetch(copies).catch(() => undefined) // the write asks again while it waits
   }
 
   /** Places for one new chunk: `copies` disks, or fewer, at least `least`. NO_SPACE or NO_PLACEMENT when there are not so many. */
@@ -124,7 +147,7 @@ export class Placements {
   #next(copies: number): TargetSet | undefined {
     const batch = this.#batches.get(copies)
     const nowMs = this.#env.clock.monotonicMs()
-    if (batch === undefined || nowMs - batch.fetchedMs > freshMs) return undefined
+    if (batch === undefined || nowMs - batch.fetchedMs > batch.freshMs) return undefined
     let set = batch.sets.pop()
     while (set !== undefined && !batch.isLastResort && !this.#writes.admits(set)) set = batch.sets.pop()
     if (batch.sets.length < aheadChunks) this.#fetch(copies).catch(() => undefined) // asked again when it is needed
@@ -146,9 +169,13 @@ export class Placements {
     const avoided = this.#writes.avoided()
     let offer = await this.#ask(batchChunks, copies, avoided, [])
     // Better a disk that was slow a moment ago than none.
-    const isLastResort = avoided.length > 0 && offer.sets.some((set) => set.length < copies)
+    const isLastResort =
+      avoided.length > 0 &&
+      offer.sets.some((set) => set.length < copies || countZones(set) < Math.min(this.zonesWanted, copies))
     if (isLastResort) offer = await this.#ask(batchChunks, copies, [], [])
-    this.#batches.set(copies, { fetchedMs: this.#env.clock.monotonicMs(), ...offer, isLastResort })
+    const lacksZone = this.#zonesUp < survivingZones && this.#zonesAway > 0
+    const fetchedMs = this.#env.clock.monotonicMs()
+    this.#batches.set(copies, { fetchedMs, freshMs: lacksZone ? zonesFreshMs : freshMs, ...offer, isLastResort })
   }
 
   async #ask(chunks: number, copies: number, exclude: readonly number[], have: readonly number[]): Promise<Offer> {
@@ -157,6 +184,8 @@ export class Placements {
     try {
       const reply = await this.#meta.call('place', request, { signal: this.#lifetime.signal, failing })
       this.minZones = reply.minZones
+      this.#zonesUp = reply.zonesUp
+      this.#zonesAway = reply.zonesAway
       const targets = targetsOf(reply.disks)
       const sets = reply.placements.map((placement) =>
         placement.disks.map((disk) => targets.get(disk)).filter((target) => target !== undefined),

@@ -44,7 +44,7 @@ interface SharedDeps extends RecopyDeps {
   readonly meta: MetaCaller
 }
 
-type Answer = Pick<holdfast.v1.CommitReply, 'objects' | 'durable'>
+type Answer = Pick<holdfast.v1.CommitReply, 'objects' | 'durable' | 'zones'>
 
 interface Waiting {
   readonly put: ReadyPut
@@ -180,8 +180,9 @@ function requestOf(commitId: string, going: readonly Waiting[]): CommitRequest {
   return { commitId, lease: going[0]?.put.upload.lease ?? 0, operations: going.map(({ put }) => put.operation()) }
 }
 
-function settleAll(going: readonly Waiting[] = [], { objects, durable }: Answer): void {
-  for (const [at, { settle }] of going.entries()) settle({ objects: objects.slice(at, at + 1), durable })
+function settleAll(going: readonly Waiting[] = [], { objects, durable, zones }: Answer): void {
+  for (const [at, { settle }] of going.entries())
+    settle({ objects: objects.slice(at, at + 1), durable, zones: zones.slice(at, at + 1) })
 }
 
 /** Puts that may share a commit: of one bucket and one lease, stored as often, each name once. */

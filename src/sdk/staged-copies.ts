@@ -17,7 +17,7 @@ import type { WriteConcern } from '../model/words.ts'
 import type { holdfast } from '../wire/messages.ts'
 import { ChunkWrite, neededAcks, type WriteDeps } from './chunk-write.ts'
 import type { LeaseUse } from './leases.ts'
-import { targetsOf } from './placements.ts'
+import { countZones, targetsOf } from './placements.ts'
 import { locate, type LocatedChunk } from './read-failures.ts'
 import { readBack, type RecopyDeps } from './recopy.ts'
 import { throwIfAborted, withSignal } from './scope.ts'
@@ -69,12 +69,14 @@ async function restorePage(
   signal: AbortSignal,
 ): Promise<{ readonly done: number; readonly failure: StoreError | undefined }> {
   const needed = neededAcks(upload.concern, upload.copies)
-  const short = [...chunks.entries()].filter(
-    ([, { replicas }]) => replicas.filter(({ state }) => state === 'current').length < needed,
-  )
+  const targets = targetsOf(disks)
+  const short = [...chunks.entries()].filter(([, { replicas }]) => {
+    const current = replicas.filter(({ state }) => state === 'current')
+    const zones = countZones(current.flatMap(({ disk }) => targets.get(disk) ?? []))
+    return current.length < needed || zones < Math.min(deps.placements.minZones, needed)
+  })
   if (short.length === 0) return { done: 0, failure: undefined }
   await upload.lease.turnPage(signal)
-  const targets = targetsOf(disks)
   const refs: ChunkRef[] = chunks.map(({ id, length, root }) => ({ id, length, root, replicas: [], copying: [] }))
   let done = 0
   let failure: StoreError | undefined

@@ -108,6 +108,11 @@ export interface ObjectEntry {
 export interface PutResult extends ObjectEntry {
   /** Least number of durable copies over the chunks; not there when no new chunk was stored. */
   readonly durable?: number
+  /**
+   * The fewest zones that held one of its chunks at the commit. With 1, a failure of that zone loses the object until repair
+   * has copied it. Absent when no new chunk was stored, or the meta leader runs version 0.2.
+   */
+  readonly zones?: number
 }
 
 /** What identifies content: two objects with the same one have the same bytes. */

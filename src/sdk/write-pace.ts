@@ -21,6 +21,8 @@ export const stragglerMs = 2_000
 /** Disks sync when they can: a copy is never late before this, and always after the other. */
 const patienceMinMs = 100
 const patienceMaxMs = 1_000
+/** Longer than the leader needs to suspect a silent node, so it only ends waits for disks that this client alone cannot reach. */
+const unresponsiveMs = 5_000
 const avoidMinMs = 1_000
 const avoidMaxMs = 30_000
 /** Writes up to this size are of the small kind. */
@@ -46,6 +48,8 @@ interface Seen {
   avoidMs: number
   /** A write was let through to find out whether the disk is back. */
   probed: boolean
+  /** It left a write unanswered for `unresponsiveMs` and has acknowledged nothing since. */
+  isUnresponsive: boolean
 }
 
 export class WritePace {
@@ -89,7 +93,7 @@ export class WritePace {
   #seen(disk: number): Seen {
     let seen = this.#disks.get(disk)
     if (seen === undefined) {
-      seen = { heardMs: Number.NEGATIVE_INFINITY, avoidUntilMs: 0, avoidMs: 0, probed: false }
+      seen = { heardMs: Number.NEGATIVE_INFINITY, avoidUntilMs: 0, avoidMs: 0, probed: false, isUnresponsive: false }
       this.#disks.set(disk, seen)
     }
     return seen
@@ -128,6 +132,7 @@ export class WritePace {
     this.#newestMs = nowMs
     const seen = this.#seen(disk)
     seen.heardMs = nowMs
+    seen.isUnresponsive = false
     if (seen.avoidUntilMs === 0 || tookMs > patienceOf(time)) return
     seen.avoidUntilMs = 0
     seen.avoidMs = 0
@@ -183,6 +188,13 @@ export class WritePace {
       return true
     }
     return this.#budget.take(nowMs)
+  }
+
+  /** True when a write that met its concern should stop waiting for the replica that it asked of this disk at `askedMs`. */
+  isUnresponsive(disk: number, askedMs: number): boolean {
+    const seen = this.#seen(disk)
+    seen.isUnresponsive ||= this.#clock.monotonicMs() - Math.max(askedMs, seen.heardMs) >= unresponsiveMs
+    return seen.isUnresponsive
   }
 
   /** When to ask a node again that had too much to do `tries` times in a row and wants to be left alone for `afterMs`. */

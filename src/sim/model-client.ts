@@ -15,7 +15,7 @@ import type { SimWorker, WorkloadOptions } from './workload.ts'
 import type { WriteRecord } from './history.ts'
 import { type Answer, MetaCaller, type MetaCallerOptions } from './meta-caller.ts'
 import { simHasher } from './sinks.ts'
-import type { Value, ValueChunk } from './values.ts'
+import { type Value, type ValueChunk, valueOf } from './values.ts'
 
 const chunkBytes = 1000
 
@@ -144,7 +144,7 @@ export class ModelClient implements SimWorker {
       bucket: this.#options.bucket,
       key,
       size: value.bytes.length,
-      etag,
+      contentType: etag,
       chunks,
       copies,
       write: 'quorum',
@@ -174,7 +174,8 @@ export class ModelClient implements SimWorker {
     if (dice < 0.8) return { condition: { ifAbsent: true }, onVersion: 0 }
     const seen = history.reads.findLast((read) => read.key === key)?.seen
     if (seen === undefined) return { condition: {}, onVersion: undefined }
-    return { condition: { ifMatch: random.chance(0.5) ? `v${seen.version}` : seen.etag }, onVersion: seen.version }
+    const byVersion = random.chance(0.5) || !this.#options.values.hasOwnEtag(seen.etag)
+    return { condition: { ifMatch: byVersion ? `v${seen.version}` : seen.etag }, onVersion: seen.version }
   }
 
   #settle(write: WriteRecord, answer: Answer<unknown>): void {
@@ -215,7 +216,7 @@ export class ModelClient implements SimWorker {
       this.#trouble = `read ${key}: ${error?.message ?? 'no object'}`
       return false
     }
-    const seen = { etag: object.etag, version: object.version }
+    const seen = { etag: valueOf(object), version: object.version }
     this.#options.history.reads.push({ key, startMs, endMs, seen })
     this.done++
     for (const chunk of reply?.first?.chunks ?? []) {
@@ -253,7 +254,7 @@ export class ModelClient implements SimWorker {
     if (reply === undefined) return
     const late = reply.entries.find((entry) => entry.version > reply.index)
     if (late !== undefined) throw new Error(`list at ${reply.index} shows version ${late.version}`)
-    const seen = new Map(reply.entries.map(({ key, etag, version }) => [key, { etag, version }]))
+    const seen = new Map(reply.entries.map((entry) => [entry.key, { etag: valueOf(entry), version: entry.version }]))
     this.#options.history.list(startMs, this.#options.trueMs(), this.#options.keys, seen)
     this.done++
   }

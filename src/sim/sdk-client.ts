@@ -10,7 +10,7 @@ import type { Env } from '../ports/env.ts'
 import { createClient } from '../sdk/client.ts'
 import type { CommitOperation, Conditions, ObjectEntry, PutOptions, Store } from '../sdk/types.ts'
 import type { History, ReadRecord, WriteRecord } from './history.ts'
-import type { Value } from './values.ts'
+import { type Value, valueOf } from './values.ts'
 import type { SimWorker, WorkloadOptions } from './workload.ts'
 
 const chunkBytes = 64 * 1024
@@ -105,7 +105,8 @@ export class SdkClient implements SimWorker {
     if (dice < 0.8) return { conditions: { ifAbsent: true }, onVersion: 0 }
     const seen = this.#history.reads.findLast((read) => read.key === key)?.seen
     if (seen === undefined) return { conditions: {}, onVersion: undefined }
-    return { conditions: { ifMatch: random.chance(0.5) ? seen.version : seen.etag }, onVersion: seen.version }
+    const byVersion = random.chance(0.5) || !this.#options.values.hasOwnEtag(seen.etag)
+    return { conditions: { ifMatch: byVersion ? seen.version : seen.etag }, onVersion: seen.version }
   }
 
   /** A put of a new value, entered in the history. */
@@ -220,10 +221,10 @@ export class SdkClient implements SimWorker {
     const endMs = trueMs()
     if (absent) record?.({ key, startMs, endMs, seen: undefined })
     if (object === undefined) return absent
-    record?.({ key, startMs, endMs, seen: { etag: object.etag, version: object.version } })
+    record?.({ key, startMs, endMs, seen: { etag: valueOf(object), version: object.version } })
     const bytes = await this.#try(`bytes of ${key}`, () => object.bytes())
     if (bytes === undefined) return false
-    const wrong = values.wrong(object.etag, bytes)
+    const wrong = values.wrong(valueOf(object), bytes)
     if (wrong !== undefined) throw new Error(`get ${key} version ${object.version}: ${wrong}`)
     return true
   }
@@ -233,7 +234,8 @@ export class SdkClient implements SimWorker {
     const startMs = trueMs()
     const entries = await this.#try('list', async () => {
       const seen = new Map<string, ReadRecord['seen']>()
-      for await (const { key, etag, version } of this.#store.list(bucket)) seen.set(key, { etag, version })
+      for await (const entry of this.#store.list(bucket))
+        seen.set(entry.key, { etag: valueOf(entry), version: entry.version })
       return seen
     })
     if (entries !== undefined) this.#history.list(startMs, trueMs(), keys, entries)

@@ -36,6 +36,18 @@ function contentOf(seed: number, length: number): Uint8Array {
   return new Uint8Array(words.buffer, 0, length)
 }
 
+/**
+ * The name of the value that an object holds. All empty objects have the same etag, so their put carries the name as
+ * its content type.
+ */
+export function valueOf(object: {
+  readonly size: number
+  readonly etag: string
+  readonly contentType: string
+}): string {
+  return object.size === 0 ? object.contentType : object.etag
+}
+
 /** All values of a run. */
 export class Values {
   readonly #made = new Map<string, { readonly seed: number; readonly length: number }>()
@@ -57,6 +69,11 @@ export class Values {
     const name = length > 0 ? toHex(etag.finish(sumInto)) : seed.toString(16).padStart(16, '0')
     this.#made.set(name, { seed, length })
     return { etag: name, bytes, chunks }
+  }
+
+  /** True when no other value has this one's etag, so that a condition on the etag names one version. */
+  hasOwnEtag(name: string): boolean {
+    return this.#made.get(name)?.length !== 0
   }
 
   /** What is wrong with `bytes` as the content of version `etag`; undefined when nothing is. */

@@ -117,7 +117,7 @@ const told = await meta('StatChunk', { id: single.id })
 assert.equal(told.pinned, true)
 assert.deepEqual(await getChunk(told.chunk, told.disks), chunkBytes)
 
-// An object of one chunk. The etag is the writer's: docs/formats/checksums.md says how ours is made.
+// An object of one chunk. The server computes the etag and ignores the one that is sent here.
 await meta('CreateBucket', { name: bucket, commitId: randomBytes(16).toString('hex') })
 const objectBytes = randomBytes(500_000)
 const chunk = await putChunk(lease.id, lease.id + 1, objectBytes)

@@ -244,6 +244,8 @@ export class FakeMeta {
   away = 0
   /** Disks with odd numbers are in one zone, the others in another. */
   minZones = 1
+  /** What the answer to Place says about zones. */
+  zones = { zonesUp: 0, zonesAway: 0 }
   /** True: no disk has a good copy of any chunk. */
   isRuined = false
   /** Called before a request is answered: an error to answer with, or 'hang' or 'break'. */
@@ -321,7 +323,16 @@ export class FakeMeta {
       .slice(0, request.copies)
     if (disks.length === 0) throw new StoreError('NO_PLACEMENT', 'no disks')
     const placements = Array.from({ length: request.chunks }, () => ({ disks }))
-    return { place: { placements, disks: this.#disks(), full: this.full, away: this.away, minZones: this.minZones } }
+    return {
+      place: {
+        placements,
+        disks: this.#disks(),
+        full: this.full,
+        away: this.away,
+        minZones: this.minZones,
+        ...this.zones,
+      },
+    }
   }
 
   #located(chunks: readonly holdfast.v1.ChunkRef[]): holdfast.v1.ChunkRef.$Properties[] {

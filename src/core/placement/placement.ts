@@ -93,6 +93,11 @@ export class PlacementTable {
     this.#nodes.delete(node.id)
   }
 
+  /** Zones that accept new copies. */
+  get openZones(): number {
+    return this.#zones.filter(({ tree }) => tree.total > 0).length
+  }
+
   /** Zone of a known disk. */
   zoneOf(disk: DiskNumber): ZoneId | undefined {
     return this.#nodeOfDisk.get(disk)?.zone.id

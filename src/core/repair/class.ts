@@ -42,7 +42,7 @@ export function classify(wanted: number, counted: readonly CountedCopy[], zones:
 }
 
 /** Without a set: there are a few copies, and it is asked for every chunk of the cluster. */
-function zonesOf(copies: readonly CountedCopy[]): number {
+export function zonesOf(copies: readonly CountedCopy[]): number {
   return copies.filter(({ zone }, i) => copies.findIndex((copy) => copy.zone === zone) === i).length
 }
 
@@ -53,6 +53,7 @@ export interface RepairWaits {
 
 /**
  * How long after the shortfall began the repair starts. `returnable`: copies on disks that are away and may come back.
+ * A fully replicated chunk in a single zone does not wait.
  */
 export function waitMs(
   need: RepairClass,
@@ -61,7 +62,8 @@ export function waitMs(
   returnable: number,
   waits: RepairWaits,
 ): number {
-  if (need === 'misplaced') return counted.some((copy) => copy.leaving) ? 0 : waits.waitDegradedMs
+  if (need === 'misplaced')
+    return counted.some((copy) => copy.leaving) || zonesOf(counted) === 1 ? 0 : waits.waitDegradedMs
   if (need === 'last-copy' || need === 'surplus' || counted.length + returnable < wanted) return 0
   return need === 'at-risk' ? waits.waitAtRiskMs : waits.waitDegradedMs
 }

@@ -22,7 +22,7 @@ const messageBytesMax: number = 512 * 1024
 
 type Caller = Duplex<holdfast.v1.BackupPiece.$Properties, holdfast.v1.Empty>
 
-export interface BackupDeps extends Omit<HandlerDeps, 'env' | 'machine'> {
+export interface BackupDeps extends Omit<HandlerDeps, 'env' | 'machine' | 'minZones'> {
   readonly env: Pick<Env, 'clock' | 'metrics' | 'hasher' | 'log'>
   readonly machine: HandlerDeps['machine'] & Pick<MetaMachine, 'image'>
 }

@@ -12,7 +12,6 @@ import type { Command } from '../../core/meta/commands.ts'
 import { isStoreError, StoreError } from '../../model/errors.ts'
 import { type ChunkId, leaseSpan } from '../../model/ids.ts'
 import { limits } from '../../model/limits.ts'
-import { toHex } from '../../base/bytes.ts'
 import type { Env } from '../../ports/env.ts'
 import { safeCounter } from '../../wire/checks.ts'
 import type { holdfast } from '../../wire/messages.ts'
@@ -47,14 +46,11 @@ import {
   statChunk,
 } from './reads.ts'
 import { recordDisks } from './record-disks.ts'
-import { Recounts, stagedPut } from './recount.ts'
 import {
   chunkId,
   diskNumber,
   toChanges,
   toCloseSession,
-  toCommit,
-  toCommitChunks,
   toCreateBucket,
   toDeleteBucket,
   toExpireLease,
@@ -62,12 +58,12 @@ import {
   toKeepSession,
   toOpenSession,
   toRenewLease,
-  toStagePage,
   toUnpinChunk,
 } from './requests.ts'
 import { type ControlPart, composeStatus } from './status.ts'
 import type { Replicator } from './types.ts'
 import { createUpkeepCalls, type UpkeepCalls } from './upkeep.ts'
+import { createWriteCalls } from './write-calls.ts'
 
 type V1 = typeof holdfast.v1
 /** Request and reply types of a call, by message names. `ticket`: the call is one of a client session. Reads ask `caller` before they go on. */
@@ -134,7 +130,7 @@ export interface ControlView extends DiskLookup {
 
 /** What the calls work with. */
 export interface HandlerDeps {
-  readonly env: Pick<Env, 'clock' | 'metrics'>
+  readonly env: Pick<Env, 'clock' | 'metrics' | 'hasher'>
   readonly machine: Pick<
     MetaMachine,
     'queries' | 'snapshotQueries' | 'lists' | 'points' | 'applied' | 'cluster' | 'foresee'
@@ -151,6 +147,8 @@ export interface HandlerDeps {
     | 'clusterIncarnation'
   >
   readonly control: ControlView
+  /** The value of `--min-zones`. */
+  readonly minZones: number
 }
 
 /** Reads are answered by every node from this cluster version on. */
@@ -167,7 +165,6 @@ const placeListMax = 1_024
 /** The table of calls. Every call rejects with a StoreError. */
 export function createCalls(deps: HandlerDeps): MetaCalls {
   const { env, control } = deps
-  const recounts = new Recounts(deps)
   const now = (): number => env.clock.wallMs()
   const write = (command: Command, ticket?: Ticket, caller?: Caller): Promise<Accepted> =>
     proposeTo(deps, command, ticket, caller)
@@ -175,6 +172,7 @@ export function createCalls(deps: HandlerDeps): MetaCalls {
     ...createAdminCalls(deps),
     ...createUpkeepCalls(deps),
     ...readCalls(deps),
+    ...createWriteCalls(deps),
     createBucket: async (request, ticket, caller) => {
       const reply = await write(toCreateBucket(request, now()), ticket, caller)
       if (reply.kind !== 'bucket') throw unexpected(reply)
@@ -194,19 +192,6 @@ export function createCalls(deps: HandlerDeps): MetaCalls {
       mustLead(deps)
       await caller.wait(control.ready())
       return control.place(request)
-    },
-    stagePage: (request, ticket, caller) => finish(write(toStagePage(request, now()), ticket, caller)),
-    commit: async (request, ticket, caller) => {
-      const command = toCommit(request, now())
-      const staged = stagedPut(command)
-      if (staged === undefined) return toCommitReply(await write(command, ticket, caller))
-      await recounts.count({ ...staged, manifest: command.commitId }, caller)
-      return toCommitReply(await write({ ...command, nowMs: now() }, ticket, caller))
-    },
-    commitChunks: async (request, ticket, caller) => {
-      const reply = await write(toCommitChunks(request, now()), ticket, caller)
-      if (reply.kind !== 'committed') throw unexpected(reply)
-      return { durable: reply.durable }
     },
     unpinChunk: (request, ticket, caller) => finish(write(toUnpinChunk(request, now()), ticket, caller)),
     reportReplica: async (request) => {
@@ -376,23 +361,6 @@ function tooManyLeases(): StoreError {
 function toLease(reply: Accepted, wantedMs: number): holdfast.v1.Lease.$Properties {
   if (reply.kind !== 'lease') throw unexpected(reply)
   return { id: reply.id, count: leaseSpan, ttlMs: grantedTtlMs(wantedMs) }
-}
-
-function toCommitReply(reply: Accepted): holdfast.v1.CommitReply.$Properties {
-  if (reply.kind !== 'committed') throw unexpected(reply)
-  return {
-    durable: reply.durable,
-    objects: reply.objects.map((object) => ({
-      bucket: object.bucket,
-      key: object.key,
-      size: object.size,
-      etag: toHex(object.etag),
-      version: object.version,
-      modifiedMs: object.modifiedMs,
-      contentType: object.contentType,
-      chunks: object.chunks,
-    })),
-  }
 }
 
 function checkPlace(request: holdfast.v1.PlaceRequest): void {

@@ -74,6 +74,7 @@ class Node implements MetaNode {
   readonly #replicator: RaftReplicator
   readonly #control: Control
   readonly #witness: boolean
+  readonly #minZones: number
   #service: MetaService | undefined
   #stopBackups: () => void = () => {}
   #started = false
@@ -91,6 +92,7 @@ class Node implements MetaNode {
     const times = { wallMs: () => this.#replicator.wallMs(), committedMs: () => this.#machine.applied().timeMs }
     this.#env = { ...env, clock: clusterClock(env.clock, times) }
     this.#witness = config.witness
+    this.#minZones = config.placement.minZones
     this.#replicator = createReplicator(env, stores, config.witness ? undefined : this.#machine, config, limits)
     this.#control = createControl(this.#env, { replicator: this.#replicator, machine: this.#machine }, config)
     this.#machine.onCluster((cluster) => this.#clusterChanged(cluster))
@@ -106,7 +108,7 @@ class Node implements MetaNode {
 
   bind(server: NetServer): void {
     const deps = { env: this.#env, machine: this.#machine, replicator: this.#replicator, control: this.#control }
-    this.#service = serveMeta(server, createCalls(deps), this.#env, {
+    this.#service = serveMeta(server, createCalls({ ...deps, minZones: this.#minZones }), this.#env, {
       clusterId: () => this.#replicator.clusterId(),
       waited: (waitedMs) => this.#control.waited(waitedMs),
     })

@@ -39,6 +39,8 @@ import {
   type ObjectRecord,
   objectRecord,
   type PageChunk,
+  type OutcomeRecord,
+  outcomeRecord,
   pageRecord,
   type RepairRecord,
   repairRecord,
@@ -78,6 +80,8 @@ export interface MetaPoints {
   node(id: NodeId): NodeRecord | undefined
   disk(number: DiskNumber): DiskRecord | undefined
   session(id: string): SessionRecord | undefined
+  /** What a recent commit answered. */
+  outcome(commitId: CommitId): OutcomeRecord | undefined
 }
 
 /**
@@ -112,6 +116,7 @@ export function createPoints(
     node: (id) => often(keys.node(id), nodeRecord),
     disk: (number) => often(keys.disk(number), diskRecord),
     session: (id) => one(keys.session(id), sessionRecord),
+    outcome: (commitId) => one(keys.outcome(commitId), outcomeRecord),
   }
 }
 

@@ -2,16 +2,14 @@
  * The leader's part in the commit of a staged upload: when a disk was lost since its pages were counted, or too few copies are known, it
  * counts them anew before it proposes the commit (core/meta/losses.ts).
  *
- * A page is read at a time, beside everything else that the node does; nothing is read when nothing was lost. Nobody relies on what
- * is found here but the entry that says for which state of the cluster it was. A count goes on when its caller leaves, and whoever
- * commits the upload again waits for it: an upload that takes longer to count than its writer waits is committed nevertheless.
+ * A page is read at a time, beside everything else that the node does. Nobody relies on what
+ * is found here but the entry that says for which state of the cluster it was.
  */
 
 import { copiesNeeded, countsOn } from '../../core/meta/acks.ts'
 import type { Command, Operation } from '../../core/meta/commands.ts'
 import { isRecountDue } from '../../core/meta/losses.ts'
 import type { ChunkRecord } from '../../core/meta/records.ts'
-import type { Caller } from './callers.ts'
 import type { HandlerDeps } from './handlers.ts'
 import { mustLead, proposeTo } from './propose.ts'
 
@@ -19,43 +17,12 @@ import { mustLead, proposeTo } from './propose.ts'
 const roundsMax = 4
 
 type Put = Extract<Operation, { kind: 'put' }>
-type Staged = Pick<Put, 'copies' | 'concern'> & { readonly manifest: string }
+export type Staged = Pick<Put, 'copies' | 'concern'> & { readonly manifest: string }
 
 /** The put of a commit whose chunks were staged: it is alone. */
 export function stagedPut({ operations }: Extract<Command, { kind: 'commit' }>): Put | undefined {
   const [operation] = operations
   return operation?.kind === 'put' && operation.stagedPages > 0 ? operation : undefined
-}
-
-/** The counts that are under way, one of an upload at most. */
-export class Recounts {
-  readonly #deps: HandlerDeps
-  readonly #running = new Map<string, Promise<void>>()
-
-  constructor(deps: HandlerDeps) {
-    this.#deps = deps
-  }
-
-  /** Counts the copies of an upload before its commit, if that is due. */
-  async count(staged: Staged, caller: Caller): Promise<void> {
-    mustLead(this.#deps)
-    const { manifest } = staged
-    let running = this.#running.get(manifest)
-    if (running === undefined) {
-      if (!isDue(this.#deps.machine, staged)) return
-      running = this.#run(staged)
-      this.#running.set(manifest, running)
-    }
-    await caller.wait(running)
-  }
-
-  async #run(staged: Staged): Promise<void> {
-    try {
-      await countAll(this.#deps, staged)
-    } finally {
-      this.#running.delete(staged.manifest)
-    }
-  }
 }
 
 function isDue({ points }: HandlerDeps['machine'], staged: Staged): boolean {
@@ -64,8 +31,8 @@ function isDue({ points }: HandlerDeps['machine'], staged: Staged): boolean {
   return cluster !== undefined && record?.state === 'staging' && isRecountDue(cluster, points.losses(), record, staged)
 }
 
-/** Ends when this node leads no more. */
-async function countAll(deps: HandlerDeps, staged: Staged): Promise<void> {
+/** Counts the replicas of an upload again if that is due. Rejects when this node stops leading. */
+export async function recount(deps: HandlerDeps, staged: Staged): Promise<void> {
   const { points } = deps.machine
   const { manifest, concern, copies } = staged
   for (let round = 0; round < roundsMax && isDue(deps.machine, staged); round++) {

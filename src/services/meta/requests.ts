@@ -12,6 +12,7 @@ import type { Change } from '../../core/meta/commit.ts'
 import { pauseMaxMs } from '../../core/meta/repair.ts'
 import { userMetadataOf } from '../../core/meta/records.ts'
 import { sessionTtlMs } from '../../core/meta/sessions.ts'
+import { EtagBuilder, type SumInto } from '../../core/object/sums.ts'
 import { StoreError } from '../../model/errors.ts'
 import { isNodeId } from '../../model/ids.ts'
 import { limits } from '../../model/limits.ts'
@@ -172,14 +173,16 @@ export function toCommitChunks(request: holdfast.v1.CommitChunksRequest, nowMs: 
   }
 }
 
-export function toCommit(request: holdfast.v1.CommitRequest, nowMs: number): Of<'commit'> {
+export function toCommit(request: holdfast.v1.CommitRequest, nowMs: number, sumInto: SumInto): Of<'commit'> {
   boundedCount(request.operations, 'operations', 1, limits.commitObjectsMax)
   return {
     kind: 'commit',
     nowMs,
     commitId: hexId(request.commitId, 'commit_id'),
     lease: safeCounter(request.lease, 'lease'),
-    operations: request.operations.map(toOperation),
+    operations: request.operations.map((operation) =>
+      operation.put ? toPut(operation.put, sumInto) : toRemovalOrCopy(operation),
+    ),
   }
 }
 
@@ -209,10 +212,6 @@ function toChunk(chunk: holdfast.v1.ChunkRef): CommittedChunk {
   }
 }
 
-function toOperation(operation: holdfast.v1.ObjectOperation): Operation {
-  return operation.put ? toPut(operation.put) : toRemovalOrCopy(operation)
-}
-
 function toRemovalOrCopy(operation: holdfast.v1.ObjectOperation): Exclude<Operation, { kind: 'put' }> {
   if (operation.delete) {
     const { bucket, key, condition } = operation.delete
@@ -228,11 +227,16 @@ function toRemovalOrCopy(operation: holdfast.v1.ObjectOperation): Exclude<Operat
   throw new StoreError('INVALID_ARGUMENT', 'an operation of the commit is empty: give a put, a delete or a copy')
 }
 
-function toPut(put: holdfast.v1.PutObject): Operation {
+/** The etag comes from the chunks, never from the client. The etag of a staged put is set later, from its pages. */
+function toPut(put: holdfast.v1.PutObject, sumInto: SumInto): Operation {
   checkNames(put.bucket, put.key)
   boundedCount(put.chunks, 'chunks', 0, limits.pageChunksMax)
-  const etag = fromHex(put.etag)
-  if (etag?.length !== 8) throw new StoreError('INVALID_ARGUMENT', 'field etag is not 16 hex digits')
+  if (put.etag !== '' && fromHex(put.etag)?.length !== 8) {
+    throw new StoreError('INVALID_ARGUMENT', 'field etag is not 16 hex digits: leave it empty')
+  }
+  const chunks = put.chunks.map(toChunk)
+  const etag = new EtagBuilder()
+  for (const { length, root } of chunks) etag.add(length, root)
   if (utf8(put.contentType).length > contentTypeBytesMax) {
     throw new StoreError('INVALID_ARGUMENT', `field content_type is too long: use at most ${contentTypeBytesMax} bytes`)
   }
@@ -241,8 +245,8 @@ function toPut(put: holdfast.v1.PutObject): Operation {
     bucket: put.bucket,
     key: put.key,
     size: safeCounter(put.size, 'size'),
-    etag,
-    chunks: put.chunks.map(toChunk),
+    etag: etag.finish(sumInto),
+    chunks,
     stagedPages: safeCounter(put.stagedPages, 'staged_pages', manifestPagesMax),
     copies: bounded(put.copies, 'copies', 1, limits.replicasMax),
     concern: nameOf(put.write, writeConcerns, 'write'),

@@ -55,7 +55,8 @@ describe('repair class', () => {
     expect(waitMs('at-risk', 3, two, 1, waits)).to.equal(15_000)
     expect(waitMs('degraded', 3, two, 1, waits)).to.equal(300_000)
     expect(waitMs('degraded', 3, two, 0, waits)).to.equal(0)
-    expect(waitMs('misplaced', 3, copies('a1 a2 a3'), 0, waits)).to.equal(300_000)
+    expect(waitMs('misplaced', 3, copies('a1 a2 b3'), 0, waits)).to.equal(300_000)
+    expect(waitMs('misplaced', 3, copies('a1 a2 a3'), 0, waits)).to.equal(0)
     expect(waitMs('misplaced', 3, copies('a1 b2 b3-'), 0, waits)).to.equal(0)
   })
 

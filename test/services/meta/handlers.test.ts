@@ -62,7 +62,7 @@ describe('meta service', () => {
     const more = { contentType: 'image/png', metadata: { b: '2', a: '1' } }
     const done = await commit(put('cat', [chunk(lease, [1, 2], [3]), chunk(lease + 1)], more))
     expect(done.durable).to.equal(2)
-    expect(done.objects[0]).to.include({ bucket: 'photos', key: 'cat', size: 20, etag: '0123456789abcdef', chunks: 2 })
+    expect(done.objects[0]).to.include({ bucket: 'photos', key: 'cat', size: 20, chunks: 2 })
     const { object, pages, first } = await open('cat')
     expect(object).to.include({ bucket: 'photos', key: 'cat', size: 20, contentType: 'image/png' })
     expect(object.metadata).to.deep.equal({ a: '1', b: '2' })

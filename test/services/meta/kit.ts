@@ -16,7 +16,7 @@ import { createMachine, type MetaMachine } from '../../../src/services/meta/mach
 import type { MetaStores } from '../../../src/services/meta/raft-host.ts'
 import { type MetaService, serveMeta } from '../../../src/services/meta/serve.ts'
 import type { AppliedReply, ReplicatorStatus } from '../../../src/services/meta/types.ts'
-import { simMetrics } from '../../../src/sim/sinks.ts'
+import { simHasher, simMetrics } from '../../../src/sim/sinks.ts'
 import { metaMethods } from '../../../src/wire/methods.ts'
 import type { holdfast } from '../../../src/wire/messages.ts'
 import { FaultPlan } from '../../support/fault-plan.ts'
@@ -214,10 +214,10 @@ export class MetaKit implements NetServer {
   readonly #streams = new Map<string, StreamHandler>()
   readonly #context: CallContext = { signal: new AbortController().signal, peer: 'test' }
 
-  private constructor(machine: MetaMachine) {
+  private constructor(machine: MetaMachine, minZones: number) {
     this.machine = machine
     this.log = new LocalLog(machine)
-    const env = { clock: this.clock, metrics: simMetrics, log: silentLog }
+    const env = { clock: this.clock, metrics: simMetrics, log: silentLog, hasher: simHasher }
     const replicator = {
       propose: async (payload: Uint8Array) => {
         await this.hold
@@ -247,7 +247,7 @@ export class MetaKit implements NetServer {
         return to ?? 'm2'
       },
     }
-    const calls = createCalls({ env, machine, replicator, control: this.control })
+    const calls = createCalls({ env, machine, replicator, control: this.control, minZones })
     this.serve = (server) => serveMeta(server, calls, env, { clusterId: () => id(0xc1), waited: () => undefined })
     this.service = this.serve(this)
   }
@@ -265,11 +265,11 @@ export class MetaKit implements NetServer {
   /** True: a barrier works although this node does not lead. */
   follows = false
 
-  /** A founded cluster with four disks and bucket `photos`. */
-  static async open(version = 1, stores: MetaStores = memoryStores()): Promise<MetaKit> {
+  /** A founded cluster with four disks and bucket `photos`. Disks 1 and 2 are in one zone, 3 and 4 in another. */
+  static async open(version = 1, stores: MetaStores = memoryStores(), minZones = 1): Promise<MetaKit> {
     const machine = createMachine(stores)
     await machine.open()
-    const kit = new MetaKit(machine)
+    const kit = new MetaKit(machine, minZones)
     await kit.log.command({ kind: 'found', clusterId: id(0xc1), version })
     for (let i = 1; i <= 4; i++) {
       const disks = [{ id: id(0xd0 + i), state: 'ok' as const, capacityBytes: 100, usedBytes: 1 }]
@@ -277,7 +277,7 @@ export class MetaKit implements NetServer {
         kind: 'registerNode',
         node: `n${i}`,
         addresses: [],
-        zone: 'z1',
+        zone: i <= 2 ? 'z1' : 'z2',
         incarnation: id(1),
         disks,
       })

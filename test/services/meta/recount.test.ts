@@ -7,6 +7,8 @@ import { id, MetaKit } from './kit.ts'
 
 const commitId = id(500)
 const chunks = limits.pageChunksMax + 1
+/** Every commit reads both pages once for the etag, before any recount. */
+const etagReads = 2
 
 describe('meta service: staged uploads that lost copies', () => {
   let kit: MetaKit
@@ -48,9 +50,9 @@ describe('meta service: staged uploads that lost copies', () => {
   it('are committed with what is left, which is what the answer says', async () => {
     await down(1)
     expect((await kit.call(meta.commit, request('quorum'))).durable).to.equal(2)
-    expect(reads).to.equal(2)
+    expect(reads).to.equal(etagReads + 2)
     expect((await kit.call(meta.commit, request('quorum'))).durable, 'the same again').to.equal(2)
-    expect(reads).to.equal(2)
+    expect(reads).to.equal(2 * etagReads + 2)
   })
 
   it('are refused when that is too little, each time anew', async () => {
@@ -61,7 +63,7 @@ describe('meta service: staged uploads that lost copies', () => {
       `a chunk of upload ${commitId} has 2 copies left, all needs 3: write the object again`,
     ])
     await kit.refused(meta.commit, request('all'))
-    expect(reads).to.equal(4)
+    expect(reads).to.equal(2 * etagReads + 4)
     expect((await kit.call(meta.commit, request('quorum'))).durable).to.equal(2)
   })
 
@@ -70,6 +72,8 @@ describe('meta service: staged uploads that lost copies', () => {
     const { queries } = kit.machine
     const { page, chunks: chunksOfIds } = queries
     queries.page = () => Promise.resolve(undefined)
+    expect((await kit.refused(meta.commit, request('quorum'))).message).to.include('is not staged any more')
+    queries.page = (manifest, number) => (reads < etagReads ? page(manifest, number) : Promise.resolve(undefined))
     expect((await kit.refused(meta.commit, request('quorum'))).message).to.include('has 0 copies left')
     queries.page = page
     queries.chunks = async (ids) => (await chunksOfIds(ids)).map((chunk) => chunk && { ...chunk, references: 0 })
@@ -82,11 +86,11 @@ describe('meta service: staged uploads that lost copies', () => {
     const { page } = queries
     queries.page = async (manifest, number) => {
       const read = await page(manifest, number)
-      if (reads === 2) await down(2)
+      if (reads === etagReads + 2) await down(2)
       return read
     }
     expect((await kit.refused(meta.commit, request('quorum'))).message).to.include('has 1 copies left')
-    expect(reads).to.equal(4)
+    expect(reads).to.equal(etagReads + 4)
   })
 
   it('are counted to the end though the caller leaves: who comes again waits for that', async () => {
@@ -108,7 +112,7 @@ describe('meta service: staged uploads that lost copies', () => {
     const again = kit.call(meta.commit, request('quorum'))
     goOn()
     expect((await again).durable).to.equal(2)
-    expect(reads).to.equal(2)
+    expect(reads).to.equal(etagReads + 2)
   })
 
   it('are not counted on by a node that leads no more', async () => {
@@ -116,11 +120,11 @@ describe('meta service: staged uploads that lost copies', () => {
     const { queries } = kit.machine
     const { page } = queries
     queries.page = (manifest, number) => {
-      kit.role = 'follower'
+      if (reads === etagReads) kit.role = 'follower'
       return page(manifest, number)
     }
     expect((await kit.refused(meta.commit, request('quorum'))).code).to.equal('NOT_LEADER')
-    expect(reads).to.equal(1)
+    expect(reads).to.equal(etagReads + 1)
     kit.role = 'leader'
     queries.page = page
     expect((await kit.call(meta.commit, request('quorum'))).durable).to.equal(2)
@@ -136,8 +140,8 @@ describe('meta service: staged uploads that lost copies', () => {
     expect((await kit.refused(meta.commit, request('quorum'))).message).to.include('has 0 copies left')
   })
 
-  it('are not looked at where nothing was lost', async () => {
+  it('are not recounted where nothing was lost', async () => {
     expect((await kit.call(meta.commit, request('all'))).durable).to.equal(3)
-    expect(reads).to.equal(0)
+    expect(reads).to.equal(etagReads)
   })
 })

@@ -19,10 +19,11 @@ export function clusterSamples(
   floors: Floors,
   { chunks, objects, bytes }: Totals,
 ): Sample[] {
-  const { lost, lastCopy, atRisk, degraded, short } = countsOf(repair)
+  const { lost, lastCopy, atRisk, degraded, short, singleZone } = countsOf(repair, topology)
   const states = { full: Math.max(0, chunks - short), lost, 'last-copy': lastCopy, 'at-risk': atRisk, degraded }
   const nodes = [...topology.nodes.values()].filter(({ record }) => record.mode !== 'decommissioned')
   return [
+    { name: 'holdfast_chunks_single_zone', value: singleZone },
     { name: 'holdfast_objects', value: objects },
     { name: 'holdfast_object_bytes', value: bytes },
     { name: 'holdfast_puts_refused', value: putCodes(topology, floors).length },

@@ -19,6 +19,7 @@ import { nothingStored } from './repair-left.ts'
 import { repairSummary } from './repair-status.ts'
 import type { ScrubControl } from './scrub-control.ts'
 import type { Sessions } from './sessions.ts'
+import { countSingleZone } from './single-zone.ts'
 import type { Term } from './term.ts'
 import type { Topology } from './topology.ts'
 import type { Trim } from './trim.ts'
@@ -53,6 +54,8 @@ export interface Counts {
   readonly atRisk: number
   readonly degraded: number
   readonly short: number
+  /** Overlaps with the other counts. */
+  readonly singleZone: number
 }
 
 export async function controlStatus(term: Term, sources: StatusSources): Promise<ControlStatus> {
@@ -62,7 +65,7 @@ export async function controlStatus(term: Term, sources: StatusSources): Promise
   const newest = await judge(term.queries, findings.slice(0, corruptionsMax))
   const foundOn = await sources.scrub.nodesOf(findings)
   const lastCopies = await sources.repair.lastCopyBytes.measure()
-  const counts = countsOf(sources.repair)
+  const counts = countsOf(sources.repair, sources.topology)
   const total = applied?.chunks ?? 0
   const codes = [
     ...outdatedCodes(sources, term.incarnation),
@@ -87,6 +90,7 @@ export async function controlStatus(term: Term, sources: StatusSources): Promise
       lastCopyBytes: lastCopies.bytes,
       lastCopyBytesExact: lastCopies.exact,
       lost: counts.lost,
+      singleZone: counts.singleZone,
     },
     repair,
     scrub: {
@@ -105,12 +109,12 @@ export async function controlStatus(term: Term, sources: StatusSources): Promise
   }
 }
 
-export function countsOf(repair: Repair): Counts {
+export function countsOf(repair: Repair, topology: Topology): Counts {
   const lost = repair.lost.size
   const lastCopy = repair.queue.count('last-copy')
   const atRisk = repair.queue.count('at-risk')
   const degraded = repair.queue.count('degraded')
-  return { lost, lastCopy, atRisk, degraded, short: repair.short }
+  return { lost, lastCopy, atRisk, degraded, short: repair.short, singleZone: countSingleZone(topology, repair.queue) }
 }
 
 async function canLose(sources: StatusSources, counts: Counts): Promise<number> {
@@ -134,6 +138,7 @@ function summaryOf(verdict: string, counts: Counts, codes: readonly HealthFindin
   }
   const parts: string[] = []
   if (counts.lost > 0) parts.push(`${lostChunks(counts.lost)} without a copy now`)
+  if (counts.singleZone > 0) parts.push(`${plural(counts.singleZone, 'chunk')} in one zone only`)
   // Those without any copy are not among them, here and in fsck and the status of repair.
   const short = counts.short - counts.lost
   if (short > 0 && counts.lastCopy === short) parts.push(`${plural(short, 'chunk')} at 1 copy`)
@@ -154,7 +159,7 @@ function outdatedCodes({ topology, sessions }: StatusSources, own: number): Heal
   return [{ code: 'META_OUTDATED', severity: 'critical', summary }]
 }
 
-function chunkCodes(repair: Repair, { lost, lastCopy, atRisk, degraded }: Counts): HealthFinding[] {
+function chunkCodes(repair: Repair, { lost, lastCopy, atRisk, degraded, singleZone }: Counts): HealthFinding[] {
   const codes: HealthFinding[] = []
   const helpFor = (...classes: readonly RepairClass[]): string => {
     const stuck = repair.stuck(classes)
@@ -167,6 +172,10 @@ function chunkCodes(repair: Repair, { lost, lastCopy, atRisk, degraded }: Counts
   if (lastCopy > 0) {
     const summary = `${plural(lastCopy, 'chunk')} with one copy left${helpFor('last-copy')}`
     codes.push({ code: 'CHUNKS_LAST_COPY', severity: 'critical', summary })
+  }
+  if (singleZone > 0) {
+    const summary = `${plural(singleZone, 'chunk')} in one zone only: a failure of that zone would lose data`
+    codes.push({ code: 'CHUNKS_SINGLE_ZONE', severity: 'critical', summary })
   }
   const rest = atRisk + degraded
   if (rest > 0) {

@@ -44,7 +44,10 @@ export function placeChunks(
   }
   const isShort = placements.some(({ disks }) => disks.length < copies)
   const others = isShort ? othersOf(term, topology) : { full: 0, away: 0 }
-  return { placements, disks: topology.addresses(used), minZones: term.config.placement.minZones, ...others }
+  const { minZones } = term.config.placement
+  const zonesUp = topology.placement.openZones
+  const zonesAway = Math.max(0, topology.memberZones - zonesUp)
+  return { placements, disks: topology.addresses(used), minZones, zonesUp, zonesAway, ...others }
 }
 
 /** Nodes that take no chunk now: those that are full, and those that are expected to take some soon. */

@@ -393,7 +393,10 @@ export class Repair {
       this.#parts.lost(chunk)
     }
     if (need === 'lost') this.#ruined.add(chunk, facts.replicas)
-    const quarantined = need === 'none' && facts.replicas.some((replica) => replica.state === 'corrupt')
+    const quarantined =
+      counted.length >= facts.wanted &&
+      facts.wanted > 0 &&
+      facts.replicas.some((replica) => replica.state === 'corrupt')
     // One too many may take the place that a copy in another zone needs.
     const inTheWay = need === 'misplaced' && counted.length > facts.wanted && !topology.hasRoom(facts.replicas)
     if (need === 'surplus' || quarantined || inTheWay) this.#parts.surplus(chunk)

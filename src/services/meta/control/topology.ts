@@ -73,6 +73,7 @@ export class Topology {
   readonly #staleDisks = new Set<DiskNumber>()
   readonly #refresh: Pump
   #zones: number | undefined
+  #memberZones: number | undefined
   #loaded = false
 
   constructor(term: Term, events: TopologyEvents) {
@@ -280,15 +281,21 @@ export class Topology {
 
   /** Zones with a live disk that stays. */
   get zones(): number {
-    if (this.#zones === undefined) {
-      const zones = new Set<ZoneId>()
-      for (const disk of this.disks.values()) {
-        const node = this.nodes.get(disk.record.node)
-        if (disk.record.live && node !== undefined && node.record.mode !== 'draining') zones.add(node.record.zone)
-      }
-      this.#zones = zones.size
+    return (this.#zones ??= this.#countZones(({ live }) => live))
+  }
+
+  /** Zones with a disk that stays, whether it is up or down. */
+  get memberZones(): number {
+    return (this.#memberZones ??= this.#countZones(({ removed }) => !removed))
+  }
+
+  #countZones(includes: (disk: DiskRecord) => boolean): number {
+    const zones = new Set<ZoneId>()
+    for (const { record } of this.disks.values()) {
+      const node = this.nodes.get(record.node)?.record
+      if (includes(record) && node !== undefined && node.mode !== 'draining') zones.add(node.zone)
     }
-    return this.#zones
+    return zones.size
   }
 
   /** Share of the disk that is in use; `lessBytes`: once so many bytes have gone. */
@@ -393,7 +400,7 @@ export class Topology {
       if (incarnation !== record.incarnation) known.graceUntilMs = stopped ? maintenanceUntilMs : 0
       known.record = record
     }
-    this.#zones = undefined
+    this.#zones = this.#memberZones = undefined
   }
 
   #setDisk(number: DiskNumber, record: DiskRecord): DiskView {
@@ -404,7 +411,7 @@ export class Topology {
     } else view.record = record
     this.#expected.delete(record.id)
     if (record.reconciled) view.unlisted = false
-    this.#zones = undefined
+    this.#zones = this.#memberZones = undefined
     this.#reweigh(view)
     return view
   }

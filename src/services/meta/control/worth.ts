@@ -9,6 +9,7 @@ import type { ReplicaRecord } from '../../../core/meta/records.ts'
 import { classify, type CountedCopy, type RepairNeed } from '../../../core/repair/class.ts'
 import type { DiskNumber } from '../../../model/ids.ts'
 import type { ChunkFacts } from './repair-plan.ts'
+import { isSingleZone } from './single-zone.ts'
 import type { Topology } from './topology.ts'
 import { isAway } from './views.ts'
 
@@ -22,7 +23,8 @@ export interface Worth {
 export function worthOf(topology: Topology, { wanted, replicas, moving }: ChunkFacts): Worth {
   const counted = topology.counted(replicas, moving)
   const spared = counted.length > 0 ? [] : givenUpOn(topology, replicas)
-  return { need: classify(wanted, counted, topology.zones, spared.length > 0), counted, spared }
+  const need = classify(wanted, counted, topology.zones, spared.length > 0)
+  return { need: need === 'none' && isSingleZone(topology, wanted, counted) ? 'misplaced' : need, counted, spared }
 }
 
 /** Disks that still have a copy that was given up, and was good then as far as is known: bad ones are given up like surplus ones. */

@@ -246,7 +246,7 @@ describe('controllers: incidents', () => {
 
   it('are one for a zone that goes, and count what has no copy as an outage', async () => {
     await make(['a', 'b', 'a', 'b'])
-    await store(5, [1, 3])
+    await store(5, [1])
     world.node(1).kill()
     world.node(3).kill()
     await world.until('chunks are lost', async () => (await incidents()).some(({ chunksLost }) => chunksLost === 5))

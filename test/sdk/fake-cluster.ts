@@ -243,9 +243,8 @@ export class FakeMeta {
   /** The same of nodes that are expected back. */
   away = 0
   /** Disks with odd numbers are in one zone, the others in another. */
-  minZones = 1
   /** What the answer to Place says about zones. */
-  zones = { zonesUp: 0, zonesAway: 0 }
+  zones: Pick<holdfast.v1.PlaceReply.$Properties, 'minZones' | 'zonesUp' | 'zonesAway'> = {}
   /** True: no disk has a good copy of any chunk. */
   isRuined = false
   /** Called before a request is answered: an error to answer with, or 'hang' or 'break'. */
@@ -323,16 +322,7 @@ export class FakeMeta {
       .slice(0, request.copies)
     if (disks.length === 0) throw new StoreError('NO_PLACEMENT', 'no disks')
     const placements = Array.from({ length: request.chunks }, () => ({ disks }))
-    return {
-      place: {
-        placements,
-        disks: this.#disks(),
-        full: this.full,
-        away: this.away,
-        minZones: this.minZones,
-        ...this.zones,
-      },
-    }
+    return { place: { placements, disks: this.#disks(), full: this.full, away: this.away, ...this.zones } }
   }
 
   #located(chunks: readonly holdfast.v1.ChunkRef[]): holdfast.v1.ChunkRef.$Properties[] {

@@ -52,7 +52,7 @@ describe('sdk: writes beside slow and broken disks', () => {
 
   it('are not done with the copies of one zone where the floor is two, however many these are', async () => {
     await use(6)
-    cluster.meta.minZones = 2
+    cluster.meta.zones = { minZones: 2 }
     cluster.meta.preferred = [1, 3, 2, 5, 4, 6]
     await put('warm')
     const [second, fourth, sixth] = cluster.storage.filter(({ disk }) => disk % 2 === 0) as [

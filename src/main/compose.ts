@@ -5,6 +5,7 @@
  * nodes need is elsewhere (listen.ts).
  */
 
+import { parseBoolean } from '../config/units.ts'
 import type { Env } from '../ports/env.ts'
 import type { LogFields } from '../ports/log.ts'
 import { createNodeClock } from '../drivers/clock-node.ts'
@@ -19,7 +20,7 @@ import { compileByWork } from '../drivers/v8-compiler.ts'
 import { packageVersion } from './package-version.ts'
 
 /** `HOLDFAST_LANE=off`: chunks travel by gRPC too, between nodes and to this process's clients. */
-export const lane: boolean = process.env['HOLDFAST_LANE'] !== 'off'
+export const lane: boolean = parseBoolean(process.env['HOLDFAST_LANE'] ?? '') !== false
 
 export interface NodeEnvOptions {
   /** Events below this level are dropped; default `info`. */

@@ -50,7 +50,7 @@ describe('operators’ commands', () => {
     }
     const wrong = [
       ['meta', 'add', 'm4'],
-      ['meta', 'add', 'm4=nowhere'],
+      ['meta', 'add', 'm4=no:where'],
       ['meta', 'add', 'M 4=10.0.0.4:7400'],
       ['meta', 'remove'],
       ['quota', 'set', 'photos'],
@@ -198,7 +198,7 @@ describe('operators’ commands', () => {
         2 * 1024 ** 3,
         0,
       ])
-      for (const text of ['', '-1', '1GB', '1.5', '9e9', '99999999PiB'])
+      for (const text of ['', '-1', '1XB', '1.5', '9e9', '99999999PiB'])
         expect(() => parseSize(text, '--bytes'), text).to.throw('--bytes')
     })
   })
@@ -427,7 +427,7 @@ describe('operators’ commands', () => {
       const places = [...order, 'CHUNKS_LOST', 'NODE_DOWN', 'FROM_THE_FUTURE'].map((text) => out.indexOf(text))
       expect(places).to.deep.equal([...places].sort((a, b) => a - b))
       expect(places).not.to.include(-1)
-      expect(out).to.contain('docs/operating/lose-a-node.md').and.contain('none leads; no answer from m2')
+      expect(out).to.contain('"holdfast help lose-a-node"').and.contain('none leads; no answer from m2')
     })
 
     it('says so when nothing is wrong', async () => {

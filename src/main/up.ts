@@ -28,6 +28,7 @@ import { consolePorts, type ConsoleServer, serveConsole } from './console.ts'
 import { connect } from './index.ts'
 import { NodeProcess } from './node-process.ts'
 import { stopSignal } from './stop-signal.ts'
+import { typedCommand } from './typed-command.ts'
 import {
   followMembers,
   metaArguments,
@@ -303,7 +304,8 @@ function readyLine(dir: string, cluster: ClusterFile): string {
   const beside = witnesses > 0 ? ' + witness' : ''
   const nodes = `${cluster.meta.length - witnesses} meta${beside}, ${cluster.storage.length} storage, ${zones} zones`
   const page = cluster.console === undefined ? '' : `. Watch it at ${cluster.console}`
-  return `holdfast is ready (${nodes}; data in ${shownDir}; repair waits ${repairWait} here). Try: "npx holdfast mb photos${at}" and then "npx holdfast put README.md photos/readme.md${at}"${page}`
+  const holdfast = typedCommand()
+  return `holdfast is ready (${nodes}; data in ${shownDir}; repair waits ${repairWait} here). Try: "${holdfast} mb photos${at}" and then "echo hello | ${holdfast} put - photos/hello.txt${at}"${page}`
 }
 
 export interface UpOutput {

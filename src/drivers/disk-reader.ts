@@ -8,7 +8,7 @@
 
 import { copyFile, mkdir, mkdtemp, open, readdir, rm, stat, symlink } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { join, resolve } from 'node:path'
 import { isStoreError, StoreError } from '../model/errors.ts'
 import type { ExtentFile, ExtentFiles } from '../ports/extents.ts'
 import type { Kv } from '../ports/kv.ts'
@@ -82,7 +82,7 @@ export interface IndexShadow {
 async function link(source: string, shadow: string): Promise<void> {
   await mkdir(shadow)
   for (const name of await readdir(source)) {
-    if (/^\d+\.(ldb|sst)$/.test(name)) await symlink(join(source, name), join(shadow, name))
+    if (/^\d+\.(ldb|sst)$/.test(name)) await symlink(resolve(source, name), join(shadow, name))
     else if (/^(CURRENT|MANIFEST-\d+|\d+\.log)$/.test(name)) await copyFile(join(source, name), join(shadow, name))
   }
 }
@@ -98,7 +98,7 @@ async function exists(path: string): Promise<boolean> {
 async function takeLock(directory: string, source: string, place: string): Promise<Kv | undefined> {
   if (!(await exists(join(source, 'LOCK')))) return undefined
   await mkdir(join(place, 'lock'))
-  await symlink(join(source, 'LOCK'), join(place, 'lock', 'LOCK'))
+  await symlink(resolve(source, 'LOCK'), join(place, 'lock', 'LOCK'))
   try {
     return await createLevelFactory(place).open('lock')
   } catch (error) {

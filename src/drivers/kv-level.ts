@@ -2,19 +2,18 @@
  * The ordered key-value store port over LevelDB (package `level`).
  *
  * Facts this driver relies on, read in LevelDB's source and tested: a batch is one log record, so it is atomic; a write
- * with `sync` fsyncs the log file; `compactRange` flushes the memtable first whatever the range is (db_impl.cc,
- * CompactRange calls TEST_CompactMemTable), and its own failure is not returned but makes every later write fail, so
- * that a synced write after `flush` confirms it. LevelDB locks its directory; a second process gets LOCKED.
+ * with `sync` fsyncs the log file; a flush needs proof (level-flush.ts). LevelDB locks its directory; a second process gets LOCKED.
  * Read checksums are off in LevelDB as Node can open it: whoever stores a value here gives it its own checksum, or looks for rot.
  */
 
 import { mkdir, readdir, rename, rm, stat, symlink } from 'node:fs/promises'
-import { join } from 'node:path'
+import { join, resolve } from 'node:path'
 import { Level } from 'level'
 import { emptyBytes } from '../base/bytes.ts'
 import { StoreError } from '../model/errors.ts'
 import { changeNames, isThere, makeDirectory, syncDirectory } from './files-node.ts'
 import { checkLevel, Damage } from './level-check.ts'
+import { LevelFlusher } from './level-flush.ts'
 import { Lookups } from './level-lookups.ts'
 import { mendLevel } from './level-mend.ts'
 import { findRot } from './level-rot.ts'
@@ -22,10 +21,6 @@ import type { Kv, KvEntry, KvFactory, KvOperation, KvRange, KvSnapshot } from '.
 
 type Database = Level<Uint8Array, Uint8Array>
 type LevelSnapshot = ReturnType<Database['snapshot']>
-/** What the package's types leave out of what LevelDB offers. */
-interface Compacting {
-  compactRange(start: Uint8Array, end: Uint8Array, options: { keyEncoding: 'view' }): Promise<void>
-}
 
 /** Entries fetched from an iterator at once: amortizes the crossing into native code. */
 const iterateBatch = 512
@@ -42,8 +37,6 @@ const openFilesMax = 160
  */
 const checkedBytesMax = 1024 * 1024 * 1024
 const corruptAdvice = 'restore the directory or replace it'
-/** A key range that is empty in practice, for `flush`. */
-const flushRange = [new Uint8Array(16).fill(0xff), new Uint8Array(17).fill(0xff)] as const
 
 function rangeOptions(range: KvRange, snapshot: LevelSnapshot | undefined) {
   return {
@@ -75,7 +68,7 @@ async function* iterateLevel(
 }
 
 function saysFull(reason: string): boolean {
-  return reason.includes('No space left') || reason.includes('Disk quota exceeded')
+  return /no space left|disk quota exceeded/i.test(reason)
 }
 
 /** Runs `work`; any failure becomes an error that says what was being done: NO_SPACE on a full disk, CORRUPT on rot, else IO. */
@@ -112,16 +105,15 @@ function wrap(db: Database, name: string): Kv {
     close: () => snapshot.close(),
   })
   const lookups = new Lookups(db)
+  const flusher = new LevelFlusher(db)
   return {
     get: (key) => guard(`read store ${name}`, () => lookups.get(key)),
     getSync: (key) => db.getSync(key),
-    batch: (operations, options) => guard(`write store ${name}`, () => writeBatch(db, operations, options.sync)),
+    batch: (operations, options) =>
+      guard(`write store ${name}`, () => flusher.write(() => writeBatch(db, operations, options.sync))),
     iterate: (range) => iterateLevel(db, range, undefined, name),
     snapshot: () => snapshotOf(db.snapshot()),
-    flush: () =>
-      guard(`flush store ${name}`, () =>
-        (db as unknown as Compacting).compactRange(flushRange[0], flushRange[1], { keyEncoding: 'view' }),
-      ),
+    flush: () => guard(`flush store ${name}`, () => flusher.flush()),
     close: () => guard(`close store ${name}`, () => db.close()),
   }
 }
@@ -167,7 +159,8 @@ const writeBufferBytesDefault = 8 * 1024 * 1024
  * store may end the process (an assertion of its compaction, on keys out of order).
  */
 async function probeLock(directory: string, name: string): Promise<void> {
-  const lock = join(directory, name, 'LOCK')
+  // A relative target would be resolved from the link's own directory.
+  const lock = resolve(directory, name, 'LOCK')
   if (!(await stat(lock).then(Boolean, () => false))) return
   const location = join(directory, `${name}.probe`)
   await rm(location, { recursive: true, force: true })

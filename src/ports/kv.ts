@@ -42,7 +42,7 @@ export interface Kv {
   /** Entries of a consistent view taken when the iteration starts. */
   iterate(range: KvRange): AsyncIterable<KvEntry>
   snapshot(): KvSnapshot
-  /** Writes what is in memory to sorted tables and syncs them: after it, nothing depends on the store's own log. */
+  /** Makes every batch that has returned durable, in sorted tables. Rejects unless that is certain. */
   flush(): Promise<void>
   close(): Promise<void>
 }

@@ -165,10 +165,10 @@ async function endLeases(kv: Kv): Promise<void> {
     const record = decode(leaseRecord, value)
     if (record.open) writes.push({ type: 'put', key, value: encode(leaseRecord, { ...record, open: false }) })
     if (writes.length < leasesAtOnce) continue
-    await kv.batch(writes, { sync: false })
+    await kv.batch(writes, { sync: true })
     writes = []
   }
-  await kv.batch(writes, { sync: false })
+  await kv.batch(writes, { sync: true })
 }
 
 /** A backup as it is read: the head first, then the pieces; whole when they end. */

@@ -412,7 +412,7 @@ function watchedKv(kv: Kv, watch: IoWatch): Kv {
       watch.run({ kind: 'index', place: 'index' }, () => watch.insist(() => kv.batch(operations, options))),
     iterate: (range) => watchedIterate(kv, range, watch),
     snapshot: () => kv.snapshot(),
-    flush: () => watch.run({ kind: 'index', place: 'index', patience: patient }, () => kv.flush()),
+    flush: () => watch.run({ kind: 'index', place: 'index', patience: patient }, () => watch.insist(() => kv.flush())),
     close: async () => {
       // It waits for what is under way, LevelDB's own compaction too, which may be for ever.
       const closing = kv.close()

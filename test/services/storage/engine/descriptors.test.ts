@@ -114,6 +114,21 @@ describe('a disk without descriptors', () => {
     await disk.close()
   })
 
+  it('keeps an emptied extent until a flush of its index succeeds, and stays writable', async () => {
+    const { world, disk } = await filled(16)
+    const pass = world.faults.pass.bind(world.faults)
+    world.faults.pass = (operation) => (operation === 'flush' ? lacking() : pass(operation))
+    const [first] = await world.extents.list()
+    for (let id = 1; id <= 7; id++) await disk.delete([id])
+    await run(world, 3000)
+    expect(await world.extents.list()).to.include(first)
+    world.faults.pass = pass
+    await run(world, 3000)
+    expect(await world.extents.list()).not.to.include(first)
+    expect(await codeOf(put(disk, 17, content(17, large)))).to.equal('none')
+    await disk.close()
+  })
+
   it('serves what it holds when its index gets none for long: it is read-only until it is opened again, not failed', async () => {
     const { world, disk } = await filled(2)
     const restore = lackForIndex(world)

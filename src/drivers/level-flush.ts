@@ -1,0 +1,101 @@
+/**
+ * A LevelDB flush that is proven.
+ *
+ * `compactRange` flushes the memtable first, whatever the range is, but it reports success in three cases where it has not
+ * (db_impl.cc):
+ * - The table or the manifest cannot be written. Every later write then fails with that error.
+ * - The next log file cannot be created, for example under EMFILE. Later writes succeed.
+ * - The request waits behind a write, which takes it into its group commit and ignores it. No error occurs at all.
+ *
+ * LevelDB deletes a log file only after its contents are in a synced table and the synced manifest names that table. So a flush
+ * is proven when all log files that existed before it are gone.
+ */
+
+import { readdir, rm, writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import type { Level } from 'level'
+
+/** The package's types leave this method out. */
+interface Compacting {
+  compactRange(start: Uint8Array, end: Uint8Array, options: { keyEncoding: 'view' }): Promise<void>
+}
+
+/** A key range that no store uses, so that the flush compacts no tables. */
+const unusedRange = [new Uint8Array(16).fill(0xff), new Uint8Array(17).fill(0xff)] as const
+/** Attempts that run beside writes. One more follows, during which writes wait. */
+const concurrentAttempts = 4
+
+/** Flushes one open database. All writes to the database must go through `write`. */
+export class LevelFlusher {
+  readonly #db: Level<Uint8Array, Uint8Array>
+  #writes = 0
+  #onNoWrites: (() => void) | undefined
+  /** Set while writes must wait. Never rejects. */
+  #exclusive: Promise<void> | undefined
+
+  constructor(db: Level<Uint8Array, Uint8Array>) {
+    this.#db = db
+  }
+
+  async write(work: () => Promise<void>): Promise<void> {
+    while (this.#exclusive !== undefined) await this.#exclusive
+    this.#writes++
+    try {
+      await work()
+    } finally {
+      if (--this.#writes === 0) this.#onNoWrites?.()
+    }
+  }
+
+  /** Resolves when every write that had returned before the call is in a synced table. */
+  async flush(): Promise<void> {
+    const before = await this.#logFiles()
+    const isProven = async (): Promise<boolean> => !(await this.#logFiles()).some((name) => before.includes(name))
+    for (let attempt = 0; attempt < concurrentAttempts; attempt++) {
+      await this.#compact()
+      if (await isProven()) return
+    }
+    await this.#compactAlone()
+    if (await isProven()) return
+    await this.#throwCause()
+    // The obstacle has just gone away, so the caller may try again.
+    const message = 'LevelDB could not replace its log file; check the limit of open files (ulimit -n)'
+    throw Object.assign(new Error(message), { code: 'EAGAIN' })
+  }
+
+  async #logFiles(): Promise<string[]> {
+    return (await readdir(this.#db.location)).filter((name) => /^\d+\.log$/.test(name))
+  }
+
+  #compact(): Promise<void> {
+    return (this.#db as unknown as Compacting).compactRange(...unusedRange, { keyEncoding: 'view' })
+  }
+
+  async #compactAlone(): Promise<void> {
+    while (this.#exclusive !== undefined) await this.#exclusive
+    let release: () => void = () => undefined
+    this.#exclusive = new Promise((resolve) => {
+      release = resolve
+    })
+    try {
+      if (this.#writes > 0) {
+        await new Promise<void>((resolve) => {
+          this.#onNoWrites = resolve
+        })
+      }
+      await this.#compact()
+    } finally {
+      this.#onNoWrites = undefined
+      this.#exclusive = undefined
+      release()
+    }
+  }
+
+  /** Provokes the error that LevelDB hid, because callers treat a full disk differently from a broken one. */
+  async #throwCause(): Promise<void> {
+    await this.write(() => this.#db.del(unusedRange[1]))
+    const trial = join(this.#db.location, 'flush-trial.tmp')
+    await writeFile(trial, '')
+    await rm(trial)
+  }
+}

@@ -9,7 +9,7 @@
  */
 
 import { close, constants, fdatasync, fstat, open, read, write, writev } from 'node:fs'
-import { access, open as openHandle, readdir, rename, rm, stat, statfs } from 'node:fs/promises'
+import { access, open as openHandle, readdir, rename, rm, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { assert } from '../base/assert.ts'
@@ -19,6 +19,8 @@ import { pieceMemory } from '../wire/byte-pool.ts'
 import { alignedMemory, hugeMemory } from './aligned-memory.ts'
 import { preallocate, punch, resizeBallast } from './file-space.ts'
 import { changeNames, fileError, isFull, makeDirectory, syncDirectory, systemCode } from './files-node.ts'
+import { filesystemSpace } from './filesystem-space.ts'
+import { transferBegan, transferEnded, useSpawner } from './spawner.ts'
 
 const alignment = 4096
 const pageBytes = 64 * 1024
@@ -62,18 +64,14 @@ function arena(size: number): Uint8Array {
   return new Uint8Array(memory.buffer, 0, size)
 }
 
-type Transfer = (
-  fd: number,
-  bytes: Uint8Array,
-  at: number,
-  length: number,
-  position: number,
-  done: (error: NodeJS.ErrnoException | null, count: number) => void,
-) => void
-
-function transfer(operation: Transfer, fd: number, bytes: Uint8Array, offset: number, at: number): Promise<number> {
+function writeOnce(fd: number, bytes: Uint8Array, offset: number, at: number): Promise<number> {
   return new Promise((resolve, reject) => {
-    operation(fd, bytes, at, bytes.length - at, offset + at, (error, count) => (error ? reject(error) : resolve(count)))
+    write(fd, bytes, at, bytes.length - at, offset + at, (error, count) => {
+      transferEnded()
+      if (error === null) resolve(count)
+      else reject(error)
+    })
+    transferBegan()
   })
 }
 
@@ -82,12 +80,14 @@ function readAt(fd: number, into: Uint8Array, offset: number): Promise<number> {
   return new Promise((resolve, reject) => {
     const readFrom = (at: number): void => {
       read(fd, into, at, into.length - at, offset + at, (error, count) => {
+        transferEnded()
         const end = at + count
         if (error !== null) reject(error)
         // A direct read that stops inside a sector has met the end of the file; going on there is not allowed.
         else if (count === 0 || end === into.length || end % alignment !== 0) resolve(end)
         else readFrom(end)
       })
+      transferBegan()
     }
     readFrom(0)
   })
@@ -96,7 +96,7 @@ function readAt(fd: number, into: Uint8Array, offset: number): Promise<number> {
 async function writeAt(fd: number, bytes: Uint8Array, offset: number): Promise<void> {
   let at = 0
   while (at < bytes.length) {
-    const count = await transfer(write, fd, bytes, offset, at)
+    const count = await writeOnce(fd, bytes, offset, at)
     if (count === 0) throw new Error('the system wrote nothing')
     at += count
   }
@@ -105,7 +105,12 @@ async function writeAt(fd: number, bytes: Uint8Array, offset: number): Promise<v
 /** Writes the pieces with one system call. Gives the bytes it took. */
 function writePieces(fd: number, pieces: readonly Uint8Array[], offset: number): Promise<number> {
   return new Promise((resolve, reject) => {
-    writev(fd, pieces as Uint8Array[], offset, (error, count) => (error ? reject(error) : resolve(count)))
+    writev(fd, pieces as Uint8Array[], offset, (error, count) => {
+      transferEnded()
+      if (error === null) resolve(count)
+      else reject(error)
+    })
+    transferBegan()
   })
 }
 
@@ -273,6 +278,7 @@ async function createFile(directory: string, path: string, size: number): Promis
 
 /** The extent files of `directory`, which is made when missing. */
 export async function openExtentFiles(directory: string): Promise<ExtentFiles> {
+  useSpawner()
   await makeDirectory(directory).catch((error: unknown) => {
     throw fileError(error, `make ${directory}`)
   })
@@ -344,10 +350,6 @@ export async function openExtentFiles(directory: string): Promise<ExtentFiles> {
     },
     scratch: (size) => pieceMemory.take(size),
     ...(direct ? { directScratch: (size) => pieceMemory.takeAligned(size, alignedMemory) } : {}),
-    space: async () => {
-      // What is kept back for root is neither free nor used, as in the percentage of `df`.
-      const { bsize, bfree, bavail, blocks } = await statfs(directory)
-      return { free: bsize * bavail, total: bsize * (blocks - bfree + bavail) }
-    },
+    space: () => filesystemSpace(directory),
   }
 }

@@ -6,10 +6,11 @@
  */
 
 import { constants } from 'node:fs'
-import { mkdir, open, readdir, readFile, rename, rm, stat, statfs } from 'node:fs/promises'
+import { mkdir, open, readdir, readFile, rename, rm, stat } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
 import { StoreError } from '../model/errors.ts'
 import type { Files } from '../ports/files.ts'
+import { filesystemSpace } from './filesystem-space.ts'
 
 const temporarySuffix = '.tmp'
 
@@ -177,8 +178,7 @@ export function createFiles(directory: string): Files {
     freeBytes: () =>
       guard(`read the free space of ${directory}`, async () => {
         await makeDirectory(directory)
-        const { bavail, bsize } = await statfs(directory)
-        return bavail * bsize
+        return (await filesystemSpace(directory)).free
       }),
   }
 }

@@ -3,7 +3,6 @@
  * another one: what it does would cost people their redundancy.
  */
 
-import { statfs } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import type { Command } from 'commander'
 import { short } from '../faces/cli/bench-shared.ts'
@@ -103,8 +102,9 @@ export function showRepair(outcome: RepairOutcome, floor: Rate | undefined): str
 
 async function benchRepair(flags: RepairFlags, { stdout, stderr }: Surroundings): Promise<void> {
   const directory = tmpdir()
-  const { bavail, bsize } = await statfs(directory)
-  const bytes = parseFill(flags.fill, bavail * bsize, directory)
+  const { filesystemSpace } = await import('../drivers/filesystem-space.ts')
+  const { free } = await filesystemSpace(directory)
+  const bytes = parseFill(flags.fill, free, directory)
   const signal = signalOfCommand(flags.timeout)
   const { measureRepair } = await import('./bench-repair.ts')
   const incident = await measureRepair(bytes, stderr, signal)

@@ -1,0 +1,35 @@
+/** The spawner process (see spawner.ts). It runs the programs that its parent asks for and ends with its parent. */
+
+import { type Child, type ChildEnd, type ChildRequest, runChild } from './child-run.ts'
+
+/** Without `request`, an order to kill the child `id`. */
+export interface SpawnerOrder {
+  readonly id: number
+  readonly request?: ChildRequest
+}
+
+export interface SpawnerReply extends ChildEnd {
+  readonly id: number
+}
+
+const children = new Map<number, Child>()
+
+async function run(id: number, request: ChildRequest): Promise<void> {
+  const child = runChild(request)
+  children.set(id, child)
+  const reply: SpawnerReply = { id, ...(await child.ended) }
+  children.delete(id)
+  // The send fails only when the parent is gone.
+  process.send?.(reply, () => undefined)
+}
+
+process.on('message', ({ id, request }: SpawnerOrder) => {
+  if (request === undefined) children.get(id)?.kill()
+  else run(id, request).catch(() => process.exit(1))
+})
+process.on('disconnect', () => {
+  for (const child of children.values()) child.kill()
+  process.exit(0)
+})
+// A service manager signals the whole unit, and the parent may still need children while it stops.
+process.on('SIGTERM', () => undefined)

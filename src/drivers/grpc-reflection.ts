@@ -1,5 +1,5 @@
 /**
- * Server reflection and `grpc.health.v1`, so that grpcurl and load balancers need nothing of ours.
+ * Server reflection, so that tools such as grpcurl need no copy of our .proto files.
  *
  * The .proto files are read from the package at run time, and only when the first stranger asks: it costs tens of
  * milliseconds and megabytes that a node which nobody reflects on need not pay.
@@ -8,10 +8,11 @@
 import { readdirSync, statSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import type { handleBidiStreamingCall, Server, ServerDuplexStream, UntypedServiceImplementation } from '@grpc/grpc-js'
-import { loadSync } from '@grpc/proto-loader'
+import type { handleBidiStreamingCall, Server, ServerDuplexStream } from '@grpc/grpc-js'
+import { loadSync, type PackageDefinition } from '@grpc/proto-loader'
 import { ReflectionService } from '@grpc/reflection'
-import { HealthImplementation, protoPath as healthProtoPath } from 'grpc-health-check'
+import { protoPath as healthProtoPath } from 'grpc-health-check'
+import descriptor, { type IDescriptorProto, type IFileDescriptorProto } from 'protobufjs/ext/descriptor.js'
 import { StoreError } from '../model/errors.ts'
 
 const healthService = 'grpc.health.v1.Health'
@@ -41,6 +42,37 @@ interface ReflectionMethod {
   readonly deserialize: (bytes: Buffer) => unknown
 }
 
+/** protoc's name for the entry type of a map field: `user_tags` gives `UserTagsEntry`. */
+function mapEntryName(field: string): string {
+  return `${field.replace(/(?:^|_)+(.?)/g, (_, letter: string) => letter.toUpperCase())}Entry`
+}
+
+function renameMapEntries(message: IDescriptorProto): void {
+  for (const nested of message.nestedType ?? []) {
+    renameMapEntries(nested)
+    if (nested.options?.mapEntry !== true) continue
+    const field = message.field?.find(({ typeName }) => typeName === nested.name)
+    if (field?.name === undefined) continue
+    nested.name = mapEntryName(field.name)
+    field.typeName = nested.name
+  }
+}
+
+/** proto-loader names the entry type of a map after its field alone. Clients that validate descriptors refuse such a file. */
+function withProtocNames(definition: PackageDefinition): PackageDefinition {
+  // Every type carries the descriptors of all files, so one type is enough.
+  for (const [name, type] of Object.entries(definition)) {
+    if (!Array.isArray(type.fileDescriptorProtos)) continue
+    const fileDescriptorProtos = type.fileDescriptorProtos.map((bytes: Buffer) => {
+      const file = descriptor.FileDescriptorProto.decode(bytes)
+      for (const message of (file as IFileDescriptorProto).messageType ?? []) renameMapEntries(message)
+      return Buffer.from(descriptor.FileDescriptorProto.encode(file).finish())
+    })
+    return { [name]: { ...type, fileDescriptorProtos } } as PackageDefinition
+  }
+  return definition
+}
+
 function loadReflection(services: readonly string[]): Map<string, ReflectionMethod> {
   const root = protoRoot()
   const files = readdirSync(join(root, protoFolder))
@@ -52,7 +84,8 @@ function loadReflection(services: readonly string[]): Map<string, ReflectionMeth
   )
   const methods = new Map<string, ReflectionMethod>()
   const health = loadSync(healthProtoPath, { longs: String, keepCase: true })
-  new ReflectionService({ ...definition, ...health }, { services: [...services, healthService] }).addToServer({
+  const described = { ...withProtocNames(definition), ...withProtocNames(health) }
+  new ReflectionService(described, { services: [...services, healthService] }).addToServer({
     addService: (service, implementation) => {
       for (const [name, method] of Object.entries(service)) {
         methods.set(method.path, {
@@ -84,42 +117,4 @@ export function addReflection(server: Server, services: () => readonly string[])
       'bidi',
     )
   }
-}
-
-/** What health answers from. */
-export interface HealthSource {
-  /** Full names of the services this server has. */
-  readonly services: () => readonly string[]
-  /** True while the server should get traffic. */
-  readonly serving: () => boolean
-}
-
-/**
- * Serves `grpc.health.v1` for the whole server ("") and for each of its services; others are NOT_FOUND. The source is
- * asked at every call; `refresh` tells those that watch of a change in between.
- */
-export function addHealth(server: Server, source: HealthSource): { refresh(): void } {
-  const health = new HealthImplementation()
-  const shown = new Map<string, boolean>()
-  function refresh(): void {
-    const serving = source.serving()
-    for (const name of ['', ...source.services()]) {
-      if (shown.get(name) === serving) continue
-      shown.set(name, serving)
-      health.setStatus(name, serving ? 'SERVING' : 'NOT_SERVING')
-    }
-  }
-  health.addToServer({
-    addService: (service, implementation) => {
-      const fresh = Object.entries(implementation).map(([name, handle]) => [
-        name,
-        (...call: unknown[]) => {
-          refresh()
-          ;(handle as (...call: unknown[]) => void)(...call)
-        },
-      ])
-      server.addService(service, Object.fromEntries(fresh) as UntypedServiceImplementation)
-    },
-  })
-  return { refresh }
 }

@@ -26,7 +26,8 @@ import type { Metrics } from '../ports/metrics.ts'
 import type { CallContext, Duplex, Method, NetServer } from '../ports/net.ts'
 import { acceptBare, isPlainCall } from './grpc-bare-server.ts'
 import { asBuffer, createDuplex, type DuplexCodec } from './duplex.ts'
-import { addHealth, addReflection } from './grpc-reflection.ts'
+import { HealthService } from './grpc-health.ts'
+import { addReflection } from './grpc-reflection.ts'
 import { statusOf } from './grpc-status.ts'
 import { unreadBytesMax, UnreadReplies } from './grpc-unread.ts'
 import type { LaneHandler } from './lane-server.ts'
@@ -287,7 +288,7 @@ function bindError(error: Error, address: string): StoreError {
 class GrpcServerDriver implements GrpcServer {
   readonly #server: Server
   readonly #options: GrpcServerOptions
-  readonly #health: { refresh(): void }
+  readonly #health: HealthService
   /** Full names, in the order they were bound. */
   readonly #services = new Set<string>()
   /** Streams that grpc-js need not see, by path. */
@@ -313,7 +314,7 @@ class GrpcServerDriver implements GrpcServer {
     })
     const services = (): string[] => [...this.#services]
     const { ready = () => true } = options
-    this.#health = addHealth(this.#server, { services, serving: () => this.#serving && ready() })
+    this.#health = new HealthService(this.#server, { services, serving: () => this.#serving && ready() })
     addReflection(this.#server, services)
   }
 
@@ -384,6 +385,7 @@ class GrpcServerDriver implements GrpcServer {
 
   async close(graceMs: number): Promise<void> {
     this.setServing(false)
+    this.#health.close()
     await new Promise<void>((resolve) => {
       const timer = setTimeout(() => this.#sessions?.destroyAll(), graceMs)
       this.#server.tryShutdown(() => {

@@ -235,7 +235,8 @@ class ClientCall {
       cause = codeOf(error.cause) // 'close' follows
     })
     stream.on('close', () => {
-      if (this.#succeeded && this.#drained) return
+      // After an OK status the call ends when its reader has taken the remaining messages.
+      if (this.#succeeded) return
       if (!connection.connected) connection.failure ??= `No connection established. Last error: ${cause}`
       const refused = stream.rstCode === constants.NGHTTP2_REFUSED_STREAM ? 'the peer refused the stream' : undefined
       const cancelled = stream.rstCode === constants.NGHTTP2_CANCEL && !connection.session.destroyed
@@ -265,6 +266,7 @@ class ClientCall {
     const code = Number(headers['grpc-status'] ?? Status.UNKNOWN)
     if (code === Status.OK) {
       this.#succeeded = true
+      this.messages.complete()
       this.#settle()
       return
     }

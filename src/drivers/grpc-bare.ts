@@ -154,6 +154,18 @@ export class MessageStream implements FrameStream {
     if (!this.#paused) this.#stream.resume()
   }
 
+  /**
+   * The peer has sent everything. Takes what HTTP/2 still buffers, at most one receive window, so that a paused reader gets
+   * it even if the connection closes first.
+   */
+  complete(): void {
+    while (this.#stream.read() !== null) {
+      // Each read emits 'data'.
+    }
+    this.#ended = true
+    this.#deliver()
+  }
+
   get arrivedBytes(): number {
     return this.#arrivedBytes
   }

@@ -7,7 +7,7 @@ import { createServer, type RequestListener } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { StoreError } from '../model/errors.ts'
 
-const requestMs = 10_000
+const requestMsDefault = 10_000
 
 export interface HttpUse {
   /** For whom it listens, as an error says it. */
@@ -15,6 +15,8 @@ export interface HttpUse {
   /** What to do when the port is taken. */
   readonly whenTaken: string
   readonly connectionsMax: number
+  /** Time in which a request must arrive completely. */
+  readonly requestMs?: number
 }
 
 /** A listening server. */
@@ -28,10 +30,15 @@ export interface HttpServer {
 export async function listenHttp(
   host: string,
   port: number,
-  { purpose, whenTaken, connectionsMax }: HttpUse,
+  { purpose, whenTaken, connectionsMax, requestMs = requestMsDefault }: HttpUse,
   onRequest: RequestListener,
 ): Promise<HttpServer> {
-  const server = createServer({ requestTimeout: requestMs, headersTimeout: requestMs }, onRequest)
+  // Node enforces both timeouts only when it checks its connections, by default every 30 s.
+  const connectionsCheckingInterval = Math.ceil(requestMs / 10)
+  const server = createServer(
+    { requestTimeout: requestMs, headersTimeout: requestMs, connectionsCheckingInterval },
+    onRequest,
+  )
   server.maxConnections = connectionsMax
   server.on('clientError', (_error, socket) => socket.destroy())
   await new Promise<void>((resolve, reject) => {

@@ -17,4 +17,10 @@ const provider = new NodeTracerProvider({
 })
 provider.register()
 // For programs that just end. The `holdfast` command sends what is left by itself.
-process.once('beforeExit', () => provider.shutdown())
+// Lost traces must not change the program's exit code.
+process.once('beforeExit', () => {
+  provider.shutdown().catch((error) => {
+    process.stderr.on('error', () => undefined)
+    process.stderr.write(`traces were not sent: ${error?.message || error?.code || error}\n`)
+  })
+})

@@ -1,11 +1,12 @@
 /**
  * The log port as one JSON object per line on a stream, stderr by default: `{"time","level","event",...fields}`.
  *
- * Lines are written whole, so that lines of several processes on one terminal do not mix. Writing never throws and
- * never waits: a broken pipe must not stop a storage node. Reserved names win over fields of the same name.
+ * Lines are written whole, so that lines of several processes on one terminal do not mix. A line that stderr
+ * does not take is dropped and counted (log-output.ts). Reserved names win over fields of the same name.
  */
 
 import type { Log, LogFields } from '../ports/log.ts'
+import { LogOutput } from './log-output.ts'
 
 export const logLevels = ['debug', 'info', 'warn', 'error'] as const
 export type LogLevel = (typeof logLevels)[number]
@@ -19,8 +20,21 @@ export interface JsonLogOptions {
   readonly write?: (line: string) => void
 }
 
-function writeStderr(line: string): void {
-  process.stderr.write(line)
+/** Shared by all logs of the process, as stderr is. */
+let stderr: LogOutput | undefined
+
+function droppedNotice(fields: LogFields, lines: number): string {
+  let notice = ''
+  const log = create(0, fields, (line) => {
+    notice = line
+  })
+  log.warn('log lines were dropped', { lines })
+  return notice
+}
+
+/** Lines that this process could not write to stderr. */
+export function droppedLogLines(): number {
+  return stderr?.dropped ?? 0
 }
 
 function create(threshold: number, fields: LogFields, write: (line: string) => void): Log {
@@ -40,5 +54,10 @@ function create(threshold: number, fields: LogFields, write: (line: string) => v
 
 /** A log that writes JSON lines. */
 export function createJsonLog(options: JsonLogOptions): Log {
-  return create(logLevels.indexOf(options.level), options.fields ?? {}, options.write ?? writeStderr)
+  const { level, fields = {} } = options
+  const writeStderr = (line: string): void => {
+    stderr ??= new LogOutput(process.stderr, (lines) => droppedNotice(fields, lines))
+    stderr.write(line)
+  }
+  return create(logLevels.indexOf(level), fields, options.write ?? writeStderr)
 }

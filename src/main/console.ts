@@ -10,6 +10,7 @@ import { StoreError } from '../model/errors.ts'
 import { quote } from '../model/names.ts'
 import type { Store } from '../sdk/types.ts'
 import { ownClusterRunner } from './drill-runner.ts'
+import { surviveStdoutFailure } from './standard-streams.ts'
 
 const pageFiles = [
   { path: '/', name: 'index.html', type: 'text/html; charset=utf-8' },
@@ -65,6 +66,7 @@ export interface ConsoleAddress {
 
 /** Serves the console of a cluster until `close`. Throws PORT_IN_USE, USAGE, IO. */
 export async function serveConsole(store: Store, address: ConsoleAddress): Promise<ConsoleServer> {
+  surviveStdoutFailure()
   const { host, ports, names = [] } = address
   const face = new Console({
     store,

@@ -5,7 +5,8 @@
  * then store an empty object and call it success. A write to a full disk ends without a word when nobody looks.
  *
  * Invariants: what cannot be read is an IO error before the first byte. A reader that went away ends the process
- * silently; any other failed write to stdout is one line on stderr and the exit code of its error.
+ * silently; any other failed write to stdout is one line on stderr and the exit code of its error. Commands that serve until
+ * they are stopped survive both. A failed write to stderr never ends a process.
  */
 
 import { fstatSync, readFileSync, statSync, type Stats } from 'node:fs'
@@ -65,11 +66,30 @@ export function writeStdout(bytes: Uint8Array): Promise<void> {
   })
 }
 
-/** Ends the process when stdout fails, whoever wrote to it. */
+/** A server that has stopped waits this long for a reader of its stdout. */
+const serverDrainMs = 1000
+let isServer = false
+
+/** For commands that serve until they are stopped. Their output only informs, so they go on when stdout fails. */
+export function surviveStdoutFailure(): void {
+  isServer = true
+}
+
+/** Ends a client command when stdout fails, whoever wrote to it. Ignores failures of stderr: there is nowhere to report them. */
 export function watchStdout(): void {
+  process.stderr.on('error', () => undefined)
   process.stdout.on('error', (error: NodeJS.ErrnoException) => {
+    if (isServer) return
     // `holdfast ls | head`: the reader has seen enough.
     if (error.code === 'EPIPE') process.exit(exitOfBrokenPipe)
     process.exit(reportError({ stderr: process.stderr }, fileError(error, 'write to stdout'), false))
+  })
+}
+
+/** Exits with `code` when stdout has taken all output. If stdout fails in a client command, `watchStdout` sets the code. */
+export function exitAfterOutput(code: number): void {
+  if (isServer) setTimeout(() => process.exit(code), serverDrainMs)
+  process.stdout.write('', (error) => {
+    if (isServer || error === null || error === undefined) process.exit(code)
   })
 }

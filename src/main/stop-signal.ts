@@ -3,8 +3,14 @@
  * that is asked to stop while it starts ends in order too.
  */
 
-/** Resolves with the name of the first SIGTERM or SIGINT; a second one ends the process at once. */
+import { surviveStdoutFailure } from './standard-streams.ts'
+
+/**
+ * Resolves with the name of the first SIGTERM or SIGINT; a second one ends the process at once. The caller serves until then,
+ * so a failure of stdout no longer ends the process.
+ */
 export function stopSignal(): Promise<NodeJS.Signals> {
+  surviveStdoutFailure()
   return new Promise((resolve) => {
     let first = true
     function handle(signal: NodeJS.Signals): void {

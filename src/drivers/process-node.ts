@@ -6,6 +6,7 @@
 
 import { readdirSync, readFileSync } from 'node:fs'
 import type { Metrics, Sample } from '../ports/metrics.ts'
+import { droppedLogLines } from './log-json.ts'
 
 const lookMs = 100
 
@@ -37,6 +38,7 @@ export function processSamples(version: string): readonly Sample[] {
   return [
     { name: 'holdfast_build_info', value: 1, labels: { version, runtime: `node ${process.version}` } },
     { name: 'holdfast_clock_timestamp_seconds', value: Date.now() / 1000 },
+    { name: 'holdfast_log_dropped_lines_total', value: droppedLogLines() },
     { name: 'process_cpu_seconds_total', value: (user + system) / 1e6 },
     { name: 'process_resident_memory_bytes', value: process.memoryUsage.rss() },
     { name: 'process_start_time_seconds', value: startedSeconds },

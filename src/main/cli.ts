@@ -18,7 +18,7 @@ import { clusterDirDefault, readClusterFile } from './cluster-file.ts'
 import { readRecentLogs } from './local-logs.ts'
 import { addNodeCommands } from './node-commands.ts'
 import { packageVersion } from './package-version.ts'
-import { readStdin, watchStdout, writeStdout } from './standard-streams.ts'
+import { exitAfterOutput, readStdin, watchStdout, writeStdout } from './standard-streams.ts'
 
 tellV8()
 
@@ -88,10 +88,7 @@ async function main(): Promise<void> {
     },
   })
   await endTracing(spansMs)
-  // After a failed write this is called with its error, before `watchStdout` hears of it, and that one has the say.
-  process.stdout.write('', (error) => {
-    if (error === null || error === undefined) process.exit(code)
-  })
+  exitAfterOutput(code)
 }
 
 await main()

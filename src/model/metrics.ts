@@ -34,6 +34,7 @@ export const metricTable = {
   holdfast_build_info: gauge('all', 'Always 1; the labels say what runs.', 'version', 'runtime'),
   holdfast_clock_timestamp_seconds: gauge('all', 'Wall clock of the node, since 1970.'),
   holdfast_event_loop_delay_seconds: latency('all', 'How late timers of the event loop were, ten looks a second.'),
+  holdfast_log_dropped_lines_total: counter('all', 'Log lines dropped because stderr failed or was not read.'),
   holdfast_metrics_dropped_total: counter('all', 'Observations dropped because there were too many series.'),
   holdfast_rpc_broken_connections_total: counter('all', 'Connections that broke or did not speak HTTP/2.'),
   holdfast_rpc_failures_total: counter('all', 'gRPC calls answered with an error.', 'method', 'code'),

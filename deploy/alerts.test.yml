@@ -409,3 +409,19 @@ tests:
         exp_samples:
           - labels: 'ALERTS{alertname="HoldfastPutsRefused", alertstate="firing", job="holdfast", severity="critical"}'
             value: 1
+
+  - name: 'nodes advertise a wrong address'
+    interval: 1m
+    input_series:
+      - series: 'holdfast_raft_is_leader{job="holdfast",instance="m1"}'
+        values: '1+0x400'
+      - series: 'holdfast_node_address_problems{job="holdfast",instance="m1"}'
+        values: '0+0x4 3+0x20'
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 5m
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 6m
+        exp_samples:
+          - labels: 'ALERTS{alertname="HoldfastNodeAddressWrong", alertstate="firing", job="holdfast", severity="critical"}'
+            value: 1

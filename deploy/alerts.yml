@@ -165,6 +165,16 @@ groups:
 
   - name: holdfast-clients
     rules:
+      - alert: HoldfastNodeAddressWrong
+        expr: max by (job) (holdfast_node_address_problems) > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: '{{ $value }} storage nodes advertise an address that does not lead to them'
+          description: 'Clients cannot write to these nodes or read from them. "holdfast status" names the addresses.'
+          runbook: docs/operating/addresses.md
+
       - alert: HoldfastPutsRefused
         expr: max by (job) (holdfast_puts_refused) > 0
         for: 1m

@@ -13,7 +13,7 @@ export function writeHealthCodes(): string {
   const lines = [
     '# Health codes',
     '',
-    'Each line that `holdfast status` marks with `!` begins with one of these. `holdfast doctor` says the same for the cluster that you have.',
+    'Each line that `holdfast status` marks with `!`, or with `i` for a notice, begins with one of these. `holdfast doctor` says the same for the cluster that you have.',
     'This page is written from `src/model/health-codes.ts`: change it there.',
   ]
   for (const [code, { meaning, check, act, verify, undo, page }] of Object.entries(healthCodes)) {

@@ -17,9 +17,10 @@ import { withFaults } from '../drivers/extents-faulty.ts'
 import { openExtentFiles } from '../drivers/extents-node.ts'
 import { createFiles, fileError, systemCode } from '../drivers/files-node.ts'
 import { createLevelFactory } from '../drivers/kv-level.ts'
+import { filesystemId, machineId } from '../drivers/machine-id.ts'
 import { asStoreError, isStoreError, StoreError } from '../model/errors.ts'
 import type { Clock } from '../ports/clock.ts'
-import type { DiskFault, OpenedDisks } from '../services/storage/disks.ts'
+import type { DiskFault, Machine, OpenedDisks } from '../services/storage/disks.ts'
 import { openDisk } from '../services/storage/engine/open.ts'
 import { keptOfReserve } from '../services/storage/engine/free-extents.ts'
 import { readIdentity } from '../services/storage/engine/identity-file.ts'
@@ -52,11 +53,13 @@ export interface DisksEnv extends NodeEnv {
 interface StartEnv extends DisksEnv {
   /** Directories by what tells a disk from others: its place on the system, and its id. */
   readonly claims: Map<string, string>
+  readonly machine: Machine & { readonly filesystems: Map<string, string> }
 }
 
 export interface FirstDisks extends OpenedDisks {
   /** Directories that are still being opened. Never reject. */
   readonly late: readonly Promise<OpenedDisks>[]
+  readonly machine: Machine
 }
 
 /** The reserve of a disk in bytes: what is configured, at most 2 % of the filesystem's `totalBytes`, at least 64 MiB. */
@@ -108,9 +111,10 @@ async function within<T>(env: DisksEnv, limitMs: number, doing: string, work: Pr
  * Throws USAGE when the directory is another disk's under a second name: by a link, or on a filesystem that is mounted twice. Two engines
  * would destroy what is there, and LevelDB's lock keeps only other processes out.
  */
-async function claimPlace({ claims }: StartEnv, path: string): Promise<void> {
+async function claimPlace({ claims, machine }: StartEnv, path: string): Promise<void> {
   const { dev, ino } = await stat(path, { bigint: true })
   claim(claims, `${dev}:${ino}`, path, 'are one directory: give each disk once')
+  machine.filesystems.set(path, filesystemId(machine.id, dev))
 }
 
 function claim(claims: Map<string, string>, what: string, path: string, finding: string): void {
@@ -258,7 +262,8 @@ export async function firstEnds<T>(
  * INCOMPATIBLE_VERSION, or why the last one failed.
  */
 export async function openDisks(world: DisksEnv, config: StorageConfig, drillFaults?: string): Promise<FirstDisks> {
-  const env = { ...world, claims: new Map<string, string>() }
+  const machine = { id: machineId(), filesystems: new Map<string, string>() }
+  const env = { ...world, claims: new Map<string, string>(), machine }
   const paths = config.disks.map((path) => resolvePath(path))
   if (new Set(paths).size !== paths.length) throw new StoreError('USAGE', 'disks: a directory is given twice')
   const threads = ioThreads()
@@ -306,5 +311,5 @@ export async function openDisks(world: DisksEnv, config: StorageConfig, drillFau
   const late = ends.flatMap((end, i) =>
     end === undefined ? [lateOne(env, config, paths[i] ?? '', opening[i] as Promise<DiskEngine>, clusterId)] : [],
   )
-  return { engines, faults, late }
+  return { engines, faults, late, machine }
 }

@@ -65,7 +65,7 @@ export async function runStorageNode(
     await endHung(env, env.clock.monotonicMs(), opened)
     return
   }
-  const { engines, faults, late } = opened
+  const { engines, faults, late, machine } = opened
   let fail: (error: StoreError) => void = () => undefined
   const fatal = new Promise<StoreError>((resolve) => {
     fail = resolve
@@ -76,7 +76,9 @@ export async function runStorageNode(
     const { user, system } = process.cpuUsage()
     return user + system
   }
-  const node = createStorageNode(env, engines, { ...config, faults, late, check, cpuUs }, (error) => fail(error))
+  const node = createStorageNode(env, engines, { ...config, faults, late, machine, check, cpuUs }, (error) =>
+    fail(error),
+  )
   env.metrics.onScrape(() => node.samples())
   let ports: NodePorts
   try {

@@ -18,8 +18,9 @@ export interface HealthAdvice {
 export const healthCodes = {
   NO_QUORUM: {
     meaning:
-      'No meta node leads, most often because fewer than a majority of them run: nothing is decided, so nothing is written and nothing new is read.',
-    check: 'Which meta nodes run? `/livez` on the port + 1000 of each, and the last lines of their logs.',
+      'No leader answered. `no quorum`: meta nodes answered and none of them leads, most often because fewer than a majority run; nothing is written and nothing new is read. `no answer`: the state of the cluster is not known; the meta nodes may be down or slow, or this machine may not reach them.',
+    check:
+      'Are the addresses in `--meta` right? Which meta nodes run? `/livez` on the port + 1000 of each, and the last lines of their logs.',
     act: 'Start those that are missing with the same flags and directories. Never start one with an empty directory. When a majority runs: do they reach each other, and do their disks still write?',
     verify: '`holdfast status` names a leader.',
     undo: 'Nothing to undo.',
@@ -76,6 +77,43 @@ export const healthCodes = {
     act: 'Bring nodes back or add some; where they are full, add disks or remove objects. Lower `--min-copies` or `--min-zones` of the meta nodes only if you want less safety.',
     verify: 'A put works, and the code is gone.',
     undo: 'Floors that were lowered: set them back on each meta node, and restart these one by one.',
+    page: 'placement.md',
+  },
+  NODE_ADDRESS: {
+    meaning:
+      'A storage node runs, but the address that it advertises does not lead to it. Clients and repair use that address, so they cannot write to the node or read from it.',
+    check:
+      '`holdfast doctor` writes to every node from this machine. Compare `--advertise` and `--listen` of the nodes named, and check firewalls and port mappings.',
+    act: 'Restart each of these nodes with an `--advertise` address of its own that clients, storage nodes and meta nodes can reach.',
+    verify: 'The code is gone, and the write test of `holdfast doctor` passes.',
+    undo: 'Nothing to undo: the data on the node is not touched.',
+    page: 'addresses.md',
+  },
+  WRITE_TEST_FAILED: {
+    meaning:
+      '`holdfast doctor` could not write a test chunk to a storage node that is up, or could not read it back. Only `doctor` reports this code.',
+    check: 'Can this machine reach the address named? Run `holdfast doctor` on another machine to compare.',
+    act: 'Open the route or the firewall, or restart the node with an `--advertise` address that clients can reach. For a disk error, read the log of that node.',
+    verify: 'The write test of `holdfast doctor` passes.',
+    undo: 'Nothing to undo.',
+    page: 'addresses.md',
+  },
+  FILESYSTEM_SHARED: {
+    meaning:
+      'Several disks are directories of one filesystem. Its space counts once, and its failure destroys every copy on it. This is a notice: it does not change the verdict, and it is expected with `holdfast up`.',
+    check: '`holdfast node show ID` names the filesystem of each disk. Is a mount missing?',
+    act: 'For data that matters, add disks on filesystems of their own, then drain and remove the nodes that share one.',
+    verify: 'The notice is gone.',
+    undo: '`holdfast node activate ID` ends a drain.',
+    page: 'shared-filesystems.md',
+  },
+  REPLICAS_UNMET: {
+    meaning:
+      'Data was stored with more replicas than the cluster has storage nodes. A node holds at most one copy of a chunk, so repair cannot make the rest.',
+    check: '`holdfast fsck` names the objects. `holdfast node ls` lists the nodes.',
+    act: 'Add storage nodes, or put the objects again with a lower `--replicas`.',
+    verify: 'The code is gone.',
+    undo: 'Nothing to undo.',
     page: 'placement.md',
   },
   NODE_DOWN: {
@@ -235,7 +273,7 @@ export type HealthCodeName = keyof typeof healthCodes
 /** One finding, as `status` tells it. */
 export interface HealthFinding {
   readonly code: HealthCodeName
-  readonly severity: 'warning' | 'critical'
+  readonly severity: 'notice' | 'warning' | 'critical'
   readonly summary: string
 }
 

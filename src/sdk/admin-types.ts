@@ -13,8 +13,16 @@ export interface StatusDisk {
   readonly state: DiskState
   /** Why it is in this state, one line; empty when it is ok. */
   readonly reason: string
+  /** Size of its whole filesystem. */
   readonly capacityBytes: number
+  /** In use on its whole filesystem, by any program. */
   readonly usedBytes: number
+  /** Bytes of the replicas on this disk. 0 from an older leader. */
+  readonly storedBytes: number
+  /** Opaque id of its filesystem; empty when it is not known. Count the space of disks with the same id once. */
+  readonly filesystem: string
+  /** Number of other disks on its filesystem. */
+  readonly sharedWith: number
   /** Bytes that new chunks may still take. */
   readonly freeForNewBytes: number
   /** Nine in ten fdatasyncs of the last 20 seconds took at most so long; 0 when that is not known. */
@@ -39,6 +47,8 @@ export interface StatusNode {
   readonly faults: readonly { readonly path: string; readonly reason: string }[]
   /** What speaks against it though it may be up: its health command, or that it comes and goes. Empty when nothing does. */
   readonly reason: string
+  /** What the leader found wrong with the addresses that it advertises. Empty when it found nothing. */
+  readonly addressProblem: string
 }
 
 export interface StatusMeta {
@@ -60,6 +70,8 @@ export interface MetaSurvey {
   readonly meta: readonly StatusMeta[]
   /** The state of the cluster, when one of them leads. */
   readonly status?: ClusterStatus
+  /** The address of the leader that a follower named, when no leader answered. */
+  readonly namedLeader?: string
 }
 
 /** The state of the cluster, verdict first. */
@@ -105,6 +117,8 @@ export interface ClusterStatus {
   /** One line for people. */
   readonly summary: string
   readonly codes: readonly { readonly code: string; readonly severity: string; readonly summary: string }[]
+  /** Findings that do not affect the verdict. */
+  readonly notices: ClusterStatus['codes']
   /** Nodes that may fail now, any of them, without loss of data. */
   readonly canLose: number
   readonly clusterId: string
@@ -410,11 +424,26 @@ export interface RepairAdmin {
   ): Promise<RepairDetails>
 }
 
+/** The result of `admin.testWrites` for one disk. */
+export interface DiskWriteTest {
+  readonly node: string
+  readonly disk: number
+  /** The address that was used last. */
+  readonly address: string
+  /** Null when the test chunk was written and read back intact. */
+  readonly error: string | null
+}
+
 export interface Admin {
   /** Asks the leader. NO_QUORUM or UNAVAILABLE when there is none. */
   status(options?: CallLimits): Promise<ClusterStatus>
   /** Asks every meta node by itself, within 1.5 s when no limit is given: answers without a leader, too. */
   survey(options?: CallLimits): Promise<MetaSurvey>
+  /**
+   * Writes a small chunk to every writable disk of the nodes that are up, and reads it back, over the connections that `put` and `get`
+   * use. The chunks are never committed, and the cluster deletes them. Takes 10 s at most when no limit is given.
+   */
+  testWrites(options?: CallLimits): Promise<readonly DiskWriteTest[]>
   readonly meta: MetaAdmin
   readonly quotas: QuotaAdmin
   readonly version: VersionAdmin

@@ -75,7 +75,7 @@ function explained(meta: MetaCaller): MetaCaller {
 }
 
 /** The admin calls of a Store. `addresses`: the meta nodes that were named. */
-export function createAdmin(env: Env, caller: MetaCaller, addresses: readonly string[]): Admin {
+export function createAdmin(env: Env, caller: MetaCaller, addresses: readonly string[]): Omit<Admin, 'testWrites'> {
   const meta = explained(caller)
   const { clock } = env
   return {

@@ -33,6 +33,8 @@ export interface Target {
   readonly addresses: readonly string[]
   readonly zone: string
   readonly health: string
+  /** What the leader found wrong with the node's addresses. */
+  readonly addressProblem?: string
 }
 
 export interface PutFields {
@@ -394,20 +396,21 @@ export class ChunkStreams {
     )
   }
 
-  #address(target: Target): string {
+  /** The address of the node that is in use; empty when it has none. */
+  addressOf(target: Target): string {
     const { addresses } = target
     const at = (this.#choice.get(target.node) ?? 0) % Math.max(1, addresses.length)
     const address = addresses.length < 2 ? addresses[0] : preferHosts(addresses, this.#hosts)[at]
-    if (address === undefined) {
-      throw new StoreError('UNAVAILABLE', `storage node ${target.node} has no address: wait until it registers again`)
-    }
-    return address
+    return address ?? ''
   }
 
   /** The stream to the address of the node that is in use. */
   linkOf(target: Target): NodeLink {
     if (this.#closed) throw new StoreError('CANCELLED', 'the connection was closed by the caller')
-    const address = this.#address(target)
+    const address = this.addressOf(target)
+    if (address === '') {
+      throw new StoreError('UNAVAILABLE', `storage node ${target.node} has no address: wait until it registers again`)
+    }
     const known = this.#links.get(address)
     if (known !== undefined && !known.closed) return known
     const link = new NodeLink(this.#env, address, this.#idle)
@@ -417,7 +420,7 @@ export class ChunkStreams {
 
   /** The address of `link` was never reached: the node's next one is used, unless another call moved on already. */
   unreachable(target: Target, link: NodeLink): void {
-    if (this.#address(target) !== link.address) return
+    if (this.addressOf(target) !== link.address) return
     this.#choice.set(target.node, (this.#choice.get(target.node) ?? 0) + 1)
   }
 

@@ -83,6 +83,11 @@ export function neededAcks(concern: WriteConcern, copies: number): number {
   return concern === 'quorum' ? majority(copies) : 1
 }
 
+/** True when another node answered the put, or when it failed at an address that the leader also finds wrong. */
+function isMisaddressed({ addressProblem = '' }: Target, { code }: StoreError): boolean {
+  return code === 'NOT_FOUND' || (addressProblem !== '' && code !== 'NO_SPACE' && code !== 'OVERLOADED')
+}
+
 export class ChunkWrite implements LateWrite {
   readonly length: number
   /** Acknowledgements that the concern needs. */
@@ -98,6 +103,9 @@ export class ChunkWrite implements LateWrite {
   /** By disk; given up stragglers stay. */
   readonly #open = new Map<number, Copy>()
   readonly #failed = new Set<number>()
+  /** Disks that failed for a reason that may pass. A wrong address does not pass, so nobody waits for it. */
+  readonly #mayRecover = new Set<number>()
+  readonly #misaddressed = new Set<number>()
   /** Nodes that were told of no writer lease with the id. */
   #unleased = 0
   #firstFailureMs: number | undefined
@@ -268,9 +276,14 @@ export class ChunkWrite implements LateWrite {
       return
     }
     this.#failed.add(target.disk)
+    if (isMisaddressed(target, error)) {
+      this.#misaddressed.add(target.disk)
+      this.#mayRecover.delete(target.disk)
+    } else this.#mayRecover.add(target.disk)
     const { code, message } = error
     // After the answer the caller may use its memory again: then the disk refuses what is no more the chunk.
     if (code !== 'CORRUPT' || !this.#isNamed) writes.avoid(target.disk)
+    this.fields.trace.noteFailure?.(`${target.node} at ${this.#deps.streams.addressOf(target)}: ${message}`)
     env.log.debug('chunk target failed', { node: target.node, disk: target.disk, code, reason: message })
     if (!this.#isNamed) this.#replace(target, error)
     this.#look()
@@ -367,7 +380,7 @@ export class ChunkWrite implements LateWrite {
       const have = [...this.#acks.map((ack) => ack.target.disk), ...this.#open.keys()].sort((a, b) => a - b)
       // After a first round without success, a disk that failed once is better than none; then also this one, whose node may have restarted.
       const exclude = round === 1 ? [...this.#failed] : round === 2 ? [target.disk] : []
-      const { target: other, away } = await placements.replacement(have, exclude, signal)
+      const { target: other, away } = await placements.replacement(have, [...exclude, ...this.#misaddressed], signal)
       if (this.#over) return
       if (other !== undefined) {
         // Another search for this chunk may have been given the same disk meanwhile: then ask again.
@@ -378,7 +391,8 @@ export class ChunkWrite implements LateWrite {
       // One that is late is better than none, and so are the others while they may do.
       if (reason === undefined || this.#isMet || this.suffices([...this.#acks, ...this.#open.values()])) return
       const patienceMs = concern === 'all' && away < this.#lacking ? Math.min(allPatienceMs, retryMs) : retryMs
-      if (env.clock.monotonicMs() - sinceMs >= patienceMs) throw this.#noPlacement(target, reason)
+      const isHopeless = away === 0 && this.#mayRecover.size === 0 && this.#open.size === 0
+      if (isHopeless || env.clock.monotonicMs() - sinceMs >= patienceMs) throw this.#noPlacement(target, reason)
       await sleep(env.clock, 100 + env.entropy.unit() * 200 * round, signal)
       if (round >= 2) this.#failed.clear()
     }
@@ -386,6 +400,12 @@ export class ChunkWrite implements LateWrite {
 
   #noPlacement(failed: Target, reason: StoreError): StoreError {
     const { concern, copies } = this.#options
+    const address = this.#deps.streams.addressOf(failed)
+    if (isMisaddressed(failed, reason)) {
+      const problem = failed.addressProblem || `the node that answers at ${address} has no disk ${failed.disk}`
+      const message = `store a chunk: ${failed.node} cannot be reached at ${address} (${problem}): correct its --advertise`
+      return new StoreError('NO_PLACEMENT', message, { cause: reason })
+    }
     if (this.#acks.length >= this.needed && reason.code !== 'NO_SPACE' && reason.code !== 'OVERLOADED') {
       return new StoreError('NO_PLACEMENT', `${fewZones} (${failed.node}: ${reason.message})`, { cause: reason })
     }
@@ -405,7 +425,7 @@ export class ChunkWrite implements LateWrite {
     const advice = reason.details.isLocal === true ? '' : `: ${fewer} or bring nodes back`
     return new StoreError(
       'NO_PLACEMENT',
-      `${stored}is left to replace ${failed.node} (${reason.code}: ${reason.message})${advice}`,
+      `${stored}is left to replace ${failed.node} (${reason.code} at ${address}: ${reason.message})${advice}`,
       { cause: reason },
     )
   }

@@ -34,6 +34,7 @@ import { Scope, sleep, within } from './scope.ts'
 import { Traces } from './trace.ts'
 import type { Buckets, Store } from './types.ts'
 import { stragglerMs, WritePace } from './write-pace.ts'
+import { testWrites } from './write-test.ts'
 
 const MiB = 1024 * 1024
 /**
@@ -135,7 +136,7 @@ export function createClient(env: Env, options: ClientOptions): Store {
       within(env.clock, limited, 'read the content', (signal) => contentTag(upload, body, signal)),
     buckets: createBuckets(env, deps.traces, meta),
     chunks: createChunks(deps),
-    admin: createAdmin(env, meta, options.meta),
+    admin: { ...createAdmin(env, meta, options.meta), testWrites: (limited = {}) => testWrites(deps, limited) },
     close: () => {
       closing ??= closeAll()
       return closing

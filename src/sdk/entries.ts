@@ -92,6 +92,7 @@ function nodeOf(node: holdfast.v1.NodeStatus): ClusterStatus['nodes'][number] {
       reason: disk.reason,
       capacityBytes: disk.capacityBytes,
       usedBytes: disk.usedBytes,
+      ...pick(disk, 'storedBytes', 'filesystem', 'sharedWith'),
       freeForNewBytes: disk.freeForNewBytes,
       syncMs: disk.syncUs / 1000,
       readMs: disk.readUs / 1000,
@@ -101,6 +102,7 @@ function nodeOf(node: holdfast.v1.NodeStatus): ClusterStatus['nodes'][number] {
     })),
     faults: node.faults.map(({ path, reason }) => ({ path, reason })),
     reason: node.reason,
+    addressProblem: node.addressProblem,
   }
 }
 
@@ -240,6 +242,7 @@ export function statusOf(reply: holdfast.v1.StatusReply): ClusterStatus {
   return {
     ...pick(reply, 'verdict', 'summary'),
     codes: reply.codes.map((code) => pick(code, 'code', 'severity', 'summary')),
+    notices: reply.notices.map((code) => pick(code, 'code', 'severity', 'summary')),
     ...pick(reply, 'canLose', 'clusterId', 'clusterVersion', 'objects', 'bytes'),
     meta: membersOf(reply.meta),
     nodes: reply.nodes.map(nodeOf),

@@ -101,6 +101,8 @@ export class MetaClient implements MetaCaller {
   #at = 0
   #link: Link | undefined
   #everAnswered = false
+  /** When a meta node last answered that it does not lead. */
+  #refusedMs = Number.NEGATIVE_INFINITY
   #closed = false
   /** The node that fell silent last, and until when it is left alone. */
   #silent = { address: '', untilMs: 0 }
@@ -186,6 +188,7 @@ export class MetaClient implements MetaCaller {
     } catch (error) {
       const failure = asStoreError(error, kind)
       if (link.answered) this.#everAnswered = true
+      if (failure.code === 'NOT_LEADER' || failure.code === 'NO_QUORUM') this.#refusedMs = this.#running.monotonicMs()
       return { ok: false, error: failure }
     }
   }
@@ -263,6 +266,10 @@ export class MetaClient implements MetaCaller {
     }
     if (error.code === 'NOT_LEADER' || error.code === 'NO_QUORUM' || error.code === 'UNAVAILABLE') {
       const seconds = Math.max(1, Math.round(spentMs / 1000))
+      if (error.code === 'UNAVAILABLE' && this.#running.monotonicMs() - this.#refusedMs > spentMs) {
+        const message = `${kind}: no meta node answered within ${seconds} s (asked ${asked}; last: ${shortReason(error)}): check that they run and can be reached`
+        return new StoreError('NO_QUORUM', message, { cause: error, outcome })
+      }
       return new StoreError(
         'NO_QUORUM',
         `${kind}: no meta node leads (asked ${asked} for ${seconds} s; last: ${shortReason(error)}): a majority of the meta nodes must be up`,

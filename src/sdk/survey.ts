@@ -21,6 +21,7 @@ const surveyMs = 1_500
 interface Answer {
   readonly meta: StatusMeta
   readonly status?: ClusterStatus
+  readonly namedLeader?: string | undefined
 }
 
 async function ask(env: Env, address: string, signal: AbortSignal): Promise<Answer> {
@@ -33,8 +34,9 @@ async function ask(env: Env, address: string, signal: AbortSignal): Promise<Answ
     if (status === null || status === undefined) return { meta: { ...meta, reachable: true } }
     return { meta: { ...meta, role: 'leader', reachable: true }, status: statusOf(status) }
   } catch (error) {
-    const { code } = asStoreError(error, 'survey')
-    return { meta: { ...meta, reachable: link.answered || code === 'NOT_LEADER' || code === 'NO_QUORUM' } }
+    const { code, details } = asStoreError(error, 'survey')
+    const reachable = link.answered || code === 'NOT_LEADER' || code === 'NO_QUORUM'
+    return { meta: { ...meta, reachable }, namedLeader: details.leader?.[0] }
   } finally {
     link.destroy()
   }
@@ -47,7 +49,10 @@ export async function survey(env: Env, addresses: readonly string[], callLimits:
   try {
     const answers = await Promise.all([...new Set(addresses)].map((address) => ask(env, address, scope.signal)))
     const status = answers.find((answer) => answer.status !== undefined)?.status
-    return { meta: answers.map((answer) => answer.meta), ...(status === undefined ? {} : { status }) }
+    const meta = answers.map((answer) => answer.meta)
+    if (status !== undefined) return { meta, status }
+    const namedLeader = answers.find((answer) => answer.namedLeader !== undefined)?.namedLeader
+    return namedLeader === undefined ? { meta } : { meta, namedLeader }
   } finally {
     scope.close()
   }

@@ -20,6 +20,8 @@ export interface Trace {
   readonly number: number
   /** Of its span; empty when nobody records it. */
   readonly context: Uint8Array
+  /** Notes a failure that is retried. If the operation times out, its error names the last one. */
+  noteFailure?(text: string): void
 }
 
 /** Of requests that are part of no operation. */
@@ -66,6 +68,7 @@ export class OperationTrace implements Trace {
   readonly context: Uint8Array
   /** The operation and what it is about, for messages. */
   readonly doing: string
+  #lastFailure: string | undefined
 
   constructor(log: Log, number: number, doing: string, span: Span | undefined) {
     this.#log = log
@@ -81,6 +84,10 @@ export class OperationTrace implements Trace {
     return new OperationTrace(this.#log, this.number, this.doing, this.#span?.child(`holdfast ${name}`))
   }
 
+  noteFailure(text: string): void {
+    this.#lastFailure = text
+  }
+
   /** It is done. Without effect after `failed`. */
   over(): void {
     this.#span?.end()
@@ -90,8 +97,10 @@ export class OperationTrace implements Trace {
   failed(cause: unknown): StoreError {
     const error = asStoreError(cause, this.doing)
     this.#span?.end(error)
-    const { code, message, details, outcome } = error
+    const { code, details, outcome } = error
     if (details.trace !== undefined) return error
+    const last = code === 'TIMEOUT' && this.#lastFailure !== undefined ? ` (last failure: ${this.#lastFailure})` : ''
+    const message = error.message + last
     const trace = formatTrace(this.number)
     this.#log.info('operation failed', { trace, doing: this.doing, code, outcome, reason: message })
     return new StoreError(code, message, { cause: error.cause, details: { ...details, trace }, outcome })

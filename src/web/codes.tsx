@@ -5,9 +5,11 @@
 import type { VNode } from 'preact'
 import type { LiveState } from '../faces/console/protocol.ts'
 import { type HealthAdvice, healthCodes } from '../model/health-codes.ts'
-import { Sign } from './words.tsx'
+import { Sign, type Tone } from './words.tsx'
 
 type Codes = NonNullable<LiveState['status']>['codes']
+
+const tones: Readonly<Record<string, Tone>> = { critical: 'bad', notice: 'none' }
 
 const parts = [
   ['meaning', 'It means'],
@@ -43,7 +45,7 @@ export function CodeList({ codes }: { readonly codes: Codes }): VNode {
         const advice = known[code]
         const line = (
           <>
-            <Sign tone={severity === 'critical' ? 'bad' : 'warn'} /> <code>{code}</code> <span>{summary}</span>
+            <Sign tone={tones[severity] ?? 'warn'} /> <code>{code}</code> <span>{summary}</span>
           </>
         )
         return (

@@ -27,7 +27,11 @@ function View({ route, live }: { readonly route: Route; readonly live: Live }): 
     return id === undefined ? <Incidents state={live.state} /> : <IncidentView id={id} state={live.state} />
   }
   if (view === 'drills') return <Drills />
-  return view === 'objects' || view === 'object' ? <Objects route={route} /> : <Overview live={live} />
+  return view === 'objects' || view === 'object' ? (
+    <Objects route={route} state={live.state} />
+  ) : (
+    <Overview live={live} />
+  )
 }
 
 function Page(): VNode {

@@ -19,8 +19,9 @@ const nodesMax = 60
 const zoneNodesMin = 4
 const fullShare = 0.85
 
-function toneOf({ health, mode, reason, disks, faults }: Node): Tone {
+function toneOf({ health, mode, reason, addressProblem, disks, faults }: Node): Tone {
   if (health === 'down') return mode === 'maintenance' ? 'busy' : 'bad'
+  if (addressProblem !== '') return 'bad'
   if (health === 'suspected' || reason !== '' || faults.length > 0) return 'warn'
   if (disks.some(({ state }) => state !== 'ok')) return 'warn'
   return mode === 'active' && disks.every(({ reconciled }) => reconciled) ? 'good' : 'busy'
@@ -30,7 +31,9 @@ function DiskLine({ disk, up }: { readonly disk: Disk; readonly up: boolean }): 
   const { id, number, state, reason, capacityBytes, usedBytes, freeForNewBytes, heard, reconciled } = disk
   const known = heard && capacityBytes > 0
   const share = !known ? 0 : Math.min(1, usedBytes / capacityBytes)
-  const text = known ? `${showShare(share)} of ${showBytes(capacityBytes)}` : 'use not known'
+  const text = known
+    ? `${showShare(share)} of ${showBytes(capacityBytes)}${disk.sharedWith > 0 ? ', shared' : ''}`
+    : 'use not known'
   const isFull = known && (share > fullShare || freeForNewBytes === 0)
   const note =
     state === 'ok'
@@ -71,6 +74,7 @@ function StorageNode({ node }: { readonly node: Node }): VNode {
         <span class="address">{address}</span>
       </p>
       {reason !== '' && <p class="why">{reason}</p>}
+      {node.addressProblem !== '' && <p class="why">{node.addressProblem}</p>}
       <ul>
         {disks.map((disk) => (
           <DiskLine key={disk.number} disk={disk} up={health !== 'down'} />
@@ -134,11 +138,11 @@ export function MetaNodes({ meta }: { readonly meta: readonly Meta[] }): VNode {
   )
 }
 
-export function ClusterMap({ status }: { readonly status: Status }): VNode {
+export function ClusterMap({ status, space }: { readonly status: Status; readonly space: string }): VNode {
   const zones = Map.groupBy(status.nodes, ({ zone }) => zone)
   const names = [...zones.keys()].sort()
   const most = Math.max(zoneNodesMin, Math.floor(nodesMax / names.length))
-  const note = `${plural(status.meta.length, 'meta node')}, ${plural(status.nodes.length, 'storage node')}, ${plural(names.length, 'zone')}`
+  const note = `${plural(status.meta.length, 'meta node')}, ${plural(status.nodes.length, 'storage node')}, ${plural(names.length, 'zone')}; space: ${space}`
   return (
     <Panel title="Nodes and disks" note={note} wide>
       <MetaNodes meta={status.meta} />

@@ -5,7 +5,7 @@
 import type { VNode } from 'preact'
 import { useState } from 'preact/hooks'
 import { plural, showBytes, showName, showTime } from '../faces/cli/format.ts'
-import type { BucketsPage, ObjectPage, ObjectsPage } from '../faces/console/protocol.ts'
+import type { BucketsPage, LiveState, ObjectPage, ObjectsPage } from '../faces/console/protocol.ts'
 import type { ChunkExplained, ListEntry } from '../sdk/types.ts'
 import { useAsked } from './ask.ts'
 import { linkTo } from './route.ts'
@@ -128,6 +128,7 @@ function Listing({ bucket, prefix }: { readonly bucket: string; readonly prefix:
 
 function replicaTone(state: string): Tone {
   if (state === 'current') return 'good'
+  if (state === 'replaced') return 'none'
   return state === 'copying' || state === 'deleting' ? 'busy' : 'bad'
 }
 
@@ -140,7 +141,7 @@ function Why({ id }: { readonly id: string }): VNode {
 
 function Chunk({ chunk, number }: { readonly chunk: ObjectPage['chunks'][number]; readonly number: number }): VNode {
   const [asked, setAsked] = useState(false)
-  const { id, size, root, replicas } = chunk
+  const { id, size, root, replicas, repaired } = chunk
   return (
     <li class="chunk">
       <p>
@@ -153,20 +154,33 @@ function Chunk({ chunk, number }: { readonly chunk: ObjectPage['chunks'][number]
         </button>
       </p>
       <ul>
-        {replicas.map(({ node, disk, state }) => (
-          <li key={disk}>
-            <Sign tone={replicaTone(state)} /> <strong>{node}</strong> disk {disk} <span>{state}</span>
-          </li>
-        ))}
+        {replicas.map(({ node, disk, state }) => {
+          const shown = repaired && (state === 'lost' || state === 'corrupt') ? 'replaced' : state
+          return (
+            <li key={disk}>
+              <Sign tone={replicaTone(shown)} /> <strong>{node}</strong> disk {disk} <span>{shown}</span>
+            </li>
+          )
+        })}
       </ul>
       {asked && <Why id={id} />}
     </li>
   )
 }
 
-function ObjectView({ bucket, name }: { readonly bucket: string; readonly name: string }): VNode {
+interface ObjectViewProps {
+  readonly bucket: string
+  readonly name: string
+  /** The object is looked up again when this changes. */
+  readonly version: string
+}
+
+function ObjectView({ bucket, name, version }: ObjectViewProps): VNode {
   const [from, setFrom] = useState(0)
-  const { value, error } = useAsked<ObjectPage>(query('/api/object', { bucket, key: name, from: String(from) }))
+  const { value, error } = useAsked<ObjectPage>(
+    query('/api/object', { bucket, key: name, from: String(from) }),
+    version,
+  )
   return (
     <>
       <h1 tabIndex={-1}>{showName(name)}</h1>
@@ -224,9 +238,21 @@ function ObjectDetails({ page, turn }: { readonly page: ObjectPage; readonly tur
   )
 }
 
-export function Objects({ route }: { readonly route: readonly string[] }): VNode {
+interface ObjectsProps {
+  readonly route: readonly string[]
+  readonly state: LiveState | undefined
+}
+
+/** Changes when replicas are lost or repaired. */
+function repairVersion(state: LiveState | undefined): string {
+  const { chunks, repair, nodes = [] } = state?.status ?? {}
+  return `${chunks?.degraded} ${repair?.repaired} ${nodes.filter(({ health }) => health === 'down').length}`
+}
+
+export function Objects({ route, state }: ObjectsProps): VNode {
   const [view, bucket = '', at = ''] = route
   if (bucket === '') return <Buckets />
-  if (view === 'object') return <ObjectView key={`${bucket}/${at}`} bucket={bucket} name={at} />
+  if (view === 'object')
+    return <ObjectView key={`${bucket}/${at}`} bucket={bucket} name={at} version={repairVersion(state)} />
   return <Listing key={`${bucket}/${at}`} bucket={bucket} prefix={at} />
 }

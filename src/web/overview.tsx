@@ -89,7 +89,7 @@ function Verdict({ state }: { readonly state: LiveState }): VNode {
   const [tone, word] = verdictOf(state)
   const isLive = contact === 'live'
   const silentMs = nowMs - (statusMs || sinceMs)
-  const codes = isLive ? (status?.codes ?? []) : []
+  const codes = isLive && status !== null ? [...status.codes, ...status.notices] : []
   return (
     <section class={`verdict ${tone}`} aria-label="Verdict">
       <div class="word">
@@ -263,7 +263,7 @@ export function Overview({ live }: { readonly live: Live }): VNode {
           <Redundancy chunks={status.chunks} />
           <Repair repair={status.repair} />
           <Charts points={points} marks={marks} />
-          <ClusterMap status={status} />
+          <ClusterMap status={status} space={state.space} />
           {status.incidents.length > 0 && (
             <Panel title="Incidents" note={<a href={linkTo('incidents')}>all of them</a>} wide>
               <IncidentTable incidents={status.incidents} nowMs={nowMs} />

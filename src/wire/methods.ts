@@ -213,6 +213,7 @@ export const storageMethods = {
   } satisfies typeof chunks,
   putChunk: method(`${storage}PutChunk`, 'unary', v1.PutChunkRequest, v1.PutDone),
   getChunk: method(`${storage}GetChunk`, 'unary', v1.Get, v1.GetChunkReply),
+  identify: method(`${storage}Identify`, 'unary', v1.IdentifyRequest, v1.IdentifyReply),
 }
 
 export const nodeMethods = {

@@ -6,6 +6,7 @@
  * copy; a zone gets its next copy only when every zone that still has an eligible node has as many, so copies stand in
  * min(copies, zones) zones; fewer disks than wanted only when there are no more eligible nodes.
  * With a scatter width, all copies of a chunk stay in one group of nodes (copysets.ts) as far as these take any.
+ * A disk that shares its filesystem with another copy is exchanged for an independent one, unless that costs a zone.
  * Cost: O(copies x log nodes) per choice, whatever the number of nodes. Randomness is an argument.
  */
 
@@ -20,6 +21,8 @@ export interface DiskWeight {
   readonly zone: ZoneId
   /** Relative chance to be chosen; 0: takes no new copies. */
   readonly weight: number
+  /** Disks with the same id fail together. Empty or absent: the disk counts as independent. */
+  readonly filesystem?: string
 }
 
 export interface Choice {
@@ -54,6 +57,8 @@ export class PlacementTable {
   readonly #zoneTree = new WeightedTree()
   readonly #nodes = new Map<NodeId, NodeEntry>()
   readonly #nodeOfDisk = new Map<DiskNumber, NodeEntry>()
+  readonly #filesystemOf = new Map<DiskNumber, string>()
+  readonly #disksOn = new Map<string, Set<DiskNumber>>()
   readonly #scatterWidth: number
   /** Made when it is asked for; forgotten when a node comes, goes or moves. */
   #copysets: ReadonlyMap<NodeId, readonly (readonly NodeId[])[]> | undefined
@@ -79,6 +84,7 @@ export class PlacementTable {
     }
     node.disks.set(entry.disk, entry.weight)
     this.#nodeOfDisk.set(entry.disk, node)
+    this.#setFilesystem(entry.disk, entry.filesystem ?? '')
     this.#weigh(node, sumOf(node.disks))
   }
 
@@ -86,6 +92,7 @@ export class PlacementTable {
     const node = this.#nodeOfDisk.get(disk)
     if (node === undefined) return
     this.#nodeOfDisk.delete(disk)
+    this.#setFilesystem(disk, '')
     node.disks.delete(disk)
     this.#weigh(node, sumOf(node.disks))
     if (node.disks.size > 0) return
@@ -98,6 +105,17 @@ export class PlacementTable {
     return this.#zones.filter(({ tree }) => tree.total > 0).length
   }
 
+  #setFilesystem(disk: DiskNumber, filesystem: string): void {
+    const before = this.#filesystemOf.get(disk) ?? ''
+    if (before === filesystem) return
+    this.#filesystemOf.delete(disk)
+    this.#disksOn.get(before)?.delete(disk)
+    if (this.#disksOn.get(before)?.size === 0) this.#disksOn.delete(before)
+    if (filesystem === '') return
+    this.#filesystemOf.set(disk, filesystem)
+    this.#disksOn.set(filesystem, (this.#disksOn.get(filesystem) ?? new Set<DiskNumber>()).add(disk))
+  }
+
   /** Zone of a known disk. */
   zoneOf(disk: DiskNumber): ZoneId | undefined {
     return this.#nodeOfDisk.get(disk)?.zone.id
@@ -105,6 +123,32 @@ export class PlacementTable {
 
   /** Disk numbers in the order they were drawn. `unit` gives numbers in [0, 1). */
   choose(choice: Choice, unit: () => number): DiskNumber[] {
+    const chosen = this.#draw(choice, unit)
+    for (const [at, disk] of chosen.entries()) {
+      const sharers = this.#disksOn.get(this.#filesystemOf.get(disk) ?? '')
+      if (sharers === undefined || sharers.size === 1 || sharers.size === this.#nodeOfDisk.size) continue
+      const others = [...choice.have, ...chosen.filter((other) => other !== disk)]
+      if (!others.some((other) => sharers.has(other))) continue
+      chosen[at] = this.#independentOf(others, disk, choice.exclude, unit) ?? disk
+    }
+    return chosen
+  }
+
+  /** A disk to use instead of `disk`: on none of the filesystems of `others`, and in a zone that has no more of them. */
+  #independentOf(
+    others: readonly DiskNumber[],
+    disk: DiskNumber,
+    exclude: readonly DiskNumber[],
+    unit: () => number,
+  ): DiskNumber | undefined {
+    const shared = others.flatMap((other) => [...(this.#disksOn.get(this.#filesystemOf.get(other) ?? '') ?? [])])
+    const [found] = this.#draw({ copies: 1, exclude: [...exclude, ...shared], have: others }, unit)
+    const inZoneOf = (one: DiskNumber): number =>
+      others.filter((other) => this.zoneOf(other) === this.zoneOf(one)).length
+    return found !== undefined && inZoneOf(found) <= inZoneOf(disk) ? found : undefined
+  }
+
+  #draw(choice: Choice, unit: () => number): DiskNumber[] {
     if (this.#scatterWidth === 0) return this.#chooseFreely(choice, unit)
     const { copies, exclude } = choice
     const first = choice.have.length > 0 ? [] : this.#chooseFreely({ ...choice, copies: Math.min(1, copies) }, unit)

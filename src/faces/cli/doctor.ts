@@ -1,14 +1,13 @@
 /**
  * `doctor`: a guided diagnosis for somebody who has never seen a cluster that is ill: scope, logs, impact, advice.
  *
- * It reads and changes nothing. What to do about each finding is the table of src/model/health-codes.ts.
+ * It writes only test chunks, which the cluster deletes again. What to do about each finding is the table of src/model/health-codes.ts.
  */
 
 import type { Command } from 'commander'
 import { errorTable } from '../../model/errors.ts'
 import { adviceOf, type HealthAdvice } from '../../model/health-codes.ts'
-import { copiesDefault, limits } from '../../model/limits.ts'
-import type { ClusterStatus, StatusNode } from '../../sdk/admin-types.ts'
+import type { ClusterStatus, DiskWriteTest } from '../../sdk/admin-types.ts'
 import {
   type CommonOptions,
   ExitWith,
@@ -18,9 +17,10 @@ import {
   type Surroundings,
   withCommon,
 } from './context.ts'
+import { testWriting, type WriteReport } from './doctor-writes.ts'
 import { plural, showName, showTime } from './format.ts'
 import { showEta } from './repair.ts'
-import { noQuorum, screenMs, showSpare, statusWithin } from './status.ts'
+import { isLeaderless, screenMs, showSpare, statusWithin } from './status.ts'
 
 interface Finding {
   readonly code: string
@@ -37,14 +37,12 @@ interface Diagnosis {
   readonly impact: readonly string[]
   /** The most urgent first. */
   readonly advice: readonly Finding[]
+  /** Findings that need no action. */
+  readonly notices: readonly Finding[]
+  readonly writeTest: readonly DiskWriteTest[]
 }
 
 const readMs = 3000
-
-function takesNew({ health, mode, disks }: StatusNode): boolean {
-  const hasRoom = disks.some((disk) => disk.state === 'ok' && disk.freeForNewBytes >= limits.chunkBytesMax)
-  return health === 'up' && mode === 'active' && hasRoom
-}
 
 function scopeOf(status: ClusterStatus): string[] {
   const { meta } = status
@@ -52,10 +50,11 @@ function scopeOf(status: ClusterStatus): string[] {
   const nodes = status.nodes.filter(({ mode }) => mode !== 'decommissioned')
   const silent = meta.filter(({ reachable }) => !reachable).map(({ id }) => id)
   const leader = meta.find(({ role }) => role === 'leader')
+  if (silent.length === meta.length && isLeaderless(status)) return [`${status.summary} (asked ${silent.join(', ')})`]
   const leads = leader === undefined ? 'none leads' : `${leader.id} leads`
   const missing = silent.length === 0 ? '' : `; no answer from ${silent.join(', ')}`
   const scope = [`meta nodes: ${meta.length - silent.length} of ${meta.length} answer, ${leads}${missing}`]
-  if (status.verdict === noQuorum) return [...scope, 'storage nodes: not known until a meta node leads']
+  if (isLeaderless(status)) return [...scope, 'storage nodes: not known until a leader answers']
   const away = nodes.filter(({ health }) => health !== 'up')
   const named = away.map(({ id, zone, health }) => `${id} in zone ${zone} is ${health}`).join(', ')
   scope.push(`storage nodes: ${nodes.length - away.length} of ${nodes.length} up${named === '' ? '' : `; ${named}`}`)
@@ -75,17 +74,10 @@ function scopeOf(status: ClusterStatus): string[] {
   return scope
 }
 
-function writingOf({ codes, nodes }: ClusterStatus): string {
-  const refused = codes.find(({ code }) => code === 'PUTS_REFUSED')
-  if (refused !== undefined) return refused.summary
-  const open = nodes.filter(takesNew).length
-  if (open >= copiesDefault) return `writing works: ${open} nodes take new chunks`
-  return `writing works with fewer than ${copiesDefault} copies: ${plural(open, 'node')} can take new chunks; "--write all" is refused`
-}
-
 /** What clients notice; the read is a real one. */
-async function impactOf(run: Run, status: ClusterStatus): Promise<string[]> {
-  if (status.verdict === noQuorum) {
+async function impactOf(run: Run, status: ClusterStatus, writes: WriteReport): Promise<string[]> {
+  if (status.verdict === 'no answer') return ['this machine can neither write nor read; other clients may be served']
+  if (isLeaderless(status)) {
     return [
       'nothing can be written, and nothing new can be read; reads that are under way go on',
       'no data is lost by this',
@@ -94,10 +86,10 @@ async function impactOf(run: Run, status: ClusterStatus): Promise<string[]> {
   const { chunks, repair } = status
   const startedMs = performance.now()
   const reading = await run.store.buckets.list({ ...run.limits, timeoutMs: readMs }).then(
-    () => `reading works: the metadata answered in ${Math.round(performance.now() - startedMs)} ms`,
+    () => `the metadata answered a read in ${Math.round(performance.now() - startedMs)} ms`,
     (error: unknown) => `reading the metadata failed: ${error instanceof Error ? error.message : String(error)}`,
   )
-  const impact = [reading, writingOf(status)]
+  const impact = [reading, ...writes.impact]
   if (chunks.lost > 0)
     impact.push(`${plural(chunks.lost, 'chunk')} cannot be read now: "holdfast fsck" names the objects`)
   const eta = showEta(repair.etaSeconds, chunks.degraded).map((text) => `, about ${text}`)
@@ -108,28 +100,41 @@ async function impactOf(run: Run, status: ClusterStatus): Promise<string[]> {
   return impact
 }
 
+function withAdvice({ code, severity, summary }: ClusterStatus['codes'][number]): Finding {
+  return { code, severity, summary, advice: adviceOf(code) ?? null }
+}
+
 /** `dir` null: the cluster is somewhere else, and what logs are here are of another one. */
 async function diagnose(run: Run, dir: string | null | undefined): Promise<Diagnosis> {
   const status = await statusWithin(run, screenMs)
   const rank = (severity: string): number => (severity === 'critical' ? 0 : 1)
-  const advice = status.codes
-    .map(({ code, severity, summary }) => ({ code, severity, summary, advice: adviceOf(code) ?? null }))
-    .sort((a, b) => rank(a.severity) - rank(b.severity))
+  const writes: WriteReport = isLeaderless(status) ? { disks: [], impact: [] } : await testWriting(run, status)
+  const failed =
+    writes.failure === undefined ? [] : [{ code: 'WRITE_TEST_FAILED', severity: 'critical', summary: writes.failure }]
+  const advice = [...status.codes, ...failed].map(withAdvice).sort((a, b) => rank(a.severity) - rank(b.severity))
   return {
-    verdict: status.verdict,
+    verdict: status.verdict === 'healthy' && failed.length > 0 ? 'degraded' : status.verdict,
     scope: scopeOf(status),
     logs: advice.length === 0 || dir === null ? [] : run.surroundings.recentLogs(dir),
-    impact: await impactOf(run, status),
+    impact: await impactOf(run, status, writes),
     advice,
+    notices: status.notices.map(withAdvice),
+    writeTest: writes.disks,
   }
 }
 
-function show({ verdict, scope, logs, impact, advice }: Diagnosis): string {
+function headline(verdict: string): string {
+  if (verdict === 'no answer') return 'The cluster did not answer, so its state is not known.'
+  return verdict === 'no quorum' ? 'The cluster has no quorum.' : `The cluster is ${verdict}.`
+}
+
+function show({ verdict, scope, logs, impact, advice, notices }: Diagnosis): string {
   const lines = [
-    verdict === noQuorum ? 'The cluster has no quorum.' : `The cluster is ${verdict}.`,
+    headline(verdict),
     '',
     '1. Scope: what is affected',
     ...scope.map((line) => `   ${line}`),
+    ...notices.map(({ code, summary }) => `   notice ${code}: ${summary}`),
   ]
   lines.push('', '2. Logs: what the nodes complained of last')
   for (const { timeMs, node, level, text } of logs) {
@@ -165,7 +170,7 @@ export function addDoctorCommand(program: Command, surroundings: Surroundings): 
       runWithStore(surroundings, flags, async (run) => {
         const diagnosis = await diagnose(run, flags.meta === undefined ? flags.dir : null)
         run.result(diagnosis, show(diagnosis))
-        if (diagnosis.verdict === noQuorum) throw new ExitWith(errorTable.NO_QUORUM.exit)
+        if (isLeaderless({ codes: diagnosis.advice })) throw new ExitWith(errorTable.NO_QUORUM.exit)
       }),
     )
 }

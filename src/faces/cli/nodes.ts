@@ -7,6 +7,7 @@ import type { Command } from 'commander'
 import { StoreError } from '../../model/errors.ts'
 import { limits } from '../../model/limits.ts'
 import { quote } from '../../model/names.ts'
+import { sumSpace } from '../../model/space.ts'
 import type { NodeDirected, NodeImpact } from '../../sdk/upkeep-types.ts'
 import type { ClusterStatus, StatusDisk, StatusNode } from '../../sdk/admin-types.ts'
 import { type CommonOptions, parseTime, type Run, runWithStore, type Surroundings, withCommon } from './context.ts'
@@ -29,6 +30,17 @@ function isFull({ heard, capacityBytes, freeForNewBytes }: StatusDisk): boolean 
 
 const notKnown = 'not known'
 
+/** An older leader does not report stored bytes. */
+function showStored(disks: readonly StatusDisk[]): string {
+  const isKnown = disks.every(({ heard, chunks, storedBytes }) => heard && (chunks === 0 || storedBytes > 0))
+  return isKnown ? showBytes(disks.reduce((sum, disk) => sum + disk.storedBytes, 0)) : '-'
+}
+
+function showFilesystem({ filesystem, sharedWith }: StatusDisk): string {
+  if (filesystem === '') return notKnown
+  return sharedWith === 0 ? filesystem : `${filesystem}, shared with ${plural(sharedWith, 'other disk')}`
+}
+
 /** The nodes as a table. */
 export function showNodes(nodes: ClusterStatus['nodes'], drained: ReadonlySet<string> = new Set()): string {
   const rows = nodes.map((node) => {
@@ -36,8 +48,7 @@ export function showNodes(nodes: ClusterStatus['nodes'], drained: ReadonlySet<st
     const disks = node.disks.filter(({ state }) => state !== 'failed')
     // A new leader has heard nothing of a node that was down before.
     const isHeard = disks.length === 0 || disks.some(({ heard }) => heard)
-    const used = disks.reduce((sum, disk) => sum + disk.usedBytes, 0)
-    const capacity = disks.reduce((sum, disk) => sum + disk.capacityBytes, 0)
+    const { usedBytes: used, capacityBytes: capacity } = sumSpace(disks)
     const chunks = disks.reduce((sum, disk) => sum + disk.chunks, 0)
     const bad = node.disks.flatMap((disk) => noteOf(disk) ?? [])
     const closed = node.faults.map(({ path }) => `${path} does not open`)
@@ -53,17 +64,21 @@ export function showNodes(nodes: ClusterStatus['nodes'], drained: ReadonlySet<st
       node.mode,
       node.address,
       isHeard ? String(chunks) : '-',
+      showStored(disks),
       share,
       [
+        ...(node.addressProblem === '' ? [] : ['wrong address']),
         ...bad,
         ...closed,
         ...pending,
         ...(isDrained ? ['drained'] : []),
         ...(node.reason === '' ? [] : [node.reason]),
+        ...(disks.some(({ sharedWith }) => sharedWith > 0) ? ['shared filesystem'] : []),
       ].join(', '),
     ]
   })
-  return table(['NODE', 'ZONE', 'HEALTH', 'MODE', 'ADDRESS', 'CHUNKS', 'USED', 'NOTES'], rows, ['CHUNKS'])
+  const columns = ['NODE', 'ZONE', 'HEALTH', 'MODE', 'ADDRESS', 'CHUNKS', 'STORED', 'FILESYSTEM USED', 'NOTES']
+  return table(columns, rows, ['CHUNKS', 'STORED'])
 }
 
 /** What is left without the node, in a sentence. */
@@ -126,12 +141,25 @@ async function showNode(run: Run, id: string): Promise<void> {
     disk.state,
     disk.reconciled ? 'yes' : 'no',
     disk.heard ? String(disk.chunks) : '-',
+    showStored([disk]),
     `${disk.heard ? showBytes(disk.usedBytes) : notKnown} of ${showBytes(disk.capacityBytes)}`,
     disk.heard ? showBytes(disk.freeForNewBytes) : notKnown,
+    showFilesystem(disk),
     disk.reason,
   ])
-  const columns = ['DISK', 'STATE', 'COUNTS', 'CHUNKS', 'USED', 'FREE FOR NEW', 'REASON']
-  const text = `${showNodes([node], new Set(isDrained(impact) && node.mode === 'draining' ? [id] : []))}\n\n${table(columns, disks, ['DISK', 'CHUNKS'])}\n\n${showImpact(impact)}`
+  const columns = [
+    'DISK',
+    'STATE',
+    'COUNTS',
+    'CHUNKS',
+    'STORED',
+    'FILESYSTEM USED',
+    'FREE FOR NEW',
+    'FILESYSTEM',
+    'REASON',
+  ]
+  const problem = node.addressProblem === '' ? '' : `${node.addressProblem}\n`
+  const text = `${showNodes([node], new Set(isDrained(impact) && node.mode === 'draining' ? [id] : []))}\n\n${table(columns, disks, ['DISK', 'CHUNKS', 'STORED'])}\n\n${problem}${showImpact(impact)}`
   run.result({ ...node, impact }, text)
 }
 

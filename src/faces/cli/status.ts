@@ -5,7 +5,7 @@
 import type { Command } from 'commander'
 import { asStoreError, errorTable, StoreError } from '../../model/errors.ts'
 import { lostCountedMax } from '../../model/lost.ts'
-import type { ClusterStatus, StatusMeta } from '../../sdk/admin-types.ts'
+import type { ClusterStatus, MetaSurvey } from '../../sdk/admin-types.ts'
 import {
   type CommonOptions,
   describeError,
@@ -18,11 +18,13 @@ import {
 } from './context.ts'
 import { plural, showBytes, showTime, table } from './format.ts'
 import { showIncidents } from './incidents.ts'
+import { describeLeaderless } from './leaderless.ts'
 import { showMeta } from './meta.ts'
 import { showNodes } from './nodes.ts'
 import { columnsDefault } from './progress.ts'
 import { showEta, showLastCopies } from './repair.ts'
 import { showScrubLine } from './scrub.ts'
+import { showSpace } from './space.ts'
 
 const watchMs = 1000
 const rowsDefault = 24
@@ -30,7 +32,11 @@ const rowsDefault = 24
 export const screenMs = 5000
 const leaderShare = 0.6
 const surveyShare = 0.3
-export const noQuorum = 'no quorum'
+
+/** True when no leader answered, so that only `meta` of the status is known. */
+export function isLeaderless({ codes }: Pick<ClusterStatus, 'codes'>): boolean {
+  return codes.some(({ code }) => code === 'NO_QUORUM')
+}
 
 function sumOf(counts: Readonly<Record<string, number>>): number {
   return Object.values(counts).reduce((sum, count) => sum + count, 0)
@@ -44,18 +50,14 @@ function showCounts(counts: Readonly<Record<string, number>>): string {
 }
 
 /** What can be said without a leader: who of the meta nodes answers. Everything else is zero, not known. */
-function withoutLeader(meta: readonly StatusMeta[], error: StoreError): ClusterStatus {
-  const answering = meta.filter((node) => node.reachable).length
-  const advice =
-    2 * answering > meta.length
-      ? 'they elect one within seconds if they reach each other'
-      : 'a majority must be up and reach each other'
-  const why = error.code === 'UNAVAILABLE' ? error.message : advice
-  const summary = `${answering} of ${plural(meta.length, 'meta node')} answer and none leads: ${why}`
+function withoutLeader(survey: MetaSurvey, waitedMs: number): ClusterStatus {
+  const { meta } = survey
+  const { verdict, summary } = describeLeaderless(survey, waitedMs)
   return {
-    verdict: noQuorum,
+    verdict,
     summary,
     codes: [{ code: 'NO_QUORUM', severity: 'critical', summary }],
+    notices: [],
     canLose: 0,
     clusterId: '',
     clusterVersion: 0,
@@ -83,21 +85,22 @@ function withoutLeader(meta: readonly StatusMeta[], error: StoreError): ClusterS
 
 function showWithoutLeader(status: ClusterStatus): string {
   const rows = status.meta.map((node) => [node.address, node.reachable ? 'yes' : 'NO'])
-  const unknown = 'Nodes, chunks and repair are not known until a meta node leads.'
+  const unknown = 'Nodes, chunks and repair are not known until a leader answers.'
   return `${status.verdict}: ${status.summary}\n\n${table(['META', 'REACHABLE'], rows)}\n\n${unknown}`
 }
 
 /** The state within `allowedMs`; of the meta nodes alone when none leads. */
 export async function statusWithin(run: Run, allowedMs: number): Promise<ClusterStatus> {
+  const startMs = performance.now()
   try {
     return await run.store.admin.status({ ...run.limits, timeoutMs: allowedMs * leaderShare })
   } catch (error) {
     const failure = asStoreError(error, 'status')
     const leaderless = failure.code === 'NO_QUORUM' || failure.code === 'UNAVAILABLE' || failure.code === 'TIMEOUT'
     if (!leaderless || run.limits.signal.aborted) throw failure
-    const { meta, status } = await run.store.admin.survey({ ...run.limits, timeoutMs: allowedMs * surveyShare })
+    const survey = await run.store.admin.survey({ ...run.limits, timeoutMs: allowedMs * surveyShare })
     if (run.limits.signal.aborted) throw failure
-    return status ?? withoutLeader(meta, failure)
+    return survey.status ?? withoutLeader(survey, performance.now() - startMs)
   }
 }
 
@@ -114,7 +117,7 @@ export function showSpare({ canLose, chunks, meta, nodes }: ClusterStatus): stri
 
 /** The whole screen. */
 export function showStatus(status: ClusterStatus): string {
-  if (status.verdict === noQuorum) return showWithoutLeader(status)
+  if (isLeaderless(status)) return showWithoutLeader(status)
   const { chunks, repair } = status
   const parts: string[] = [
     status.summary === ''
@@ -125,6 +128,7 @@ export function showStatus(status: ClusterStatus): string {
   ]
   for (const { code, severity, summary } of status.codes)
     parts.push(`  ${severity === 'critical' ? '!!' : '! '} ${code}: ${summary}`)
+  for (const { code, summary } of status.notices) parts.push(`  i  ${code}: ${summary}`)
   if (status.codes.length > 0) parts.push('     "holdfast doctor" says what to do')
   parts.push('')
   const waiting = sumOf(repair.queue)
@@ -139,6 +143,7 @@ export function showStatus(status: ClusterStatus): string {
       [
         ['cluster', `${status.clusterId}, version ${status.clusterVersion}`],
         ['stored', `${plural(status.objects, 'object')}, ${showBytes(status.bytes)}`],
+        ['space', showSpace(status.nodes)],
         [
           'chunks',
           `${chunks.total}: ${chunks.full} full, ${chunks.degraded - chunks.lost} short of copies (${lastCopies}), ${chunks.lost} lost${chunks.lost >= lostCountedMax ? ', and maybe all others: "holdfast fsck" counts them' : ''}`,
@@ -226,7 +231,7 @@ export function addStatusCommands(program: Command, surroundings: Surroundings):
         const allowedMs = flags.timeout === undefined ? screenMs : parseTime(flags.timeout, '--timeout')
         const status = await statusWithin(run, Math.min(screenMs, allowedMs))
         run.result(status, showStatus(status))
-        if (status.verdict === noQuorum) throw new ExitWith(errorTable.NO_QUORUM.exit)
+        if (isLeaderless(status)) throw new ExitWith(errorTable.NO_QUORUM.exit)
       }),
     )
 }

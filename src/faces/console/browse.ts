@@ -6,7 +6,7 @@
 
 import { StoreError } from '../../model/errors.ts'
 import { quote } from '../../model/names.ts'
-import type { CallLimits, ListEntry, Store } from '../../sdk/types.ts'
+import type { CallLimits, ChunkEntry, ListEntry, Store } from '../../sdk/types.ts'
 import type { BucketsPage, ObjectPage, ObjectsPage } from './protocol.ts'
 
 const bucketsMax = 1000
@@ -48,7 +48,19 @@ async function objects(store: BrowsedStore, query: URLSearchParams, limits: Call
 async function object(store: BrowsedStore, query: URLSearchParams, limits: CallLimits): Promise<ObjectPage> {
   const from = counted(query, 'from')
   const { chunks, ...rest } = await store.stat(needed(query, 'bucket'), needed(query, 'key'), limits)
-  return { object: rest, chunks: chunks.slice(from, from + chunksMax), from, total: chunks.length }
+  const shown = await Promise.all(
+    chunks
+      .slice(from, from + chunksMax)
+      .map(async (chunk) => ({ ...chunk, repaired: await isRepaired(store, chunk, limits) })),
+  )
+  return { object: rest, chunks: shown, from, total: chunks.length }
+}
+
+/** A replica on a dead node stays listed after its replacement was made, in case the node returns. */
+async function isRepaired(store: BrowsedStore, { id, replicas }: ChunkEntry, limits: CallLimits): Promise<boolean> {
+  if (!replicas.some(({ state }) => state === 'lost' || state === 'corrupt')) return false
+  const { copies } = await store.chunks.stat(id, limits)
+  return replicas.filter(({ state }) => state === 'current').length >= copies
 }
 
 type Lookup = (store: BrowsedStore, query: URLSearchParams, limits: CallLimits) => Promise<unknown>

@@ -28,6 +28,8 @@ export interface LiveState {
   readonly status: ClusterStatus | null
   /** When it was given. */
   readonly statusMs: number
+  /** The free space of the cluster as of `status`, in words. */
+  readonly space: string
   readonly point: HistoryPoint
 }
 
@@ -59,8 +61,11 @@ export interface ObjectsPage {
 
 export interface ObjectPage {
   readonly object: Omit<ObjectDetails, 'chunks'>
-  /** Some of them, in order, the first being number `from`. */
-  readonly chunks: readonly ChunkEntry[]
+  /**
+   * Some of them, in order, the first being number `from`. `repaired`: the chunk lists a lost or corrupt replica, and has all its
+   * copies again without it.
+   */
+  readonly chunks: readonly (ChunkEntry & { readonly repaired: boolean })[]
   readonly from: number
   readonly total: number
 }

@@ -8,6 +8,8 @@
 import { Ring } from '../../base/ring.ts'
 import { asStoreError } from '../../model/errors.ts'
 import type { Admin, ClusterStatus, StatusMeta } from '../../sdk/admin-types.ts'
+import { describeLeaderless } from '../cli/leaderless.ts'
+import { showSpace } from '../cli/space.ts'
 import type { Contact, History, HistoryPoint, LiveState } from './protocol.ts'
 
 /** From one look to the next while nobody watches. */
@@ -55,6 +57,7 @@ export class Watcher {
       survey: [],
       status: null,
       statusMs: 0,
+      space: '',
       point: unknownAt(nowMs),
     }
   }
@@ -98,6 +101,7 @@ export class Watcher {
   }
 
   async #look(signal: AbortSignal): Promise<Seen> {
+    const startMs = performance.now()
     let reason: string
     try {
       const status = await this.#admin.status({ signal, timeoutMs: statusMs })
@@ -106,10 +110,12 @@ export class Watcher {
       reason = asStoreError(error, 'status').message
     }
     try {
-      const { meta, status } = await this.#admin.survey({ signal, timeoutMs: surveyMs })
+      const survey = await this.#admin.survey({ signal, timeoutMs: surveyMs })
+      const { meta, status } = survey
       if (status !== undefined) return { contact: 'live', reason: '', survey: [], status }
-      const answers = meta.some(({ reachable }) => reachable)
-      return { contact: answers ? 'no-quorum' : 'unreachable', reason, survey: meta }
+      const { verdict, summary } = describeLeaderless(survey, performance.now() - startMs)
+      if (verdict === 'no answer') return { contact: 'unreachable', reason: summary, survey: meta }
+      return { contact: 'no-quorum', reason, survey: meta }
     } catch (error) {
       return { contact: 'unreachable', reason: asStoreError(error, 'survey').message, survey: [] }
     }
@@ -129,6 +135,7 @@ export class Watcher {
       survey,
       status: status ?? before.status,
       statusMs: status === undefined ? before.statusMs : nowMs,
+      space: status === undefined ? before.space : showSpace(status.nodes),
       point,
     }
     if (this.#listeners.size === 0) return

@@ -16,6 +16,7 @@ export type ControlPart = Pick<
   | 'verdict'
   | 'summary'
   | 'codes'
+  | 'notices'
   | 'canLose'
   | 'nodes'
   | 'chunks'

@@ -21,7 +21,7 @@ import type { Env } from '../../ports/env.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import { Session, type SessionOwner } from './attach-session.ts'
 import type { ClientLoad } from './client-load.ts'
-import type { DiskFault, Disks, DiskSlot } from './disks.ts'
+import type { DiskFault, Disks, DiskSlot, Machine } from './disks.ts'
 import { Findings } from './findings.ts'
 import type { DiskStatus } from './types.ts'
 import { scrubReport } from './scrub-report.ts'
@@ -41,6 +41,7 @@ export interface AttachOptions {
   readonly metaSilenceMs: number
   /** Directories that could not be opened, as of now. */
   readonly faults?: readonly DiskFault[]
+  readonly machine?: Machine | undefined
   /** An empty directory is a new disk, whatever is missing. */
   readonly acceptsEmpty?: boolean
   /** Bytes of puts in flight. */
@@ -159,7 +160,7 @@ export class Attach implements SessionOwner {
     this.#termSeen = Math.max(this.#termSeen, term)
   }
 
-  get #clusterId(): string | undefined {
+  get clusterId(): string | undefined {
     return this.#disks.slots.find((slot) => slot.engine.clusterId !== undefined)?.engine.clusterId
   }
 
@@ -167,7 +168,7 @@ export class Attach implements SessionOwner {
     this.#registrations += 1
     return {
       node: this.#options.id,
-      clusterId: this.#clusterId ?? '',
+      clusterId: this.clusterId ?? '',
       addresses: [...this.#options.addresses],
       zone: this.#options.zone,
       incarnation: this.#incarnation,
@@ -201,6 +202,7 @@ export class Attach implements SessionOwner {
       capacityBytes,
       usedBytes,
       liveBytes,
+      filesystem: this.#options.machine?.filesystems.get(slot.engine.path) ?? '',
       freeForNewBytes,
       chunks,
       chunkIdMax,
@@ -234,6 +236,7 @@ export class Attach implements SessionOwner {
       clients: this.#options.clients.take(),
       corrupt: this.#findings.take(sequence),
       faults,
+      machine: this.#options.machine?.id ?? '',
       complete: faults.length === 0 && this.#disks.opening === 0,
       ...(check === undefined ? {} : { check }),
     }
@@ -251,7 +254,7 @@ export class Attach implements SessionOwner {
     if (usable.length === 0) return
     this.#meta = [...new Set([...usable, ...this.#options.meta])]
     const unnamed = this.#options.meta.filter((address) => !usable.includes(address))
-    this.#successor.look(unnamed, this.#clusterId ?? '', incarnationOf(this.#termSeen))
+    this.#successor.look(unnamed, this.clusterId ?? '', incarnationOf(this.#termSeen))
   }
 
   /** The metadata was recovered or restored there: whoever leads here must not be followed any more. */

@@ -49,6 +49,13 @@ export interface DiskFault {
   readonly reason: string
 }
 
+/** The machine that the node runs on. */
+export interface Machine {
+  readonly id: string
+  /** Filesystem ids by disk path. A disk that opens late is added then. */
+  readonly filesystems: ReadonlyMap<string, string>
+}
+
 /** What came of opening directories. */
 export interface OpenedDisks {
   /** One for each directory whose disk is known, those that did not open too. */

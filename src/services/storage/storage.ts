@@ -22,7 +22,7 @@ import { Attach } from './attach.ts'
 import { ClientLoad } from './client-load.ts'
 import { Admission, isShortRead, noMoreStreams, overloaded } from './bounds.ts'
 import { serveChunkStream } from './chunk-stream.ts'
-import { type DiskFault, Disks, type OpenedDisks } from './disks.ts'
+import { type DiskFault, Disks, type Machine, type OpenedDisks } from './disks.ts'
 import { HealthCheck, type HealthCheckOptions } from './health-check.ts'
 import { scrubSamples } from './scrub-report.ts'
 import { finishPut, planPut, type PutDoneOut, type PutPlan, tryBeginPut, waitForRoom } from './put.ts'
@@ -45,6 +45,7 @@ export interface StorageNodeConfig {
   readonly faults?: readonly DiskFault[]
   /** Directories that are still being opened: what comes of each joins the rest. Never reject. */
   readonly late?: readonly Promise<OpenedDisks>[]
+  readonly machine?: Machine
   /** An empty directory is a new disk, also while a disk of this node is missing. */
   readonly acceptsEmpty?: boolean
   /** The operator's own word on the health of the machine. */
@@ -179,7 +180,8 @@ class StorageNodeService implements StorageNode {
         },
       })
     })
-    const { putChunk, getChunk } = storageMethods
+    const { putChunk, getChunk, identify } = storageMethods
+    server.unary(identify, () => Promise.resolve({ node: this.#config.id, clusterId: this.#attach?.clusterId ?? '' }))
     server.unary(putChunk, (request, context) =>
       this.#counted(putChunk, request.begin, () => this.#putChunk(request, context)),
     )
@@ -277,6 +279,7 @@ class StorageNodeService implements StorageNode {
       heartbeatMs,
       metaSilenceMs,
       faults: this.#faults,
+      machine: this.#config.machine,
       acceptsEmpty,
       inflightBytes: () => this.#inflightBytes,
       clients: this.#clients,

@@ -117,7 +117,13 @@ export class Balance {
 
   async #plan(tolerance: number): Promise<BalancePlan> {
     const leastWanted = (await this.#repair().leastWanted.find()) ?? 1
-    return planBalance(this.#disks(), tolerance / 100, leastWanted)
+    // Each disk of a shared filesystem reports all of it. The plan sums disks, so it gets an equal part for each.
+    const parts = this.#disks().map((fill) => {
+      const view = this.#topology.disks.get(fill.disk)
+      const sharers = view === undefined ? 1 : this.#topology.filesystems.groupOf(view).length
+      return { ...fill, capacityBytes: fill.capacityBytes / sharers, usedBytes: fill.usedBytes / sharers }
+    })
+    return planBalance(parts, tolerance / 100, leastWanted)
   }
 
   async #toleranceSet(): Promise<number> {

@@ -22,8 +22,12 @@ export function clusterSamples(
   const { lost, lastCopy, atRisk, degraded, short, singleZone } = countsOf(repair, topology)
   const states = { full: Math.max(0, chunks - short), lost, 'last-copy': lastCopy, 'at-risk': atRisk, degraded }
   const nodes = [...topology.nodes.values()].filter(({ record }) => record.mode !== 'decommissioned')
+  const space = topology.space()
   return [
     { name: 'holdfast_chunks_single_zone', value: singleZone },
+    { name: 'holdfast_capacity_bytes', value: space.capacityBytes },
+    { name: 'holdfast_available_bytes', value: space.freeForNewBytes },
+    { name: 'holdfast_node_address_problems', value: nodes.filter((node) => node.addressProblem !== '').length },
     { name: 'holdfast_objects', value: objects },
     { name: 'holdfast_object_bytes', value: bytes },
     { name: 'holdfast_puts_refused', value: putCodes(topology, floors).length },

@@ -9,9 +9,11 @@ import type { HealthCodeName, HealthFinding } from '../../../model/health-codes.
 import { lostAdvice, lostChunks, lostCountedMax } from '../../../model/lost.ts'
 import type { RepairClass } from '../../../model/words.ts'
 import type { holdfast } from '../../../wire/messages.ts'
+import { addressCodes } from './address-watch.ts'
 import { diskCodes, shownHealth } from './disk-health.ts'
 import { judge, openOf } from './findings.ts'
 import type { HealthControl } from './health-control.ts'
+import type { Incidents } from './incidents.ts'
 import { putCodes } from './put-room.ts'
 import type { Repair } from './repair.ts'
 import type { ActiveHold } from './repair-holds.ts'
@@ -29,13 +31,14 @@ import type { NodeView } from './views.ts'
 export type ControlStatus = Required<
   Pick<
     holdfast.v1.StatusReply.$Properties,
-    'verdict' | 'summary' | 'codes' | 'canLose' | 'nodes' | 'chunks' | 'repair' | 'corruptions' | 'scrub'
+    'verdict' | 'summary' | 'codes' | 'notices' | 'canLose' | 'nodes' | 'chunks' | 'repair' | 'corruptions' | 'scrub'
   >
 >
 
 export interface StatusSources {
   readonly topology: Topology
   readonly health: HealthControl
+  readonly incidents: Pick<Incidents, 'lastSignMs'>
   readonly repair: Repair
   readonly scrub: ScrubControl
   readonly sessions: Pick<Sessions, 'laterOf'>
@@ -69,7 +72,9 @@ export async function controlStatus(term: Term, sources: StatusSources): Promise
   const total = applied?.chunks ?? 0
   const codes = [
     ...outdatedCodes(sources, term.incarnation),
+    ...addressCodes(sources.topology),
     ...codesOf(term, sources, counts, open.size),
+    ...(await replicaCodes(sources, counts)),
     ...putCodes(sources.topology, term.config.placement),
   ]
   const verdict = verdictOf(counts, codes)
@@ -79,6 +84,7 @@ export async function controlStatus(term: Term, sources: StatusSources): Promise
     verdict,
     summary: summaryOf(verdict, counts, codes, repair.etaSeconds),
     codes,
+    notices: sources.topology.filesystems.notices(),
     canLose: await canLose(sources, counts),
     nodes: nodesStatus(term, sources),
     chunks: {
@@ -219,6 +225,16 @@ function codesOf(term: Term, sources: StatusSources, counts: Counts, open: numbe
   return codes
 }
 
+/** Repair cannot help here, because every copy of a chunk needs a node of its own. */
+async function replicaCodes({ topology, repair }: StatusSources, { short }: Counts): Promise<HealthFinding[]> {
+  if (short === 0) return []
+  const nodes = [...topology.nodes.values()].filter(({ record }) => record.mode !== 'decommissioned').length
+  const wanted = await repair.leastWanted.mostAbove(nodes)
+  if (wanted === undefined) return []
+  const summary = `data was stored with ${wanted} replicas, which cannot be met: each needs a node of its own, and the cluster has ${plural(nodes, 'storage node')}`
+  return [{ code: 'REPLICAS_UNMET', severity: 'warning', summary }]
+}
+
 /** A hold that somebody has to know of; the safe mode of a new leader is over before anyone has read of it. */
 function holdCode({ hold, reason, untilMs }: ActiveHold, nowMs: number): HealthFinding[] {
   if (hold === 'safe-mode') return []
@@ -239,7 +255,7 @@ function nodesStatus(term: Term, sources: StatusSources): holdfast.v1.NodeStatus
     zone: node.record.zone,
     health: node.health,
     mode: node.record.mode,
-    silentMs: Math.round(sources.health.silentMs(node.id)),
+    silentMs: Math.round(silentMsOf(term, sources, node)),
     disks: [...node.record.disks]
       .sort((a, b) => a - b)
       .flatMap((number) => {
@@ -250,11 +266,23 @@ function nodesStatus(term: Term, sources: StatusSources): holdfast.v1.NodeStatus
         const syncUs = Math.ceil(speed.syncMs * 1000)
         const readUs = Math.ceil(speed.readMs * 1000)
         const figures = { capacityBytes, usedBytes, freeForNewBytes, chunks, unheard: !heard, syncUs, readUs }
-        return [{ number, id, ...shownHealth(disk), generation, reconciled, ...figures }]
+        const sharedWith = sources.topology.filesystems.groupOf(disk).length - 1
+        const space = { storedBytes: disk.liveBytes, filesystem: disk.filesystem, sharedWith }
+        return [{ number, id, ...shownHealth(disk), generation, reconciled, ...figures, ...space }]
       }),
     faults: node.faults.map(({ path, reason }) => ({ path, reason })),
     reason: reasonOf(term, node, sources.sessions.laterOf(node.id)),
+    addressProblem: node.addressProblem,
   }))
+}
+
+/** The leader's own timer starts when it becomes leader, so what is known from before its term counts too. */
+function silentMsOf(term: Term, { health, incidents }: StatusSources, node: NodeView): number {
+  const ownMs = health.silentMs(node.id)
+  if (node.health === 'up' || health.speaks(node.id)) return ownMs
+  const recordedMs = node.record.health === 'down' ? term.fromWallMs(incidents.lastSignMs(node)) : undefined
+  const lastSignMs = health.absence(node.id)?.lastGoodMs ?? recordedMs ?? term.nowMs()
+  return Math.max(ownMs, term.nowMs() - lastSignMs)
 }
 
 /** What speaks against a node, or how long it is still in its mode. */

@@ -85,7 +85,7 @@ export class HealthControl {
   unheard(): NodeId[] {
     const counts = ({ health, record }: NodeView): boolean =>
       health !== 'down' && record.disks.some((disk) => this.#topology.disks.get(disk)?.record.live === true)
-    const nodes = [...this.#topology.nodes.values()].filter((node) => counts(node) && !this.#speaks(node.id))
+    const nodes = [...this.#topology.nodes.values()].filter((node) => counts(node) && !this.speaks(node.id))
     return nodes.map(({ id }) => id).sort()
   }
 
@@ -117,7 +117,7 @@ export class HealthControl {
       return
     }
     if (verdict.kind === 'up') this.#absences.delete(node)
-    else if (!this.#absences.has(node) && !this.#speaks(node)) {
+    else if (!this.#absences.has(node) && !this.speaks(node)) {
       const detectedMs = this.#term.nowMs()
       const heardMs = detectedMs - this.silentMs(node)
       const lastGoodMs =
@@ -142,7 +142,7 @@ export class HealthControl {
   }
 
   /** It is not gone, whether clients reach it or not. */
-  #speaks(node: NodeId): boolean {
+  speaks(node: NodeId): boolean {
     return this.#sessions.of(node) !== undefined && this.silentMs(node) < this.#term.config.health.suspectMs / 2
   }
 

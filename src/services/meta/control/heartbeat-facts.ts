@@ -36,12 +36,16 @@ export interface HeartbeatFacts {
     readonly unnamedLosses: number
     /** Bytes in use that are chunks. */
     readonly liveBytes: number
+    /** Empty when it is not known. */
+    readonly filesystem: string
   })[]
   readonly corrupt: readonly { readonly chunk: number; readonly disk: DiskNumber; readonly finding: string }[]
   /** Directories that the node could not open. */
   readonly faults: readonly { readonly path: string; readonly reason: string }[]
   /** The node has no other disks than these, and none that may open yet. */
   readonly complete: boolean
+  /** Id of the node's machine. Empty from an older node. */
+  readonly machine: string
   /** What the operator's health command says; undefined without one. */
   readonly check: NodeCheck | undefined
   /** What clients met there since the last one; undefined from a node that does not measure it. */
@@ -84,6 +88,7 @@ export function heartbeatFacts(
       scrub: scrubFacts(report.scrub),
       unnamedLosses: safeCounter(report.unnamedLosses, 'unnamed_losses'),
       liveBytes: liveBytes(report),
+      filesystem: oneLine(report.filesystem),
     })
   }
   const own = new Set(known.map((disk) => disk?.number))
@@ -97,7 +102,8 @@ export function heartbeatFacts(
   const { check: told } = heartbeat
   const check = told ? { suspect: told.suspect, reason: oneLine(told.reason) } : undefined
   const { complete } = heartbeat
-  return { inflightBytes, disks, corrupt, faults, complete, check, clients: clientLoad(heartbeat.clients) }
+  const machine = oneLine(heartbeat.machine)
+  return { inflightBytes, disks, corrupt, faults, complete, machine, check, clients: clientLoad(heartbeat.clients) }
 }
 
 /** A node that does not tell it is taken to have nothing but chunks on its disks. */

@@ -48,6 +48,8 @@ export class Incidents {
   readonly #open = new Map<number, IncidentRecord>()
   /** When the latest incident of a kind and subject was closed; wall clock. */
   readonly #closed = new Map<string, number>()
+  /** The latest incident of each node and zone, by kind and subject. */
+  readonly #latest = new Map<string, Pick<IncidentRecord, 'lastGoodMs' | 'detectedMs'>>()
   readonly #progress: IncidentProgress
   /** Those whose first repair was ordered. */
   readonly #decided = new Set<number>()
@@ -184,6 +186,18 @@ export class Incidents {
     }
   }
 
+  /**
+   * Wall time of the last sign of a node that is recorded as down. The record holds the later time at which it was declared down,
+   * which serves when no incident belongs to this absence.
+   */
+  lastSignMs({ id, record: { zone, sinceMs } }: NodeView): number {
+    const earliestMs = sinceMs - 2 * this.#term.config.health.downMs
+    const incident = [this.#latest.get(`node ${id}`), this.#latest.get(`zone ${zone}`)].find(
+      (one) => one !== undefined && one.detectedMs >= earliestMs,
+    )
+    return Math.min(sinceMs, incident?.lastGoodMs ?? sinceMs)
+  }
+
   /** When and why it went; of one that was gone before this term only its record tells. */
   #wentAt(node: NodeId, sinceMs: number): Absence {
     const known = this.#parts.absence(node)
@@ -305,7 +319,10 @@ export class Incidents {
   }
 
   #know(id: number, record: IncidentRecord): void {
-    const { kind, subject, closedMs } = record
+    const { kind, subject, closedMs, lastGoodMs, detectedMs } = record
+    const isLatest = detectedMs >= (this.#latest.get(`${kind} ${subject}`)?.detectedMs ?? 0)
+    if (isLatest && (kind === 'node' || kind === 'zone'))
+      this.#latest.set(`${kind} ${subject}`, { lastGoodMs, detectedMs })
     if (closedMs === 0) {
       if (!this.#open.has(id)) this.#progress.begin(id, record)
       this.#open.set(id, record)

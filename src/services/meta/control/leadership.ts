@@ -10,6 +10,7 @@ import type { Effect } from '../../../core/meta/commands.ts'
 import type { DiskRecord, NodeRecord, ReplicaRecord } from '../../../core/meta/records.ts'
 import { type ChunkId, type DiskNumber, formatChunkId, type NodeId } from '../../../model/ids.ts'
 import type { AppliedReply, LeaderLoss } from '../types.ts'
+import { AddressWatch } from './address-watch.ts'
 import { Answers } from './answers.ts'
 import { Balance } from './balance.ts'
 import { Changes } from './changes.ts'
@@ -56,6 +57,7 @@ export class Leadership {
   readonly loaded: Promise<void>
   readonly #term: Term
   readonly #health: HealthControl
+  readonly #addresses: AddressWatch
   readonly #changes: Changes
   readonly #evidence: Evidence
   readonly #repair: Repair
@@ -101,6 +103,7 @@ export class Leadership {
     this.sessions = new Sessions(term, this, this.loaded)
     this.scrub = new ScrubControl(term, this.sessions, this.topology)
     this.#health = new HealthControl(term, this.topology, this.sessions, loss)
+    this.#addresses = new AddressWatch(term, this.topology, this.sessions, (node) => this.#health.speaks(node))
     this.#changes = new Changes(term)
     this.#evidence = new Evidence(term, this.sessions, this.#changes)
     const { topology, sessions } = this
@@ -220,6 +223,7 @@ export class Leadership {
     this.#repair.budget.heard(session.node, facts.clients)
     this.#traffic.heard(session.node, facts.clients)
     this.topology.heartbeat(session.node, facts.inflightBytes, facts.disks, facts)
+    this.#addresses.heartbeat(session, facts.machine)
     for (const disk of facts.disks) {
       this.#diskState(disk)
       this.scrub.reported(disk.number, disk.scrub)
@@ -242,6 +246,7 @@ export class Leadership {
 
   lost(session: Session, orderly: boolean): void {
     this.scrub.lost(session)
+    this.#addresses.changed()
     this.#recompare.lost(session)
     this.#repair.budget.lost(session.node)
     this.#health.feed({ kind: 'lost', node: session.node, orderly })
@@ -421,6 +426,7 @@ export class Leadership {
 
   #nodeChanged(after: NodeView, before: NodeRecord | undefined): void {
     this.#health.recordChanged(after)
+    this.#addresses.changed()
     if (before !== undefined && before.incarnation !== after.record.incarnation) this.#restart.started()
     this.#repair.holds.update()
     this.#modes.changed(after, before)

@@ -56,6 +56,14 @@ export class LeastWanted {
     return undefined
   }
 
+  /** The largest number of copies above `floor` that a needed chunk wants; undefined when there is none. */
+  async mostAbove(floor: number): Promise<number | undefined> {
+    for (const [wanted, group] of [...this.#groups].sort(([a], [b]) => b - a)) {
+      if (wanted > floor && (await this.#isNeeded(group))) return wanted
+    }
+    return undefined
+  }
+
   async #isNeeded({ chunks, leftOut }: Group): Promise<boolean> {
     const { queries } = this.#term
     for (let limit = pageFirst; chunks.size > 0; limit = Math.min(pageMax, 2 * limit)) {

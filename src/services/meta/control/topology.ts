@@ -17,9 +17,11 @@ import type { CountedCopy } from '../../../core/repair/class.ts'
 import { StoreError } from '../../../model/errors.ts'
 import type { DiskNumber, NodeId, ZoneId } from '../../../model/ids.ts'
 import { limits } from '../../../model/limits.ts'
+import { type Space, sumSpace } from '../../../model/space.ts'
 import type { Health, ReplicaState } from '../../../model/words.ts'
 import type { holdfast } from '../../../wire/messages.ts'
 import type { HeartbeatFacts } from './heartbeat-facts.ts'
+import { SharedFilesystems } from './shared-filesystems.ts'
 import { Pump, type Term } from './term.ts'
 import {
   comesBack,
@@ -64,6 +66,7 @@ export class Topology {
   readonly disks = new Map<DiskNumber, DiskView>()
   /** Where wrong bytes were found: of what was given up there, nobody knows any more whether it is good. */
   readonly rotten = new Set<DiskNumber>()
+  readonly filesystems = new SharedFilesystems()
   readonly placement: PlacementTable
   readonly #term: Term
   readonly #events: TopologyEvents
@@ -197,6 +200,7 @@ export class Topology {
       disk.freeForNewBytes = usage.freeForNewBytes
       disk.chunks = usage.chunks
       disk.liveBytes = usage.liveBytes
+      this.filesystems.set(disk, usage.filesystem)
       disk.heard = true
       disk.reason = usage.reason
       disk.restartMends = usage.restartMends
@@ -304,6 +308,11 @@ export class Topology {
     return view === undefined || view.capacityBytes === 0 ? 1 : (view.usedBytes - lessBytes) / view.capacityBytes
   }
 
+  /** The space of the disks in service whose nodes have reported to this leader. */
+  space(): Space {
+    return sumSpace([...this.disks.values()].filter(({ heard, record }) => heard && record.live))
+  }
+
   /** True when the disk may take new copies now. */
   eligible(disk: DiskNumber): boolean {
     const view = this.disks.get(disk)
@@ -341,6 +350,7 @@ export class Topology {
         zone: node.record.zone,
         health: node.health === 'up' && isSuspect(view, node) ? 'suspected' : node.health,
         generation: view.record.generation,
+        ...(node.addressProblem === '' ? {} : { addressProblem: node.addressProblem }),
       })
     }
     return out
@@ -378,14 +388,17 @@ export class Topology {
     if (disk.freeForNewBytes < limits.chunkBytesMax) return 0
     // Clients ask for places ahead, and mostly use few of them: that turns others to emptier disks, and refuses nobody. A
     // disk that is full says so itself.
-    const freeBytes = Math.max(disk.freeForNewBytes - disk.placedBytes, limits.chunkBytesMax)
+    const shareBytes = disk.freeForNewBytes / this.filesystems.groupOf(disk).length
+    const freeBytes = Math.max(shareBytes - disk.placedBytes, limits.chunkBytesMax)
     return ((this.isSteady(node) ? 1 : unsteadyShare) * freeBytes) / (1 + node.inflightBytes / inflightHalvingBytes)
   }
 
   /** Bytes that the disk takes of what is moved though nothing is short. */
-  roomForMoves({ weight, capacityBytes, freeForNewBytes, copyingBytes, copiedBytes }: DiskView): number {
+  roomForMoves(disk: DiskView): number {
+    const { weight, capacityBytes, freeForNewBytes } = disk
     const keptBytes = Math.min(keptBytesMax, Math.max(keptBytesMin, keptShare * capacityBytes))
-    const unheardBytes = unheardCopyFactor * (copyingBytes + copiedBytes)
+    const ordered = this.filesystems.groupOf(disk).reduce((sum, one) => sum + one.copyingBytes + one.copiedBytes, 0)
+    const unheardBytes = unheardCopyFactor * ordered
     return weight === 0 ? 0 : Math.max(0, freeForNewBytes - unheardBytes - keptBytes)
   }
 
@@ -394,7 +407,16 @@ export class Topology {
     if (known === undefined) {
       const [health, turnedMs] = [record.health, this.#term.nowMs()]
       const told = { healthReason: '', inflightBytes: 0, faults: [], check: undefined, unsteady: undefined }
-      this.nodes.set(id, { id, record, health, turnedMs, ...told, graceUntilMs: 0, stoppedMs: undefined })
+      this.nodes.set(id, {
+        id,
+        record,
+        health,
+        turnedMs,
+        ...told,
+        addressProblem: '',
+        graceUntilMs: 0,
+        stoppedMs: undefined,
+      })
     } else {
       const { stopped, incarnation, maintenanceUntilMs } = known.record
       if (incarnation !== record.incarnation) known.graceUntilMs = stopped ? maintenanceUntilMs : 0
@@ -435,6 +457,8 @@ export class Topology {
     for (const number of disks) {
       const record = await this.#term.queries.disk(number)
       if (record === undefined) {
+        const view = this.disks.get(number)
+        if (view !== undefined) this.filesystems.set(view, '')
         this.disks.delete(number)
         this.placement.remove(number)
         continue
@@ -460,7 +484,8 @@ export class Topology {
     disk.firm = isFirm(disk, node)
     disk.weight = this.#weight(disk)
     disk.takesMoves = this.roomForMoves(disk) > 0
-    this.placement.set({ disk: disk.number, node: node.id, zone: node.record.zone, weight: disk.weight })
+    const { number, weight, filesystem } = disk
+    this.placement.set({ disk: number, node: node.id, zone: node.record.zone, weight, filesystem })
     const takesMore = (before === 0 && disk.weight > 0) || (disk.takesMoves && !tookMoves)
     if (takesMore || disk.firm !== wasFirm) this.#events.worth()
   }

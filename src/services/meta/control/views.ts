@@ -21,6 +21,8 @@ export interface DiskView {
   chunks: number
   /** Bytes in use that are chunks. */
   liveBytes: number
+  /** Id of its filesystem; empty when it is not known. */
+  filesystem: string
   /** Its node has told this leader of it: before, `chunks` is not known, and `usedBytes` is what it was when the node started. */
   heard: boolean
   /** Why the disk is in its state, as its node said last. */
@@ -58,6 +60,8 @@ export interface NodeView {
   turnedMs: number
   /** Why it is not up. */
   healthReason: string
+  /** What is wrong with the addresses that it advertises; empty when nothing is known to be. */
+  addressProblem: string
   inflightBytes: number
   /** Directories that it could not open. */
   faults: readonly { readonly path: string; readonly reason: string }[]
@@ -84,6 +88,7 @@ export function diskView(number: DiskNumber, record: DiskRecord): DiskView {
     refusedUntilMs: 0,
     chunks: 0,
     liveBytes: 0,
+    filesystem: '',
     heard: false,
     reason: '',
     restartMends: false,

@@ -137,6 +137,11 @@ export class FakeNode {
   check: holdfast.v1.NodeCheck.$Properties | undefined
   /** Nobody reaches it, though it reaches the leader. */
   deaf = false
+  /** What it advertises; by default the address at which it listens. */
+  addresses: string[] | undefined
+  /** Empty, as from an older node, unless a test sets them. */
+  machine = ''
+  filesystem = ''
   /** What it answers to orders to copy; empty: it copies. */
   copyCode = ''
   alive = false
@@ -219,7 +224,7 @@ export class FakeNode {
       register: {
         node: this.id,
         clusterId: this.clusterId,
-        addresses: [`${this.id}:1`],
+        addresses: this.addresses ?? [`${this.id}:1`],
         zone: this.zone,
         incarnation: this.incarnation,
         disks: [this.#report(), ...(this.blankDiskId === undefined ? [] : [blank])],
@@ -274,6 +279,7 @@ export class FakeNode {
       capacityBytes: this.capacityBytes,
       usedBytes: this.usedBytes,
       liveBytes: this.liveBytes,
+      filesystem: this.filesystem,
       freeForNewBytes: this.freeForNewBytes,
       chunks: this.chunks.size,
       chunkIdMax: Math.max(0, ...this.chunks.keys()),
@@ -289,7 +295,7 @@ export class FakeNode {
     const { corrupt, faults, complete, clients } = this
     const heartbeat = { sequence: ++this.#sequence, disks: [this.#report()], corrupt, faults, complete }
     const more = { ...(clients === undefined ? {} : { clients }), ...(this.check ? { check: this.check } : {}) }
-    end.receive({ heartbeat: { ...heartbeat, ...more } })
+    end.receive({ heartbeat: { ...heartbeat, ...more, machine: this.machine } })
     this.#around.clock.after(500, () => this.#beat(end))
   }
 

@@ -19,6 +19,7 @@ import type { NodeStream } from '../../../../src/services/meta/control/orders.ts
 import type { MetaMachine } from '../../../../src/services/meta/machine.ts'
 import type { AppliedReply, LeaderLoss, Replicator, ReplicatorStatus } from '../../../../src/services/meta/types.ts'
 import { simMetrics } from '../../../../src/sim/sinks.ts'
+import { storageMethods } from '../../../../src/wire/methods.ts'
 import { ManualClock } from '../../../support/manual-clock.ts'
 import { MemoryKvFactory } from '../../../support/memory-kv.ts'
 import { openMachine } from '../kit.ts'
@@ -330,8 +331,11 @@ export class ControlWorld {
       metrics: simMetrics,
       log: log({}),
       net: {
-        call: async (address: string) => {
-          const alive = this.nodes.some((node) => address.startsWith(`${node.id}:`) && node.alive && !node.deaf)
+        call: async (address, method) => {
+          const alive = this.nodes.find((node) => address.startsWith(`${node.id}:`) && node.alive && !node.deaf)
+          if (alive !== undefined && method.path.endsWith('/Identify')) {
+            return method.decodeReply(storageMethods.identify.encodeReply({ node: alive.id, clusterId: hex(1) }))
+          }
           throw alive ? new StoreError('NOT_FOUND', 'no such chunk') : new StoreError('UNAVAILABLE', 'refused')
         },
         open: () => {

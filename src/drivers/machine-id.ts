@@ -1,0 +1,29 @@
+/**
+ * Opaque ids of the running machine and of its filesystems. The leader compares them to find disks that share a filesystem.
+ *
+ * A device number is unique only within one running kernel, and cloned images share their host name, /etc/machine-id and filesystem
+ * UUIDs. The kernel's boot id is random for each boot and is the same in all containers of a host, so it scopes the device number.
+ */
+
+import { createHash } from 'node:crypto'
+import { readFileSync } from 'node:fs'
+import { hostname, networkInterfaces } from 'node:os'
+
+function digest(text: string): string {
+  return createHash('sha256').update(text).digest('hex').slice(0, 16)
+}
+
+/** Systems without a boot id are told apart by their network addresses. */
+export function machineId(): string {
+  try {
+    return digest(readFileSync('/proc/sys/kernel/random/boot_id', 'utf8'))
+  } catch {
+    const addresses = Object.values(networkInterfaces()).flatMap((all = []) => all.map((one) => one.mac + one.address))
+    return digest([hostname(), ...addresses.sort()].join(' '))
+  }
+}
+
+/** `device`: `st_dev` of a directory on that machine. */
+export function filesystemId(machine: string, device: bigint): string {
+  return digest(`${machine} ${device}`)
+}

@@ -193,7 +193,7 @@ describe('command line', () => {
     cluster.meta.before = () => 'break'
     const gone = await run('status', '--timeout', '300ms')
     expect(gone.code).to.equal(5)
-    expect(gone.out).to.match(/^no quorum: 0 of 1[^]*meta:7400 +NO/)
+    expect(gone.out).to.match(/^no answer: no meta node answered within [\d.]+ s[^]*meta:7400 +NO/)
   })
 
   it('ends with 3 for what is not there, 4 for a conflict, 5 for no answer in time, 6 for lost data', async () => {

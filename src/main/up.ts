@@ -296,16 +296,22 @@ function startAll(plan: UpPlan, say: (line: string) => void): LocalCluster {
   }
 }
 
-function readyLine(dir: string, cluster: ClusterFile): string {
+async function sharesFilesystem(store: Store): Promise<boolean> {
+  const status = await store.admin.status({ timeoutMs: 2000 }).catch(() => undefined)
+  return status?.notices.some(({ code }) => code === 'FILESYSTEM_SHARED') === true
+}
+
+function readyLine(dir: string, cluster: ClusterFile, isShared: boolean): string {
   const zones = new Set(cluster.storage.map((node) => node.zone)).size
   const shownDir = relative(process.cwd(), dir) || '.'
   const at = `./${shownDir}` === clusterDirDefault ? '' : ` --dir ${shownDir}`
   const witnesses = cluster.meta.filter((node) => node.witness === true).length
   const beside = witnesses > 0 ? ' + witness' : ''
   const nodes = `${cluster.meta.length - witnesses} meta${beside}, ${cluster.storage.length} storage, ${zones} zones`
+  const shared = isShared ? '; the nodes share a filesystem' : ''
   const page = cluster.console === undefined ? '' : `. Watch it at ${cluster.console}`
   const holdfast = typedCommand()
-  return `holdfast is ready (${nodes}; data in ${shownDir}; repair waits ${repairWait} here). Try: "${holdfast} mb photos${at}" and then "echo hello | ${holdfast} put - photos/hello.txt${at}"${page}`
+  return `holdfast is ready (${nodes}; data in ${shownDir}; repair waits ${repairWait} here${shared}). Try: "${holdfast} mb photos${at}" and then "echo hello | ${holdfast} put - photos/hello.txt${at}"${page}`
 }
 
 export interface UpOutput {
@@ -366,7 +372,7 @@ export async function runUp(
   cluster.console = page?.url
   cluster.save()
   if (!controller.signal.aborted) {
-    if (output.onReady === undefined) say(readyLine(plan.dir, cluster.content()))
+    if (output.onReady === undefined) say(readyLine(plan.dir, cluster.content(), await sharesFilesystem(store)))
     else output.onReady(cluster.content())
   }
   const following = cluster.follow(store, controller.signal)

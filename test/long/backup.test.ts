@@ -48,7 +48,7 @@ describe('killed in the middle', () => {
 
   it('a backup whose client is killed leaves no file of that name', async () => {
     const parts = async (): Promise<string[]> =>
-      (await readdir(cluster.directory)).filter((name) => name.startsWith('meta.hfb.part-'))
+      (await readdir(cluster.directory)).filter((name) => name.endsWith('.part'))
     for (let round = 0; round < 3; round++) {
       const running = spawnCli(['backup', file, '--meta', cluster.meta.join(',')])
       await until('it writes', async () => (await parts()).length > 0 || running.child.exitCode !== null)

@@ -18,7 +18,7 @@ import { closedLoop, type LoopFigures, type LoopPlan } from './closed-loop.ts'
 import { type CommonOptions, type Run, runWithStore, type Surroundings, withCommon } from './context.ts'
 import { appendFloor, dropPageCache, type Rate, tcpFloor } from './floors.ts'
 import { examples, showBytes, table } from './format.ts'
-import { putOptions } from './objects.ts'
+import { putOptions } from './put-options.ts'
 import { parseSize } from './operate.ts'
 
 /** Payloads are windows into random bytes that much longer than they, so that neighbours differ. */

@@ -6,10 +6,17 @@ import type { Command } from 'commander'
 import { StoreError } from '../../model/errors.ts'
 import { limits } from '../../model/limits.ts'
 import { type CommonOptions, type Run, runWithStore, type Surroundings, withCommon } from './context.ts'
+import { showPath } from './data/names.ts'
 import { openSource, writeTarget } from './files.ts'
 import { showBytes, table } from './format.ts'
 import { showWhy } from './repair.ts'
-import { putOptions, type PutFlags } from './objects.ts'
+import { putOptions, type PutFlags } from './put-options.ts'
+
+const dryRunHelp = 'show what would be done, and change nothing'
+
+interface ChunkFlags extends CommonOptions {
+  readonly dryRun?: boolean
+}
 
 /** Reads at most one chunk. Throws INVALID_ARGUMENT for more. */
 async function readChunkFile(run: Run, source: string): Promise<Uint8Array> {
@@ -48,23 +55,31 @@ export function addChunkCommands(program: Command, surroundings: Surroundings): 
     .description('store a file (or - for stdin) as one chunk; prints its id')
     .option('--replicas <n>', 'copies, 1 to 8 (default: 3)')
     .option('--write <concern>', 'acknowledge when all, quorum or one copy is on disk (default: quorum)')
-    .action((source: string, flags: PutFlags) =>
+    .option('--dry-run', dryRunHelp)
+    .action((source: string, flags: PutFlags & ChunkFlags) =>
       runWithStore(surroundings, flags, async (run) => {
         const { replicas, write } = putOptions(flags)
         const bytes = await readChunkFile(run, source)
+        if (flags.dryRun === true) {
+          return run.result({ size: bytes.length, dryRun: true }, `would store a chunk of ${showBytes(bytes.length)}`)
+        }
         const id = await run.store.chunks.put(bytes, { ...run.limits, replicas, write })
         run.result({ id, size: bytes.length }, id)
       }),
     )
   withCommon(chunk.command('get <id> <target>'))
     .description('read a chunk into a file (or - for stdout)')
-    .action((id: string, target: string, flags: CommonOptions) =>
+    .option('--dry-run', dryRunHelp)
+    .action((id: string, target: string, flags: ChunkFlags) =>
       runWithStore(surroundings, flags, async (run) => {
         if (run.json && target === '-') throw new StoreError('USAGE', '--json and "-" both want stdout: name a file')
         const bytes = await run.store.chunks.get(id, run.limits)
+        const result = { id, size: bytes.length, file: target }
+        const text = `${showPath(target)}  ${showBytes(bytes.length)}`
+        if (flags.dryRun === true) return run.result({ ...result, dryRun: true }, `would write ${text}`)
         if (target === '-') return run.surroundings.writeOut(bytes)
-        await writeTarget(target, onePiece(bytes))
-        run.result({ id, size: bytes.length, file: target }, `${target}  ${showBytes(bytes.length)}`)
+        await writeTarget(target, onePiece(bytes), run.limits)
+        run.result(result, text)
       }),
     )
   withCommon(chunk.command('stat <id>'))
@@ -94,8 +109,15 @@ export function addChunkCommands(program: Command, surroundings: Surroundings): 
     )
   withCommon(chunk.command('rm <id>'))
     .description('drop the pin of a chunk; its space comes back later')
-    .action((id: string, flags: CommonOptions) =>
+    .option('--dry-run', dryRunHelp)
+    .action((id: string, flags: ChunkFlags) =>
       runWithStore(surroundings, flags, async (run) => {
+        if (flags.dryRun === true) {
+          const { references } = await run.store.chunks.stat(id, run.limits)
+          if (references > 0)
+            throw new StoreError('CONDITION_FAILED', `chunk ${id} cannot be removed: objects refer to it`)
+          return run.result({ id, removed: false, dryRun: true }, `would remove chunk ${id}`)
+        }
         await run.store.chunks.rm(id, run.limits)
         run.result({ id, removed: true }, `removed chunk ${id}`)
       }),

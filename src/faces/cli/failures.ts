@@ -38,6 +38,11 @@ export class Failures {
   add(name: string, error: unknown, signal: AbortSignal): void {
     const failure = asStoreError(error, `${this.#doing} ${quote(name)}`)
     if (signal.aborted || !ownTrouble.has(failure.code)) throw failure
+    this.record(name, failure)
+  }
+
+  /** Reports and counts a failure of any kind. */
+  record(name: string, failure: StoreError): void {
     this.first ??= failure
     if (++this.count <= toldMax) this.#tell(`${showName(name)}: ${failure.message}`)
     if (this.count === toldMax) this.#tell('further failures are only counted')

@@ -3,19 +3,21 @@
  *
  * A source is read by position and checked at its end: a file that shrank, grew, was written to or was replaced while it
  * was read is an IO error, and since the put fails, nothing of it becomes visible. A target is written beside itself and
- * renamed when it is whole: no reader ever sees a half-written file, and none is left after a failure.
+ * renamed when it is whole and flushed: no reader ever sees a half-written file, and none is left after a failure.
  */
 
-import { randomBytes } from 'node:crypto'
 import { constants, open as openFd, type Stats } from 'node:fs'
-import { lstat, open, readlink, rename, rm, stat, type FileHandle } from 'node:fs/promises'
+import { lstat, mkdir, open, readlink, rename, stat, type FileHandle } from 'node:fs/promises'
 import { Socket } from 'node:net'
-import { basename, dirname, isAbsolute, sep } from 'node:path'
+import { dirname, isAbsolute, sep } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { promisify } from 'node:util'
-import { quote } from '../../model/names.ts'
 import { type ErrorCode, isStoreError, StoreError } from '../../model/errors.ts'
 import type { FillSource } from '../../sdk/types.ts'
+import { type Attributes, attributesOfFile } from './data/attributes.ts'
+import { flushDirectory, flushFile } from './data/flush.ts'
+import { decodeName, encodeName, quotePath } from './data/names.ts'
+import { discard, removeLeftovers, type TemporaryFile, writeAll, writeTemporary } from './data/temporary.ts'
 
 const reasons: Readonly<Record<string, string>> = {
   ENOENT: 'there is no such file or directory',
@@ -48,6 +50,8 @@ export interface SourceFile {
   readonly path: string
   /** Undefined for pipes, devices, and files that do not tell it. */
   readonly size: number | undefined
+  /** Empty for pipes and devices. */
+  readonly attributes: Attributes
   /** A fresh reading from the start; pipes can be read once. */
   body(): FillSource
   close(): Promise<void>
@@ -61,24 +65,24 @@ async function hidesSize(handle: FileHandle, { size }: Stats): Promise<boolean> 
 
 /** Opens a file to be put. Throws IO. */
 export async function openSource(path: string): Promise<SourceFile> {
-  const doing = `read ${quote(path)}`
+  const doing = `read ${quotePath(path)}`
   let handle: FileHandle
   try {
-    if ((await stat(path)).isFIFO()) return await openPipe(path)
-    handle = await open(path, 'r')
+    if ((await stat(encodeName(path))).isFIFO()) return await openPipe(path)
+    handle = await open(encodeName(path), 'r')
   } catch (error) {
     throw fileError(error, doing)
   }
   try {
     const first = await handle.stat()
-    if (first.isDirectory())
-      throw new StoreError('IO', `${doing}: it is a directory: use put -r`, { outcome: 'definite' })
+    if (first.isDirectory()) throw new StoreError('IO', `${doing}: it is a directory: use -r`, { outcome: 'definite' })
     const regular = first.isFile()
     const sized = regular && !(await hidesSize(handle, first))
     const bodyOf = (): FillSource => (sized ? readRegular(path, handle, first) : readToEnd(path, handle, regular))
     return {
       path,
       size: sized ? first.size : undefined,
+      attributes: sized ? attributesOfFile(first) : {},
       body: bodyOf,
       close: () => handle.close(),
     }
@@ -93,7 +97,7 @@ export async function openSource(path: string): Promise<SourceFile> {
  * Ctrl-C, after --timeout, after a put that failed.
  */
 async function openPipe(path: string): Promise<SourceFile> {
-  const fd = await promisify(openFd)(path, constants.O_RDONLY | constants.O_NONBLOCK)
+  const fd = await promisify(openFd)(encodeName(path), constants.O_RDONLY | constants.O_NONBLOCK)
   const pipe = new Socket({ fd, readable: true, writable: false })
   const pieces = pipe[Symbol.asyncIterator]() as AsyncIterator<Uint8Array>
   let rest: Uint8Array = new Uint8Array(0)
@@ -109,10 +113,10 @@ async function openPipe(path: string): Promise<SourceFile> {
       rest = rest.subarray(taken.length)
       return taken.length
     } catch (error) {
-      throw fileError(error, `read ${quote(path)}`)
+      throw fileError(error, `read ${quotePath(path)}`)
     }
   }
-  return { path, size: undefined, body: () => ({ fill }), close: async () => void pipe.destroy() }
+  return { path, size: undefined, attributes: {}, body: () => ({ fill }), close: async () => void pipe.destroy() }
 }
 
 /** What has no size: a device from where it is, a file from its start. */
@@ -125,14 +129,14 @@ function readToEnd(path: string, handle: FileHandle, isFile: boolean): FillSourc
         at += bytesRead
         return bytesRead
       } catch (error) {
-        throw fileError(error, `read ${quote(path)}`)
+        throw fileError(error, `read ${quotePath(path)}`)
       }
     },
   }
 }
 
 function readRegular(path: string, handle: FileHandle, first: Stats): FillSource {
-  const doing = `read ${quote(path)}`
+  const doing = `read ${quotePath(path)}`
   let at = 0
   const changed = (how: string): StoreError =>
     new StoreError('IO', `${doing}: the file ${how} while it was read: nothing was stored, put it again`, {
@@ -143,7 +147,7 @@ function readRegular(path: string, handle: FileHandle, first: Stats): FillSource
     if (now.size > first.size) throw changed('grew')
     if (now.size < first.size) throw changed('shrank')
     if (now.mtimeMs !== first.mtimeMs) throw changed('was written to')
-    const named = await stat(path).catch(() => undefined)
+    const named = await stat(encodeName(path)).catch(() => undefined)
     if (named === undefined) throw changed('vanished')
     if (named.ino !== now.ino || named.dev !== now.dev) throw changed('was replaced')
   }
@@ -165,24 +169,6 @@ function readRegular(path: string, handle: FileHandle, first: Stats): FillSource
   }
 }
 
-/** True for the name of a file that a transfer was writing: when none runs, it was broken off. */
-export function isPart(name: string): boolean {
-  return /\.part-[0-9a-f]{12}$/.test(name)
-}
-
-/** `FILE.part-<random>` in the same directory, with a name that the filesystem takes. */
-function partPath(path: string): string {
-  const suffix = `.part-${randomBytes(6).toString('hex')}`
-  let name = basename(path)
-  while (Buffer.byteLength(name) + suffix.length > 255) name = name.slice(0, -1)
-  return `${dirname(path)}${sep}${name}${suffix}`
-}
-
-async function writeAll(handle: FileHandle, bytes: Uint8Array): Promise<void> {
-  let at = 0
-  while (at < bytes.length) at += (await handle.write(bytes, at)).bytesWritten
-}
-
 /** How long a pipe without a reader is left alone before it is tried again. */
 const readerPollMs = 50
 
@@ -191,7 +177,7 @@ async function openForReader(path: string, signal: AbortSignal | undefined): Pro
   for (;;) {
     signal?.throwIfAborted()
     try {
-      return await promisify(openFd)(path, constants.O_WRONLY | constants.O_NONBLOCK)
+      return await promisify(openFd)(encodeName(path), constants.O_WRONLY | constants.O_NONBLOCK)
     } catch (error) {
       if ((error as { code?: string }).code !== 'ENXIO') throw error
     }
@@ -223,20 +209,22 @@ async function writePipe(path: string, pieces: AsyncIterable<Uint8Array>, signal
 }
 
 export interface TargetOptions {
-  /** It survives a loss of power when the promise resolves. */
+  /** False skips the flushes. By default the file survives a loss of power when the promise resolves. */
   readonly durable?: boolean
-  /** Its modification time; now by default. */
-  readonly modifiedMs?: number
+  readonly attributes?: Attributes
   /** Ends the wait for the reader of a pipe. */
   readonly signal?: AbortSignal
 }
 
-async function syncDirectory(directory: string): Promise<void> {
-  const handle = await open(directory, 'r')
+/** Creates a directory and its missing parents, durably. Throws IO. */
+export async function makeDirectory(path: string): Promise<void> {
   try {
-    await handle.sync()
-  } finally {
-    await handle.close()
+    if ((await stat(encodeName(path)).catch(() => undefined))?.isDirectory() === true) return
+    if (dirname(path) !== path) await makeDirectory(dirname(path))
+    await mkdir(encodeName(path), { recursive: true })
+    await flushDirectory(dirname(path))
+  } catch (error) {
+    throw fileError(error, `make the directory ${quotePath(path)}`)
   }
 }
 
@@ -250,32 +238,16 @@ const linksMax = 40
 async function throughLinks(path: string): Promise<string> {
   let at = path
   for (let links = 0; links <= linksMax; links++) {
-    const to = await readlink(at).catch(() => undefined) // it is no link, or nothing is there
+    const to = await readlink(encodeName(at), 'buffer').then(decodeName, () => undefined) // it is no link, or nothing is there
     if (to === undefined) return at
     at = isAbsolute(to) ? to : `${dirname(at)}${sep}${to}`
   }
-  throw fileError({ code: 'ELOOP' }, `write ${quote(path)}`)
-}
-
-/** Gives a new file the owner, group and mode of the one that it replaces, as far as this process may. */
-async function takeRights(handle: FileHandle, old: Stats): Promise<void> {
-  const made = await handle.stat()
-  const may = (change: Promise<void>): Promise<boolean> =>
-    change.then(
-      () => true,
-      () => false,
-    )
-  const isSame =
-    (made.gid === old.gid || (await may(handle.chown(-1, old.gid)))) &&
-    (made.uid === old.uid || (await may(handle.chown(old.uid, -1))))
-  // The right to run as one user is not made that to run as another.
-  const mode = old.mode & (isSame ? 0o7777 : 0o777)
-  if ((made.mode & 0o7777) !== mode) await handle.chmod(mode)
+  throw fileError({ code: 'ELOOP' }, `write ${quotePath(path)}`)
 }
 
 /** Writes to a device, which is there already. */
 async function writeDevice(path: string, pieces: AsyncIterable<Uint8Array>): Promise<void> {
-  const handle = await open(path, 'w')
+  const handle = await open(encodeName(path), 'w')
   try {
     for await (const piece of pieces) await writeAll(handle, piece)
   } finally {
@@ -292,10 +264,12 @@ export async function writeTarget(
   pieces: AsyncIterable<Uint8Array>,
   options: TargetOptions = {},
 ): Promise<void> {
-  const doing = `write ${quote(path)}`
-  const there = await stat(path).catch(() => undefined)
+  const doing = `write ${quotePath(path)}`
+  const there = await stat(encodeName(path)).catch(() => undefined)
   if (there?.isDirectory() === true)
-    throw new StoreError('IO', `${doing}: it is a directory: name a file`, { outcome: 'definite' })
+    throw new StoreError('IO', `${doing}: it is a directory: name a file, or end the name with "/"`, {
+      outcome: 'definite',
+    })
   if (there !== undefined && !there.isFile()) {
     const writing = there.isFIFO() ? writePipe(path, pieces, options.signal) : writeDevice(path, pieces)
     return writing.catch((error: unknown) => {
@@ -303,7 +277,7 @@ export async function writeTarget(
     })
   }
   const file = await throughLinks(path)
-  await replaceFile(file, pieces, options, file === path ? doing : `${doing}, a link to ${quote(file)}`)
+  await replaceFile(file, pieces, options, file === path ? doing : `${doing}, a link to ${quotePath(file)}`)
 }
 
 /**
@@ -313,31 +287,21 @@ export async function writeTarget(
 export async function replaceFile(
   path: string,
   pieces: AsyncIterable<Uint8Array>,
-  { durable, modifiedMs }: TargetOptions = {},
-  doing = `write ${quote(path)}`,
+  { durable = true, attributes = {} }: TargetOptions = {},
+  doing = `write ${quotePath(path)}`,
 ): Promise<void> {
-  const part = partPath(path)
-  let handle: FileHandle | undefined
-  let whole = false
+  let written: TemporaryFile | undefined
   try {
-    const there = await lstat(path).catch(() => undefined)
-    const old = there?.isFile() === true ? there : undefined
-    // Nobody reads it before it has the rights of the old one.
-    handle = await open(part, 'wx', old === undefined ? 0o666 : 0o600)
-    if (old !== undefined) await takeRights(handle, old)
-    for await (const piece of pieces) await writeAll(handle, piece)
-    if (modifiedMs !== undefined) await handle.utimes(modifiedMs / 1000, modifiedMs / 1000)
-    if (durable === true) await handle.sync()
-    const written = handle
-    handle = undefined
-    await written.close()
-    await rename(part, path)
-    whole = true
-    if (durable === true) await syncDirectory(dirname(path))
+    const { ino, dev } = await stat(encodeName(dirname(path)))
+    const directory = { path: dirname(path), ino, dev }
+    await removeLeftovers(directory)
+    const there = await lstat(encodeName(path)).catch(() => undefined)
+    written = await writeTemporary(directory, pieces, attributes, there?.isFile() === true ? there : undefined)
+    if (durable && !written.isFlushed) await flushFile(written.path)
+    await rename(encodeName(written.path), encodeName(path))
+    if (durable) await flushDirectory(directory.path)
   } catch (error) {
+    if (written !== undefined) await discard(written.path)
     throw fileError(error, doing)
-  } finally {
-    await handle?.close().catch(() => undefined) // the failure that led here is the one to tell
-    if (!whole) await rm(part, { force: true }).catch(() => undefined)
   }
 }

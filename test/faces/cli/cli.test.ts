@@ -363,13 +363,13 @@ describe('command line', () => {
       expect(await objects()).to.equal(0)
     })
 
-    it('refuses a tree with a name that is no key, naming the file, before anything is stored', async () => {
+    it('stores the rest of a tree with a name that is no key, and names the file', async () => {
       const root = tree()
       writeFileSync(Buffer.concat([Buffer.from(`${root}/`), Buffer.from([0xff, 0xfe])]), 'x')
       const { code, err } = await run('put', '-r', root, 'photos/t')
       expect(code).to.equal(2)
-      expect(err).to.include('not UTF-8')
-      expect(cluster.meta.objects.size).to.equal(0)
+      expect(err).to.include('tree/\\xff\\xfe" is not UTF-8')
+      expect(cluster.meta.objects.size).to.equal(2)
     })
 
     it('writes nothing outside of its directory, also through a link', async () => {

@@ -70,7 +70,6 @@ describe('sync', () => {
       ['a-b', 'a.txt', 'a/b', 'a/ü/c', 'z'].map((name) => `photos/x/${name}`),
     )
     file('from/a/b', 'another one')
-    file('from/z.part-0123456789ab', 'what a killed transfer leaves')
     expect(await totals(`${dir}/from`, 'photos/x')).to.include({ copied: 1, same: 4 })
     expect(await totals('photos/x', `${dir}/back`)).to.include({ copied: 5 })
     expect(readFileSync(join(dir, 'back/a/b'), 'utf8')).to.equal('another one')
@@ -153,10 +152,12 @@ describe('sync', () => {
     const { code, out, err } = await sync(`${dir}/from`, 'photos/x', '--delete', '--yes')
     expect([code, out, err.includes('b/c/: read ')]).to.deep.equal([
       1,
-      'copied: 1 (3 B), the same: 2, deleted: 1, failed: 1\n',
+      'copied: 1 (3 B), the same: 2, only at the destination: 1, failed: 1\n',
       true,
     ])
-    expect([...here.meta.objects.keys()]).to.have.members(['b/1', 'b/c/2', 'd', 'e'].map((name) => `photos/x/${name}`))
+    expect([...here.meta.objects.keys()]).to.have.members(
+      ['b/1', 'b/c.txt', 'b/c/2', 'd', 'e'].map((name) => `photos/x/${name}`),
+    )
   })
 
   it('keeps what the destination has of links to directories, pipes and what else it passes over', async () => {

@@ -94,7 +94,7 @@ async function syncPlaces(run: Run, stores: Stores, source: Place, target: Place
     throw error
   }
   const inFull = (place: Place): string => (place.kind === 'local' ? resolve(place.text) : showPlace(place))
-  const result = { source: inFull(source), target: inFull(target), dryRun, ...totals }
+  const result = { source: inFull(source), target: inFull(target), dryRun, ...totals, ...transfer.guarantee }
   run.result(result, `${dryRun ? 'would be ' : ''}${describe(totals)}`)
   if (transfer.failure === undefined) return
   throw new StoreError(

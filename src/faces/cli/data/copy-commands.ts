@@ -168,13 +168,11 @@ async function copySingle(run: Run, stores: Stores, { verb, target, flags }: Req
     return source.kind === 'local' ? putOne(single, source.text, object) : copyOne(single, source, object)
   }
   if (source.kind === 'local') return
-  if (
-    verb !== 'get' &&
-    !text.includes('/') &&
-    (await stores.from.buckets.list(run.limits)).some(({ name }) => name === text)
-  ) {
+  const word = target.text
+  const isAmbiguous = verb !== 'get' && !word.includes('/')
+  if (isAmbiguous && (await stores.from.buckets.list(run.limits)).some(({ name }) => name === word)) {
     throw usage(
-      `${quotePath(text)} is also the name of a bucket: write ${text}/ for the bucket, or ./${text} for a file`,
+      `${quotePath(word)} is also the name of a bucket: write ${word}/ for the bucket, or ./${word} for a file`,
     )
   }
   const range = flags.range === undefined ? undefined : checkedRange(flags.range)

@@ -17,6 +17,7 @@ import {
   runWithStore,
   suggestBucket,
   type Surroundings,
+  warnOfTooFewNodes,
 } from '../context.ts'
 import { checkedUtf8, encodeName, quotePath, showPath } from './names.ts'
 
@@ -133,7 +134,7 @@ async function isOneCluster(run: Run, a: Store, b: Store): Promise<boolean> {
 /** Connects to the clusters of `source` and `target`, of which at least one is remote. */
 export async function runWithPlaces(
   surroundings: Surroundings,
-  flags: CommonOptions,
+  { replicas, ...flags }: CommonOptions & { readonly replicas?: string },
   [source, target]: readonly [Place, Place],
   sessions: boolean,
   body: (run: Run, stores: Stores) => Promise<void>,
@@ -146,6 +147,7 @@ export async function runWithPlaces(
     try {
       const storeOf = (place: Place): Store => (second !== undefined && place === other ? second : run.store)
       const [from, to] = [storeOf(source), storeOf(target)]
+      if (target.kind === 'remote') await warnOfTooFewNodes(run, to, replicas)
       await body(run, { from, to, isWithin: remote.length === 2 && (await isOneCluster(run, from, to)) })
     } finally {
       await second?.close()

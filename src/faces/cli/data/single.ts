@@ -65,9 +65,10 @@ export async function putOne(single: Single, path: string, target: RemotePlace):
     )
     progress.end()
     if (seen?.kind === 'file') await removeFile(path, seen.stamp)
-    const { size, etag, version, chunks, durable } = result
+    const { size, etag, version, chunks, durable, zones } = result
     const copies = durable === undefined ? '' : `, ${plural(chunks, 'chunk')} on at least ${plural(durable, 'disk')}`
-    run.result({ bucket, key, size, etag, version, chunks, durable }, showStored(result) + copies)
+    const spread = zones === undefined ? '' : ` in ${plural(zones, 'zone')}`
+    run.result({ bucket, key, size, etag, version, chunks, durable, zones }, showStored(result) + copies + spread)
   } finally {
     progress.end()
     await file?.close()

@@ -97,7 +97,7 @@ export class Transfer {
     failed: 0,
   }
   /** The weakest guarantee that any put reported. */
-  readonly guarantee: { durable?: number } = {}
+  readonly guarantee: { durable?: number; zones?: number } = {}
   readonly #run: Run
   readonly #job: Job
   readonly #progress: Progress
@@ -139,9 +139,14 @@ export class Transfer {
     let hasDeleted = false
     try {
       const listed = pairs(this.#job.sources(signal), await this.#openTarget(signal))
-      await forEachBounded(listed, transfersAtOnce, signal, (pair, inner) =>
-        this.#attempt((pair.source ?? pair.target)?.name ?? '', inner, () => this.#settle(pair, inner)),
-      ).finally(() => this.#writer?.flush()) // a run that stops early keeps the files that are complete
+      try {
+        await forEachBounded(listed, transfersAtOnce, signal, (pair, inner) =>
+          this.#attempt((pair.source ?? pair.target)?.name ?? '', inner, () => this.#settle(pair, inner)),
+        )
+      } finally {
+        // A run that stops early keeps the files that are complete.
+        await this.#writer?.flush()
+      }
       if (this.totals.failed > 0) return
       hasDeleted = true
       // A file that replaces a directory needs all of the directory removed, so these deletes are not interrupted.
@@ -352,7 +357,8 @@ export class Transfer {
     return source
   }
 
-  #note({ durable }: PutResult): void {
+  #note({ durable, zones }: PutResult): void {
     if (durable !== undefined) this.guarantee.durable = Math.min(durable, this.guarantee.durable ?? durable)
+    if (zones !== undefined) this.guarantee.zones = Math.min(zones, this.guarantee.zones ?? zones)
   }
 }

@@ -14,6 +14,7 @@ import {
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { expect } from 'chai'
+import { StoreError } from '../../../../src/model/errors.ts'
 import { createClient } from '../../../../src/sdk/client.ts'
 import type { Store } from '../../../../src/sdk/types.ts'
 import { createFakeCluster, type FakeCluster } from '../../../sdk/fake-cluster.ts'
@@ -36,6 +37,7 @@ export class Kit {
       this.other = await createFakeCluster(3, 1)
       this.other.meta.clusterId = 'c2'
       this.other.meta.admin.status = { clusterId: 'c2' }
+      enforceConditions(this.cluster)
       this.store = open(this.cluster)
       this.intercept = () => ({})
       dir = mkdtempSync(join(tmpdir(), 'holdfast-data-'))
@@ -89,6 +91,24 @@ export class Kit {
 
   keys(cluster = this.cluster): string[] {
     return [...cluster.meta.objects.keys()].map((name) => name.slice('photos/'.length)).sort()
+  }
+}
+
+/** The checks of a real meta node that the fake one leaves out. */
+function enforceConditions({ meta }: FakeCluster): void {
+  meta.before = ({ listObjects, commit }) => {
+    if (listObjects && !meta.buckets.has(listObjects.bucket)) {
+      return new StoreError('NOT_FOUND', `no bucket ${listObjects.bucket}`)
+    }
+    for (const { copy, delete: gone } of commit?.operations ?? []) {
+      const { bucket, key, condition } = copy ?? gone ?? {}
+      const entry = meta.objects.get(`${bucket}/${key}`)?.entry
+      if (condition?.ifAbsent === true && entry) return new StoreError('CONDITION_FAILED', 'it exists')
+      if (condition?.ifMatch && condition.ifMatch !== `v${entry?.version}`) {
+        return new StoreError('CONDITION_FAILED', 'it has another version')
+      }
+    }
+    return undefined
   }
 }
 

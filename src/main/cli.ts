@@ -10,6 +10,7 @@ import { endTracing } from '../drivers/open-telemetry.ts'
 import { tellV8 } from '../drivers/v8-compiler.ts'
 import { runCli } from '../faces/cli/cli.ts'
 import { reportError, type Surroundings } from '../faces/cli/context.ts'
+import { exactArguments } from '../faces/cli/data/names.ts'
 import { asStoreError, StoreError } from '../model/errors.ts'
 import { addBackupCommands } from './backup-commands.ts'
 import { addBenchRepair } from './bench-repair-command.ts'
@@ -78,7 +79,7 @@ async function main(): Promise<void> {
   process.on('uncaughtException', bug).on('unhandledRejection', bug)
   watchStdout()
   const surroundings = processSurroundings()
-  const code = await runCli(process.argv.slice(2), surroundings, {
+  const code = await runCli(exactArguments(process.argv.slice(2)), surroundings, {
     version: packageVersion(),
     extend: (program) => {
       addNodeCommands(program)

@@ -87,6 +87,9 @@ export const runbooks: readonly Runbook[] = [
   ['storage', { by: 'test/support/cluster.ts' }],
   ['rm', { by: 'test/real/store.test.ts' }],
   ['put * *', { by: 'test/real/traces.test.ts' }],
+  ...['put', 'get', 'cp', 'mv', 'cat', 'ls', 'du', 'find', 'rm'].map(
+    (name): Runbook => [`${name} **`, { by: 'test/faces/cli/data/commands.test.ts' }],
+  ),
   ['backup **', { by: 'test/real/backup.test.ts' }],
   ['restore', { by: 'test/real/backup.test.ts' }],
   ['restore **', { by: 'test/real/backup.test.ts' }],

@@ -71,8 +71,8 @@ export function findCluster(choice: ClusterChoice, environment: Environment): re
   const profiles = new Profiles(environment)
   if (profile !== undefined) {
     if (meta === undefined && dir === undefined) return profiles.get(profile).meta
-    const other = meta === undefined ? 'dir' : 'meta'
-    throw new StoreError('USAGE', `--profile and --${other} both name a cluster: give only one`)
+    const other = meta === undefined ? '--dir' : 'an address (--meta or holdfast://)'
+    throw new StoreError('USAGE', `--profile and ${other} both name a cluster: give only one`)
   }
   const { HOLDFAST_META: inheritedMeta = '', HOLDFAST_PROFILE: inheritedProfile = '' } = environment
   if (meta === undefined && inheritedMeta !== '' && inheritedProfile !== '') {

@@ -99,6 +99,7 @@ export const runbooks: readonly Runbook[] = [
   ['drill **', { by: 'test/long/drill-times.test.ts' }],
   ['bench repair', { by: 'test/long/bench-repair.test.ts' }],
   ['up', { by: 'test/real/up.test.ts' }],
+  ['console', { by: 'test/long/console.test.ts' }],
   ['console **', { by: 'test/long/console.test.ts' }],
   ['meta recover', { by: 'test/long/recover.test.ts' }],
   ['meta recover **', { by: 'test/long/recover.test.ts' }],

@@ -122,12 +122,15 @@ function report(run: Run, { verb, sources, target, flags }: Request, { totals, g
 async function copyMany(run: Run, stores: Stores, request: Request, filter: Filter): Promise<void> {
   const { verb, sources, target, flags } = request
   const only = sources.length === 1 ? sources[0] : undefined
-  for (const source of sources) {
-    if (source.kind === 'local') continue
-    await checkBucket(run, stores.from, source)
-    if (!stores.isWithin || target.kind === 'local') continue
-    if (only !== undefined) refuseOverlap(source, target)
-    else refuseOverlap(source, { ...target, prefix: `${target.prefix}${nameOf(source)}/` })
+  const remote = sources.filter((source) => source.kind === 'remote')
+  const onePerBucket = new Map(remote.map((source) => [source.bucket, source]))
+  for (const source of onePerBucket.values()) await checkBucket(run, stores.from, source)
+  if (stores.isWithin && target.kind === 'remote') {
+    // The copy of one source must not overwrite another source either.
+    for (const named of remote) {
+      const written = only === undefined ? { ...target, prefix: `${target.prefix}${nameOf(named)}/` } : target
+      for (const source of remote) refuseOverlap(source, written)
+    }
   }
   async function* list(signal: AbortSignal): AsyncGenerator<Entry> {
     if (only !== undefined) return yield* listTree(only, stores.from, filter, signal)

@@ -260,8 +260,7 @@ export class Transfer {
         outcome: 'definite',
       })
     }
-    const isSame =
-      source.size === target?.size && (await this.#etagOf(source, signal)) === (await this.#etagOf(target, signal))
+    const isSame = target !== undefined && (await this.#hasSameContent(source, target, signal))
     const kept = isSame ? await this.#matchAttributes(source, target, signal) : {}
     if (kept !== undefined) {
       this.#progress.grow(source.size)
@@ -274,6 +273,15 @@ export class Transfer {
     }
     const { copied, same } = this.totals
     this.#progress.add(0, verb === 'sync' ? `${copied} copied, ${same} the same` : plural(copied, 'file'))
+  }
+
+  async #hasSameContent(source: Item, target: Item, signal: AbortSignal): Promise<boolean> {
+    if (source.size !== target.size) return false
+    // A destination file that cannot be read is replaced.
+    const etag = await this.#etagOf(target, signal).catch((error: StoreError) => {
+      if (error.code !== 'IO') throw error
+    })
+    return etag !== undefined && etag === (await this.#etagOf(source, signal))
   }
 
   /** A file is read to compute its etag. Sizes and times alone would take a damaged file for a good one. */

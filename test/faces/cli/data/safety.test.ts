@@ -91,6 +91,7 @@ describe('safety of transfers', () => {
       await kit.fails('mv photos/x/a holdfast://meta:7400/photos/x/a', 2, 'the same object')
       await kit.fails('mv -r photos/x photos/x/y', 2, 'overlap')
       await kit.fails('mv photos/x/a photos/b photos/x/', 2, 'overlap')
+      await kit.fails('mv -r photos/x/y/a photos/y photos/x/', 2, 'overlap')
       await kit.fails('mv photos/x/a /dev/null', 2, 'not a regular file')
       await kit.fails('mv photos/x/a -', 2, 'not a regular file')
       expect(kit.keys()).to.deep.equal(['x/a'])

@@ -1,17 +1,20 @@
 /**
- * The released build of version 0.1.0, unpacked inside this checkout so that it finds the same node_modules: the other side
- * of every test of an upgrade.
+ * Released builds, unpacked from test/fixtures into .build: the other side of every test of an upgrade or of compatibility.
+ * The fixtures are committed, so the tests need no git history.
  */
 
+import { execFileSync } from 'node:child_process'
 import { createHash } from 'node:crypto'
-import { existsSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
 import { mkdir, mkdtemp, readFile, rename, rm, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { pathToFileURL } from 'node:url'
-import { gunzipSync } from 'node:zlib'
+import { brotliDecompressSync, gunzipSync } from 'node:zlib'
 import type { connect } from '../../src/main/index.ts'
 
 export interface Release {
+  /** The directory of its package. */
+  readonly root: string
   /** Its command line. */
   readonly cli: string
   /** `connect` of its SDK. */
@@ -40,23 +43,64 @@ function* filesOf(tar: Buffer): Generator<{ readonly name: string; readonly byte
   }
 }
 
-/** Unpacks test/fixtures/holdfast-0.1.0.tgz, once. */
-export async function release010(): Promise<Release> {
-  const root = checkout()
-  const packed = await readFile(join(root, 'test/fixtures/holdfast-0.1.0.tgz'))
-  const sum = createHash('sha256').update(packed).digest('hex').slice(0, 12)
-  const home = join(root, '.build', `v1-${sum}`)
+/** The version of an installed package; undefined when it is not there. */
+function versionAt(directory: string): string | undefined {
+  const path = join(directory, 'package.json')
+  return existsSync(path) ? (JSON.parse(readFileSync(path, 'utf8')) as { version: string }).version : undefined
+}
+
+/**
+ * A release with a lock file runs with exactly those dependencies, so that an update of LevelDB or protobufjs is tested
+ * against the version that wrote the data. It shares the checkout's node_modules while they are the same.
+ */
+function provideDependencies(root: string): void {
+  const lock = join(root, 'package-lock.json')
+  if (!existsSync(lock)) return
+  const { packages } = JSON.parse(readFileSync(lock, 'utf8')) as {
+    packages: Record<string, { version: string; dev?: boolean; optional?: boolean }>
+  }
+  const isShared = Object.entries(packages).every(([path, { version, dev, optional }]) => {
+    if (path === '' || dev === true) return true
+    const installed = versionAt(join(checkout(), path))
+    return installed === version || (installed === undefined && optional === true)
+  })
+  if (isShared) return
+  execFileSync('npm', ['ci', '--omit=dev', '--ignore-scripts', '--prefer-offline', '--prefix', root], { cwd: root })
+}
+
+/** Unpacks a fixture, once for each state of the checkout's dependencies. */
+async function unpack(fixture: string, decompress: (packed: Buffer) => Buffer): Promise<Release> {
+  const packed = await readFile(join(checkout(), 'test/fixtures', fixture))
+  const lock = await readFile(join(checkout(), 'package-lock.json'))
+  const sum = createHash('sha256').update(packed).update(lock).digest('hex').slice(0, 12)
+  const home = join(checkout(), '.build', `release-${sum}`)
   if (!existsSync(home)) {
     await mkdir(dirname(home), { recursive: true })
     const half = await mkdtemp(`${home}-`)
-    for (const { name, bytes } of filesOf(gunzipSync(packed))) {
+    for (const { name, bytes } of filesOf(decompress(packed))) {
       await mkdir(dirname(join(half, name)), { recursive: true })
       await writeFile(join(half, name), bytes)
     }
+    provideDependencies(join(half, 'package'))
     // Another run may have been faster.
     await rename(half, home).catch(async () => await rm(half, { recursive: true, force: true }))
   }
-  const sdk = pathToFileURL(join(home, 'package/dist/src/main/index.js')).href
-  const loaded = (await import(sdk)) as { connect: typeof connect }
-  return { cli: join(home, 'package/dist/src/main/cli.js'), connect: loaded.connect }
+  const root = join(home, 'package')
+  const sdk = await importFrom<{ connect: typeof connect }>(root, 'main/index')
+  return { root, cli: join(root, 'dist/src/main/cli.js'), connect: sdk.connect }
+}
+
+/** Imports a module of the package at `root`, named by its path below src without the extension. */
+export async function importFrom<T>(root: string, module: string): Promise<T> {
+  return (await import(pathToFileURL(join(root, 'dist/src', `${module}.js`)).href)) as T
+}
+
+/** Version 0.1.0, which knows cluster version 1. */
+export async function release010(): Promise<Release> {
+  return await unpack('holdfast-0.1.0.tgz', gunzipSync)
+}
+
+/** Version 0.2.0 (commit 98edacab), which knows cluster version 2. tools/pack-release.sh reproduces its fixture. */
+export async function release020(): Promise<Release> {
+  return await unpack('holdfast-0.2.0.tar.br', brotliDecompressSync)
 }

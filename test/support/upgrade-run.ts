@@ -5,6 +5,7 @@
 
 import { expect } from 'chai'
 import { connect } from '../../src/main/index.ts'
+import { newestVersion } from '../../src/model/version.ts'
 import { TestCluster } from './cluster.ts'
 import { cliPath, until } from './processes.ts'
 import { type Release, release010 } from './released.ts'
@@ -69,7 +70,7 @@ export async function runUpgrade(): Promise<void> {
     await upgrade.replaceAll(cliPath)
     expect(await version()).to.equal(1)
     await cluster.ok(['upgrade', '--yes'])
-    await until('the version is raised', async () => (await version()) === 2)
+    await until('the version is raised', async () => (await version()) === newestVersion)
     await cluster.untilAgreed()
     await expectOldRefused(cluster, 'm1', old)
     const reports = await Promise.all(streams.map(async (stream) => await stream.stop()))
@@ -93,7 +94,7 @@ async function expectOldRefused(cluster: TestCluster, id: string, old: Release):
   cluster.startNode(id)
   const ended = await cluster.ended(id)
   expect(ended.code, ended.stderr).to.equal(1)
-  expect(ended.stderr).to.match(/version 2, this program knows 1; upgrade it/)
+  expect(ended.stderr).to.match(/version \d+, this program knows 1; upgrade it/)
   node.build = cliPath
   cluster.startNode(id)
   await cluster.untilReady(id)

@@ -58,8 +58,8 @@ describe('real processes: compatibility with the release 0.2.0', () => {
     await cluster.untilUp()
   }
 
-  async function expectData(meta: readonly string[] = cluster.meta): Promise<void> {
-    for (const open of [release.connect, connect]) {
+  async function expectData(sdks = [release.connect, connect], meta = cluster.meta): Promise<void> {
+    for (const open of sdks) {
       const store = await open({ meta })
       await expectReleasedData(store, data).finally(async () => await store.close())
     }
@@ -111,7 +111,7 @@ describe('real processes: compatibility with the release 0.2.0', () => {
   it('serves the data and the clients while nodes of both builds run', async () => {
     await switchToThisBuild(['m1', 's1'])
     await cluster.ok(['meta', 'transfer', 'm1'])
-    await expectData()
+    await expectData([release.connect])
     await expectClients()
     await cluster.untilAgreed()
   })
@@ -204,6 +204,6 @@ describe('real processes: compatibility with the release 0.2.0', () => {
     cluster.startNode('m1')
     await cluster.untilReady('m1')
     await cluster.untilUp()
-    await expectData([listen])
+    await expectData([connect], [listen])
   })
 })

@@ -9,7 +9,7 @@ import { join, resolve } from 'node:path'
 import { expect } from 'chai'
 import protobuf from 'protobufjs'
 import { loadConfig } from '../../src/config/load.ts'
-import * as options from '../../src/config/options.ts'
+import { metaOptions, storageOptions } from '../../src/config/options.ts'
 import * as sdk from '../../src/main/index.ts'
 import { metricTable } from '../../src/model/metrics.ts'
 import { cliPath, freePort, runCommand } from '../support/processes.ts'
@@ -90,6 +90,7 @@ describe('the names of the release 0.2.0', () => {
   })
 
   it('keeps every node option, with its environment variable and its range', async () => {
+    const options = { metaOptions, storageOptions }
     const old = await importFrom<typeof options>(release.root, 'config/options')
     for (const kind of ['metaOptions', 'storageOptions'] as const) {
       expect(old[kind].length).to.be.at.least(10)

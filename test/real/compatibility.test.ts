@@ -61,7 +61,11 @@ describe('real processes: compatibility with the release 0.2.0', () => {
   async function expectData(sdks = [release.connect, connect], meta = cluster.meta): Promise<void> {
     for (const open of sdks) {
       const store = await open({ meta })
-      await expectReleasedData(store, data).finally(async () => await store.close())
+      try {
+        await expectReleasedData(store, data)
+      } finally {
+        await store.close()
+      }
     }
   }
 

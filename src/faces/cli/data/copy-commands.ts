@@ -60,13 +60,8 @@ async function isDirectory(place: Place): Promise<boolean> {
   return (await lstat(encodeName(place.text)).catch(() => undefined))?.isDirectory() === true
 }
 
-/** Lists one of several sources under its own name. */
-async function* listNamed(
-  source: Place,
-  stores: Stores,
-  filter: Filter | undefined,
-  signal: AbortSignal,
-): AsyncGenerator<Entry> {
+/** Lists one of several sources under its own name, which the rules see too. */
+async function* listNamed(source: Place, stores: Stores, flags: CopyFlags, signal: AbortSignal): AsyncGenerator<Entry> {
   const name = nameOf(source)
   const failed = (error: unknown): Entry => ({
     kind: 'failed',
@@ -76,14 +71,14 @@ async function* listNamed(
   const isTree =
     source.kind === 'remote' || (await stat(encodeName(source.text)).catch(() => undefined))?.isDirectory() === true
   let isEmpty = true
-  if (filter !== undefined && isTree) {
-    for await (const entry of listTree(source, stores.from, filter, signal)) {
+  if (flags.recursive === true && isTree) {
+    for await (const entry of listTree(source, stores.from, new Filter(flags, `${name}/`), signal)) {
       isEmpty = false
       yield { ...entry, name: `${name}/${entry.name}` }
     }
     if (!isEmpty || source.kind === 'local') return
   }
-  if (filter?.selects(name) === false) return
+  if (!new Filter(flags).selects(name)) return
   if (source.kind === 'remote') {
     yield await stores.from
       .get(source.bucket, source.key, { signal })
@@ -134,8 +129,7 @@ async function copyMany(run: Run, stores: Stores, request: Request, filter: Filt
   }
   async function* list(signal: AbortSignal): AsyncGenerator<Entry> {
     if (only !== undefined) return yield* listTree(only, stores.from, filter, signal)
-    for (const source of sources)
-      yield* listNamed(source, stores, flags.recursive === true ? filter : undefined, signal)
+    for (const source of sources) yield* listNamed(source, stores, flags, signal)
   }
   const dryRun = flags.dryRun === true
   const options = putOptions(flags)
@@ -180,6 +174,16 @@ async function copySingle(run: Run, stores: Stores, { verb, target, flags }: Req
   }
   const range = flags.range === undefined ? undefined : checkedRange(flags.range)
   return getOne(single, source, { path: text, isDerived, range }, verb)
+}
+
+/** A shell pattern can name such a link by accident, and `mv` would empty a directory that lies elsewhere. */
+async function refuseDirectoryLinks(sources: readonly Place[]): Promise<void> {
+  for (const source of sources) {
+    if (source.kind === 'remote' || (await isDirectory(source))) continue
+    if ((await stat(encodeName(source.text)).catch(() => undefined))?.isDirectory() !== true) continue
+    const advice = `write ${quotePath(`${source.text}/`)} to move the files in that directory`
+    throw usage(`${quotePath(source.text)} is a link to a directory: ${advice}`)
+  }
 }
 
 /** Throws USAGE for arguments that make no sense together, before anything is changed. */
@@ -231,6 +235,7 @@ async function copy(surroundings: Surroundings, request: Request): Promise<void>
   const [source] = sources
   if (source === undefined) throw usage('name a source')
   await checkRequest(request, source)
+  if (request.verb === 'mv' && flags.recursive === true) await refuseDirectoryLinks(sources)
   const filter = new Filter(flags)
   const isFile =
     source.kind === 'local' && flags.rules === undefined && (await fileEntry('', source.text)).kind === 'file'

@@ -66,9 +66,11 @@ export interface FilterFlags {
 export class Filter {
   readonly #rules: readonly { readonly includes: boolean; readonly pattern: RegExp }[]
   readonly #includesOthers: boolean
+  readonly #prefix: string
 
-  /** Throws USAGE. */
-  constructor({ rules = [] }: FilterFlags) {
+  /** The rules see each name with `prefix` before it. Throws USAGE. */
+  constructor({ rules = [] }: FilterFlags, prefix = '') {
+    this.#prefix = prefix
     this.#includesOthers = rules[0]?.includes !== true
     // rsync's `--include X --exclude '*'` means "only X". Its last rule would otherwise exclude everything.
     const endsLikeRsync = !this.#includesOthers && rules.at(-1)?.includes === false && rules.at(-1)?.glob === '*'
@@ -80,12 +82,13 @@ export class Filter {
 
   /** The name of a directory ends with "/". */
   selects(name: string): boolean {
-    return this.#rules.findLast(({ pattern }) => pattern.test(name))?.includes ?? this.#includesOthers
+    return this.#rules.findLast(({ pattern }) => pattern.test(this.#prefix + name))?.includes ?? this.#includesOthers
   }
 
   /** True if no name below `directory` (which ends with "/") can be selected, so that it need not be read. */
   excludesAllBelow(directory: string): boolean {
-    return this.#rules.findLast(({ includes, pattern }) => includes || pattern.test(directory))?.includes === false
+    const name = this.#prefix + directory
+    return this.#rules.findLast(({ includes, pattern }) => includes || pattern.test(name))?.includes === false
   }
 }
 

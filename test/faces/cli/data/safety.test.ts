@@ -57,6 +57,25 @@ describe('safety of transfers', () => {
       expect(kit.keys()).to.deep.equal(['x/b', 'x/c', 'x/z'])
     })
 
+    it('moves the files behind a link to a directory only if the link is written with a "/"', async () => {
+      files('shared/a', 'own/b')
+      symlinkSync('shared', 'link')
+      await kit.fails('mv -r ./link photos/x', 2, 'is a link to a directory')
+      await kit.fails('mv -r ./own ./link photos/', 2, 'is a link to a directory')
+      expect([tree('shared'), tree('own'), kit.keys()]).to.deep.equal([['a'], ['b'], []])
+      await kit.ok('mv -r ./link/ photos/x')
+      expect([tree('shared'), kit.keys()]).to.deep.equal([[], ['x/a']])
+    })
+
+    it('applies the rules to the names of several source directories too', async () => {
+      files('docs/a', 'docs/b', 'secrets/key')
+      await kit.ok('mv -r ./docs ./secrets photos/ --exclude secrets/ --exclude docs/b')
+      expect([kit.keys(), tree('docs'), tree('secrets')]).to.deep.equal([['docs/a'], ['b'], ['key']])
+      await kit.objects('cache/c')
+      await kit.ok('mv -r photos/docs photos/cache ./out/ --include docs/')
+      expect([kit.keys(), tree('out')]).to.deep.equal([['cache/c'], ['docs/', 'docs/a']])
+    })
+
     it('keeps a source file that changes after mv has read it', async () => {
       for (const line of ['mv ./src/a photos/a', 'mv -r ./src photos/x']) {
         files('src/a')

@@ -9,28 +9,11 @@ import type { Command } from 'commander'
 import { beginsAsBackup } from '../core/meta/backup-format.ts'
 import { type CommonOptions, type Run, runWithStore, type Surroundings, withCommon } from '../faces/cli/context.ts'
 import { fileError, writeTarget } from '../faces/cli/files.ts'
-import { examples, plural, showBytes, showTime, table } from '../faces/cli/format.ts'
+import { examples, showBytes } from '../faces/cli/format.ts'
 import { StoreError } from '../model/errors.ts'
 import { quote } from '../model/names.ts'
-import type { BackupSummary } from '../sdk/admin-types.ts'
+import { showBackup } from './backup-summary.ts'
 import type { RestoreFlags } from './restore.ts'
-
-/** What a backup says of itself, for people. */
-export function showBackup(backup: Omit<BackupSummary, 'fileBytes'>): string {
-  const { clusterId, incarnation, version, index, createdMs, node, objects, bytes, chunks, members } = backup
-  return table(
-    [],
-    [
-      ['cluster', `${clusterId}, incarnation ${incarnation}, version ${version}`],
-      ['made', `${showTime(createdMs)} UTC by ${node}, at index ${index}`],
-      [
-        'holds',
-        `${plural(objects, 'object')}, ${showBytes(bytes)} in ${plural(chunks, 'chunk')} (their records, not their bytes)`,
-      ],
-      ['meta nodes', members.map(({ id, addresses }) => `${id}=${addresses[0] ?? '?'}`).join(', ')],
-    ],
-  )
-}
 
 /** Refuses a file that is there and is no backup: with a mistaken name it would be lost. A backup is whole when it has its name. */
 async function checkTarget(file: string): Promise<void> {

@@ -21,7 +21,7 @@ import { limits } from '../model/limits.ts'
 import type { Env } from '../ports/env.ts'
 import type { holdfast } from '../wire/messages.ts'
 import { BlockCheck } from './block-check.ts'
-import type { ChunkStreams, GetReceiver, Target } from './chunk-streams.ts'
+import type { ChunkStreams, GetReceiver } from './chunk-streams.ts'
 import type { MetaCaller } from './meta-calls.ts'
 import {
   gaveUp,
@@ -36,6 +36,7 @@ import {
 import type { LateRead, ReadPace } from './read-pace.ts'
 import { type Candidate, weightOf } from './replica-choice.ts'
 import { abortReason, sleep } from './scope.ts'
+import type { Target } from './target.ts'
 import { noTrace, type Trace } from './trace.ts'
 
 /** A replica that does not bring a read on for this long is left. Twice as long each time, for the line may be slow. */

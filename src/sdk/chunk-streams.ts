@@ -24,18 +24,8 @@ import { answerMs, type PutAnnounced, PutLine } from './put-line.ts'
 import { ReadPace } from './read-pace.ts'
 import { errorOfFailure } from './remote-errors.ts'
 import { SilenceWatch } from './silence.ts'
+import type { Target } from './target.ts'
 import type { Trace } from './trace.ts'
-
-/** Where one disk is. */
-export interface Target {
-  readonly disk: number
-  readonly node: string
-  readonly addresses: readonly string[]
-  readonly zone: string
-  readonly health: string
-  /** What the leader found wrong with the node's addresses. */
-  readonly addressProblem?: string
-}
 
 export interface PutFields {
   readonly id: number

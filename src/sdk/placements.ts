@@ -11,9 +11,9 @@ import { StoreError } from '../model/errors.ts'
 import { limits } from '../model/limits.ts'
 import type { Env } from '../ports/env.ts'
 import type { holdfast } from '../wire/messages.ts'
-import type { Target } from './chunk-streams.ts'
 import type { MetaCaller } from './meta-calls.ts'
 import { Scope, sleep, withSignal } from './scope.ts'
+import type { Target } from './target.ts'
 import type { WritePace } from './write-pace.ts'
 
 const batchChunks = 32

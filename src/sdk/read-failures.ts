@@ -9,11 +9,11 @@ import { lostAdvice } from '../model/lost.ts'
 import type { Env } from '../ports/env.ts'
 import type { holdfast } from '../wire/messages.ts'
 import type { KnownChunk } from './block-check.ts'
-import type { Target } from './chunk-streams.ts'
 import type { MetaCaller } from './meta-calls.ts'
 import { type Targets, targetsOf } from './placements.ts'
 import type { Candidate } from './replica-choice.ts'
 import { abortReason, Scope } from './scope.ts'
+import type { Target } from './target.ts'
 
 interface ReplicaDeps {
   readonly env: Env

@@ -9,11 +9,11 @@
 import { Semaphore } from '../base/async/semaphore.ts'
 import { limits } from '../model/limits.ts'
 import type { Env } from '../ports/env.ts'
-import type { Target } from './chunk-streams.ts'
 import { HedgeBudget, LateTime } from './hedging.ts'
 import { Lapses } from './lapses.ts'
 import { type Candidate, ReplicaChoice } from './replica-choice.ts'
 import { RetryPace } from './retry.ts'
+import type { Target } from './target.ts'
 
 /** Time between two looks at a read that is late. */
 const againMs = 250

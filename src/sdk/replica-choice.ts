@@ -14,7 +14,7 @@
  */
 
 import type { Env } from '../ports/env.ts'
-import type { Target } from './chunk-streams.ts'
+import type { Target } from './target.ts'
 
 /** One place a chunk may be read from. */
 export interface Candidate {

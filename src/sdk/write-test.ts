@@ -12,9 +12,10 @@ import { limits } from '../model/limits.ts'
 import type { holdfast } from '../wire/messages.ts'
 import { storageMethods } from '../wire/methods.ts'
 import type { DiskWriteTest } from './admin-types.ts'
-import type { PutFields, Target } from './chunk-streams.ts'
+import type { PutFields } from './chunk-streams.ts'
 import type { ObjectDeps } from './objects.ts'
 import { throwIfAborted, withSignal } from './scope.ts'
+import type { Target } from './target.ts'
 import type { CallLimits } from './types.ts'
 
 const timeoutDefaultMs = 10_000

@@ -14,7 +14,7 @@ import type { Clock, Timer } from '../ports/clock.ts'
 import type { Duplex, NetClient, NetServer } from '../ports/net.ts'
 import type { holdfast } from '../wire/messages.ts'
 import { nodeMethods, storageMethods } from '../wire/methods.ts'
-import type { ReplicaDisk } from './context.ts'
+import type { ReplicaDisk } from './invariants.ts'
 import type { Seeded } from './seed.ts'
 
 type Order = holdfast.v1.MetaOrder

@@ -33,18 +33,6 @@ export interface Victim {
   start(): void
 }
 
-/** What the oracles and the nemesis know of one disk with replicas, beside what its node says. */
-export interface ReplicaDisk {
-  /** True when the disk has acknowledged the chunk and nothing has happened to its bytes. */
-  intact(id: number): boolean
-  /** Ids of intact replicas, ascending. */
-  intactIds(): number[]
-  /** True when the disk, or one before it in its place, has ever acknowledged the chunk. */
-  everHad(id: number): boolean
-  /** Damages the stored bytes of a chunk; false when they cannot be reached now. */
-  rot(id: number): boolean
-}
-
 /** The process is gone, with everything that was in its memory. */
 export function killProcess(host: SimProcess, net: SimNet): void {
   host.alive = false

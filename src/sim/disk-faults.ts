@@ -5,9 +5,11 @@
  * nodes ever loses its log, by rot or with its directory. Everything short of that may happen at any time.
  */
 
-import type { ReplicaDisk, Victim } from './context.ts'
+import type { Victim } from './context.ts'
 import type { SimDevice } from './disk.ts'
-import type { NemesisOptions } from './nemesis.ts'
+import type { ReplicaDisk } from './invariants.ts'
+import type { MetaHost } from './meta-host.ts'
+import type { Seeded } from './seed.ts'
 import type { StorageHost } from './storage-host.ts'
 
 export const diskFaultKinds = [
@@ -25,17 +27,27 @@ export type DiskFaultKind = (typeof diskFaultKinds)[number]
 /** What is left of a full disk: less than any reserve. */
 const leftBytes = 512 * 1024
 
+export interface DiskFaultOptions {
+  readonly random: Seeded
+  readonly metas: readonly MetaHost[]
+  readonly storages: readonly StorageHost[]
+  /** Intact copies of a chunk on all disks. */
+  readonly intactCopies: (chunk: number) => number
+  /** On how many disks a chunk has ever been acknowledged. */
+  readonly everOn: (chunk: number) => number
+}
+
 type Later = (lowMs: number, highMs: number, mend: () => void) => void
 
 export class DiskFaults {
-  readonly #options: NemesisOptions
+  readonly #options: DiskFaultOptions
   readonly #later: Later
   /** Meta nodes whose log was damaged or wiped. */
   readonly #lost = new Set<Victim>()
   /** A minority of the founding members; whatever an operator adds may be a member or not. */
   readonly #lostMax: number
 
-  constructor(options: NemesisOptions, later: Later) {
+  constructor(options: DiskFaultOptions, later: Later) {
     this.#options = options
     this.#lostMax = Math.floor((options.metas.length - 1) / 2)
     this.#later = later

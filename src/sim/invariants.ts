@@ -17,8 +17,19 @@ import { decodeCommand } from '../core/meta/commands.ts'
 import { keys } from '../core/meta/keys.ts'
 import { chunkRecord } from '../core/meta/records.ts'
 import type { Entry } from '../core/raft/types.ts'
-import type { ReplicaDisk } from './context.ts'
 import type { History, WriteRecord } from './history.ts'
+
+/** What the oracles and the nemesis know of one disk with replicas, beside what its node says. */
+export interface ReplicaDisk {
+  /** True when the disk has acknowledged the chunk and nothing has happened to its bytes. */
+  intact(id: number): boolean
+  /** Ids of intact replicas, ascending. */
+  intactIds(): number[]
+  /** True when the disk, or one before it in its place, has ever acknowledged the chunk. */
+  everHad(id: number): boolean
+  /** Damages the stored bytes of a chunk; false when they cannot be reached now. */
+  rot(id: number): boolean
+}
 
 /** One version that a client was told is safe. */
 interface AckedObject {

@@ -8,24 +8,15 @@
 
 import type { World } from './clock.ts'
 import type { Victim } from './context.ts'
-import { type DiskFaultKind, diskFaultKinds, DiskFaults } from './disk-faults.ts'
+import { type DiskFaultKind, diskFaultKinds, type DiskFaultOptions, DiskFaults } from './disk-faults.ts'
 import type { MetaHost } from './meta-host.ts'
 import { nodeModeKind, type OperatorKind, operatorKinds } from './operator.ts'
 import type { SimNet } from './net.ts'
-import type { Seeded } from './seed.ts'
-import type { StorageHost } from './storage-host.ts'
 
-export interface NemesisOptions {
+export interface NemesisOptions extends DiskFaultOptions {
   readonly world: World
   readonly net: SimNet
-  readonly random: Seeded
-  readonly metas: readonly MetaHost[]
-  readonly storages: readonly StorageHost[]
   readonly clients: readonly Victim[]
-  /** Intact copies of a chunk on all disks. */
-  readonly intactCopies: (chunk: number) => number
-  /** On how many disks a chunk has ever been acknowledged. */
-  readonly everOn: (chunk: number) => number
   /** The faults to choose from; undefined: some of all, drawn from the seed. */
   readonly kinds: readonly FaultKind[] | undefined
   /** The meta node that leads now, as far as anybody knows. */

@@ -8,9 +8,9 @@
 
 import { StoreError } from '../model/errors.ts'
 import type { Duplex, Method, Traffic } from '../ports/net.ts'
-import type { SimProcess } from './clock.ts'
+import type { SimProcess, World } from './clock.ts'
 import { decodeError, encodeError } from './net-errors.ts'
-import type { SimNet } from './net.ts'
+import type { Seeded } from './seed.ts'
 
 const windowBytes = 1 << 20
 
@@ -177,9 +177,25 @@ interface Direction {
   lastArrivalMs: number
 }
 
+/** The part of the network that a stream uses. */
+interface StreamNet {
+  readonly world: World
+  readonly random: Seeded
+  readonly faults: { readonly lossRate: number }
+  listenerAt(address: string): StreamListener | undefined
+  isCut(from: SimProcess, to: SimProcess): boolean
+  delayMs(): number
+  forget(stream: SimStream): void
+}
+
+interface StreamListener {
+  readonly host: SimProcess
+  readonly streams: ReadonlyMap<string, { method: AnyMethod; handler: StreamHandler }>
+}
+
 /** Both ends and what is between them. */
 export class SimStream {
-  readonly #net: SimNet
+  readonly #net: StreamNet
   readonly #address: string
   readonly #method: AnyMethod
   readonly clientEnd: StreamEnd
@@ -189,7 +205,7 @@ export class SimStream {
   readonly #toClient: Direction = { held: [], lastArrivalMs: 0 }
   #broken = false
 
-  constructor(net: SimNet, client: SimProcess, address: string, method: AnyMethod) {
+  constructor(net: StreamNet, client: SimProcess, address: string, method: AnyMethod) {
     this.#net = net
     this.#address = address
     this.#method = method
@@ -197,7 +213,7 @@ export class SimStream {
     this.#pass(this.clientEnd, () => this.#arriveOpen())
   }
 
-  get world(): SimNet['world'] {
+  get world(): World {
     return this.#net.world
   }
 

@@ -22,11 +22,12 @@ import type {
   PutResult,
   ScrubStatus,
 } from '../services/storage/types.ts'
-import type { ReplicaDisk, SimContext } from './context.ts'
+import type { SimContext } from './context.ts'
 import type { SimProcess } from './clock.ts'
 import type { SimDevice } from './disk.ts'
 import { SimExtentDisk } from './extents.ts'
 import { SimFilesDisk } from './files.ts'
+import type { ReplicaDisk } from './invariants.ts'
 import { SimKvDisk } from './kv.ts'
 import type { Seeded } from './seed.ts'
 import { simHasher } from './sinks.ts'

@@ -2,8 +2,8 @@
 
 import { expect } from 'chai'
 import { Prng } from '../../src/base/prng.ts'
-import type { Target } from '../../src/sdk/chunk-streams.ts'
 import { type Candidate, ReplicaChoice } from '../../src/sdk/replica-choice.ts'
+import type { Target } from '../../src/sdk/target.ts'
 import { ManualClock } from '../support/manual-clock.ts'
 
 function replica(disk: number, fields: Partial<Target> = {}, state = 'current'): Candidate {

@@ -17,7 +17,7 @@ import { type ChunkId, formatChunkId } from '../../../model/ids.ts'
 import { limits } from '../../../model/limits.ts'
 import type { HeldExtent } from './extent-table.ts'
 import { wantRebuild } from './index-state.ts'
-import type { OpenDisk } from './types.ts'
+import type { OpenDisk } from './parts.ts'
 import { findingOf, readPayload } from './verify.ts'
 
 /** What goes with an index record that does not check out: one chunk less, and no bytes that we know of. */

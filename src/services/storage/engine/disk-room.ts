@@ -8,7 +8,7 @@
 import type { Room } from '../../../core/chunk/compaction.ts'
 import { StoreError } from '../../../model/errors.ts'
 import { keptOfReserve } from './free-extents.ts'
-import type { DiskParts } from './open.ts'
+import type { DiskParts } from './parts.ts'
 
 export class DiskRoom {
   readonly #path: string

@@ -19,9 +19,9 @@ import { limits } from '../../../model/limits.ts'
 import type { Clock, Timer } from '../../../ports/clock.ts'
 import type { Entropy } from '../../../ports/entropy.ts'
 import type { ExtentFile, ExtentFiles, FileRange } from '../../../ports/extents.ts'
-import { isUnreadable } from './extent-walk.ts'
 import { type ExtentOptions, FreeExtents, type Purpose } from './free-extents.ts'
 import { readExtentHeader } from './inspect-header.ts'
+import { isUnreadable } from './read-errors.ts'
 import type { Space } from './space.ts'
 
 /** Idle files kept open. */

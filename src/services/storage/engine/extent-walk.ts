@@ -18,9 +18,8 @@ import { groupHeadBytesMax } from '../../../core/chunk/group.ts'
 import { sectorBytes } from '../../../core/chunk/position.ts'
 import type { Location, LogRecord } from '../../../core/chunk/record.ts'
 import type { Sum } from '../../../core/chunk/sums.ts'
-import { ioErrorClass } from '../../../core/health/disk.ts'
-import { isStoreError } from '../../../model/errors.ts'
 import type { HeldExtent } from './extent-table.ts'
+import { isUnreadable } from './read-errors.ts'
 
 /** Read at once while looking for headers. */
 const windowBytes = 128 * 1024
@@ -28,11 +27,6 @@ const windowBytes = 128 * 1024
 export const walkBufferBytes: number = groupHeadBytesMax
 /** With more sectors of an extent that cannot be read the walk fails: each may take seconds, and so many may be a cable. */
 const unreadableMax = 64
-
-/** True when a place of the disk cannot be read; not when the process lacks something, nor when the disk is out of service. */
-export function isUnreadable(error: unknown): boolean {
-  return ioErrorClass(error) === 'io' && !(isStoreError(error) && error.code === 'DISK_FAILED')
-}
 
 export interface Content {
   readonly record: LogRecord

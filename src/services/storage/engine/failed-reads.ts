@@ -6,24 +6,15 @@
  * anything rests on such a place it is read again, and what can be read now is a reason to begin anew (open.ts).
  */
 
-import { StoreError } from '../../../model/errors.ts'
 import type { Clock } from '../../../ports/clock.ts'
 import type { ExtentFile } from '../../../ports/extents.ts'
 import type { ExtentTable, HeldExtent } from './extent-table.ts'
-import { isUnreadable } from './extent-walk.ts'
+import { isUnreadable, PassingError } from './read-errors.ts'
 
 /** Nearly all errors of reading that pass have passed by then; a disk with a bad sector opens so much later. */
 const againMs = 3000
 /** Places that are read again: with more of them the disk is dying, and each may take seconds. */
 const placesMax = 256
-
-/** What the log says cannot be told now. It may be in a moment, so nothing may be concluded from it. */
-export class PassingError extends StoreError {
-  constructor(what: string, cause?: unknown) {
-    const reason = cause instanceof Error ? ` (${cause.message})` : ''
-    super('IO', `${what}${reason}: look after the disk and its cable, then start the node again`, { cause })
-  }
-}
 
 interface Place {
   readonly extent: number

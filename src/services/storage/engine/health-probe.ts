@@ -16,7 +16,7 @@ import type { ExtentFile } from '../../../ports/extents.ts'
 import { tendBallast } from './ballast.ts'
 import type { ExtentTable } from './extent-table.ts'
 import { readIdentity } from './identity-file.ts'
-import type { OpenDisk } from './types.ts'
+import type { OpenDisk } from './parts.ts'
 
 export interface ProbeParts extends Pick<OpenDisk, 'path' | 'deps' | 'gate' | 'sum' | 'work'> {
   readonly diskId: string

@@ -10,8 +10,9 @@ import type { Files } from '../../../ports/files.ts'
 import type { Kv } from '../../../ports/kv.ts'
 import { ChunkIndex } from './chunk-index.ts'
 import type { HeldExtent } from './extent-table.ts'
-import { ExtentWalk, isUnreadable, walkBufferBytes } from './extent-walk.ts'
+import { ExtentWalk, walkBufferBytes } from './extent-walk.ts'
 import { readExtentHeaders } from './inspect-header.ts'
+import { isUnreadable } from './read-errors.ts'
 
 export interface InspectWorld {
   readonly files: Files

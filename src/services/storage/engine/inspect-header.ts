@@ -6,8 +6,7 @@ import { sectorBytes } from '../../../core/chunk/position.ts'
 import type { Sum } from '../../../core/chunk/sums.ts'
 import { isStoreError, StoreError } from '../../../model/errors.ts'
 import type { ExtentFile, ExtentFiles } from '../../../ports/extents.ts'
-import { isUnreadable } from './extent-walk.ts'
-import { PassingError } from './failed-reads.ts'
+import { isUnreadable, PassingError } from './read-errors.ts'
 
 /**
  * The header, by the first copy that is intact and names this file; undefined when both are damaged. Throws when neither is intact and

@@ -16,8 +16,9 @@ import type { ExtentFiles } from '../../../ports/extents.ts'
 import type { ChunkIndex } from './chunk-index.ts'
 import type { ExtentTable } from './extent-table.ts'
 import { ExtentWalk, walkBufferBytes } from './extent-walk.ts'
-import { FailedReads, PassingError } from './failed-reads.ts'
+import { FailedReads } from './failed-reads.ts'
 import { readExtentHeader } from './inspect-header.ts'
+import { PassingError } from './read-errors.ts'
 
 /** Records looked at, and quarantined at once. */
 const pageRecords = 256

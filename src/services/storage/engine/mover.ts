@@ -29,8 +29,8 @@ import type { ChunkId } from '../../../model/ids.ts'
 import type { LogCopy } from './damaged.ts'
 import { type Content, ExtentWalk, walkBufferBytes } from './extent-walk.ts'
 import type { HeldExtent } from './extent-table.ts'
+import type { OpenDisk } from './parts.ts'
 import type { Replicas } from './replicas.ts'
-import type { OpenDisk } from './types.ts'
 import { findingOf, readPayload } from './verify.ts'
 
 /** Small chunks appended at once. */

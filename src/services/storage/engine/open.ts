@@ -15,24 +15,23 @@ import { firstGroupOffset, isBefore, type Position, sectorBytes } from '../../..
 import type { Sum } from '../../../core/chunk/sums.ts'
 import { diskHealthTimes } from '../../../core/health/disk.ts'
 import { isStoreError, StoreError } from '../../../model/errors.ts'
-import type { ChunkId } from '../../../model/ids.ts'
 import { limits } from '../../../model/limits.ts'
 import type { DiskEngine } from '../types.ts'
 import { Checkpointer } from './checkpointer.ts'
-import type { ChunkIndex } from './chunk-index.ts'
 import { Disk } from './disk.ts'
 import { earlyBytesDefault } from './early-writes.ts'
 import { ExtentTable } from './extent-table.ts'
-import { isUnreadable } from './extent-walk.ts'
-import { FailedReads, PassingError } from './failed-reads.ts'
+import { FailedReads } from './failed-reads.ts'
 import { IoWatch, watchExtents, watchFiles, watchKv } from './health-io.ts'
 import { checkOwner, createIdentity, identityGone, readIdentity } from './identity-file.ts'
 import { Ledger } from './ledger.ts'
 import { useOf } from './inspect-header.ts'
-import { type IndexGuard, type IndexState, loadIndex, rebuildDone, refuseInUse, wantRebuild } from './index-state.ts'
-import { cameBack, findLostExtents, hasGroups, type LostExtents } from './lost-extents.ts'
+import { type IndexState, loadIndex, rebuildDone, refuseInUse, wantRebuild } from './index-state.ts'
+import { cameBack, findLostExtents, hasGroups } from './lost-extents.ts'
 import { LogWriter, urgentTailBytes } from './log-writer.ts'
-import { dropTail, replay, type ReplayResult } from './replay.ts'
+import type { DiskParts } from './parts.ts'
+import { isUnreadable, PassingError } from './read-errors.ts'
+import { dropTail, replay } from './replay.ts'
 import { Space } from './space.ts'
 import { type DiskDeps, DiskGate, type DiskOptions } from './types.ts'
 
@@ -42,29 +41,6 @@ const triesMax = 3
 const againMs = 1000
 /** Numbers that a rebuild leaves free: the last files of the log may be missing and come back, and nothing says how many. */
 const missingMax = 1000
-
-/** A disk that is ready to serve, in parts. */
-export interface DiskParts {
-  readonly identity: DiskIdentity
-  readonly index: ChunkIndex
-  readonly ledger: Ledger
-  readonly table: ExtentTable
-  readonly checkpointer: Checkpointer
-  readonly log: LogWriter
-  readonly space: Space
-  /** Highest id that is held, 0 when none is. */
-  readonly idMax: ChunkId
-  /** Where the index's reads say that LevelDB calls them corrupt. */
-  readonly guard: IndexGuard
-  readonly clean: boolean
-  /** The index was rebuilt from the log, now or since meta last registered the disk. */
-  readonly rebuilt: boolean
-  readonly replayed: ReplayResult
-  /** Extents whose files are gone or were cut off while nobody looked. */
-  readonly lost: LostExtents
-  /** True when the index may name places that are not there: it has to be looked through. */
-  readonly suspicious: boolean
-}
 
 /** Bytes of a file that were given back; what the filesystem rounds is none. */
 async function holesIn({ extents }: DiskDeps, number: number): Promise<number> {

@@ -18,9 +18,10 @@ import type { ChunkId } from '../../../model/ids.ts'
 import { limits } from '../../../model/limits.ts'
 import type { ChunkIndex } from './chunk-index.ts'
 import type { ExtentTable, HeldExtent } from './extent-table.ts'
-import { type Content, ExtentWalk, isUnreadable, walkBufferBytes } from './extent-walk.ts'
+import { type Content, ExtentWalk, walkBufferBytes } from './extent-walk.ts'
 import type { FailedReads } from './failed-reads.ts'
 import type { Ledger } from './ledger.ts'
+import { isUnreadable } from './read-errors.ts'
 
 export interface ReplayParts {
   readonly table: ExtentTable

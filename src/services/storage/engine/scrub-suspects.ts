@@ -12,9 +12,9 @@ import { ioErrorClass } from '../../../core/health/disk.ts'
 import { asStoreError } from '../../../model/errors.ts'
 import { type ChunkId, formatChunkId } from '../../../model/ids.ts'
 import { limits } from '../../../model/limits.ts'
+import type { OpenDisk } from './parts.ts'
 import type { Replicas } from './replicas.ts'
 import type { ScrubWalk } from './scrub-walk.ts'
-import type { OpenDisk } from './types.ts'
 
 const chunksMax = 4096
 export const suspectExtentsMax = 64

@@ -32,7 +32,7 @@ import { type ChunkId, formatChunkId } from '../../../model/ids.ts'
 import { limits } from '../../../model/limits.ts'
 import type { ChunkIndex } from './chunk-index.ts'
 import type { ExtentTable, HeldExtent } from './extent-table.ts'
-import { isUnreadable } from './extent-walk.ts'
+import { isUnreadable } from './read-errors.ts'
 import type { Replicas } from './replicas.ts'
 import { type DirectRead, recordsDiffer, sameContent, type Verifier } from './verify.ts'
 

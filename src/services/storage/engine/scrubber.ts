@@ -24,10 +24,10 @@ import { asStoreError } from '../../../model/errors.ts'
 import type { ChunkId } from '../../../model/ids.ts'
 import type { Timer } from '../../../ports/clock.ts'
 import type { ScrubStatus } from '../types.ts'
+import type { OpenDisk } from './parts.ts'
 import type { Replicas } from './replicas.ts'
 import { Suspects, suspectExtentsMax, type Walking } from './scrub-suspects.ts'
 import { ScrubWalk, type WalkParts } from './scrub-walk.ts'
-import type { OpenDisk } from './types.ts'
 
 /** A node that just started has better things to do. */
 const firstStepMs = 10_000

@@ -24,7 +24,7 @@ import type { Timer } from '../../../ports/clock.ts'
 import type { HeldExtent } from './extent-table.ts'
 import type { LogItem } from './group-layout.ts'
 import { readExtentHeader } from './inspect-header.ts'
-import type { OpenDisk } from './types.ts'
+import type { OpenDisk } from './parts.ts'
 import { type LogContent, readPayload, recordBufferBytes, recordsDiffer, Verifier } from './verify.ts'
 
 const firstMs = 1000

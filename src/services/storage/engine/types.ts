@@ -18,7 +18,6 @@ import {
 } from '../../../core/health/disk.ts'
 import type { DiskState } from '../../../model/words.ts'
 import type { ScrubTargets } from '../../../core/chunk/scrub.ts'
-import type { Sum } from '../../../core/chunk/sums.ts'
 import { isStoreError, StoreError } from '../../../model/errors.ts'
 import type { Clock } from '../../../ports/clock.ts'
 import type { Entropy } from '../../../ports/entropy.ts'
@@ -28,11 +27,7 @@ import type { Hasher } from '../../../ports/hasher.ts'
 import type { KvFactory } from '../../../ports/kv.ts'
 import type { Log } from '../../../ports/log.ts'
 import type { Metrics } from '../../../ports/metrics.ts'
-import type { Arena } from './arena.ts'
-import type { KeyedLocks } from './keyed-locks.ts'
-import type { DiskParts } from './open.ts'
 import type { ReplayResult } from './replay.ts'
-import type { Work } from './work.ts'
 
 /** The world of one disk: everything is of its directory. */
 export interface DiskDeps {
@@ -46,20 +41,6 @@ export interface DiskDeps {
   readonly metrics: Metrics
   /** Has an entry for each I/O that has not returned, given up or not: the process cannot exit in order before they do. */
   readonly underWay?: Pick<PassingSet<object>, 'add' | 'delete'>
-}
-
-/** A disk that is open, as those see it who look after what it holds. */
-export interface OpenDisk {
-  /** The directory, for messages. */
-  readonly path: string
-  readonly deps: DiskDeps
-  readonly parts: DiskParts
-  readonly gate: DiskGate
-  readonly sum: Sum
-  /** Of chunks that are being changed. */
-  readonly locks: KeyedLocks
-  readonly arena: Arena
-  readonly work: Work
 }
 
 /** When and how fast the space of deleted chunks is given back. */

@@ -5,7 +5,8 @@
 import type { BalanceAdmin, Fsck, FsckOptions, NodesAdmin } from './upkeep-types.ts'
 import type { Incident, IncidentsAdmin } from './incident-types.ts'
 import type { CallLimits } from './types.ts'
-import type { DiskState, Health, Mode, RepairClass, RepairHold, RepairPreset, ScrubState } from '../model/words.ts'
+import type { ScrubStatus } from '../model/scrub.ts'
+import type { DiskState, Health, Mode, RepairClass, RepairHold, RepairPreset } from '../model/words.ts'
 
 export interface StatusDisk {
   readonly id: string
@@ -279,30 +280,10 @@ export interface DeletesAdmin {
   resume(options?: CallLimits & { readonly giveUp?: boolean }): Promise<DeletesStatus>
 }
 
-/** How the scrub of one disk stands. Times are milliseconds since 1970 by the node's clock, 0: never. */
-export interface DiskScrub {
+/** The scrub status of one disk of the cluster. */
+export interface DiskScrub extends ScrubStatus {
   readonly node: string
   readonly disk: number
-  readonly state: ScrubState
-  /** Number of the pass, from 1; 0 before the first one. */
-  readonly pass: number
-  readonly scannedBytes: number
-  readonly totalBytes: number
-  readonly bytesPerSecond: number
-  /** By how much the pass will be older than the target period when it is done, as things go; 0 on target. */
-  readonly debtSeconds: number
-  readonly startedMs: number
-  /** When the last full pass was done. */
-  readonly finishedMs: number
-  /** Replicas found not intact since the node started, by anyone, and those kept in quarantine from before. */
-  readonly findings: number
-  /** Small chunks renewed from the intact one of their two copies on the disk. */
-  readonly healed: number
-  readonly suspects: number
-  /** False where the filesystem reads through the page cache only, which may hide damage on the disk. */
-  readonly direct: boolean
-  /** Damaged extents, a line each. */
-  readonly notes: readonly string[]
 }
 
 /** The scrub of all disks that report. Sums are over the passes under way. */

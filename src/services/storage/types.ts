@@ -5,7 +5,10 @@
 
 import type { IoKind } from '../../core/health/disk.ts'
 import type { ChunkId } from '../../model/ids.ts'
-import type { DiskState, ScrubState } from '../../model/words.ts'
+import type { ScrubStatus as ReportedScrub } from '../../model/scrub.ts'
+import type { DiskState } from '../../model/words.ts'
+
+export type ScrubStatus = Omit<ReportedScrub, 'bytesPerSecond'> & { readonly rateBytesPerSecond: number }
 
 export interface PutRequest {
   readonly id: ChunkId
@@ -88,34 +91,6 @@ export interface DiskStatus {
   readonly chunkIdMax: number
   /** Times, since the start, that the disk was found to lack chunks it cannot name, or had some back from quarantine. */
   readonly unnamedLosses: number
-}
-
-/** How the scrub of a disk stands. Times are wall clock milliseconds, 0: never. */
-export interface ScrubStatus {
-  /** `off`: nothing is scrubbed unless asked for. `resting`: the pass is done and the next one not due. */
-  readonly state: ScrubState
-  /** Number of the pass, from 1; 0 before the first one. */
-  readonly pass: number
-  readonly scannedBytes: number
-  /** Bytes of use that the pass covers. */
-  readonly totalBytes: number
-  /** Of about the last minute. */
-  readonly rateBytesPerSecond: number
-  /** By how much the pass will be older than the target period when it is done, as things go; 0 on target. */
-  readonly debtSeconds: number
-  readonly startedMs: number
-  /** When the last full pass was done. */
-  readonly finishedMs: number
-  /** Replicas found not intact since the start, by anyone, and those kept in quarantine from before. */
-  readonly findings: number
-  /** Small chunks of which one of the two copies was renewed from the other one, and chunks whose index record was. */
-  readonly healed: number
-  /** Waiting to be looked at before the pass goes on. */
-  readonly suspects: number
-  /** Reads go past the page cache; false where the filesystem cannot, and damage on the disk may hide behind cached pages. */
-  readonly direct: boolean
-  /** Damaged extents, a line each; a few. */
-  readonly notes: readonly string[]
 }
 
 export interface DiskEngine {

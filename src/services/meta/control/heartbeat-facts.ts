@@ -5,10 +5,10 @@
 import type { SpeedFigures } from '../../../core/health/slow.ts'
 import type { ClientLoad } from '../../../core/repair/budget.ts'
 import type { DiskNumber } from '../../../model/ids.ts'
+import type { ScrubStatus } from '../../../model/scrub.ts'
 import { type DiskState, diskStates, scrubStates } from '../../../model/words.ts'
 import { nameOf, safeCounter } from '../../../wire/checks.ts'
 import type { holdfast } from '../../../wire/messages.ts'
-import type { ScrubFacts } from './scrub-control.ts'
 
 /** What is said of a disk at its registration and with every heartbeat. */
 export interface DiskFacts {
@@ -31,7 +31,7 @@ export interface HeartbeatFacts {
     readonly number: DiskNumber
     readonly generation: number
     /** Undefined from a node that does not scrub. */
-    readonly scrub: ScrubFacts | undefined
+    readonly scrub: ScrubStatus | undefined
     /** Rises when the disk may lack what it cannot name. */
     readonly unnamedLosses: number
     /** Bytes in use that are chunks. */
@@ -152,7 +152,7 @@ export function diskFacts(report: holdfast.v1.DiskReport): DiskFacts {
   }
 }
 
-function scrubFacts(report: holdfast.v1.ScrubReport | null | undefined): ScrubFacts | undefined {
+function scrubFacts(report: holdfast.v1.ScrubReport | null | undefined): ScrubStatus | undefined {
   if (report === null || report === undefined) return undefined
   return {
     state: nameOf(report.state, scrubStates, 'scrub.state'),

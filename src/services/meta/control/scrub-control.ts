@@ -9,29 +9,12 @@
 import type { FindingRecord } from '../../../core/meta/records.ts'
 import { asStoreError, StoreError } from '../../../model/errors.ts'
 import type { ChunkId, DiskNumber, NodeId } from '../../../model/ids.ts'
-import type { ScrubState } from '../../../model/words.ts'
+import type { ScrubStatus } from '../../../model/scrub.ts'
 import type { holdfast } from '../../../wire/messages.ts'
 import { formerNodes, judge } from './findings.ts'
 import type { Session, Sessions } from './sessions.ts'
 import type { Term } from './term.ts'
 import type { Topology } from './topology.ts'
-
-/** A report, checked at the door. */
-export interface ScrubFacts {
-  readonly state: ScrubState
-  readonly pass: number
-  readonly scannedBytes: number
-  readonly totalBytes: number
-  readonly bytesPerSecond: number
-  readonly debtSeconds: number
-  readonly startedMs: number
-  readonly finishedMs: number
-  readonly findings: number
-  readonly healed: number
-  readonly suspects: number
-  readonly direct: boolean
-  readonly notes: readonly string[]
-}
 
 export const scrubActions = ['start', 'pause', 'resume'] as const
 export type ScrubAction = (typeof scrubActions)[number]
@@ -52,7 +35,7 @@ export class ScrubControl {
   readonly #term: Term
   readonly #sessions: Sessions
   readonly #topology: Topology
-  readonly #reports = new Map<DiskNumber, ScrubFacts>()
+  readonly #reports = new Map<DiskNumber, ScrubStatus>()
   /** By finding: a later repair of the same chunk is another one's. */
   readonly #sources = new Map<string, NodeId>()
   /** Of disks with findings that are forgotten: their nodes, empty where that is not known. */
@@ -65,7 +48,7 @@ export class ScrubControl {
   }
 
   /** A node reported how the scrub of a disk stands. */
-  reported(disk: DiskNumber, facts: ScrubFacts | undefined): void {
+  reported(disk: DiskNumber, facts: ScrubStatus | undefined): void {
     if (facts === undefined) this.#reports.delete(disk)
     else this.#reports.set(disk, facts)
   }

@@ -4,7 +4,7 @@
 
 import type { BalanceAdmin, Fsck, FsckOptions, NodesAdmin } from './upkeep-types.ts'
 import type { Incident, IncidentsAdmin } from './incident-types.ts'
-import type { CallLimits } from './types.ts'
+import type { CallLimits } from './call-limits.ts'
 import type { ScrubStatus } from '../model/scrub.ts'
 import type { DiskState, Health, Mode, RepairClass, RepairHold, RepairPreset } from '../model/words.ts'
 

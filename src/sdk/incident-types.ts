@@ -5,7 +5,7 @@
  */
 
 import type { CheckVerdict, IncidentKind, ServiceFigure } from '../model/words.ts'
-import type { CallLimits } from './types.ts'
+import type { CallLimits } from './call-limits.ts'
 
 export interface ServiceCheck {
   readonly name: ServiceFigure

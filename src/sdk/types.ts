@@ -6,19 +6,13 @@
  */
 
 import type { Admin } from './admin-types.ts'
+import type { CallLimits } from './call-limits.ts'
 import type { ByteRange } from '../core/object/range.ts'
 import type { ParkReason, RepairClass, ReplicaState, WriteConcern } from '../model/words.ts'
 
 export type { ByteRange } from '../core/object/range.ts'
 export type { WriteConcern } from '../model/words.ts'
-
-/** Limits of one call. */
-export interface CallLimits {
-  /** Gives the call up: it rejects with CANCELLED. */
-  readonly signal?: AbortSignal | undefined
-  /** Most time for the whole call, retries included: it rejects with TIMEOUT. Without it only stalls end a call. */
-  readonly timeoutMs?: number | undefined
-}
+export type { CallLimits }
 
 /** A source that fills buffers it is given; the cheapest body, for it copies nothing. */
 export interface FillSource {

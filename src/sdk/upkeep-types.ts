@@ -3,7 +3,7 @@
  * how full disks are beside each other, and what a check of everything found.
  */
 
-import type { CallLimits } from './types.ts'
+import type { CallLimits } from './call-limits.ts'
 
 /** What is left of chunks without one node or disk. Only copies that count now are counted. */
 export interface NodeImpact {

@@ -8,7 +8,6 @@ import { checkBucketName } from '../../model/names.ts'
 import type { CommitId } from '../../model/ids.ts'
 import type { Reply } from './commands.ts'
 import { keys } from './keys.ts'
-import type { Before } from './quotas.ts'
 import { type BucketRecord, bucketRecord, clusterRecord, type ObjectRecord } from './records.ts'
 import { refuse, totalLeft } from './refuse.ts'
 import type { Transaction } from './view.ts'
@@ -74,7 +73,7 @@ export interface Changed {
 
 /** Objects and bytes as a commit changes them: written once for each bucket, after its last operation. */
 export class Totals {
-  readonly #cluster: Before['cluster']
+  readonly #cluster: Usage
   /** In the order they were first named; a commit names few. */
   readonly #buckets: Changed[] = []
 
@@ -131,4 +130,15 @@ type Sized = Pick<ObjectRecord, 'size'>
 export function count(changed: Changed, before: Sized | undefined, after: Sized | undefined): void {
   changed.objects += (after === undefined ? 0 : 1) - (before === undefined ? 0 : 1)
   changed.bytes += (after?.size ?? 0) - (before?.size ?? 0)
+}
+
+export interface Usage {
+  readonly objects: number
+  readonly bytes: number
+}
+
+/** Totals before a commit, to compare with those after it. */
+export interface Before {
+  readonly cluster: Usage
+  readonly buckets: readonly { readonly name: string; readonly before: BucketRecord; readonly after: BucketRecord }[]
 }

@@ -5,11 +5,11 @@
  * nothing of that kind; so what only removes or shrinks is always allowed. Staged pages count when they are committed.
  */
 
-import { mustBucket } from './buckets.ts'
+import { type Before, mustBucket, type Usage } from './buckets.ts'
 import { putCluster } from './cluster.ts'
 import type { Command } from './commands.ts'
 import { keys } from './keys.ts'
-import { type BucketRecord, bucketRecord } from './records.ts'
+import { bucketRecord } from './records.ts'
 import { refuse } from './refuse.ts'
 import type { Transaction } from './view.ts'
 
@@ -22,20 +22,9 @@ export function setQuota(tx: Transaction, body: Extract<Command, { kind: 'setQuo
   tx.put(keys.bucket(name), bucketRecord, { ...mustBucket(tx, name), bytesMax, objectsMax })
 }
 
-interface Totals {
-  readonly objects: number
-  readonly bytes: number
-}
-
 interface Bounds {
   readonly bytesMax: number
   readonly objectsMax: number
-}
-
-/** Totals before a commit, to compare with those after it. */
-export interface Before {
-  readonly cluster: Totals
-  readonly buckets: readonly { readonly name: string; readonly before: BucketRecord; readonly after: BucketRecord }[]
 }
 
 /** Refuses the commit when it added more than there is room for. */
@@ -54,7 +43,7 @@ export function bytesLeft(tx: Transaction, { buckets }: Before): number {
   )
 }
 
-function check(what: string, before: Totals, after: Totals, { bytesMax, objectsMax }: Bounds): void {
+function check(what: string, before: Usage, after: Usage, { bytesMax, objectsMax }: Bounds): void {
   if (bytesMax > 0 && after.bytes > bytesMax && after.bytes > before.bytes) {
     refuse(
       'QUOTA_EXCEEDED',

@@ -14,14 +14,13 @@ import { acknowledge, askAgain, flushFollower, mayApply, readThroughLeader } fro
 import * as leading from './leader.ts'
 import type { RaftLog } from './log.ts'
 import type { Message, SnapshotOffer } from './messages.ts'
+import type { AppendTask, ApplyTask, Ready } from './ready.ts'
 import { change } from './reconfigure.ts'
 import { fetched, snapshotSent } from './replicate.ts'
 import { RaftState } from './state.ts'
 import { step } from './step.ts'
 import { transferTo } from './transfer.ts'
 import type {
-  AppendTask,
-  ApplyTask,
   ChangeResult,
   ConfigAt,
   Entry,
@@ -29,7 +28,6 @@ import type {
   NodeIdOrNone,
   ProposeResult,
   RaftOptions,
-  Ready,
   Role,
   SnapshotMark,
 } from './types.ts'

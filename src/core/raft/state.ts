@@ -20,11 +20,11 @@ import { Patience } from './patience.ts'
 import { Progress } from './progress.ts'
 import type { VoterGroups } from './quorum.ts'
 import { FollowerReads, Reads } from './reads.ts'
+import type { FetchTask } from './ready.ts'
 import {
   type ConfigAt,
   type Entry,
   entryBytes,
-  type FetchTask,
   type HardState,
   type NodeIdOrNone,
   type RaftLimits,

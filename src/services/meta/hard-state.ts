@@ -12,8 +12,7 @@ import { fromHex, getU32, putU32, toHex } from '../../base/bytes.ts'
 import { StoreError } from '../../model/errors.ts'
 import type { Files } from '../../ports/files.ts'
 import type { HardState } from '../../core/raft/types.ts'
-import { seal, unseal } from './log-format.ts'
-import { lostAdvice } from './log-types.ts'
+import { lostAdvice, seal, unseal } from './log-format.ts'
 
 const slotNames = ['raft-hard-0', 'raft-hard-1'] as const
 const slotBytes = 512

@@ -13,8 +13,7 @@ import type { Files } from '../../ports/files.ts'
 import { clusterConfig } from '../../core/raft/messages.ts'
 import { diskIdentityName, metaIdentityName } from '../identity-names.ts'
 import { slotOwner } from './hard-state.ts'
-import { seal, unseal } from './log-format.ts'
-import { lostAdvice } from './log-types.ts'
+import { lostAdvice, seal, unseal } from './log-format.ts'
 
 const identityRecord = extended(
   struct({

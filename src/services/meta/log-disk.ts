@@ -20,11 +20,11 @@ import {
   type HardState,
   type SnapshotMark,
 } from '../../core/raft/types.ts'
-import { decodeEntry, markOf, putEntry, recordOverheadBytes } from './log-format.ts'
+import { decodeEntry, lostAdvice, markOf, putEntry, recordOverheadBytes } from './log-format.ts'
 import { type LogState, stateRecord } from './log-frames.ts'
 import { type Replayed, replaySegments } from './log-replay.ts'
 import type { Segment, Segments } from './log-segments.ts'
-import { lostAdvice, type RaftLog, type RecoveredLog, writeFailure } from './log-types.ts'
+import { type RaftLog, type RecoveredLog, writeFailure } from './log-types.ts'
 import { LogWindow } from './log-window.ts'
 import { FrameWriter, type Plan, statePlan } from './log-writer.ts'
 

@@ -140,3 +140,7 @@ export function unseal<T>(schema: Schema<T>, sealed: Uint8Array): T | undefined 
     throw error
   }
 }
+
+/** What to do about a member that lost something. Begins like all such advice, which `meta recover` replaces by its own. */
+export const lostAdvice =
+  ': remove this member and add it again with an empty directory, or restore a backup if it is the only one (without a backup: holdfast meta recover --drop-damaged)'

@@ -18,7 +18,7 @@ import { LogStore } from './log-store.ts'
 import { defaultSegmentSizes, Segments, type SegmentSizes } from './log-segments.ts'
 import type { LogPlace, RaftLog, RecoveredLog } from './log-types.ts'
 import { type LogFormat, logFormats } from './identity.ts'
-import type { MetaStores } from './raft-host.ts'
+import type { MetaStores } from './types.ts'
 
 /** Where a meta node keeps all that must survive, its log too. */
 export interface NodeStores extends MetaStores {

@@ -11,7 +11,7 @@ import { crc32c } from '../../base/crc32c.ts'
 import { decode, SchemaError } from '../../base/schema.ts'
 import { decodeConfig } from '../../core/raft/messages.ts'
 import { type ConfigAt, entryBytes, type HardState } from '../../core/raft/types.ts'
-import { decodeEntry, recordLength, type StoredEntry } from './log-format.ts'
+import { decodeEntry, lostAdvice, recordLength, type StoredEntry } from './log-format.ts'
 import {
   type Frame,
   type LogState,
@@ -21,7 +21,6 @@ import {
   stateRecord,
 } from './log-frames.ts'
 import type { FoundSegment } from './log-segments.ts'
-import { lostAdvice } from './log-types.ts'
 import { LogWindow } from './log-window.ts'
 
 /** The log as its frames say it is. */

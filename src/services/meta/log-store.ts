@@ -33,11 +33,12 @@ import {
   indexOfKey,
   installKey,
   installRecord,
+  lostAdvice as advice,
   markOf,
   seal,
   unseal,
 } from './log-format.ts'
-import { lostAdvice as advice, type RaftLog, type RecoveredLog, writeFailure } from './log-types.ts'
+import { type RaftLog, type RecoveredLog, writeFailure } from './log-types.ts'
 import type { Salvage } from './log-salvage.ts'
 import { LogWindow } from './log-window.ts'
 

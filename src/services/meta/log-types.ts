@@ -83,10 +83,6 @@ export interface LogPlace {
   close(): Promise<void>
 }
 
-/** What to do about a member that lost something. Begins like all such advice, which `meta recover` replaces by its own. */
-export const lostAdvice =
-  ': remove this member and add it again with an empty directory, or restore a backup if it is the only one (without a backup: holdfast meta recover --drop-damaged)'
-
 /** What a failed write means: the node stops, because the write may be there in part. */
 export function writeFailure(error: unknown): StoreError {
   const cause = asStoreError(error, 'write')

@@ -23,9 +23,8 @@ import { damaged, fillStore, imagePieces } from './image.ts'
 import { ListImages } from './list-images.ts'
 import { Pending } from './pending.ts'
 import { createPoints, createQueries, type MetaPoints, type MetaQueries, type MetaSnapshot } from './queries.ts'
-import type { MetaStores } from './raft-host.ts'
 import { markRot, refuseRot, RotWatch } from './state-rot.ts'
-import type { AppliedEntry, AppliedReply, StateImage, StateMachine } from './types.ts'
+import type { AppliedEntry, AppliedReply, MetaStores, StateImage, StateMachine } from './types.ts'
 
 /** Newest version of commands and formats that this program applies. */
 export const commandVersion: number = newestVersion

@@ -13,8 +13,9 @@ import type { HardState, RaftOptions } from '../../core/raft/types.ts'
 import type { Formation } from './formation.ts'
 import { HardStateSlots } from './hard-state.ts'
 import { type Identity, type LogFormat, logFormats } from './identity.ts'
+import { lostAdvice } from './log-format.ts'
 import { logName, moveLog, type NodeStores, openPlace } from './log-place.ts'
-import { type LogPlace, lostAdvice, type RaftLog, type RecoveredLog } from './log-types.ts'
+import type { LogPlace, RaftLog, RecoveredLog } from './log-types.ts'
 
 /** What a boot needs of the formation: who this node is, and how far its making has come. */
 type Formed = Pick<Formation, 'identity' | 'markReady'>

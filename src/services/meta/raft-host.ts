@@ -13,13 +13,12 @@ import { isStoreError, StoreError } from '../../model/errors.ts'
 import type { ClusterId, NodeId } from '../../model/ids.ts'
 import { newestVersion } from '../../model/version.ts'
 import type { Env } from '../../ports/env.ts'
-import type { Files } from '../../ports/files.ts'
-import type { KvFactory } from '../../ports/kv.ts'
 import type { NetServer } from '../../ports/net.ts'
 import type { MetaConfig } from '../../config/types.ts'
 import type { Raft, RaftView } from '../../core/raft/raft.ts'
-import { defaultRaftLimits, type RaftLimits, type Ready } from '../../core/raft/types.ts'
+import { defaultRaftLimits, type RaftLimits } from '../../core/raft/types.ts'
 import type { Reply } from '../../core/meta/commands.ts'
+import type { Ready } from '../../core/raft/ready.ts'
 import type { Caller } from './callers.ts'
 import { Formation } from './formation.ts'
 import type { NodeStores } from './log-place.ts'
@@ -32,12 +31,6 @@ import { statusOf } from './raft-status.ts'
 import { Ticker } from './raft-ticker.ts'
 import { unknownOutcome, Waiters } from './raft-waiters.ts'
 import type { AppliedEntry, AppliedReply, Replicator, ReplicatorStatus, StateMachine } from './types.ts'
-
-/** Where a meta node keeps what must survive: small files and its two key-value stores. */
-export interface MetaStores {
-  readonly files: Files
-  readonly kv: KvFactory
-}
 
 /** The replicator and what only its composition root needs of it. */
 export interface RaftReplicator extends Replicator {

@@ -11,8 +11,8 @@ import { fromUtf8, utf8 } from '../../base/bytes.ts'
 import { StoreError } from '../../model/errors.ts'
 import type { Clock, Timer } from '../../ports/clock.ts'
 import type { KvFactory, KvMended } from '../../ports/kv.ts'
-import { lostAdvice } from './log-types.ts'
-import type { MetaStores } from './raft-host.ts'
+import { lostAdvice } from './log-format.ts'
+import type { MetaStores } from './types.ts'
 
 /** Between two files: about 2 MB a second are read. */
 const fileMs = 1000

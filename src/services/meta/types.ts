@@ -5,7 +5,15 @@
 
 import type { Effect, Reply } from '../../core/meta/commands.ts'
 import type { NodeId } from '../../model/ids.ts'
+import type { Files } from '../../ports/files.ts'
+import type { KvFactory } from '../../ports/kv.ts'
 import type { Caller } from './callers.ts'
+
+/** Where a meta node keeps what must survive: small files and its two key-value stores. */
+export interface MetaStores {
+  readonly files: Files
+  readonly kv: KvFactory
+}
 
 export interface AppliedEntry {
   readonly index: number

@@ -4,7 +4,8 @@
  */
 
 import type { Raft } from '../../core/raft/raft.ts'
-import type { Entry, Ready } from '../../core/raft/types.ts'
+import type { Ready } from '../../core/raft/ready.ts'
+import type { Entry } from '../../core/raft/types.ts'
 import type { NodeId } from '../../model/ids.ts'
 import type { Answer, Machine } from './machine.ts'
 import type { Oracles, Watched } from './oracles.ts'

@@ -8,7 +8,8 @@
 
 import type { Raft } from '../../core/raft/raft.ts'
 import type { Message } from '../../core/raft/messages.ts'
-import type { AppendTask, ApplyTask, Entry, FetchTask, RaftLimits, Ready } from '../../core/raft/types.ts'
+import type { AppendTask, ApplyTask, FetchTask, Ready } from '../../core/raft/ready.ts'
+import type { Entry, RaftLimits } from '../../core/raft/types.ts'
 import type { Answer, Machine } from './machine.ts'
 import type { Loop, Process } from './loop.ts'
 import type { RaftPlan } from './plan.ts'

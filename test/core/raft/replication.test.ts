@@ -3,7 +3,7 @@
 import { expect } from 'chai'
 import { Prng } from '../../../src/base/prng.ts'
 import type { AppendRequest, Message } from '../../../src/core/raft/messages.ts'
-import type { FetchTask } from '../../../src/core/raft/types.ts'
+import type { FetchTask } from '../../../src/core/raft/ready.ts'
 import { optionsOf, TestNetwork, TestNode } from './network.ts'
 
 const three = ['a', 'b', 'c']

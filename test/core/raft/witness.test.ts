@@ -4,8 +4,9 @@ import { expect } from 'chai'
 import { crc32c } from '../../../src/base/crc32c.ts'
 import { utf8 } from '../../../src/base/bytes.ts'
 import { encodeConfig, type Message } from '../../../src/core/raft/messages.ts'
+import type { FetchTask } from '../../../src/core/raft/ready.ts'
 import { decodeReceipt } from '../../../src/core/raft/receipts.ts'
-import type { Entry, FetchTask, RaftLimits } from '../../../src/core/raft/types.ts'
+import type { Entry, RaftLimits } from '../../../src/core/raft/types.ts'
 import { configOf, memberOf, optionsOf, TestNetwork, TestNode } from './network.ts'
 
 const pair = ['a', 'b', 'w:witness']

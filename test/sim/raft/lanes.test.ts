@@ -4,8 +4,9 @@
  */
 
 import { expect } from 'chai'
+import type { AppendTask } from '../../../src/core/raft/ready.ts'
 import { simMetrics } from '../../../src/sim/sinks.ts'
-import type { AppendTask, Entry, HardState } from '../../../src/core/raft/types.ts'
+import type { Entry, HardState } from '../../../src/core/raft/types.ts'
 import { type LaneHost, Lanes } from '../../../src/services/meta/raft-lanes.ts'
 
 describe('sim: lanes of a meta node', () => {

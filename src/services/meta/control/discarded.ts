@@ -9,7 +9,6 @@ import { isHeld } from '../../../core/meta/chunks.ts'
 import type { ChunkRecord } from '../../../core/meta/records.ts'
 import type { ChunkId, CommitId } from '../../../model/ids.ts'
 import type { MetaQueries } from '../queries.ts'
-import type { Repair } from './repair.ts'
 import { Pump, type Term } from './term.ts'
 
 interface Entry {
@@ -86,14 +85,21 @@ function referencesTo(chunk: ChunkId, { uploaded, named }: Trashed): number {
   return uploaded + (named.get(chunk) ?? 0)
 }
 
+/** The members of the repair controller that `Discards` uses. */
+interface RepairView {
+  readonly lost: { readonly size: number }
+  readonly isClear: boolean
+  changed(chunk: ChunkId): void
+}
+
 /** Has the chunks of deleted objects looked at again while some are lost: their records do not change before the grace is over. */
 export class Discards {
   readonly #term: Term
-  readonly #repair: Repair
+  readonly #repair: RepairView
   readonly #pump: Pump
   readonly #manifests = new Set<string>()
 
-  constructor(term: Term, repair: Repair) {
+  constructor(term: Term, repair: RepairView) {
     this.#term = term
     this.#repair = repair
     this.#pump = new Pump(term, 'look at the chunks of deleted objects', () => this.#look())

@@ -8,9 +8,9 @@
 
 import { type BudgetRules, budgetRules, type ClientLoad, NodeBudget } from '../../../core/repair/budget.ts'
 import { Pacer } from '../../../core/repair/pacer.ts'
+import type { CopyPlan } from '../../../core/repair/slots.ts'
 import type { NodeId } from '../../../model/ids.ts'
 import type { RepairPreset } from '../../../model/words.ts'
-import type { Plan } from './repair-plan.ts'
 import type { Term } from './term.ts'
 
 interface NodePace {
@@ -89,11 +89,7 @@ export class RepairBudget {
   }
 
   /** A copy of so many bytes is ordered between these nodes; `charged`: it was taken for one of so many. */
-  charge(
-    { source, target, urgent }: Pick<Plan, 'source' | 'target' | 'urgent'>,
-    bytes: number,
-    charged?: number,
-  ): void {
+  charge({ source, target, urgent }: CopyPlan & { readonly urgent: boolean }, bytes: number, charged?: number): void {
     const nowMs = this.#term.nowMs()
     if (urgent) this.#all.overrun(bytes, nowMs)
     else this.#all.charge(bytes - (charged ?? 0), nowMs)

@@ -11,19 +11,12 @@ import type { PlanAnswer, RepairItem } from '../../../core/repair/queue.ts'
 import type { CopyPlan, SlotView } from '../../../core/repair/slots.ts'
 import type { ChunkId, DiskNumber, NodeId, ZoneId } from '../../../model/ids.ts'
 import type { ParkReason, RepairClass } from '../../../model/words.ts'
+import type { ChunkFacts } from './chunk-facts.ts'
 import type { RepairBudget } from './repair-budget.ts'
 import type { Sessions } from './sessions.ts'
 import type { Term } from './term.ts'
 import type { Topology } from './topology.ts'
 import { type Worth, worthOf } from './worth.ts'
-
-/** What the queue knows of a chunk. */
-export interface ChunkFacts {
-  readonly wanted: number
-  readonly replicas: readonly ReplicaRecord[]
-  /** Disk that its copy is to leave, for balance. */
-  readonly moving?: DiskNumber | undefined
-}
 
 export interface Plan extends CopyPlan {
   /** It does not wait for the budget. */

@@ -8,7 +8,7 @@
 import { type CountedCopy, zonesOf } from '../../../core/repair/class.ts'
 import type { RepairQueue } from '../../../core/repair/queue.ts'
 import type { CopyPlan } from '../../../core/repair/slots.ts'
-import type { ChunkFacts } from './repair-plan.ts'
+import type { ChunkFacts } from './chunk-facts.ts'
 import type { Topology } from './topology.ts'
 
 export function isSingleZone(topology: Topology, wanted: number, counted: readonly CountedCopy[]): boolean {

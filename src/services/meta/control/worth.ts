@@ -8,7 +8,7 @@
 import type { ReplicaRecord } from '../../../core/meta/records.ts'
 import { classify, type CountedCopy, type RepairNeed } from '../../../core/repair/class.ts'
 import type { DiskNumber } from '../../../model/ids.ts'
-import type { ChunkFacts } from './repair-plan.ts'
+import type { ChunkFacts } from './chunk-facts.ts'
 import { isSingleZone } from './single-zone.ts'
 import type { Topology } from './topology.ts'
 import { isAway } from './views.ts'

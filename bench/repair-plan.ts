@@ -167,7 +167,7 @@ async function lead(directory: string, { chunks, nodes: nodeCount, seconds }: Pl
 }
 
 async function queued({ control }: OneLeader): Promise<number> {
-  const { queue } = (await control.status()).repair
+  const { queue } = (await (await control.loadedLeader()).status.run()).repair
   return Object.values(queue ?? {}).reduce((sum, count) => sum + count, 0)
 }
 

@@ -167,7 +167,10 @@ class Cluster {
   async walked(): Promise<void> {
     for (;;) {
       await this.run(this.#wait(askMs))
-      const status = await this.run(this.leader?.control.status() ?? Promise.reject(new Error('nobody leads')))
+      const status = await this.run(
+        this.leader?.control.loadedLeader().then((leader) => leader.status.run()) ??
+          Promise.reject(new Error('nobody leads')),
+      )
       const known = status.nodes.length
       if (known < this.nodes.length) throw new Error(`the leader knows ${known} of ${this.nodes.length} nodes`)
       if (status.canLose > 0) return

@@ -8,7 +8,7 @@ import { type Command, encodeCommand, type Reply } from '../../src/core/meta/com
 import { StoreError } from '../../src/model/errors.ts'
 import type { Env } from '../../src/ports/env.ts'
 import type { Log } from '../../src/ports/log.ts'
-import { type Control, createControl } from '../../src/services/meta/control/control.ts'
+import { Control } from '../../src/services/meta/control/control.ts'
 import type { NodeStream } from '../../src/services/meta/control/orders.ts'
 import type { MetaMachine } from '../../src/services/meta/machine.ts'
 import type { AppliedReply, Replicator, ReplicatorStatus } from '../../src/services/meta/types.ts'
@@ -75,7 +75,7 @@ export class OneLeader {
     this.#machine = machine
     this.#logged = logged
     this.#index = machine.applied().index
-    this.control = createControl(env, { machine, replicator: this.#replicator() }, config)
+    this.control = new Control(env, { machine, replicator: this.#replicator() }, config)
     this.control.bind({
       unary: () => undefined,
       stream: (_method, handler) => {

@@ -1,6 +1,5 @@
 /**
- * Every remote procedure as a typed descriptor. The services' table in the .proto files and this one are compared by a
- * test, so that neither can drift.
+ * Every remote procedure as a typed descriptor. test/wire/methods.test.ts compares the descriptors with the .proto files.
  */
 
 import protobuf from 'protobufjs/minimal.js'
@@ -133,6 +132,69 @@ function refusedReply(call: number, { message }: StoreError): holdfast.v1.MetaRe
   return v1.MetaReply.decode(v1.MetaReply.encode({ call, error }).finish())
 }
 
+/** `data`: applications need the call to work with buckets, objects and chunks. `admin`: only operators need it. */
+export type CallRole = 'data' | 'admin'
+
+function metaCall<QIn, QOut, RIn, ROut>(
+  role: CallRole,
+  name: string,
+  request: Codec<QIn, QOut, Uint8Array | protobuf.Reader>,
+  reply: Codec<RIn, ROut>,
+): Method<QIn, RIn, QOut, ROut> & { readonly role: CallRole } {
+  return { ...method(`${meta}${name}`, 'unary', request, reply), role }
+}
+
+/**
+ * The call table of the Meta service. Each row is served as a unary method and on the Session stream, and gives its
+ * handler's type. The key is the call's field name in `MetaRequest` and `MetaReply`.
+ */
+export const metaCalls = {
+  createBucket: metaCall('data', 'CreateBucket', v1.CreateBucketRequest, v1.CreateBucketReply),
+  deleteBucket: metaCall('data', 'DeleteBucket', v1.DeleteBucketRequest, v1.Empty),
+  listBuckets: metaCall('data', 'ListBuckets', v1.Empty, v1.ListBucketsReply),
+  grantLease: metaCall('data', 'GrantLease', v1.GrantLeaseRequest, v1.Lease),
+  renewLease: metaCall('data', 'RenewLease', v1.RenewLeaseRequest, v1.Lease),
+  releaseLease: metaCall('data', 'ReleaseLease', v1.ReleaseLeaseRequest, v1.Empty),
+  place: metaCall('data', 'Place', v1.PlaceRequest, v1.PlaceReply),
+  stagePage: metaCall('data', 'StagePage', v1.StagePageRequest, v1.Empty),
+  commit: metaCall('data', 'Commit', v1.CommitRequest, v1.CommitReply),
+  checkCommit: metaCall('data', 'CheckCommit', v1.CheckCommitRequest, v1.CheckCommitReply),
+  openObject: metaCall('data', 'OpenObject', v1.OpenObjectRequest, v1.OpenObjectReply),
+  manifestPage: metaCall('data', 'ManifestPage', v1.ManifestPageRequest, v1.ManifestPageReply),
+  listObjects: metaCall('data', 'ListObjects', v1.ListObjectsRequest, v1.ListObjectsReply),
+  commitChunks: metaCall('data', 'CommitChunks', v1.CommitChunksRequest, v1.CommitChunksReply),
+  statChunk: metaCall('data', 'StatChunk', v1.ChunkIdRequest, v1.StatChunkReply),
+  unpinChunk: metaCall('data', 'UnpinChunk', v1.ChunkIdRequest, v1.Empty),
+  reportReplica: metaCall('data', 'ReportReplica', v1.ReportReplicaRequest, v1.Empty),
+  // A put reads the disk generations from the status when it replaces lost copies (sdk/recopy.ts).
+  status: metaCall('data', 'Status', v1.Empty, v1.StatusReply),
+  openSession: metaCall('data', 'OpenSession', v1.OpenSessionRequest, v1.OpenSessionReply),
+  keepSession: metaCall('data', 'KeepSession', v1.SessionIdRequest, v1.Empty),
+  closeSession: metaCall('data', 'CloseSession', v1.SessionIdRequest, v1.Empty),
+
+  setQuota: metaCall('admin', 'SetQuota', v1.SetQuotaRequest, v1.Empty),
+  listQuotas: metaCall('admin', 'ListQuotas', v1.Empty, v1.ListQuotasReply),
+  addMetaMember: metaCall('admin', 'AddMetaMember', v1.AddMetaMemberRequest, v1.MetaMembersReply),
+  removeMetaMember: metaCall('admin', 'RemoveMetaMember', v1.RemoveMetaMemberRequest, v1.MetaMembersReply),
+  transferLeadership: metaCall('admin', 'TransferLeadership', v1.TransferLeadershipRequest, v1.TransferLeadershipReply),
+  versionStatus: metaCall('admin', 'VersionStatus', v1.Empty, v1.VersionStatusReply),
+  raiseVersion: metaCall('admin', 'RaiseVersion', v1.RaiseVersionRequest, v1.VersionStatusReply),
+  deletesStatus: metaCall('admin', 'DeletesStatus', v1.Empty, v1.DeletesStatusReply),
+  resumeDeletes: metaCall('admin', 'ResumeDeletes', v1.ResumeDeletesRequest, v1.DeletesStatusReply),
+  scrubStatus: metaCall('admin', 'ScrubStatus', v1.Empty, v1.ScrubStatusReply),
+  directScrub: metaCall('admin', 'DirectScrub', v1.DirectScrubRequest, v1.DirectScrubReply),
+  repairStatus: metaCall('admin', 'RepairStatus', v1.Empty, v1.RepairStatusReply),
+  pauseRepair: metaCall('admin', 'PauseRepair', v1.PauseRepairRequest, v1.RepairStatusReply),
+  resumeRepair: metaCall('admin', 'ResumeRepair', v1.Empty, v1.RepairStatusReply),
+  setRepair: metaCall('admin', 'SetRepair', v1.SetRepairRequest, v1.RepairStatusReply),
+  whyChunk: metaCall('admin', 'WhyChunk', v1.ChunkIdRequest, v1.WhyChunkReply),
+  directNode: metaCall('admin', 'DirectNode', v1.DirectNodeRequest, v1.DirectNodeReply),
+  balance: metaCall('admin', 'Balance', v1.BalanceRequest, v1.BalanceReply),
+  checkChunks: metaCall('admin', 'CheckChunks', v1.CheckChunksRequest, v1.CheckChunksReply),
+  checkObjects: metaCall('admin', 'CheckObjects', v1.FsckPlace, v1.CheckObjectsReply),
+  incidents: metaCall('admin', 'Incidents', v1.IncidentsRequest, v1.IncidentsReply),
+} satisfies Record<SessionCall, unknown>
+
 export const metaMethods = {
   /** Many calls share a stream: a message that cannot be sent or read fails its own call and no other. */
   session: {
@@ -152,54 +214,9 @@ export const metaMethods = {
     holdfast.v1.MetaRequest.$Properties,
     holdfast.v1.MetaReply.$Properties
   >,
-  createBucket: method(`${meta}CreateBucket`, 'unary', v1.CreateBucketRequest, v1.CreateBucketReply),
-  deleteBucket: method(`${meta}DeleteBucket`, 'unary', v1.DeleteBucketRequest, v1.Empty),
-  listBuckets: method(`${meta}ListBuckets`, 'unary', v1.Empty, v1.ListBucketsReply),
-  grantLease: method(`${meta}GrantLease`, 'unary', v1.GrantLeaseRequest, v1.Lease),
-  renewLease: method(`${meta}RenewLease`, 'unary', v1.RenewLeaseRequest, v1.Lease),
-  releaseLease: method(`${meta}ReleaseLease`, 'unary', v1.ReleaseLeaseRequest, v1.Empty),
-  place: method(`${meta}Place`, 'unary', v1.PlaceRequest, v1.PlaceReply),
-  stagePage: method(`${meta}StagePage`, 'unary', v1.StagePageRequest, v1.Empty),
-  commit: method(`${meta}Commit`, 'unary', v1.CommitRequest, v1.CommitReply),
-  checkCommit: method(`${meta}CheckCommit`, 'unary', v1.CheckCommitRequest, v1.CheckCommitReply),
-  openObject: method(`${meta}OpenObject`, 'unary', v1.OpenObjectRequest, v1.OpenObjectReply),
-  manifestPage: method(`${meta}ManifestPage`, 'unary', v1.ManifestPageRequest, v1.ManifestPageReply),
-  listObjects: method(`${meta}ListObjects`, 'unary', v1.ListObjectsRequest, v1.ListObjectsReply),
-  commitChunks: method(`${meta}CommitChunks`, 'unary', v1.CommitChunksRequest, v1.CommitChunksReply),
-  statChunk: method(`${meta}StatChunk`, 'unary', v1.ChunkIdRequest, v1.StatChunkReply),
-  unpinChunk: method(`${meta}UnpinChunk`, 'unary', v1.ChunkIdRequest, v1.Empty),
-  reportReplica: method(`${meta}ReportReplica`, 'unary', v1.ReportReplicaRequest, v1.Empty),
-  status: method(`${meta}Status`, 'unary', v1.Empty, v1.StatusReply),
-  openSession: method(`${meta}OpenSession`, 'unary', v1.OpenSessionRequest, v1.OpenSessionReply),
-  keepSession: method(`${meta}KeepSession`, 'unary', v1.SessionIdRequest, v1.Empty),
-  closeSession: method(`${meta}CloseSession`, 'unary', v1.SessionIdRequest, v1.Empty),
-  setQuota: method(`${meta}SetQuota`, 'unary', v1.SetQuotaRequest, v1.Empty),
-  listQuotas: method(`${meta}ListQuotas`, 'unary', v1.Empty, v1.ListQuotasReply),
-  addMetaMember: method(`${meta}AddMetaMember`, 'unary', v1.AddMetaMemberRequest, v1.MetaMembersReply),
-  removeMetaMember: method(`${meta}RemoveMetaMember`, 'unary', v1.RemoveMetaMemberRequest, v1.MetaMembersReply),
-  transferLeadership: method(
-    `${meta}TransferLeadership`,
-    'unary',
-    v1.TransferLeadershipRequest,
-    v1.TransferLeadershipReply,
-  ),
-  versionStatus: method(`${meta}VersionStatus`, 'unary', v1.Empty, v1.VersionStatusReply),
-  raiseVersion: method(`${meta}RaiseVersion`, 'unary', v1.RaiseVersionRequest, v1.VersionStatusReply),
-  deletesStatus: method(`${meta}DeletesStatus`, 'unary', v1.Empty, v1.DeletesStatusReply),
-  resumeDeletes: method(`${meta}ResumeDeletes`, 'unary', v1.ResumeDeletesRequest, v1.DeletesStatusReply),
-  backup: method(`${meta}Backup`, 'stream', v1.Empty, v1.BackupPiece),
-  scrubStatus: method(`${meta}ScrubStatus`, 'unary', v1.Empty, v1.ScrubStatusReply),
-  directScrub: method(`${meta}DirectScrub`, 'unary', v1.DirectScrubRequest, v1.DirectScrubReply),
-  repairStatus: method(`${meta}RepairStatus`, 'unary', v1.Empty, v1.RepairStatusReply),
-  pauseRepair: method(`${meta}PauseRepair`, 'unary', v1.PauseRepairRequest, v1.RepairStatusReply),
-  resumeRepair: method(`${meta}ResumeRepair`, 'unary', v1.Empty, v1.RepairStatusReply),
-  setRepair: method(`${meta}SetRepair`, 'unary', v1.SetRepairRequest, v1.RepairStatusReply),
-  whyChunk: method(`${meta}WhyChunk`, 'unary', v1.ChunkIdRequest, v1.WhyChunkReply),
-  directNode: method(`${meta}DirectNode`, 'unary', v1.DirectNodeRequest, v1.DirectNodeReply),
-  balance: method(`${meta}Balance`, 'unary', v1.BalanceRequest, v1.BalanceReply),
-  checkChunks: method(`${meta}CheckChunks`, 'unary', v1.CheckChunksRequest, v1.CheckChunksReply),
-  checkObjects: method(`${meta}CheckObjects`, 'unary', v1.FsckPlace, v1.CheckObjectsReply),
-  incidents: method(`${meta}Incidents`, 'unary', v1.IncidentsRequest, v1.IncidentsReply),
+  /** Streams a copy of all metadata. The Session stream does not carry it. */
+  backup: { ...method(`${meta}Backup`, 'stream', v1.Empty, v1.BackupPiece), role: 'admin' as const },
+  ...metaCalls,
 }
 
 const chunks = method(`${storage}Chunks`, 'stream', v1.ChunkRequest, v1.ChunkReply)

@@ -13,29 +13,19 @@ import { newestVersion } from '../../model/version.ts'
 import { safeCounter } from '../../wire/checks.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import type { Caller } from './callers.ts'
-import type { Call, HandlerDeps } from './handlers.ts'
+import type { Leadership } from './control/leadership.ts'
+import type { AwaitedDisk } from './control/reconcile.ts'
+import type { HandlerDeps, MetaCalls } from './deps.ts'
 import { finish, mustLead, proposeTo } from './propose.ts'
 import { checkNode, toSetQuota } from './requests.ts'
-import { membersStatus } from './status.ts'
-
-export interface AdminCalls {
-  setQuota: Call<'SetQuotaRequest', 'Empty'>
-  listQuotas: Call<'Empty', 'ListQuotasReply'>
-  addMetaMember: Call<'AddMetaMemberRequest', 'MetaMembersReply'>
-  removeMetaMember: Call<'RemoveMetaMemberRequest', 'MetaMembersReply'>
-  transferLeadership: Call<'TransferLeadershipRequest', 'TransferLeadershipReply'>
-  versionStatus: Call<'Empty', 'VersionStatusReply'>
-  raiseVersion: Call<'RaiseVersionRequest', 'VersionStatusReply'>
-  deletesStatus: Call<'Empty', 'DeletesStatusReply'>
-  resumeDeletes: Call<'ResumeDeletesRequest', 'DeletesStatusReply'>
-}
+import { membersStatus, storageVersions } from './status.ts'
 
 /** Disks that an error names. */
 const namedMax = 8
 /** A caller waits this long for a change of members; the change itself goes on. */
 const memberChangeMs = 40_000
 
-export function createAdminCalls(deps: HandlerDeps): AdminCalls {
+export function createAdminCalls(deps: HandlerDeps) {
   const now = (): number => deps.env.clock.wallMs()
   return {
     setQuota: (request, ticket, caller) => finish(proposeTo(deps, toSetQuota(request, now()), ticket, caller)),
@@ -45,23 +35,23 @@ export function createAdminCalls(deps: HandlerDeps): AdminCalls {
     transferLeadership: (request) => transfer(deps, request),
     versionStatus: async () => {
       mustLead(deps)
-      await deps.control.ready()
+      await deps.control.loadedLeader()
       return versionStatus(deps)
     },
     raiseVersion: (request) => raiseVersion(deps, request),
     deletesStatus: async () => {
       mustLead(deps)
-      await deps.control.ready()
+      await deps.control.loadedLeader()
       return deletesStatus(deps)
     },
     resumeDeletes: async ({ giveUp }, ticket) => {
       mustLead(deps)
-      await deps.control.ready()
+      await deps.control.loadedLeader()
       if (!giveUp) checkReported(deps)
       await proposeTo(deps, { kind: 'resumeDeletes', nowMs: now() }, ticket)
       return deletesStatus(deps)
     },
-  }
+  } satisfies Partial<MetaCalls>
 }
 
 async function listQuotas(deps: HandlerDeps, caller: Caller): Promise<holdfast.v1.ListQuotasReply.$Properties> {
@@ -156,7 +146,11 @@ async function transfer(
 
 function versionStatus(deps: HandlerDeps): holdfast.v1.VersionStatusReply.$Properties {
   const meta = deps.replicator.status().peers.map(({ id, versionMax }) => ({ id, kind: 'meta', versionMax }))
-  const storage = deps.control.storageVersions().map(({ id, versionMax }) => ({ id, kind: 'storage', versionMax }))
+  const storage = storageVersions(deps.control.current).map(({ id, versionMax }) => ({
+    id,
+    kind: 'storage',
+    versionMax,
+  }))
   const nodes = [...meta, ...storage]
   const possible = Math.min(newestVersion, ...nodes.map((node) => node.versionMax))
   return { version: deps.machine.cluster()?.version ?? 0, possible, nodes }
@@ -169,7 +163,7 @@ async function raiseVersion(
   const wanted = safeCounter(request.version, 'version')
   mustLead(deps)
   // A storage node that is not known yet would have no say in what all of them support.
-  await deps.control.ready()
+  await deps.control.loadedLeader()
   const status = versionStatus(deps)
   const version = wanted === 0 ? newestVersion : wanted
   const doing = `raise the cluster version to ${version}`
@@ -193,9 +187,20 @@ function deletesStatus(deps: HandlerDeps): holdfast.v1.DeletesStatusReply.$Prope
   const own = deps.replicator.clusterIncarnation()
   const incarnation = Math.max(own, cluster?.incarnation ?? 1)
   const held = cluster?.deletesHeld === true || own > (cluster?.incarnation ?? 1)
-  const disks = [...deps.control.heldBack()]
-  const awaited = held ? [...deps.control.awaited()] : []
+  const leader = deps.control.current
+  const disks = leader?.reconcile.strays.heldBack ?? []
+  const awaited = held && leader !== undefined ? awaitedDisks(leader) : []
   return { held, incarnation, disks, unknownReplicas: disks.reduce((sum, { replicas }) => sum + replicas, 0), awaited }
+}
+
+/** Disks that have not sent a full report since deletes were held. Meaningful only while deletes are held. */
+export function awaitedDisks({ topology, reconcile, sessions }: Leadership): AwaitedDisk[] {
+  const awaited: AwaitedDisk[] = []
+  for (const { number: disk, record } of topology.disks.values()) {
+    if (record.removed || reconcile.isCompared(disk)) continue
+    awaited.push({ disk, node: record.node, attached: record.live && sessions.ofDisk(disk) !== undefined })
+  }
+  return awaited.sort((a, b) => a.disk - b.disk)
 }
 
 /**

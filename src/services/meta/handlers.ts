@@ -1,5 +1,5 @@
 /**
- * The Meta service: one table of calls, served as unary methods and over the Session stream alike.
+ * The handlers of the Meta service, one for each row of the call table (`metaCalls` in wire/methods.ts).
  *
  * Writes are answered by the leader; the others say NOT_LEADER with its addresses. They are proposed one by one and
  * gathered by the replicator into groups. Reads pass a barrier first and are linearizable on every node (since cluster
@@ -10,31 +10,15 @@
 import { grantedTtlMs } from '../../core/meta/leases.ts'
 import type { Command } from '../../core/meta/commands.ts'
 import { isStoreError, StoreError } from '../../model/errors.ts'
-import { type ChunkId, leaseSpan } from '../../model/ids.ts'
+import { leaseSpan } from '../../model/ids.ts'
 import { limits } from '../../model/limits.ts'
-import type { Env } from '../../ports/env.ts'
 import { safeCounter } from '../../wire/checks.ts'
 import type { holdfast } from '../../wire/messages.ts'
-import { type AdminCalls, createAdminCalls } from './admin.ts'
+import { createAdminCalls } from './admin.ts'
 import type { Caller } from './callers.ts'
-import type { BelowFloor } from './control/repair-left.ts'
-import type { AskedChunk, WhyPart } from './control/repair-status.ts'
-import type { AwaitedDisk } from './control/reconcile.ts'
-import type { HeldBack } from './control/strays.ts'
-import type { NodeDirection } from './control/node-direction.ts'
-import type { ScrubAction } from './control/scrub-control.ts'
+import type { HandlerDeps, MetaCalls, Ticket } from './deps.ts'
 import type { ListImage } from './list-images.ts'
-import type { MetaMachine } from './machine.ts'
-import {
-  type Accepted,
-  finish,
-  mustLead,
-  proposeTo,
-  suggestBucket,
-  type Ticket,
-  unexpected,
-  withLeader,
-} from './propose.ts'
+import { type Accepted, finish, mustLead, proposeTo, suggestBucket, unexpected, withLeader } from './propose.ts'
 import {
   type DiskLookup,
   isCommitted,
@@ -60,96 +44,9 @@ import {
   toRenewLease,
   toUnpinChunk,
 } from './requests.ts'
-import { type ControlPart, composeStatus } from './status.ts'
-import type { Replicator } from './types.ts'
-import { createUpkeepCalls, type UpkeepCalls } from './upkeep.ts'
+import { composeStatus } from './status.ts'
+import { createUpkeepCalls } from './upkeep.ts'
 import { createWriteCalls } from './write-calls.ts'
-
-type V1 = typeof holdfast.v1
-/** Request and reply types of a call, by message names. `ticket`: the call is one of a client session. Reads ask `caller` before they go on. */
-export type Call<Request extends keyof V1, ReplyName extends keyof V1> = (
-  request: InstanceType<V1[Request]>,
-  ticket: Ticket | undefined,
-  caller: Caller,
-) => Promise<Parameters<V1[ReplyName]['encode']>[0]>
-
-/** Every call of the Meta service, under the names of the Session stream. */
-export interface MetaCalls extends AdminCalls, UpkeepCalls {
-  createBucket: Call<'CreateBucketRequest', 'CreateBucketReply'>
-  deleteBucket: Call<'DeleteBucketRequest', 'Empty'>
-  listBuckets: Call<'Empty', 'ListBucketsReply'>
-  grantLease: Call<'GrantLeaseRequest', 'Lease'>
-  renewLease: Call<'RenewLeaseRequest', 'Lease'>
-  releaseLease: Call<'ReleaseLeaseRequest', 'Empty'>
-  place: Call<'PlaceRequest', 'PlaceReply'>
-  stagePage: Call<'StagePageRequest', 'Empty'>
-  commit: Call<'CommitRequest', 'CommitReply'>
-  checkCommit: Call<'CheckCommitRequest', 'CheckCommitReply'>
-  openObject: Call<'OpenObjectRequest', 'OpenObjectReply'>
-  manifestPage: Call<'ManifestPageRequest', 'ManifestPageReply'>
-  listObjects: Call<'ListObjectsRequest', 'ListObjectsReply'>
-  commitChunks: Call<'CommitChunksRequest', 'CommitChunksReply'>
-  statChunk: Call<'ChunkIdRequest', 'StatChunkReply'>
-  whyChunk: Call<'ChunkIdRequest', 'WhyChunkReply'>
-  unpinChunk: Call<'ChunkIdRequest', 'Empty'>
-  reportReplica: Call<'ReportReplicaRequest', 'Empty'>
-  status: Call<'Empty', 'StatusReply'>
-  openSession: Call<'OpenSessionRequest', 'OpenSessionReply'>
-  keepSession: Call<'SessionIdRequest', 'Empty'>
-  closeSession: Call<'SessionIdRequest', 'Empty'>
-}
-
-/** What the calls need of the controllers. */
-export interface ControlView extends DiskLookup {
-  /** True while this node leads, as far as it knows, and its controllers are in office. */
-  leads(): boolean
-  /** Resolves when the leader's view of nodes and disks is loaded. */
-  ready(): Promise<void>
-  place(request: holdfast.v1.PlaceRequest): holdfast.v1.PlaceReply.$Properties
-  reportReplica(request: holdfast.v1.ReportReplicaRequest): Promise<void>
-  status(): Promise<ControlPart>
-  scrubStatus(): Promise<holdfast.v1.ScrubStatusReply.$Properties>
-  directScrub(action: ScrubAction, node: string): Promise<holdfast.v1.DirectScrubReply.$Properties>
-  repairStatus(): Promise<holdfast.v1.RepairStatusReply.$Properties>
-  heldByPause(all: boolean): Promise<BelowFloor>
-  whyChunk(chunk: ChunkId, record: AskedChunk): Promise<WhyPart>
-  directNode(direction: NodeDirection): Promise<holdfast.v1.DirectNodeReply.$Properties>
-  balanceStatus(tolerance: number): Promise<holdfast.v1.BalanceReply.$Properties>
-  checkChunks(from: ChunkId, deep: boolean, caller?: Caller): Promise<holdfast.v1.CheckChunksReply.$Properties>
-  checkObjects(place: holdfast.v1.FsckPlace, caller?: Caller): Promise<holdfast.v1.CheckObjectsReply.$Properties>
-  incidents(request: holdfast.v1.IncidentsRequest): Promise<holdfast.v1.IncidentsReply.$Properties>
-  /** Registered storage nodes with the highest version each supports; 0 when it was not heard in this term. */
-  storageVersions(): readonly { readonly id: string; readonly versionMax: number }[]
-  /** Writer leases that are open now. */
-  openLeases(): number
-  /** Replicas that would be deleted if deletes were not held, by disk, as far as disks have reported. */
-  heldBack(): readonly HeldBack[]
-  /** Disks that have yet to say what they hold before deletes may go on; tells something only while they are held. */
-  awaited(): readonly AwaitedDisk[]
-}
-
-/** What the calls work with. */
-export interface HandlerDeps {
-  readonly env: Pick<Env, 'clock' | 'metrics' | 'hasher'>
-  readonly machine: Pick<
-    MetaMachine,
-    'queries' | 'snapshotQueries' | 'lists' | 'points' | 'applied' | 'cluster' | 'foresee'
-  >
-  readonly replicator: Pick<
-    Replicator,
-    | 'propose'
-    | 'barrier'
-    | 'status'
-    | 'refusesGrowth'
-    | 'addMember'
-    | 'removeMember'
-    | 'transfer'
-    | 'clusterIncarnation'
-  >
-  readonly control: ControlView
-  /** The value of `--min-zones`. */
-  readonly minZones: number
-}
 
 /** Reads are answered by every node from this cluster version on. */
 const followerReadsVersion = 2
@@ -162,7 +59,7 @@ const placeChunksMax = 256
 /** Disks that a writer may rule out. */
 const placeListMax = 1_024
 
-/** The table of calls. Every call rejects with a StoreError. */
+/** Every handler rejects with a StoreError. */
 export function createCalls(deps: HandlerDeps): MetaCalls {
   const { env, control } = deps
   const now = (): number => env.clock.wallMs()
@@ -180,7 +77,7 @@ export function createCalls(deps: HandlerDeps): MetaCalls {
     },
     deleteBucket: (request, ticket, caller) => finish(write(toDeleteBucket(request, now()), ticket, caller)),
     grantLease: async (request, ticket, caller) => {
-      if (control.openLeases() >= leasesMax) throw tooManyLeases()
+      if ((control.current?.leases.openCount ?? 0) >= leasesMax) throw tooManyLeases()
       return toLease(await write(toGrantLease(request, now()), ticket, caller), request.ttlMs)
     },
     renewLease: async (request, ticket, caller) =>
@@ -190,20 +87,21 @@ export function createCalls(deps: HandlerDeps): MetaCalls {
     place: async (request, _ticket, caller) => {
       checkPlace(request)
       mustLead(deps)
-      await caller.wait(control.ready())
-      return control.place(request)
+      await caller.wait(control.loadedLeader())
+      return control.leader().place(request)
     },
     unpinChunk: (request, ticket, caller) => finish(write(toUnpinChunk(request, now()), ticket, caller)),
     reportReplica: async (request) => {
       chunkId(request.chunk, 'chunk')
       diskNumber(request.disk, 'disk')
       mustLead(deps)
-      await control.reportReplica(request)
+      control.leader().reported(request.chunk, request.disk, request.code)
       return {}
     },
     status: async () => {
       mustLead(deps)
-      return composeStatus(deps, await control.status())
+      const leader = await control.loadedLeader()
+      return composeStatus(deps, await leader.status.run())
     },
     openSession: async (request) => {
       const reply = await write(toOpenSession(request, now()))
@@ -255,10 +153,13 @@ function readCalls(deps: HandlerDeps): ReadCalls {
     whyChunk: async (request, _ticket, caller) => {
       mustLead(deps)
       await linearizable(deps, caller)
-      await caller.wait(deps.control.ready())
+      await caller.wait(deps.control.loadedLeader())
       const stat = await statChunk(view, deps.control, request)
       const record = points.chunk(request.id)
-      return { stat, ...(record === undefined ? {} : await deps.control.whyChunk(request.id, record)) }
+      return {
+        stat,
+        ...(record === undefined ? {} : await deps.control.leader().repairReport.whyChunk(request.id, record)),
+      }
     },
   }
 }
@@ -305,9 +206,9 @@ export async function linearizable(
 
 /** The leader knows its disks by their heartbeats, the others by the state's records. */
 async function disksOf(deps: HandlerDeps, caller: Caller): Promise<DiskLookup> {
-  if (deps.control.leads()) {
+  if (deps.control.current !== undefined) {
     try {
-      await caller.wait(deps.control.ready())
+      await caller.wait(deps.control.loadedLeader())
       return deps.control
     } catch (error) {
       if (!isStoreError(error) || error.code !== 'NOT_LEADER' || !followersRead(deps)) throw error

@@ -14,7 +14,7 @@ import { newestVersion } from '../../model/version.ts'
 import type { Env } from '../../ports/env.ts'
 import type { Sample } from '../../ports/metrics.ts'
 import type { NetServer } from '../../ports/net.ts'
-import { type Control, createControl } from './control/control.ts'
+import { Control } from './control/control.ts'
 import { serveBackups } from './backup.ts'
 import { clusterClock } from './cluster-clock.ts'
 import { createCalls } from './handlers.ts'
@@ -94,7 +94,7 @@ class Node implements MetaNode {
     this.#witness = config.witness
     this.#minZones = config.placement.minZones
     this.#replicator = createReplicator(env, stores, config.witness ? undefined : this.#machine, config, limits)
-    this.#control = createControl(this.#env, { replicator: this.#replicator, machine: this.#machine }, config)
+    this.#control = new Control(this.#env, { replicator: this.#replicator, machine: this.#machine }, config)
     this.#machine.onCluster((cluster) => this.#clusterChanged(cluster))
     this.#replicator.onApplied((index, results) => {
       this.#control.onApplied(index, results)
@@ -110,7 +110,7 @@ class Node implements MetaNode {
     const deps = { env: this.#env, machine: this.#machine, replicator: this.#replicator, control: this.#control }
     this.#service = serveMeta(server, createCalls({ ...deps, minZones: this.#minZones }), this.#env, {
       clusterId: () => this.#replicator.clusterId(),
-      waited: (waitedMs) => this.#control.waited(waitedMs),
+      waited: (waitedMs) => this.#control.current?.incidents.waited(waitedMs),
     })
     this.#stopBackups = serveBackups(server, deps)
     this.#replicator.bind(server)
@@ -173,7 +173,7 @@ class Node implements MetaNode {
       { name: 'holdfast_meta_space_low', value: this.#replicator.lowSpace() ? 1 : 0 },
       { name: 'holdfast_meta_state_index', value: index },
       { name: 'holdfast_meta_state_digest', value: digest },
-      ...this.#control.samples(this.#machine.applied()),
+      ...(this.#control.current?.samples(this.#machine.applied()) ?? []),
     ]
   }
 

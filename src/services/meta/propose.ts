@@ -9,7 +9,7 @@ import { isStoreError, StoreError } from '../../model/errors.ts'
 import { hexId, safeCounter } from '../../wire/checks.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import type { Caller } from './callers.ts'
-import type { HandlerDeps } from './handlers.ts'
+import type { HandlerDeps, Ticket } from './deps.ts'
 import { checkProposal } from './proposals.ts'
 import type { MetaQueries } from './queries.ts'
 import { bucketNotFound } from './suggest.ts'
@@ -19,13 +19,6 @@ export type Accepted = Extract<Reply, { ok: true }>
 
 /** What a write needs of the node. */
 export type WriteDeps = Pick<HandlerDeps, 'replicator' | 'machine' | 'control'>
-
-/** A call's place in its client session. */
-export interface Ticket {
-  readonly session: string
-  readonly sequence: number
-  readonly lowest: number
-}
 
 /** The ticket of a request on the Session stream; undefined when it has none. */
 export function ticketOf(request: holdfast.v1.MetaRequest): Ticket | undefined {
@@ -39,7 +32,7 @@ export function ticketOf(request: holdfast.v1.MetaRequest): Ticket | undefined {
 
 /** Refused here, before anything is asked of the log, when this node does not lead. */
 export function mustLead(deps: Pick<WriteDeps, 'replicator' | 'control'>): void {
-  if (deps.control.leads()) return
+  if (deps.control.current !== undefined) return
   const status = deps.replicator.status()
   if (status.role !== 'leader') throw notLeader(status.leaderAddresses)
 }

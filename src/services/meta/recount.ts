@@ -10,7 +10,7 @@ import { copiesNeeded, countsOn } from '../../core/meta/acks.ts'
 import type { Command, Operation } from '../../core/meta/commands.ts'
 import { isRecountDue } from '../../core/meta/losses.ts'
 import type { ChunkRecord } from '../../core/meta/records.ts'
-import type { HandlerDeps } from './handlers.ts'
+import type { HandlerDeps } from './deps.ts'
 import { mustLead, proposeTo } from './propose.ts'
 
 /** Times that all is counted for one call while more is being lost; then the commit is refused, and its writer comes again. */

@@ -12,14 +12,14 @@ import { formatTrace } from '../../model/ids.ts'
 import type { Duplex, Method, NetServer } from '../../ports/net.ts'
 import type { Env } from '../../ports/env.ts'
 import type { holdfast } from '../../wire/messages.ts'
-import { metaMethods, type SessionCall } from '../../wire/methods.ts'
+import { metaCalls, metaMethods, type SessionCall } from '../../wire/methods.ts'
 import type { SessionRequest } from '../../wire/session-frames.ts'
-import { type Caller, Callers, UnaryCaller } from './callers.ts'
-import type { MetaCalls } from './handlers.ts'
+import { Callers, UnaryCaller } from './callers.ts'
 import { Outbox } from './outbox.ts'
 import { beginSpan, failSpan } from '../request-span.ts'
 import { slowMs, SparingLog } from '../sparing-log.ts'
-import { type Ticket, ticketOf } from './propose.ts'
+import type { Handler, MetaCalls } from './deps.ts'
+import { ticketOf } from './propose.ts'
 
 /** Calls in flight over all clients: about 100 MB if all were the largest commit. */
 const callsMax = 4_096
@@ -38,6 +38,8 @@ const routine: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'SHUTTING_DOWN',
 ])
 
+/** The handler of a call that is chosen at run time. */
+type AnyHandler = Handler<unknown, unknown>
 type SessionStream = Duplex<holdfast.v1.MetaReply.$Properties, SessionRequest>
 
 /** The bound service. */
@@ -171,54 +173,12 @@ function overloaded(what: string): StoreError {
 }
 
 function bindUnary(server: NetServer, calls: MetaCalls, gate: Gate): void {
-  const bind = <RequestIn, ReplyIn, RequestOut, ReplyOut>(
-    name: string,
-    method: Method<RequestIn, ReplyIn, RequestOut, ReplyOut>,
-    call: (request: RequestIn, ticket: undefined, caller: Caller) => Promise<ReplyOut>,
-  ): void =>
-    server.unary(method, (request, context) => gate.run(name, () => call(request, undefined, new UnaryCaller(context))))
-  bind('createBucket', metaMethods.createBucket, calls.createBucket)
-  bind('deleteBucket', metaMethods.deleteBucket, calls.deleteBucket)
-  bind('listBuckets', metaMethods.listBuckets, calls.listBuckets)
-  bind('grantLease', metaMethods.grantLease, calls.grantLease)
-  bind('renewLease', metaMethods.renewLease, calls.renewLease)
-  bind('releaseLease', metaMethods.releaseLease, calls.releaseLease)
-  bind('place', metaMethods.place, calls.place)
-  bind('stagePage', metaMethods.stagePage, calls.stagePage)
-  bind('commit', metaMethods.commit, calls.commit)
-  bind('checkCommit', metaMethods.checkCommit, calls.checkCommit)
-  bind('openObject', metaMethods.openObject, calls.openObject)
-  bind('manifestPage', metaMethods.manifestPage, calls.manifestPage)
-  bind('listObjects', metaMethods.listObjects, calls.listObjects)
-  bind('commitChunks', metaMethods.commitChunks, calls.commitChunks)
-  bind('statChunk', metaMethods.statChunk, calls.statChunk)
-  bind('unpinChunk', metaMethods.unpinChunk, calls.unpinChunk)
-  bind('reportReplica', metaMethods.reportReplica, calls.reportReplica)
-  bind('status', metaMethods.status, calls.status)
-  bind('openSession', metaMethods.openSession, calls.openSession)
-  bind('keepSession', metaMethods.keepSession, calls.keepSession)
-  bind('closeSession', metaMethods.closeSession, calls.closeSession)
-  bind('setQuota', metaMethods.setQuota, calls.setQuota)
-  bind('listQuotas', metaMethods.listQuotas, calls.listQuotas)
-  bind('addMetaMember', metaMethods.addMetaMember, calls.addMetaMember)
-  bind('removeMetaMember', metaMethods.removeMetaMember, calls.removeMetaMember)
-  bind('transferLeadership', metaMethods.transferLeadership, calls.transferLeadership)
-  bind('versionStatus', metaMethods.versionStatus, calls.versionStatus)
-  bind('raiseVersion', metaMethods.raiseVersion, calls.raiseVersion)
-  bind('deletesStatus', metaMethods.deletesStatus, calls.deletesStatus)
-  bind('resumeDeletes', metaMethods.resumeDeletes, calls.resumeDeletes)
-  bind('scrubStatus', metaMethods.scrubStatus, calls.scrubStatus)
-  bind('directScrub', metaMethods.directScrub, calls.directScrub)
-  bind('repairStatus', metaMethods.repairStatus, calls.repairStatus)
-  bind('pauseRepair', metaMethods.pauseRepair, calls.pauseRepair)
-  bind('resumeRepair', metaMethods.resumeRepair, calls.resumeRepair)
-  bind('setRepair', metaMethods.setRepair, calls.setRepair)
-  bind('whyChunk', metaMethods.whyChunk, calls.whyChunk)
-  bind('directNode', metaMethods.directNode, calls.directNode)
-  bind('balance', metaMethods.balance, calls.balance)
-  bind('checkChunks', metaMethods.checkChunks, calls.checkChunks)
-  bind('checkObjects', metaMethods.checkObjects, calls.checkObjects)
-  bind('incidents', metaMethods.incidents, calls.incidents)
+  for (const name of Object.keys(metaCalls) as SessionCall[]) {
+    const handler = calls[name] as AnyHandler
+    server.unary(metaCalls[name] as Method<unknown, unknown, unknown, unknown>, (request, context) =>
+      gate.run(name, () => handler(request, undefined, new UnaryCaller(context))),
+    )
+  }
 }
 
 function serveSession(
@@ -265,9 +225,9 @@ function serveSession(
     }
     if (running >= sessionCallsMax) return fail(call, overloaded('this session'))
     running++
-    const span = beginSpan(tracer, metaMethods[body], request)
+    const span = beginSpan(tracer, metaCalls[body], request)
     const caller = callers.enter(call, request.timeoutMs)
-    const carryOut = calls[body] as (request: unknown, ticket: Ticket | undefined, caller: Caller) => Promise<unknown>
+    const carryOut = calls[body] as AnyHandler
     gate
       .run(body, () => carryOut(request[body], ticketOf(request), caller), request.trace)
       .then(

@@ -9,7 +9,7 @@
 import { EtagBuilder } from '../../core/object/sums.ts'
 import type { Caller } from './callers.ts'
 import { leastZones } from './commit-zones.ts'
-import type { HandlerDeps } from './handlers.ts'
+import type { HandlerDeps } from './deps.ts'
 import { mustLead, withLeader } from './propose.ts'
 import { recount, type Staged } from './recount.ts'
 

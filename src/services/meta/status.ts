@@ -6,6 +6,7 @@
 import type { HealthCodeName, HealthFinding } from '../../model/health-codes.ts'
 import { newestVersion } from '../../model/version.ts'
 import type { holdfast } from '../../wire/messages.ts'
+import type { Leadership } from './control/leadership.ts'
 import type { MetaMachine } from './machine.ts'
 import { isCrowded } from './raft-space.ts'
 import type { PeerStatus, Replicator, ReplicatorStatus } from './types.ts'
@@ -31,7 +32,7 @@ export type ControlPart = Pick<
 export interface StatusSources {
   readonly machine: Pick<MetaMachine, 'applied' | 'cluster'>
   readonly replicator: Pick<Replicator, 'status' | 'clusterIncarnation'>
-  readonly control: { storageVersions(): readonly { readonly versionMax: number }[] }
+  readonly control: { readonly current: Leadership | undefined }
 }
 
 const verdicts = ['healthy', 'degraded', 'at-risk', 'data-lost'] as const
@@ -124,7 +125,7 @@ function clusterCodes({ machine, replicator, control }: StatusSources, raft: Rep
     const summary = `deletes are held ${why}: look, then "holdfast deletes resume"`
     codes.push({ code: 'DELETES_HELD', severity: 'warning', summary })
   }
-  const versions = [...raft.peers, ...control.storageVersions()].map((node) => node.versionMax)
+  const versions = [...raft.peers, ...storageVersions(control.current)].map((node) => node.versionMax)
   const possible = Math.min(newestVersion, ...versions)
   if (possible > cluster.version) {
     const summary = `every node supports version ${possible}, ${cluster.version} is in force: "holdfast upgrade" raises it`
@@ -161,4 +162,11 @@ export function membersStatus(raft: ReplicatorStatus): holdfast.v1.MetaStatus.$P
     versionMax: peer.versionMax,
     lowSpace: peer.lowSpace,
   }))
+}
+
+/** The highest version that each storage node in service supports; 0 for a node that was not heard in this term. */
+export function storageVersions(leader: Leadership | undefined): { id: string; versionMax: number }[] {
+  if (leader === undefined) return []
+  const nodes = [...leader.topology.nodes.values()].filter((node) => node.record.mode !== 'decommissioned')
+  return nodes.map(({ id }) => ({ id, versionMax: leader.sessions.versionOf(id) }))
 }

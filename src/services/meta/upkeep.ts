@@ -9,55 +9,49 @@ import type { Command } from '../../core/meta/commands.ts'
 import { limits } from '../../model/limits.ts'
 import { nameOf, safeCounter } from '../../wire/checks.ts'
 import type { holdfast } from '../../wire/messages.ts'
-import { incidentsMax } from './control/incident-list.ts'
+import type { Caller } from './callers.ts'
+import { checkChunks, checkObjects, type FsckParts } from './control/fsck.ts'
+import { incidentsMax, listIncidents } from './control/incident-list.ts'
+import type { Leadership } from './control/leadership.ts'
 import { maintenanceMaxMs, nodeActions } from './control/node-direction.ts'
 import { scrubActions } from './control/scrub-control.ts'
-import type { Call, HandlerDeps } from './handlers.ts'
+import type { HandlerDeps, MetaCalls } from './deps.ts'
 import { mustLead, proposeTo } from './propose.ts'
 import { boundedCount, checkNode, chosenTime, toPauseRepair, toSetRepair } from './requests.ts'
 
-export interface UpkeepCalls {
-  scrubStatus: Call<'Empty', 'ScrubStatusReply'>
-  directScrub: Call<'DirectScrubRequest', 'DirectScrubReply'>
-  repairStatus: Call<'Empty', 'RepairStatusReply'>
-  pauseRepair: Call<'PauseRepairRequest', 'RepairStatusReply'>
-  resumeRepair: Call<'Empty', 'RepairStatusReply'>
-  setRepair: Call<'SetRepairRequest', 'RepairStatusReply'>
-  directNode: Call<'DirectNodeRequest', 'DirectNodeReply'>
-  balance: Call<'BalanceRequest', 'BalanceReply'>
-  checkChunks: Call<'CheckChunksRequest', 'CheckChunksReply'>
-  checkObjects: Call<'FsckPlace', 'CheckObjectsReply'>
-  incidents: Call<'IncidentsRequest', 'IncidentsReply'>
-}
+type RepairStatus = holdfast.v1.RepairStatusReply.$Properties
 
-export function createUpkeepCalls(deps: HandlerDeps): UpkeepCalls {
+export function createUpkeepCalls(deps: HandlerDeps) {
+  const { control } = deps
   const now = (): number => deps.env.clock.wallMs()
-  const changeRepair = async (command: Command): Promise<holdfast.v1.RepairStatusReply.$Properties> => {
+  const repairStatus = async (): Promise<RepairStatus> => (await control.loadedLeader()).repairReport.details()
+  const changeRepair = async (command: Command): Promise<RepairStatus> => {
     await proposeTo(deps, command)
-    return deps.control.repairStatus()
+    return repairStatus()
   }
   return {
     scrubStatus: async () => {
       mustLead(deps)
-      return deps.control.scrubStatus()
+      return control.leader().scrub.status()
     },
     directScrub: async (request) => {
       if (request.node !== '') checkNode(request.node, 'node')
       mustLead(deps)
-      return deps.control.directScrub(nameOf(request.action, scrubActions, 'action'), request.node)
+      const action = nameOf(request.action, scrubActions, 'action')
+      return control.leader().scrub.direct(action, request.node)
     },
     repairStatus: async () => {
       mustLead(deps)
-      return deps.control.repairStatus()
+      return repairStatus()
     },
     pauseRepair: async (request) => {
       const command = toPauseRepair(request, now())
       if (request.force) return changeRepair(command)
       mustLead(deps)
-      const held = await deps.control.heldByPause(request.all)
+      const held = (await control.loadedLeader()).repairReport.heldByPause(request.all)
       // Where last copies are held, what gets there meanwhile stays there, too.
       if (!request.all && held.belowFloor === 0) return changeRepair(command)
-      return { ...(await deps.control.repairStatus()), ...held, refused: true }
+      return { ...(await repairStatus()), ...held, refused: true }
     },
     resumeRepair: () => changeRepair({ kind: 'resumeRepair', nowMs: now() }),
     setRepair: (request) => changeRepair(toSetRepair(request, now())),
@@ -71,26 +65,26 @@ export function createUpkeepCalls(deps: HandlerDeps): UpkeepCalls {
         force: request.force,
       }
       mustLead(deps)
-      return deps.control.directNode(direction)
+      return (await control.loadedLeader()).nodeDirector.direct(direction)
     },
     balance: async ({ change, tolerance }) => {
       const wanted = safeCounter(tolerance, 'tolerance', 50)
       mustLead(deps)
-      await deps.control.ready()
+      await control.loadedLeader()
       if (change) await proposeTo(deps, { kind: 'setBalance', nowMs: now(), tolerance: wanted })
-      return deps.control.balanceStatus(wanted)
+      return control.leader().balance.status(wanted)
     },
     checkChunks: async (request, _ticket, caller) => {
       const from = safeCounter(request.from, 'from')
       mustLead(deps)
-      return deps.control.checkChunks(from, request.deep, caller)
+      return checkChunks(fsckParts(await control.loadedLeader(), caller), from, request.deep)
     },
     checkObjects: async (place, _ticket, caller) => {
       safeCounter(place.page, 'page', 0xffff_ffff)
       safeCounter(place.offset, 'offset')
       boundedCount(place.named, 'named', 0, limits.namedChunksMax)
       mustLead(deps)
-      return deps.control.checkObjects(place, caller)
+      return checkObjects(fsckParts(await control.loadedLeader(), caller), place)
     },
     incidents: async (request) => {
       safeCounter(request.id, 'id')
@@ -98,7 +92,14 @@ export function createUpkeepCalls(deps: HandlerDeps): UpkeepCalls {
       safeCounter(request.limit, 'limit', incidentsMax)
       safeCounter(request.windowMs, 'window_ms')
       mustLead(deps)
-      return deps.control.incidents(request)
+      return listIncidents((await control.loadedLeader()).term, request)
     },
-  }
+  } satisfies Partial<MetaCalls>
+}
+
+export function fsckParts(
+  { term, topology, evidence, health, sessions, reconcile }: Leadership,
+  caller?: Caller,
+): FsckParts {
+  return { term, topology, evidence, health, sessions, reconcile, caller }
 }

@@ -8,10 +8,11 @@ import { encodeCommand } from '../../../src/core/meta/commands.ts'
 import { StoreError } from '../../../src/model/errors.ts'
 import type { ReplicaState } from '../../../src/model/words.ts'
 import type { CallContext, Duplex, Method, NetServer, Traffic } from '../../../src/ports/net.ts'
+import type { Leadership } from '../../../src/services/meta/control/leadership.ts'
 import type { AwaitedDisk } from '../../../src/services/meta/control/reconcile.ts'
 import type { HeldBack } from '../../../src/services/meta/control/strays.ts'
 import type { NodeDirection } from '../../../src/services/meta/control/node-direction.ts'
-import { type ControlView, createCalls } from '../../../src/services/meta/handlers.ts'
+import { createCalls } from '../../../src/services/meta/handlers.ts'
 import { createMachine, type MetaMachine } from '../../../src/services/meta/machine.ts'
 import { type MetaService, serveMeta } from '../../../src/services/meta/serve.ts'
 import type { AppliedReply, MetaStores, ReplicatorStatus } from '../../../src/services/meta/types.ts'
@@ -72,7 +73,7 @@ export class LocalLog {
   }
 }
 
-class FakeControl implements ControlView {
+class FakeControl {
   readonly states = new Map<number, ReplicaState>()
   reported: unknown[] = []
   verdict = 'healthy'
@@ -81,16 +82,39 @@ class FakeControl implements ControlView {
   held = 0
   leases = 0
 
-  leads(): boolean {
-    return this.leading
+  /** Has only the controllers, and the members of them, that the tests' calls use. */
+  get current(): Leadership | undefined {
+    if (!this.leading) return undefined
+    const awaited = (disk: number) => this.awaitedDisks.find((one) => one.disk === disk)
+    const controllers = {
+      topology: {
+        nodes: this.versions.map((node) => ({ id: node.id, record: { mode: 'active' } })),
+        disks: this.awaitedDisks.map(({ disk, node }) => ({ number: disk, record: { node, live: true } })),
+      },
+      sessions: {
+        versionOf: (node: string) => this.versions.find((one) => one.id === node)?.versionMax,
+        ofDisk: (disk: number) => (awaited(disk)?.attached ? {} : undefined),
+      },
+      reconcile: { strays: { heldBack: this.heldBack() }, isCompared: () => false },
+      leases: { openCount: this.leases },
+      scrub: { status: () => this.scrubStatus(), direct: this.directScrub.bind(this) },
+      repairReport: { details: () => this.repairStatus(), heldByPause: () => this.heldByPause() },
+      nodeDirector: { direct: this.directNode.bind(this) },
+      status: { run: () => this.status() },
+      place: this.place.bind(this),
+      reported: (...report: unknown[]) => this.reported.push(report),
+    }
+    return controllers as unknown as Leadership
   }
 
-  storageVersions(): { id: string; versionMax: number }[] {
-    return this.versions
+  leader(): Leadership {
+    if (this.current === undefined) throw new StoreError('NOT_LEADER', 'this meta node does not lead')
+    return this.current
   }
 
-  openLeases(): number {
-    return this.leases
+  async loadedLeader(): Promise<Leadership> {
+    await this.ready()
+    return this.leader()
   }
 
   heldBack(): HeldBack[] {
@@ -98,14 +122,6 @@ class FakeControl implements ControlView {
   }
 
   awaitedDisks: AwaitedDisk[] = []
-
-  awaited(): AwaitedDisk[] {
-    return this.awaitedDisks
-  }
-
-  incidents(): Promise<holdfast.v1.IncidentsReply.$Properties> {
-    return Promise.resolve({ incidents: [], summary: {} })
-  }
 
   ready(): Promise<void> {
     return Promise.resolve()
@@ -134,28 +150,11 @@ class FakeControl implements ControlView {
     return this.states.get(disk) ?? (stored === 'missing' ? 'lost' : (stored as ReplicaState))
   }
 
-  reportReplica(request: holdfast.v1.ReportReplicaRequest): Promise<void> {
-    this.reported.push(request)
-    return Promise.resolve()
-  }
-
   readonly directed: string[] = []
   readonly directions: NodeDirection[] = []
 
   scrubStatus() {
     return Promise.resolve({ found: 3 })
-  }
-
-  balanceStatus() {
-    return Promise.resolve({ share: 500 })
-  }
-
-  checkChunks(from: number) {
-    return Promise.resolve({ chunks: 1, next: from === 0 ? 9 : 0 })
-  }
-
-  checkObjects() {
-    return Promise.resolve({ objects: 1 })
   }
 
   directNode(direction: NodeDirection) {
@@ -176,11 +175,7 @@ class FakeControl implements ControlView {
   heldBelowFloor: number[] = []
 
   heldByPause() {
-    return Promise.resolve({ belowFloor: this.heldBelowFloor.length, belowFloorExamples: this.heldBelowFloor })
-  }
-
-  async whyChunk(chunk: number) {
-    return { need: 'none', summary: `chunk ${chunk}` }
+    return { belowFloor: this.heldBelowFloor.length, belowFloorExamples: this.heldBelowFloor }
   }
 
   status() {

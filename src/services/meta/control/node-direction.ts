@@ -7,6 +7,7 @@
  * drain that could not end.
  */
 
+import { Mutex } from '../../../base/async/mutex.ts'
 import type { DiskChunkRecord } from '../../../core/meta/records.ts'
 import { StoreError } from '../../../model/errors.ts'
 import type { ChunkId, DiskNumber, NodeId, ZoneId } from '../../../model/ids.ts'
@@ -36,7 +37,7 @@ export interface NodeDirection {
 }
 
 /** What it takes away counts for the next decision, so these are taken one after the other. */
-export function takesAway(action: NodeAction): boolean {
+function takesAway(action: NodeAction): boolean {
   return action !== 'show' && action !== 'activate'
 }
 
@@ -50,7 +51,7 @@ const examplesMax = 10
 const exactMax = 4096
 
 /** Shows, and carries out unless it hurts. Throws NOT_FOUND, CONDITION_FAILED. */
-export async function directNode(
+async function directNode(
   term: Term,
   topology: Topology,
   direction: NodeDirection,
@@ -254,4 +255,22 @@ function remember(worst: Ranked[], one: Ranked): void {
   const at = worst.findIndex(({ rank }) => rank > one.rank)
   worst.splice(at < 0 ? worst.length : at, 0, one)
   if (worst.length > examplesMax) worst.pop()
+}
+
+/** Runs the admin actions on storage nodes. Actions that take a node or a disk out of service run one at a time. */
+export class NodeDirector {
+  readonly #term: Term
+  readonly #topology: Topology
+  readonly #takingAway = new Mutex()
+
+  constructor(term: Term, topology: Topology) {
+    this.#term = term
+    this.#topology = topology
+  }
+
+  /** Rejects with NOT_FOUND, CONDITION_FAILED, or INCOMPATIBLE_VERSION while the cluster version is too low. */
+  direct(direction: NodeDirection): Promise<holdfast.v1.DirectNodeReply.$Properties> {
+    const direct = (): ReturnType<typeof directNode> => directNode(this.#term, this.#topology, direction)
+    return takesAway(direction.action) ? this.#takingAway.run(direct) : direct()
+  }
 }

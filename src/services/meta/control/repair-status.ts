@@ -14,11 +14,20 @@ import { discardedOf } from './discarded.ts'
 import type { LastCopySize } from './last-copy-bytes.ts'
 import { mayReturn } from './lost-chunks.ts'
 import type { Repair } from './repair.ts'
-import { type ActiveHold, concernsClass } from './repair-holds.ts'
-import { belowFloorOf, etaSeconds, nothingStored, remainingBytes, type Stored, waitsOf } from './repair-left.ts'
+import { type ActiveHold, concernsClass, pausedFrom } from './repair-holds.ts'
+import {
+  type BelowFloor,
+  belowFloorOf,
+  etaSeconds,
+  nothingStored,
+  remainingBytes,
+  type Stored,
+  waitsOf,
+} from './repair-left.ts'
 import type { Plan } from './repair-plan.ts'
 import type { Term } from './term.ts'
 import type { Topology } from './topology.ts'
+import type { Trim } from './trim.ts'
 import { isAway } from './views.ts'
 import { worthOf } from './worth.ts'
 
@@ -69,7 +78,7 @@ export function repairSummary(
   }
 }
 
-export async function repairDetails(
+async function repairDetails(
   term: Term,
   topology: Topology,
   repair: Repair,
@@ -117,7 +126,7 @@ export async function repairDetails(
 }
 
 /** `record` is as of now; the queue may be a moment behind it. */
-export async function whyChunk(
+async function whyChunk(
   term: Term,
   topology: Topology,
   repair: Repair,
@@ -231,4 +240,19 @@ function reasonOf(topology: Topology, { disk, state }: ReplicaRecord, needed: bo
   if (node.health !== 'up') return `it counts; ${node.id} is ${node.health}`
   if (node.record.mode !== 'active') return `it counts; ${node.id} is in mode ${node.record.mode}`
   return view.record.state === 'ok' && view.slow === undefined ? 'it counts' : 'it counts; its disk is suspect'
+}
+
+/** Answers operators' questions about repair in one term. */
+export class RepairReport {
+  readonly details: () => Promise<holdfast.v1.RepairStatusReply.$Properties>
+  /** Chunks that would stay below their minimum replicas during a pause. `all`: the pause holds last copies too. */
+  readonly heldByPause: (all: boolean) => BelowFloor
+  /** The redundancy of a chunk with this record, and what repair does about it. */
+  readonly whyChunk: (chunk: ChunkId, record: AskedChunk) => Promise<WhyPart>
+
+  constructor(term: Term, topology: Topology, repair: Repair, trim: Pick<Trim, 'size'>) {
+    this.details = () => repairDetails(term, topology, repair, trim.size)
+    this.heldByPause = (all) => belowFloorOf(repair, topology, pausedFrom(all))
+    this.whyChunk = (chunk, record) => whyChunk(term, topology, repair, chunk, record)
+  }
 }

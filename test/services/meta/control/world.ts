@@ -14,7 +14,6 @@ import type { Files } from '../../../../src/ports/files.ts'
 import type { Log, LogFields } from '../../../../src/ports/log.ts'
 import type { NetServer } from '../../../../src/ports/net.ts'
 import { clusterClock } from '../../../../src/services/meta/cluster-clock.ts'
-import { type Control, createControl } from '../../../../src/services/meta/control/control.ts'
 import type { NodeStream } from '../../../../src/services/meta/control/orders.ts'
 import type { MetaMachine } from '../../../../src/services/meta/machine.ts'
 import type { AppliedReply, LeaderLoss, Replicator, ReplicatorStatus } from '../../../../src/services/meta/types.ts'
@@ -25,6 +24,7 @@ import { MemoryKvFactory } from '../../../support/memory-kv.ts'
 import { openMachine } from '../kit.ts'
 import { FakeNode, hex } from './fake-node.ts'
 import { turns } from '../../../support/turns.ts'
+import { TestControl } from './test-control.ts'
 
 type WithoutNow<C> = C extends unknown ? Omit<C, 'nowMs'> : never
 
@@ -43,7 +43,7 @@ export class ControlWorld {
   readonly copied: number[] = []
   nodes: FakeNode[] = []
   readonly machine: MetaMachine
-  readonly control: Control
+  readonly control: TestControl
   term = 1
   leads = false
   #index = 0
@@ -54,7 +54,7 @@ export class ControlWorld {
 
   private constructor(machine: MetaMachine, config: Partial<MetaConfig>) {
     this.machine = machine
-    this.control = createControl(
+    this.control = new TestControl(
       this.#env(),
       { replicator: this.#replicator(), machine },
       {

@@ -68,7 +68,7 @@ function idleDisk(filled: Filled, node: FilledNode): DiskEngine {
       pass: 0,
       scannedBytes: 0,
       totalBytes: 0,
-      rateBytesPerSecond: 0,
+      bytesPerSecond: 0,
       debtSeconds: 0,
       startedMs: 0,
       finishedMs: 0,

@@ -13,8 +13,8 @@ export function scrubReport({
   failed,
 }: Pick<DiskSlot, 'engine' | 'failed'>): Pick<holdfast.v1.DiskReport.$Properties, 'scrub'> {
   if (failed) return {}
-  const { rateBytesPerSecond, notes, ...rest } = engine.scrub()
-  return { scrub: { ...rest, bytesPerSecond: rateBytesPerSecond, notes: [...notes] } }
+  const status = engine.scrub()
+  return { scrub: { ...status, notes: [...status.notes] } }
 }
 
 /** For a scrape. */

@@ -5,10 +5,10 @@
 
 import type { IoKind } from '../../core/health/disk.ts'
 import type { ChunkId } from '../../model/ids.ts'
-import type { ScrubStatus as ReportedScrub } from '../../model/scrub.ts'
+import type { ScrubStatus } from '../../model/scrub.ts'
 import type { DiskState } from '../../model/words.ts'
 
-export type ScrubStatus = Omit<ReportedScrub, 'bytesPerSecond'> & { readonly rateBytesPerSecond: number }
+export type { ScrubStatus }
 
 export interface PutRequest {
   readonly id: ChunkId

@@ -173,7 +173,7 @@ export class Scrubber {
       pass,
       scannedBytes: scanned,
       totalBytes,
-      rateBytesPerSecond: running ? Math.round(rate) : 0,
+      bytesPerSecond: running ? Math.round(rate) : 0,
       debtSeconds: Math.ceil(debt / 1000),
       startedMs,
       finishedMs,

@@ -425,7 +425,7 @@ describe('scrub', () => {
     disk.pauseScrub()
     for (let id = 1; id <= 10_000; id++) disk.suspect(id)
     await run(world, 1000)
-    expect(disk.scrub()).to.include({ state: 'paused', rateBytesPerSecond: 0 })
+    expect(disk.scrub()).to.include({ state: 'paused', bytesPerSecond: 0 })
     expect(disk.scrub().suspects).to.be.within(4000, 4200)
     world.clock.advance(dayMs)
     await run(world, 1000)

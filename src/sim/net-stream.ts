@@ -17,6 +17,7 @@ const windowBytes = 1 << 20
 type AnyMethod = Method<unknown, unknown, unknown, unknown>
 /** What a service binds for a streaming method. */
 export type StreamHandler = (stream: Duplex<unknown, unknown>, context: { signal: AbortSignal; peer: string }) => void
+export type StreamBinding = { method: AnyMethod; handler: StreamHandler }
 
 type Item =
   | { readonly kind: 'message'; readonly bytes: Uint8Array }
@@ -182,15 +183,10 @@ interface StreamNet {
   readonly world: World
   readonly random: Seeded
   readonly faults: { readonly lossRate: number }
-  listenerAt(address: string): StreamListener | undefined
+  listenerAt(address: string): { host: SimProcess; streams: Map<string, StreamBinding> } | undefined
   isCut(from: SimProcess, to: SimProcess): boolean
   delayMs(): number
   forget(stream: SimStream): void
-}
-
-interface StreamListener {
-  readonly host: SimProcess
-  readonly streams: ReadonlyMap<string, { method: AnyMethod; handler: StreamHandler }>
 }
 
 /** Both ends and what is between them. */

@@ -13,7 +13,7 @@ import { asStoreError, StoreError, withOutcome } from '../model/errors.ts'
 import type { CallOptions, Duplex, Method, NetClient, NetServer } from '../ports/net.ts'
 import type { SimProcess, World } from './clock.ts'
 import { decodeError, encodeError } from './net-errors.ts'
-import { SimStream, type StreamHandler } from './net-stream.ts'
+import { SimStream, type StreamBinding, type StreamHandler } from './net-stream.ts'
 import type { Seeded } from './seed.ts'
 
 /** How bad the network is. */
@@ -34,7 +34,7 @@ type UnaryHandler = (request: unknown, context: { signal: AbortSignal; peer: str
 class Listener implements NetServer {
   readonly host: SimProcess
   readonly unaries = new Map<string, { method: AnyMethod; handler: UnaryHandler }>()
-  readonly streams = new Map<string, { method: AnyMethod; handler: StreamHandler }>()
+  readonly streams = new Map<string, StreamBinding>()
 
   constructor(host: SimProcess) {
     this.host = host

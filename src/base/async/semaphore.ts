@@ -7,28 +7,16 @@
  */
 
 import { assert } from '../assert.ts'
-import { Line } from '../line.ts'
-import { onAbort } from './on-abort.ts'
+import { abortErrorFor, WaitQueue } from './wait-queue.ts'
 
 /** Gives the permits back; further calls do nothing. */
 export type Release = () => void
 
-interface Waiter {
-  readonly count: number
-  readonly grant: (release: Release) => void
-}
-
-/** The error of an aborted wait; its name is `AbortError`. */
-export function abortError(doing: string): Error {
-  const error = new Error(`${doing} was aborted`)
-  error.name = 'AbortError'
-  return error
-}
-
 export class Semaphore {
   readonly #total: number
   #left: number
-  readonly #waiters = new Line<Waiter>()
+  /** Created on first contention, because keyed locks create a semaphore for each operation. */
+  #waiters: WaitQueue<Release> | undefined
 
   constructor(permits: number) {
     assert(Number.isSafeInteger(permits) && permits > 0, 'a semaphore has permits')
@@ -38,7 +26,7 @@ export class Semaphore {
 
   /** Waiters in the queue. */
   get waiting(): number {
-    return this.#waiters.length
+    return this.#waiters?.length ?? 0
   }
 
   /** Nobody holds a permit. */
@@ -48,7 +36,7 @@ export class Semaphore {
 
   /** One permit at once, or undefined when none is free or others wait. */
   tryAcquire(): Release | undefined {
-    return this.#waiters.length === 0 && this.#left > 0 ? this.#take(1) : undefined
+    return this.waiting === 0 ? this.#tryTake(1) : undefined
   }
 
   /** One permit at once, also when none is left: then that many more come back before the next one is given out. */
@@ -59,23 +47,17 @@ export class Semaphore {
   /** Resolves to the release function when `count` (at most the total) permits are free. */
   acquire(count = 1, signal?: AbortSignal): Promise<Release> {
     assert(count > 0 && count <= this.#total, 'permits asked for are between 1 and the total')
-    if (signal?.aborted) return Promise.reject(abortError('waiting for a permit'))
-    if (this.#waiters.length === 0 && count <= this.#left) return Promise.resolve(this.#take(count))
-    return new Promise((resolve, reject) => {
-      const giveUp = (): void => {
-        this.#waiters.remove(place)
-        this.#serve()
-        reject(abortError('waiting for a permit'))
-      }
-      const stopListening = signal === undefined ? undefined : onAbort(signal, giveUp)
-      const place = this.#waiters.push({
-        count,
-        grant: (release) => {
-          stopListening?.()
-          resolve(release)
-        },
-      })
-    })
+    const release = this.waiting > 0 || signal?.aborted ? undefined : this.#tryTake(count)
+    return release === undefined ? this.#queue().acquire(count, signal) : Promise.resolve(release)
+  }
+
+  #queue(): WaitQueue<Release> {
+    this.#waiters ??= new WaitQueue((count) => this.#tryTake(count), abortErrorFor('a permit'))
+    return this.#waiters
+  }
+
+  #tryTake(count: number): Release | undefined {
+    return count <= this.#left ? this.#take(count) : undefined
   }
 
   #take(count: number): Release {
@@ -85,16 +67,7 @@ export class Semaphore {
       if (!held) return
       held = false
       this.#left += count
-      this.#serve()
-    }
-  }
-
-  #serve(): void {
-    for (;;) {
-      const first = this.#waiters.peek()
-      if (first === undefined || first.count > this.#left) return
-      this.#waiters.shift()
-      first.grant(this.#take(first.count))
+      this.#waiters?.serve()
     }
   }
 }

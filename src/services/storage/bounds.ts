@@ -3,7 +3,7 @@
  * their way out. What is above is refused with OVERLOADED, or waits with who asked for it.
  */
 
-import { Line } from '../../base/line.ts'
+import { WaitQueue } from '../../base/async/wait-queue.ts'
 import { StoreError } from '../../model/errors.ts'
 import { limits } from '../../model/limits.ts'
 
@@ -46,11 +46,6 @@ export class Bound {
   }
 }
 
-interface Waiter {
-  readonly bytes: number
-  readonly admit: () => void
-}
-
 /** True for a read of a block, or of as much across two: it waits behind no long one. */
 export function isShortRead(bytes: number): boolean {
   return bytes <= 2 * limits.blockBytes
@@ -62,8 +57,8 @@ export function isShortRead(bytes: number): boolean {
  */
 export class SendRoom {
   readonly #bound = new Bound(sendingBytesMax + shortRoomBytes)
-  readonly #short = new Line<Waiter>()
-  readonly #long = new Line<Waiter>()
+  readonly #short = new WaitQueue((bytes) => this.#tryTake(bytes, 0))
+  readonly #long = new WaitQueue((bytes) => this.#tryTake(bytes, shortRoomBytes))
 
   /** False when half of it is taken: then nobody should take more than he needs to get on. */
   get isPlenty(): boolean {
@@ -76,27 +71,19 @@ export class SendRoom {
   }
 
   /** Takes `bytes`, now (undefined) or when the promise resolves. */
-  take(bytes: number, isShort: boolean): Promise<void> | undefined {
-    const line = isShort ? this.#short : this.#long
-    if (line.length === 0 && this.#tryTake(bytes, line)) return undefined
-    return new Promise((resolve) => void line.push({ bytes, admit: resolve }))
+  take(bytes: number, isShort: boolean): Promise<unknown> | undefined {
+    const queue = isShort ? this.#short : this.#long
+    return queue.tryAcquire(bytes) ? undefined : queue.wait(bytes)
   }
 
   giveBack(bytes: number): void {
     this.#bound.giveBack(bytes)
-    this.#admit(this.#short)
-    this.#admit(this.#long)
+    this.#short.serve()
+    this.#long.serve()
   }
 
-  #tryTake(bytes: number, line: Line<Waiter>): boolean {
-    return (line === this.#short || this.#bound.left - bytes >= shortRoomBytes) && this.#bound.take(bytes)
-  }
-
-  #admit(line: Line<Waiter>): void {
-    for (let next = line.peek(); next !== undefined && this.#tryTake(next.bytes, line); next = line.peek()) {
-      line.shift()
-      next.admit()
-    }
+  #tryTake(bytes: number, reserveBytes: number): true | undefined {
+    return this.#bound.left - bytes >= reserveBytes && this.#bound.take(bytes) ? true : undefined
   }
 }
 

@@ -9,8 +9,7 @@
  */
 
 import { assert } from '../../../base/assert.ts'
-import { Line } from '../../../base/line.ts'
-import { abortError } from '../../../base/async/semaphore.ts'
+import { abortErrorFor, WaitQueue } from '../../../base/async/wait-queue.ts'
 import { alignUp, sectorBytes } from '../../../core/chunk/position.ts'
 import { StoreError } from '../../../model/errors.ts'
 
@@ -30,11 +29,6 @@ export interface Slot {
 interface Run {
   start: number
   length: number
-}
-
-interface Waiter {
-  readonly length: number
-  readonly grant: (slot: Slot) => void
 }
 
 export class Arena {
@@ -72,7 +66,7 @@ export class Arena {
 class Region {
   readonly #memory: Uint8Array
   #free: Run[]
-  readonly #waiters = new Line<Waiter>()
+  readonly #waiters = new WaitQueue((length) => this.#fit(length), abortErrorFor('memory'))
 
   constructor(memory: Uint8Array) {
     assert(memory.length % sectorBytes === 0 && memory.length > 0, 'the arena is whole sectors')
@@ -83,32 +77,15 @@ class Region {
   take(length: number, signal: AbortSignal): Promise<Slot> {
     const needed = alignUp(length)
     assert(needed > 0 && needed <= this.#memory.length, 'a slot fits the arena')
-    if (signal.aborted) return Promise.reject(abortError('waiting for memory'))
-    const slot = this.#waiters.length === 0 ? this.#fit(needed) : undefined
-    if (slot !== undefined) return Promise.resolve(slot)
-    if (this.#waiters.length >= waitersMax) {
+    if (this.#waiters.length >= waitersMax && !signal.aborted) {
       const message = 'too many chunks wait for memory on this disk: try again later'
       return Promise.reject(new StoreError('OVERLOADED', message, { details: { retryAfterMs: 200 } }))
     }
-    return new Promise((resolve, reject) => {
-      const onAbort = (): void => {
-        this.#waiters.remove(place)
-        this.#serve()
-        reject(abortError('waiting for memory'))
-      }
-      const place = this.#waiters.push({
-        length: needed,
-        grant: (granted) => {
-          signal.removeEventListener('abort', onAbort)
-          resolve(granted)
-        },
-      })
-      signal.addEventListener('abort', onAbort, { once: true })
-    })
+    return this.#waiters.acquire(needed, signal)
   }
 
   tryTake(length: number): Slot | undefined {
-    return this.#waiters.length === 0 ? this.#fit(alignUp(length)) : undefined
+    return this.#waiters.tryAcquire(alignUp(length))
   }
 
   #fit(length: number): Slot | undefined {
@@ -128,7 +105,7 @@ class Region {
         if (!held) return
         held = false
         this.#giveBack(start, length)
-        this.#serve()
+        this.#waiters.serve()
       },
     }
   }
@@ -148,16 +125,5 @@ class Region {
       after.start = start
       after.length += length
     } else this.#free.splice(index, 0, { start, length })
-  }
-
-  #serve(): void {
-    for (;;) {
-      const first = this.#waiters.peek()
-      if (first === undefined) return
-      const slot = this.#fit(first.length)
-      if (slot === undefined) return
-      this.#waiters.shift()
-      first.grant(slot)
-    }
   }
 }

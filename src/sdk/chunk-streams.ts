@@ -12,6 +12,7 @@
  * chunk takes longer than a node may be silent. Without the lane no node says what has come: then it gets the time of a slow line.
  */
 
+import { IdleTimer } from '../base/async/idle-timer.ts'
 import { PassingMap } from '../base/passing.ts'
 import { asStoreError, StoreError } from '../model/errors.ts'
 import type { Env } from '../ports/env.ts'
@@ -23,7 +24,6 @@ import { Lapses } from './lapses.ts'
 import { answerMs, type PutAnnounced, PutLine } from './put-line.ts'
 import { ReadPace } from './read-pace.ts'
 import { errorOfFailure } from './remote-errors.ts'
-import { SilenceWatch } from './silence.ts'
 import type { Target } from './target.ts'
 import type { Trace } from './trace.ts'
 
@@ -85,7 +85,7 @@ class NodeLink {
   readonly #puts: PutLine
   #nextRequest = 1
   #closed: StoreError | undefined
-  readonly #silence: SilenceWatch
+  readonly #silence: IdleTimer
   #receivedBytes = 0
   /** Of what was sent, what must be there by now; and when that was looked at. */
   #arrivedBytes = 0
@@ -105,16 +105,18 @@ class NodeLink {
       () => this.#stream.traffic().sentBytes ?? 0,
       (request) => this.#late(request),
     )
-    this.#silence = new SilenceWatch(
-      env.clock,
-      stallMs,
-      () => this.#silent(),
-      () => this.#moves(),
-    )
+    this.#silence = new IdleTimer(env.clock, {
+      timeoutMs: stallMs,
+      pauseMs: 1_000,
+      pollMs: 500,
+      poll: () => this.#moves(),
+      isWaiting: () => this.#operations.size > 0,
+      onIdle: () => this.#silent(),
+    })
     this.#stream = env.net.open(address, storageMethods.chunks)
     this.#stream.onMessage((reply) => this.#onReply(reply))
     this.#stream.onDrain(() => {
-      this.#silence.heard()
+      this.#silence.touch()
       this.#puts.drained()
     })
     this.#stream.onEnd(() => this.#stream.end())
@@ -136,7 +138,7 @@ class NodeLink {
 
   #onReply(reply: holdfast.v1.ChunkReply): void {
     this.answered = true
-    this.#silence.heard()
+    this.#silence.touch()
     const operation = this.#operations.get(reply.request)
     if (operation === undefined) return // given up before its answer came
     if (reply.putDone) this.#arrivedBytes = Math.max(this.#arrivedBytes, this.#puts.endOf(reply.request))
@@ -152,7 +154,7 @@ class NodeLink {
   #fail(error: StoreError): void {
     if (this.#closed !== undefined) return
     this.#closed = error
-    this.#silence.stop()
+    this.#silence.cancel()
     this.#puts.close()
     for (const operation of this.#operations.values()) operation.fail(error)
   }
@@ -223,7 +225,6 @@ class NodeLink {
     if (!this.#operations.delete(request)) return
     this.#puts.over(request)
     if (this.#operations.size > 0) return
-    this.#silence.idle()
     this.#idle.watch(this)
   }
 

@@ -9,6 +9,7 @@
  * Invariant: an item lapses once for each `watch`, and never after `forget`.
  */
 
+import { afterDetectingPause, afterPendingInput } from '../base/async/pause-aware-clock.ts'
 import { PassingMap } from '../base/passing.ts'
 import type { Clock, Timer } from '../ports/clock.ts'
 
@@ -41,13 +42,9 @@ export class Lapses<T> {
   }
 
   #arm(delayMs: number): void {
-    const dueMs = this.#clock.monotonicMs() + delayMs
-    this.#timer = this.#clock.after(delayMs, () => {
-      const late = this.#clock.monotonicMs() - dueMs > standstillMs
-      const look = (): void => this.#look(late)
-      if (this.#clock.turn === undefined) look()
-      else this.#clock.turn(look)
-    })
+    this.#timer = afterDetectingPause(this.#clock, delayMs, standstillMs, (late) =>
+      afterPendingInput(this.#clock, () => this.#look(late)),
+    )
   }
 
   #look(late: boolean): void {

@@ -5,6 +5,7 @@
  * Invariants: every call settles, by its answer, its signal or the end of the stream; at most `callsMax` wait.
  */
 
+import { PauseAwareClock } from '../base/async/pause-aware-clock.ts'
 import { PassingMap } from '../base/passing.ts'
 import { FirstDue } from '../base/async/first-due.ts'
 import { onAbort } from '../base/async/on-abort.ts'
@@ -17,7 +18,6 @@ import { metaMethods, type SessionCall } from '../wire/methods.ts'
 import type { MetaReplyOf, MetaRequestOf, Ticket } from './meta-calls.ts'
 import { errorOfDetail } from './remote-errors.ts'
 import { Pulse } from './pulse.ts'
-import { RunningClock } from './running-clock.ts'
 import { abortReason, deadlineOf } from './scope.ts'
 import type { Trace } from './trace.ts'
 
@@ -39,7 +39,7 @@ export class Link {
   readonly #waiting = new PassingMap<number, Waiting>()
   readonly #onCluster: (clusterId: string) => void
   readonly #clock: Clock
-  readonly #running: RunningClock
+  readonly #running: PauseAwareClock
   readonly #pulse: Pulse
   /** One timer for all calls that wait, for the first that is due. */
   readonly #due: FirstDue
@@ -58,7 +58,7 @@ export class Link {
   constructor(
     env: Env,
     address: string,
-    running: RunningClock = new RunningClock(env.clock),
+    running: PauseAwareClock = new PauseAwareClock(env.clock),
     onCluster: (clusterId: string) => void = () => undefined,
   ) {
     this.address = address
@@ -67,16 +67,15 @@ export class Link {
     this.#running = running
     this.#due = new FirstDue(running, (nowMs) => this.#giveUpLate(nowMs))
     // Any node refuses a request without a body at once; its number is nobody's.
-    this.#pulse = new Pulse(
-      env.clock,
-      () => this.#waiting.size > 0,
-      () => this.#stream.send({ call: this.#nextCall++ }),
-      (silentMs) => {
+    this.#pulse = new Pulse(env.clock, {
+      isWaiting: () => this.#waiting.size > 0,
+      ask: () => this.#stream.send({ call: this.#nextCall++ }),
+      onSilent: (silentMs) => {
         this.silent = true
         this.destroy(silent(address, silentMs))
       },
-      () => this.#stream.traffic(),
-    )
+      traffic: () => this.#stream.traffic(),
+    })
     this.#stream = env.net.open(address, metaMethods.session)
     this.#stream.onMessage((reply) => this.#onReply(reply))
     this.#stream.onEnd(() => this.#stream.end())

@@ -10,6 +10,7 @@
  * Invariant: every call settles: by its answer, its signal, or the retry time.
  */
 
+import { PauseAwareClock } from '../base/async/pause-aware-clock.ts'
 import { asStoreError, type ErrorCode, errorTable, StoreError, withOutcome } from '../model/errors.ts'
 import type { Env } from '../ports/env.ts'
 import type { SessionCall } from '../wire/methods.ts'
@@ -18,7 +19,6 @@ import { ClusterPin } from './cluster-pin.ts'
 import type { MetaCaller, MetaCallOptions, MetaReplyOf, MetaRequestOf } from './meta-calls.ts'
 import { askLink, Link } from './meta-link.ts'
 import { RetryPace } from './retry.ts'
-import { RunningClock } from './running-clock.ts'
 import { abortReason, sleep, withSignal } from './scope.ts'
 
 /** Free redirects in a row before redirects wait like any retry. */
@@ -90,7 +90,7 @@ function settle<K extends SessionCall>(
 export class MetaClient implements MetaCaller {
   readonly #env: Env
   /** Counts how long calls are tried: a standstill of this process is no reason to give one up. */
-  readonly #running: RunningClock
+  readonly #running: PauseAwareClock
   readonly #seeds: readonly string[]
   /** Hosts of the seeds: of several addresses of a leader, those on them are tried first. */
   readonly #hosts: ReadonlySet<string>
@@ -110,7 +110,7 @@ export class MetaClient implements MetaCaller {
   /** `seeds`: addresses of meta nodes, at least one. */
   constructor(env: Env, seeds: readonly string[], times: MetaTimes = metaTimesDefault) {
     this.#env = env
-    this.#running = new RunningClock(env.clock)
+    this.#running = new PauseAwareClock(env.clock)
     this.#seeds = seeds
     this.#hosts = new Set(seeds.map(hostOf))
     this.#times = times

@@ -9,7 +9,8 @@
  * waits, nor after `stop`.
  */
 
-import type { Clock, Timer } from '../ports/clock.ts'
+import { IdleTimer } from '../base/async/idle-timer.ts'
+import type { Clock } from '../ports/clock.ts'
 import type { Traffic } from '../ports/net.ts'
 
 /** Silence before the question, and again before the end. */
@@ -23,89 +24,76 @@ const queueMinBytes = 256 * 1024
 /** A timer this late says that this process stood still. */
 const standstillMs = 100
 
+interface WatchedLink {
+  readonly isWaiting: () => boolean
+  /** Sends the question. `onSilent` is called if it gets no answer. */
+  readonly ask: () => void
+  readonly onSilent: (silentMs: number) => void
+  readonly traffic: () => Traffic
+}
+
 export class Pulse {
   readonly #clock: Clock
-  readonly #waiting: () => boolean
-  readonly #ask: () => void
-  readonly #onSilent: (silentMs: number) => void
-  readonly #traffic: () => Traffic
+  readonly #link: WatchedLink
   readonly #openedMs: number
-  #patienceMs = patienceNewMs
-  #heardMs = 0
+  readonly #timer: IdleTimer
   #answered = false
   #asked = false
   /** What was seen at the last look. */
   #seen: Traffic = { receivedBytes: 0, queuedBytes: 0 }
-  #timer: Timer | undefined
 
-  /** `waiting`: true while calls wait. `ask` sends the question; `onSilent` is called when it was not answered. */
-  constructor(
-    clock: Clock,
-    waiting: () => boolean,
-    ask: () => void,
-    onSilent: (silentMs: number) => void,
-    traffic: () => Traffic,
-  ) {
+  constructor(clock: Clock, link: WatchedLink) {
     this.#clock = clock
-    this.#waiting = waiting
-    this.#ask = ask
-    this.#onSilent = onSilent
-    this.#traffic = traffic
+    this.#link = link
     this.#openedMs = clock.monotonicMs()
+    this.#timer = new IdleTimer(clock, {
+      timeoutMs: patienceNewMs,
+      pauseMs: standstillMs,
+      isWaiting: link.isWaiting,
+      poll: () => this.#poll(),
+      onIdle: (idleMs) => this.#onIdle(idleMs),
+    })
   }
 
   /** Something came. */
   heard(): void {
-    this.#heardMs = this.#clock.monotonicMs()
+    this.#timer.touch()
     this.#asked = false
-    this.#seen = this.#traffic()
+    this.#seen = this.#link.traffic()
     if (this.#answered) return
     this.#answered = true
-    this.#patienceMs = Math.max(patienceMinMs, 2 * (this.#heardMs - this.#openedMs))
+    this.#timer.timeoutMs = Math.max(patienceMinMs, 2 * (this.#clock.monotonicMs() - this.#openedMs))
   }
 
   /** The first call waits: counts from now on. */
   waits(): void {
-    this.#heardMs = this.#clock.monotonicMs()
     this.#asked = false
-    this.#seen = this.#traffic()
-    // A timer of earlier calls finds out by itself how long there has been silence.
-    if (this.#timer === undefined) this.#arm(this.#patienceMs)
+    this.#seen = this.#link.traffic()
+    this.#timer.start()
   }
 
   stop(): void {
-    this.#timer?.cancel()
-    this.#timer = undefined
+    this.#timer.cancel()
   }
 
-  #arm(delayMs: number): void {
-    const dueMs = this.#clock.monotonicMs() + delayMs
-    this.#timer = this.#clock.after(delayMs, () => {
-      this.#timer = undefined
-      if (!this.#waiting()) return
-      const nowMs = this.#clock.monotonicMs()
-      if (nowMs - dueMs > standstillMs) this.#heardMs = nowMs
-      this.#look(nowMs)
-      const quietMs = nowMs - this.#heardMs
-      const limitMs = 2 * this.#patienceMs + this.#seen.queuedBytes / lineBytesPerMs
-      if (quietMs < this.#patienceMs) this.#arm(this.#patienceMs - quietMs)
-      else if (!this.#asked) {
-        this.#asked = true
-        this.#ask()
-        this.#arm(this.#patienceMs)
-      } else if (quietMs < limitMs) this.#arm(Math.min(this.#patienceMs, limitMs - quietMs))
-      else this.#onSilent(quietMs)
-    })
+  #onIdle(idleMs: number): void {
+    const { timeoutMs } = this.#timer
+    const limitMs = 2 * timeoutMs + this.#seen.queuedBytes / lineBytesPerMs
+    if (!this.#asked) {
+      this.#asked = true
+      this.#link.ask()
+      this.#timer.checkAfter(timeoutMs)
+    } else if (idleMs < limitMs) this.#timer.checkAfter(Math.min(timeoutMs, limitMs - idleMs))
+    else this.#link.onSilent(idleMs)
   }
 
-  /** Something moved since the last look: the node is there, and has not said anything to the question yet. */
-  #look(nowMs: number): void {
+  /** True if bytes moved since the last poll: the node is alive, although it has not answered the question yet. */
+  #poll(): boolean {
     const before = this.#seen
-    this.#seen = this.#traffic()
+    this.#seen = this.#link.traffic()
     const received = this.#seen.receivedBytes !== before.receivedBytes
     const sent = before.queuedBytes >= queueMinBytes && this.#seen.queuedBytes < before.queuedBytes
-    if (!received && !sent) return
-    this.#heardMs = nowMs
-    this.#asked = false
+    if (received || sent) this.#asked = false
+    return received || sent
   }
 }

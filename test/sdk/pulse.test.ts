@@ -20,17 +20,16 @@ const still: Traffic = { receivedBytes: 0, queuedBytes: 0 }
 function rig(firstMs: number | undefined): Rig {
   const clock = new ManualClock()
   const out = { clock, waiting: true, asked: 0, silentMs: undefined as number | undefined, traffic: still }
-  const pulse = new Pulse(
-    clock,
-    () => out.waiting,
-    () => {
+  const pulse = new Pulse(clock, {
+    isWaiting: () => out.waiting,
+    ask: () => {
       out.asked++
     },
-    (silentMs) => {
+    onSilent: (silentMs) => {
       out.silentMs = silentMs
     },
-    () => out.traffic,
-  )
+    traffic: () => out.traffic,
+  })
   if (firstMs !== undefined) {
     clock.advance(firstMs)
     pulse.heard()

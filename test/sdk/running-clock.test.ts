@@ -1,8 +1,8 @@
 /** Time that passes only while this process is there, and what a client makes of it: it blames no node for its own standstill. */
 
 import { expect } from 'chai'
+import { PauseAwareClock } from '../../src/base/async/pause-aware-clock.ts'
 import { createClient } from '../../src/sdk/client.ts'
-import { RunningClock } from '../../src/sdk/running-clock.ts'
 import { ManualClock } from '../support/manual-clock.ts'
 import { turn, turnsUntil } from '../support/turns.ts'
 import { createFakeCluster } from './fake-cluster.ts'
@@ -23,7 +23,7 @@ describe('running clock', () => {
   }
 
   it('fires when its time has passed, and not what was cancelled', () => {
-    const running = new RunningClock(clock)
+    const running = new PauseAwareClock(clock)
     running.after(4000, () => fired.push('long'))
     running.after(30, () => fired.push('short'))
     const timer = running.after(2000, () => fired.push('cancelled'))
@@ -36,7 +36,7 @@ describe('running clock', () => {
   })
 
   it('does not count a standstill, but goes on where each turn takes long', () => {
-    const running = new RunningClock(clock)
+    const running = new PauseAwareClock(clock)
     running.after(4000, () => fired.push('late'))
     pass(100)
     clock.advance(60_000)
@@ -54,7 +54,7 @@ describe('running clock', () => {
       after: (delayMs: number, handler: () => void) => clock.after(delayMs, handler),
       turn: (handler: () => void) => void waiting.push(handler),
     }
-    const running = new RunningClock(busy)
+    const running = new PauseAwareClock(busy)
     const answered = running.after(50, () => fired.push('answered'))
     running.after(50, () => fired.push('silent'))
     clock.advance(50)

@@ -3,20 +3,17 @@
  * timer. Whoever has the things sees to those that are due.
  */
 
-interface Clock {
-  monotonicMs(): number
-  after(ms: number, run: () => void): { cancel(): void }
-}
+import type { Timer, TimerClock } from './pause-aware-clock.ts'
 
 export class FirstDue {
-  readonly #clock: Clock
+  readonly #clock: TimerClock
   readonly #look: (nowMs: number) => number
-  #timer: { cancel(): void } | undefined
+  #timer: Timer | undefined
   #dueMs = Number.POSITIVE_INFINITY
   #stopped = false
 
   /** `look` sees to what is due at `nowMs` of the monotonic clock, and gives when the next one is; infinite: none. */
-  constructor(clock: Clock, look: (nowMs: number) => number) {
+  constructor(clock: TimerClock, look: (nowMs: number) => number) {
     this.#clock = clock
     this.#look = look
   }

@@ -1,17 +1,17 @@
 /** Silence of the other side, told from our own standstill. */
 
 import { expect } from 'chai'
-import { SilenceWatch } from '../../src/sdk/silence.ts'
-import { ManualClock } from '../support/manual-clock.ts'
+import { IdleTimer } from '../../../src/base/async/idle-timer.ts'
+import { ManualClock } from '../../support/manual-clock.ts'
 
-describe('silence watch', () => {
+describe('IdleTimer', () => {
   it('calls once when nothing was heard for the time, and not before', () => {
     const clock = new ManualClock()
     let calls = 0
-    const watch = new SilenceWatch(clock, 2000, () => calls++)
+    const watch = new IdleTimer(clock, { timeoutMs: 2000, pauseMs: 1000, onIdle: () => calls++ })
     watch.start()
     clock.advance(1500)
-    watch.heard()
+    watch.touch()
     clock.advance(1500)
     expect(calls).to.equal(0)
     clock.advance(500)
@@ -23,7 +23,7 @@ describe('silence watch', () => {
   it('does not take our own standstill for silence', () => {
     const clock = new ManualClock()
     let calls = 0
-    const watch = new SilenceWatch(clock, 2000, () => calls++)
+    const watch = new IdleTimer(clock, { timeoutMs: 2000, pauseMs: 1000, onIdle: () => calls++ })
     watch.start()
     clock.advance(30_000)
     expect(calls).to.equal(0)
@@ -34,10 +34,18 @@ describe('silence watch', () => {
   it('says nothing after it was stopped', () => {
     const clock = new ManualClock()
     let calls = 0
-    const watch = new SilenceWatch(clock, 2000, () => calls++)
+    const watch = new IdleTimer(clock, { timeoutMs: 2000, pauseMs: 1000, onIdle: () => calls++ })
     watch.start()
-    watch.stop()
+    watch.cancel()
     clock.advance(2000)
     expect(calls).to.equal(0)
+  })
+
+  it('counts a process pause as idle time when no pause threshold is given', () => {
+    const clock = new ManualClock()
+    const idle: number[] = []
+    new IdleTimer(clock, { timeoutMs: 2000, onIdle: (idleMs) => idle.push(idleMs) }).start()
+    clock.advance(30_000)
+    expect(idle).to.deep.equal([30_000])
   })
 })

@@ -12,8 +12,8 @@ import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
-import { createXxHasher } from '../src/drivers/hasher-xxhash.ts'
-import { dropPageCache } from '../src/faces/cli/floors.ts'
+import { createXxHasher } from '../src/drivers/system/hasher.ts'
+import { dropPageCache } from '../src/cli/bench/baselines.ts'
 import { BareFile, bareReads, timed, type Work } from './lib/disk-floors.ts'
 import {
   type BenchDisk,

@@ -16,23 +16,23 @@ import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { Prng } from '../src/base/prng.ts'
 import { decode, encode, type Schema } from '../src/base/schema.ts'
-import { keys } from '../src/core/meta/keys.ts'
+import { keys } from '../src/core/meta/schema/keys.ts'
 import {
   appliedRecord,
   chunkRecord,
   clusterRecord,
   diskChunkRecord,
   type ReplicaRecord,
-} from '../src/core/meta/records.ts'
-import { createNodeClock } from '../src/drivers/clock-node.ts'
-import { createLevelFactory } from '../src/drivers/kv-level.ts'
-import { createTextMetrics } from '../src/drivers/metrics-text.ts'
-import { compileByWork, tellV8 } from '../src/drivers/v8-compiler.ts'
-import { metaStores } from '../src/main/meta-stores.ts'
-import { nodeSettings } from '../src/main/node-settings.ts'
+} from '../src/core/meta/schema/records.ts'
+import { createNodeClock } from '../src/drivers/system/clock.ts'
+import { createLevelFactory } from '../src/drivers/leveldb/kv.ts'
+import { createTextMetrics } from '../src/drivers/telemetry/metrics-text.ts'
+import { compileByWork, tellV8 } from '../src/drivers/system/v8-compiler.ts'
+import { metaStores } from '../src/main/node/meta-stores.ts'
+import { nodeSettings } from '../src/main/node/node-settings.ts'
 import { leaseSpan } from '../src/model/ids.ts'
 import type { KvOperation } from '../src/ports/kv.ts'
-import { createMachine } from '../src/services/meta/machine.ts'
+import { createMachine } from '../src/meta/state/machine.ts'
 import { circumstances, pause, rounded, say, writeResults } from './lib/figures.ts'
 import {
   type CopyWork,

@@ -6,7 +6,7 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
-import { table } from '../src/faces/cli/format.ts'
+import { table } from '../src/cli/format.ts'
 import { isStoreError } from '../src/model/errors.ts'
 
 const directory = resolve(import.meta.dirname, '../../bench')

@@ -2,31 +2,29 @@
 
 import { type Finder, type Mutant, mutant } from './mutant.ts'
 
-const crashes: Finder = { by: 'test', file: 'test/services/storage/engine/crash-points.slow.test.js' }
+const crashes: Finder = { by: 'test', file: 'test/storage/engine/crash-points.slow.test.js' }
 const formats: Finder = { by: 'test', file: 'test/core/chunk/formats.test.js' }
-const compaction: Finder = { by: 'test', file: 'test/services/storage/engine/compaction.test.js' }
-const secondLooks: Finder = { by: 'test', file: 'test/services/storage/engine/second-looks.test.js' }
-const lostIndex: Finder = { by: 'test', file: 'test/services/storage/engine/compaction-trouble.test.js' }
-const early: Finder = { by: 'test', file: 'test/services/storage/engine/early-writes.test.js' }
+const compaction: Finder = { by: 'test', file: 'test/storage/engine/space/compaction.test.js' }
+const secondLooks: Finder = { by: 'test', file: 'test/storage/engine/scrub/quarantine-recheck.test.js' }
+const lostIndex: Finder = { by: 'test', file: 'test/storage/engine/space/compaction-failures.test.js' }
+const early: Finder = { by: 'test', file: 'test/storage/engine/log/early-writes.test.js' }
 
 export const engine: readonly Mutant[] = [
   mutant(
     'engine: the log does not wait for what is written early in its place',
-    'services/storage/engine/log-writer.js',
+    'storage/engine/log/writer.js',
     early,
     ['await early.settled()', 'void early'],
   ),
-  mutant(
-    'engine: a chunk that lost its place counts as written there',
-    'services/storage/engine/log-writer.js',
-    early,
-    ['this.#queue[0]?.early !== early', 'this.#queue[0]?.payload === undefined'],
-  ),
-  mutant('engine: chunks are acknowledged before the log is synced', 'services/storage/engine/log-writer.js', crashes, [
+  mutant('engine: a chunk that lost its place counts as written there', 'storage/engine/log/writer.js', early, [
+    'this.#queue[0]?.early !== early',
+    'this.#queue[0]?.payload === undefined',
+  ]),
+  mutant('engine: chunks are acknowledged before the log is synced', 'storage/engine/log/writer.js', crashes, [
     'await Promise.all([...files.values()].map((file) => file.sync()))',
     'void files',
   ]),
-  mutant('engine: groups do not say up to where the log is synced', 'services/storage/engine/log-writer.js', crashes, [
+  mutant('engine: groups do not say up to where the log is synced', 'storage/engine/log/writer.js', crashes, [
     'watermark: this.#synced',
     'watermark: { extent: 0, offset: 0 }',
   ]),
@@ -34,7 +32,7 @@ export const engine: readonly Mutant[] = [
     "return this.#follows(group) ? 'check' : 'stop'",
     "this.accept(group); return 'apply'",
   ]),
-  mutant('engine: payloads beyond the watermark are not read', 'services/storage/engine/replay.js', crashes, [
+  mutant('engine: payloads beyond the watermark are not read', 'storage/engine/recovery/replay.js', crashes, [
     '|| !(await isComplete(held, contents, parts.sum))',
     '',
   ]),
@@ -42,84 +40,80 @@ export const engine: readonly Mutant[] = [
     '&& equalBytes(group.chain, this.#chain)',
     '',
   ]),
-  mutant('engine: a recycled extent keeps its nonce', 'services/storage/engine/free-extents.js', crashes, [
+  mutant('engine: a recycled extent keeps its nonce', 'storage/engine/log/free-extents.js', crashes, [
     'const nonce = this.#entropy.bytes(16)',
     'const nonce = new Uint8Array(16)',
   ]),
-  mutant('engine: a disk in use says that it was stopped in order', 'services/storage/engine/open.js', crashes, [
+  mutant('engine: a disk in use says that it was stopped in order', 'storage/engine/open.js', crashes, [
     'await books.checkpointer.save(false)',
     'void books',
   ]),
   mutant(
     'engine: the index is repeated from a log that is not on the disk',
-    'services/storage/engine/replay.js',
+    'storage/engine/recovery/replay.js',
     crashes,
     ['synced !== group.extent', 'held === undefined'],
   ),
-  mutant(
-    'engine: a checkpoint comes before the index is on the disk',
-    'services/storage/engine/chunk-index.js',
-    crashes,
-    ['await this.#kv.flush()', 'void this.#kv'],
-  ),
-  mutant('engine: an extent is recycled before its checkpoint', 'services/storage/engine/checkpointer.js', crashes, [
+  mutant('engine: a checkpoint comes before the index is on the disk', 'storage/engine/index/chunk-index.js', crashes, [
+    'await this.#kv.flush()',
+    'void this.#kv',
+  ]),
+  mutant('engine: an extent is recycled before its checkpoint', 'storage/engine/log/checkpointer.js', crashes, [
     'this.#emptied.set(extent, this.#position);',
     'this.#emptied.set(extent, this.#position); if (extent < this.#position.extent) return this.#retire(extent);',
   ]),
-  mutant('engine: bytes in quarantine are given back', 'services/storage/engine/ledger.js', crashes, [
+  mutant('engine: bytes in quarantine are given back', 'storage/engine/index/space-accounting.js', crashes, [
     'this.#pin(record.location.extent, record.location.span);',
     'this.#add(record.location.extent, -record.location.span);',
   ]),
   mutant(
     'engine: a disk has its cluster before that is on the disk',
-    'services/storage/engine/identity-file.js',
+    'storage/engine/recovery/identity-file.js',
     crashes,
     [
       'await files.write(diskIdentityName, encodeIdentity(adopted, sum))',
       'void files.write(fileName, encodeIdentity(adopted, sum))',
     ],
   ),
-  mutant('engine: compaction brings back what was deleted meanwhile', 'services/storage/engine/mover.js', crashes, [
+  mutant('engine: compaction brings back what was deleted meanwhile', 'storage/engine/space/mover.js', crashes, [
     'const current = await this.#current(id, place)',
     'const current = seen',
   ]),
   mutant(
     'engine: a rebuilt index takes the word of records for what they freed',
-    'services/storage/engine/replay.js',
+    'storage/engine/recovery/replay.js',
     crashes,
     ['this.#rebuilding ? await this.#fromIndex(content, held) : content.record', 'content.record'],
   ),
-  mutant('engine: an extent goes of which the index lost a chunk', 'services/storage/engine/mover.js', lostIndex, [
+  mutant('engine: an extent goes of which the index lost a chunk', 'storage/engine/space/mover.js', lostIndex, [
     'await this.#disk.replicas.damaged.incomplete(extent)',
     "await this.#disk.parts.log.append({ record: { kind: 'delete', id: 0, frees: [{ extent, payload: 0, span: ledger.liveBytes(extent), held: false }] }, move: true })",
   ]),
-  mutant('engine: a quarantine is lost with the extent that says so', 'services/storage/engine/mover.js', compaction, [
+  mutant('engine: a quarantine is lost with the extent that says so', 'storage/engine/space/mover.js', compaction, [
     'return this.#sayAgain(record, location.extent);',
     'return;',
   ]),
-  mutant('engine: space is given back under a reader', 'services/storage/engine/puncher.js', compaction, [
+  mutant('engine: space is given back under a reader', 'storage/engine/space/hole-puncher.js', compaction, [
     'parts.table.isAlone(extent) && !replicas.isLooking',
     'true',
   ]),
-  mutant('engine: a rebuild takes what was given back for a chunk', 'services/storage/engine/replay.js', compaction, [
+  mutant('engine: a rebuild takes what was given back for a chunk', 'storage/engine/recovery/replay.js', compaction, [
     'large && (await isGivenBack(held, record, location.payload, sum))',
     'large && held === undefined',
   ]),
-  mutant(
-    'engine: an extent with holes is kept to be written again',
-    'services/storage/engine/free-extents.js',
-    compaction,
-    ['if (unfit || size', 'if ((unfit && number === 0) || size'],
-  ),
-  mutant('engine: a start forgets that an extent has holes', 'services/storage/engine/open.js', compaction, [
+  mutant('engine: an extent with holes is kept to be written again', 'storage/engine/log/free-extents.js', compaction, [
+    'if (unfit || size',
+    'if ((unfit && number === 0) || size',
+  ]),
+  mutant('engine: a start forgets that an extent has holes', 'storage/engine/open.js', compaction, [
     'table.notePunched(number);',
     'void table;',
   ]),
-  mutant('engine: a free file is still named by its header', 'services/storage/engine/free-extents.js', compaction, [
+  mutant('engine: a free file is still named by its header', 'storage/engine/log/free-extents.js', compaction, [
     'const free = this.#nextSequence++;',
     'const free = number;',
   ]),
-  mutant('engine: rotten bytes come back from quarantine', 'services/storage/engine/second-looks.js', secondLooks, [
+  mutant('engine: rotten bytes come back from quarantine', 'storage/engine/scrub/quarantine-recheck.js', secondLooks, [
     '(await readPayload(sum, put, place, held, slot.bytes)) !== undefined',
     '(await readPayload(sum, put, place, held, slot.bytes)) === null',
   ]),
@@ -129,8 +123,8 @@ export const engine: readonly Mutant[] = [
   ]),
   mutant(
     'engine: nobody notices that the index lost a record',
-    'services/storage/engine/scrub-suspects.js',
-    { by: 'test', file: 'test/services/storage/engine/scrub.slow.test.js' },
+    'storage/engine/scrub/suspects.js',
+    { by: 'test', file: 'test/storage/engine/scrub/scrub.slow.test.js' },
     ['await this.#compare(sweep);', 'void sweep;'],
   ),
 ]

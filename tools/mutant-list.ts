@@ -11,9 +11,9 @@ const raft: Finder = { by: 'raft' }
 const scenario = (name: string): Finder => ({ by: 'raft', scenario: `test/sim/raft/seeds/${name}.json` })
 const lanes: Finder = { by: 'test', file: 'test/sim/raft/lanes.test.js' }
 const electionTest: Finder = { by: 'test', file: 'test/core/raft/election.test.js' }
-const replicationTest: Finder = { by: 'test', file: 'test/core/raft/replication.test.js' }
+const replicationTest: Finder = { by: 'test', file: 'test/core/raft/replication/replication.test.js' }
 const storage: Finder = { by: 'test', file: 'test/sim/raft/crash-points.test.js' }
-const segments: Finder = { by: 'test', file: 'test/services/meta/log-disk.test.js' }
+const segments: Finder = { by: 'test', file: 'test/meta/wal/segment-log.test.js' }
 
 const elections: readonly Mutant[] = [
   mutant('a vote is told before it is on the disk', 'core/raft/election.js', raft, [
@@ -44,7 +44,7 @@ const elections: readonly Mutant[] = [
     'free && state.log.isUpToDate(request.lastIndex, request.lastTerm)',
     'free',
   ]),
-  mutant('a longer log of an older term wins votes', 'core/raft/log.js', raft, [
+  mutant('a longer log of an older term wins votes', 'core/raft/log/log.js', raft, [
     'lastTerm > this.lastTerm || (lastTerm === this.lastTerm && lastIndex >= this.lastIndex)',
     'lastIndex >= this.lastIndex',
   ]),
@@ -52,7 +52,7 @@ const elections: readonly Mutant[] = [
     'const hardState = state.hardChanged ? state.hardState : undefined;',
     'const hardState = state.hardChanged ? state.hardState : undefined; state.savedHard = state.hardState;',
   ]),
-  mutant('a minority is a quorum', 'core/raft/quorum.js', raft, [
+  mutant('a minority is a quorum', 'core/raft/membership/quorum.js', raft, [
     'Math.floor(count / 2) + 1',
     'Math.max(1, Math.floor(count / 2))',
   ]),
@@ -70,7 +70,7 @@ const replication: readonly Mutant[] = [
   ]),
   mutant(
     'what is committed is applied before it is on the own disk',
-    'core/raft/log.js',
+    'core/raft/log/log.js',
     raft,
     ['const end = Math.min(this.#commit, this.#durable)', 'const end = this.#commit'],
     ['this.#applying <= Math.min(this.#commit, this.#durable)', 'this.#applying <= this.#commit'],
@@ -87,15 +87,19 @@ const replication: readonly Mutant[] = [
     'if (!state.log.contradicts(index, term))',
     'if (term >= 0)',
   ]),
-  mutant('a member that lost its last entries is believed to have them', 'core/raft/progress.js', replicationTest, [
-    'if (rejected === this.match)',
-    'if (rejected < 0)',
-  ]),
-  mutant('what a member said before it lost entries still counts', 'core/raft/progress.js', replicationTest, [
-    '(this.session % lossStep) + ((losses % lossesMax) + 1) * lossStep',
-    'this.session + 0 * (losses + lossesMax)',
-  ]),
-  mutant('a log that lost the end of a file is opened', 'services/meta/log-replay.js', segments, [
+  mutant(
+    'a member that lost its last entries is believed to have them',
+    'core/raft/replication/progress.js',
+    replicationTest,
+    ['if (rejected === this.match)', 'if (rejected < 0)'],
+  ),
+  mutant(
+    'what a member said before it lost entries still counts',
+    'core/raft/replication/progress.js',
+    replicationTest,
+    ['(this.session % lossStep) + ((losses % lossesMax) + 1) * lossStep', 'this.session + 0 * (losses + lossesMax)'],
+  ),
+  mutant('a log that lost the end of a file is opened', 'meta/wal/replay.js', segments, [
     'if (segment.missing > 0)',
     'if (segment.missing < 0)',
   ]),
@@ -107,7 +111,7 @@ const replication: readonly Mutant[] = [
     '!log.matches(prevIndex, prevTerm)',
     'prevIndex > log.lastIndex',
   ]),
-  mutant('a shorter append cuts off what is behind it', 'core/raft/log.js', raft, [
+  mutant('a shorter append cuts off what is behind it', 'core/raft/log/log.js', raft, [
     'if (index <= this.baseIndex || this.matches(index, term))',
     'if (index <= this.baseIndex || (this.matches(index, term) && position < entries.length - 1))',
   ]),
@@ -119,7 +123,7 @@ const replication: readonly Mutant[] = [
     "state.appendOwn('noop', emptyBytes);",
     '',
   ]),
-  mutant('a finished write vouches for what came after it', 'core/raft/log.js', raft, [
+  mutant('a finished write vouches for what came after it', 'core/raft/log/log.js', raft, [
     'this.#durable = this.#writing.shift().last',
     'this.#durable = (this.#writing.shift(), this.#writing = [], this.#unsaved = this.lastIndex + 1, this.lastIndex)',
   ]),
@@ -129,7 +133,7 @@ const replication: readonly Mutant[] = [
     scenario('acknowledgements-of-a-disk-that-is-gone'),
     ['progress.session !== reply.session', 'false'],
   ),
-  mutant('what was lost is not sent again', 'core/raft/replicate.js', raft, [
+  mutant('what was lost is not sent again', 'core/raft/replication/replicate.js', raft, [
     "if (progress.state === 'snapshot' || progress.fetching)\n        return;",
     'return;',
   ]),
@@ -163,44 +167,44 @@ const reads: readonly Mutant[] = [
   ]),
   mutant(
     'a lease outlives the handing over of leadership',
-    'core/raft/transfer.js',
+    'core/raft/membership/transfer.js',
     scenario('late-word-to-take-over'),
     ['state.lease.giveUp();', ''],
   ),
   mutant(
     'a failed transfer of leadership never ends',
-    'core/raft/transfer.js',
+    'core/raft/membership/transfer.js',
     scenario('leadership-for-a-dead-node'),
     ["if (state.transferee === '' || ++state.transferElapsed < state.electionTicks)", 'if (true)'],
   ),
 ]
 
 const members: readonly Mutant[] = [
-  mutant('one of two joint majorities is enough', 'core/raft/quorum.js', raft, [
+  mutant('one of two joint majorities is enough', 'core/raft/membership/quorum.js', raft, [
     'config.outgoing.length === 0 ? [ids] : [ids, config.outgoing]',
     '[ids]',
   ]),
-  mutant('learners count', 'core/raft/quorum.js', raft, [
+  mutant('learners count', 'core/raft/membership/quorum.js', raft, [
     "member.role === 'voter' || member.role === 'witness'",
     "member.role === 'voter' || member.role === 'witness' || member.role === 'learner'",
   ]),
-  mutant('a truncated configuration stays in force', 'core/raft/log.js', raft, [
+  mutant('a truncated configuration stays in force', 'core/raft/log/log.js', raft, [
     'while ((this.#configs.at(-1)?.index ?? 0) >= index)',
     'while (false)',
   ]),
-  mutant('a joint configuration is left before it is committed', 'core/raft/reconfigure.js', raft, [
+  mutant('a joint configuration is left before it is committed', 'core/raft/membership/reconfigure.js', raft, [
     'if (index > log.commit || log.commit < state.firstOwnIndex)\n        return;',
     '',
   ]),
-  mutant('two changes of the members are under way', 'core/raft/reconfigure.js', raft, [
+  mutant('two changes of the members are under way', 'core/raft/membership/reconfigure.js', raft, [
     'if (index > log.commit || config.outgoing.length > 0)',
     'if (false)',
   ]),
-  mutant('a witness is sent what nobody else has', 'core/raft/witness.js', raft, [
+  mutant('a witness is sent what nobody else has', 'core/raft/membership/witness.js', raft, [
     'return Math.min(durable, others.reduce((best, { match }) => Math.max(best, match), 0));',
     'return durable;',
   ]),
-  mutant('a leader that is not alone any more does not notice', 'core/raft/witness.js', raft, [
+  mutant('a leader that is not alone any more does not notice', 'core/raft/membership/witness.js', raft, [
     'other.match >= all)) {\n        state.solo = false;',
     'other.match >= all)) {',
   ]),
@@ -227,7 +231,7 @@ const snapshots: readonly Mutant[] = [
     '',
   ]),
   mutant('a snapshot moves the state back', 'core/raft/raft.js', raft, ['&& offer.index > log.commit', '']),
-  mutant('a log that differs is kept behind a snapshot', 'core/raft/log.js', raft, [
+  mutant('a log that differs is kept behind a snapshot', 'core/raft/log/log.js', raft, [
     'return this.matches(mark.index, mark.term)',
     'return mark.index <= this.lastIndex',
   ]),
@@ -240,90 +244,84 @@ const snapshots: readonly Mutant[] = [
 ]
 
 const disks: readonly Mutant[] = [
-  mutant('the Raft log in LevelDB is not synced', 'services/meta/log-store.js', storage, [
+  mutant('the Raft log in LevelDB is not synced', 'meta/wal/leveldb-log.js', storage, [
     'this.#kv.batch(operations, { sync })',
     'this.#kv.batch(operations, { sync: false })',
   ]),
-  mutant('the watermark in LevelDB is not kept', 'services/meta/log-store.js', storage, [
+  mutant('the watermark in LevelDB is not kept', 'meta/wal/leveldb-log.js', storage, [
     'const watermark = Math.min(this.#synced, kept)',
     'const watermark = 0',
   ]),
-  mutant('the hash chain of the log is not compared', 'services/meta/log-store.js', storage, [
+  mutant('the hash chain of the log is not compared', 'meta/wal/leveldb-log.js', storage, [
     'if (stored.previousChain !== chain)',
     'if (false)',
   ]),
-  mutant('a log that is ahead of the votes is believed', 'services/meta/raft-boot.js', storage, [
-    'if (ahead)',
-    'if (false)',
-  ]),
-  mutant('both copies of a vote lie in one slot', 'services/meta/hard-state.js', storage, [
+  mutant('a log that is ahead of the votes is believed', 'meta/raft/boot.js', storage, ['if (ahead)', 'if (false)']),
+  mutant('both copies of a vote lie in one slot', 'meta/wal/hard-state.js', storage, [
     'slotNames[sequence % 2]',
     'slotNames[0]',
   ]),
-  mutant('the log in LevelDB is compacted before its base has moved', 'services/meta/log-store.js', storage, [
+  mutant('the log in LevelDB is compacted before its base has moved', 'meta/wal/leveldb-log.js', storage, [
     'await this.#putBase({ index, term, config }, chain);',
     '',
   ]),
-  mutant('a snapshot is put in place without a note', 'services/meta/log-store.js', storage, [
+  mutant('a snapshot is put in place without a note', 'meta/wal/leveldb-log.js', storage, [
     "this.#write([{ type: 'put', key: installKey, value: seal(installRecord, record) }])",
     'Promise.resolve()',
   ]),
-  mutant('a frame of the Raft log is not synced', 'services/meta/log-writer.js', storage, [
+  mutant('a frame of the Raft log is not synced', 'meta/wal/writer.js', storage, [
     'if (plan.sync && segment.file.durable !== true)',
     'if (false)',
   ]),
-  mutant('a loss that later frames prove is taken for a torn write', 'services/meta/log-replay.js', segments, [
+  mutant('a loss that later frames prove is taken for a torn write', 'meta/wal/replay.js', segments, [
     'behind.find((frame) => frame.synced > replay.sequence)',
     'undefined',
   ]),
-  mutant('a torn frame stays readable', 'services/meta/log-segments.js', segments, [
+  mutant('a torn frame stays readable', 'meta/wal/segments.js', segments, [
     'for (const offset of offsets)',
     'for (const offset of [])',
   ]),
-  mutant('segments are given back before the base has moved', 'services/meta/log-disk.js', storage, [
+  mutant('segments are given back before the base has moved', 'meta/wal/segment-log.js', storage, [
     'await this.#writeState({ base: { index, term, config }, baseChain: chain });',
     '',
   ]),
-  mutant('a segment is given back while it is read', 'services/meta/log-segments.js', segments, [
+  mutant('a segment is given back while it is read', 'meta/wal/segments.js', segments, [
     'if (live.readers > 0)',
     'if (false)',
   ]),
-  mutant('a snapshot is put in place in segments without a note', 'services/meta/log-disk.js', storage, [
+  mutant('a snapshot is put in place in segments without a note', 'meta/wal/segment-log.js', storage, [
     'this.#writeState({ installing: mark })',
     'Promise.resolve()',
   ]),
-  mutant('the old log goes before the new one is in force', 'services/meta/log-place.js', storage, [
-    'await settle();',
-    '',
-  ]),
-  mutant('a vote is answered before its slot is synced', 'services/meta/raft-lanes.js', lanes, [
+  mutant('the old log goes before the new one is in force', 'meta/wal/backend.js', storage, ['await settle();', '']),
+  mutant('a vote is answered before its slot is synced', 'meta/raft/pipelines.js', lanes, [
     'await slots.save(hardState)',
     'slots.save(hardState).catch(() => undefined)',
   ]),
-  mutant('an append is answered before its batch is synced', 'services/meta/raft-lanes.js', lanes, [
+  mutant('an append is answered before its batch is synced', 'meta/raft/pipelines.js', lanes, [
     'if (!voteAlone)',
     'if (false)',
   ]),
   mutant(
     'an undecided end of the log on disk is taken for decided',
-    'services/meta/raft-lanes.js',
-    { by: 'test', file: 'test/services/meta/raft-undecided.test.js' },
+    'meta/raft/pipelines.js',
+    { by: 'test', file: 'test/meta/raft/undecided.test.js' },
     ['Math.min(core.view.commit, core.log.durable)', 'Math.min(core.view.commit, store.lastIndex)'],
   ),
-  mutant('the log is compacted beyond what the state has on disk', 'services/meta/raft-lanes.js', lanes, [
+  mutant('the log is compacted beyond what the state has on disk', 'meta/raft/pipelines.js', lanes, [
     'Math.min(core.view.applied, machine.durableIndex())',
     'core.view.applied',
   ]),
 ]
 
-const givenUpTest: Finder = { by: 'test', file: 'test/services/meta/control/given-up.test.js' }
+const givenUpTest: Finder = { by: 'test', file: 'test/meta/control/gc/pending-deletion.test.js' }
 
 const metadata: readonly Mutant[] = [
-  mutant('reads do without a barrier', 'services/meta/handlers.js', { by: 'cluster', faults: 'lonely-leader' }, [
+  mutant('reads do without a barrier', 'meta/rpc/handlers.js', { by: 'cluster', faults: 'lonely-leader' }, [
     'const passed = deps.replicator.barrier();',
     'const passed = Promise.resolve();',
   ]),
-  mutant('if-match is not looked at', 'core/meta/commit.js', { by: 'cluster' }, [
+  mutant('if-match is not looked at', 'core/meta/objects/commit.js', { by: 'cluster' }, [
     'const { ifAbsent, ifMatch } = operation.condition;',
     "const { ifAbsent } = operation.condition; const ifMatch = '';",
   ]),
@@ -335,63 +333,63 @@ const metadata: readonly Mutant[] = [
   ),
   mutant(
     'chunks of open leases are deleted as orphans',
-    'services/meta/control/strays.js',
-    { by: 'test', file: 'test/services/meta/control/reconcile.test.js' },
+    'meta/control/reconcile/strays.js',
+    { by: 'test', file: 'test/meta/control/reconcile/reconcile.test.js' },
     ['const isOpen = inOpenLease(chunk);', 'const isOpen = false;'],
   ),
   mutant(
     'acknowledgements of a fenced generation count',
-    'core/meta/acks.js',
-    { by: 'test', file: 'test/core/meta/commit.test.js' },
+    'core/meta/objects/acks.js',
+    { by: 'test', file: 'test/core/meta/objects/commit.test.js' },
     ['liveDisk(tx, intake, ack.disk)?.generation !== ack.generation', 'liveDisk(tx, intake, ack.disk) === undefined'],
   ),
   mutant(
     'copies that were lost since their page was staged count',
-    'core/meta/losses.js',
-    { by: 'test', file: 'test/core/meta/losses.test.js' },
+    'core/meta/objects/losses.js',
+    { by: 'test', file: 'test/core/meta/objects/losses.test.js' },
     ['manifest.losses !== losses ||', ''],
   ),
   mutant(
     'a staged upload does not know that a chunk of it lost a copy',
-    'core/meta/losses.js',
-    { by: 'test', file: 'test/core/meta/losses.test.js' },
+    'core/meta/objects/losses.js',
+    { by: 'test', file: 'test/core/meta/objects/losses.test.js' },
     ['Math.min(manifest.durable, left, copies)', 'manifest.durable'],
   ),
   mutant(
     'a copy is trimmed without proof',
-    'core/meta/replicas.js',
-    { by: 'test', file: 'test/core/meta/replicas.test.js' },
+    'core/meta/replicas/replicas.js',
+    { by: 'test', file: 'test/core/meta/replicas/replicas.test.js' },
     ['proven.size < chunk.copies', 'false'],
   ),
   mutant(
     'a copy that was given up is deleted though no other is left',
-    'services/meta/control/given-up.js',
+    'meta/control/gc/pending-deletion.js',
     givenUpTest,
     ['keepers.length < enough', 'false'],
     ['parts.takeProof(disk, chunk)', 'true'],
   ),
-  mutant('a copy that was given up is deleted by an old proof', 'services/meta/control/given-up.js', givenUpTest, [
+  mutant('a copy that was given up is deleted by an old proof', 'meta/control/gc/pending-deletion.js', givenUpTest, [
     'parts.takeProof(disk, chunk)',
     'true',
   ]),
 ]
 
-const sharedTest: Finder = { by: 'test', file: 'test/sdk/shared-commits.test.js' }
+const sharedTest: Finder = { by: 'test', file: 'test/sdk/write/shared-commits.test.js' }
 
 const clients: readonly Mutant[] = [
-  mutant('client: what may have been committed is committed again', 'sdk/shared-commits.js', sharedTest, [
+  mutant('client: what may have been committed is committed again', 'sdk/write/shared-commits.js', sharedTest, [
     "if (outcome !== 'definite' || worthRetry(code))",
     'if (worthRetry(code))',
   ]),
-  mutant('client: two puts of one name share a commit', 'sdk/shared-commits.js', sharedTest, [
+  mutant('client: two puts of one name share a commit', 'sdk/write/shared-commits.js', sharedTest, [
     '!keys.has(key)',
     'true',
   ]),
-  mutant('client: what was given up is sent again with others', 'sdk/shared-commits.js', sharedTest, [
+  mutant('client: what was given up is sent again with others', 'sdk/write/shared-commits.js', sharedTest, [
     'if (request !== undefined && isSame)',
     'if (request !== undefined)',
   ]),
-  mutant('client: one refused put fails those that share its commit', 'sdk/shared-commits.js', sharedTest, [
+  mutant('client: one refused put fails those that share its commit', 'sdk/write/shared-commits.js', sharedTest, [
     "if (outcome !== 'definite' || worthRetry(code))",
     'if (true)',
   ]),

@@ -4,11 +4,11 @@ import { type Finder, type Mutant, mutant } from './mutant.ts'
 
 const queueTest: Finder = { by: 'test', file: 'test/core/repair/queue.test.js' }
 const budgetTest: Finder = { by: 'test', file: 'test/core/repair/budget.test.js' }
-const seedsTest: Finder = { by: 'test', file: 'test/services/meta/control/repair-seeds.test.js' }
-const holdsTest: Finder = { by: 'test', file: 'test/services/meta/control/repair-holds.test.js' }
+const seedsTest: Finder = { by: 'test', file: 'test/meta/control/repair/seeds.test.js' }
+const holdsTest: Finder = { by: 'test', file: 'test/meta/control/repair/holds.test.js' }
 
 export const repair: readonly Mutant[] = [
-  mutant('repair: the oldest chunk goes first, whatever its class', 'core/repair/lot-order.js', queueTest, [
+  mutant('repair: the oldest chunk goes first, whatever its class', 'core/repair/group-order.js', queueTest, [
     'return byClass || a.attempts',
     'return a.attempts',
   ]),
@@ -28,11 +28,11 @@ export const repair: readonly Mutant[] = [
     'this.slowed = slowPuts || slowGets;',
     'this.slowed = false;',
   ]),
-  mutant('repair: the storm brake holds last copies', 'services/meta/control/repair-holds.js', holdsTest, [
+  mutant('repair: the storm brake holds last copies', 'meta/control/repair/holds.js', holdsTest, [
     "hold: 'storm', from: 'degraded'",
     "hold: 'storm', from: 'last-copy'",
   ]),
-  mutant('repair: a pause ends with the leader', 'services/meta/control/repair-holds.js', holdsTest, [
+  mutant('repair: a pause ends with the leader', 'meta/control/repair/holds.js', holdsTest, [
     'this.settings = (await this.#term.queries.repair()) ?? repairDefault;',
     'this.settings = repairDefault;',
   ]),
@@ -42,37 +42,37 @@ export const repair: readonly Mutant[] = [
   ]),
 ]
 
-const incidentsTest: Finder = { by: 'test', file: 'test/services/meta/control/incidents.test.js' }
-const recordsTest: Finder = { by: 'test', file: 'test/core/meta/incidents.test.js' }
-const healthTest: Finder = { by: 'test', file: 'test/services/meta/control/node-health.test.js' }
-const repairTest: Finder = { by: 'test', file: 'test/services/meta/control/repair.test.js' }
+const incidentsTest: Finder = { by: 'test', file: 'test/meta/control/incidents/incidents.test.js' }
+const recordsTest: Finder = { by: 'test', file: 'test/core/meta/replicas/incidents.test.js' }
+const healthTest: Finder = { by: 'test', file: 'test/meta/control/nodes/node-health.test.js' }
+const repairTest: Finder = { by: 'test', file: 'test/meta/control/repair/repair.test.js' }
 
 export const incidents: readonly Mutant[] = [
-  mutant('incidents: repaired copies are not read again', 'services/meta/control/incident-progress.js', incidentsTest, [
+  mutant('incidents: repaired copies are not read again', 'meta/control/incidents/progress.js', incidentsTest, [
     'if (record.unverified > 0)',
     'if (false)',
   ]),
-  mutant('incidents: the next leader opens what is over anew', 'services/meta/control/incidents.js', incidentsTest, [
+  mutant('incidents: the next leader opens what is over anew', 'meta/control/incidents/incidents.js', incidentsTest, [
     'return closedMs !== undefined && closedMs >= sinceMs;',
     'return false;',
   ]),
-  mutant('incidents: what is told twice is two', 'core/meta/incidents.js', recordsTest, [
+  mutant('incidents: what is told twice is two', 'core/meta/replicas/incidents.js', recordsTest, [
     'if (open?.kind === kind && open.subject === subject)',
     'if (false)',
   ]),
   mutant(
     'health: a leader that did not run takes nodes for silent',
-    'services/meta/control/health-control.js',
+    'meta/control/nodes/health-control.js',
     healthTest,
     ["this.#watch.feed({ kind: 'overslept' }, nowMs);", ''],
   ),
   mutant(
     'repair: a returning disk that holds as many chunks as it should holds the right ones',
-    'services/meta/control/differences.js',
-    { by: 'test', file: 'test/services/meta/control/differences.test.js' },
+    'meta/control/reconcile/differences.js',
+    { by: 'test', file: 'test/meta/control/reconcile/differences.test.js' },
     ['held.crc === known.crc', 'true'],
   ),
-  mutant('repair: the report of a failed disk is waited for', 'services/meta/control/reconcile.js', repairTest, [
+  mutant('repair: the report of a failed disk is waited for', 'meta/control/reconcile/reconcile.js', repairTest, [
     'this.#reporting.delete(disk.number);',
     '{}',
   ]),

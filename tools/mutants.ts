@@ -52,7 +52,7 @@ interface Result {
 
 /** Folders of a build that the Raft simulator consists of. */
 const raftParts = ['src/base', 'src/model', 'src/core/raft', 'src/sim/check', 'src/sim/raft']
-const raftFiles = ['src/sim/seed.js', 'tools/raft-seeds.js']
+const raftFiles = ['src/sim/world/seed.js', 'tools/raft-seeds.js']
 
 /** What runs longer hangs, as a program without one of its rules may: then it was found. */
 const runMs = 240_000

@@ -3,7 +3,7 @@
  * then a shorter time of chaos, then fewer clients, then models in place of real storage nodes.
  */
 
-import type { FaultKind } from '../src/sim/nemesis.ts'
+import type { FaultKind } from '../src/sim/cluster/nemesis.ts'
 import type { Drawn, Ended, Task } from './sim-tasks.ts'
 
 const chaosMinMs = 250

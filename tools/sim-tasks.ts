@@ -4,14 +4,14 @@
  * Runs on the worker's side; everything that crosses is plain data.
  */
 
-import { simulate, SimFailure } from '../src/sim/cluster.ts'
-import type { FaultKind } from '../src/sim/nemesis.ts'
+import { simulate, SimFailure } from '../src/sim/cluster/cluster.ts'
+import type { FaultKind } from '../src/sim/cluster/nemesis.ts'
 import { drawPlan } from '../src/sim/raft/draw.ts'
 import { planOf, type RaftPlan, shortPlan } from '../src/sim/raft/plan.ts'
 import { shrinkPlan } from '../src/sim/raft/shrink.ts'
 import { RaftFailure, simulatePlan } from '../src/sim/raft/simulate.ts'
 import type { TraceLine } from '../src/sim/raft/trace.ts'
-import type { StorageKind } from '../src/sim/swarm.ts'
+import type { StorageKind } from '../src/sim/cluster/swarm.ts'
 import { turns } from './turns.ts'
 
 export type Level = 'raft' | 'cluster'

@@ -7,7 +7,7 @@
 
 import { setFlagsFromString } from 'node:v8'
 import { runInThisContext } from 'node:vm'
-import type { Turns } from '../src/sim/clock.ts'
+import type { Turns } from '../src/sim/world/clock.ts'
 
 setFlagsFromString('--allow-natives-syntax')
 const followUp = runInThisContext('() => %PerformMicrotaskCheckpoint()') as () => void

@@ -8,13 +8,13 @@
 import { getU32, getU64, toHex } from '../../src/base/bytes.ts'
 import { Prng } from '../../src/base/prng.ts'
 import { decode, encode } from '../../src/base/schema.ts'
-import { keyParts, keys } from '../../src/core/meta/keys.ts'
-import { chunkRecord, diskChunkRecord, type ReplicaRecord } from '../../src/core/meta/records.ts'
+import { keyParts, keys } from '../../src/core/meta/schema/keys.ts'
+import { chunkRecord, diskChunkRecord, type ReplicaRecord } from '../../src/core/meta/schema/records.ts'
 import type { ChunkId, DiskNumber } from '../../src/model/ids.ts'
 import type { Files } from '../../src/ports/files.ts'
 import type { Kv, KvEntry, KvFactory, KvOperation, KvRange } from '../../src/ports/kv.ts'
-import { stateName } from '../../src/services/meta/machine.ts'
-import { bytesOf, keyOf, type Tree, treeDelete, treeGet, treePut, treeScan } from '../../src/sim/ordered-map.ts'
+import { stateName } from '../../src/meta/state/machine.ts'
+import { bytesOf, keyOf, type Tree, treeDelete, treeGet, treePut, treeScan } from '../../src/sim/world/ordered-map.ts'
 
 const copies = 3
 const firstChunk: ChunkId = 1 << 16

@@ -9,7 +9,7 @@
  */
 
 import { mkdirSync } from 'node:fs'
-import { openExtentFiles } from '../../src/drivers/extents-node.ts'
+import { openExtentFiles } from '../../src/drivers/fs/extents.ts'
 import type { ExtentFile } from '../../src/ports/extents.ts'
 import { serveGrpc, serveTcp, type Peer, type Transport } from './copy-wire.ts'
 

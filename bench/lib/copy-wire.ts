@@ -5,7 +5,7 @@
 
 import { connect, createServer, type AddressInfo } from 'node:net'
 import { Client, credentials, Server, ServerCredentials, type ServerDuplexStream } from '@grpc/grpc-js'
-import { attachWindows, WindowPool } from '../../src/drivers/grpc-windows.ts'
+import { attachWindows, WindowPool } from '../../src/drivers/grpc/windows.ts'
 
 export type Transport = 'tcp' | 'grpc'
 

@@ -9,7 +9,7 @@
 import { constants } from 'node:fs'
 import { type FileHandle, open, rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import { openExtentFiles } from '../../src/drivers/extents-node.ts'
+import { openExtentFiles } from '../../src/drivers/fs/extents.ts'
 
 /** One measured span of work. */
 export interface Work {

@@ -3,7 +3,7 @@
  * that bulk puts may cost. Write concern `all`.
  */
 
-import { table } from '../../src/faces/cli/format.ts'
+import { table } from '../../src/cli/format.ts'
 import { rounded } from './figures.ts'
 import type { Row } from './rows.ts'
 import type { Work } from './store.ts'

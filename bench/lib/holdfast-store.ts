@@ -3,8 +3,8 @@
  */
 
 import { spawn } from 'node:child_process'
-import { prefixOf } from '../../src/faces/cli/bench.ts'
-import type { LoopFigures } from '../../src/faces/cli/closed-loop.ts'
+import { prefixOf } from '../../src/cli/bench/bench.ts'
+import type { LoopFigures } from '../../src/cli/bench/closed-loop.ts'
 import { type CommitOperation, connect, type Store } from '../../src/main/index.ts'
 import { pause } from './figures.ts'
 import { type BenchCluster, cliPath, outputOf, startCluster, stopAtEnd } from './processes.ts'

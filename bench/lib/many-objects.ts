@@ -6,7 +6,7 @@
 
 import { randomBytes } from 'node:crypto'
 import { join } from 'node:path'
-import { closedLoop } from '../../src/faces/cli/closed-loop.ts'
+import { closedLoop } from '../../src/cli/bench/closed-loop.ts'
 import { connect, type Store } from '../../src/main/index.ts'
 import { rounded, say } from './figures.ts'
 import { measureCluster } from './holdfast-store.ts'

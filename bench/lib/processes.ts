@@ -7,7 +7,7 @@ import { type ChildProcess, spawn } from 'node:child_process'
 import { mkdtempSync, readFileSync } from 'node:fs'
 import { readFile, rm } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
-import type { ClusterFile } from '../../src/main/cluster-file.ts'
+import type { ClusterFile } from '../../src/main/local/cluster-file.ts'
 
 export interface BenchCluster {
   readonly file: ClusterFile

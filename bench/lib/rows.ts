@@ -2,7 +2,7 @@
  * One piece of work of the data bench with each store that can do it: medians, and Holdfast's rate against each of the others.
  */
 
-import { table } from '../../src/faces/cli/format.ts'
+import { table } from '../../src/cli/format.ts'
 import { median, rounded } from './figures.ts'
 import type { BenchStore, Figures, Work } from './store.ts'
 

@@ -12,7 +12,7 @@ import { cpSync, readdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { putU64, toHex } from '../../src/base/bytes.ts'
 import { decode, encode, type Schema, uint } from '../../src/base/schema.ts'
-import { keys } from '../../src/core/meta/keys.ts'
+import { keys } from '../../src/core/meta/schema/keys.ts'
 import {
   appliedRecord,
   bucketRecord,
@@ -26,14 +26,14 @@ import {
   pageRecord,
   type ReplicaRecord,
   userMetadataOf,
-} from '../../src/core/meta/records.ts'
+} from '../../src/core/meta/schema/records.ts'
 import { readApplied } from '../../src/core/meta/view.ts'
-import { createLevelFactory } from '../../src/drivers/kv-level.ts'
-import { metaStores } from '../../src/main/meta-stores.ts'
+import { createLevelFactory } from '../../src/drivers/leveldb/kv.ts'
+import { metaStores } from '../../src/main/node/meta-stores.ts'
 import { leaseSpan } from '../../src/model/ids.ts'
 import type { Kv, KvOperation } from '../../src/ports/kv.ts'
-import { type LogFormat, readIdentity } from '../../src/services/meta/identity.ts'
-import { openPlace } from '../../src/services/meta/log-place.ts'
+import { type LogFormat, readIdentity } from '../../src/meta/common/identity.ts'
+import { openPlace } from '../../src/meta/wal/backend.ts'
 import { pause } from './figures.ts'
 
 const stateName = 'state'

@@ -4,7 +4,7 @@
  */
 
 import { randomBytes } from 'node:crypto'
-import { closedLoop } from '../../src/faces/cli/closed-loop.ts'
+import { closedLoop } from '../../src/cli/bench/closed-loop.ts'
 import { connect, type Store } from '../../src/main/index.ts'
 import { nowMs, pause, rounded, say } from './figures.ts'
 import { type BenchCluster, startCluster, stopAtEnd } from './processes.ts'

@@ -3,8 +3,8 @@
  * machine in the same run, three copies each.
  */
 
-import type { LoopFigures } from '../../src/faces/cli/closed-loop.ts'
-import type { WriteConcern } from '../../src/model/words.ts'
+import type { LoopFigures } from '../../src/cli/bench/closed-loop.ts'
+import type { WriteConcern } from '../../src/model/states.ts'
 import type { ProcessWatch } from './watch.ts'
 
 export interface Work {

@@ -5,12 +5,12 @@
  * It replaces methods of the real classes, so that everything else is the very same code.
  */
 
-import { createTextMetrics } from '../../src/drivers/metrics-text.ts'
+import { createTextMetrics } from '../../src/drivers/telemetry/metrics-text.ts'
 import type { Metrics } from '../../src/ports/metrics.ts'
-import { ClientTraffic } from '../../src/services/meta/control/client-traffic.ts'
-import { Incidents } from '../../src/services/meta/control/incidents.ts'
-import { LastSign } from '../../src/services/meta/last-sign.ts'
-import { ClientLoad } from '../../src/services/storage/client-load.ts'
+import { ClientTraffic } from '../../src/meta/control/incidents/client-traffic.ts'
+import { Incidents } from '../../src/meta/control/incidents/incidents.ts'
+import { LastSign } from '../../src/meta/common/last-alive.ts'
+import { ClientLoad } from '../../src/storage/rpc/client-load.ts'
 
 const nothing = (): void => undefined
 const metrics = Object.getPrototypeOf(Object.getPrototypeOf(createTextMetrics())) as Metrics

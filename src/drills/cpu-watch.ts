@@ -3,7 +3,7 @@
  */
 
 import type { Clock, Timer } from '../ports/clock.ts'
-import type { Hands } from '../ports/hands.ts'
+import type { Hands } from '../ports/fault-injector.ts'
 
 const lookMs = 1000
 

@@ -3,7 +3,7 @@
  * share with the command line. As JSON it is what `DrillReport` says.
  */
 
-import type { CheckVerdict } from '../model/words.ts'
+import type { CheckVerdict } from '../model/states.ts'
 import { latencyChart, latencyLine } from './chart.ts'
 import type { DrillCheck, DrillReport, TimelinePoint } from './types.ts'
 

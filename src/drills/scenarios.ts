@@ -6,7 +6,7 @@
  */
 
 import { StoreError } from '../model/errors.ts'
-import type { ClusterStatus } from '../sdk/admin-types.ts'
+import type { ClusterStatus } from '../sdk/api/admin-types.ts'
 import type { Stage } from './stage.ts'
 import type { Hit } from './state.ts'
 import type { ScenarioSummary } from './types.ts'

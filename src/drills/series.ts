@@ -5,7 +5,7 @@
  * Memory grows by four numbers a slice and not with the operations. Pure: time is an argument, in milliseconds on any clock.
  */
 
-import type { ServiceLevel } from '../core/meta/records.ts'
+import type { ServiceLevel } from '../core/meta/schema/records.ts'
 import { type LoadSeries, type LoadSlice, sliceMs } from './types.ts'
 
 const secondSlices = 1000 / sliceMs

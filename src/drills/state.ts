@@ -4,8 +4,8 @@
  * The check of the blast radius errs on the safe side: a drill that is refused costs nothing.
  */
 
-import type { ClusterStatus } from '../sdk/admin-types.ts'
-import { isAttached } from '../sdk/attached.ts'
+import type { ClusterStatus } from '../sdk/api/admin-types.ts'
+import { isAttached } from '../sdk/admin/attached.ts'
 
 /** Whom a failure hits, by id. */
 export interface Hit {

@@ -6,9 +6,9 @@
  */
 
 import type { ServiceTolerances } from '../core/health/service.ts'
-import type { HandAction } from '../ports/hands.ts'
-import type { CheckVerdict, ServiceFigure } from '../model/words.ts'
-import type { Incident } from '../sdk/incident-types.ts'
+import type { HandAction } from '../ports/fault-injector.ts'
+import type { CheckVerdict, ServiceFigure } from '../model/states.ts'
+import type { Incident } from '../sdk/api/incident-types.ts'
 
 /** In this order; `clean-up` undoes what the failure left, when the cluster lives on. */
 export const drillPhases = ['start', 'warm-up', 'baseline', 'failure', 'recovery', 'verification', 'clean-up'] as const

@@ -2,24 +2,24 @@
 /**
  * `holdfast`: the command line as a process.
  *
- * Joins the commands of src/faces/cli with the drivers, and adds those that run nodes (node-commands.ts). What a command
+ * Joins the commands of src/cli with the drivers, and adds those that run nodes (main/node/node-commands.ts). What a command
  * does not need is loaded only when it runs, so that `--help` is quick.
  */
 
-import { endTracing } from '../drivers/open-telemetry.ts'
-import { tellV8 } from '../drivers/v8-compiler.ts'
-import { runCli } from '../faces/cli/cli.ts'
-import { reportError, type Surroundings } from '../faces/cli/context.ts'
-import { exactArguments } from '../faces/cli/data/names.ts'
+import { endTracing } from '../drivers/telemetry/open-telemetry.ts'
+import { tellV8 } from '../drivers/system/v8-compiler.ts'
+import { runCli } from '../cli/cli.ts'
+import { reportError, type Surroundings } from '../cli/context.ts'
+import { exactArguments } from '../cli/data/local/names.ts'
 import { asStoreError, StoreError } from '../model/errors.ts'
-import { addBackupCommands } from './backup-commands.ts'
-import { addBenchRepair } from './bench-repair-command.ts'
-import { addConsoleCommand } from './console-command.ts'
-import { clusterDirDefault, readClusterFile } from './cluster-file.ts'
-import { readRecentLogs } from './local-logs.ts'
-import { addNodeCommands } from './node-commands.ts'
-import { packageVersion } from './package-version.ts'
-import { exitAfterOutput, readStdin, watchStdout, writeStdout } from './standard-streams.ts'
+import { addBackupCommands } from './commands/backup-commands.ts'
+import { addBenchRepair } from './drill/bench-repair-command.ts'
+import { addConsoleCommand } from './commands/console-command.ts'
+import { clusterDirDefault, readClusterFile } from './local/cluster-file.ts'
+import { readRecentLogs } from './local/logs.ts'
+import { addNodeCommands } from './node/node-commands.ts'
+import { packageVersion } from './process/package-version.ts'
+import { exitAfterOutput, readStdin, watchStdout, writeStdout } from './process/standard-streams.ts'
 
 tellV8()
 

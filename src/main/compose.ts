@@ -2,22 +2,22 @@
  * What every process is put together from: the drivers behind the ports.
  *
  * A composition root: the only kind of code that names a driver. Programs that only call a cluster load this too, so what only
- * nodes need is elsewhere (listen.ts).
+ * nodes need is elsewhere (main/node/listen.ts).
  */
 
 import { parseBoolean } from '../config/units.ts'
 import type { Env } from '../ports/env.ts'
 import type { LogFields } from '../ports/log.ts'
-import { createNodeClock } from '../drivers/clock-node.ts'
-import { createNodeEntropy } from '../drivers/entropy-node.ts'
-import { createGrpcClient } from '../drivers/grpc-client.ts'
-import { createXxHasher } from '../drivers/hasher-xxhash.ts'
-import { createJsonLog, type LogLevel } from '../drivers/log-json.ts'
-import { findTracer } from '../drivers/open-telemetry.ts'
-import { createTextMetrics, type NodeRole, type TextMetrics } from '../drivers/metrics-text.ts'
-import { processSamples, watchEventLoop } from '../drivers/process-node.ts'
-import { compileByWork } from '../drivers/v8-compiler.ts'
-import { packageVersion } from './package-version.ts'
+import { createNodeClock } from '../drivers/system/clock.ts'
+import { createNodeEntropy } from '../drivers/system/entropy.ts'
+import { createGrpcClient } from '../drivers/grpc/client.ts'
+import { createXxHasher } from '../drivers/system/hasher.ts'
+import { createJsonLog, type LogLevel } from '../drivers/telemetry/log-json.ts'
+import { findTracer } from '../drivers/telemetry/open-telemetry.ts'
+import { createTextMetrics, type NodeRole, type TextMetrics } from '../drivers/telemetry/metrics-text.ts'
+import { processSamples, watchEventLoop } from '../drivers/telemetry/process-metrics.ts'
+import { compileByWork } from '../drivers/system/v8-compiler.ts'
+import { packageVersion } from './process/package-version.ts'
 
 /** `HOLDFAST_LANE=off`: chunks travel by gRPC too, between nodes and to this process's clients. */
 export const lane: boolean = parseBoolean(process.env['HOLDFAST_LANE'] ?? '') !== false

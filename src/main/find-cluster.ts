@@ -10,7 +10,7 @@ import { Profiles } from '../config/profiles.ts'
 import { metaAddresses } from '../model/address.ts'
 import { StoreError } from '../model/errors.ts'
 import { quote } from '../model/names.ts'
-import { clusterDirDefault, clusterFilePath, readClusterFile } from './cluster-file.ts'
+import { clusterDirDefault, clusterFilePath, readClusterFile } from './local/cluster-file.ts'
 
 export interface ClusterChoice {
   /**

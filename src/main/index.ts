@@ -8,14 +8,14 @@
  */
 
 import { createClient } from '../sdk/client.ts'
-import type { Store } from '../sdk/types.ts'
+import type { Store } from '../sdk/api/types.ts'
 import { createNodeEnv } from './compose.ts'
 import { type ClusterChoice, findCluster } from './find-cluster.ts'
 
 export { type ErrorCode, type ErrorDetails, isStoreError, type Outcome, StoreError } from '../model/errors.ts'
-export type * from '../sdk/admin-types.ts'
-export type * from '../sdk/types.ts'
-export type * from '../sdk/upkeep-types.ts'
+export type * from '../sdk/api/admin-types.ts'
+export type * from '../sdk/api/types.ts'
+export type * from '../sdk/api/maintenance-types.ts'
 
 export interface ConnectOptions extends ClusterChoice {
   /** How long failed calls are retried, in milliseconds. Default 20,000. */

@@ -12,29 +12,29 @@ import { StoreError } from '../model/errors.ts'
 import { limits } from '../model/limits.ts'
 import type { Env } from '../ports/env.ts'
 import { v1 } from '../wire/messages.ts'
-import { createAdmin } from './admin.ts'
-import { AnyReads } from './any-reads.ts'
-import { BufferPool } from './body.ts'
-import { ByteBudget } from './byte-budget.ts'
-import { hostOf } from './addresses.ts'
-import { ChunkStreams } from './chunk-streams.ts'
+import { createAdmin } from './admin/admin.ts'
+import { AnyReads } from './meta/follower-reads.ts'
+import { BufferPool } from './write/body.ts'
+import { ByteBudget } from './call/byte-budget.ts'
+import { hostOf } from './transport/addresses.ts'
+import { ChunkStreams } from './transport/chunk-streams.ts'
 import { createChunks } from './chunks.ts'
-import { contentTag } from './content-tag.ts'
-import { ClientSession } from './client-session.ts'
-import { present } from './answers.ts'
+import { contentTag } from './write/content-tag.ts'
+import { ClientSession } from './meta/client-session.ts'
+import { present } from './call/required-fields.ts'
 import { bucketOf } from './entries.ts'
-import { Leases } from './leases.ts'
-import { type MetaCaller, routeCalls } from './meta-calls.ts'
-import { MetaClient, metaTimesDefault } from './meta-session.ts'
+import { Leases } from './write/leases.ts'
+import { type MetaCaller, routeCalls } from './meta/calls.ts'
+import { MetaClient, metaTimesDefault } from './meta/session.ts'
 import { Objects } from './objects.ts'
-import { checkAddress, checkBucket } from './operations.ts'
-import { Placements } from './placements.ts'
-import { PutTurns } from './put-turns.ts'
-import { Scope, sleep, within } from './scope.ts'
-import { Traces } from './trace.ts'
-import type { Buckets, Store } from './types.ts'
-import { stragglerMs, WritePace } from './write-pace.ts'
-import { testWrites } from './write-test.ts'
+import { checkAddress, checkBucket } from './call/validate.ts'
+import { Placements } from './write/placements.ts'
+import { PutTurns } from './write/put-limiter.ts'
+import { Scope, sleep, within } from './call/scope.ts'
+import { Traces } from './call/trace.ts'
+import type { Buckets, Store } from './api/types.ts'
+import { stragglerMs, WritePace } from './write/write-policy.ts'
+import { testWrites } from './admin/write-test.ts'
 
 const MiB = 1024 * 1024
 /**
@@ -42,7 +42,7 @@ const MiB = 1024 * 1024
  * with 48 MiB a 5 GiB put peaked at 318 MiB resident, with 24 MiB it stays below 200 at the same rate.
  */
 const uploadBytesMax = 24 * MiB
-/** Sixteen chunks: gets beyond the budget go on in small parts. One read alone takes less (download.ts). */
+/** Sixteen chunks: gets beyond the budget go on in small parts. One read alone takes less (sdk/read/download.ts). */
 const downloadBytesMax = 64 * MiB
 const releaseMs = 1_000
 

@@ -2,7 +2,7 @@
  * Decoded messages as the SDK's own words: checked, copied out, hex where users see hex.
  */
 
-import type { NodeImpact } from './upkeep-types.ts'
+import type { NodeImpact } from './api/maintenance-types.ts'
 import { toHex } from '../base/bytes.ts'
 import { formatChunkId } from '../model/ids.ts'
 import {
@@ -15,11 +15,11 @@ import {
   repairPresets,
   replicaStates,
   scrubStates,
-} from '../model/words.ts'
+} from '../model/states.ts'
 import { nameOf, safeCounter } from '../wire/checks.ts'
 import type { holdfast } from '../wire/messages.ts'
-import { pick, present } from './answers.ts'
-import { type Targets, targetsOf } from './placements.ts'
+import { pick, present } from './call/required-fields.ts'
+import { type Targets, targetsOf } from './write/placements.ts'
 import type {
   ClientCalls,
   ClusterStatus,
@@ -34,9 +34,9 @@ import type {
   ServiceStatus,
   StatusMeta,
   VersionStatus,
-} from './admin-types.ts'
-import { incidentOf } from './incidents.ts'
-import type { BucketEntry, ChunkEntry, ChunkExplained, ObjectEntry } from './types.ts'
+} from './api/admin-types.ts'
+import { incidentOf } from './admin/incidents.ts'
+import type { BucketEntry, ChunkEntry, ChunkExplained, ObjectEntry } from './api/types.ts'
 
 const metaRoles = ['leader', 'follower', 'learner', 'witness'] as const
 

@@ -1,6 +1,6 @@
 /**
- * Objects: put, get, stat, delete, copy, list and atomic commits. What changes objects ends in a commit (commits.ts); what reads
- * them opens one version, which stays as it is while its bytes come in (download.ts).
+ * Objects: put, get, stat, delete, copy, list and atomic commits. What changes objects ends in a commit (sdk/write/commits.ts); what reads
+ * them opens one version, which stays as it is while its bytes come in (sdk/read/download.ts).
  */
 
 import { Semaphore } from '../base/async/semaphore.ts'
@@ -8,7 +8,7 @@ import { fromUtf8 } from '../base/bytes.ts'
 import { spanOfRange } from '../core/object/range.ts'
 import { asStoreError, type ErrorCode, StoreError } from '../model/errors.ts'
 import type { holdfast } from '../wire/messages.ts'
-import { Commits } from './commits.ts'
+import { Commits } from './write/commits.ts'
 import {
   chunksOfPage,
   download,
@@ -17,13 +17,13 @@ import {
   openedBytes,
   type OpenedObject,
   type Reading,
-} from './download.ts'
-import { present } from './answers.ts'
+} from './read/download.ts'
+import { present } from './call/required-fields.ts'
 import { chunksOf, objectOf } from './entries.ts'
-import type { MetaRequestOf } from './meta-calls.ts'
-import { checkBucket, checkPlace, checkText } from './operations.ts'
-import { Recent } from './recent.ts'
-import { abortReason, limited } from './scope.ts'
+import type { MetaRequestOf } from './meta/calls.ts'
+import { checkBucket, checkPlace, checkText } from './call/validate.ts'
+import { Recent } from './meta/ttl-cache.ts'
+import { abortReason, limited } from './call/scope.ts'
 import type {
   Body,
   CallLimits,
@@ -39,9 +39,9 @@ import type {
   PutOptions,
   PutResult,
   StoredObject,
-} from './types.ts'
-import type { Call, OperationName, Subject, Traces } from './trace.ts'
-import type { UploadDeps } from './upload.ts'
+} from './api/types.ts'
+import type { Call, OperationName, Subject, Traces } from './call/trace.ts'
+import type { UploadDeps } from './write/upload.ts'
 
 export interface ObjectDeps {
   readonly traces: Traces
@@ -49,7 +49,7 @@ export interface ObjectDeps {
   readonly download: DownloadDeps
 }
 
-/** Opens on their way, beside commits (commits.ts): meta takes 1,024 calls of a client at once. */
+/** Opens on their way, beside commits (sdk/write/commits.ts): meta takes 1,024 calls of a client at once. */
 const opensMax = 384
 /** A thousand records off a busy disk; a node that is silent altogether is left much earlier. */
 const listMs = 15_000

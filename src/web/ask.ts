@@ -4,7 +4,7 @@
  */
 
 import { useEffect, useState } from 'preact/hooks'
-import type { Refusal } from '../faces/console/protocol.ts'
+import type { Refusal } from '../console/protocol.ts'
 
 const againMs = 3000
 

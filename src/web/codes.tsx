@@ -3,9 +3,9 @@
  */
 
 import type { VNode } from 'preact'
-import type { LiveState } from '../faces/console/protocol.ts'
+import type { LiveState } from '../console/protocol.ts'
 import { type HealthAdvice, healthCodes } from '../model/health-codes.ts'
-import { Sign, type Tone } from './words.tsx'
+import { Sign, type Tone } from './labels.tsx'
 
 type Codes = NonNullable<LiveState['status']>['codes']
 

@@ -12,7 +12,7 @@ import { type Live, useLive } from './live.ts'
 import { Objects } from './objects.tsx'
 import { Overview, verdictOf } from './overview.tsx'
 import { linkTo, type Route, useRoute } from './route.ts'
-import { Sign } from './words.tsx'
+import { Sign } from './labels.tsx'
 
 const views = [
   { name: 'Overview', at: '' },

@@ -6,11 +6,11 @@ import type { VNode } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import { checkRows, loadLines, verdictOf } from '../drills/report.ts'
 import type { DrillPhase, DrillReport, LoadSlice, TimelineName } from '../drills/types.ts'
-import type { DrillView } from '../faces/console/protocol.ts'
+import type { DrillView } from '../console/protocol.ts'
 import { ask, order, useAsked } from './ask.ts'
 import { Chart } from './chart.tsx'
 import { type Step, Timeline } from './incidents.tsx'
-import { Panel, Sign, showSpan, Table, type Tone, Trouble } from './words.tsx'
+import { Panel, Sign, showSpan, Table, type Tone, Trouble } from './labels.tsx'
 
 type Drill = NonNullable<DrillView['drill']>
 

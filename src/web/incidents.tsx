@@ -3,12 +3,12 @@
  */
 
 import type { VNode } from 'preact'
-import { plural, showBytes, showTime } from '../faces/cli/format.ts'
-import type { LiveState } from '../faces/console/protocol.ts'
+import { plural, showBytes, showTime } from '../cli/format.ts'
+import type { LiveState } from '../console/protocol.ts'
 import { useAsked } from './ask.ts'
 import { linkTo } from './route.ts'
-import { Panel, Pending, Sign, showAgo, showCount, showShare, showSpan, Table, type Tone } from './words.tsx'
-import type { Incident, IncidentsPage, ServiceCheck } from '../sdk/incident-types.ts'
+import { Panel, Pending, Sign, showAgo, showCount, showShare, showSpan, Table, type Tone } from './labels.tsx'
+import type { Incident, IncidentsPage, ServiceCheck } from '../sdk/api/incident-types.ts'
 
 export interface Step {
   readonly name: string

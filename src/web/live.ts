@@ -5,7 +5,7 @@
  */
 
 import { useEffect, useState } from 'preact/hooks'
-import type { History, HistoryPoint, LiveState } from '../faces/console/protocol.ts'
+import type { History, HistoryPoint, LiveState } from '../console/protocol.ts'
 
 const againMs = 2000
 /** The server speaks every second; when it has not for so long, it or the way to it is gone. */

@@ -5,9 +5,9 @@
  */
 
 import type { VNode } from 'preact'
-import { plural, showBytes } from '../faces/cli/format.ts'
-import type { LiveState } from '../faces/console/protocol.ts'
-import { Panel, Sign, showShare, showSpan, type Tone } from './words.tsx'
+import { plural, showBytes } from '../cli/format.ts'
+import type { LiveState } from '../console/protocol.ts'
+import { Panel, Sign, showShare, showSpan, type Tone } from './labels.tsx'
 
 type Status = NonNullable<LiveState['status']>
 type Node = Status['nodes'][number]

@@ -4,12 +4,12 @@
 
 import type { VNode } from 'preact'
 import { useState } from 'preact/hooks'
-import { plural, showBytes, showName, showTime } from '../faces/cli/format.ts'
-import type { BucketsPage, LiveState, ObjectPage, ObjectsPage } from '../faces/console/protocol.ts'
-import type { ChunkExplained, ListEntry } from '../sdk/types.ts'
+import { plural, showBytes, showName, showTime } from '../cli/format.ts'
+import type { BucketsPage, LiveState, ObjectPage, ObjectsPage } from '../console/protocol.ts'
+import type { ChunkExplained, ListEntry } from '../sdk/api/types.ts'
 import { useAsked } from './ask.ts'
 import { linkTo } from './route.ts'
-import { Panel, Pending, Sign, showCount, Table, type Tone, Trouble } from './words.tsx'
+import { Panel, Pending, Sign, showCount, Table, type Tone, Trouble } from './labels.tsx'
 
 function query(path: string, parameters: Readonly<Record<string, string>>): string {
   return `${path}?${new URLSearchParams(parameters)}`

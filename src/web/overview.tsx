@@ -3,15 +3,15 @@
  */
 
 import type { VNode } from 'preact'
-import { plural, showBytes } from '../faces/cli/format.ts'
-import type { HistoryPoint, LiveState } from '../faces/console/protocol.ts'
+import { plural, showBytes } from '../cli/format.ts'
+import type { HistoryPoint, LiveState } from '../console/protocol.ts'
 import { CodeList } from './codes.tsx'
 import { Chart, type Mark } from './chart.tsx'
 import { IncidentTable } from './incidents.tsx'
 import type { Live } from './live.ts'
 import { ClusterMap, MetaNodes } from './map.tsx'
 import { linkTo } from './route.ts'
-import { Panel, Sign, showCount, showSpan, type Tone } from './words.tsx'
+import { Panel, Sign, showCount, showSpan, type Tone } from './labels.tsx'
 
 type Status = NonNullable<LiveState['status']>
 

@@ -166,7 +166,7 @@ export const metaCalls = {
   statChunk: metaCall('data', 'StatChunk', v1.ChunkIdRequest, v1.StatChunkReply),
   unpinChunk: metaCall('data', 'UnpinChunk', v1.ChunkIdRequest, v1.Empty),
   reportReplica: metaCall('data', 'ReportReplica', v1.ReportReplicaRequest, v1.Empty),
-  // A put reads the disk generations from the status when it replaces lost copies (sdk/recopy.ts).
+  // A put reads the disk generations from the status when it replaces lost copies (sdk/write/recopy.ts).
   status: metaCall('data', 'Status', v1.Empty, v1.StatusReply),
   openSession: metaCall('data', 'OpenSession', v1.OpenSessionRequest, v1.OpenSessionReply),
   keepSession: metaCall('data', 'KeepSession', v1.SessionIdRequest, v1.Empty),

@@ -3,7 +3,7 @@
 import { expect } from 'chai'
 import { ChunkImage, ImageStore, noFiles } from '../../bench/lib/chunk-image.ts'
 import { foundState, StandInNode } from '../../bench/lib/one-leader.ts'
-import { createMachine } from '../../src/services/meta/machine.ts'
+import { createMachine } from '../../src/meta/state/machine.ts'
 
 describe('bench: the image of a state', () => {
   it('has its nodes and chunks for the next machine that opens it', async () => {

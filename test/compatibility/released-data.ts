@@ -1,7 +1,7 @@
 /** Data of every stored kind, written by the release, and the check that a client reads all of it back. */
 
 import { expect } from 'chai'
-import type { Store } from '../../src/sdk/types.ts'
+import type { Store } from '../../src/sdk/api/types.ts'
 import { content, sha256 } from '../support/content.ts'
 import { importFrom, type Release } from '../support/released.ts'
 

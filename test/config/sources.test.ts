@@ -11,8 +11,8 @@ import { loadConfig } from '../../src/config/load.ts'
 import { metaConfig, storageConfig } from '../../src/config/node-config.ts'
 import { metaOptions, storageOptions } from '../../src/config/options.ts'
 import type { ConfigValues } from '../../src/config/values.ts'
-import { readClusterFile } from '../../src/main/cluster-file.ts'
-import { upWarnings } from '../../src/main/up-plan.ts'
+import { readClusterFile } from '../../src/main/local/cluster-file.ts'
+import { upWarnings } from '../../src/main/local/up-plan.ts'
 
 const required = { id: 's1', listen: 'a', disk: '/d', meta: 'm' }
 

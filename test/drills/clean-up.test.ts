@@ -1,11 +1,11 @@
 /** What a drill leaves of itself in a cluster that is in use: nothing, whatever goes wrong or is interrupted while it cleans up. */
 
 import { expect } from 'chai'
-import { createNodeClock } from '../../src/drivers/clock-node.ts'
+import { createNodeClock } from '../../src/drivers/system/clock.ts'
 import { type DrillWorld, runDrill } from '../../src/drills/run.ts'
 import type { Scenario } from '../../src/drills/scenarios.ts'
 import { StoreError } from '../../src/model/errors.ts'
-import type { HandAction } from '../../src/ports/hands.ts'
+import type { HandAction } from '../../src/ports/fault-injector.ts'
 
 const node = (id: string) => {
   const disk = { number: 1, state: 'ok', reason: '', heard: true, reconciled: true, freeForNewBytes: 1 }

@@ -2,8 +2,8 @@
 
 import { expect } from 'chai'
 import { CpuWatch } from '../../src/drills/cpu-watch.ts'
-import type { Hands } from '../../src/ports/hands.ts'
-import { ManualClock } from '../support/manual-clock.ts'
+import type { Hands } from '../../src/ports/fault-injector.ts'
+import { ManualClock } from '../support/fakes/manual-clock.ts'
 import { turn } from '../support/turns.ts'
 
 describe('drills: processor time', () => {

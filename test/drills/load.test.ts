@@ -1,11 +1,11 @@
 /** The clients of a drill notice whatever a store does to what it acknowledged. */
 
 import { expect } from 'chai'
-import { createNodeClock } from '../../src/drivers/clock-node.ts'
+import { createNodeClock } from '../../src/drivers/system/clock.ts'
 import { Load } from '../../src/drills/load.ts'
 import type { LoadSlice } from '../../src/drills/types.ts'
 import { StoreError } from '../../src/model/errors.ts'
-import type { Store } from '../../src/sdk/types.ts'
+import type { Store } from '../../src/sdk/api/types.ts'
 import { until } from '../support/processes.ts'
 
 /** A store in memory that a test can damage. */

@@ -7,8 +7,8 @@ import { expect } from 'chai'
 import { renderHtml, renderMarkdown } from '../../src/drills/report.ts'
 import { renderSchedule } from '../../src/drills/schedule.ts'
 import type { DrillReport } from '../../src/drills/types.ts'
-import { ExitWith } from '../../src/faces/cli/context.ts'
-import { checkWritable, finish } from '../../src/main/drill-command.ts'
+import { ExitWith } from '../../src/cli/context.ts'
+import { checkWritable, finish } from '../../src/main/drill/command.ts'
 
 const slices = Array.from({ length: 200 }, (_, at) => at)
 const report: DrillReport = {

@@ -3,7 +3,7 @@
 import { expect } from 'chai'
 import { dangerOf, type Hit, otherFailure } from '../../src/drills/state.ts'
 import { scenarios } from '../../src/drills/scenarios.ts'
-import type { ClusterStatus, StatusNode } from '../../src/sdk/admin-types.ts'
+import type { ClusterStatus, StatusNode } from '../../src/sdk/api/admin-types.ts'
 
 function node(id: string, zone: string, change: Partial<StatusNode> = {}): StatusNode {
   const disk = { number: 1, state: 'ok', reason: '', heard: true, reconciled: true, freeForNewBytes: 1 }

@@ -5,8 +5,8 @@ import { cp, mkdtemp, readdir, readFile, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { expect } from 'chai'
-import { packageVersion } from '../../src/main/package-version.ts'
-import { typedCommand } from '../../src/main/typed-command.ts'
+import { packageVersion } from '../../src/main/process/package-version.ts'
+import { typedCommand } from '../../src/main/process/typed-command.ts'
 import { runCommand } from '../support/processes.ts'
 
 /** Every line that matches, as `path: line`, in the files that users read or that hold messages. */

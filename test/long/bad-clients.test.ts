@@ -7,13 +7,13 @@
 import { randomBytes } from 'node:crypto'
 import { connect as connectTcp, type Socket } from 'node:net'
 import { expect } from 'chai'
-import { headBytes, kinds, layHello, messageBytesMax, putHead } from '../../src/drivers/lane-frames.ts'
+import { headBytes, kinds, layHello, messageBytesMax, putHead } from '../../src/drivers/lane/frames.ts'
 import { connect } from '../../src/main/index.ts'
-import type { Store } from '../../src/sdk/types.ts'
+import type { Store } from '../../src/sdk/api/types.ts'
 import { TestCluster } from '../support/cluster.ts'
-import { DeafClient } from '../support/deaf-client.ts'
+import { DeafClient } from '../support/clients/non-reading-client.ts'
 import { residentMiB, until } from '../support/processes.ts'
-import { RawSession } from '../support/raw-session.ts'
+import { RawSession } from '../support/clients/raw-session.ts'
 
 /** Sessions that a cluster keeps at most. */
 const sessionsMax = 16_384

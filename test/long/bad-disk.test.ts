@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import { expect } from 'chai'
 import { connect } from '../../src/main/index.ts'
 import { isStoreError } from '../../src/model/errors.ts'
-import type { Store } from '../../src/sdk/types.ts'
+import type { Store } from '../../src/sdk/api/types.ts'
 import { TestCluster } from '../support/cluster.ts'
 import {
   cutTail,
@@ -18,7 +18,7 @@ import {
   rotLog,
   type SmallFilesystem,
   smallFilesystem,
-} from '../support/damage.ts'
+} from '../support/disk/damage.ts'
 import { until } from '../support/processes.ts'
 
 const MiB = 1024 * 1024

@@ -8,7 +8,7 @@ import { readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { expect } from 'chai'
 import type { DrillReport } from '../../src/drills/types.ts'
-import type { ClusterStatus } from '../../src/sdk/admin-types.ts'
+import type { ClusterStatus } from '../../src/sdk/api/admin-types.ts'
 import { ComposeProject, findCompose } from '../support/compose-project.ts'
 import { runCli, runCommand, shell, spawnCli, until } from '../support/processes.ts'
 

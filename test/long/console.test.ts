@@ -5,7 +5,7 @@ import { createServer, type Server } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect } from 'chai'
-import type { ClusterFile } from '../../src/main/cluster-file.ts'
+import type { ClusterFile } from '../../src/main/local/cluster-file.ts'
 import { type BrowserPage, findBrowser, type Opened, openBrowser } from '../support/browser.ts'
 import { freePort, type Running, runCli, spawnCli, until } from '../support/processes.ts'
 

@@ -5,8 +5,8 @@
  */
 
 import { expect } from 'chai'
-import { crashEverywhere } from '../support/crash-driver.ts'
-import { procedures } from '../support/crash-procedures.ts'
+import { crashEverywhere } from '../support/disk/crash-driver.ts'
+import { procedures } from '../support/disk/crash-procedures.ts'
 
 const depth = {
   seed: 1,

@@ -1,7 +1,7 @@
 /** The crash points of disk-crash-points.test.ts with many more of their states, and with other orders of what overlaps. */
 
-import { crashEverywhere } from '../support/crash-driver.ts'
-import { procedures } from '../support/crash-procedures.ts'
+import { crashEverywhere } from '../support/disk/crash-driver.ts'
+import { procedures } from '../support/disk/crash-procedures.ts'
 
 const seeds = 2
 

@@ -1,7 +1,7 @@
-/** System calls of the engine that fail, every single one: see support/disk-fault-run.ts. */
+/** System calls of the engine that fail, every single one: see test/support/disk/fault-run.ts. */
 
-import { failEach, systemFaults } from '../support/disk-fault-run.ts'
-import { mayTrace } from '../support/strace.ts'
+import { failEach, systemFaults } from '../support/disk/fault-run.ts'
+import { mayTrace } from '../support/disk/strace.ts'
 
 if (mayTrace()) {
   describe('real disk: every system call fails once', () => {

@@ -5,14 +5,14 @@
 
 import { readFile } from 'node:fs/promises'
 import { expect } from 'chai'
-import { extentPathOf } from '../../src/drivers/extents-node.ts'
-import { runInspect } from '../../src/main/storage-tools.ts'
+import { extentPathOf } from '../../src/drivers/fs/extents.ts'
+import { runInspect } from '../../src/main/commands/storage-tools.ts'
 import { isStoreError } from '../../src/model/errors.ts'
-import type { DiskEngine } from '../../src/services/storage/types.ts'
-import { type ThinFilesystem, thinFilesystem } from '../support/damage.ts'
-import { content, get, put } from '../support/disk-world.ts'
+import type { DiskEngine } from '../../src/storage/types.ts'
+import { type ThinFilesystem, thinFilesystem } from '../support/disk/damage.ts'
+import { content, get, put } from '../support/disk/world.ts'
 import { until } from '../support/processes.ts'
-import { openRealDisk } from '../support/real-engine.ts'
+import { openRealDisk } from '../support/disk/real-engine.ts'
 import { codeOf } from '../support/outcomes.ts'
 
 const MiB = 1 << 20

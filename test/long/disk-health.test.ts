@@ -7,13 +7,13 @@ import { mkdir, open, readdir, readFile, rename, rm, writeFile } from 'node:fs/p
 import { join } from 'node:path'
 import { expect } from 'chai'
 import { connect } from '../../src/main/index.ts'
-import type { ClusterStatus, StatusDisk } from '../../src/sdk/admin-types.ts'
-import type { Store } from '../../src/sdk/types.ts'
+import type { ClusterStatus, StatusDisk } from '../../src/sdk/api/admin-types.ts'
+import type { Store } from '../../src/sdk/api/types.ts'
 import { TestCluster } from '../support/cluster.ts'
-import { content } from '../support/disk-world.ts'
+import { content } from '../support/disk/world.ts'
 import { expectWhole } from '../support/fsck.ts'
 import { cliPath, freePort, until } from '../support/processes.ts'
-import { mayTrace, stallCalls } from '../support/strace.ts'
+import { mayTrace, stallCalls } from '../support/disk/strace.ts'
 
 const objectBytes = 300_000
 const limits = ['--disk-suspect-after', '1s', '--disk-fail-after', '8s']

@@ -1,6 +1,6 @@
 /** The same as test/real/disk-kill.test.ts, for longer and with other choices. */
 
-import { killRun } from '../support/disk-kill-run.ts'
+import { killRun } from '../support/disk/kill-run.ts'
 
 describe('real disk: kill -9 under load, for long', () => {
   for (const run of [0, 1]) {

@@ -2,11 +2,11 @@
 
 import { expect } from 'chai'
 import { connect } from '../../src/main/index.ts'
-import type { Store } from '../../src/sdk/types.ts'
+import type { Store } from '../../src/sdk/api/types.ts'
 import { TestCluster } from '../support/cluster.ts'
 import { expectWhole } from '../support/fsck.ts'
 import { until } from '../support/processes.ts'
-import { PutGetStream, verifyAll } from '../support/stream.ts'
+import { PutGetStream, verifyAll } from '../support/clients/stream.ts'
 
 describe('real processes: a node leaves', () => {
   let cluster: TestCluster

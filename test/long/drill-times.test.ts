@@ -5,16 +5,16 @@
  */
 
 import { expect } from 'chai'
-import { createNodeClock } from '../../src/drivers/clock-node.ts'
+import { createNodeClock } from '../../src/drivers/system/clock.ts'
 import { runDrill } from '../../src/drills/run.ts'
 import { troubleOf } from '../../src/drills/state.ts'
 import type { DrillReport, TimelineName } from '../../src/drills/types.ts'
-import { DrillCluster } from '../../src/main/drill-cluster.ts'
-import { findScenario } from '../../src/main/drill-runner.ts'
+import { DrillCluster } from '../../src/main/drill/cluster.ts'
+import { findScenario } from '../../src/main/drill/runner.ts'
 import { connect } from '../../src/main/index.ts'
-import type { ClusterStatus } from '../../src/sdk/admin-types.ts'
-import type { Store } from '../../src/sdk/types.ts'
-import { Onlooker, type Span } from '../support/onlooker.ts'
+import type { ClusterStatus } from '../../src/sdk/api/admin-types.ts'
+import type { Store } from '../../src/sdk/api/types.ts'
+import { Onlooker, type Span } from '../support/clients/observer.ts'
 import { runCli, until } from '../support/processes.ts'
 
 const metaFlags = ['--repair-wait-degraded', '500ms', '--repair-wait-at-risk', '500ms']

@@ -6,9 +6,9 @@
  */
 
 import { Prng } from '../../src/base/prng.ts'
-import { ownersAreKnown } from '../../src/drivers/connection-owner.ts'
-import { runHistory } from '../support/history-run.ts'
-import { clockTroubles, faketimeLibrary, type Trouble, troubles } from '../support/nemesis.ts'
+import { ownersAreKnown } from '../../src/drivers/net/connection-owner.ts'
+import { runHistory } from '../support/history/run.ts'
+import { clockTroubles, faketimeLibrary, type Trouble, troubles } from '../support/history/nemesis.ts'
 
 const seed = Number(process.env['HISTORY_SEED'] ?? 1)
 

@@ -11,7 +11,7 @@ import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { promisify } from 'node:util'
 import { expect } from 'chai'
-import { packageVersion } from '../../src/main/package-version.ts'
+import { packageVersion } from '../../src/main/process/package-version.ts'
 import { content, sha256, sha256File } from '../support/content.ts'
 import { freePort, until } from '../support/processes.ts'
 

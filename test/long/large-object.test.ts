@@ -4,12 +4,12 @@ import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect } from 'chai'
-import { createFiles } from '../../src/drivers/files-node.ts'
-import { createLevelFactory } from '../../src/drivers/kv-level.ts'
+import { createFiles } from '../../src/drivers/fs/files.ts'
+import { createLevelFactory } from '../../src/drivers/leveldb/kv.ts'
 import { leaseSpan } from '../../src/model/ids.ts'
 import { limits } from '../../src/model/limits.ts'
 import { metaMethods as meta } from '../../src/wire/methods.ts'
-import { id, MetaKit } from '../services/meta/kit.ts'
+import { id, MetaKit } from '../meta/kit.ts'
 
 const MiB = 1 << 20
 const TiB = 2 ** 40

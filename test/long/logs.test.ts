@@ -5,10 +5,10 @@
 
 import { expect } from 'chai'
 import { connect } from '../../src/main/index.ts'
-import { writeConcerns } from '../../src/model/words.ts'
+import { writeConcerns } from '../../src/model/states.ts'
 import { TestCluster, type TestNode } from '../support/cluster.ts'
 import { content } from '../support/content.ts'
-import { flipByte } from '../support/damage.ts'
+import { flipByte } from '../support/disk/damage.ts'
 import { codeOf } from '../support/outcomes.ts'
 
 interface Line {

@@ -6,9 +6,9 @@
 import { rm } from 'node:fs/promises'
 import { expect } from 'chai'
 import { connect } from '../../src/main/index.ts'
-import type { Store } from '../../src/sdk/types.ts'
+import type { Store } from '../../src/sdk/api/types.ts'
 import { TestCluster } from '../support/cluster.ts'
-import { MetaLoad } from '../support/meta-load.ts'
+import { MetaLoad } from '../support/clients/meta-load.ts'
 import { until } from '../support/processes.ts'
 
 interface MemberLine {

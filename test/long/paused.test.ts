@@ -5,7 +5,7 @@
 
 import { expect } from 'chai'
 import { connect } from '../../src/main/index.ts'
-import type { Store } from '../../src/sdk/types.ts'
+import type { Store } from '../../src/sdk/api/types.ts'
 import { TestCluster } from '../support/cluster.ts'
 import { content, sha256 } from '../support/content.ts'
 

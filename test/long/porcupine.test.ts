@@ -11,7 +11,7 @@ import { Prng } from '../../src/base/prng.ts'
 import { bruteForce } from '../../src/sim/check/brute-force.ts'
 import type { Operation } from '../../src/sim/check/register.ts'
 import { checkRegister } from '../../src/sim/check/wgl.ts'
-import { legalHistory, mutate } from '../support/histories.ts'
+import { legalHistory, mutate } from '../support/history/histories.ts'
 import { runCommand } from '../support/processes.ts'
 
 const directory = await mkdtemp(join(tmpdir(), 'holdfast-porcupine-'))

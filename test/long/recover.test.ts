@@ -5,14 +5,14 @@
 
 import { rm } from 'node:fs/promises'
 import { expect } from 'chai'
-import { createGrpcClient } from '../../src/drivers/grpc-client.ts'
+import { createGrpcClient } from '../../src/drivers/grpc/client.ts'
 import { connect } from '../../src/main/index.ts'
 import { leaseSpan } from '../../src/model/ids.ts'
 import { metaMethods } from '../../src/wire/methods.ts'
 import { TestCluster } from '../support/cluster.ts'
 import { content, sha256 } from '../support/content.ts'
 import { runCli, until } from '../support/processes.ts'
-import { silentLog } from '../support/sinks.ts'
+import { silentLog } from '../support/fakes/sinks.ts'
 
 /** Asks one meta node for leases, many times a millisecond, until it has granted `count`. */
 async function granted(address: string, count: number): Promise<number[]> {

@@ -6,12 +6,12 @@
 import { rm } from 'node:fs/promises'
 import { expect } from 'chai'
 import { connect } from '../../src/main/index.ts'
-import type { Store } from '../../src/sdk/types.ts'
+import type { Store } from '../../src/sdk/api/types.ts'
 import { TestCluster } from '../support/cluster.ts'
 import { content, sha256 } from '../support/content.ts'
 import { expectWhole } from '../support/fsck.ts'
 import { until } from '../support/processes.ts'
-import { PutGetStream, verifyAll } from '../support/stream.ts'
+import { PutGetStream, verifyAll } from '../support/clients/stream.ts'
 
 const mib = 1 << 20
 const objects = 24

@@ -11,10 +11,10 @@ import { expect } from 'chai'
 import { cp, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { blockSumsOf, firstBadBlock, type Sum } from '../../src/core/chunk/sums.ts'
-import { checkLevel } from '../../src/drivers/level-check.ts'
+import { checkLevel } from '../../src/drivers/leveldb/check.ts'
 import { limits } from '../../src/model/limits.ts'
-import { content, testHasher } from '../support/disk-world.ts'
-import { realDeps } from '../support/real-engine.ts'
+import { content, testHasher } from '../support/disk/world.ts'
+import { realDeps } from '../support/disk/real-engine.ts'
 import {
   flip,
   flipAndLive,
@@ -26,8 +26,8 @@ import {
   rotPlace,
   type Spot,
   spotsOf,
-} from '../support/rot.ts'
-import { flipInMemory, imageOf } from '../support/rot-image.ts'
+} from '../support/metadata/corruption.ts'
+import { flipInMemory, imageOf } from '../support/metadata/corrupt-image.ts'
 
 const payloadStride = 97
 const tableStride = 61

@@ -5,11 +5,11 @@
 
 import { expect } from 'chai'
 import { connect } from '../../src/main/index.ts'
-import type { ScrubDetails } from '../../src/sdk/admin-types.ts'
-import type { Store } from '../../src/sdk/types.ts'
+import type { ScrubDetails } from '../../src/sdk/api/admin-types.ts'
+import type { Store } from '../../src/sdk/api/types.ts'
 import { TestCluster } from '../support/cluster.ts'
 import { content, sha256 } from '../support/content.ts'
-import { flipByte } from '../support/damage.ts'
+import { flipByte } from '../support/disk/damage.ts'
 import { until } from '../support/processes.ts'
 
 describe('real processes: the scrub', () => {

@@ -7,10 +7,10 @@ import { mkdir, readdir, rename, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { expect } from 'chai'
 import { connect } from '../../src/main/index.ts'
-import type { StatusNode } from '../../src/sdk/admin-types.ts'
-import type { Store } from '../../src/sdk/types.ts'
+import type { StatusNode } from '../../src/sdk/api/admin-types.ts'
+import type { Store } from '../../src/sdk/api/types.ts'
 import { TestCluster } from '../support/cluster.ts'
-import { content } from '../support/disk-world.ts'
+import { content } from '../support/disk/world.ts'
 import { until } from '../support/processes.ts'
 
 describe('real processes: a disk that is not mounted', () => {

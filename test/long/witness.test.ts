@@ -7,9 +7,9 @@ import { readdir, rm } from 'node:fs/promises'
 import { expect } from 'chai'
 import { connect } from '../../src/main/index.ts'
 import { isStoreError } from '../../src/model/errors.ts'
-import type { Store } from '../../src/sdk/types.ts'
+import type { Store } from '../../src/sdk/api/types.ts'
 import { TestCluster } from '../support/cluster.ts'
-import { MetaLoad } from '../support/meta-load.ts'
+import { MetaLoad } from '../support/clients/meta-load.ts'
 import { until } from '../support/processes.ts'
 
 describe('real processes: two meta nodes and a witness', () => {

@@ -6,7 +6,7 @@
 import { readdir, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { expect } from 'chai'
-import type { BackupSummary, DeletesStatus } from '../../src/sdk/admin-types.ts'
+import type { BackupSummary, DeletesStatus } from '../../src/sdk/api/admin-types.ts'
 import { connect } from '../../src/main/index.ts'
 import { TestCluster } from '../support/cluster.ts'
 import { content, sha256 } from '../support/content.ts'

@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect } from 'chai'
-import { writeClusterFile } from '../../src/main/cluster-file.ts'
+import { writeClusterFile } from '../../src/main/local/cluster-file.ts'
 import { shell, spawnCli } from '../support/processes.ts'
 
 describe('holdfast as a process', () => {

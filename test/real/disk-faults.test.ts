@@ -1,7 +1,7 @@
-/** The calls that acknowledgements wait for fail, one by one: see support/disk-fault-run.ts. test/long has every call. */
+/** The calls that acknowledgements wait for fail, one by one: see test/support/disk/fault-run.ts. test/long has every call. */
 
-import { failEach, systemFaults } from '../support/disk-fault-run.ts'
-import { mayTrace } from '../support/strace.ts'
+import { failEach, systemFaults } from '../support/disk/fault-run.ts'
+import { mayTrace } from '../support/disk/strace.ts'
 
 if (mayTrace()) {
   describe('real disk: system calls that fail, one by one', () => {

@@ -8,10 +8,10 @@ import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { expect } from 'chai'
 import { connect } from '../../src/main/index.ts'
-import type { Store } from '../../src/sdk/types.ts'
+import type { Store } from '../../src/sdk/api/types.ts'
 import { TestCluster } from '../support/cluster.ts'
 import { expectWhole } from '../support/fsck.ts'
-import { PutGetStream, type StreamReport, verifyAll } from '../support/stream.ts'
+import { PutGetStream, type StreamReport, verifyAll } from '../support/clients/stream.ts'
 import { freePort, spawnCli, until } from '../support/processes.ts'
 
 describe('real processes: kill -9', () => {

@@ -4,9 +4,9 @@
  * end with the same state. Real processes, real disks, TCP through proxies; the long version is in test/long.
  */
 
-import { ownersAreKnown } from '../../src/drivers/connection-owner.ts'
-import { runHistory } from '../support/history-run.ts'
-import { shortTroubles } from '../support/nemesis.ts'
+import { ownersAreKnown } from '../../src/drivers/net/connection-owner.ts'
+import { runHistory } from '../support/history/run.ts'
+import { shortTroubles } from '../support/history/nemesis.ts'
 
 if (!ownersAreKnown) {
   process.stdout.write(

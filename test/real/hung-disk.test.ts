@@ -3,7 +3,7 @@
 import { mkdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import { expect } from 'chai'
-import { clusterId, World } from '../services/storage/storage-kit.ts'
+import { clusterId, World } from '../storage/kit.ts'
 import { freePort, runCommand, spawnCli, until } from '../support/processes.ts'
 
 describe('real process: a storage node with a disk that hangs while it is opened', () => {

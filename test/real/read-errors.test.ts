@@ -4,11 +4,11 @@ import { readdir, readFile, rename } from 'node:fs/promises'
 import { basename, join } from 'node:path'
 import { expect } from 'chai'
 import { connect } from '../../src/main/index.ts'
-import type { Store } from '../../src/sdk/types.ts'
+import type { Store } from '../../src/sdk/api/types.ts'
 import { TestCluster } from '../support/cluster.ts'
 import { content, sha256 } from '../support/content.ts'
 import { until } from '../support/processes.ts'
-import { failCalls, mayTrace } from '../support/strace.ts'
+import { failCalls, mayTrace } from '../support/disk/strace.ts'
 
 describe('real processes: the only copy of an object', () => {
   const bytes = content(31, 1_500_000)

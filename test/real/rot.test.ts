@@ -6,8 +6,16 @@
 import { expect } from 'chai'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import { seeded } from '../support/disk-world.ts'
-import { flipAndLive, makeStore, rotAll, rotPlace, type Spot, type SpotKind, spotsOf } from '../support/rot.ts'
+import { seeded } from '../support/disk/world.ts'
+import {
+  flipAndLive,
+  makeStore,
+  rotAll,
+  rotPlace,
+  type Spot,
+  type SpotKind,
+  spotsOf,
+} from '../support/metadata/corruption.ts'
 
 const seed = Number(process.env['ROT_SEED'] ?? '1')
 /** Bytes of each kind: those that are read in different ways most. */

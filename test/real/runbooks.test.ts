@@ -2,7 +2,7 @@
 
 import { expect } from 'chai'
 import { connect } from '../../src/main/index.ts'
-import type { Store } from '../../src/sdk/types.ts'
+import type { Store } from '../../src/sdk/api/types.ts'
 import { TestCluster } from '../support/cluster.ts'
 import { runInside } from '../support/commands.ts'
 import { until } from '../support/processes.ts'

@@ -4,7 +4,7 @@ import { resolve } from 'node:path'
 import { expect } from 'chai'
 import { TestCluster } from '../support/cluster.ts'
 import { type Ended, spawnCli, until } from '../support/processes.ts'
-import { type CollectedSpan, TraceCollector } from '../support/trace-collector.ts'
+import { type CollectedSpan, TraceCollector } from '../support/fakes/trace-collector.ts'
 
 const chunkPut = 'holdfast.v1.Storage/PutChunk'
 const chunkGet = 'holdfast.v1.Storage/GetChunk'
@@ -31,7 +31,7 @@ describe('traces of real processes', () => {
   }
 
   it('show one put and one get of a program from itself to the disks', async () => {
-    const program = resolve('dist/test/support/traced-program.js')
+    const program = resolve('dist/test/support/clients/traced-program.js')
     const ended = await spawnCli([cluster.meta.join(',')], { cli: program, env: collector.env }).ended
     expect(ended.code, ended.stderr).to.equal(0)
     const wanted = [

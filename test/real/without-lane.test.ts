@@ -15,7 +15,10 @@ describe('real processes: without the lane', () => {
   after(() => cluster?.stop())
 
   it('large puts and gets of one program go on at once, and it ends when it has closed', async () => {
-    const program = spawnCli([cluster.meta.join(',')], { cli: resolve('dist/test/support/both-ways-program.js'), env })
+    const program = spawnCli([cluster.meta.join(',')], {
+      cli: resolve('dist/test/support/clients/both-ways-program.js'),
+      env,
+    })
     try {
       await until('the program ends', () => program.child.exitCode !== null, 60_000)
     } finally {

@@ -3,7 +3,7 @@
 import { expect } from 'chai'
 import { connect } from '../../src/main/index.ts'
 import { isStoreError, type StoreError } from '../../src/model/errors.ts'
-import type { PutOptions, PutResult, Store } from '../../src/sdk/types.ts'
+import type { PutOptions, PutResult, Store } from '../../src/sdk/api/types.ts'
 import { TestCluster } from '../support/cluster.ts'
 import { content } from '../support/content.ts'
 

@@ -6,10 +6,10 @@ import { expect } from 'chai'
 import { isStoreError, StoreError } from '../../src/model/errors.ts'
 import { limits } from '../../src/model/limits.ts'
 import { createClient } from '../../src/sdk/client.ts'
-import type { Body, Store } from '../../src/sdk/types.ts'
+import type { Body, Store } from '../../src/sdk/api/types.ts'
 import type { holdfast } from '../../src/wire/messages.ts'
 import { metaMethods } from '../../src/wire/methods.ts'
-import { createFakeCluster, type FakeCluster, FakeMeta } from './fake-cluster.ts'
+import { createFakeCluster, type FakeCluster, FakeMeta } from './fakes/cluster.ts'
 import { turn, turns } from '../support/turns.ts'
 import { codeOf } from '../support/outcomes.ts'
 
@@ -322,7 +322,7 @@ describe('store over a fake cluster', () => {
   describe('meta', () => {
     it('follows NOT_LEADER to the leader it names', async () => {
       cluster.net.listeners.set('follower:7400', (_path, control) => {
-        const other = new (cluster.meta.constructor as typeof import('./fake-cluster.ts').FakeMeta)(
+        const other = new (cluster.meta.constructor as typeof import('./fakes/cluster.ts').FakeMeta)(
           'follower:7400',
           [],
           codec,

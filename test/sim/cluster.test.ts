@@ -3,9 +3,9 @@
 import { readFileSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { expect } from 'chai'
-import { simulate, SimFailure } from '../../src/sim/cluster.ts'
-import type { FaultKind } from '../../src/sim/nemesis.ts'
-import type { SwarmOverrides } from '../../src/sim/swarm.ts'
+import { simulate, SimFailure } from '../../src/sim/cluster/cluster.ts'
+import type { FaultKind } from '../../src/sim/cluster/nemesis.ts'
+import type { SwarmOverrides } from '../../src/sim/cluster/swarm.ts'
 import { slowTurns, turns } from '../../tools/turns.ts'
 
 /** One run that once failed; a change of what a seed draws takes the reason away, not the run. */

@@ -1,7 +1,7 @@
 /** The history check finds what must not happen: each contradiction is made here once, beside a history that is fine. */
 
 import { expect } from 'chai'
-import { checkHistory, History, type ReadRecord, type WriteRecord } from '../../src/sim/history.ts'
+import { checkHistory, History, type ReadRecord, type WriteRecord } from '../../src/sim/check/history.ts'
 
 function put(
   etag: string,

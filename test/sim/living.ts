@@ -1,6 +1,6 @@
 /** A simulated world that a test lets run by hand. */
 
-import { SimProcess, type World } from '../../src/sim/clock.ts'
+import { SimProcess, type World } from '../../src/sim/world/clock.ts'
 
 export function ignore(): void {}
 

@@ -1,10 +1,10 @@
 /** The simulated world keeps what the ports promise and takes away what they do not. */
 
 import { expect } from 'chai'
-import { simClock, type SimProcess, World } from '../../src/sim/clock.ts'
-import { SimNet } from '../../src/sim/net.ts'
-import { bytesOf, keyOf, type Tree, treeDelete, treeGet, treePut, treeScan } from '../../src/sim/ordered-map.ts'
-import { Seeded } from '../../src/sim/seed.ts'
+import { simClock, type SimProcess, World } from '../../src/sim/world/clock.ts'
+import { SimNet } from '../../src/sim/world/net.ts'
+import { bytesOf, keyOf, type Tree, treeDelete, treeGet, treePut, treeScan } from '../../src/sim/world/ordered-map.ts'
+import { Seeded } from '../../src/sim/world/seed.ts'
 import { metaMethods } from '../../src/wire/methods.ts'
 import { turns } from '../../tools/turns.ts'
 import { ignore, living, until } from './living.ts'

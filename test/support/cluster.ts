@@ -7,10 +7,10 @@
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import type { ClusterStatus } from '../../src/sdk/admin-types.ts'
-import { isAttached } from '../../src/sdk/attached.ts'
+import type { ClusterStatus } from '../../src/sdk/api/admin-types.ts'
+import { isAttached } from '../../src/sdk/admin/attached.ts'
 import { runInside } from './commands.ts'
-import { Links } from './links.ts'
+import { Links } from './history/links.ts'
 import { cliPath, type Ended, freePort, type Running, runCli, spawnCli, until } from './processes.ts'
 
 /** One node of the cluster, running or not. */

@@ -1,8 +1,8 @@
 /** The command line in this process, over whatever store a test has. */
 
 import type { Command } from 'commander'
-import { runCli } from '../../src/faces/cli/cli.ts'
-import type { Surroundings } from '../../src/faces/cli/context.ts'
+import { runCli } from '../../src/cli/cli.ts'
+import type { Surroundings } from '../../src/cli/context.ts'
 import type { Env } from '../../src/ports/env.ts'
 import { createClient } from '../../src/sdk/client.ts'
 

@@ -3,7 +3,7 @@
  * behaves as a process (its streams, signals and exit) is for `runCli` of processes.ts.
  */
 
-import { addBackupCommands } from '../../src/main/backup-commands.ts'
+import { addBackupCommands } from '../../src/main/commands/backup-commands.ts'
 import { connect } from '../../src/main/index.ts'
 import { runHoldfast } from './command-line.ts'
 import type { Ended } from './processes.ts'

@@ -1,7 +1,7 @@
 /** The end of a test of a failure: `fsck --deep` reads every copy from its disk, and finds nothing wrong. */
 
 import { expect } from 'chai'
-import type { Fsck } from '../../src/sdk/upkeep-types.ts'
+import type { Fsck } from '../../src/sdk/api/maintenance-types.ts'
 import type { TestCluster } from './cluster.ts'
 import { until } from './processes.ts'
 

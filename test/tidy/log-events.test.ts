@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { expect } from 'chai'
 
 /** Those of the command line are for the person in front of it; the simulator and the web page have no log. */
-const without = /^(?:faces|sim|web|wire[/]gen)[/]/
+const without = /^(?:cli|console|sim|web|wire[/]gen)[/]/
 
 function eventsOf(source: string): string[] {
   const calls = source.matchAll(/\b[lL]og\.(warn|error)\(\s*('(?:[^'\\]|\\.)*')?|#say\(\s*'(warn)',\s*('[^']*')/g)

@@ -42,8 +42,8 @@ describe('tidy: source scanner', () => {
 
 describe('tidy: layer table', () => {
   it('refuses a service that imports a driver, also only its type', () => {
-    const text = "import type { x } from '../../drivers/kv-level.ts'"
-    expect(layerFindings('src/services/meta/a.ts', text)[0]).to.contain('src/drivers/kv-level.ts')
+    const text = "import type { x } from '../../drivers/leveldb/kv.ts'"
+    expect(layerFindings('src/meta/rpc/a.ts', text)[0]).to.contain('src/drivers/leveldb/kv.ts')
   })
 
   it('refuses a core that imports a port, a package or async ground', () => {
@@ -53,8 +53,8 @@ describe('tidy: layer table', () => {
   })
 
   it('lets services see the types of the configuration and nothing else of it', () => {
-    expect(layerFindings('src/services/meta/a.ts', "import type { x } from '../../config/types.ts'")).to.have.length(0)
-    expect(layerFindings('src/services/meta/a.ts', "import { x } from '../../config/load.ts'")).to.have.length(1)
+    expect(layerFindings('src/meta/rpc/a.ts', "import type { x } from '../../config/types.ts'")).to.have.length(0)
+    expect(layerFindings('src/meta/rpc/a.ts', "import { x } from '../../config/load.ts'")).to.have.length(1)
   })
 
   it('refuses a folder that has no row', () => {
@@ -65,7 +65,7 @@ describe('tidy: layer table', () => {
 describe('tidy: banned words', () => {
   it('refuses clocks, timers and randomness of the machine below the drivers', () => {
     for (const text of ['Date.now()', 'setTimeout(f, 1)', 'Math.random()', 'process.exit()', 'console.log(1)']) {
-      expect(bannedFindings('src/services/meta/a.ts', text), text).to.have.length(1)
+      expect(bannedFindings('src/meta/rpc/a.ts', text), text).to.have.length(1)
     }
     expect(bannedFindings('src/drivers/a.ts', 'Date.now()')).to.have.length(0)
   })

@@ -5,7 +5,7 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect } from 'chai'
-import { protoRoot } from '../../src/drivers/grpc-reflection.ts'
+import { protoRoot } from '../../src/drivers/grpc/reflection.ts'
 
 const named =
   /^(?:(service|message|enum|rpc) (\w+)|(?:repeated |optional )?(?:map<[^>]*>|[\w.]+) (\w+) = \d+|(\w+) = -?\d+)/

@@ -9,7 +9,7 @@
 import { codeOnly, type Finding, lineAt, type SourceFile } from './source.ts'
 
 /** Folders whose code sees the world only through ports. */
-const pureFolders = ['base', 'model', 'core', 'ports', 'services', 'sdk', 'sim', 'drills'] as const
+const pureFolders = ['base', 'model', 'core', 'ports', 'telemetry', 'meta', 'storage', 'sdk', 'sim', 'drills'] as const
 
 /** Globals that are not allowed there, with what to use instead. */
 const bannedGlobals: Readonly<Record<string, string>> = {

@@ -28,7 +28,9 @@ export const layers: Readonly<Record<string, Layer>> = {
   core: { folders: ['base', 'model'], packages: [], except: ['base/async/'] },
   wire: { folders: ['base', 'model', 'ports'], packages: ['protobufjs'] },
   config: { folders: ['base', 'model'], packages: ['node:*', 'yaml'] },
-  services: { folders: [...ground, 'config/types.ts'], packages: [] },
+  telemetry: { folders: ground, packages: [] },
+  meta: { folders: [...ground, 'config/types.ts', 'telemetry'], packages: [] },
+  storage: { folders: [...ground, 'config/types.ts', 'telemetry'], packages: [] },
   sdk: { folders: [...ground, 'config/types.ts'], packages: [] },
   drivers: {
     folders: ['base', 'model', 'ports', 'wire', 'config/types.ts'],
@@ -45,9 +47,10 @@ export const layers: Readonly<Record<string, Layer>> = {
       'protobufjs',
     ],
   },
-  sim: { folders: [...ground, 'config/types.ts', 'services', 'sdk'], packages: [] },
+  sim: { folders: [...ground, 'config/types.ts', 'meta', 'storage', 'sdk'], packages: [] },
   drills: { folders: ['base', 'model', 'ports', 'core', 'sdk'], packages: [] },
-  faces: {
+  console: { folders: ['base', 'model', 'ports', 'sdk', 'drills', 'cli'], packages: ['node:*'] },
+  cli: {
     folders: ['base', 'model', 'ports', 'config', 'sdk', 'drills'],
     packages: ['node:*', 'commander', 'string-width'],
   },
@@ -55,22 +58,22 @@ export const layers: Readonly<Record<string, Layer>> = {
   web: {
     folders: [
       'model/health-codes.ts',
-      'faces/console/protocol.ts',
-      'faces/cli/format.ts',
-      'sdk/types.ts',
-      'sdk/incident-types.ts',
+      'console/protocol.ts',
+      'cli/format.ts',
+      'sdk/api/types.ts',
+      'sdk/api/incident-types.ts',
       'drills/types.ts',
       'drills/report.ts',
     ],
     packages: ['preact', 'uplot'],
   },
   main: {
-    folders: [...ground, 'config', 'services', 'sdk', 'drivers', 'drills', 'faces'],
+    folders: [...ground, 'config', 'telemetry', 'meta', 'storage', 'sdk', 'drivers', 'drills', 'cli', 'console'],
     packages: ['node:*', 'commander'],
   },
 }
 
-/** `src/core/raft/log.ts` -> `core`; undefined for a file that is not in a folder of `src`. */
+/** `src/core/raft/log/log.ts` -> `core`; undefined for a file that is not in a folder of `src`. */
 function layerOf(path: string): string | undefined {
   const match = /^src\/([^/]+)\//.exec(path)
   return match?.[1]

@@ -7,7 +7,7 @@
  * Invariant: who has stopped listening is forgotten, however long the signal lives.
  */
 
-import { PassingSet } from '../passing.ts'
+import { PassingSet } from '../churn-map.ts'
 
 const fanOut = new WeakMap<AbortSignal, PassingSet<() => void>>()
 

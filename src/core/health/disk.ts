@@ -16,7 +16,7 @@
  */
 
 import { Histogram, latencyBounds } from '../../base/histogram.ts'
-import type { DiskState } from '../../model/words.ts'
+import type { DiskState } from '../../model/states.ts'
 
 /** What an I/O was: of the extent log, or a read (`lookup`) or write (`index`) of the index, which syncs when it pleases. */
 export type IoKind = 'read' | 'write' | 'sync' | 'lookup' | 'index'

@@ -15,7 +15,7 @@
 
 import { IndexedHeap } from '../../base/heap.ts'
 import type { NodeId } from '../../model/ids.ts'
-import type { Health } from '../../model/words.ts'
+import type { Health } from '../../model/states.ts'
 
 export interface HealthTimes {
   readonly suspectMs: number

@@ -3,8 +3,8 @@
  * clients ask for, so the figures of one minute compare with those of another. Pure: time is an argument.
  */
 
-import type { ServiceLevel } from '../meta/records.ts'
-import type { CheckVerdict, ServiceFigure } from '../../model/words.ts'
+import type { ServiceLevel } from '../meta/schema/records.ts'
+import type { CheckVerdict, ServiceFigure } from '../../model/states.ts'
 import { sumOf, type TrafficMeter } from './traffic.ts'
 
 /** What may change: `responseTime` and `throughput` as shares of what was before, the others in the figure's own unit. */

@@ -9,14 +9,14 @@
 import { unreachable } from '../../base/assert.ts'
 import { SchemaError } from '../../base/schema.ts'
 import { type ErrorCode, isStoreError } from '../../model/errors.ts'
-import { createBucket, deleteBucket } from './buckets.ts'
-import { unpinChunk } from './chunks.ts'
+import { createBucket, deleteBucket } from './objects/buckets.ts'
+import { unpinChunk } from './replicas/chunks.ts'
 import { found, raiseVersion, recovered, reserveChunkIds, resumeDeletes } from './cluster.ts'
-import { type Command, decodeCommand, type Effect, type Reply, versionOf } from './commands.ts'
-import { commit, commitChunks } from './commit.ts'
-import { expireLease, forgetLease, grantLease, lapseLease, renewLease } from './leases.ts'
-import { beginRecount, recountUpload } from './losses.ts'
-import { abortUpload, dropPage, stagePage } from './manifests.ts'
+import { type Command, decodeCommand, type Effect, type Reply, versionOf } from './schema/commands.ts'
+import { commit, commitChunks } from './objects/commit.ts'
+import { expireLease, forgetLease, grantLease, lapseLease, renewLease } from './objects/leases.ts'
+import { beginRecount, recountUpload } from './objects/losses.ts'
+import { abortUpload, dropPage, stagePage } from './objects/manifests.ts'
 import {
   diskState,
   endMaintenance,
@@ -27,13 +27,13 @@ import {
   registerNode,
   remove,
   setMode,
-} from './nodes.ts'
-import { copiesRead, noteIncident, noteService, openIncident, trackIncidents } from './incidents.ts'
-import { setQuota } from './quotas.ts'
+} from './replicas/nodes.ts'
+import { copiesRead, noteIncident, noteService, openIncident, trackIncidents } from './replicas/incidents.ts'
+import { setQuota } from './objects/quotas.ts'
 import { demand, refuse } from './refuse.ts'
-import { pauseRepair, resumeRepair, setBalance, setRepair } from './repair.ts'
-import { decodeReply, encodeReply, isSessionCommand, type SessionCommand } from './replies.ts'
-import { changeReplicas, deleted, forgetReplicas, reclaim, trim } from './replicas.ts'
+import { pauseRepair, resumeRepair, setBalance, setRepair } from './replicas/repair.ts'
+import { decodeReply, encodeReply, isSessionCommand, type SessionCommand } from './schema/replies.ts'
+import { changeReplicas, deleted, forgetReplicas, reclaim, trim } from './replicas/replicas.ts'
 import { closeSession, expireSessions, findCall, keepSession, openSession, settleCall } from './sessions.ts'
 import { type StateView, Transaction } from './view.ts'
 

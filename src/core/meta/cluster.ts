@@ -7,11 +7,11 @@
  */
 
 import { type ChunkId, chunkIdsEnd, leaseSpan } from '../../model/ids.ts'
-import type { Command } from './commands.ts'
-import { keys } from './keys.ts'
-import { noteLoss } from './losses.ts'
-import { fenceDisk } from './nodes.ts'
-import { type ClusterRecord, clusterRecord } from './records.ts'
+import type { Command } from './schema/commands.ts'
+import { keys } from './schema/keys.ts'
+import { noteLoss } from './objects/losses.ts'
+import { fenceDisk } from './replicas/nodes.ts'
+import { type ClusterRecord, clusterRecord } from './schema/records.ts'
 import { demand } from './refuse.ts'
 import type { Transaction } from './view.ts'
 

@@ -10,9 +10,9 @@
  */
 
 import type { Schema } from '../../base/schema.ts'
-import type { Command, Reply } from './commands.ts'
-import { keys } from './keys.ts'
-import { type SessionRecord, sessionRecord } from './records.ts'
+import type { Command, Reply } from './schema/commands.ts'
+import { keys } from './schema/keys.ts'
+import { type SessionRecord, sessionRecord } from './schema/records.ts'
 import { demand, expectLost, refuse, totalLeft } from './refuse.ts'
 import type { Transaction } from './view.ts'
 

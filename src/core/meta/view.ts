@@ -14,9 +14,9 @@ import { crc32c } from '../../base/crc32c.ts'
 import { putU32 } from '../../base/bytes.ts'
 import { decode, encode, type Schema } from '../../base/schema.ts'
 import { StoreError } from '../../model/errors.ts'
-import type { Effect } from './commands.ts'
-import { keys } from './keys.ts'
-import { type AppliedRecord, appliedRecord, type ClusterRecord, clusterRecord } from './records.ts'
+import type { Effect } from './schema/commands.ts'
+import { keys } from './schema/keys.ts'
+import { type AppliedRecord, appliedRecord, type ClusterRecord, clusterRecord } from './schema/records.ts'
 
 /** The state below the overlay. */
 export interface StateReader {

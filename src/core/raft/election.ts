@@ -14,8 +14,8 @@
 import { termMax } from '../../model/fence.ts'
 import type { Message, VoteReply, VoteRequest } from './messages.ts'
 import { lead } from './leader.ts'
-import { isFull, isWitness } from './membership.ts'
-import { voteOutcome } from './quorum.ts'
+import { isFull, isWitness } from './membership/membership.ts'
+import { voteOutcome } from './membership/quorum.ts'
 import type { RaftState } from './state.ts'
 
 /** `pre`: ask first. `real`: raise the term and ask. `forced`: the leader asked us to take over. */

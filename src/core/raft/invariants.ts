@@ -4,8 +4,8 @@
  */
 
 import { assert } from '../../base/assert.ts'
-import type { RaftLog } from './log.ts'
-import type { Roster } from './membership.ts'
+import type { RaftLog } from './log/log.ts'
+import type { Roster } from './membership/membership.ts'
 import { decodeConfig, encodeConfig } from './messages.ts'
 
 /** `settled`: this node leads and has committed an entry of its term. */

@@ -10,14 +10,14 @@
 import { emptyBytes } from '../../base/bytes.ts'
 import type { NodeId } from '../../model/ids.ts'
 import type { AppendReply, HeartbeatReply, ReadIndexRequest } from './messages.ts'
-import { hasQuorum, quorumIndex } from './quorum.ts'
-import { noteTold, settleConfig, tickDepartures, tickRemoved } from './reconfigure.ts'
-import type { Progress } from './progress.ts'
-import { probeAgain, replicate } from './replicate.ts'
+import { hasQuorum, quorumIndex } from './membership/quorum.ts'
+import { noteTold, settleConfig, tickDepartures, tickRemoved } from './membership/reconfigure.ts'
+import type { Progress } from './replication/progress.ts'
+import { probeAgain, replicate } from './replication/replicate.ts'
 import type { RaftState } from './state.ts'
-import { handOver, tickDisk, tickTransfer } from './transfer.ts'
+import { handOver, tickDisk, tickTransfer } from './membership/transfer.ts'
 import { entryOverheadBytes, type ProposeResult } from './types.ts'
-import { considerSolo } from './witness.ts'
+import { considerSolo } from './membership/witness.ts'
 
 /** First act of a new leader. */
 export function lead(state: RaftState): void {

@@ -11,7 +11,7 @@
  */
 
 import type { NodeId } from '../../model/ids.ts'
-import { hasQuorum, type VoterGroups } from './quorum.ts'
+import { hasQuorum, type VoterGroups } from './membership/quorum.ts'
 
 /** Rounds of heartbeats whose time is remembered; an answer to an older one proves nothing recent. */
 const roundsMax = 64

@@ -27,7 +27,7 @@ import {
 import { concatBytes, copyBytes, fromHex, toHex } from '../../base/bytes.ts'
 import { termMax } from '../../model/fence.ts'
 import type { NodeId } from '../../model/ids.ts'
-import { decodeReceipt } from './receipts.ts'
+import { decodeReceipt } from './replication/receipts.ts'
 import { type ClusterConfig, type Entry, entryTypes, memberRoles } from './types.ts'
 
 interface Envelope {

@@ -12,14 +12,14 @@ import type { NodeId } from '../../model/ids.ts'
 import { campaign, leaderLost, hardStateSaved, tickElection } from './election.ts'
 import { acknowledge, askAgain, flushFollower, mayApply, readThroughLeader } from './follower.ts'
 import * as leading from './leader.ts'
-import type { RaftLog } from './log.ts'
+import type { RaftLog } from './log/log.ts'
 import type { Message, SnapshotOffer } from './messages.ts'
 import type { AppendTask, ApplyTask, Ready } from './ready.ts'
-import { change } from './reconfigure.ts'
-import { fetched, snapshotSent } from './replicate.ts'
+import { change } from './membership/reconfigure.ts'
+import { fetched, snapshotSent } from './replication/replicate.ts'
 import { RaftState } from './state.ts'
 import { step } from './step.ts'
-import { transferTo } from './transfer.ts'
+import { transferTo } from './membership/transfer.ts'
 import type {
   ChangeResult,
   ConfigAt,

@@ -8,7 +8,7 @@
  */
 
 import type { NodeId } from '../../model/ids.ts'
-import { hasQuorum, type VoterGroups } from './quorum.ts'
+import { hasQuorum, type VoterGroups } from './membership/quorum.ts'
 
 /** A follower's question: who asked, and under which of its contexts. */
 export interface RemoteRead {

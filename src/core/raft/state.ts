@@ -11,14 +11,14 @@ import { assert } from '../../base/assert.ts'
 import { Prng } from '../../base/prng.ts'
 import { termMax } from '../../model/fence.ts'
 import type { NodeId } from '../../model/ids.ts'
-import { RaftLog } from './log.ts'
+import { RaftLog } from './log/log.ts'
 import type { Message } from './messages.ts'
 import { checkThoroughly } from './invariants.ts'
 import { Lease } from './lease.ts'
-import { isFull, isWitness, Roster } from './membership.ts'
-import { Patience } from './patience.ts'
-import { Progress } from './progress.ts'
-import type { VoterGroups } from './quorum.ts'
+import { isFull, isWitness, Roster } from './membership/membership.ts'
+import { Patience } from './election-timeout.ts'
+import { Progress } from './replication/progress.ts'
+import type { VoterGroups } from './membership/quorum.ts'
 import { FollowerReads, Reads } from './reads.ts'
 import type { FetchTask } from './ready.ts'
 import {
@@ -96,7 +96,7 @@ export class RaftState {
   /** Leader: last entry on its own disk, and the ticks for which it took none while another member had more. */
   diskMark = 0
   diskWait = 0
-  /** Leader: commits with the witness alone (witness.ts). */
+  /** Leader: commits with the witness alone (core/raft/membership/witness.ts). */
   solo = false
   /** Leader: its newest entry that says so; 0 when there is none of its term. */
   soloIndex = 0

@@ -10,7 +10,7 @@
  * Waits below `noticedMs` are never too long. Pure: a sample is what one heartbeat says.
  */
 
-import type { RepairPreset } from '../../model/words.ts'
+import type { RepairPreset } from '../../model/states.ts'
 
 export interface ClientLoad {
   readonly puts: number

@@ -8,7 +8,7 @@
 
 import type { DiskNumber, ZoneId } from '../../model/ids.ts'
 import { majority } from '../../model/limits.ts'
-import type { RepairClass } from '../../model/words.ts'
+import type { RepairClass } from '../../model/states.ts'
 
 /** A copy that counts now. */
 export interface CountedCopy {

@@ -1,7 +1,7 @@
 /**
  * The repair queue: which chunk is copied next, under slots on both sides.
  *
- * Order (lot-order.ts): class, then attempts so far, then age, then id. Chunks that are alike are kept together (lot.ts) and
+ * Order (group-order.ts): class, then attempts so far, then age, then id. Chunks that are alike are kept together (group.ts) and
  * wait, park, wake and leave together, so that what a million of them cost does not grow with their number. An item whose wait is
  * not over is not in the order yet; one that cannot start is parked under a named reason and blocks nobody behind it. A full queue
  * gives up an item of a lower class for one of a higher class, or a parked one for one that is not, and remembers that it
@@ -15,9 +15,9 @@
 import { assert } from '../../base/assert.ts'
 import { PagedMap } from '../../base/paged-map.ts'
 import type { ChunkId } from '../../model/ids.ts'
-import { type ParkReason, parkReasons, type RepairClass, repairClasses, shortClasses } from '../../model/words.ts'
-import { Lot, type LotFacts, Lots, type LotState, type LotView } from './lot.ts'
-import { byRank, LotOrder } from './lot-order.ts'
+import { type ParkReason, parkReasons, type RepairClass, repairClasses, shortClasses } from '../../model/states.ts'
+import { Lot, type LotFacts, Lots, type LotState, type LotView } from './group.ts'
+import { byRank, LotOrder } from './group-order.ts'
 import { type CopyPlan, type RepairSlots, Slots, type SlotView } from './slots.ts'
 
 /** `kind` is equal for chunks whose `facts` say the same: `plan` is asked about one of them for all. */

@@ -5,7 +5,7 @@
 
 import { Prng } from '../../base/prng.ts'
 import type { RaftLimits } from '../../core/raft/types.ts'
-import { Seeded } from '../seed.ts'
+import { Seeded } from '../world/seed.ts'
 import { cutShapes, type Fault, type RaftPlan, type Target } from './plan.ts'
 
 /** Time that faults and clients have at most. */

@@ -5,9 +5,9 @@
  */
 
 import { Prng } from '../../base/prng.ts'
-import { Seeded } from '../seed.ts'
+import { Seeded } from '../world/seed.ts'
 import type { SimEvent } from './loop.ts'
-import type { SimNode } from './node.ts'
+import type { SimNode } from './node/node.ts'
 import type { RaftWorld } from './world.ts'
 
 /** Election timeouts within which the cluster is back. */

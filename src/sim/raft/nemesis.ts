@@ -7,11 +7,11 @@
 
 import { Prng } from '../../base/prng.ts'
 import type { NodeId } from '../../model/ids.ts'
-import { Seeded } from '../seed.ts'
-import { encodeCommand } from './command.ts'
+import { Seeded } from '../world/seed.ts'
+import { encodeCommand } from './node/command.ts'
 import type { Loop } from './loop.ts'
 import type { RaftNet } from './net.ts'
-import type { SimNode } from './node.ts'
+import type { SimNode } from './node/node.ts'
 import type { Operator } from './operator.ts'
 import type { Fault, RaftPlan, Target } from './plan.ts'
 

@@ -10,7 +10,7 @@
 import { Prng } from '../../base/prng.ts'
 import { decodeMessage, encodeMessage, type Message } from '../../core/raft/messages.ts'
 import type { NodeId } from '../../model/ids.ts'
-import { Seeded } from '../seed.ts'
+import { Seeded } from '../world/seed.ts'
 import type { Loop } from './loop.ts'
 import type { RaftPlan } from './plan.ts'
 

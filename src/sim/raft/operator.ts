@@ -6,11 +6,11 @@
  * `canRemove`), which is also what keeps the nemesis from making damage that nobody could survive.
  */
 
-import { voterGroups } from '../../core/raft/quorum.ts'
+import { voterGroups } from '../../core/raft/membership/quorum.ts'
 import type { ClusterConfig, MemberRole } from '../../core/raft/types.ts'
 import type { NodeId } from '../../model/ids.ts'
 import type { Loop } from './loop.ts'
-import type { SimNode } from './node.ts'
+import type { SimNode } from './node/node.ts'
 import type { RaftPlan } from './plan.ts'
 
 interface Started {

@@ -14,8 +14,8 @@
 import { encodeConfig, type Message } from '../../core/raft/messages.ts'
 import type { ClusterConfig, Entry } from '../../core/raft/types.ts'
 import type { NodeId } from '../../model/ids.ts'
-import { type Command, entryHash, mix } from './command.ts'
-import type { RaftDisk } from './disk.ts'
+import { type Command, entryHash, mix } from './node/command.ts'
+import type { RaftDisk } from './node/disk.ts'
 
 /** What the oracles see of a node. */
 export interface Watched {

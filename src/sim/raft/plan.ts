@@ -7,7 +7,7 @@
  */
 
 import { defaultRaftLimits, type RaftLimits } from '../../core/raft/types.ts'
-import type { DiskFault, DiskTimes } from './disk.ts'
+import type { DiskFault, DiskTimes } from './node/disk.ts'
 
 /** One node: by position, or by what it is at that moment. */
 export type Target = number | 'leader' | 'follower' | 'witness'

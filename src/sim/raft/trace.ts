@@ -2,7 +2,7 @@
 
 import type { Message } from '../../core/raft/messages.ts'
 import type { SimEvent } from './loop.ts'
-import type { SimNode } from './node.ts'
+import type { SimNode } from './node/node.ts'
 
 /** Virtual milliseconds, who, what. The same shape as the traces of the whole-cluster simulator. */
 export type TraceLine = (timeMs: number, host: string, text: string) => void

@@ -6,11 +6,11 @@
 
 import { Prng } from '../../base/prng.ts'
 import type { NodeId } from '../../model/ids.ts'
-import { Seeded } from '../seed.ts'
-import type { Transfer } from './installs.ts'
+import { Seeded } from '../world/seed.ts'
+import type { Transfer } from './node/installs.ts'
 import type { Loop } from './loop.ts'
 import type { RaftNet } from './net.ts'
-import type { SimNode } from './node.ts'
+import type { SimNode } from './node/node.ts'
 import type { RaftPlan } from './plan.ts'
 
 /** A paused receiver is waited for so many times. */

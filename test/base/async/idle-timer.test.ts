@@ -2,7 +2,7 @@
 
 import { expect } from 'chai'
 import { IdleTimer } from '../../../src/base/async/idle-timer.ts'
-import { ManualClock } from '../../support/manual-clock.ts'
+import { ManualClock } from '../../support/fakes/manual-clock.ts'
 
 describe('IdleTimer', () => {
   it('calls once when nothing was heard for the time, and not before', () => {

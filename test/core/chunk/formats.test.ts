@@ -18,7 +18,7 @@ import { decodeChunkRecord, encodeChunkRecord } from '../../../src/core/chunk/in
 import { encodeRecord, frameBytes, type LogRecord, writeFrame } from '../../../src/core/chunk/record.ts'
 import { RecoveryWalk } from '../../../src/core/chunk/recovery.ts'
 import { blockSumsOf, chunkRoot, firstBadBlock, type Sum, sumOf } from '../../../src/core/chunk/sums.ts'
-import { content, testHasher } from '../../support/disk-world.ts'
+import { content, testHasher } from '../../support/disk/world.ts'
 
 const sum: Sum = (bytes, out, at) => testHasher.sumInto(bytes, out, at)
 const nonce = Uint8Array.from({ length: 16 }, (_, i) => i)

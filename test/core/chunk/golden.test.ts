@@ -25,8 +25,8 @@ import { indexKeys } from '../../../src/core/chunk/keyspace.ts'
 import { encodeRecord, frameBytes, type LogRecord, readFrame, writeFrame } from '../../../src/core/chunk/record.ts'
 import { blockSumsOf, chunkRoot, type Sum, sumOf } from '../../../src/core/chunk/sums.ts'
 import type { KvFactory } from '../../../src/ports/kv.ts'
-import { openDisk } from '../../../src/services/storage/engine/open.ts'
-import { content, DiskWorld, get, testHasher } from '../../support/disk-world.ts'
+import { openDisk } from '../../../src/storage/engine/open.ts'
+import { content, DiskWorld, get, testHasher } from '../../support/disk/world.ts'
 
 const sum: Sum = (bytes, out, at) => testHasher.sumInto(bytes, out, at)
 

@@ -11,7 +11,7 @@ import {
   restMs,
   scrubRate,
 } from '../../../src/core/chunk/scrub.ts'
-import { testHasher } from '../../support/disk-world.ts'
+import { testHasher } from '../../support/disk/world.ts'
 
 const dayMs = 24 * 60 * 60 * 1000
 const week = { periodMs: 7 * dayMs, rateMin: 1 << 20, rateMax: 128 << 20 }

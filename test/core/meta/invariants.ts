@@ -6,9 +6,9 @@
 import { expect } from 'chai'
 import { decode } from '../../../src/base/schema.ts'
 import { getU32, toHex } from '../../../src/base/bytes.ts'
-import { isHeld, shortClass } from '../../../src/core/meta/chunks.ts'
-import { hasManifest } from '../../../src/core/meta/manifests.ts'
-import { keyParts } from '../../../src/core/meta/keys.ts'
+import { isHeld, shortClass } from '../../../src/core/meta/replicas/chunks.ts'
+import { hasManifest } from '../../../src/core/meta/objects/manifests.ts'
+import { keyParts } from '../../../src/core/meta/schema/keys.ts'
 import {
   bucketRecord,
   type ChunkRecord,
@@ -18,7 +18,7 @@ import {
   manifestRecord,
   objectRecord,
   pageRecord,
-} from '../../../src/core/meta/records.ts'
+} from '../../../src/core/meta/schema/records.ts'
 import type { World } from './world.ts'
 
 interface Entry {

@@ -2,8 +2,8 @@
 
 import fc from 'fast-check'
 import { decode } from '../../../src/base/schema.ts'
-import { keyParts, keys } from '../../../src/core/meta/keys.ts'
-import { nodeRecord, trashRecord } from '../../../src/core/meta/records.ts'
+import { keyParts, keys } from '../../../src/core/meta/schema/keys.ts'
+import { nodeRecord, trashRecord } from '../../../src/core/meta/schema/records.ts'
 import { chunksOf } from './invariants.ts'
 import { anyCondition, id, type World } from './world.ts'
 

@@ -14,8 +14,8 @@ import {
   encodeCommand,
   type Operation,
   type Reply,
-} from '../../../src/core/meta/commands.ts'
-import { keys } from '../../../src/core/meta/keys.ts'
+} from '../../../src/core/meta/schema/commands.ts'
+import { keys } from '../../../src/core/meta/schema/keys.ts'
 import {
   type AppliedRecord,
   bucketRecord,
@@ -30,7 +30,7 @@ import {
   manifestRecord,
   objectRecord,
   userMetadataOf,
-} from '../../../src/core/meta/records.ts'
+} from '../../../src/core/meta/schema/records.ts'
 import { HotRecords, readApplied, type StateReader, StateView } from '../../../src/core/meta/view.ts'
 import type { ErrorCode } from '../../../src/model/errors.ts'
 

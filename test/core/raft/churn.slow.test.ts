@@ -5,7 +5,7 @@
 
 import { expect } from 'chai'
 import { Prng } from '../../../src/base/prng.ts'
-import { receiptOf } from '../../../src/core/raft/receipts.ts'
+import { receiptOf } from '../../../src/core/raft/replication/receipts.ts'
 import type { Entry, MemberChange } from '../../../src/core/raft/types.ts'
 import { memberOf, TestNetwork, type TestNode } from './network.ts'
 

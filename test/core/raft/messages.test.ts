@@ -12,7 +12,7 @@ import {
   type Message,
   MessageEncoder,
 } from '../../../src/core/raft/messages.ts'
-import { decodeReceipt, receiptOf } from '../../../src/core/raft/receipts.ts'
+import { decodeReceipt, receiptOf } from '../../../src/core/raft/replication/receipts.ts'
 import type { Entry } from '../../../src/core/raft/types.ts'
 import { termMax } from '../../../src/model/fence.ts'
 import { configOf } from './network.ts'

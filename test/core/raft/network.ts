@@ -6,7 +6,7 @@
 import { expect } from 'chai'
 import type { Message } from '../../../src/core/raft/messages.ts'
 import { decodeConfig, decodeMessage, encodeMessage, type SnapshotOffer } from '../../../src/core/raft/messages.ts'
-import { receiptOf } from '../../../src/core/raft/receipts.ts'
+import { receiptOf } from '../../../src/core/raft/replication/receipts.ts'
 import { Raft } from '../../../src/core/raft/raft.ts'
 import type { AppendTask } from '../../../src/core/raft/ready.ts'
 import {

@@ -2,7 +2,7 @@
 
 import { expect } from 'chai'
 import fc from 'fast-check'
-import { type ChangeFacts, leaveJoint, planChange } from '../../../src/core/raft/membership.ts'
+import { type ChangeFacts, leaveJoint, planChange } from '../../../src/core/raft/membership/membership.ts'
 import { decodeConfig, encodeConfig } from '../../../src/core/raft/messages.ts'
 import type { ClusterConfig, MemberChange } from '../../../src/core/raft/types.ts'
 import { configOf, memberOf } from './network.ts'

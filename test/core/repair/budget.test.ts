@@ -4,7 +4,7 @@ import { expect } from 'chai'
 import fc from 'fast-check'
 import { budgetRules, idleSamples, NodeBudget } from '../../../src/core/repair/budget.ts'
 import { Pacer } from '../../../src/core/repair/pacer.ts'
-import { repairPresets } from '../../../src/model/words.ts'
+import { repairPresets } from '../../../src/model/states.ts'
 
 const MiB = 1024 * 1024
 const elapsedMs = 500

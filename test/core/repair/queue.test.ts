@@ -5,7 +5,7 @@ import { expect } from 'chai'
 import fc from 'fast-check'
 import { landedMax, type RepairItem, RepairQueue } from '../../../src/core/repair/queue.ts'
 import type { CopyPlan, SlotView } from '../../../src/core/repair/slots.ts'
-import { parkReasons, type RepairClass, repairClasses } from '../../../src/model/words.ts'
+import { parkReasons, type RepairClass, repairClasses } from '../../../src/model/states.ts'
 
 interface Facts {
   readonly source: string

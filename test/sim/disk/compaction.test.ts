@@ -4,12 +4,12 @@
  */
 
 import { expect } from 'chai'
-import { openDisk } from '../../../src/services/storage/engine/open.ts'
-import type { DiskEngine } from '../../../src/services/storage/types.ts'
-import { content, DiskWorld, get, put, seeded } from '../../support/disk-world.ts'
+import { openDisk } from '../../../src/storage/engine/open.ts'
+import type { DiskEngine } from '../../../src/storage/types.ts'
+import { content, DiskWorld, get, put, seeded } from '../../support/disk/world.ts'
 import { turns } from '../../support/turns.ts'
 import { codeOf } from '../../support/outcomes.ts'
-import { silentLog } from '../../support/sinks.ts'
+import { silentLog } from '../../support/fakes/sinks.ts'
 
 const cases = 4
 const extentBytes = 128 * 1024

@@ -1,7 +1,7 @@
 /** The journal disk of these tests does not itself do what it is there to find. */
 
 import { expect } from 'chai'
-import { DiskJournal, Image } from '../../support/disk-journal.ts'
+import { DiskJournal, Image } from '../../support/disk/journal.ts'
 import { turn } from '../../support/turns.ts'
 
 const sector = 4096

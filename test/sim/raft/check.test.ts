@@ -7,7 +7,7 @@ import { checkExact } from '../../../src/sim/check/exact.ts'
 import { checkLinearizable } from '../../../src/sim/check/linearizable.ts'
 import type { Operation, RegisterOp, RegisterResult } from '../../../src/sim/check/register.ts'
 import { checkRegister } from '../../../src/sim/check/wgl.ts'
-import { done, legalHistory, mutate, unknown } from '../../support/histories.ts'
+import { done, legalHistory, mutate, unknown } from '../../support/history/histories.ts'
 
 const put = (value: string): RegisterOp => ({ kind: 'put', value })
 const get: RegisterOp = { kind: 'get' }

@@ -10,18 +10,18 @@ import { crc32c } from '../../../src/base/crc32c.ts'
 import { encodeConfig } from '../../../src/core/raft/messages.ts'
 import type { ClusterConfig, Entry, SnapshotMark } from '../../../src/core/raft/types.ts'
 import { isStoreError } from '../../../src/model/errors.ts'
-import { HardStateSlots } from '../../../src/services/meta/hard-state.ts'
+import { HardStateSlots } from '../../../src/meta/wal/hard-state.ts'
 import {
   type LogFormat,
   logFormats,
   newIdentity,
   readIdentity,
   writeIdentity,
-} from '../../../src/services/meta/identity.ts'
-import { encodeEntry, entryKey } from '../../../src/services/meta/log-format.ts'
-import { type NodeStores, openPlace } from '../../../src/services/meta/log-place.ts'
-import type { RaftLog } from '../../../src/services/meta/log-types.ts'
-import { bootRaft, openVerified } from '../../../src/services/meta/raft-boot.ts'
+} from '../../../src/meta/common/identity.ts'
+import { encodeEntry, entryKey } from '../../../src/meta/wal/format.ts'
+import { type NodeStores, openPlace } from '../../../src/meta/wal/backend.ts'
+import type { RaftLog } from '../../../src/meta/wal/types.ts'
+import { bootRaft, openVerified } from '../../../src/meta/raft/boot.ts'
 import { type Content, emptyContent, Journal } from './journal.ts'
 
 const cacheBytes = 1 << 20

@@ -10,7 +10,7 @@ import { StoreError } from '../../../src/model/errors.ts'
 import type { ExtentFile, ExtentFiles } from '../../../src/ports/extents.ts'
 import type { Files } from '../../../src/ports/files.ts'
 import type { Kv, KvEntry, KvFactory, KvOperation, KvRange } from '../../../src/ports/kv.ts'
-import { Seeded } from '../../../src/sim/seed.ts'
+import { Seeded } from '../../../src/sim/world/seed.ts'
 
 type Write =
   | { readonly kind: 'batch'; readonly operations: readonly KvOperation[]; readonly sync: boolean }

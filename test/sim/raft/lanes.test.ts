@@ -5,9 +5,9 @@
 
 import { expect } from 'chai'
 import type { AppendTask } from '../../../src/core/raft/ready.ts'
-import { simMetrics } from '../../../src/sim/sinks.ts'
+import { simMetrics } from '../../../src/sim/world/sinks.ts'
 import type { Entry, HardState } from '../../../src/core/raft/types.ts'
-import { type LaneHost, Lanes } from '../../../src/services/meta/raft-lanes.ts'
+import { type LaneHost, Lanes } from '../../../src/meta/raft/pipelines.ts'
 
 describe('sim: lanes of a meta node', () => {
   it('compact the log only below what the state has on disk', () => {

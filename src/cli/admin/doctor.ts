@@ -1,0 +1,176 @@
+/**
+ * `doctor`: a guided diagnosis for somebody who has never seen a cluster that is ill: scope, logs, impact, advice.
+ *
+ * It writes only test chunks, which the cluster deletes again. What to do about each finding is the table of src/model/health-codes.ts.
+ */
+
+import type { Command } from 'commander'
+import { errorTable } from '../../model/errors.ts'
+import { adviceOf, type HealthAdvice } from '../../model/health-codes.ts'
+import type { ClusterStatus, DiskWriteTest } from '../../sdk/api/admin-types.ts'
+import {
+  type CommonOptions,
+  ExitWith,
+  type LogLine,
+  type Run,
+  runWithStore,
+  type Surroundings,
+  withCommon,
+} from '../context.ts'
+import { testWriting, type WriteReport } from './doctor-writes.ts'
+import { plural, showName, showTime } from '../format.ts'
+import { showEta } from './repair.ts'
+import { isLeaderless, screenMs, showSpare, statusWithin } from './status.ts'
+
+interface Finding {
+  readonly code: string
+  readonly severity: string
+  readonly summary: string
+  /** Null for a code that only newer programs know. */
+  readonly advice: HealthAdvice | null
+}
+
+interface Diagnosis {
+  readonly verdict: string
+  readonly scope: readonly string[]
+  readonly logs: readonly LogLine[]
+  readonly impact: readonly string[]
+  /** The most urgent first. */
+  readonly advice: readonly Finding[]
+  /** Findings that need no action. */
+  readonly notices: readonly Finding[]
+  readonly writeTest: readonly DiskWriteTest[]
+}
+
+const readMs = 3000
+
+function scopeOf(status: ClusterStatus): string[] {
+  const { meta } = status
+  // One that was removed is listed for what it held, and nobody waits for it.
+  const nodes = status.nodes.filter(({ mode }) => mode !== 'decommissioned')
+  const silent = meta.filter(({ reachable }) => !reachable).map(({ id }) => id)
+  const leader = meta.find(({ role }) => role === 'leader')
+  if (silent.length === meta.length && isLeaderless(status)) return [`${status.summary} (asked ${silent.join(', ')})`]
+  const leads = leader === undefined ? 'none leads' : `${leader.id} leads`
+  const missing = silent.length === 0 ? '' : `; no answer from ${silent.join(', ')}`
+  const scope = [`meta nodes: ${meta.length - silent.length} of ${meta.length} answer, ${leads}${missing}`]
+  if (isLeaderless(status)) return [...scope, 'storage nodes: not known until a leader answers']
+  const away = nodes.filter(({ health }) => health !== 'up')
+  const named = away.map(({ id, zone, health }) => `${id} in zone ${zone} is ${health}`).join(', ')
+  scope.push(`storage nodes: ${nodes.length - away.length} of ${nodes.length} up${named === '' ? '' : `; ${named}`}`)
+  for (const zone of new Set(away.map((node) => node.zone))) {
+    const inZone = nodes.filter((node) => node.zone === zone)
+    if (inZone.length > 1 && inZone.every(({ health }) => health !== 'up')) {
+      scope.push(`all of zone ${zone} is away: look at what its machines share (power, switch, rack)`)
+    }
+  }
+  const disks = nodes.flatMap((node) =>
+    node.disks.filter(({ state }) => state !== 'ok').map((disk) => ({ node, disk })),
+  )
+  for (const { node, disk } of disks) scope.push(`disk ${disk.number} of ${node.id} is ${disk.state}: ${disk.reason}`)
+  for (const { id, kind, subject, open, cause, lastGoodMs } of status.incidents) {
+    if (open) scope.push(`incident ${id} is open since ${showTime(lastGoodMs)} UTC: ${kind} ${subject}: ${cause}`)
+  }
+  return scope
+}
+
+/** What clients notice; the read is a real one. */
+async function impactOf(run: Run, status: ClusterStatus, writes: WriteReport): Promise<string[]> {
+  if (status.verdict === 'no answer') return ['this machine can neither write nor read; other clients may be served']
+  if (isLeaderless(status)) {
+    return [
+      'nothing can be written, and nothing new can be read; reads that are under way go on',
+      'no data is lost by this',
+    ]
+  }
+  const { chunks, repair } = status
+  const startedMs = performance.now()
+  const reading = await run.store.buckets.list({ ...run.limits, timeoutMs: readMs }).then(
+    () => `the metadata answered a read in ${Math.round(performance.now() - startedMs)} ms`,
+    (error: unknown) => `reading the metadata failed: ${error instanceof Error ? error.message : String(error)}`,
+  )
+  const impact = [reading, ...writes.impact]
+  if (chunks.lost > 0)
+    impact.push(`${plural(chunks.lost, 'chunk')} cannot be read now: "holdfast fsck" names the objects`)
+  const eta = showEta(repair.etaSeconds, chunks.degraded).map((text) => `, about ${text}`)
+  const short = chunks.degraded - chunks.lost
+  if (chunks.degraded === 0) impact.push('every chunk has all its copies')
+  else if (short > 0) impact.push(`${plural(short, 'chunk')} short of copies${eta.join('')}`)
+  impact.push(`may fail now: ${showSpare(status)}`)
+  return impact
+}
+
+function withAdvice({ code, severity, summary }: ClusterStatus['codes'][number]): Finding {
+  return { code, severity, summary, advice: adviceOf(code) ?? null }
+}
+
+/** `dir` null: the cluster is somewhere else, and what logs are here are of another one. */
+async function diagnose(run: Run, dir: string | null | undefined): Promise<Diagnosis> {
+  const status = await statusWithin(run, screenMs)
+  const rank = (severity: string): number => (severity === 'critical' ? 0 : 1)
+  const writes: WriteReport = isLeaderless(status) ? { disks: [], impact: [] } : await testWriting(run, status)
+  const failed =
+    writes.failure === undefined ? [] : [{ code: 'WRITE_TEST_FAILED', severity: 'critical', summary: writes.failure }]
+  const advice = [...status.codes, ...failed].map(withAdvice).sort((a, b) => rank(a.severity) - rank(b.severity))
+  return {
+    verdict: status.verdict === 'healthy' && failed.length > 0 ? 'degraded' : status.verdict,
+    scope: scopeOf(status),
+    logs: advice.length === 0 || dir === null ? [] : run.surroundings.recentLogs(dir),
+    impact: await impactOf(run, status, writes),
+    advice,
+    notices: status.notices.map(withAdvice),
+    writeTest: writes.disks,
+  }
+}
+
+function headline(verdict: string): string {
+  if (verdict === 'no answer') return 'The cluster did not answer, so its state is not known.'
+  return verdict === 'no quorum' ? 'The cluster has no quorum.' : `The cluster is ${verdict}.`
+}
+
+function show({ verdict, scope, logs, impact, advice, notices }: Diagnosis): string {
+  const lines = [
+    headline(verdict),
+    '',
+    '1. Scope: what is affected',
+    ...scope.map((line) => `   ${line}`),
+    ...notices.map(({ code, summary }) => `   notice ${code}: ${summary}`),
+  ]
+  lines.push('', '2. Logs: what the nodes complained of last')
+  for (const { timeMs, node, level, text } of logs) {
+    lines.push(`   ${showTime(timeMs).slice(11)}  ${node}  ${level}  ${showName(text).slice(0, 160)}`)
+  }
+  if (logs.length === 0) {
+    lines.push(
+      advice.length === 0
+        ? '   nothing to look for'
+        : '   none are on this machine: on the machines of the nodes named above, look for "level":"warn" and "error"',
+    )
+  }
+  lines.push('', '3. Impact: what clients notice', ...impact.map((line) => `   ${line}`), '', '4. Advice')
+  if (advice.length === 0) lines.push('   nothing to do')
+  for (const [at, { code, summary, advice: known }] of advice.entries()) {
+    if (at > 0) lines.push('')
+    lines.push(`   ${code}: ${summary}`)
+    if (known === null) lines.push('   this program does not know it: use the version that the cluster runs')
+    else {
+      const { meaning, check, act, verify, undo, page } = known
+      const steps = { means: meaning, check, do: act, verify, undo, more: `docs/operating/${page}` }
+      for (const [step, text] of Object.entries(steps)) lines.push(`     ${step.padEnd(7)}${text.replaceAll('`', '"')}`)
+    }
+  }
+  return lines.join('\n')
+}
+
+/** Adds `doctor`. */
+export function addDoctorCommand(program: Command, surroundings: Surroundings): void {
+  withCommon(program.command('doctor'))
+    .description('a guided diagnosis: what is affected, what the logs say, what clients notice, what to do')
+    .action((flags: CommonOptions) =>
+      runWithStore(surroundings, flags, async (run) => {
+        const diagnosis = await diagnose(run, flags.meta === undefined ? flags.dir : null)
+        run.result(diagnosis, show(diagnosis))
+        if (isLeaderless({ codes: diagnosis.advice })) throw new ExitWith(errorTable.NO_QUORUM.exit)
+      }),
+    )
+}

@@ -1,0 +1,27 @@
+/** What `status`, `doctor` and the console may say when no leader answered. Silence does not prove that the quorum is lost. */
+
+import type { MetaSurvey } from '../../sdk/api/admin-types.ts'
+import { plural } from '../format.ts'
+
+interface Leaderless {
+  readonly verdict: 'no answer' | 'no quorum'
+  readonly summary: string
+}
+
+export function describeLeaderless({ meta, namedLeader }: MetaSurvey, waitedMs: number): Leaderless {
+  const answering = meta.filter((node) => node.reachable).length
+  const within = `within ${waitedMs < 1000 ? Math.ceil(waitedMs / 100) / 10 : Math.round(waitedMs / 1000)} s`
+  if (answering === 0) {
+    const summary = `no meta node answered ${within}: check that the cluster runs and that --meta or --dir is right`
+    return { verdict: 'no answer', summary }
+  }
+  const answers = `${answering} of ${plural(meta.length, 'meta node')} answer`
+  if (namedLeader !== undefined) {
+    return { verdict: 'no answer', summary: `${answers}, but their leader at ${namedLeader} did not answer ${within}` }
+  }
+  const advice =
+    2 * answering > meta.length
+      ? 'they elect one within seconds if they reach each other'
+      : 'a majority must be up and reach each other'
+  return { verdict: 'no quorum', summary: `${answers} and none leads: ${advice}` }
+}

@@ -1,0 +1,237 @@
+/**
+ * `status`: the state of the cluster on one screen, verdict first.
+ */
+
+import type { Command } from 'commander'
+import { asStoreError, errorTable, StoreError } from '../../model/errors.ts'
+import { lostCountedMax } from '../../model/lost.ts'
+import type { ClusterStatus, MetaSurvey } from '../../sdk/api/admin-types.ts'
+import {
+  type CommonOptions,
+  describeError,
+  ExitWith,
+  parseTime,
+  type Run,
+  runWithStore,
+  type Surroundings,
+  withCommon,
+} from '../context.ts'
+import { plural, showBytes, showTime, table } from '../format.ts'
+import { showIncidents } from './incidents.ts'
+import { describeLeaderless } from './leaderless.ts'
+import { showMeta } from './meta.ts'
+import { showNodes } from './nodes.ts'
+import { columnsDefault } from '../progress.ts'
+import { showEta, showLastCopies } from './repair.ts'
+import { showScrubLine } from './scrub.ts'
+import { showSpace } from './space.ts'
+
+const watchMs = 1000
+const rowsDefault = 24
+/** A screen is due within this time, leader or not. */
+export const screenMs = 5000
+const leaderShare = 0.6
+const surveyShare = 0.3
+
+/** True when no leader answered, so that only `meta` of the status is known. */
+export function isLeaderless({ codes }: Pick<ClusterStatus, 'codes'>): boolean {
+  return codes.some(({ code }) => code === 'NO_QUORUM')
+}
+
+function sumOf(counts: Readonly<Record<string, number>>): number {
+  return Object.values(counts).reduce((sum, count) => sum + count, 0)
+}
+
+function showCounts(counts: Readonly<Record<string, number>>): string {
+  return Object.entries(counts)
+    .filter(([, count]) => count > 0)
+    .map(([name, count]) => `${name} ${count}`)
+    .join(', ')
+}
+
+/** What can be said without a leader: who of the meta nodes answers. Everything else is zero, not known. */
+function withoutLeader(survey: MetaSurvey, waitedMs: number): ClusterStatus {
+  const { meta } = survey
+  const { verdict, summary } = describeLeaderless(survey, waitedMs)
+  return {
+    verdict,
+    summary,
+    codes: [{ code: 'NO_QUORUM', severity: 'critical', summary }],
+    notices: [],
+    canLose: 0,
+    clusterId: '',
+    clusterVersion: 0,
+    objects: 0,
+    bytes: 0,
+    meta,
+    nodes: [],
+    chunks: {
+      total: 0,
+      full: 0,
+      degraded: 0,
+      lastCopy: 0,
+      lastCopyBytes: 0,
+      lastCopyBytesExact: false,
+      lost: 0,
+      singleZone: 0,
+    },
+    repair: { queue: {}, running: 0, parked: {}, bytesPerSecond: 0, etaSeconds: null, repaired: 0, repairedBytes: 0 },
+    corruptions: [],
+    scrub: null,
+    incidents: [],
+    service: null,
+  }
+}
+
+function showWithoutLeader(status: ClusterStatus): string {
+  const rows = status.meta.map((node) => [node.address, node.reachable ? 'yes' : 'NO'])
+  const unknown = 'Nodes, chunks and repair are not known until a leader answers.'
+  return `${status.verdict}: ${status.summary}\n\n${table(['META', 'REACHABLE'], rows)}\n\n${unknown}`
+}
+
+/** The state within `allowedMs`; of the meta nodes alone when none leads. */
+export async function statusWithin(run: Run, allowedMs: number): Promise<ClusterStatus> {
+  const startMs = performance.now()
+  try {
+    return await run.store.admin.status({ ...run.limits, timeoutMs: allowedMs * leaderShare })
+  } catch (error) {
+    const failure = asStoreError(error, 'status')
+    const leaderless = failure.code === 'NO_QUORUM' || failure.code === 'UNAVAILABLE' || failure.code === 'TIMEOUT'
+    if (!leaderless || run.limits.signal.aborted) throw failure
+    const survey = await run.store.admin.survey({ ...run.limits, timeoutMs: allowedMs * surveyShare })
+    if (run.limits.signal.aborted) throw failure
+    return survey.status ?? withoutLeader(survey, performance.now() - startMs)
+  }
+}
+
+/** What may fail now, any of it, without loss of data or of the metadata service. */
+export function showSpare({ canLose, chunks, meta, nodes }: ClusterStatus): string {
+  const storage =
+    chunks.total === 0 || (nodes.length > 0 && canLose >= nodes.length)
+      ? 'nothing is stored yet'
+      : `${canLose === 0 ? 'no' : `any ${canLose}`} storage node${canLose > 1 ? 's' : ''}`
+  const voters = meta.filter(({ role }) => role !== 'learner')
+  const spare = voters.filter(({ reachable }) => reachable).length - Math.floor(voters.length / 2) - 1
+  return `${storage}; ${spare > 0 ? `any ${spare}` : 'no'} meta node${spare > 1 ? 's' : ''}`
+}
+
+/** The whole screen. */
+export function showStatus(status: ClusterStatus): string {
+  if (isLeaderless(status)) return showWithoutLeader(status)
+  const { chunks, repair } = status
+  const parts: string[] = [
+    status.summary === ''
+      ? status.verdict
+      : status.summary.startsWith(status.verdict)
+        ? status.summary
+        : `${status.verdict}: ${status.summary}`,
+  ]
+  for (const { code, severity, summary } of status.codes)
+    parts.push(`  ${severity === 'critical' ? '!!' : '! '} ${code}: ${summary}`)
+  for (const { code, summary } of status.notices) parts.push(`  i  ${code}: ${summary}`)
+  if (status.codes.length > 0) parts.push('     "holdfast doctor" says what to do')
+  parts.push('')
+  const waiting = sumOf(repair.queue)
+  const working = `${repair.running} running, ${waiting} waiting${waiting > 0 ? ` (${showCounts(repair.queue)})` : ''}`
+  const parked = sumOf(repair.parked) > 0 ? `, parked: ${showCounts(repair.parked)}` : ''
+  const speed = repair.bytesPerSecond > 0 ? `, ${showBytes(repair.bytesPerSecond)}/s` : ''
+  const eta = showEta(repair.etaSeconds, chunks.degraded).map((text) => `, ${text}`)
+  const lastCopies = showLastCopies(String(chunks.lastCopy), chunks.lastCopyBytes, chunks.lastCopyBytesExact)
+  parts.push(
+    table(
+      [],
+      [
+        ['cluster', `${status.clusterId}, version ${status.clusterVersion}`],
+        ['stored', `${plural(status.objects, 'object')}, ${showBytes(status.bytes)}`],
+        ['space', showSpace(status.nodes)],
+        [
+          'chunks',
+          `${chunks.total}: ${chunks.full} full, ${chunks.degraded - chunks.lost} short of copies (${lastCopies}), ${chunks.lost} lost${chunks.lost >= lostCountedMax ? ', and maybe all others: "holdfast fsck" counts them' : ''}`,
+        ],
+        ['can lose', showSpare(status)],
+        ['scrub', status.scrub === null ? 'not known' : showScrubLine(status.scrub)],
+        [
+          'repair',
+          `${working}${parked}${speed}${eta.join('')}; ${repair.repaired} repaired (${showBytes(repair.repairedBytes)})`,
+        ],
+      ],
+    ),
+  )
+  parts.push('', showMeta(status.meta))
+  parts.push('', status.nodes.length === 0 ? 'no storage node has registered' : showNodes(status.nodes))
+  if (status.incidents.length > 0) {
+    parts.push('', showIncidents(status.incidents), '"holdfast incident show ID" tells the whole story')
+  }
+  if (status.corruptions.length > 0) {
+    const rows = status.corruptions.map((one) => [
+      showTime(one.foundMs),
+      one.chunk,
+      one.node,
+      one.repaired ? 'repaired' : 'not repaired',
+      one.finding,
+    ])
+    parts.push('', table(['FOUND (UTC)', 'CORRUPT CHUNK', 'NODE', 'STATE', 'FINDING'], rows))
+  }
+  return parts.join('\n')
+}
+
+/** What of `text` fits on a terminal: it begins with the verdict, which must not scroll away when there are many nodes. */
+export function fitScreen(text: string, rows: number, columns: number): string {
+  const lines = text.split('\n')
+  let free = rows
+  const fits = lines.findIndex((line) => (free -= Math.max(1, Math.ceil(line.length / columns))) < 0)
+  if (fits < 0) return text
+  const shown = Math.max(1, fits - 1)
+  return [...lines.slice(0, shown), `... and ${plural(lines.length - shown, 'line')} more: "holdfast status"`].join(
+    '\n',
+  )
+}
+
+/** A new picture on a terminal; one after the other where there is none. */
+function draw({ print, surroundings: { stdout } }: Run, text: string): void {
+  const { isTTY = false, rows = rowsDefault, columns = columnsDefault } = stdout
+  if (isTTY) print(`\x1b[2J\x1b[H${fitScreen(text, rows - 3, columns)}\n\n(Ctrl-C ends)`)
+  else print(`${text}\n`)
+}
+
+async function watch(run: Run): Promise<void> {
+  for (;;) {
+    let text: string
+    try {
+      text = showStatus(await statusWithin(run, screenMs))
+    } catch (error) {
+      if (run.limits.signal.aborted) throw error
+      text = describeError(asStoreError(error, 'status'), false)
+    }
+    draw(run, text)
+    await new Promise<void>((resolve) => {
+      const timer = setTimeout(done, watchMs)
+      function done(): void {
+        clearTimeout(timer)
+        run.limits.signal.removeEventListener('abort', done)
+        resolve()
+      }
+      run.limits.signal.addEventListener('abort', done, { once: true })
+    })
+    if (run.limits.signal.aborted) return
+  }
+}
+
+/** Adds `status`. */
+export function addStatusCommands(program: Command, surroundings: Surroundings): void {
+  withCommon(program.command('status'))
+    .description('the state of the cluster on one screen, verdict first')
+    .option('--watch', 'show it again every second')
+    .action((flags: CommonOptions & { watch?: boolean }) =>
+      runWithStore(surroundings, flags, async (run) => {
+        if (flags.watch === true) {
+          if (run.json) throw new StoreError('USAGE', '--json prints one document: leave out --watch')
+          return watch(run)
+        }
+        const allowedMs = flags.timeout === undefined ? screenMs : parseTime(flags.timeout, '--timeout')
+        const status = await statusWithin(run, Math.min(screenMs, allowedMs))
+        run.result(status, showStatus(status))
+        if (isLeaderless(status)) throw new ExitWith(errorTable.NO_QUORUM.exit)
+      }),
+    )
+}

@@ -1,0 +1,172 @@
+/**
+ * The command line: parses, runs one command and gives its exit code.
+ *
+ * The composition root adds what a face may not know (node commands, drivers) through `Surroundings` and `extend`.
+ */
+
+import { Command, CommanderError } from 'commander'
+import { closest } from '../base/suggest.ts'
+import { unknownVariableWarnings } from '../config/environment.ts'
+import { StoreError } from '../model/errors.ts'
+import { quote } from '../model/names.ts'
+import { addBenchCommands } from './bench/bench.ts'
+import { addChunkCommands } from './data/chunks.ts'
+import { environmentOf, reportError, type Surroundings, warn } from './context.ts'
+import { addBalanceCommands } from './admin/balance.ts'
+import { addDoctorCommand } from './admin/doctor.ts'
+import { measureTablesWith } from './format.ts'
+import { addFsckCommand } from './admin/fsck.ts'
+import { groupCommands } from './help/groups.ts'
+import { addHelpCommand, subcommandOf } from './help/help-command.ts'
+import { withHelpCommands } from './help/topics.ts'
+import { addIncidentCommands } from './admin/incidents.ts'
+import { addMetaCommands } from './admin/meta.ts'
+import { addNodeCommands } from './admin/nodes.ts'
+import { addObjectCommands } from './data/objects.ts'
+import { addOperateCommands } from './admin/cluster.ts'
+import { addRepairCommands } from './admin/repair.ts'
+import { addScrubCommands } from './admin/scrub.ts'
+import { addCompletionCommand, answerCompletion, completionRequest } from './shell/completion-command.ts'
+import { displayWidth } from './shell/display-width.ts'
+import { addProfileCommands } from './shell/profile-commands.ts'
+import { addStatusCommands } from './admin/status.ts'
+import { addSyncCommand } from './data/sync.ts'
+
+export interface CliOptions {
+  readonly version: string
+  /** Adds further commands. */
+  readonly extend?: (program: Command) => void
+}
+
+/** These print the cluster's health messages. Other commands print names of objects and files, which must stay as they are. */
+const healthCommands = ['status', 'doctor', 'node', 'incident', 'repair', 'scrub']
+/** These run a node, whose stderr is a JSON log. They log their warnings themselves. */
+const nodeCommands = ['meta ', 'witness ', 'storage ']
+
+/** The command that a command line names, as far as its words name one. */
+interface Named {
+  readonly command: Command
+  /** Its words with a space after each: `repair pause `; empty for the program itself. */
+  readonly words: string
+  /** The first word that names no command where one has to stand. */
+  readonly unknown: string | undefined
+}
+
+function namedCommand(program: Command, args: readonly string[]): Named {
+  const end = args.indexOf('--')
+  let command = program
+  let words = ''
+  let isValue = false
+  for (const word of end < 0 ? args : args.slice(0, end)) {
+    if (command.commands.length === 0) break
+    const skip = isValue || word === 'help' || word.startsWith('-')
+    isValue = !isValue && command.options.some((option) => option.required && option.long === word)
+    if (skip) continue
+    const next = subcommandOf(command, word)
+    if (next === undefined) return { command, words, unknown: word }
+    command = next
+    words += `${next.name()} `
+  }
+  return { command, words, unknown: undefined }
+}
+
+function usageError(error: CommanderError, { words }: Named): StoreError {
+  const message = error.message
+    .replace(/^error: /, '')
+    .replace(/\n\(Did you mean (.*?)\)/s, ' (did you mean $1)')
+    .replace(/'([^']{77})[^']{4,}'/g, "'$1...'")
+    .trim()
+  return new StoreError('USAGE', `${message}: see "holdfast ${words}--help"`)
+}
+
+/**
+ * Throws USAGE when help is asked for a command that does not exist. The parser would print the help of the command above
+ * it and succeed, and a script would take that for a yes.
+ */
+function checkHelpTarget(args: readonly string[], { command, words, unknown }: Named): void {
+  const end = args.indexOf('--')
+  const before = end < 0 ? args : args.slice(0, end)
+  if (before[0] === 'help' || !(before.includes('--help') || before.includes('-h'))) return
+  if (unknown === undefined) return
+  const suggestion = closest(
+    unknown,
+    command.commands.map((one) => one.name()),
+  )
+  const hint = suggestion === undefined ? '' : ` (did you mean ${suggestion}?)`
+  throw new StoreError('USAGE', `unknown command ${quote(words + unknown)}${hint}: see "holdfast ${words}--help"`)
+}
+
+/** Makes messages name `holdfast help TOPIC` in place of the path of a runbook. JSON keeps the path. */
+function surroundingsFor(args: readonly string[], surroundings: Surroundings): Surroundings {
+  if (!healthCommands.includes(args[0] ?? '')) return surroundings
+  const stdout = args.includes('--json') ? surroundings.stdout : withHelpCommands(surroundings.stdout)
+  return { ...surroundings, stdout, stderr: withHelpCommands(surroundings.stderr) }
+}
+
+function createProgram(surroundings: Surroundings, options: CliOptions): Command {
+  const program = new Command('holdfast')
+    .description('a replicated object store: stores with copies, verifies what it reads, repairs what it loses')
+    .version(options.version, '--version', 'print the version')
+    .showSuggestionAfterError(true)
+    // What follows a command's name is that command's own, also two levels down ("meta recover --data").
+    .enablePositionalOptions()
+    .exitOverride()
+    .configureOutput({
+      writeOut: (text) => {
+        surroundings.stdout.write(text)
+      },
+      writeErr: (text) => {
+        surroundings.stderr.write(text)
+      },
+      // One line by our own rules is printed instead.
+      outputError: () => undefined,
+    })
+  addObjectCommands(program, surroundings)
+  addSyncCommand(program, surroundings)
+  addChunkCommands(program, surroundings)
+  addStatusCommands(program, surroundings)
+  addDoctorCommand(program, surroundings)
+  addNodeCommands(program, surroundings)
+  addFsckCommand(program, surroundings)
+  addBalanceCommands(program, surroundings)
+  addMetaCommands(program, surroundings)
+  addOperateCommands(program, surroundings)
+  addScrubCommands(program, surroundings)
+  addRepairCommands(program, surroundings)
+  addIncidentCommands(program, surroundings)
+  addBenchCommands(program, surroundings)
+  addProfileCommands(program, surroundings)
+  addCompletionCommand(program, surroundings)
+  addHelpCommand(program, surroundings)
+  options.extend?.(program)
+  groupCommands(program)
+  return program
+}
+
+/** Runs `args` (without node and script); resolves to the exit code and never rejects. */
+export async function runCli(args: readonly string[], given: Surroundings, options: CliOptions): Promise<number> {
+  measureTablesWith(displayWidth)
+  const surroundings = surroundingsFor(args, given)
+  const program = createProgram(surroundings, options)
+  const verbose = args.includes('--verbose')
+  const named = namedCommand(program, args)
+  program.hook('preAction', () => {
+    if (nodeCommands.includes(named.words)) return
+    for (const warning of unknownVariableWarnings(environmentOf(surroundings))) warn(surroundings, warning)
+  })
+  try {
+    if (args[0] === completionRequest) {
+      await answerCompletion(program, args.slice(1), surroundings)
+      return 0
+    }
+    checkHelpTarget(args, named)
+    await program.parseAsync(args, { from: 'user' })
+    return 0
+  } catch (error) {
+    if (!(error instanceof CommanderError)) return reportError(surroundings, error, verbose)
+    if (error.exitCode === 0) return 0
+    // `holdfast` or `holdfast chunk` alone: the help was printed.
+    if (error.code === 'commander.help') return 2
+    return reportError(surroundings, usageError(error, named), verbose)
+  }
+}

@@ -1,0 +1,299 @@
+/**
+ * What every command runs in: the options all commands share, the store, Ctrl-C, output and the ways to fail.
+ *
+ * Invariants: stdout carries the result and nothing else; with --json that is one JSON document. An error is one line on
+ * stderr, `holdfast: ...`, and the exit code of the error table. The store is closed however a command ends.
+ */
+
+import type { Command } from 'commander'
+import { closest } from '../base/suggest.ts'
+import type { Environment } from '../config/environment.ts'
+import { parseBareNumber, parseDuration } from '../config/units.ts'
+import { asStoreError, errorTable, isStoreError, StoreError } from '../model/errors.ts'
+import { limits } from '../model/limits.ts'
+import { checkBucketName, quote } from '../model/names.ts'
+import type { CallLimits, Store } from '../sdk/api/types.ts'
+import { plural } from './format.ts'
+import { Progress, type Terminal } from './progress.ts'
+
+/** The outside of the command line; tests put their own in. */
+export interface Surroundings {
+  /** Opens the store that --meta, --profile, the environment or --dir name. */
+  connect(options: {
+    meta?: string | undefined
+    dir?: string | undefined
+    profile?: string | undefined
+    onWarning?: ((message: string) => void) | undefined
+    retryMs?: number | undefined
+    sessions?: boolean | undefined
+  }): Promise<Store>
+  /** Default: the environment of this process. */
+  readonly environment?: Environment
+  readonly stdout: Terminal
+  readonly stderr: Terminal
+  readonly stdin: AsyncIterable<Uint8Array | string>
+  /** Resolves when everything given to stdout was taken. */
+  writeOut(bytes: Uint8Array): Promise<void>
+  /** Last warnings and errors of the nodes whose logs are on this machine, oldest first; empty when there are none. */
+  recentLogs(dir: string | undefined): readonly LogLine[]
+  /** Calls back on Ctrl-C and SIGTERM with the exit code that stands for it; returns how to stop listening. */
+  onInterrupt(handler: (exitCode: number) => void): () => void
+}
+
+/** A line of a node's log. */
+export interface LogLine {
+  readonly timeMs: number
+  readonly node: string
+  readonly level: string
+  readonly text: string
+}
+
+export interface CommonOptions {
+  readonly json?: boolean
+  readonly timeout?: string
+  readonly meta?: string
+  readonly dir?: string
+  readonly profile?: string
+  readonly verbose?: boolean
+}
+
+/** What a command's body gets. */
+export interface Run {
+  readonly store: Store
+  readonly json: boolean
+  readonly surroundings: Surroundings
+  /** Signal of Ctrl-C and --timeout, for every call of the SDK. */
+  readonly limits: CallLimits & { readonly signal: AbortSignal }
+  print(text: string): void
+  /** The result: `value` as JSON with --json, else `text`. */
+  result(value: unknown, text: string): void
+  progress(label: string, totalBytes: number | undefined): Progress
+}
+
+/** Thrown to end with a code and without a message of its own. */
+export class ExitWith extends Error {
+  readonly exitCode: number
+
+  constructor(exitCode: number) {
+    super(`exit ${exitCode}`)
+    this.exitCode = exitCode
+  }
+}
+
+export function environmentOf(surroundings: Surroundings): Environment {
+  return surroundings.environment ?? process.env
+}
+
+/** Prints a warning on stderr. The command goes on. */
+export function warn({ stderr }: Pick<Surroundings, 'stderr'>, message: string): void {
+  stderr.write(`holdfast: warning: ${message}\n`)
+}
+
+/** Adds the options that every command has. */
+export function withCommon(command: Command): Command {
+  return command
+    .option('--json', 'print one JSON document on stdout')
+    .option('--timeout <time>', 'most time for the whole command, for example 500ms, 30s or 5m')
+    .option('--meta <host:port,...>', 'meta nodes (default: HOLDFAST_META, then cluster.json under --dir)')
+    .option('--profile <name>', 'cluster saved with "holdfast profile add" (default: HOLDFAST_PROFILE)')
+    .option('--dir <dir>', 'directory of a cluster that "holdfast up" runs (default: ./.holdfast)')
+    .option('--verbose', 'show what caused an error')
+}
+
+/** Longest time that a timer can wait. */
+const timerMaxMs = 2 ** 31 - 1
+
+/** `30s` in milliseconds. Throws USAGE. */
+export function parseTime(text: string, option: string, maxMs: number = timerMaxMs): number {
+  const value = parseDuration(text)
+  if (value === undefined) {
+    const bare = parseBareNumber(text)
+    const advice = bare ? `add a unit, for example ${bare}s or ${bare}m` : 'write for example 500ms, 30s or 1h30m'
+    throw new StoreError('USAGE', `${option} ${quote(text)} is not a time: ${advice}`)
+  }
+  if (!(value >= 1 && value <= maxMs)) {
+    const most = Math.floor(maxMs / 86_400_000)
+    throw new StoreError('USAGE', `${option} ${quote(text)} is out of bounds: use 1ms to ${most}d`)
+  }
+  return value
+}
+
+/** `bucket/key` in its parts; the key may be empty. Throws INVALID_ARGUMENT. */
+export function parseTarget(text: string): { bucket: string; key: string } {
+  const at = text.indexOf('/')
+  const bucket = at < 0 ? text : text.slice(0, at)
+  checkBucketName(bucket)
+  return { bucket, key: at < 0 ? '' : text.slice(at + 1) }
+}
+
+/** The same, with a key that is needed. Throws USAGE. */
+export function parseObject(text: string): { bucket: string; key: string } {
+  const place = parseTarget(text)
+  if (place.key === '') {
+    throw new StoreError(
+      'USAGE',
+      `${quote(text)} names no object: write bucket/name, for example ${place.bucket}/file.txt`,
+    )
+  }
+  return place
+}
+
+/**
+ * Runs one command's body with a store. Most commands make few calls and end: a session in the cluster would cost them two
+ * more. One that works for long asks for `sessions`, as programs have them.
+ */
+export async function runWithStore(
+  surroundings: Surroundings,
+  options: CommonOptions & { readonly replicas?: string | undefined },
+  body: (run: Run) => Promise<void>,
+  { sessions }: { readonly sessions: boolean } = { sessions: false },
+): Promise<void> {
+  const timeoutMs = options.timeout === undefined ? undefined : parseTime(options.timeout, '--timeout')
+  const { meta, dir, profile } = options
+  // Checked before `connect`, which would first report on the cluster of --dir.
+  if (profile !== undefined && dir !== undefined) {
+    throw new StoreError('USAGE', '--profile and --dir both name a cluster: give only one')
+  }
+  const controller = new AbortController()
+  let interruptedWith: number | undefined
+  const stopListening = surroundings.onInterrupt((exitCode) => {
+    interruptedWith = exitCode
+    controller.abort(new StoreError('CANCELLED', 'interrupted'))
+  })
+  const timer =
+    timeoutMs === undefined
+      ? undefined
+      : setTimeout(() => {
+          controller.abort(
+            new StoreError(
+              'TIMEOUT',
+              `not done within --timeout ${options.timeout}: allow more time or look at "holdfast status"`,
+            ),
+          )
+        }, timeoutMs)
+  let store: Store | undefined
+  try {
+    const onWarning = (message: string): void => warn(surroundings, message)
+    store = await surroundings.connect({ meta, dir, profile, onWarning, retryMs: timeoutMs, sessions })
+    const run = createRun(withoutOtherLogs(surroundings, options), store, options.json === true, controller.signal)
+    await warnOfTooFewNodes(run, store, options.replicas)
+    await body(run)
+  } catch (error) {
+    if (interruptedWith !== undefined) throw new ExitWith(interruptedWith)
+    throw error
+  } finally {
+    clearTimeout(timer)
+    await store?.close()
+    stopListening()
+  }
+  if (interruptedWith !== undefined) throw new ExitWith(interruptedWith)
+}
+
+/** The logs under ./.holdfast do not belong to the cluster of a profile. */
+function withoutOtherLogs(surroundings: Surroundings, { profile, dir }: CommonOptions): Surroundings {
+  const name = profile ?? (dir === undefined ? environmentOf(surroundings)['HOLDFAST_PROFILE'] : undefined)
+  return (name ?? '') === '' ? surroundings : { ...surroundings, recentLogs: () => [] }
+}
+
+/** Warns when --replicas asks for more copies than `store` has storage nodes. A node holds at most one copy of a chunk. */
+export async function warnOfTooFewNodes(run: Run, store: Store, replicas: string | undefined): Promise<void> {
+  const wanted = Number(replicas)
+  if (!(wanted > 1 && wanted <= limits.replicasMax)) return
+  // The command itself reports a cluster that does not answer.
+  const status = await store.admin.status({ ...run.limits, timeoutMs: 2000 }).catch(() => undefined)
+  const nodes = status?.nodes.filter(({ mode }) => mode !== 'draining' && mode !== 'decommissioned').length
+  if (nodes === undefined || nodes >= wanted) return
+  warn(
+    run.surroundings,
+    `--replicas ${wanted} cannot be met: the cluster has ${plural(nodes, 'storage node')}, and each holds one copy. The data stays under-replicated until nodes are added`,
+  )
+}
+
+function createRun(surroundings: Surroundings, store: Store, json: boolean, signal: AbortSignal): Run {
+  const print = (text: string): void => {
+    surroundings.stdout.write(`${text}\n`)
+  }
+  return {
+    store,
+    json,
+    surroundings,
+    limits: { signal },
+    print,
+    result: (value, text) => print(json ? JSON.stringify(value) : text),
+    progress: (label, totalBytes) => new Progress(surroundings.stderr, label, totalBytes),
+  }
+}
+
+/** Adds the closest bucket to a NOT_FOUND of a bucket that does not exist. Anything else is passed on as it is. */
+export async function suggestBucket<T>(run: Run, bucket: string, work: () => Promise<T>): Promise<T> {
+  try {
+    return await work()
+  } catch (error) {
+    if (!isStoreError(error) || error.code !== 'NOT_FOUND' || error.details.suggestion !== undefined) throw error
+    const buckets = await run.store.buckets.list({ ...run.limits, timeoutMs: 2000 }).catch(() => [])
+    const names = buckets.map((entry) => entry.name)
+    if (names.includes(bucket)) throw error
+    const suggestion = closest(bucket, names)
+    throw new StoreError('NOT_FOUND', error.message, {
+      cause: error.cause,
+      details: suggestion === undefined ? error.details : { ...error.details, suggestion },
+    })
+  }
+}
+
+async function hasBelow(run: Run, bucket: string, prefix: string): Promise<boolean> {
+  const entries = run.store.list(bucket, { ...run.limits, prefix })
+  const first = await entries.next()
+  await entries.return()
+  return first.done !== true
+}
+
+/** Says of an object that does not exist that others lie below its name, as in a directory, and what to do then. */
+export async function suggestBelow<T>(
+  run: Run,
+  { bucket, key }: { readonly bucket: string; readonly key: string },
+  advice: string,
+  work: () => Promise<T>,
+): Promise<T> {
+  try {
+    return await suggestBucket(run, bucket, work)
+  } catch (error) {
+    if (!isStoreError(error) || error.code !== 'NOT_FOUND') throw error
+    if (!(await hasBelow(run, bucket, `${key}/`).catch(() => false))) throw error
+    throw new StoreError('NOT_FOUND', `${quote(`${bucket}/${key}`)} is no object, but others are below it: ${advice}`, {
+      cause: error,
+    })
+  }
+}
+
+function oneLine(text: string): string {
+  return text.replace(/\s*[\r\n]+\s*/g, ' ').trim()
+}
+
+/** The line for stderr, with the cause chain below it when asked for. */
+export function describeError(error: StoreError, verbose: boolean): string {
+  const { suggestion } = error.details
+  const hint =
+    suggestion === undefined || error.message.includes(suggestion) ? '' : ` (did you mean ${quote(suggestion)}?)`
+  const lines = [`holdfast: ${oneLine(error.message)}${hint}`]
+  if (verbose) {
+    const { trace } = error.details
+    lines[0] += ` [${error.code}, outcome ${error.outcome}${trace === undefined ? '' : `, trace ${trace}`}]`
+    let cause: unknown = error.cause
+    for (let depth = 0; cause instanceof Error && depth < 10; depth++) {
+      const code = isStoreError(cause) ? ` [${cause.code}]` : ''
+      lines.push(`  caused by: ${oneLine(cause.message)}${code}`)
+      if (error.code === 'INTERNAL' && cause.stack !== undefined) lines.push(cause.stack)
+      cause = cause.cause
+    }
+  }
+  return lines.join('\n')
+}
+
+/** Prints an error and gives its exit code. */
+export function reportError(surroundings: Pick<Surroundings, 'stderr'>, error: unknown, verbose: boolean): number {
+  if (error instanceof ExitWith) return error.exitCode
+  const failure = asStoreError(error, 'internal error')
+  surroundings.stderr.write(`${describeError(failure, verbose)}\n`)
+  return errorTable[failure.code].exit
+}

@@ -1,0 +1,227 @@
+/**
+ * `ls`, `stat`, `rm`, `mb` and `rb`. The commands that copy and search are in data/.
+ */
+
+import type { Command } from 'commander'
+import { isStoreError, StoreError } from '../../model/errors.ts'
+import { checkBucketName } from '../../model/names.ts'
+import type { ListEntry } from '../../sdk/api/types.ts'
+import {
+  type CommonOptions,
+  parseObject,
+  parseTarget,
+  type Run,
+  runWithStore,
+  suggestBelow,
+  suggestBucket,
+  type Surroundings,
+  withCommon,
+} from '../context.ts'
+import { forEachBounded } from './transfer/bounded.ts'
+import { addCopyCommands } from './copy-commands.ts'
+import { checkConditions, ignoreNotFound } from './transfer/copy.ts'
+import { listObjects, nothingBelow } from './transfer/entries.ts'
+import { Filter, type FilterFlags, refuseFilter, withFilter } from './filter.ts'
+import { checkedUtf8 } from './local/names.ts'
+import { addQueryCommands, printJsonList } from './query-commands.ts'
+import { plural, showBytes, showName, showTime, table } from '../format.ts'
+
+const removalsAtOnce = 32
+const dryRunHelp = 'show what would be done, and change nothing'
+
+interface ListFlags extends CommonOptions, FilterFlags {
+  readonly recursive?: boolean
+}
+
+interface ChangeFlags extends CommonOptions {
+  readonly dryRun?: boolean
+}
+
+interface RemoveFlags extends ListFlags, ChangeFlags {
+  readonly yes?: boolean
+  readonly ifMatch?: string
+}
+
+async function listBuckets(run: Run): Promise<void> {
+  const buckets = await run.store.buckets.list(run.limits)
+  const rows = buckets.map((bucket) => [
+    bucket.name,
+    String(bucket.objects),
+    showBytes(bucket.bytes),
+    showTime(bucket.createdMs),
+  ])
+  const text = table(['BUCKET', 'OBJECTS', 'SIZE', 'CREATED'], rows, ['OBJECTS', 'SIZE'])
+  run.result(buckets, rows.length === 0 ? 'no buckets: make one with "holdfast mb NAME"' : text)
+}
+
+const listRows = 200
+
+/** Prints a listing as it comes in, so that millions of entries need no memory. */
+async function listPrefix(run: Run, target: string, flags: ListFlags): Promise<void> {
+  const { bucket, key: prefix } = parseTarget(checkedUtf8(target))
+  const filter = new Filter(flags)
+  const delimiter = flags.recursive === true ? undefined : '/'
+  async function* selected(): AsyncGenerator<ListEntry, void, void> {
+    for await (const entry of run.store.list(bucket, { ...run.limits, prefix, delimiter })) {
+      if (filter.selects(entry.key.slice(prefix.lastIndexOf('/') + 1))) yield entry
+    }
+  }
+  const entries = selected()
+  await suggestBucket(run, bucket, async () => {
+    if (run.json) await printJsonList(run, entries)
+    else await printList(run, entries)
+  })
+}
+
+async function printList(run: Run, entries: AsyncIterable<ListEntry>): Promise<void> {
+  let rows: string[][] = []
+  const flush = async (): Promise<void> => {
+    if (rows.length > 0)
+      await run.surroundings.writeOut(
+        Buffer.from(`${table(['SIZE', 'MODIFIED', 'NAME'], rows, ['SIZE']).split('\n').slice(1).join('\n')}\n`),
+      )
+    rows = []
+  }
+  for await (const entry of entries) {
+    if (entry.isPrefix) rows.push(['', '', showName(entry.key)])
+    else rows.push([showBytes(entry.size).padStart(10), showTime(entry.modifiedMs), showName(entry.key)])
+    if (rows.length >= listRows) await flush()
+  }
+  await flush()
+}
+
+async function statOne(run: Run, target: string): Promise<void> {
+  const place = parseObject(checkedUtf8(target))
+  const { bucket, key } = place
+  const object = await suggestBelow(run, place, 'use ls', () => run.store.stat(bucket, key, run.limits))
+  const facts = [
+    ['object', `${bucket}/${showName(key)}`],
+    ['size', `${showBytes(object.size)} (${object.size} bytes)`],
+    ['etag', object.etag],
+    ['version', String(object.version)],
+    ['modified', `${showTime(object.modifiedMs)} UTC`],
+    ['type', showName(object.contentType)],
+    ...Object.entries(object.metadata).map(([name, value]) => [`meta ${showName(name)}`, showName(value)]),
+  ]
+  const chunks = object.chunks.map((chunk) => [
+    chunk.id,
+    showBytes(chunk.size),
+    chunk.replicas.map(({ node, state }) => (state === 'current' ? node : `${node} (${state})`)).join(', '),
+  ])
+  const text = table([], facts)
+  run.result(
+    object,
+    chunks.length === 0 ? text : `${text}\n\n${table(['CHUNK', 'SIZE', 'REPLICAS'], chunks, ['SIZE'])}`,
+  )
+}
+
+async function removeOne(run: Run, target: string, flags: RemoveFlags): Promise<void> {
+  refuseFilter(flags)
+  const place = parseObject(checkedUtf8(target))
+  const { bucket, key } = place
+  const options = { ...run.limits, ifMatch: flags.ifMatch }
+  if (flags.dryRun === true) {
+    await suggestBelow(run, place, 'use rm -r', () => run.store.get(bucket, key, run.limits))
+    await checkConditions(run.store, place, options)
+    return run.result({ bucket, key, removed: false, dryRun: true }, `would remove ${bucket}/${showName(key)}`)
+  }
+  await suggestBelow(run, place, 'use rm -r', () => run.store.delete(bucket, key, options))
+  run.result({ bucket, key, removed: true }, `removed ${bucket}/${showName(key)}`)
+}
+
+/** A whole bucket needs --yes, because an unset variable in a script names one. */
+async function removeTree(run: Run, target: string, flags: RemoveFlags): Promise<void> {
+  if (flags.ifMatch !== undefined) throw new StoreError('USAGE', '--if-match and -r cannot be used together')
+  const { bucket, key } = parseTarget(checkedUtf8(target))
+  const dryRun = flags.dryRun === true
+  if (key === '' && flags.yes !== true && !dryRun) {
+    throw new StoreError(
+      'CONDITION_FAILED',
+      `not done: this is everything in bucket ${bucket}: name a prefix, or give --yes`,
+    )
+  }
+  const prefix = key === '' || key.endsWith('/') ? key : `${key}/`
+  const entries = listObjects(run.store, { bucket, prefix }, new Filter(flags), run.limits.signal)
+  let removed = 0
+  await suggestBucket(run, bucket, () =>
+    forEachBounded(entries, removalsAtOnce, run.limits.signal, async (entry, signal) => {
+      if (entry.kind !== 'object') return
+      if (!dryRun) await run.store.delete(bucket, entry.object.key, { signal }).catch(ignoreNotFound)
+      else if (!run.json) run.print(`delete  ${showName(entry.name)}`)
+      removed++
+    }),
+  )
+  if (removed === 0) throw nothingBelow(bucket, prefix, flags.rules !== undefined)
+  const text = `${dryRun ? 'would remove' : 'removed'} ${plural(removed, 'object')} below ${bucket}/${showName(prefix)}`
+  run.result({ bucket, prefix, removed, ...(dryRun ? { dryRun } : {}) }, text)
+}
+
+async function makeBucket(run: Run, bucket: string, { dryRun }: ChangeFlags): Promise<void> {
+  if (dryRun !== true) {
+    const made = await run.store.buckets.create(bucket, run.limits)
+    return run.result(made, `made bucket ${made.name}`)
+  }
+  checkBucketName(bucket)
+  if ((await run.store.buckets.list(run.limits)).some(({ name }) => name === bucket)) {
+    throw new StoreError('ALREADY_EXISTS', `bucket ${bucket} exists already`)
+  }
+  run.result({ name: bucket, dryRun }, `would make bucket ${bucket}`)
+}
+
+async function removeBucket(run: Run, bucket: string, { dryRun }: ChangeFlags): Promise<void> {
+  const checkEmpty = async (): Promise<void> => {
+    for await (const _ of run.store.list(bucket, run.limits)) {
+      throw new StoreError('CONDITION_FAILED', `bucket ${bucket} is not empty: remove its objects first`)
+    }
+  }
+  const work = dryRun === true ? checkEmpty : () => run.store.buckets.delete(bucket, run.limits)
+  await suggestBucket(run, bucket, work).catch((error: unknown) => {
+    if (!isStoreError(error) || error.code !== 'CONDITION_FAILED') throw error
+    throw new StoreError(error.code, `${error.message}, with "holdfast rm -r ${bucket} --yes"`, { cause: error })
+  })
+  if (dryRun === true) run.result({ bucket, removed: false, dryRun }, `would remove bucket ${bucket}`)
+  else run.result({ bucket, removed: true }, `removed bucket ${bucket}`)
+}
+
+/** Adds the commands on objects and buckets. */
+export function addObjectCommands(program: Command, surroundings: Surroundings): void {
+  addCopyCommands(program, surroundings)
+  withFilter(withCommon(program.command('ls [target]')))
+    .description('list buckets, or the objects of bucket[/prefix]')
+    .option('-r, --recursive', 'list everything below instead of folding at "/"')
+    .action((target: string | undefined, flags: ListFlags) =>
+      runWithStore(surroundings, flags, async (run) => {
+        if (flags.recursive !== true) refuseFilter(flags)
+        if (target !== undefined) return listPrefix(run, target, flags)
+        if (flags.rules !== undefined) throw new StoreError('USAGE', '--include and --exclude need a bucket')
+        return listBuckets(run)
+      }),
+    )
+  addQueryCommands(program, surroundings)
+  withCommon(program.command('stat <target>'))
+    .description('show one object, its chunks and where their copies are')
+    .action((target: string, flags: CommonOptions) => runWithStore(surroundings, flags, (run) => statOne(run, target)))
+  withFilter(withCommon(program.command('rm <target>')))
+    .description('remove one object; -r: everything below bucket/prefix')
+    .option('-r, --recursive', 'remove a whole prefix')
+    .option('--yes', 'with -r: also everything in a bucket')
+    .option('--if-match <etag>', 'only when the object has this etag or version')
+    .option('--dry-run', dryRunHelp)
+    .action((target: string, flags: RemoveFlags) =>
+      runWithStore(surroundings, flags, (run) =>
+        (flags.recursive === true ? removeTree : removeOne)(run, target, flags),
+      ),
+    )
+  withCommon(program.command('mb <bucket>'))
+    .description('make a bucket')
+    .option('--dry-run', dryRunHelp)
+    .action((bucket: string, flags: ChangeFlags) =>
+      runWithStore(surroundings, flags, (run) => makeBucket(run, bucket, flags)),
+    )
+  withCommon(program.command('rb <bucket>'))
+    .description('remove an empty bucket')
+    .option('--dry-run', dryRunHelp)
+    .action((bucket: string, flags: ChangeFlags) =>
+      runWithStore(surroundings, flags, (run) => removeBucket(run, bucket, flags)),
+    )
+}

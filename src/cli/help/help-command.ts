@@ -1,0 +1,65 @@
+/**
+ * `holdfast help`: the usage of a command, a runbook, or the list of runbooks.
+ *
+ * A name such as `repair` is both a command and a topic. Then the usage is printed, followed by the runbook.
+ */
+
+import type { Command } from 'commander'
+import { closest } from '../../base/suggest.ts'
+import { StoreError } from '../../model/errors.ts'
+import { quote } from '../../model/names.ts'
+import type { Surroundings } from '../context.ts'
+import { examples, table } from '../format.ts'
+import { readTopic, topicNames } from './topics.ts'
+
+export function subcommandOf(command: Command, word: string): Command | undefined {
+  return command.commands.find((one) => one.name() === word || one.aliases().includes(word))
+}
+
+function listTopics(): string {
+  const rows = topicNames().map((name) => [name, /^# (.*)/.exec(readTopic(name) ?? '')?.[1] ?? ''])
+  if (rows.length === 0) throw new StoreError('NOT_FOUND', 'no help topics are installed: docs/operating is missing')
+  return `${table(['TOPIC', 'TITLE'], rows)}\n\nRead one with "holdfast help TOPIC".\n`
+}
+
+/** The command that the words name. Words after a command without subcommands are its arguments. Throws USAGE. */
+function findCommand(program: Command, words: readonly string[]): Command {
+  let command = program
+  for (const [at, word] of words.entries()) {
+    if (command.commands.length === 0) break
+    const next = subcommandOf(command, word)
+    if (next === undefined) {
+      const names = command.commands.map((one) => one.name())
+      const near = closest(word, at === 0 ? [...names, 'topics', ...topicNames()] : names)
+      const hint = near === undefined ? '' : ` (did you mean ${near}?)`
+      const usage = ['holdfast', ...words.slice(0, at), '--help'].join(' ')
+      const topics = at === 0 ? ' and "holdfast help topics"' : ''
+      const name = quote(words.slice(0, at + 1).join(' '))
+      throw new StoreError('USAGE', `unknown command ${name}${hint}: see "${usage}"${topics}`)
+    }
+    command = next
+  }
+  return command
+}
+
+function showHelp(program: Command, words: readonly string[], { stdout }: Surroundings): void {
+  const [name = ''] = words
+  const page = words.length !== 1 ? undefined : name === 'topics' ? listTopics() : readTopic(name)
+  const showsUsage = page === undefined || subcommandOf(program, name) !== undefined
+  if (showsUsage) findCommand(program, words).outputHelp()
+  if (page !== undefined) stdout.write(showsUsage ? `\n${page}` : page)
+}
+
+/** Adds `help` in place of Commander's own. */
+export function addHelpCommand(program: Command, surroundings: Surroundings): void {
+  program.helpCommand(false).addHelpText('after', '\nRunbooks and guides: "holdfast help topics" lists them.')
+  program
+    .command('help [topic...]')
+    .description('show the usage of a command, or a runbook; "help topics" lists the runbooks')
+    .allowUnknownOption()
+    .addHelpText('after', examples('holdfast help put', 'holdfast help topics', 'holdfast help replace-a-disk'))
+    .action((words: string[]) => {
+      const names = words.filter((word) => !word.startsWith('-'))
+      showHelp(program, names, surroundings)
+    })
+}

@@ -1,0 +1,99 @@
+/**
+ * `profile add|ls|rm|use`: names for the clusters that a user works with. These commands never contact a cluster.
+ */
+
+import type { Command } from 'commander'
+import { Profiles } from '../../config/profiles.ts'
+import { isAddress, metaAddresses } from '../../model/address.ts'
+import { asStoreError, StoreError } from '../../model/errors.ts'
+import { quote } from '../../model/names.ts'
+import { environmentOf, type Surroundings, warn } from '../context.ts'
+import { examples, table } from '../format.ts'
+
+interface ProfileFlags {
+  readonly json?: boolean
+  readonly meta?: string
+  readonly replace?: boolean
+  readonly none?: boolean
+}
+
+interface Result {
+  readonly value: unknown
+  readonly text: string
+}
+
+function add(profiles: Profiles, name: string, flags: ProfileFlags): Result {
+  const meta = metaAddresses(flags.meta ?? '')
+  if (meta.length === 0) throw new StoreError('USAGE', 'a profile needs meta nodes: give --meta host:port,...')
+  const invalid = meta.find((address) => !isAddress(address))
+  if (invalid !== undefined) throw new StoreError('USAGE', `--meta ${quote(invalid)} is not host:port`)
+  profiles.add(name, { meta }, flags.replace === true)
+  return { value: { name, meta }, text: `saved profile ${name}: ${meta.join(',')}` }
+}
+
+function list(profiles: Profiles, surroundings: Surroundings): Result {
+  const defaultName = profiles.defaultName()
+  const entries = profiles.names().flatMap((name) => {
+    try {
+      return [{ name, meta: profiles.get(name).meta, default: name === defaultName }]
+    } catch (error) {
+      warn(surroundings, asStoreError(error, 'read a profile').message)
+      return []
+    }
+  })
+  const rows = entries.map((entry) => [entry.name, entry.default ? 'yes' : '', entry.meta.join(',')])
+  const none = 'no profiles: add one with "holdfast profile add NAME --meta host:port"'
+  return { value: { profiles: entries }, text: rows.length === 0 ? none : table(['PROFILE', 'DEFAULT', 'META'], rows) }
+}
+
+function use(profiles: Profiles, name: string | undefined, flags: ProfileFlags): Result {
+  if ((name === undefined) !== (flags.none === true)) throw new StoreError('USAGE', 'give a profile name or --none')
+  profiles.setDefault(name)
+  const text = name === undefined ? 'there is no default profile now' : `the default profile is ${name}`
+  return { value: { default: name ?? null }, text }
+}
+
+/** Adds `profile`. */
+export function addProfileCommands(program: Command, surroundings: Surroundings): void {
+  const profiles = new Profiles(environmentOf(surroundings))
+  const print = ({ json }: ProfileFlags, { value, text }: Result): void => {
+    surroundings.stdout.write(`${json === true ? JSON.stringify(value) : text}\n`)
+  }
+  const profile = program
+    .command('profile')
+    .description('name the clusters that you work with, for --profile and HOLDFAST_PROFILE')
+    .addHelpText(
+      'after',
+      examples(
+        'holdfast profile add prod --meta m1.example,m2.example,m3.example',
+        'holdfast status --profile prod',
+        'holdfast sync photos holdfast://@prod/photos',
+      ),
+    )
+  const subcommand = (usage: string, description: string): Command =>
+    profile
+      .command(usage)
+      .description(description)
+      .option('--json', 'print one JSON document on stdout')
+      .option('--verbose', 'show what caused an error')
+  subcommand('add <name>', 'save the addresses of a cluster under a name')
+    .option('--meta <host:port,...>', 'its meta nodes; the port defaults to 7400')
+    .option('--replace', 'change a profile that exists')
+    .action((name: string, flags: ProfileFlags) => print(flags, add(profiles, name, flags)))
+  subcommand('ls', 'list the profiles').action((flags: ProfileFlags) => print(flags, list(profiles, surroundings)))
+  subcommand('rm <profile>', 'remove a profile; its cluster is not touched').action(
+    (name: string, flags: ProfileFlags) => {
+      profiles.remove(name)
+      print(flags, { value: { removed: name }, text: `removed profile ${name}` })
+    },
+  )
+  subcommand('use [profile]', 'make a profile the default, for when nothing else names a cluster')
+    .option('--none', 'have no default profile')
+    .action((name: string | undefined, flags: ProfileFlags) => {
+      print(flags, use(profiles, name, flags))
+      for (const variable of ['HOLDFAST_META', 'HOLDFAST_PROFILE']) {
+        const isSet = (environmentOf(surroundings)[variable] ?? '') !== ''
+        if (isSet && name !== undefined) warn(surroundings, `${variable} is set and wins over the default profile`)
+      }
+    })
+}

@@ -1,0 +1,136 @@
+/**
+ * Drills that are started from the page: one at a time, on a cluster that the runner makes for it, and told from its first step on to
+ * everybody who looks, also to those who come later.
+ *
+ * What is kept is bounded: of a drill that takes very long the first steps and slices are forgotten.
+ */
+
+import { Ring } from '../base/ring.ts'
+import type { DrillEvent, DrillPhase, DrillReport, DrillRunner, LoadSlice, TimelinePoint } from '../drills/types.ts'
+import { asStoreError, StoreError } from '../model/errors.ts'
+import type { DrillView } from './protocol.ts'
+
+const stepsMax = 500
+/** Twenty minutes. */
+const slicesMax = 12_000
+
+interface Drill {
+  readonly number: number
+  readonly scenario: string
+  readonly startedMs: number
+  readonly stop: AbortController
+  readonly steps: Ring<{ readonly atMs: number; readonly text: string }>
+  readonly slices: Ring<LoadSlice>
+  /** Slices that came, forgotten ones too. */
+  sliceCount: number
+  readonly points: TimelinePoint[]
+  t0Ms: number | null
+  phase: DrillPhase
+  report: DrillReport | undefined
+  error: string | undefined
+}
+
+function push<T>(ring: Ring<T>, item: T): void {
+  if (ring.full) ring.shift()
+  ring.push(item)
+}
+
+export class DrillDesk {
+  readonly #runner: DrillRunner
+  #drill: Drill | undefined
+  #ended: Promise<void> = Promise.resolve()
+
+  constructor(runner: DrillRunner) {
+    this.#runner = runner
+  }
+
+  /** Throws ALREADY_EXISTS while another drill runs, NOT_FOUND for an unknown scenario. */
+  start(scenario: string): void {
+    if (this.#running !== undefined) {
+      throw new StoreError('ALREADY_EXISTS', `the drill ${this.#running.scenario} is running: one at a time`)
+    }
+    if (!this.#runner.scenarios.some(({ name }) => name === scenario)) {
+      throw new StoreError('NOT_FOUND', 'there is no such drill')
+    }
+    const drill: Drill = {
+      number: (this.#drill?.number ?? 0) + 1,
+      scenario,
+      startedMs: Date.now(),
+      stop: new AbortController(),
+      steps: new Ring(stepsMax),
+      slices: new Ring(slicesMax),
+      sliceCount: 0,
+      points: [],
+      t0Ms: null,
+      phase: 'start',
+      report: undefined,
+      error: undefined,
+    }
+    this.#drill = drill
+    this.#ended = this.#run(drill)
+  }
+
+  /** Ends the drill that runs; its cluster is removed. */
+  stop(): void {
+    this.#running?.stop.abort(new StoreError('CANCELLED', 'it was stopped from the console'))
+  }
+
+  /** Resolves when nothing of a drill is left. */
+  async close(): Promise<void> {
+    this.stop()
+    await this.#ended
+  }
+
+  /** `from`: slices that the asker has. */
+  view(from: number): DrillView {
+    return { scenarios: this.#runner.scenarios, drill: this.#drill === undefined ? null : viewOf(this.#drill, from) }
+  }
+
+  get report(): DrillReport | undefined {
+    return this.#drill?.report
+  }
+
+  get #running(): Drill | undefined {
+    const drill = this.#drill
+    return drill?.report === undefined && drill?.error === undefined ? drill : undefined
+  }
+
+  async #run(drill: Drill): Promise<void> {
+    const { scenario, stop } = drill
+    try {
+      drill.report = await this.#runner.run({ scenario }, (event) => note(drill, event), stop.signal)
+    } catch (error) {
+      drill.error = asStoreError(error, `the drill ${scenario}`).message
+    }
+  }
+}
+
+function note(drill: Drill, event: DrillEvent): void {
+  if (event.kind === 'phase') drill.phase = event.phase
+  else if (event.kind === 'step') push(drill.steps, { atMs: event.atMs, text: event.text })
+  else if (event.kind === 'point') {
+    if (event.point.name === 'T0') drill.t0Ms = event.atMs
+    drill.points.push(event.point)
+  } else if (event.kind === 'load') {
+    push(drill.slices, event.slice)
+    drill.sliceCount++
+  }
+}
+
+function viewOf(drill: Drill, from: number): NonNullable<DrillView['drill']> {
+  const { number, scenario, startedMs, steps, slices, sliceCount, points, t0Ms, phase, report, error } = drill
+  const forgotten = sliceCount - slices.length
+  return {
+    number,
+    scenario,
+    startedMs,
+    phase,
+    steps: steps.items(),
+    points,
+    t0Ms,
+    slicesFrom: Math.min(sliceCount, Math.max(from, forgotten)),
+    slices: slices.items().slice(Math.max(0, from - forgotten)),
+    state: error !== undefined ? 'failed' : report === undefined ? 'running' : 'done',
+    error: error ?? null,
+  }
+}

@@ -1,0 +1,144 @@
+/**
+ * Buckets, and the totals of their objects and of the cluster's.
+ *
+ * Invariant: totals follow every change, and are never more than a record can hold.
+ */
+
+import { checkBucketName } from '../../../model/names.ts'
+import type { CommitId } from '../../../model/ids.ts'
+import type { Reply } from '../schema/commands.ts'
+import { keys } from '../schema/keys.ts'
+import { type BucketRecord, bucketRecord, clusterRecord, type ObjectRecord } from '../schema/records.ts'
+import { refuse, totalLeft } from '../refuse.ts'
+import type { Transaction } from '../view.ts'
+
+/** Their list fits one message. */
+export const bucketsMax = 10_000
+
+export function createBucket(tx: Transaction, name: string, commitId: CommitId): Reply {
+  checkBucketName(name)
+  const existing = tx.get(keys.bucket(name), bucketRecord)
+  if (existing !== undefined) {
+    if (existing.commitId !== commitId)
+      refuse('ALREADY_EXISTS', `bucket ${name} exists: use it, or choose another name`)
+    return { ok: true, kind: 'bucket', name, createdMs: existing.createdMs }
+  }
+  const cluster = tx.cluster()
+  if (cluster.buckets >= bucketsMax) {
+    refuse('OVERLOADED', `the cluster has ${bucketsMax} buckets: remove one, or use prefixes in one bucket`)
+  }
+  tx.put(keys.bucket(name), bucketRecord, {
+    number: cluster.nextBucket,
+    createdMs: tx.nowMs,
+    commitId,
+    objects: 0,
+    bytes: 0,
+    bytesMax: 0,
+    objectsMax: 0,
+  })
+  tx.put(keys.cluster(), clusterRecord, {
+    ...cluster,
+    nextBucket: cluster.nextBucket + 1,
+    buckets: cluster.buckets + 1,
+  })
+  return { ok: true, kind: 'bucket', name, createdMs: tx.nowMs }
+}
+
+export function deleteBucket(tx: Transaction, name: string): void {
+  const bucket = mustBucket(tx, name)
+  if (bucket.objects > 0) {
+    refuse('CONDITION_FAILED', `bucket ${name} has ${bucket.objects} objects: remove them first`)
+  }
+  tx.del(keys.bucket(name))
+  const cluster = tx.cluster()
+  tx.put(keys.cluster(), clusterRecord, { ...cluster, buckets: cluster.buckets - 1 })
+}
+
+/** Its record. NOT_FOUND when there is none. */
+export function mustBucket(tx: Transaction, name: string, at: Uint8Array = keys.bucket(name)): BucketRecord {
+  checkBucketName(name)
+  const bucket = tx.get(at, bucketRecord)
+  if (bucket === undefined) refuse('NOT_FOUND', `bucket ${name} does not exist: make it first`)
+  return bucket
+}
+
+/** A bucket that a commit changes: its record before, and what the commit adds. */
+export interface Changed {
+  readonly name: string
+  readonly at: Uint8Array
+  readonly before: BucketRecord
+  objects: number
+  bytes: number
+}
+
+/** Objects and bytes as a commit changes them: written once for each bucket, after its last operation. */
+export class Totals {
+  readonly #cluster: Usage
+  /** In the order they were first named; a commit names few. */
+  readonly #buckets: Changed[] = []
+
+  constructor(tx: Transaction) {
+    const { objects, bytes } = tx.counters
+    this.#cluster = { objects, bytes }
+  }
+
+  /** The bucket of an operation. NOT_FOUND when there is none. */
+  bucket(tx: Transaction, name: string): Changed {
+    for (const one of this.#buckets) if (one.name === name) return one
+    const at = keys.bucket(name)
+    const changed = { name, at, before: mustBucket(tx, name, at), objects: 0, bytes: 0 }
+    this.#buckets.push(changed)
+    return changed
+  }
+
+  /** Writes the totals; answers what they were before and are now. */
+  write(tx: Transaction): Before {
+    let { objects, bytes } = this.#cluster
+    const buckets = this.#buckets.map((one) => {
+      const { name, at, before } = one
+      // Field by field: what is made of itself by spreading, put after put, never settles on one shape.
+      const after: BucketRecord = {
+        number: before.number,
+        createdMs: before.createdMs,
+        commitId: before.commitId,
+        objects: totalLeft(tx, before.objects + one.objects, 'objects of a bucket'),
+        bytes: totalLeft(tx, before.bytes + one.bytes, 'bytes of a bucket'),
+        bytesMax: before.bytesMax,
+        objectsMax: before.objectsMax,
+      }
+      checkCountable(after.bytes, `bucket ${name}`)
+      tx.put(at, bucketRecord, after)
+      objects = totalLeft(tx, objects + one.objects, 'objects')
+      bytes = totalLeft(tx, bytes + one.bytes, 'bytes')
+      return { name, before, after }
+    })
+    checkCountable(bytes, 'the cluster')
+    tx.count({ objects, bytes })
+    return { cluster: this.#cluster, buckets }
+  }
+}
+
+/** Copies take no space, so a few thousand of the largest objects are enough. Beyond, no record could hold the sum. */
+function checkCountable(bytes: number, where: string): void {
+  if (Number.isSafeInteger(bytes)) return
+  refuse('QUOTA_EXCEEDED', `${where} would hold over 9 PB, more than can be counted: remove objects first`)
+}
+
+type Sized = Pick<ObjectRecord, 'size'>
+
+/** An object of the bucket takes the place of another one, or of none; or goes. */
+export function count(changed: Changed, before: Sized | undefined, after: Sized | undefined): void {
+  changed.objects += (after === undefined ? 0 : 1) - (before === undefined ? 0 : 1)
+  changed.bytes += (after?.size ?? 0) - (before?.size ?? 0)
+}
+
+export interface Usage {
+  readonly objects: number
+  readonly bytes: number
+}
+
+/** Totals before a commit, to compare with those after it. */
+export interface Before {
+  readonly cluster: Usage
+  readonly buckets: readonly { readonly name: string; readonly before: BucketRecord; readonly after: BucketRecord }[]
+}

@@ -1,0 +1,292 @@
+/**
+ * Manifests: the chunks of one object version, in pages, shared by every object that is a copy of it.
+ *
+ * A manifest is `staging` while its upload runs, `committed` while objects name it, `dropping` in the trash. Its chunks
+ * are referenced in all three; pages leave the trash one entry at a time, so no command touches more records than a
+ * page has (docs/RULES.md, rule 11). An upload lives by the lease of its latest page: a large one outlasts the ids of
+ * many leases.
+ *
+ * Invariants: every page but the last holds `limits.pageChunksMax` chunks, so that with chunks of one length a byte's page is known
+ * (`chunkBytes`); a staging manifest is listed under its lease;
+ * a dropping one is in the trash under its `trashedMs`; a committed one has at least one reference.
+ */
+
+import { equalBytes } from '../../../base/bytes.ts'
+import { limits } from '../../../model/limits.ts'
+import type { CommitId, LeaseId } from '../../../model/ids.ts'
+import type { WriteConcern } from '../../../model/states.ts'
+import { type Intake, takeChunk } from './acks.ts'
+import { dropReference } from '../replicas/chunks.ts'
+import type { CommittedChunk } from '../schema/commands.ts'
+import { keys } from '../schema/keys.ts'
+import { countUploads, leaseIsOpen, openLease } from './leases.ts'
+import {
+  type LeaseRecord,
+  lossesRecord,
+  type ManifestRecord,
+  manifestRecord,
+  type PageChunk,
+  pageRecord,
+  trashRecord,
+} from '../schema/records.ts'
+import { demand, expectLost, refuse } from '../refuse.ts'
+import { noValue, type Transaction } from '../view.ts'
+
+/** Pages of one manifest: 65,536 pages of 512 chunks hold 128 TiB of 4 MiB chunks. */
+export const manifestPagesMax = 65_536
+
+/** In an object without chunks, which needs no manifest since cluster version 2. */
+const noManifest = '0'.repeat(32)
+const bareObjectsVersion = 2
+
+/** The manifest that an object without chunks names: its own, as it always had, or none. */
+export function bareManifest(tx: Transaction, id: string): string {
+  return tx.cluster().version < bareObjectsVersion ? id : noManifest
+}
+
+/** True when the object names a manifest that is there. */
+export function hasManifest(object: { readonly manifest: string; readonly chunks: number }): boolean {
+  return object.chunks > 0 || object.manifest !== noManifest
+}
+
+/**
+ * Cluster version from which the pages of an upload may come from several leases. So its writer may come with a good one after the upload was
+ * given up for the sake of an earlier one, which is FENCED since then.
+ */
+const manyLeasesVersion = 2
+/** Cluster version from which a staged manifest says how long its chunks are. */
+const chunkBytesVersion = 2
+/** Cluster version from which chunks of a staged page may be replaced. */
+const replacingVersion = 2
+/** Cluster version from which an upload stages only chunks that came with it: they tell it when they lose copies (losses.ts). */
+const ownChunksVersion = 2
+/** Cluster version from which a staged manifest counts no copies that may be trimmed. */
+const lastingVersion = 2
+
+/** One page of an upload as its writer sends it. */
+interface StagedPage {
+  readonly commitId: CommitId
+  readonly lease: LeaseId
+  readonly page: number
+  readonly chunks: readonly CommittedChunk[]
+  readonly copies: number
+  readonly concern: WriteConcern
+}
+
+export function getManifest(tx: Transaction, id: string): ManifestRecord | undefined {
+  return tx.get(keys.manifest(id), manifestRecord)
+}
+
+export function putManifest(tx: Transaction, id: string, record: ManifestRecord): void {
+  tx.put(keys.manifest(id), manifestRecord, record)
+}
+
+/** Takes one page of a large object; the same page again is answered the same. */
+export function stagePage(tx: Transaction, staged: StagedPage): void {
+  const { commitId, page } = staged
+  demand(
+    staged.chunks.length >= 1,
+    `page ${page} of upload ${commitId} has no chunk: send 1 to ${limits.pageChunksMax}`,
+  )
+  demand(
+    staged.chunks.length <= limits.pageChunksMax,
+    `page ${page} of upload ${commitId} has too many chunks: send 1 to ${limits.pageChunksMax}`,
+  )
+  demand(page < manifestPagesMax, `page ${page} of upload ${commitId} is too high: use less than ${manifestPagesMax}`)
+  const before = getManifest(tx, commitId)
+  const isGivenUp = before === undefined ? page > 0 : before.state === 'dropping'
+  if (isGivenUp && tx.cluster().version >= manyLeasesVersion) {
+    refuse('FENCED', `upload ${commitId} is not staging any more: write the object again`)
+  }
+  if (before !== undefined && page < before.pages) {
+    if (samePage(tx, commitId, page, staged.chunks)) return
+    if (before.state !== 'staging' || !replaceChunks(tx, staged, before)) {
+      refuse('CONFLICT', `page ${page} of upload ${commitId} was staged with other chunks: start a new upload`)
+    }
+    return
+  }
+  const lease = openLease(tx, staged.lease)
+  const moves = before !== undefined && before.lease !== staged.lease
+  if (before !== undefined && (before.state !== 'staging' || (moves && tx.cluster().version < manyLeasesVersion))) {
+    refuse('CONFLICT', `upload ${commitId} is not open under this lease: start a new upload`)
+  }
+  if (moves) openLease(tx, before.lease)
+  const pages = before?.pages ?? 0
+  demand(page === pages, `page ${page} of upload ${commitId} leaves a gap: send page ${pages} first`)
+  demand(
+    before === undefined || before.chunks === page * limits.pageChunksMax,
+    `upload ${commitId} had its last page: only the last may hold fewer than ${limits.pageChunksMax} chunks`,
+  )
+  const intake = intakeOf(tx, staged, lease)
+  const taken = takePage(tx, commitId, page, staged.chunks, intake)
+  if (moves) closeUpload(tx, commitId, before)
+  if (before === undefined || moves) openUpload(tx, commitId, staged.lease)
+  putManifest(tx, commitId, {
+    state: 'staging',
+    references: 0,
+    pages: pages + 1,
+    chunks: (before?.chunks ?? 0) + staged.chunks.length,
+    size: (before?.size ?? 0) + taken.size,
+    lease: staged.lease,
+    trashedMs: 0,
+    durable: Math.min(before?.durable ?? Number.MAX_SAFE_INTEGER, lastingCopies(tx, taken.durable, staged.copies)),
+    chunkBytes: commonLength(tx, before, staged.chunks),
+    losses: before?.losses ?? lossesOf(tx),
+    counts: before?.counts ?? 0,
+  })
+}
+
+/** How often disks ceased to count (losses.ts). */
+export function lossesOf(tx: Transaction): number {
+  return tx.get(keys.losses(), lossesRecord)?.count ?? 0
+}
+
+function intakeOf(tx: Transaction, staged: StagedPage, lease: LeaseRecord): Intake {
+  const own = tx.cluster().version >= ownChunksVersion
+  return { ...staged, leaseId: staged.lease, lease, pin: false, own, disks: new Map() }
+}
+
+/**
+ * Takes new chunks with the same content for some of a staged page: those that were there lost copies. False when the content is another
+ * one. What stays is not counted: the copies of the upload are counted before its commit (losses.ts).
+ */
+function replaceChunks(tx: Transaction, staged: StagedPage, before: ManifestRecord): boolean {
+  const { commitId, page, chunks } = staged
+  const stored = tx.get(keys.page(commitId, page), pageRecord)
+  if (tx.cluster().version < replacingVersion || stored?.length !== chunks.length) return false
+  const lease = openLease(tx, staged.lease)
+  openLease(tx, before.lease)
+  const intake = intakeOf(tx, staged, lease)
+  let { durable } = before
+  const entries: PageChunk[] = []
+  for (const [i, old] of stored.entries()) {
+    const chunk = chunks[i]
+    if (chunk?.length !== old.length || !equalBytes(chunk.root, old.root)) return false
+    if (chunk.id !== old.id) {
+      durable = Math.min(durable, lastingCopies(tx, takeChunk(tx, chunk, intake), staged.copies))
+      dropReference(tx, old.id, tx.nowMs)
+    }
+    entries.push({ id: chunk.id, length: old.length, root: old.root })
+  }
+  tx.put(keys.page(commitId, page), pageRecord, entries)
+  closeUpload(tx, commitId, before)
+  openUpload(tx, commitId, staged.lease)
+  putManifest(tx, commitId, { ...before, lease: staged.lease, durable })
+  return true
+}
+
+/** Of the copies that count now, those that stay until the commit unless they are lost: more than are wanted may be trimmed. */
+function lastingCopies(tx: Transaction, counted: number, wanted: number): number {
+  return tx.cluster().version < lastingVersion ? counted : Math.min(counted, wanted)
+}
+
+/** Length of every chunk but the last, which is no longer, with those of a further page; 0 when they differ. */
+function commonLength(
+  tx: Transaction,
+  before: ManifestRecord | undefined,
+  chunks: readonly { readonly length: number }[],
+): number {
+  if (tx.cluster().version < chunkBytesVersion) return 0
+  const length = before === undefined ? (chunks[0]?.length ?? 0) : before.chunkBytes
+  if (before !== undefined && before.size !== before.chunks * length) return 0
+  const last = chunks.length - 1
+  return chunks.every((chunk, i) => (i < last ? chunk.length === length : chunk.length <= length)) ? length : 0
+}
+
+function samePage(tx: Transaction, manifest: string, page: number, chunks: readonly CommittedChunk[]): boolean {
+  const stored = tx.get(keys.page(manifest, page), pageRecord)
+  return (
+    stored !== undefined &&
+    stored.length === chunks.length &&
+    stored.every((one, i) => {
+      const other = chunks[i]
+      return other !== undefined && one.id === other.id && equalBytes(one.root, other.root)
+    })
+  )
+}
+
+/** Stores a page and takes its chunks; answers their size together and the least counted copies. */
+export function takePage(
+  tx: Transaction,
+  manifest: string,
+  page: number,
+  chunks: readonly CommittedChunk[],
+  intake: Intake,
+): { readonly size: number; readonly durable: number } {
+  let durable = Number.MAX_SAFE_INTEGER
+  let size = 0
+  const entries: PageChunk[] = []
+  for (const chunk of chunks) {
+    durable = Math.min(durable, takeChunk(tx, chunk, intake))
+    size += chunk.length
+    entries.push({ id: chunk.id, length: chunk.length, root: chunk.root })
+  }
+  tx.put(keys.page(manifest, page), pageRecord, entries)
+  return { size, durable }
+}
+
+/** One object less names the manifest; the last one sends it to the trash. */
+export function releaseManifest(tx: Transaction, id: string): void {
+  const manifest = getManifest(tx, id)
+  if (manifest === undefined || manifest.references === 0) {
+    expectLost(tx, `manifest ${id} of an object is committed`)
+    return
+  }
+  const references = manifest.references - 1
+  if (references > 0) putManifest(tx, id, { ...manifest, references })
+  else trashManifest(tx, id, manifest)
+}
+
+function trashManifest(tx: Transaction, id: string, manifest: ManifestRecord): void {
+  if (manifest.pages === 0) {
+    tx.del(keys.manifest(id))
+    return
+  }
+  putManifest(tx, id, { ...manifest, references: 0, state: 'dropping', trashedMs: tx.nowMs })
+  tx.put(keys.trash(tx.nowMs, id), trashRecord, { nextPage: 0 })
+  tx.effect({ kind: 'trash', manifest: id, sinceMs: tx.nowMs })
+}
+
+/** Gives up an upload whose lease has expired. Ignored when it was committed or given up meanwhile. */
+export function abortUpload(tx: Transaction, id: string): void {
+  const manifest = getManifest(tx, id)
+  if (manifest === undefined || manifest.state !== 'staging') return
+  if (leaseIsOpen(tx, manifest.lease)) {
+    refuse('CONDITION_FAILED', `upload ${id} belongs to an open lease: expire the lease first`)
+  }
+  closeUpload(tx, id, manifest)
+  trashManifest(tx, id, manifest)
+}
+
+/** The upload lives by this lease. */
+function openUpload(tx: Transaction, id: string, lease: LeaseId): void {
+  countUploads(tx, lease, 1)
+  tx.put(keys.upload(lease, id), noValue, true)
+}
+
+/** The upload is no longer staging, or lives by another lease: this one forgets it. */
+export function closeUpload(tx: Transaction, id: string, manifest: ManifestRecord): void {
+  tx.del(keys.upload(manifest.lease, id))
+  countUploads(tx, manifest.lease, -1)
+}
+
+/** Drops the references of one page of a trashed manifest; the last page takes the manifest with it. */
+export function dropPage(tx: Transaction, id: string, page: number): void {
+  const manifest = getManifest(tx, id)
+  if (manifest === undefined || manifest.state !== 'dropping') return
+  const trashKey = keys.trash(manifest.trashedMs, id)
+  const trash = tx.get(trashKey, trashRecord)
+  if (trash === undefined) expectLost(tx, `manifest ${id} that is dropping is in the trash`)
+  if (trash?.nextPage !== page) return
+  const chunks = tx.get(keys.page(id, page), pageRecord)
+  if (chunks === undefined) expectLost(tx, `page ${page} of manifest ${id} is there until it is dropped`)
+  for (const chunk of chunks ?? []) dropReference(tx, chunk.id, manifest.trashedMs)
+  tx.del(keys.page(id, page))
+  if (page + 1 < manifest.pages) {
+    tx.put(trashKey, trashRecord, { nextPage: page + 1 })
+    tx.effect({ kind: 'trash', manifest: id, sinceMs: manifest.trashedMs })
+    return
+  }
+  tx.del(trashKey)
+  tx.del(keys.manifest(id))
+}

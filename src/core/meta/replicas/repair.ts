@@ -1,0 +1,44 @@
+/**
+ * What operators say of repair: how fast it may go, and when it is to wait. In the state, so that it outlives the leader.
+ *
+ * Invariant: a pause ends by itself, `pauseMaxMs` after the command at the latest.
+ */
+
+import { limits } from '../../../model/limits.ts'
+import type { RepairPreset } from '../../../model/states.ts'
+import { keys } from '../schema/keys.ts'
+import { repairDefault, type RepairRecord, repairRecord } from '../schema/records.ts'
+import { demand } from '../refuse.ts'
+import type { Transaction } from '../view.ts'
+
+export const pauseMaxMs = 24 * 3_600_000
+
+function change(tx: Transaction, changes: Partial<RepairRecord>): void {
+  const before = tx.get(keys.repair(), repairRecord) ?? repairDefault
+  tx.put(keys.repair(), repairRecord, { ...before, ...changes })
+  tx.effect({ kind: 'repair' })
+}
+
+/** `rateMax` 0: no cap. Undefined: as it is. */
+export function setRepair(tx: Transaction, preset: RepairPreset | undefined, rateMax: number | undefined): void {
+  demand(
+    rateMax === undefined || rateMax === 0 || rateMax >= limits.repairRateMin,
+    'the rate is below 1 MiB/s: use more, or 0 for no cap',
+  )
+  change(tx, { ...(preset === undefined ? {} : { preset }), ...(rateMax === undefined ? {} : { rateMax }) })
+}
+
+/** `tolerance` in percent; 0: off. */
+export function setBalance(tx: Transaction, tolerance: number): void {
+  demand(tolerance <= 50, 'the tolerance is above 50 %: use 1 to 50, or 0 for no balancing')
+  change(tx, { balanceTolerance: tolerance })
+}
+
+export function pauseRepair(tx: Transaction, forMs: number, all: boolean): void {
+  demand(forMs > 0 && forMs <= pauseMaxMs, 'repair is paused for 24 hours at most')
+  change(tx, { pausedUntilMs: tx.nowMs + forMs, pausedAll: all })
+}
+
+export function resumeRepair(tx: Transaction): void {
+  change(tx, { pausedUntilMs: 0, pausedAll: false, resumedMs: tx.nowMs })
+}

@@ -1,0 +1,326 @@
+/**
+ * The NetClient port over gRPC: unary calls by @grpc/grpc-js, streams by bare.ts, and streams of chunks by the lane
+ * (drivers/lane/client.ts) where the peer has it.
+ *
+ * Bulk (chunks, snapshots, backups) goes over connections of its own, so that a heartbeat never waits behind megabytes. A channel
+ * is closed when it was idle for a minute. A dead peer fails calls at once
+ * (no wait-for-ready); a peer that accepts and then says nothing is given up after `openMs`, and its channel thrown away,
+ * so that the next call starts with a fresh connection.
+ * Invariants: every call settles once, within its timeout; every stream's `onClose` is called once.
+ */
+
+import { Client, connectivityState, credentials, Metadata, type ServiceError, status as Status } from '@grpc/grpc-js'
+import { AssertionError } from '../../base/assert.ts'
+import { onAbort } from '../../base/async/on-abort.ts'
+import { isAddress } from '../../model/address.ts'
+import { StoreError } from '../../model/errors.ts'
+import { limits } from '../../model/limits.ts'
+import { quote } from '../../model/names.ts'
+import type { Log } from '../../ports/log.ts'
+import type { CallOptions, Duplex, Method, NetClient } from '../../ports/net.ts'
+import { BareConnections, type Flow } from './bare-client.ts'
+import { asBuffer, createDuplex, type DuplexCodec, failedDuplex } from '../net/duplex.ts'
+import { DeferredDuplex } from '../net/deferred-duplex.ts'
+import { errorOfStatus } from './status.ts'
+import { processWindows, type WindowPool } from './windows.ts'
+import { connectLane, type LaneCall } from '../lane/client.ts'
+import { laneCodec } from '../lane/stream.ts'
+import { TwoWayDuplex } from '../net/two-way-duplex.ts'
+
+/** A stream that was not accepted after this has no live peer. */
+const openMsDefault = 5000
+const idleMs = 60_000
+const keepaliveMs = 10_000
+const keepaliveTimeoutMs = 5000
+/** A peer that took gRPC where it did not take the lane is not asked for the lane again for so long. */
+const plainMs = 60_000
+/** Such peers that are remembered. */
+const plainPeersMax = 4096
+
+export interface GrpcClientOptions {
+  readonly log: Log
+  /** Receive windows to grant from; the process's own by default. */
+  readonly windows?: WindowPool
+  /** How long a peer may take to accept a stream; default 5 s. */
+  readonly openMs?: number
+  /** False: everything goes over gRPC; for tests and comparisons. */
+  readonly lane?: boolean
+}
+
+/** Where most bytes of a stream go; chunks go both ways, and are parted (TwoWayDuplex). */
+function flowOf(path: string): Flow {
+  if (path === '/holdfast.v1.Raft/Snapshot') return 'up'
+  return path === '/holdfast.v1.Meta/Backup' || path.startsWith('/holdfast.v1.Storage/') ? 'down' : 'small'
+}
+
+const identity = (bytes: Buffer): Buffer => bytes
+
+/** One channel, closed by its pool when nobody used it for a while. */
+interface Channel {
+  readonly address: string
+  readonly client: Client
+  uses: number
+  idleTimer: NodeJS.Timeout | undefined
+  closed: boolean
+}
+
+class ChannelPool {
+  /** By address. */
+  readonly #channels = new Map<string, Channel>()
+
+  /** A channel to use; `release` it after. */
+  acquire(address: string): Channel {
+    let channel = this.#channels.get(address)
+    if (channel === undefined) {
+      channel = this.#create(address)
+      this.#channels.set(address, channel)
+    }
+    channel.uses += 1
+    clearTimeout(channel.idleTimer)
+    return channel
+  }
+
+  #create(address: string): Channel {
+    const client = new Client(address, credentials.createInsecure(), {
+      'grpc.use_local_subchannel_pool': 1,
+      'grpc.enable_retries': 0,
+      'grpc.enable_http_proxy': 0,
+      'grpc.service_config_disable_resolution': 1,
+      'grpc.dns_min_time_between_resolutions_ms': 1000,
+      'grpc.initial_reconnect_backoff_ms': 100,
+      'grpc.max_reconnect_backoff_ms': 1000,
+      'grpc.keepalive_time_ms': keepaliveMs,
+      'grpc.keepalive_timeout_ms': keepaliveTimeoutMs,
+      'grpc.max_receive_message_length': limits.messageBytesMax,
+      'grpc.max_send_message_length': limits.messageBytesMax,
+      'grpc.enable_channelz': 0,
+    })
+    return { address, client, uses: 0, idleTimer: undefined, closed: false }
+  }
+
+  release(channel: Channel): void {
+    channel.uses -= 1
+    if (channel.uses > 0 || channel.closed) return
+    channel.idleTimer = setTimeout(() => this.discard(channel), idleMs)
+    channel.idleTimer.unref()
+  }
+
+  /** Closes a channel; the next `acquire` of its address makes a new one. */
+  discard(channel: Channel): void {
+    if (channel.closed) return
+    channel.closed = true
+    clearTimeout(channel.idleTimer)
+    if (this.#channels.get(channel.address) === channel) this.#channels.delete(channel.address)
+    channel.client.close()
+  }
+
+  close(): void {
+    for (const channel of this.#channels.values()) this.discard(channel)
+  }
+}
+
+/** Addresses come from peers too: one that is none is a peer that cannot be reached, and no reason to end the process. */
+function checkPeer(address: string, path: string): void {
+  if (isAddress(address)) return
+  throw new StoreError('UNAVAILABLE', `${path}: ${quote(address)} is not host:port`, { outcome: 'definite' })
+}
+
+/** What HTTP/2 throws at once (a name that cannot be one, a connection that just ended) is told like any other failure. */
+function unreachable(error: unknown, doing: string): StoreError {
+  if (error instanceof StoreError) return error
+  const reason = error instanceof Error ? error.message : String(error)
+  return new StoreError('UNAVAILABLE', `${doing}: ${reason}`, { cause: error, outcome: 'definite' })
+}
+
+/** What `open` throws at once is told by the stream. */
+function attempt<Out, In>(doing: string, open: () => Duplex<Out, In>): Duplex<Out, In> {
+  try {
+    return open()
+  } catch (error) {
+    if (error instanceof AssertionError) throw error
+    return failedDuplex(unreachable(error, doing))
+  }
+}
+
+function clientCodec<QI, RI, QO, RO>(method: Method<QI, RI, QO, RO>): DuplexCodec<QO, RI> {
+  return { encode: (message) => asBuffer(method.encodeRequest(message)), decode: (bytes) => method.decodeReply(bytes) }
+}
+
+class GrpcClientDriver implements NetClient {
+  readonly #pool = new ChannelPool()
+  readonly #bare: BareConnections
+  readonly #openMs: number
+  readonly #lane: boolean
+  /** Until when a peer is spoken to by gRPC only, by address. */
+  readonly #plainUntilMs = new Map<string, number>()
+  readonly #streams = new Set<Duplex<never, never>>()
+  #closed = false
+
+  constructor(options: GrpcClientOptions) {
+    this.#bare = new BareConnections(options.windows ?? processWindows)
+    this.#openMs = options.openMs ?? openMsDefault
+    this.#lane = options.lane ?? true
+  }
+
+  call<QI, RI, QO, RO>(
+    address: string,
+    method: Method<QI, RI, QO, RO>,
+    request: QO,
+    options: CallOptions,
+  ): Promise<RI> {
+    const doing = `${method.path} at ${address}`
+    return new Promise<RI>((resolve, reject) => {
+      if (options.signal?.aborted === true)
+        throw new StoreError('CANCELLED', `${doing}: cancelled before it started`, { outcome: 'definite' })
+      if (this.#closed) throw new StoreError('CANCELLED', `${doing}: the client is closed`, { outcome: 'definite' })
+      checkPeer(address, method.path)
+      const body = asBuffer(method.encodeRequest(request))
+      const channel = this.#pool.acquire(address)
+      const unlisten = options.signal && onAbort(options.signal, () => call.cancel())
+      const done = (error: ServiceError | null, reply?: Buffer): void => {
+        unlisten?.()
+        this.#pool.release(channel)
+        if (error !== null) {
+          // Still connecting at the deadline: nobody is there, and the attempt would go on for minutes.
+          const stuck = channel.client.getChannel().getConnectivityState(false) === connectivityState.CONNECTING
+          if (error.code === Status.DEADLINE_EXCEEDED && stuck) this.#pool.discard(channel)
+          reject(errorOfStatus(error, doing))
+          return
+        }
+        try {
+          resolve(method.decodeReply(reply ?? Buffer.alloc(0)))
+        } catch (thrown) {
+          reject(thrown)
+        }
+      }
+      const deadline = Date.now() + options.timeoutMs
+      const call = channel.client.makeUnaryRequest(
+        method.path,
+        identity,
+        identity,
+        body,
+        new Metadata(),
+        { deadline },
+        done,
+      )
+    })
+  }
+
+  open<QI, RI, QO, RO>(address: string, method: Method<QI, RI, QO, RO>): Duplex<QO, RI> {
+    const doing = `${method.path} at ${address}`
+    return attempt(doing, () => {
+      checkPeer(address, method.path)
+      if (method.bulk === undefined) return this.#openStream(address, method, doing, flowOf(method.path))
+      const plain = !this.#lane || this.#isPlain(address)
+      return plain ? this.#openChunks(address, method, doing) : this.#openLane(address, method, doing)
+    })
+  }
+
+  /** A stream of gRPC. `accepted`: the peer took it. */
+  #openStream<QI, RI, QO, RO>(
+    address: string,
+    method: Method<QI, RI, QO, RO>,
+    doing: string,
+    flow: Flow,
+    accepted: () => void = () => undefined,
+  ): Duplex<QO, RI> {
+    const bare = this.#bare.open(address, method.path, flow, doing, {
+      accepted: () => {
+        clearTimeout(timer)
+        accepted()
+      },
+      closed: (error) => {
+        clearTimeout(timer)
+        this.#streams.delete(open.duplex as Duplex<never, never>)
+        open.closed(error)
+      },
+    })
+    const open = createDuplex<QO, RI>(bare.messages, clientCodec(method), bare)
+    bare.messages.on('end', () => bare.drained())
+    const timer = setTimeout(() => {
+      open.closed(new StoreError('UNAVAILABLE', `${doing}: no answer within ${this.#openMs} ms`))
+      bare.giveUp()
+    }, this.#openMs)
+    if (this.#closed) open.duplex.destroy(new StoreError('CANCELLED', `${doing}: the client is closed`))
+    this.#streams.add(open.duplex as Duplex<never, never>)
+    return open.duplex
+  }
+
+  /** What goes by the lane elsewhere. */
+  #openChunks<QI, RI, QO, RO>(
+    address: string,
+    method: Method<QI, RI, QO, RO>,
+    doing: string,
+    accepted?: () => void,
+  ): Duplex<QO, RI> {
+    const open = (flow: Flow): Duplex<QO, RI> =>
+      attempt(doing, () => this.#openStream(address, method, doing, flow, accepted))
+    const { bulk } = method
+    return bulk?.brings === undefined ? open('down') : new TwoWayDuplex(open, (message) => bulk.brings?.(message))
+  }
+
+  #isPlain(address: string): boolean {
+    return performance.now() < (this.#plainUntilMs.get(address) ?? 0)
+  }
+
+  /** On the lane, or by gRPC when the peer does not have it. */
+  #openLane<QI, RI, QO, RO>(address: string, method: Method<QI, RI, QO, RO>, doing: string): Duplex<QO, RI> {
+    const deferred = new DeferredDuplex<QO, RI>()
+    const known = deferred as Duplex<QO, RI> as Duplex<never, never>
+    const forget = (): void => void this.#streams.delete(known)
+    this.#streams.add(known)
+    const abandon = connectLane(address, method.path, doing, {
+      welcomed: (call) => deferred.use(this.#onLane(method, call, forget)),
+      refused: () => {
+        forget()
+        const remember = (): void => {
+          if (this.#plainUntilMs.size >= plainPeersMax) this.#plainUntilMs.clear()
+          this.#plainUntilMs.set(address, performance.now() + plainMs)
+        }
+        deferred.use(this.#openChunks(address, method, doing, remember))
+      },
+      unreachable: (error) => {
+        forget()
+        deferred.use(failedDuplex(error))
+      },
+    })
+    deferred.onAbandon(() => {
+      forget()
+      abandon()
+    })
+    if (this.#closed) deferred.destroy(new StoreError('CANCELLED', `${doing}: the client is closed`))
+    return deferred
+  }
+
+  #onLane<QI, RI, QO, RO>(method: Method<QI, RI, QO, RO>, call: LaneCall, over: () => void): Duplex<QO, RI> {
+    const { bulk } = method
+    if (bulk === undefined) throw new AssertionError('only streams of bulk go by the lane')
+    const open = createDuplex(
+      call.stream,
+      laneCodec(
+        bulk.request,
+        (message: QO) => method.encodeRequest(message),
+        bulk.reply,
+        (bytes) => method.decodeReply(bytes),
+      ),
+      call,
+    )
+    call.onClosed((error) => {
+      over()
+      open.closed(error)
+    })
+    return open.duplex
+  }
+
+  async close(): Promise<void> {
+    this.#closed = true
+    for (const stream of this.#streams) stream.destroy()
+    this.#pool.close()
+    this.#bare.close()
+  }
+}
+
+/** A client for any number of addresses. */
+export function createGrpcClient(options: GrpcClientOptions): NetClient {
+  return new GrpcClientDriver(options)
+}

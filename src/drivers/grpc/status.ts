@@ -1,0 +1,141 @@
+/**
+ * Errors across gRPC: a StoreError becomes a status and an ErrorDetail in the binary trailer `holdfast-error-bin`; the
+ * other end makes the same StoreError of it.
+ *
+ * A status without our trailer (written by grpc-js itself, by a proxy or by a foreign server) is mapped by its code.
+ * Invariants: both directions are total, never throw, and what they put into a header is bounded and well-formed.
+ */
+
+import type { OutgoingHttpHeaders } from 'node:http2'
+import { type Metadata, Metadata as GrpcMetadata, status as Status } from '@grpc/grpc-js'
+import { type ErrorCode, errorTable, isErrorCode, StoreError, type StoreErrorOptions } from '../../model/errors.ts'
+import { v1 } from '../../wire/messages.ts'
+
+const trailerName = 'holdfast-error-bin'
+/** Keeps trailers far below every HTTP/2 header limit. */
+const messageCharactersMax = 1024
+
+/** What grpc-js sends as the end of a failed call. */
+export interface FailedStatus {
+  readonly code: number
+  readonly details: string
+  readonly metadata: Metadata
+}
+
+/** What grpc-js reports of a failed call. */
+export interface ReceivedStatus {
+  readonly code?: number
+  readonly details?: string
+  readonly metadata?: Metadata
+}
+
+function shortened(text: string): string {
+  return text.toWellFormed().slice(0, messageCharactersMax).toWellFormed()
+}
+
+/** `error` as an encoded ErrorDetail. */
+export function detailOf(error: StoreError): Buffer {
+  const detail = v1.ErrorDetail.encode({
+    code: error.code,
+    message: shortened(error.message),
+    definite: error.outcome === 'definite',
+    leader: [...(error.details.leader ?? [])],
+    retryAfterMs: error.details.retryAfterMs ?? 0,
+    suggestion: shortened(error.details.suggestion ?? ''),
+  }).finish()
+  return Buffer.from(detail.buffer, detail.byteOffset, detail.byteLength)
+}
+
+/** The status and trailer that carry `error`. */
+export function statusOf(error: StoreError): FailedStatus {
+  const metadata = new GrpcMetadata()
+  metadata.set(trailerName, detailOf(error))
+  return { code: errorTable[error.code].grpc, details: shortened(error.message), metadata }
+}
+
+/** What ends a call with `status`, for HTTP/2. */
+export function headersOf({ code, details, metadata }: FailedStatus): OutgoingHttpHeaders {
+  return { 'grpc-status': String(code), 'grpc-message': encodeURI(details), ...metadata.toHttp2Headers() }
+}
+
+function fromTrailer(metadata: Metadata | undefined): StoreError | undefined {
+  const value = metadata?.get(trailerName)[0]
+  return value === undefined || typeof value === 'string' ? undefined : errorOfDetail(value)
+}
+
+/** The error that an encoded ErrorDetail stands for; undefined when it is none that we know. */
+export function errorOfDetail(bytes: Uint8Array): StoreError | undefined {
+  try {
+    const detail = v1.ErrorDetail.decode(bytes)
+    if (!isErrorCode(detail.code)) return undefined
+    return new StoreError(detail.code, detail.message, {
+      outcome: detail.definite ? 'definite' : 'unknown',
+      details: {
+        ...(detail.leader.length > 0 ? { leader: [...detail.leader] } : {}),
+        ...(detail.retryAfterMs > 0 ? { retryAfterMs: detail.retryAfterMs } : {}),
+        ...(detail.suggestion !== '' ? { suggestion: detail.suggestion } : {}),
+      },
+    })
+  } catch {
+    return undefined
+  }
+}
+
+const codeOfStatus: Readonly<Record<number, ErrorCode>> = {
+  [Status.CANCELLED]: 'CANCELLED',
+  [Status.INVALID_ARGUMENT]: 'INVALID_ARGUMENT',
+  [Status.DEADLINE_EXCEEDED]: 'TIMEOUT',
+  [Status.NOT_FOUND]: 'NOT_FOUND',
+  [Status.ALREADY_EXISTS]: 'ALREADY_EXISTS',
+  [Status.RESOURCE_EXHAUSTED]: 'OVERLOADED',
+  [Status.FAILED_PRECONDITION]: 'CONDITION_FAILED',
+  [Status.ABORTED]: 'CONFLICT',
+  [Status.OUT_OF_RANGE]: 'INVALID_ARGUMENT',
+  [Status.UNIMPLEMENTED]: 'INCOMPATIBLE_VERSION',
+  [Status.UNAVAILABLE]: 'UNAVAILABLE',
+  [Status.DATA_LOSS]: 'CORRUPT',
+}
+
+const connectReasons: Readonly<Record<string, string>> = {
+  ECONNREFUSED: 'connection refused',
+  ECONNRESET: 'connection reset',
+  EHOSTUNREACH: 'host unreachable',
+  ENETUNREACH: 'network unreachable',
+  ETIMEDOUT: 'connection timed out',
+  ENOTFOUND: 'host name not found',
+}
+
+/** Connections that were not made for want of something here. */
+const localReasons: Readonly<Record<string, string>> = {
+  EMFILE: 'this program has too many files and connections open: raise its limit (ulimit -n)',
+  ENFILE: 'this machine has too many files and connections open: raise its limit (fs.file-max)',
+}
+
+const noSuchCall = 'nothing there serves this call: is it a node of another kind, or of an older version?'
+
+/** The words for a connection that was never made; any other reason as it is. */
+function plainReason(reason: string): { readonly why: string; readonly isLocal?: boolean } {
+  if (reason.startsWith('Name resolution failed')) return { why: 'host name not found' }
+  const code = /^No connection established\b.*\b(E[A-Z]+)\b/.exec(reason)?.[1] ?? ''
+  const local = localReasons[code]
+  return local === undefined ? { why: connectReasons[code] ?? reason } : { why: local, isLocal: true }
+}
+
+/** The StoreError that a failed call stands for; `doing` starts its message when the other side gave none. */
+export function errorOfStatus(status: ReceivedStatus, doing: string): StoreError {
+  const own = fromTrailer(status.metadata)
+  if (own !== undefined) return own
+  const reason = ((status.details ?? 'no details').split('\n')[0] ?? '').replace(/ Resolution note: *$/, '')
+  let code: ErrorCode = codeOfStatus[status.code ?? Status.UNKNOWN] ?? 'INTERNAL'
+  const options: { -readonly [K in keyof StoreErrorOptions]: StoreErrorOptions[K] } = {}
+  if (status.code === Status.RESOURCE_EXHAUSTED && reason.includes('larger than')) code = 'INVALID_ARGUMENT'
+  // grpc-js reports a connection that broke in the middle of a call as INTERNAL with the RST_STREAM code in its text.
+  if (status.code === Status.INTERNAL && /RST_STREAM|ECONNRESET|EPIPE/.test(reason)) code = 'UNAVAILABLE'
+  // Nothing was sent, so nothing can have changed.
+  if (code === 'UNAVAILABLE' && /^(No connection established|Name resolution failed)/.test(reason)) {
+    options.outcome = 'definite'
+  }
+  const { why, isLocal } = status.code === Status.UNIMPLEMENTED ? { why: noSuchCall } : plainReason(reason)
+  if (isLocal === true) options.details = { isLocal }
+  return new StoreError(code, `${doing}: ${why}`, options)
+}

@@ -1,0 +1,124 @@
+/**
+ * The client's end of the lane: a connection to the node's gRPC port that begins with a hello (why: frames.ts).
+ *
+ * A peer that does not welcome it, because it is older or something stands between, is spoken to by gRPC. Invariants: the
+ * outcome is told once, and never before `connectLane` returned; an attempt that was aborted tells nothing.
+ */
+
+import { connect } from 'node:net'
+import type { StoreError } from '../../model/errors.ts'
+import type { DuplexEnd } from '../net/duplex.ts'
+import { errorOfDetail, errorOfStatus } from '../grpc/status.ts'
+import { isWelcome, layHello, startsLane, welcomeBytes } from './frames.ts'
+import { LaneStream } from './stream.ts'
+import { status as Status } from '@grpc/grpc-js'
+
+/** A peer that was reached and says nothing for so long may be one that waits for HTTP. */
+const welcomeMs = 1000
+const keepaliveMs = 10_000
+
+/** A stream on the lane; its owner makes the Duplex and says how it hears of the end. */
+export interface LaneCall extends DuplexEnd {
+  readonly stream: LaneStream
+  onClosed(handler: (error: StoreError | undefined) => void): void
+}
+
+export interface LaneOutcome {
+  welcomed(call: LaneCall): void
+  /** The peer is there, or may be, and does not speak the lane. */
+  refused(): void
+  /** Nobody is there. */
+  unreachable(error: StoreError): void
+}
+
+/** `host:port`, as the sockets want it. */
+function placeOf(address: string): { host: string; port: number } {
+  const at = address.lastIndexOf(':')
+  return { host: address.slice(0, at).replace(/^\[|\]$/g, ''), port: Number(address.slice(at + 1)) }
+}
+
+/** Tries the lane to the method `path` at `address`. Gives the way to give the attempt up. */
+export function connectLane(address: string, path: string, doing: string, outcome: LaneOutcome): () => void {
+  const lost = (details: string): StoreError => errorOfStatus({ code: Status.UNAVAILABLE, details }, doing)
+  let tellClosed: (error: StoreError | undefined) => void = () => undefined
+  let welcome: Buffer = Buffer.alloc(0)
+  let state: 'connecting' | 'greeting' | 'open' | 'over' = 'connecting'
+  let failure: string | undefined
+  const stream = new LaneStream('client', {
+    end: () => {
+      tellClosed(undefined)
+      socket.destroySoon()
+    },
+    failure: (detail) => {
+      tellClosed(errorOfDetail(detail) ?? lost('the peer broke the stream'))
+      socket.destroy()
+    },
+    broken: (error) => {
+      tellClosed(error)
+      socket.destroy()
+    },
+    closed: () => tellClosed(lost(failure ?? 'the connection broke')),
+  })
+  const greeted = (count: number): void => {
+    welcome = Buffer.concat([welcome, stream.reader.next().subarray(0, count)])
+    if (welcome.length < welcomeBytes && startsLane(welcome)) return
+    if (!isWelcome(welcome)) {
+      refuse()
+      return
+    }
+    clearTimeout(timer)
+    state = 'open'
+    stream.attach(socket)
+    outcome.welcomed({
+      stream,
+      receivedBytes: () => stream.reader.arrivedBytes,
+      takenBytes: () => stream.takenBytes ?? 0,
+      abort: () => {
+        stream.drop()
+        // A reset leaves no port in TIME_WAIT, of which many short streams would run out.
+        socket.resetAndDestroy()
+      },
+      onClosed: (handler) => {
+        tellClosed = handler
+      },
+    })
+    if (welcome.length > welcomeBytes) stream.reader.take(welcome.subarray(welcomeBytes))
+  }
+  const socket = connect({
+    ...placeOf(address),
+    noDelay: true,
+    keepAlive: true,
+    keepAliveInitialDelay: keepaliveMs,
+    onread: {
+      buffer: () => stream.reader.next(),
+      callback: (count) => {
+        if (state === 'open') stream.reader.got(count)
+        else if (state === 'greeting') greeted(count)
+        return true
+      },
+    },
+  })
+  const end = (): boolean => {
+    if (state !== 'connecting' && state !== 'greeting') return false
+    state = 'over'
+    clearTimeout(timer)
+    socket.destroy()
+    return true
+  }
+  const refuse = (): void => {
+    if (end()) outcome.refused()
+  }
+  const timer = setTimeout(refuse, welcomeMs)
+  socket.once('connect', () => {
+    state = 'greeting'
+    socket.write(layHello(path))
+  })
+  socket.on('error', (error: NodeJS.ErrnoException) => {
+    failure = error.code ?? error.message
+    if (state !== 'connecting') refuse()
+    else if (end()) outcome.unreachable(lost(`No connection established. Last error: ${failure}`))
+  })
+  socket.once('close', refuse)
+  socket.resume()
+  return () => void end()
+}

@@ -1,0 +1,372 @@
+/**
+ * Reads the files of a closed LevelDB and says what in them is damaged, without LevelDB and without writing.
+ *
+ * LevelDB as Node opens it checks neither its tables nor the end of its MANIFEST: a flipped bit in a table, its filter or
+ * a length in the MANIFEST makes keys vanish without an error. Every block of a table and every record of the MANIFEST
+ * carries a CRC32C; here they are all looked at. LevelDB's own log is left to LevelDB, which does check it: what is lost
+ * there lies after the last checkpoint of whoever uses the store, or is that checkpoint, and then an earlier one counts.
+ *
+ * Only tables that the MANIFEST names count. A process that was killed while LevelDB merged leaves the half of a table behind,
+ * which nothing refers to and the next open removes.
+ *
+ * Formats: doc/table_format.md and doc/log_format.md of LevelDB. A MANIFEST that was torn by a power cut is called damaged
+ * too: which of the two it was cannot be told.
+ */
+
+import { open, readdir, readFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { setImmediate as turn } from 'node:timers/promises'
+import { crc32c } from '../../base/crc32c.ts'
+import type { KvCheckOptions } from '../../ports/kv.ts'
+
+const blockBytes = 32 * 1024
+const recordHeaderBytes = 7
+export const footerBytes = 48
+/** Compression type and checksum behind each block of a table. */
+export const trailerBytes = 5
+export const tableMagic: Buffer = Buffer.from('57fb808b247547db', 'hex')
+const snappyType = 1
+/** Types of pieces: of a whole record, and of its first and last part. */
+const fullType = 1
+const firstType = 2
+const lastType = 4
+/** Fields of a record of the MANIFEST; the rest are plain numbers: of logs, of the next file, of the last sequence. */
+const editTag = { comparator: 1, firstLog: 2, compactPointer: 5, deletedFile: 6, newFile: 7 } as const
+const editNumbers: ReadonlySet<number> = new Set([3, 4, 9])
+/** Data that is checked before others get their turn: half a millisecond. */
+const turnBytes = 512 * 1024
+/** No block of a table of ours is larger; a length beyond it is damage. */
+const tableBlockBytesMax = 64 * 1024 * 1024
+
+export interface LevelCheck {
+  /** One line; undefined when nothing is damaged. */
+  readonly damage: string | undefined
+  readonly tables: number
+  readonly bytes: number
+  /** Bytes of tables whose data was left out because of `dataBytesMax`. */
+  readonly unchecked: number
+}
+
+/** Damage, on its way up. */
+export class Damage extends Error {}
+
+/** What a MANIFEST says of the files beside it. */
+export class FilesInUse {
+  /** Bytes of tables, by their numbers. */
+  readonly tables = new Map<number, number>()
+  /** Logs from this number on hold what is in no table yet. */
+  firstLog = 0
+
+  /** Those of `names` that are tables in use, the newest first. */
+  tablesOf(names: readonly string[]): string[] {
+    return names
+      .filter((name) => /^\d+\.(ldb|sst)$/.test(name) && this.tables.has(Number.parseInt(name, 10)))
+      .sort(byNumber)
+      .reverse()
+  }
+}
+
+/** Order of names that begin with their number: from a million on they are longer. */
+export function byNumber(a: string, b: string): number {
+  return Number.parseInt(a, 10) - Number.parseInt(b, 10)
+}
+
+export function masked(crc: number): number {
+  return (((crc >>> 15) | (crc << 17)) + 0xa282ead8) >>> 0
+}
+
+/** A varint at `at`: value and the place after it. */
+function varint(bytes: Uint8Array, at: number): { value: number; end: number } {
+  let value = 0
+  for (let i = 0; i < 8; i++) {
+    const byte = bytes[at + i]
+    if (byte === undefined) break
+    value += (byte & 0x7f) * 2 ** (7 * i)
+    if (byte < 0x80) return { value, end: at + i + 1 }
+  }
+  throw new Damage('a number is cut off')
+}
+
+/** Bytes of a snappy block. */
+function unpack(bytes: Uint8Array): Uint8Array {
+  const head = varint(bytes, 0)
+  if (head.value > tableBlockBytesMax) throw new Damage('a block is too large')
+  const out = new Uint8Array(head.value)
+  let from = head.end
+  let to = 0
+  const number = (count: number): number => {
+    let value = 0
+    for (let i = 0; i < count; i++) value += (bytes[from + i] ?? 0) * 2 ** (8 * i)
+    from += count
+    return value
+  }
+  while (from < bytes.length) {
+    const tag = bytes[from++] ?? 0
+    const kind = tag & 3
+    if (kind === 0) {
+      const short = tag >> 2
+      const length = (short < 60 ? short : number(short - 59)) + 1
+      if (from + length > bytes.length || to + length > out.length) throw new Damage('a block does not unpack')
+      out.set(bytes.subarray(from, from + length), to)
+      from += length
+      to += length
+      continue
+    }
+    const length = kind === 1 ? ((tag >> 2) & 7) + 4 : (tag >> 2) + 1
+    const back = kind === 1 ? ((tag >> 5) << 8) + number(1) : number(kind === 2 ? 2 : 4)
+    if (back === 0 || back > to || to + length > out.length) throw new Damage('a block does not unpack')
+    for (let i = 0; i < length; i++, to++) out[to] = out[to - back] ?? 0
+  }
+  if (to !== out.length) throw new Damage('a block does not unpack')
+  return out
+}
+
+export interface Handle {
+  readonly offset: number
+  readonly size: number
+}
+
+export function handleAt(bytes: Uint8Array, at: number): Handle & { end: number } {
+  const offset = varint(bytes, at)
+  const size = varint(bytes, offset.end)
+  return { offset: offset.value, size: size.value, end: size.end }
+}
+
+/** The handles that the values of an index block are. */
+export function handlesOf(block: Uint8Array): Handle[] {
+  const view = new DataView(block.buffer, block.byteOffset, block.byteLength)
+  if (block.length < 4) throw new Damage('a block is too short')
+  const restarts = view.getUint32(block.length - 4, true)
+  // As LevelDB takes it, and as repair.ts leaves it.
+  if (restarts === 0) return []
+  const entriesEnd = block.length - 4 * (restarts + 1)
+  if (entriesEnd < 0) throw new Damage('a block is too short')
+  const handles: Handle[] = []
+  for (let at = 0; at < entriesEnd; ) {
+    const shared = varint(block, at)
+    const rest = varint(block, shared.end)
+    const length = varint(block, rest.end)
+    handles.push(handleAt(block, length.end + rest.value))
+    at = length.end + rest.value + length.value
+  }
+  return handles
+}
+
+type ReadAt = (offset: number, length: number) => Promise<Uint8Array>
+
+/** The checked content of a block, still packed unless `unpacked`. */
+export async function blockAt(
+  read: ReadAt,
+  { offset, size }: Handle,
+  fileBytes: number,
+  unpacked: boolean,
+): Promise<Uint8Array> {
+  if (offset + size + trailerBytes > fileBytes - footerBytes) throw new Damage('a block lies outside')
+  const bytes = await read(offset, size + trailerBytes)
+  const stored = new DataView(bytes.buffer, bytes.byteOffset).getUint32(size + 1, true)
+  if (masked(crc32c(bytes, 0, 0, size + 1)) !== stored)
+    throw new Damage(`the block at ${offset} does not match its checksum`)
+  const content = bytes.subarray(0, size)
+  return unpacked && bytes[size] === snappyType ? unpack(content) : content
+}
+
+/** Checks one table; its data only when `whole`. */
+async function checkTable(read: ReadAt, fileBytes: number, whole: boolean): Promise<void> {
+  if (fileBytes < footerBytes) throw new Damage('it is too short')
+  const footer = await read(fileBytes - footerBytes, footerBytes)
+  if (!tableMagic.equals(footer.subarray(footerBytes - 8))) throw new Damage('its footer is damaged')
+  const meta = handleAt(footer, 0)
+  const index = handleAt(footer, meta.end)
+  const filters = handlesOf(await blockAt(read, meta, fileBytes, true))
+  const data = handlesOf(await blockAt(read, index, fileBytes, true))
+  for (const filter of filters) await blockAt(read, filter, fileBytes, false)
+  // Blocks follow each other without a gap, so that a handle that was changed shows.
+  let next = 0
+  for (const handle of [...data, ...filters, meta, index]) {
+    if (handle.offset !== next) throw new Damage(`there is no block at ${next}`)
+    next += handle.size + trailerBytes
+  }
+  if (next !== fileBytes - footerBytes) throw new Damage('its end is missing')
+  if (!whole) return
+  let sinceTurn = 0
+  for (const handle of data) {
+    await blockAt(read, handle, fileBytes, false)
+    sinceTurn += handle.size
+    if (sinceTurn < turnBytes) continue
+    sinceTurn = 0
+    await turn()
+  }
+}
+
+/** A piece of a record. */
+interface Piece {
+  /** The first or the only one of its record. */
+  readonly begins: boolean
+  /** The last or the only one. */
+  readonly ends: boolean
+  readonly content: Uint8Array
+}
+
+/** The pieces of a file of LevelDB's log format. Behind damage it goes on with the next block, as LevelDB does. */
+export function* piecesOf(bytes: Uint8Array): Generator<Piece | Damage> {
+  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength)
+  for (let at = 0; at < bytes.length; ) {
+    const left = blockBytes - (at % blockBytes)
+    if (left < recordHeaderBytes) {
+      at += left
+      continue
+    }
+    const end = at + recordHeaderBytes + (at + recordHeaderBytes <= bytes.length ? view.getUint16(at + 4, true) : 0)
+    if (end > bytes.length || end - at > left || at + recordHeaderBytes > bytes.length) {
+      yield new Damage(`it ends within the record at ${at}`)
+      at += left
+    } else if (masked(crc32c(bytes, 0, at + 6, end)) !== view.getUint32(at, true)) {
+      yield new Damage(`the record at ${at} does not match its checksum`)
+      at += left
+    } else {
+      const type = bytes[at + 6]
+      const content = bytes.subarray(at + recordHeaderBytes, end)
+      yield { begins: type === fullType || type === firstType, ends: type === fullType || type === lastType, content }
+      at = end
+    }
+  }
+}
+
+/** The records of a file of LevelDB's log format, which has to be whole to its last byte. */
+function* recordsOf(bytes: Uint8Array): Generator<Uint8Array> {
+  let pieces: Uint8Array[] = []
+  for (const piece of piecesOf(bytes)) {
+    if (piece instanceof Damage) throw piece
+    pieces.push(piece.content)
+    if (!piece.ends) continue
+    yield Buffer.concat(pieces)
+    pieces = []
+  }
+}
+
+/** Takes what a record of the MANIFEST changes into `files`. */
+function followEdit(edit: Uint8Array, files: FilesInUse): void {
+  let at = 0
+  const number = (): number => {
+    const { value, end } = varint(edit, at)
+    at = end
+    return value
+  }
+  const skipBytes = (): void => {
+    const length = number()
+    at += length
+  }
+  while (at < edit.length) {
+    const tag = number()
+    if (tag === editTag.comparator) skipBytes()
+    else if (tag === editTag.compactPointer) {
+      number()
+      skipBytes()
+    } else if (tag === editTag.deletedFile) {
+      number()
+      files.tables.delete(number())
+    } else if (tag === editTag.newFile) {
+      number()
+      const table = number()
+      files.tables.set(table, number())
+      skipBytes()
+      skipBytes()
+    } else if (tag === editTag.firstLog) files.firstLog = number()
+    else if (editNumbers.has(tag)) number()
+    else throw new Damage(`a record has the unknown field ${tag}`)
+  }
+}
+
+/** Name of the MANIFEST in force. */
+export async function currentManifest(directory: string, names: readonly string[]): Promise<string> {
+  if (!names.includes('CURRENT')) throw new Damage('CURRENT is missing')
+  const [, name] = /^(MANIFEST-\d+)\n$/.exec(await readFile(join(directory, 'CURRENT'), 'latin1')) ?? []
+  if (name === undefined || !names.includes(name)) throw new Damage('CURRENT names no file that is there')
+  return name
+}
+
+/** Takes what the MANIFEST in force says into `files`; what comes before damage is in when it throws. */
+export async function readManifest(directory: string, names: readonly string[], files: FilesInUse): Promise<void> {
+  await followManifest(directory, await currentManifest(directory, names), files)
+}
+
+/** Takes what the MANIFEST `name` says into `files`, as `readManifest` does. */
+export async function followManifest(directory: string, name: string, files: FilesInUse): Promise<void> {
+  try {
+    const bytes = await readFile(join(directory, name))
+    if (bytes.length === 0) throw new Damage('it is empty')
+    for (const edit of recordsOf(bytes)) followEdit(edit, files)
+  } catch (error) {
+    if (error instanceof Damage) throw new Damage(`${name}: ${error.message}`)
+    throw error
+  }
+}
+
+/** Checks a table, its data only when that is no longer than `dataBytesLeft`. */
+export async function checkTableFile(
+  path: string,
+  name: string,
+  dataBytesLeft: number,
+): Promise<{ size: number; whole: boolean }> {
+  const file = await open(path, 'r')
+  try {
+    const { size } = await file.stat()
+    const whole = size <= dataBytesLeft
+    const all = whole ? await file.readFile() : undefined
+    const read: ReadAt = async (offset, length) => {
+      const bytes = all?.subarray(offset, offset + length) ?? Buffer.alloc(length)
+      const bytesRead = all === undefined ? (await file.read(bytes, 0, length, offset)).bytesRead : bytes.length
+      if (bytesRead < length) throw new Damage('it ends early')
+      return bytes
+    }
+    await checkTable(read, size, whole)
+    return { size, whole }
+  } catch (error) {
+    // Nothing else is damage: for lack of memory a sound table cannot be checked either.
+    if (error instanceof Damage) throw new Damage(`${name}: ${error.message}`)
+    throw error
+  } finally {
+    await file.close()
+  }
+}
+
+/**
+ * Checks the LevelDB in `directory`, which nobody has open: CURRENT, the MANIFEST, the frame of every table, and the data of
+ * tables as long as those are no more than `dataBytesMax` bytes together. A directory that is missing or empty is sound. `io` does
+ * the reads of each file.
+ */
+export async function checkLevel(
+  directory: string,
+  dataBytesMax: number,
+  io: NonNullable<KvCheckOptions['io']> = (read) => read(),
+): Promise<LevelCheck> {
+  let names: string[] = []
+  try {
+    names = await io(() => readdir(directory))
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error
+  }
+  let tables = 0
+  let bytes = 0
+  let unchecked = 0
+  try {
+    if (!names.some((name) => /^(CURRENT|MANIFEST-\d+|\d+\.(ldb|sst|log))$/.test(name))) {
+      return { damage: undefined, tables, bytes, unchecked }
+    }
+    const files = new FilesInUse()
+    await io(() => readManifest(directory, names, files))
+    for (const name of files.tablesOf(names)) {
+      const dataBytesLeft = dataBytesMax - bytes
+      const { size, whole } = await io(() => checkTableFile(join(directory, name), name, dataBytesLeft))
+      tables++
+      if (whole) bytes += size
+      else unchecked += size
+    }
+    return { damage: undefined, tables, bytes, unchecked }
+  } catch (error) {
+    if (error instanceof Damage) return { damage: error.message, tables, bytes, unchecked }
+    // A bad sector; whoever can make the store anew is not to stop for it.
+    if ((error as NodeJS.ErrnoException).code !== 'EIO') throw error
+    return { damage: `a file cannot be read: ${String(error)}`, tables, bytes, unchecked }
+  }
+}

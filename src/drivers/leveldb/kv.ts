@@ -1,0 +1,256 @@
+/**
+ * The ordered key-value store port over LevelDB (package `level`).
+ *
+ * Facts this driver relies on, read in LevelDB's source and tested: a batch is one log record, so it is atomic; a write
+ * with `sync` fsyncs the log file; a flush needs proof (flush.ts). LevelDB locks its directory; a second process gets LOCKED.
+ * Read checksums are off in LevelDB as Node can open it: whoever stores a value here gives it its own checksum, or looks for rot.
+ */
+
+import { mkdir, readdir, rename, rm, stat, symlink } from 'node:fs/promises'
+import { join, resolve } from 'node:path'
+import { Level } from 'level'
+import { emptyBytes } from '../../base/bytes.ts'
+import { StoreError } from '../../model/errors.ts'
+import { changeNames, isThere, makeDirectory, syncDirectory } from '../fs/files.ts'
+import { checkLevel, Damage } from './check.ts'
+import { LevelFlusher } from './flush.ts'
+import { Lookups } from './lookups.ts'
+import { mendLevel } from './repair.ts'
+import { findRot } from './corruption-scan.ts'
+import type { Kv, KvEntry, KvFactory, KvOperation, KvRange, KvSnapshot } from '../../ports/kv.ts'
+
+type Database = Level<Uint8Array, Uint8Array>
+type LevelSnapshot = ReturnType<Database['snapshot']>
+
+/** Entries fetched from an iterator at once: amortizes the crossing into native code. */
+const iterateBatch = 512
+/** Bytes an iterator may hold: bounds the memory of a scan over large values. */
+const iterateBytesMax = 256 * 1024
+/**
+ * Tables of a store that are open at once. LevelDB maps each into memory, and a scan touches all of it: this bounds what a
+ * store of any size adds to resident memory to about 300 MiB (tables of 2 MiB).
+ */
+const openFilesMax = 160
+/**
+ * Data of tables that `check` reads unless it is to read all: a few seconds. Of larger stores only the frames of the other tables are
+ * checked.
+ */
+const checkedBytesMax = 1024 * 1024 * 1024
+const corruptAdvice = 'restore the directory or replace it'
+
+function rangeOptions(range: KvRange, snapshot: LevelSnapshot | undefined) {
+  return {
+    ...(range.gte === undefined ? {} : { gte: range.gte }),
+    ...(range.lt === undefined ? {} : { lt: range.lt }),
+    reverse: range.reverse ?? false,
+    limit: range.limit ?? -1,
+    highWaterMarkBytes: iterateBytesMax,
+    ...(snapshot === undefined ? {} : { snapshot }),
+  }
+}
+
+async function* iterateLevel(
+  db: Database,
+  range: KvRange,
+  snapshot: LevelSnapshot | undefined,
+  name: string,
+): AsyncGenerator<KvEntry> {
+  const iterator = db.iterator(rangeOptions(range, snapshot))
+  try {
+    for (;;) {
+      const entries = await guard(`read store ${name}`, () => iterator.nextv(range.atOnce ?? iterateBatch))
+      if (entries.length === 0) return
+      for (const [key, value] of entries) yield { key, value: value ?? emptyBytes }
+    }
+  } finally {
+    await iterator.close()
+  }
+}
+
+function saysFull(reason: string): boolean {
+  return /no space left|disk quota exceeded/i.test(reason)
+}
+
+/** Runs `work`; any failure becomes an error that says what was being done: NO_SPACE on a full disk, CORRUPT on rot, else IO. */
+async function guard<T>(doing: string, work: () => Promise<T>): Promise<T> {
+  try {
+    return await work()
+  } catch (error) {
+    const cause = error instanceof Error ? (error.cause ?? error) : error
+    const reason = cause instanceof Error ? cause.message : String(cause)
+    if (reason.startsWith('Corruption')) {
+      throw new StoreError('CORRUPT', `${doing}: ${reason}; ${corruptAdvice}`, { cause: error })
+    }
+    throw new StoreError(saysFull(reason) ? 'NO_SPACE' : 'IO', `${doing}: ${reason}`, { cause: error })
+  }
+}
+
+/**
+ * A chained batch takes a tenth of the main thread's time of an array batch, which clones every operation and then looks
+ * up each of its fields by name from native code. Both are one atomic record of LevelDB.
+ */
+async function writeBatch(db: Database, operations: readonly KvOperation[], sync: boolean): Promise<void> {
+  const batch = db.batch()
+  for (const operation of operations) {
+    if (operation.type === 'put') batch.put(operation.key, operation.value)
+    else batch.del(operation.key)
+  }
+  await batch.write({ sync })
+}
+
+function wrap(db: Database, name: string): Kv {
+  const snapshotOf = (snapshot: LevelSnapshot): KvSnapshot => ({
+    get: (key) => guard(`read store ${name}`, () => db.get<Uint8Array, Uint8Array>(key, { snapshot })),
+    iterate: (range) => iterateLevel(db, range, snapshot, name),
+    close: () => snapshot.close(),
+  })
+  const lookups = new Lookups(db)
+  const flusher = new LevelFlusher(db)
+  return {
+    get: (key) => guard(`read store ${name}`, () => lookups.get(key)),
+    getSync: (key) => db.getSync(key),
+    batch: (operations, options) =>
+      guard(`write store ${name}`, () => flusher.write(() => writeBatch(db, operations, options.sync))),
+    iterate: (range) => iterateLevel(db, range, undefined, name),
+    snapshot: () => snapshotOf(db.snapshot()),
+    flush: () => guard(`flush store ${name}`, () => flusher.flush()),
+    close: () => guard(`close store ${name}`, () => db.close()),
+  }
+}
+
+function openError(error: unknown, name: string, location: string): StoreError {
+  const cause = error instanceof Error ? error.cause : undefined
+  const code = (cause as { code?: unknown } | undefined)?.code
+  const reason = cause instanceof Error ? cause.message : String(error)
+  if (code === 'LEVEL_LOCKED') {
+    return new StoreError(
+      'LOCKED',
+      `open ${location}: another process has it; stop that one or use another directory`,
+      {
+        cause: error,
+      },
+    )
+  }
+  if (code === 'LEVEL_CORRUPTION') {
+    return new StoreError('CORRUPT', `open store ${name} in ${location}: ${reason}; ${corruptAdvice}`, {
+      cause: error,
+    })
+  }
+  const full = saysFull(reason)
+  const advice = full ? '; free some space' : ''
+  return new StoreError(full ? 'NO_SPACE' : 'IO', `open store ${name} in ${location}: ${reason}${advice}`, {
+    cause: error,
+  })
+}
+
+/** What differs between stores of different use. */
+export interface LevelOptions {
+  /**
+   * Bytes that are gathered in memory before they become a table; up to twice as many are held. More means less to merge:
+   * a key that is overwritten meanwhile is never written to a table, and fewer tables are merged less often.
+   */
+  readonly writeBufferBytes?: number
+}
+
+const writeBufferBytesDefault = 8 * 1024 * 1024
+
+/**
+ * Opens an empty store whose LOCK is a link to that of `name`: LevelDB has no other way to its lock, and opening a damaged
+ * store may end the process (an assertion of its compaction, on keys out of order).
+ */
+async function probeLock(directory: string, name: string): Promise<void> {
+  // A relative target would be resolved from the link's own directory.
+  const lock = resolve(directory, name, 'LOCK')
+  if (!(await stat(lock).then(Boolean, () => false))) return
+  const location = join(directory, `${name}.probe`)
+  await rm(location, { recursive: true, force: true })
+  try {
+    await mkdir(location)
+    await symlink(lock, join(location, 'LOCK'))
+    const db = new Level(location)
+    await db.open()
+    await db.close()
+  } catch (error) {
+    throw openError(error, name, join(directory, name))
+  } finally {
+    await rm(location, { recursive: true, force: true })
+  }
+}
+
+async function* rotIn(location: string, name: string, isOpen: boolean): AsyncGenerator<string | undefined> {
+  const found = findRot(location, isOpen)
+  for (;;) {
+    const next = await guard(`look for rot in store ${name}`, () => found.next())
+    if (next.done === true) return
+    yield next.value
+  }
+}
+
+async function removeStore(directory: string, name: string): Promise<void> {
+  // Out of the way first: a store of which a crash left some files could open as another, older or empty one.
+  const doomed = join(directory, `${name}.removed`)
+  await rm(doomed, { recursive: true, force: true })
+  if (await isThere(join(directory, name))) await rename(join(directory, name), doomed)
+  await syncDirectory(directory)
+  await rm(doomed, { recursive: true, force: true })
+}
+
+/** Stores below `directory`, one subdirectory each. */
+export function createLevelFactory(directory: string, options: LevelOptions = {}): KvFactory {
+  return {
+    open: async (name) => {
+      const location = join(directory, name)
+      try {
+        await makeDirectory(location)
+        await syncDirectory(directory)
+      } catch (error) {
+        throw openError(error, name, location)
+      }
+      const db: Database = new Level(location, {
+        keyEncoding: 'view',
+        valueEncoding: 'view',
+        cacheSize: 16 * 1024 * 1024,
+        writeBufferSize: options.writeBufferBytes ?? writeBufferBytesDefault,
+        maxOpenFiles: openFilesMax,
+      })
+      try {
+        await db.open()
+      } catch (error) {
+        throw openError(error, name, location)
+      }
+      return wrap(db, name)
+    },
+    list: () =>
+      guard(`list the stores in ${directory}`, async () => {
+        const entries = await readdir(directory, { withFileTypes: true })
+        return entries.flatMap((entry) => (entry.isDirectory() ? [entry.name] : [])).sort()
+      }),
+    destroy: (name) => guard(`remove store ${name}`, () => removeStore(directory, name)),
+    rename: (from, to) =>
+      guard(`rename store ${from}`, async () => {
+        if (!(await isThere(join(directory, from)))) return false
+        await removeStore(directory, to)
+        await changeNames(directory, () => rename(join(directory, from), join(directory, to)))
+        return true
+      }),
+    probeLock: (name) => probeLock(directory, name),
+    check: (name, { whole = false, io } = {}) =>
+      guard(`check store ${name}`, async () => {
+        const dataBytesMax = whole ? Number.POSITIVE_INFINITY : checkedBytesMax
+        return (await checkLevel(join(directory, name), dataBytesMax, io)).damage
+      }),
+    mend: async (name, dry) => {
+      try {
+        const mended = await guard(`mend store ${name}`, () => mendLevel(join(directory, name), dry))
+        // LevelDB leaves out what is damaged in its log, and begins another one.
+        if (!dry && mended.lost.length > 0) await (await createLevelFactory(directory, options).open(name)).close()
+        return mended
+      } catch (error) {
+        const { cause } = error as StoreError
+        if (!(cause instanceof Damage)) throw error
+        throw new StoreError('CORRUPT', `mend store ${name}: ${cause.message}: restore a backup`, { cause })
+      }
+    },
+    rot: (name, isOpen) => rotIn(join(directory, name), name, isOpen),
+  }
+}

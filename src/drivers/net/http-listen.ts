@@ -1,0 +1,64 @@
+/**
+ * What every HTTP server of ours has in common: how it listens, and that nobody can hold it up. Connections and the time of a
+ * request are bounded, bytes that are not HTTP end their connection, and closing ends all that is open.
+ */
+
+import { createServer, type RequestListener } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { StoreError } from '../../model/errors.ts'
+
+const requestMsDefault = 10_000
+
+export interface HttpUse {
+  /** For whom it listens, as an error says it. */
+  readonly purpose: string
+  /** What to do when the port is taken. */
+  readonly whenTaken: string
+  readonly connectionsMax: number
+  /** Time in which a request must arrive completely. */
+  readonly requestMs?: number
+}
+
+/** A listening server. */
+export interface HttpServer {
+  readonly port: number
+  /** Ends every connection, feeds too. */
+  close(): Promise<void>
+}
+
+/** Listens on `host`:`port` (port 0: any free one). PORT_IN_USE when it is taken, USAGE when it cannot be used. */
+export async function listenHttp(
+  host: string,
+  port: number,
+  { purpose, whenTaken, connectionsMax, requestMs = requestMsDefault }: HttpUse,
+  onRequest: RequestListener,
+): Promise<HttpServer> {
+  // Node enforces both timeouts only when it checks its connections, by default every 30 s.
+  const connectionsCheckingInterval = Math.ceil(requestMs / 10)
+  const server = createServer(
+    { requestTimeout: requestMs, headersTimeout: requestMs, connectionsCheckingInterval },
+    onRequest,
+  )
+  server.maxConnections = connectionsMax
+  server.on('clientError', (_error, socket) => socket.destroy())
+  await new Promise<void>((resolve, reject) => {
+    server.once('error', (error: NodeJS.ErrnoException) => {
+      const taken = error.code === 'EADDRINUSE'
+      const why = taken ? `the port is taken${whenTaken}` : String(error.code)
+      const message = `listen on ${host}:${port} for ${purpose}: ${why}`
+      reject(new StoreError(taken ? 'PORT_IN_USE' : 'USAGE', message, { cause: error }))
+    })
+    server.listen(port, host, resolve)
+  })
+  server.removeAllListeners('error')
+  // After listening only accept errors (no file descriptors left) come here; the next connection may work again.
+  server.on('error', () => undefined)
+  return {
+    port: (server.address() as AddressInfo).port,
+    close: () =>
+      new Promise((resolve) => {
+        server.close(() => resolve())
+        server.closeAllConnections()
+      }),
+  }
+}

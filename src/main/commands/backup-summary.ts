@@ -1,0 +1,20 @@
+/** Formats the summary of a backup for `holdfast backup` and `holdfast restore`. */
+
+import { plural, showBytes, showTime, table } from '../../cli/format.ts'
+import type { BackupSummary } from '../../sdk/api/admin-types.ts'
+
+export function showBackup(backup: Omit<BackupSummary, 'fileBytes'>): string {
+  const { clusterId, incarnation, version, index, createdMs, node, objects, bytes, chunks, members } = backup
+  return table(
+    [],
+    [
+      ['cluster', `${clusterId}, incarnation ${incarnation}, version ${version}`],
+      ['made', `${showTime(createdMs)} UTC by ${node}, at index ${index}`],
+      [
+        'holds',
+        `${plural(objects, 'object')}, ${showBytes(bytes)} in ${plural(chunks, 'chunk')} (their records, not their bytes)`,
+      ],
+      ['meta nodes', members.map(({ id, addresses }) => `${id}=${addresses[0] ?? '?'}`).join(', ')],
+    ],
+  )
+}

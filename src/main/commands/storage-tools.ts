@@ -1,0 +1,308 @@
+/**
+ * `holdfast storage inspect` and `holdfast storage rebuild-index`: one disk of a storage node, while no node runs on it.
+ *
+ * Inspecting changes no byte of the disk (src/drivers/fs/disk-reader.ts). The exit code is the verdict: 0 sound, 6 damaged (or
+ * rebuilt with losses); a disk that cannot be looked at has the code of its error (3 no disk there, 1 locked, newer format or
+ * unreadable).
+ */
+
+import { existsSync } from 'node:fs'
+import { join, resolve } from 'node:path'
+import { toHex } from '../../base/bytes.ts'
+import { createNodeClock } from '../../drivers/system/clock.ts'
+import { openIndexShadow, readExtentFiles } from '../../drivers/fs/disk-reader.ts'
+import { createNodeEntropy } from '../../drivers/system/entropy.ts'
+import { openExtentFiles } from '../../drivers/fs/extents.ts'
+import { createFiles, fileError, systemCode } from '../../drivers/fs/files.ts'
+import { createXxHasher } from '../../drivers/system/hasher.ts'
+import { createLevelFactory } from '../../drivers/leveldb/kv.ts'
+import { createJsonLog } from '../../drivers/telemetry/log-json.ts'
+import { createTextMetrics } from '../../drivers/telemetry/metrics-text.ts'
+import { plural, showBytes, table } from '../../cli/format.ts'
+import { StoreError } from '../../model/errors.ts'
+import { formatChunkId, parseChunkId } from '../../model/ids.ts'
+import { quote } from '../../model/names.ts'
+import { diskIdentityName } from '../../model/identity-names.ts'
+import { nextIndexName } from '../../storage/engine/index/state.ts'
+import { type DiskInspection, inspectDisk } from '../../storage/engine/inspect/inspect.ts'
+import { type ChunkInspection, inspectChunk } from '../../storage/engine/inspect/chunk.ts'
+import { rebuildIndex, type RebuildReport } from '../../storage/engine/recovery/rebuild.ts'
+import { giveToOwner } from '../node/disk-directory.ts'
+
+/** Of an extent that a rebuild has to begin when the disk has none: only notes of damage go there. */
+const extentBytesSpare = 16 * 1024 * 1024
+
+export interface InspectFlags {
+  /** False: payloads are not read. */
+  readonly payload?: boolean
+  readonly chunk?: string
+  readonly json?: boolean
+}
+
+export interface RebuildFlags {
+  /** Also when that loses chunks which only the index has, and for which there is no room in the log. */
+  readonly yes?: boolean
+  readonly json?: boolean
+}
+
+type Print = (text: string) => void
+
+/** The directory of a disk, be it one that lost its identity file; throws NOT_FOUND when there is none in it. */
+async function diskDirectory(dir: string): Promise<string> {
+  const path = resolve(dir)
+  if (existsSync(join(path, diskIdentityName))) return path
+  const extents = await readExtentFiles(path)
+    .list()
+    .catch((error: unknown): number[] => {
+      if (['ENOENT', 'ENOTDIR'].includes(systemCode(error) ?? '')) return []
+      throw fileError(error, `look at ${path}`)
+    })
+  if (extents.length > 0) return path
+  throw noDisk(path)
+}
+
+function noDisk(path: string): StoreError {
+  return new StoreError('NOT_FOUND', `${quote(path)} holds no disk of a storage node: give the directory of one disk`)
+}
+
+function showChunk({ id, state, record, finding }: ChunkInspection): string {
+  const rows = [
+    ['chunk', formatChunkId(id)],
+    ['state', finding === undefined ? state : `${state}, damaged: ${finding}`],
+  ]
+  if (record !== undefined) {
+    const { location, length, lease, root } = record
+    rows.push(['bytes', `${length}, root ${toHex(root)}, lease ${lease}`])
+    rows.push(['place', `extent ${location.extent}, group ${location.group}, payload ${location.payload}`])
+  }
+  return table([], rows)
+}
+
+function chunkJson({ id, state, record, finding }: ChunkInspection): string {
+  const { length, lease, location, root } = record ?? {}
+  return JSON.stringify({
+    chunk: formatChunkId(id),
+    state,
+    finding,
+    length,
+    lease,
+    root: root === undefined ? undefined : toHex(root),
+    location,
+  })
+}
+
+function showExtents({ extents }: DiskInspection): string {
+  const header = [
+    'extent',
+    'size',
+    'state',
+    'header',
+    'groups',
+    'puts',
+    'deletes',
+    'quarantines',
+    'live',
+    'kept',
+    'dead',
+    'damage',
+    'torn',
+  ]
+  const rows = extents.map((one) => [
+    String(one.extent),
+    showBytes(one.bytes),
+    one.state,
+    one.header,
+    ...[one.groups, one.puts, one.deletes, one.quarantines].map(String),
+    ...[one.liveBytes, one.quarantinedBytes, one.deadBytes].map(showBytes),
+    String(one.damage),
+    String(one.torn),
+  ])
+  return table(header, rows, header.slice(4))
+}
+
+function ownerOf(identity: DiskInspection['identity']): string {
+  if (identity === undefined) return 'not known'
+  const { nodeId, clusterId = 'none', clusterIncarnation } = identity
+  const owner = nodeId === undefined ? 'adopted by none yet' : `node ${nodeId}`
+  return `${owner}, cluster ${clusterId}, incarnation ${clusterIncarnation}`
+}
+
+const startTexts = {
+  'nothing to do': 'nothing to do',
+  replay: 'brings the index up from the log',
+  rebuild: 'makes the index anew from the log',
+  'report losses': 'reports what is lost',
+  refused: 'does not open the disk',
+} as const
+
+function showDisk(found: DiskInspection, indexFiles: string, payload: boolean): string {
+  const { identity, checkpoint, chunks } = found
+  const place = checkpoint === undefined ? 'none' : `extent ${checkpoint.extent}, offset ${checkpoint.offset}`
+  const stop = checkpoint === undefined ? '' : checkpoint.clean ? ', stopped in order' : ', not stopped in order'
+  const rows = [
+    ['disk', identity?.diskId ?? 'not known'],
+    ['owner', ownerOf(identity)],
+    ['format', '1'],
+    ['checkpoint', place + stop],
+    ['next start', startTexts[found.start] + (found.startReason === '' ? '' : `: ${found.startReason}`)],
+    ['index', indexFiles],
+    [
+      'chunks',
+      `${chunks.inIndex} in the index, ${chunks.verified} ${payload ? 'verified' : 'small ones verified'}, ${chunks.corrupt} corrupt`,
+    ],
+    ['quarantined', showBytes(chunks.quarantined)],
+    ['log', `${plural(chunks.toReplay, 'group')} behind the checkpoint`],
+    ['in index, not in log', String(chunks.inIndexNotInLog)],
+    ['in log, not in index', `${chunks.inLogNotInIndex} (deleted, or lost when the verdict says so)`],
+  ]
+  const lines = [table([], rows), '', showExtents(found), '']
+  for (const note of found.notes) lines.push(`note: ${note}`)
+  for (const finding of found.findings) lines.push(`damage: ${finding}`)
+  lines.push(verdictOf(found))
+  return lines.join('\n')
+}
+
+function verdictOf({ sound, findingsCount, advice }: DiskInspection): string {
+  return `${sound ? 'sound' : `damaged: ${plural(findingsCount, 'finding')}`}; to do: ${advice}`
+}
+
+/**
+ * Shows what is on the disk in `dir`. Throws CORRUPT after the report when it is damaged; NOT_FOUND, LOCKED,
+ * INCOMPATIBLE_VERSION, IO, USAGE when it cannot be looked at.
+ */
+export async function runInspect(dir: string, flags: InspectFlags, print: Print): Promise<void> {
+  const { payload = true, json = false } = flags
+  const chunk = flags.chunk === undefined ? undefined : parseChunkId(flags.chunk)
+  if (flags.chunk !== undefined && chunk === undefined)
+    throw new StoreError('USAGE', `--chunk ${quote(flags.chunk)} is not a chunk id`)
+  const path = await diskDirectory(dir)
+  const hasher = await createXxHasher()
+  const own = createFiles(path)
+  const indexName = await nextIndexName(own, (name) => existsSync(join(path, name)))
+  const shadow = await openIndexShadow(path, indexName)
+  try {
+    const sum = (bytes: Uint8Array, out: Uint8Array, at: number): void => hasher.sumInto(bytes, out, at)
+    const world = {
+      files: own,
+      extents: readExtentFiles(path),
+      kv: shadow.kv,
+      indexReason: shadow.reason,
+      indexIsKept: indexName !== 'index',
+      sum,
+    }
+    if (chunk !== undefined) {
+      const found = await inspectChunk(world, chunk)
+      print(json ? chunkJson(found) : showChunk(found))
+      if (found.state === 'not held')
+        throw new StoreError('NOT_FOUND', `chunk ${formatChunkId(chunk)} is not on disk ${path}`)
+      if (found.finding !== undefined || found.state === 'damaged record') {
+        throw new StoreError(
+          'CORRUPT',
+          `chunk ${formatChunkId(chunk)} on disk ${path} is damaged; start its node, it is repaired from another copy`,
+        )
+      }
+      return
+    }
+    const found = await inspectDisk(world, { path, payload })
+    if (found === undefined) throw noDisk(path)
+    const { tables, bytes } = shadow.check
+    const files =
+      shadow.kv === undefined
+        ? `damaged: ${shadow.reason}`
+        : `${plural(tables, 'table')}, ${showBytes(bytes)}, all checksums match`
+    if (json)
+      print(
+        JSON.stringify({
+          ...jsonOf(found),
+          index: { sound: shadow.kv !== undefined, tables, bytes, reason: shadow.reason },
+        }),
+      )
+    else print(showDisk(found, files, payload))
+    if (!found.sound) {
+      const message = `disk ${path} is damaged (${plural(found.findingsCount, 'finding')}); ${found.advice}`
+      throw new StoreError('CORRUPT', message)
+    }
+  } finally {
+    await shadow.close()
+  }
+}
+
+function jsonOf(found: DiskInspection) {
+  const { checkpoint } = found
+  return {
+    verdict: found.sound ? 'sound' : 'damaged',
+    ...found,
+    checkpoint: checkpoint === undefined ? undefined : { ...checkpoint, chain: toHex(checkpoint.chain) },
+  }
+}
+
+function damageOf({ damage }: RebuildReport): string[] {
+  return damage.map(({ from, to }) => `the log from ${from.extent}:${from.offset} to ${to.extent}:${to.offset}`)
+}
+
+/** Lines that say what of the disk is gone. */
+function lossesOf(report: RebuildReport): string[] {
+  const { chunks, chunksBefore, empty, corrupt } = report
+  const found = corrupt.filter(({ known }) => !known)
+  const missing = (chunksBefore ?? chunks) - chunks - found.length
+  // What the old index knew is there again, whatever the log has lost.
+  const isKept = chunksBefore !== undefined && missing <= 0
+  const lines = isKept ? [] : damageOf(report).map((where) => `damage: ${where}`)
+  for (const { id, finding } of found) lines.push(`quarantined: chunk ${formatChunkId(id)}: ${finding}`)
+  if (missing > 0) {
+    const why = empty ? ': no extent was left' : ''
+    lines.push(
+      `damage: ${plural(missing, 'chunk')} that the old index had ${missing === 1 ? 'is' : 'are'} not in the log${why}`,
+    )
+  }
+  return lines
+}
+
+function showRebuild(report: RebuildReport): string {
+  const { diskId, groups, chunks, chunksBefore, empty } = report
+  const lines = [
+    `rebuilt the index of disk ${diskId}: ${plural(chunks, 'chunk')} from ${plural(groups, 'group')} of the log`,
+  ]
+  const losses = lossesOf(report)
+  lines.push(...losses)
+  if (losses.length === 0)
+    for (const where of damageOf(report)) lines.push(`note: ${where} is damaged; the old index knew what was there`)
+  for (const { id, finding, known } of report.corrupt)
+    if (known) lines.push(`quarantined before: chunk ${formatChunkId(id)}: ${finding}`)
+  if (empty && chunksBefore === undefined)
+    lines.push('note: the disk has no extents: it was never written, or all that it held is gone')
+  lines.push(
+    'start the node: the disk takes a new generation and reports in full; what it lacks is repaired from other copies',
+  )
+  return lines.join('\n')
+}
+
+/** Makes the index of the disk in `dir` anew from its log. Throws CORRUPT after the report when something is gone; NOT_FOUND, LOCKED, CORRUPT, INCOMPATIBLE_VERSION, IO, NO_SPACE; CONDITION_FAILED when it needs `yes`. */
+export async function runRebuildIndex(dir: string, flags: RebuildFlags, print: Print): Promise<void> {
+  const path = await diskDirectory(dir)
+  const extents = await openExtentFiles(path)
+  const sizes = await Promise.all((await extents.list()).map((number) => extents.sizeOf(number)))
+  const deps = {
+    files: createFiles(path),
+    extents,
+    kv: createLevelFactory(path),
+    hasher: await createXxHasher(),
+    clock: createNodeClock(),
+    entropy: createNodeEntropy(),
+    log: createJsonLog({ level: 'error' }),
+    metrics: createTextMetrics(),
+  }
+  const extentBytes = Math.max(extentBytesSpare, ...sizes.map((size) => size ?? 0))
+  let report: RebuildReport
+  try {
+    report = await rebuildIndex(deps, { path, extentBytes, reserveBytes: 0 }, flags.yes === true)
+  } finally {
+    await giveToOwner(path)
+  }
+  const corrupt = report.corrupt.map((one) => ({ ...one, id: formatChunkId(one.id) }))
+  print(flags.json === true ? JSON.stringify({ rebuilt: true, ...report, corrupt }) : showRebuild(report))
+  if (lossesOf(report).length > 0) {
+    const message = `disk ${path}: its index is rebuilt, and some of what it held is gone; start its node, it is repaired from other copies`
+    throw new StoreError('CORRUPT', message)
+  }
+}

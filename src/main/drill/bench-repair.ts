@@ -1,0 +1,101 @@
+/**
+ * How fast the copies of a dead storage node are made again: stores data in a cluster made for it, kills the fullest node, and
+ * follows the incident until every new copy was read again.
+ *
+ * All times are those that the cluster itself records. Nothing waits for the node to return, so that what is measured is work.
+ */
+
+import { randomBytes } from 'node:crypto'
+import { untilWhole } from '../../drills/run.ts'
+import { createNodeClock } from '../../drivers/system/clock.ts'
+import { Progress, type Terminal } from '../../cli/progress.ts'
+import type { Clock } from '../../ports/clock.ts'
+import type { Incident } from '../../sdk/api/incident-types.ts'
+import { sleep } from '../../sdk/call/scope.ts'
+import type { Store } from '../../sdk/api/types.ts'
+import { onOwnCluster } from './runner.ts'
+
+const bucket = 'holdfast-bench'
+const pieceBytes = 4 << 20
+/** Of each chunk, as a bucket has it by default. */
+const copies = 3
+const lookMs = 100
+const metaFlags = ['--repair-wait-degraded', '0s', '--repair-wait-at-risk', '0s']
+/** As nodes have it by default: drills make them small. */
+const storageFlags = ['--extent-size', '256MiB']
+
+interface World {
+  readonly clock: Clock
+  readonly store: Store
+}
+
+async function* randomPieces(bytes: number, progress: Progress): AsyncGenerator<Uint8Array> {
+  for (let left = bytes; left > 0; left -= pieceBytes) {
+    const piece = randomBytes(Math.min(left, pieceBytes))
+    yield piece
+    progress.add(piece.length)
+  }
+}
+
+async function fill(store: Store, bytes: number, stderr: Terminal, signal: AbortSignal): Promise<void> {
+  const progress = new Progress(stderr, 'storing', bytes)
+  try {
+    await store.buckets.create(bucket, { signal })
+    await store.put(bucket, 'data', randomPieces(bytes, progress), { write: 'all', size: bytes, signal })
+  } finally {
+    progress.end()
+  }
+}
+
+/** Nodes tell what they hold with their heartbeats, so right after a put not all of it is known. */
+async function fullestNode({ clock, store }: World, signal: AbortSignal): Promise<string> {
+  for (;;) {
+    const { nodes, chunks } = await store.admin.status({ signal })
+    const held = nodes.map(({ id, disks }) => ({ id, chunks: disks.reduce((sum, disk) => sum + disk.chunks, 0) }))
+    const [fullest] = held.toSorted((a, b) => b.chunks - a.chunks)
+    const told = held.reduce((sum, node) => sum + node.chunks, 0)
+    if (fullest !== undefined && told >= chunks.total * copies) return fullest.id
+    await sleep(clock, lookMs, signal)
+  }
+}
+
+/** Resolves with the incident of the node that was killed then, when all its copies are back and were read again. */
+async function repaired(
+  { clock, store }: World,
+  { node, killedMs }: { readonly node: string; readonly killedMs: number },
+  stderr: Terminal,
+  signal: AbortSignal,
+): Promise<Incident> {
+  let progress: Progress | undefined
+  let copied = 0
+  try {
+    for (;;) {
+      const { incidents } = await store.admin.incidents.list({ signal })
+      const incident = incidents.find(({ subject, detectedMs }) => subject === node && detectedMs >= killedMs)
+      if (incident !== undefined) {
+        const { bytesAtRisk, bytesRepaired, chunksVerified, verifiedMs } = incident
+        if (verifiedMs !== null) return incident
+        progress ??= new Progress(stderr, `copying what ${node} held`, bytesAtRisk)
+        progress.add(bytesRepaired - copied, `${chunksVerified} copies read again`)
+        copied = bytesRepaired
+      }
+      await sleep(clock, lookMs, signal)
+    }
+  } finally {
+    progress?.end()
+  }
+}
+
+/** Rejects with what `signal` aborts with; the cluster is removed however it ends. */
+export function measureRepair(bytes: number, stderr: Terminal, signal: AbortSignal): Promise<Incident> {
+  return onOwnCluster({ proxies: false, metaFlags, storageFlags }, signal, async (store, cluster) => {
+    const world = { clock: createNodeClock(), store }
+    await untilWhole(world, signal)
+    await fill(store, bytes, stderr, signal)
+    await untilWhole(world, signal)
+    const node = await fullestNode(world, signal)
+    const killedMs = world.clock.wallMs()
+    await cluster.act('kill', [node])
+    return repaired(world, { node, killedMs }, stderr, signal)
+  })
+}

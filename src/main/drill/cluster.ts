@@ -1,0 +1,223 @@
+/**
+ * A cluster made for one drill or one bench: processes of its own in a temporary directory, with hands that can do everything to them.
+ *
+ * For partitions every node is reached through a proxy of the drill, which knows who connects: everybody is given one address of
+ * a node, and still each pair can be parted. Invariant: after `close` no process and no file of it is left; when this
+ * process dies before, the nodes end by themselves and only the directory stays.
+ */
+
+import { mkdtemp, rm, writeFile } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { ownersAreKnown } from '../../drivers/net/connection-owner.ts'
+import type { DiskFaults } from '../../drivers/fs/faulty-extents.ts'
+import { StoreError } from '../../model/errors.ts'
+import { type Damage, type HandAction, type Hands, handActions } from '../../ports/fault-injector.ts'
+import { adminPortOffset } from '../node/listen.ts'
+import { makeDirectory } from '../process/directories.ts'
+import { flipPieces } from './damage.ts'
+import { DrillPauses } from './pauses.ts'
+import { DrillProxies } from './proxies.ts'
+import { cpuOf, untilReady } from '../local/node-pages.ts'
+import { NodeProcess } from '../local/node-process.ts'
+import { findPorts } from '../local/ports.ts'
+import {
+  metaArguments,
+  planUp,
+  plannedPort,
+  repairWait,
+  storageArguments,
+  type UpPlan,
+  upHost,
+} from '../local/up-plan.ts'
+
+/** Below those that the system gives to whoever connects. */
+const firstPort = 10_000
+const portSteps = { count: 250, ports: 40 }
+/** Small ones: a disk that has no room left shows it at once. */
+const extentSize = '16MiB'
+/** Longer than a disk may take without being suspected, shorter than what makes it failed. */
+const slowMs = 6000
+const stopMs = 10_000
+
+export interface DrillClusterOptions {
+  /** A proxy in front of every node: `cut` works. */
+  readonly proxies: boolean
+  /** Further flags, for example for shorter waits. */
+  readonly metaFlags?: readonly string[] | undefined
+  readonly storageFlags?: readonly string[] | undefined
+}
+
+type Act = Exclude<HandAction, 'corrupt'>
+
+export class DrillCluster implements Hands {
+  readonly abilities: ReadonlySet<HandAction>
+  readonly settings: readonly string[]
+  readonly #plan: UpPlan
+  readonly #nodes = new Map<string, NodeProcess>()
+  /** Where each node listens. */
+  readonly #listen: ReadonlyMap<string, string>
+  readonly #pauses = new DrillPauses()
+  #proxies: DrillProxies | undefined
+
+  private constructor(plan: UpPlan, listen: ReadonlyMap<string, string>, options: DrillClusterOptions) {
+    this.#plan = plan
+    this.#listen = listen
+    const parts = options.proxies && ownersAreKnown
+    this.abilities = new Set(handActions.filter((action) => parts || (action !== 'cut' && action !== 'heal')))
+    const flags = [...(options.metaFlags ?? []), ...(options.storageFlags ?? [])]
+    this.settings = [`repair waits ${repairWait}`, ...(flags.length > 0 ? [flags.join(' ')] : [])]
+  }
+
+  /** Starts it; it may not be ready yet. Throws PORT_IN_USE or IO. */
+  static async start(options: DrillClusterOptions): Promise<DrillCluster> {
+    const directory = await mkdtemp(join(tmpdir(), 'holdfast-drill-'))
+    // Several drills at once look for ports in different places.
+    const port = firstPort + (process.pid % portSteps.count) * portSteps.ports
+    const plan = await planUp({ dir: directory, port: String(port) })
+    const nodes = [...plan.meta, ...plan.storage]
+    const taken = new Set(nodes.map(({ address }) => plannedPort(address)))
+    const ports = options.proxies ? await findPorts(upHost, port, nodes.length, taken) : [...taken]
+    const listen = new Map(nodes.map(({ id }, at) => [id, `${upHost}:${ports[at]}`]))
+    const cluster = new DrillCluster(plan, listen, options)
+    try {
+      if (options.proxies) await cluster.#openProxies()
+      cluster.#startAll(options)
+      await cluster.#tellPids()
+      return cluster
+    } catch (error) {
+      await cluster.close()
+      throw error
+    }
+  }
+
+  /** Addresses of the meta nodes. */
+  get meta(): readonly string[] {
+    return this.#plan.meta.map(({ address }) => address)
+  }
+
+  async #openProxies(): Promise<void> {
+    const nodes = [...this.#plan.meta, ...this.#plan.storage]
+    this.#proxies = await DrillProxies.open(
+      nodes.map(({ id, address }) => ({ id, port: plannedPort(address), target: plannedPort(this.#listenOf(id)) })),
+    )
+  }
+
+  #listenOf(id: string): string {
+    return this.#listen.get(id) ?? ''
+  }
+
+  /** Before any of them connects: a process takes far longer to start than this message. */
+  async #tellPids(): Promise<void> {
+    await this.#proxies?.order({ kind: 'pids', pids: new Map([...this.#nodes].map(([id, { pid }]) => [id, pid])) })
+  }
+
+  #startAll({ metaFlags = [], storageFlags = [] }: DrillClusterOptions): void {
+    const plan = this.#plan
+    const logs = join(plan.dir, 'logs')
+    makeDirectory(logs)
+    for (const node of plan.meta) {
+      const args = [...metaArguments(plan, node, this.#listenOf(node.id)), ...metaFlags]
+      this.#nodes.set(node.id, new NodeProcess(node.id, 'meta', args, logs))
+    }
+    for (const node of plan.storage) {
+      const drill = ['--extent-size', extentSize, '--drill-faults', this.#faultsOf(node.id)]
+      const args = [...storageArguments(plan, node, this.#listenOf(node.id)), ...drill, ...storageFlags]
+      this.#nodes.set(node.id, new NodeProcess(node.id, 'storage', args, logs))
+    }
+  }
+
+  #faultsOf(id: string): string {
+    return join(this.#plan.dir, `${id}.faults`)
+  }
+
+  #node(id: string): NodeProcess {
+    const node = this.#nodes.get(id)
+    if (node === undefined) throw new StoreError('NOT_FOUND', `there is no node ${id} in the cluster of the drill`)
+    return node
+  }
+
+  async act(action: Act, ids: readonly string[]): Promise<void> {
+    const nodes = ids.map((id) => this.#node(id))
+    const signal = (name: NodeJS.Signals): void => {
+      for (const node of nodes) node.signal(name)
+    }
+    const does: Readonly<Record<Act, () => Promise<unknown> | void>> = {
+      kill: () => {
+        signal('SIGKILL')
+        return Promise.all(nodes.map(({ ended }) => ended))
+      },
+      stop: () => {
+        signal('SIGTERM')
+        return Promise.all(nodes.map(({ ended }) => ended))
+      },
+      start: async () => {
+        for (const node of nodes) node.restart()
+        await this.#tellPids()
+        return Promise.all(nodes.map((node) => this.#ready(node)))
+      },
+      pause: () => {
+        for (const { id, pid } of nodes) if (pid !== 0) this.#pauses.begin(id, ['kill', '-CONT', String(pid)])
+        signal('SIGSTOP')
+      },
+      resume: () => {
+        signal('SIGCONT')
+        for (const { id } of nodes) this.#pauses.end(id)
+      },
+      cut: () => this.#proxies?.order({ kind: 'part', ids, hold: true }),
+      heal: () => this.#proxies?.order({ kind: 'part', ids, hold: false }),
+      fill: () => this.#fault(ids, { full: true }),
+      empty: () => this.#fault(ids, {}),
+      slow: () => this.#fault(ids, { delayMs: slowMs }),
+      quicken: () => this.#fault(ids, {}),
+    }
+    await does[action]()
+  }
+
+  /** Resolves when the node takes traffic; rejects when it has ended instead. */
+  async #ready(node: NodeProcess): Promise<void> {
+    await untilReady(node.id, this.#httpOf(node.id), () => this.#fallen(node))
+  }
+
+  #fallen(node: NodeProcess): StoreError | undefined {
+    if (node.alive) return undefined
+    return new StoreError('UNAVAILABLE', `node ${node.id} did not start (${node.how}): ${node.lastLine()}`)
+  }
+
+  /** Resolves when every node takes traffic. */
+  async ready(): Promise<void> {
+    await Promise.all([...this.#nodes.values()].map((node) => this.#ready(node)))
+  }
+
+  #httpOf(id: string): string {
+    return `${upHost}:${plannedPort(this.#listenOf(id)) + adminPortOffset}`
+  }
+
+  async #fault(ids: readonly string[], faults: DiskFaults): Promise<void> {
+    for (const id of ids) await writeFile(this.#faultsOf(id), JSON.stringify(faults))
+  }
+
+  async corrupt(node: string, pieces: readonly Uint8Array[]): Promise<Damage> {
+    const { disks = [] } = this.#plan.storage.find(({ id }) => id === node) ?? {}
+    return flipPieces(disks, pieces)
+  }
+
+  cpuMs(): Promise<ReadonlyMap<string, number>> {
+    return cpuOf(new Map([...this.#nodes.keys()].map((id) => [id, this.#httpOf(id)])))
+  }
+
+  /** Ends everything and removes the directory. Nothing of it is needed any more, so nothing is stopped in order. */
+  async close(): Promise<void> {
+    const nodes = [...this.#nodes.values()]
+    for (const node of nodes) {
+      node.signal('SIGKILL')
+      this.#pauses.end(node.id)
+    }
+    const late = new Promise<void>((resolve) => {
+      setTimeout(resolve, stopMs).unref()
+    })
+    await Promise.race([Promise.all(nodes.map(({ ended }) => ended)), late])
+    await this.#proxies?.close()
+    await rm(this.#plan.dir, { recursive: true, force: true })
+  }
+}

@@ -1,0 +1,67 @@
+/**
+ * Flips bits in the extent files of disks that are in use: what a drill means by rot.
+ *
+ * All places are found first and damaged then, within a moment of each other. Bytes are found by their content, so that only
+ * what the drill itself has stored can be hit.
+ */
+
+import { open, readdir } from 'node:fs/promises'
+import { join } from 'node:path'
+import { extentNumberOf } from '../../drivers/fs/extents.ts'
+import type { Damage } from '../../ports/fault-injector.ts'
+
+const windowBytes = 4 * 1024 * 1024
+
+interface Place {
+  readonly path: string
+  readonly offset: number
+  readonly piece: Uint8Array
+}
+
+async function find(path: string, pieces: readonly Uint8Array[]): Promise<Place[]> {
+  const overlap = Math.max(...pieces.map((piece) => piece.length))
+  const places: Place[] = []
+  const window = Buffer.alloc(windowBytes + overlap)
+  const file = await open(path, 'r')
+  try {
+    const { size } = await file.stat()
+    for (let at = 0; at < size; at += windowBytes) {
+      const { bytesRead } = await file.read(window, 0, window.length, at)
+      for (const piece of pieces) {
+        const found = window.subarray(0, bytesRead).indexOf(piece)
+        // What begins in the overlap is met again at the start of the next window.
+        if (found >= 0 && found < windowBytes) places.push({ path, offset: at + found, piece })
+      }
+    }
+  } finally {
+    await file.close()
+  }
+  return places
+}
+
+/** Flips a bit of each piece that is found in the extent files of `directories`. */
+export async function flipPieces(directories: readonly string[], pieces: readonly Uint8Array[]): Promise<Damage> {
+  if (pieces.length === 0) return { count: 0, atMs: Date.now() }
+  const places: Place[] = []
+  for (const directory of directories) {
+    const names = (await readdir(directory)).filter((name) => extentNumberOf(name) !== undefined)
+    for (const name of names) places.push(...(await find(join(directory, name), pieces)))
+  }
+  const atMs = Date.now()
+  let count = 0
+  for (const place of places) if (await flip(place)) count++
+  return { count, atMs }
+}
+
+/** False when something else is there by now: the search may have taken minutes, and extents are used again. */
+async function flip({ path, offset, piece }: Place): Promise<boolean> {
+  const file = await open(path, 'r+')
+  try {
+    const { buffer } = await file.read(Buffer.alloc(piece.length), 0, piece.length, offset)
+    if (!buffer.equals(piece)) return false
+    await file.write(Uint8Array.of((piece[0] ?? 0) ^ 1), 0, 1, offset)
+    return true
+  } finally {
+    await file.close()
+  }
+}

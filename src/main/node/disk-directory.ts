@@ -1,0 +1,131 @@
+/**
+ * Whose the files in the directory of a disk are.
+ *
+ * An engine writes over files by their names, and removes an index that it cannot read with all that lies beside it. A disk has
+ * an identity file. Without one only what a first start leaves when it is cut off is ours, and it is known by names and by
+ * content. Extents without an identity are for the engine to refuse, which says how to get the disk back.
+ */
+
+import { lchown, lstat, open, readdir, stat } from 'node:fs/promises'
+import { join } from 'node:path'
+import { extentNumberOf } from '../../drivers/fs/extents.ts'
+import { systemCode } from '../../drivers/fs/files.ts'
+import { StoreError } from '../../model/errors.ts'
+import { quote } from '../../model/names.ts'
+import { diskIdentityName, metaIdentityName } from '../../model/identity-names.ts'
+
+type Rule = readonly [name: RegExp, content: RegExp]
+
+/** Each is made before the identity is. A crash may leave any of them empty. */
+const firstFiles: readonly Rule[] = [
+  [/^direct-trial\.tmp$/, /^\0*$/],
+  [/^index-open(\.tmp)?$/, /^(\d+\n)?$/],
+  [/^index-rebuild(\.tmp)?$/, /^((wanted|done) .*\n)?$/],
+  [/^identity\.tmp$/, /^(\{"format":.*\n?)?$/],
+]
+const indexNames = /^index(\.probe|\.removed|\.kept)?$/
+/** LevelDB without data. */
+const indexFiles: readonly Rule[] = [
+  [/^(LOCK|\d+\.log)$/, /^$/],
+  [/^(CURRENT|\d+\.dbtmp)$/, /^(MANIFEST-\d+\n)?$/],
+  [/^LOG(\.old)?$/, /^(\d{4}\/\d\d\/\d\d-.*)?$/s],
+  [/^MANIFEST-\d+$/, /^(.{9}leveldb\.BytewiseComparator.*)?$/s],
+]
+const headBytes = 4096
+const namedMax = 3
+
+/** The names in the directory; undefined when it is none, or cannot be read. */
+async function namesIn(directory: string): Promise<string[] | undefined> {
+  try {
+    return await readdir(directory)
+  } catch (error) {
+    if (systemCode(error) === 'ENOENT') return []
+    return undefined
+  }
+}
+
+async function headOf(path: string): Promise<string | undefined> {
+  try {
+    const file = await open(path)
+    try {
+      const { bytesRead, buffer } = await file.read(Buffer.alloc(headBytes), 0, headBytes, 0)
+      return buffer.toString('latin1', 0, bytesRead)
+    } finally {
+      await file.close()
+    }
+  } catch (error) {
+    // Gone since, or a link of ours to what is gone.
+    return systemCode(error) === 'ENOENT' ? '' : undefined
+  }
+}
+
+async function isOurs(directory: string, name: string, rules: readonly Rule[]): Promise<boolean> {
+  const rule = rules.find(([names]) => names.test(name))
+  const head = rule === undefined ? undefined : await headOf(join(directory, name))
+  return head !== undefined && rule?.[1].test(head) === true
+}
+
+/** Paths below `directory` that no first start of ours has made. */
+async function strangeIn(directory: string, names: readonly string[]): Promise<string[]> {
+  const strange: string[] = []
+  for (const name of names) {
+    if (name === 'lost+found') continue
+    const inside = indexNames.test(name) ? await namesIn(join(directory, name)) : undefined
+    if (inside === undefined) {
+      if (!(await isOurs(directory, name, firstFiles))) strange.push(name)
+      continue
+    }
+    for (const one of inside) if (!(await isOurs(join(directory, name), one, indexFiles))) strange.push(join(name, one))
+  }
+  return strange
+}
+
+/** Throws IO, and has changed nothing, when the directory is no disk and holds what is not surely ours. */
+export async function refuseStrange(path: string): Promise<void> {
+  const isKnown = (names: readonly string[]): boolean =>
+    names.some((name) => name === diskIdentityName || name === metaIdentityName || extentNumberOf(name) !== undefined)
+  const names = (await namesIn(path)) ?? []
+  if (isKnown(names)) return
+  const strange = await strangeIn(path, names)
+  // Another process may have made a disk of it meanwhile.
+  if (strange.length === 0 || isKnown((await namesIn(path)) ?? [])) return
+  const named = strange.sort().slice(0, namedMax).map(quote).join(', ')
+  const more = strange.length > namedMax ? ` and ${strange.length - namedMax} more` : ''
+  const message = `disk ${path} has no identity file and is not empty, it holds ${named}${more}: use an empty directory`
+  throw new StoreError('IO', message, { outcome: 'definite' })
+}
+
+/** Directories that nodes make: an index, the state and the log of a meta node, and what is kept of them. */
+const nodeNames = /^(index(\.probe|\.removed|\.kept)?$|state|raft-)/
+
+/** The directory, and what the user of a node must own in it: all but what the system has there. */
+async function* pathsOf(directory: string): AsyncGenerator<string> {
+  yield directory
+  for (const name of (await namesIn(directory)) ?? []) {
+    if (name === 'lost+found') continue
+    const path = join(directory, name)
+    yield path
+    if (nodeNames.test(name)) for (const one of (await namesIn(path)) ?? []) yield join(path, one)
+  }
+}
+
+/** Gives what root has made in the directory of a node to the owner of the directory, as whom its node runs. */
+export async function giveToOwner(directory: string): Promise<void> {
+  const { uid, gid } = await stat(directory)
+  if (process.geteuid?.() !== 0 || uid === 0) return
+  for await (const path of pathsOf(directory)) if ((await lstat(path)).uid === 0) await lchown(path, uid, gid)
+}
+
+/** For a disk that did not open because this user may not: the same error with whose its files are, and what to do. */
+export async function withOwner(directory: string, error: unknown): Promise<unknown> {
+  const me = process.geteuid?.()
+  if (me === undefined || !/permission denied|not permitted/i.test(String(error))) return error
+  for await (const path of pathsOf(directory)) {
+    const owner: number = (await lstat(path).catch(() => undefined))?.uid ?? me
+    if (owner === me) continue
+    const advice = `give the disk to it ("chown -R ${me} ${directory}") or start the node as user ${owner}`
+    const message = `open disk ${directory}: permission denied: ${path} belongs to user ${owner}, and this process runs as user ${me}: ${advice}`
+    return new StoreError('IO', message, { cause: error })
+  }
+  return error
+}

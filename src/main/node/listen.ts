@@ -1,0 +1,108 @@
+/** The pair of ports that every node listens on, and its stop in order. */
+
+import { asStoreError, StoreError } from '../../model/errors.ts'
+import { checkAddress, createGrpcServer, type GrpcServer } from '../../drivers/grpc/server.ts'
+import { listenAdmin } from '../../drivers/net/http-admin.ts'
+import type { HttpServer } from '../../drivers/net/http-listen.ts'
+import { lane, type NodeEnv } from '../compose.ts'
+
+/** The HTTP page of a node is on its gRPC port plus this. */
+export const adminPortOffset = 1000
+/** Tries to find a free pair when any port will do. */
+const pairTries = 50
+
+export interface NodePorts {
+  /** Bound gRPC port. */
+  readonly port: number
+  /** `host:port` that was bound. */
+  readonly address: string
+  readonly server: GrpcServer
+  readonly admin: HttpServer
+}
+
+async function bindPair(
+  host: string,
+  port: number,
+  env: NodeEnv,
+  bind: (server: GrpcServer) => void,
+  notReady: () => string | undefined,
+  cluster: () => string | undefined,
+): Promise<NodePorts> {
+  const adminPort = port === 0 ? 0 : port + adminPortOffset
+  const admin = await listenAdmin(host, adminPort, { notReady, metrics: () => env.metrics.render(), cluster })
+  const server = createGrpcServer({
+    log: env.log,
+    metrics: env.metrics,
+    ready: () => notReady() === undefined,
+    httpPort: admin.port,
+    lane,
+  })
+  try {
+    bind(server)
+    const wanted = admin.port - adminPortOffset
+    const shownHost = host.includes(':') ? `[${host}]` : host
+    const bound = await server.listen(`${shownHost}:${wanted}`)
+    server.setServing(true)
+    return { port: bound, address: `${shownHost}:${bound}`, server, admin }
+  } catch (error) {
+    await admin.close()
+    await server.close(0)
+    throw error
+  }
+}
+
+/**
+ * Binds a node's two ports: gRPC on `listen` and HTTP on its port + 1000, both or none. Port 0 finds a free pair.
+ * `bind` registers the services, and runs before the gRPC port takes calls. `notReady` says why the node should get no
+ * traffic now, or undefined; /readyz and grpc.health.v1 follow it. `cluster`: the id of the one that it serves, where it tells that.
+ */
+export async function listenNode(
+  listen: string,
+  env: NodeEnv,
+  bind: (server: GrpcServer) => void,
+  notReady: () => string | undefined,
+  cluster: () => string | undefined = () => undefined,
+): Promise<NodePorts> {
+  const { host, port } = checkAddress(listen)
+  if (port + adminPortOffset > 65_535) {
+    throw new StoreError(
+      'USAGE',
+      `listen on ${listen}: HTTP is served on port + ${adminPortOffset}, so use a port up to 64535`,
+    )
+  }
+  if (port !== 0) return bindPair(host, port, env, bind, notReady, cluster)
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return await bindPair(host, 0, env, bind, notReady, cluster)
+    } catch (error) {
+      const taken = error instanceof StoreError && error.code === 'PORT_IN_USE'
+      if (!taken || attempt === pairTries) throw error
+    }
+  }
+}
+
+/** An orderly stop gives up after this long; everything acknowledged is durable anyway. */
+const stopMs = 8_000
+/** Calls in progress may end for so long when the ports close. */
+const serverGraceMs = 1_000
+
+/** Stops a node and then closes its ports and connections, within ten seconds whatever happens. */
+export async function stopNode(env: NodeEnv, ports: NodePorts, stop: () => Promise<void>): Promise<void> {
+  const stopAll = async (): Promise<void> => {
+    await stop()
+    await ports.server.close(serverGraceMs)
+    await ports.admin.close()
+    await env.net.close()
+  }
+  const stopped = stopAll().catch((error: unknown) => {
+    env.log.warn('the stop was not clean', { reason: asStoreError(error, 'stop').message })
+  })
+  await new Promise<void>((resolve) => {
+    const timer = env.clock.after(stopMs, resolve)
+    const finish = (): void => {
+      timer.cancel()
+      resolve()
+    }
+    stopped.then(finish, finish)
+  })
+}

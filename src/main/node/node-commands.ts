@@ -1,0 +1,237 @@
+/**
+ * The commands that run nodes: `up`, `meta`, `witness`, `storage`; and those that work on the data of a node that does not
+ * run: `meta recover`, `storage inspect`, `storage rebuild-index`.
+ *
+ * `meta` is one command with two uses: with options it runs a node, with a word it is one of the commands on the
+ * cluster's meta nodes (src/cli/admin/meta.ts).
+ */
+
+import type { Command } from 'commander'
+import { closest } from '../../base/suggest.ts'
+import { unknownVariableWarnings } from '../../config/environment.ts'
+import { loadConfig } from '../../config/load.ts'
+import { metaConfig, storageConfig } from '../../config/node-config.ts'
+import { type ConfigOption, metaOptions, storageOptions } from '../../config/options.ts'
+import { parseBoolean } from '../../config/units.ts'
+import { createJsonLog } from '../../drivers/telemetry/log-json.ts'
+import { warn } from '../../cli/context.ts'
+import { examples } from '../../cli/format.ts'
+import { StoreError } from '../../model/errors.ts'
+import { quote } from '../../model/names.ts'
+import { addDrillCommand } from '../drill/command.ts'
+import type { RecoverFlags } from '../commands/recover.ts'
+import { stopSignal } from '../process/stop-signal.ts'
+import type { InspectFlags, RebuildFlags } from '../commands/storage-tools.ts'
+
+/** Hidden flag of node commands: the node stops when its stdin closes, so that it never outlives `holdfast up`. */
+const endWithStdin = 'end-with-stdin'
+/** Hidden flag of storage nodes that a drill started: a file that says what is wrong with their disks. */
+const drillFaults = 'drill-faults'
+const stopAtLatestMs = 12_000
+
+function camelCase(name: string): string {
+  return name.replace(/-([a-z])/g, (_, letter: string) => letter.toUpperCase())
+}
+
+interface NodeCommand {
+  readonly options: readonly ConfigOption[]
+  /** Options that are taken, so that a --config file may be shared, and not shown. */
+  readonly hidden?: (option: ConfigOption) => boolean
+  readonly run: (
+    values: ReturnType<typeof loadConfig>,
+    stopped: Promise<NodeJS.Signals>,
+    given: Readonly<Record<string, unknown>>,
+  ) => Promise<void>
+}
+
+function makeNodeCommand(command: Command, { options, hidden, run }: NodeCommand): void {
+  for (const option of options) {
+    const fallback = option.fallback === undefined ? '' : ` (default: ${option.fallback})`
+    const made = command.createOption(`--${option.name} <${option.value.toLowerCase()}>`, `${option.doc}${fallback}`)
+    command.addOption(made.hideHelp(hidden?.(option) === true))
+  }
+  command.option('--config <file>', 'JSON or YAML file with the same names; flags and HOLDFAST_* variables win over it')
+  command.addOption(command.createOption(`--${endWithStdin}`).hideHelp())
+  command.action(async (given: Record<string, unknown>) => {
+    checkWords(command)
+    logWarnings(unknownVariableWarnings(process.env))
+    const flags: Record<string, unknown> = {}
+    for (const option of options) flags[option.name] = given[camelCase(option.name)]
+    const file = typeof given['config'] === 'string' ? given['config'] : undefined
+    const values = loadConfig(options, { flags, environment: process.env, file })
+    logWarnings(values.warnings, String(values.byName['id']))
+    if (given[camelCase(endWithStdin)] === true) stopWithStdin()
+    await run(values, stopSignal(), given)
+  })
+}
+
+/** A node's stderr holds only JSON lines. */
+function logWarnings(warnings: readonly string[], id?: string): void {
+  const log = createJsonLog({ level: 'warn', fields: id === undefined ? {} : { by: id } })
+  for (const warning of warnings) log.warn('configuration warning', { warning })
+}
+
+/** Throws USAGE for a word that is none of the command's own commands. */
+function checkWords(command: Command): void {
+  const [word] = command.args
+  if (word === undefined) return
+  const names = command.commands.map((one) => one.name())
+  const suggestion = closest(word, names)
+  const hint = suggestion === undefined ? '' : ` (did you mean ${suggestion}?)`
+  const name = `${command.name()} ${word}`
+  throw new StoreError('USAGE', `unknown command ${quote(name)}${hint}: see "holdfast ${command.name()} --help"`)
+}
+
+function stopWithStdin(): void {
+  const stop = (): void => {
+    setTimeout(() => process.exit(1), stopAtLatestMs).unref()
+    process.kill(process.pid, 'SIGTERM')
+  }
+  process.stdin.once('end', stop).once('error', stop).resume()
+}
+
+const upHelp = `
+A node that dies is named and stays down, so that you can see what the others make of it. To start again what has died,
+send SIGUSR2 to this process, whose "pid" is in cluster.json:
+  kill -USR2 PID`
+
+function addUp(program: Command): void {
+  program
+    .command('up')
+    .description('run a whole local cluster in the foreground, each node its own process; Ctrl-C stops it')
+    .option('--dir <dir>', 'where its data is', './.holdfast')
+    .option('--meta <n>', 'meta nodes: 1, 3 or 5 (default: 3)')
+    .option('--witness', '2 meta nodes and a witness, which keeps no data')
+    .option('--storage <n>', 'storage nodes (default: 4)')
+    .option('--zones <n>', 'zones the storage nodes are spread over (default: 2)')
+    .option('--min-copies <n>', 'refuse a put that cannot be stored on this many nodes (default: 1)')
+    .option('--min-zones <n>', 'refuse a put that cannot be stored in this many zones (default: 1)')
+    .option('--port <n>', 'first port to try (default: 7400)')
+    .option(
+      '--console <port>',
+      'port of the page that shows the cluster in a browser, or "off" (default: the first port + 90)',
+    )
+    .option('--timeout <time>', 'most time to become ready (default: 60s)')
+    .option('--json', 'when ready, print one JSON document on stdout: what cluster.json holds, and ready: true')
+    .option('--verbose', 'show what caused an error')
+    .addHelpText('after', upHelp)
+    .action(async (given: Record<string, string | boolean | undefined>) => {
+      const { json, verbose: _, ...flags } = given
+      // Port 0 means any free port.
+      if (flags['console'] !== '0' && parseBoolean(String(flags['console'])) === false) flags['console'] = 'off'
+      const [{ runUp }, { upWarnings }] = await Promise.all([import('../local/up.ts'), import('../local/up-plan.ts')])
+      for (const warning of upWarnings(flags, process.env)) warn(process, warning)
+      if (json === undefined) return runUp(flags, { say: (line) => process.stdout.write(`${line}\n`) })
+      return runUp(flags, {
+        say: (line) => process.stderr.write(`${line}\n`),
+        onReady: (cluster) => process.stdout.write(`${JSON.stringify({ ready: true, ...cluster })}\n`),
+      })
+    })
+}
+
+function addMeta(program: Command): void {
+  const meta = program.commands.find((command) => command.name() === 'meta') ?? program.command('meta')
+  meta
+    .description('run one meta node, or with a command: list, add, remove, recover meta nodes, hand leadership over')
+    .enablePositionalOptions()
+    .allowExcessArguments()
+  makeNodeCommand(meta, {
+    options: metaOptions,
+    run: async (values, stopped) => {
+      const { runMetaNode } = await import('./meta-node.ts')
+      await runMetaNode(metaConfig(values), stopped)
+    },
+  })
+  addRecover(meta)
+}
+
+function addRecover(meta: Command): void {
+  meta
+    .command('recover')
+    .allowExcessArguments(false)
+    .description('make a new cluster from the directory of one survivor, when the majority is gone for good')
+    .option('--data <dir>', 'directory of the survivor, whose process does not run')
+    .option('--id <m>', 'its name')
+    .option(
+      '--drop-damaged',
+      'go on without what cannot be read, when its files are damaged and there is no other copy',
+    )
+    .option('--yes', 'do it; without it only what is there and what would be lost is shown')
+    .option('--json', 'print one JSON document on stdout')
+    .option('--verbose', 'show what caused an error')
+    .addHelpText('after', examples('holdfast meta recover --data /var/lib/holdfast/meta --id m2'))
+    .action(async (flags: RecoverFlags) => {
+      const { runRecover } = await import('../commands/recover.ts')
+      await runRecover(flags, (text) => process.stdout.write(`${text}\n`))
+    })
+}
+
+function addStorage(program: Command): void {
+  const storage = program.commands.find((command) => command.name() === 'storage') ?? program.command('storage')
+  storage
+    .description('run one storage node, or with a command: look at a disk of one that does not run, rebuild its index')
+    .enablePositionalOptions()
+    .allowExcessArguments()
+  makeNodeCommand(storage, {
+    options: storageOptions,
+    run: async (values, stopped, given) => {
+      const { runStorageNode } = await import('./storage-node.ts')
+      const faults = given[camelCase(drillFaults)]
+      await runStorageNode(storageConfig(values), stopped, typeof faults === 'string' ? faults : undefined)
+    },
+  })
+  storage.addOption(storage.createOption(`--${drillFaults} <file>`).hideHelp())
+  storage
+    .command('inspect <dir>')
+    .allowExcessArguments(false)
+    .description('show what is on a disk and whether it is sound, without changing it; its node does not run')
+    .option('--deep', 'read and check all payloads; the default')
+    .option('--no-payload', 'leave out the payloads of large chunks')
+    .option('--chunk <id>', 'only this chunk')
+    .option('--json', 'print one JSON document on stdout')
+    .option('--verbose', 'show what caused an error')
+    .addHelpText(
+      'after',
+      examples('holdfast storage inspect /var/lib/holdfast/disk1') +
+        '\n\nExit codes: 0 sound, 6 damaged, 3 no disk there, 1 cannot be looked at.',
+    )
+    .action(async (dir: string, flags: InspectFlags) => {
+      const { runInspect } = await import('../commands/storage-tools.ts')
+      await runInspect(dir, flags, (text) => process.stdout.write(`${text}\n`))
+    })
+  storage
+    .command('rebuild-index <dir>')
+    .allowExcessArguments(false)
+    .description('make the index of a disk anew from its log; its node does not run')
+    .option('--yes', 'also when chunks that only the old index knows are lost by it, for want of room in the log')
+    .option('--json', 'print one JSON document on stdout')
+    .option('--verbose', 'show what caused an error')
+    .addHelpText(
+      'after',
+      examples('holdfast storage rebuild-index /var/lib/holdfast/disk1') +
+        '\n\nExit codes: 0 rebuilt, 6 rebuilt and something is gone, 4 it needs --yes, 3 no disk there, 1 cannot be rebuilt.',
+    )
+    .action(async (dir: string, flags: RebuildFlags) => {
+      const { runRebuildIndex } = await import('../commands/storage-tools.ts')
+      await runRebuildIndex(dir, flags, (text) => process.stdout.write(`${text}\n`))
+    })
+}
+
+/** Adds `up`, `meta`, `witness`, `storage` and `drill`. */
+export function addNodeCommands(program: Command): void {
+  addUp(program)
+  addMeta(program)
+  const witness = program
+    .command('witness')
+    .description('run a witness: beside exactly two meta nodes it votes, keeps no data and never leads')
+  makeNodeCommand(witness, {
+    options: metaOptions,
+    hidden: (option) => option.leader === true,
+    run: async (values, stopped) => {
+      const { runMetaNode } = await import('./meta-node.ts')
+      await runMetaNode(metaConfig(values, true), stopped)
+    },
+  })
+  addStorage(program)
+  addDrillCommand(program)
+}

@@ -1,0 +1,315 @@
+/**
+ * The disks of a storage node as a process: opened side by side, each with its share of the I/O threads.
+ *
+ * A disk that does not open does not keep the others from serving: it is reported to meta as failed, by its id when its
+ * identity can be read, else by its directory. One that takes long (its index is made anew, or is large) joins the others
+ * when it is open; until then the node runs without it, and repair waits as it does for a node that restarts. A directory
+ * that is locked, of another node or cluster, or of a newer format ends the start, because that is a mistake of the
+ * operator's; so does a start without any disk.
+ */
+
+import { stat } from 'node:fs/promises'
+import { resolve as resolvePath } from 'node:path'
+import type { PassingSet } from '../../base/churn-map.ts'
+import type { StorageConfig } from '../../config/types.ts'
+import { sectorBytes } from '../../core/chunk/position.ts'
+import { withFaults } from '../../drivers/fs/faulty-extents.ts'
+import { openExtentFiles } from '../../drivers/fs/extents.ts'
+import { createFiles, fileError, systemCode } from '../../drivers/fs/files.ts'
+import { createLevelFactory } from '../../drivers/leveldb/kv.ts'
+import { filesystemId, machineId } from '../../drivers/system/machine-id.ts'
+import { asStoreError, isStoreError, StoreError } from '../../model/errors.ts'
+import type { Clock } from '../../ports/clock.ts'
+import type { DiskFault, Machine, OpenedDisks } from '../../storage/disks.ts'
+import { openDisk } from '../../storage/engine/open.ts'
+import { keptOfReserve } from '../../storage/engine/log/free-extents.ts'
+import { readIdentity } from '../../storage/engine/recovery/identity-file.ts'
+import { Hang } from '../../storage/engine/types.ts'
+import { lostDisk } from '../../storage/unavailable-disk.ts'
+import type { DiskEngine } from '../../storage/types.ts'
+import type { NodeEnv } from '../compose.ts'
+import { refuseStrange, withOwner } from './disk-directory.ts'
+
+/** Nothing on them says which of the two is the copy. */
+const sameDisk =
+  'are the same disk: keep the one that was in use last, and leave out the other, or empty it to make a new disk of it'
+/** A reserve below this would not leave the index room to note deletes on a full disk. */
+const reserveBytesMin = 64 * 1024 * 1024
+/** What libuv makes when nobody says anything. */
+const threadsDefault = 4
+/** Fewer I/Os at once than these would have writes wait for reads. */
+const shareMin = 3
+
+/** So long after the start, the disks that are open wait no longer for the others. */
+const patienceMs = 5000
+
+/** The world of the disks of one process. */
+export interface DisksEnv extends NodeEnv {
+  /** Has an entry for each I/O of theirs that has not returned. */
+  readonly underWay: PassingSet<object>
+}
+
+/** What the disks of one start share. */
+interface StartEnv extends DisksEnv {
+  /** Directories by what tells a disk from others: its place on the system, and its id. */
+  readonly claims: Map<string, string>
+  readonly machine: Machine & { readonly filesystems: Map<string, string> }
+}
+
+export interface FirstDisks extends OpenedDisks {
+  /** Directories that are still being opened. Never reject. */
+  readonly late: readonly Promise<OpenedDisks>[]
+  readonly machine: Machine
+}
+
+/** The reserve of a disk in bytes: what is configured, at most 2 % of the filesystem's `totalBytes`, at least 64 MiB. */
+export function reserveOf(configuredBytes: number, totalBytes: number): number {
+  return Math.max(reserveBytesMin, Math.min(configuredBytes, Math.floor(totalBytes * 0.02)))
+}
+
+/**
+ * Size of the extents of a disk: what is configured, at most what compaction may take of the reserve, so that what is of use
+ * in one extent can be moved on a full disk.
+ */
+export function extentBytesOf(configuredBytes: number, reserveBytes: number): number {
+  return Math.min(configuredBytes, Math.floor((reserveBytes * (1 - keptOfReserve.move)) / sectorBytes) * sectorBytes)
+}
+
+/**
+ * How many I/Os each of `disks` disks may have under way in a process with so many I/O threads: a disk that hangs keeps its
+ * share of them for good, and must leave the others theirs. A disk alone may have all.
+ */
+export function ioShare(threads: number, disks: number): number {
+  return disks === 1 ? Number.POSITIVE_INFINITY : Math.max(shareMin, Math.floor(threads / disks))
+}
+
+/** I/O threads of this process: they were made before any code of ours could say how many. */
+function ioThreads(): number {
+  const set = Number(process.env['UV_THREADPOOL_SIZE'])
+  return Number.isSafeInteger(set) && set > 0 ? Math.min(set, 1024) : threadsDefault
+}
+
+/** Rejects with DISK_FAILED when the system does not answer. */
+async function within<T>(env: DisksEnv, limitMs: number, doing: string, work: Promise<T>): Promise<T> {
+  const returned = (): void => void env.underWay.delete(work)
+  env.underWay.add(work)
+  work.then(returned, returned)
+  let timer = env.clock.after(0, () => undefined)
+  const late = new Promise<never>((_resolve, reject) => {
+    timer = env.clock.after(limitMs, () => {
+      reject(new StoreError('DISK_FAILED', `${doing}: no answer within ${limitMs} ms; replace the disk`))
+    })
+  })
+  try {
+    return await Promise.race([work, late])
+  } finally {
+    timer.cancel()
+  }
+}
+
+/**
+ * Throws USAGE when the directory is another disk's under a second name: by a link, or on a filesystem that is mounted twice. Two engines
+ * would destroy what is there, and LevelDB's lock keeps only other processes out.
+ */
+async function claimPlace({ claims, machine }: StartEnv, path: string): Promise<void> {
+  const { dev, ino } = await stat(path, { bigint: true })
+  claim(claims, `${dev}:${ino}`, path, 'are one directory: give each disk once')
+  machine.filesystems.set(path, filesystemId(machine.id, dev))
+}
+
+function claim(claims: Map<string, string>, what: string, path: string, finding: string): void {
+  const other = claims.get(what)
+  if (other !== undefined) throw new StoreError('USAGE', `disks: ${other} and ${path} ${finding}`)
+  claims.set(what, path)
+}
+
+/** Throws USAGE when the disk is a copy of another one, or that of it: meta knows them by their ids, and would take neither. */
+function claimId({ claims }: StartEnv, id: string, path: string): void {
+  claim(claims, id, path, sameDisk)
+}
+
+async function openOne(
+  env: StartEnv,
+  config: StorageConfig,
+  path: string,
+  ioAtOnce: number,
+  drillFaults: string | undefined,
+): Promise<DiskEngine> {
+  const { diskProbeMs, diskSuspectMs, diskFailMs, scrub, compaction } = config
+  const look = async () => {
+    await refuseStrange(path)
+    const real = await openExtentFiles(path)
+    await claimPlace(env, path)
+    const extents = drillFaults === undefined ? real : withFaults(real, drillFaults)
+    return { extents, space: await extents.space() }
+  }
+  const { extents, space } = await within(env, diskFailMs, `open disk ${path}`, look())
+  const reserveBytes = reserveOf(config.reserveBytes, space.total)
+  const engine = await openDisk(
+    { ...env, metrics: env.metrics.with({ path }), files: createFiles(path), extents, kv: createLevelFactory(path) },
+    {
+      path,
+      nodeId: config.id,
+      extentBytes: extentBytesOf(config.extentBytes, reserveBytes),
+      reserveBytes,
+      compaction,
+      scrub,
+      probeMs: diskProbeMs,
+      health: { suspectMs: diskSuspectMs, failMs: diskFailMs },
+      ioAtOnce,
+    },
+  )
+  try {
+    claimId(env, engine.id, path)
+    return engine
+  } catch (error) {
+    await engine.close()
+    throw error
+  }
+}
+
+/** True for failures of one disk that the others need not share. */
+function isDiskFault(error: StoreError): boolean {
+  return error.code === 'IO' || error.code === 'CORRUPT' || error.code === 'DISK_FAILED' || error.code === 'NO_SPACE'
+}
+
+function faultOf(error: unknown, path: string): StoreError {
+  const doing = `open disk ${path}`
+  return isStoreError(error) || systemCode(error) === undefined ? asStoreError(error, doing) : fileError(error, doing)
+}
+
+/** The disk that does not open, if its identity can still be read, is this node's and no other one's. */
+async function lostOne(
+  env: StartEnv,
+  config: StorageConfig,
+  path: string,
+  { message: reason, cause }: StoreError,
+): Promise<DiskEngine | undefined> {
+  const sum = (bytes: Uint8Array, out: Uint8Array, at: number): void => env.hasher.sumInto(bytes, out, at)
+  try {
+    const identity = await within(env, config.diskFailMs, `look at ${path}`, readIdentity(createFiles(path), path, sum))
+    if (identity === undefined || (identity.nodeId ?? config.id) !== config.id) return undefined
+    const { diskId, clusterId, clusterIncarnation } = identity
+    claimId(env, diskId, path)
+    const hungIn = cause instanceof Hang ? cause.kind : undefined
+    return lostDisk({ id: diskId, path, clusterId, clusterIncarnation, reason, hungIn })
+  } catch {
+    return undefined
+  }
+}
+
+/** A directory that did not open: its disk as a failed one, if it is known. */
+async function leftOut(env: StartEnv, config: StorageConfig, path: string, error: StoreError): Promise<OpenedDisks> {
+  const fault = { path, reason: error.message }
+  env.log.error('disk left out', fault)
+  const lost = isDiskFault(error) ? await lostOne(env, config, path, error) : undefined
+  return lost === undefined ? { engines: [], faults: [fault] } : { engines: [lost], faults: [] }
+}
+
+/** What comes of a directory that takes long. The node serves `clusterId` by then: a disk of another one stays out. */
+async function lateOne(
+  env: StartEnv,
+  config: StorageConfig,
+  path: string,
+  opening: Promise<DiskEngine>,
+  clusterId: string | undefined,
+): Promise<OpenedDisks> {
+  env.log.warn('a disk takes long to open, the node starts without it', { path })
+  try {
+    const engine = await opening
+    if (engine.clusterId === undefined || engine.clusterId === clusterId) return { engines: [engine], faults: [] }
+    await engine.close()
+    throw new StoreError('WRONG_CLUSTER', `disk ${path} is of another cluster than the others of this node`)
+  } catch (error) {
+    return leftOut(env, config, path, faultOf(error, path))
+  }
+}
+
+/**
+ * What came of each of `opening`, when all have ended, or when one has worked and `forMs` are over; undefined for those that go on
+ * then.
+ */
+export async function firstEnds<T>(
+  clock: Clock,
+  opening: readonly Promise<T>[],
+  forMs: number,
+): Promise<(PromiseSettledResult<T> | undefined)[]> {
+  const ends = opening.map((): PromiseSettledResult<T> | undefined => undefined)
+  const all = Promise.allSettled(
+    opening.map((one, i) =>
+      one.then(
+        (value) => void (ends[i] = { status: 'fulfilled', value }),
+        (reason: unknown) => void (ends[i] = { status: 'rejected', reason }),
+      ),
+    ),
+  )
+  let over: () => void = () => undefined
+  const patience = new Promise<void>((resolve) => {
+    over = resolve
+  })
+  const timer = clock.after(forMs, over)
+  const served = Promise.any(opening).then(
+    () => patience,
+    () => undefined,
+  )
+  await Promise.race([all, served])
+  timer.cancel()
+  return [...ends]
+}
+
+/**
+ * Opens every disk; with `drillFaults`, a file, they have the faults that it names. Rejects with USAGE, LOCKED, WRONG_CLUSTER or
+ * INCOMPATIBLE_VERSION, or why the last one failed.
+ */
+export async function openDisks(world: DisksEnv, config: StorageConfig, drillFaults?: string): Promise<FirstDisks> {
+  const machine = { id: machineId(), filesystems: new Map<string, string>() }
+  const env = { ...world, claims: new Map<string, string>(), machine }
+  const paths = config.disks.map((path) => resolvePath(path))
+  if (new Set(paths).size !== paths.length) throw new StoreError('USAGE', 'disks: a directory is given twice')
+  const threads = ioThreads()
+  const share = ioShare(threads, paths.length)
+  if (paths.length > 1 && threads < (paths.length + 1) * shareMin) {
+    const wanted = (paths.length + 1) * 8
+    const advice = `start with UV_THREADPOOL_SIZE=${wanted}`
+    env.log.warn('few I/O threads', { threads, disks: paths.length, advice })
+  }
+  const opening = paths.map((path) =>
+    openOne(env, config, path, share, drillFaults).catch(async (error: unknown) => {
+      throw await withOwner(path, error)
+    }),
+  )
+  let ends = await firstEnds(env.clock, opening, patienceMs)
+  const isNew = (end: (typeof ends)[number]): boolean =>
+    end?.status === 'fulfilled' && end.value.clusterId === undefined
+  // Meta refuses an empty disk while another one of the node is missing.
+  if (ends.some(isNew)) ends = await Promise.allSettled(opening)
+  const engines: DiskEngine[] = []
+  const errors = new Map<string, StoreError>()
+  for (const [i, end] of ends.entries()) {
+    const path = paths[i] ?? ''
+    if (end?.status === 'fulfilled') engines.push(end.value)
+    else if (end !== undefined) errors.set(path, faultOf(end.reason, path))
+  }
+  const [first] = errors.values()
+  let stop = [...errors.values()].find((error) => !isDiskFault(error)) ?? (engines.length === 0 ? first : undefined)
+  const faults: DiskFault[] = []
+  for (const [path, error] of stop === undefined ? errors : []) {
+    const left = await leftOut(env, config, path, error)
+    engines.push(...left.engines)
+    faults.push(...left.faults)
+  }
+  const clusters = new Set(engines.flatMap((engine) => engine.clusterId ?? []))
+  if (clusters.size > 1) {
+    const message = `disks of ${clusters.size} clusters in one node: give each node disks of one`
+    stop = new StoreError('WRONG_CLUSTER', message)
+  }
+  if (stop !== undefined) {
+    await Promise.allSettled(engines.map((engine) => engine.close()))
+    throw stop
+  }
+  const [clusterId] = clusters
+  const late = ends.flatMap((end, i) =>
+    end === undefined ? [lateOne(env, config, paths[i] ?? '', opening[i] as Promise<DiskEngine>, clusterId)] : [],
+  )
+  return { engines, faults, late, machine }
+}

@@ -1,0 +1,95 @@
+/**
+ * Stdin and stdout of the process, with the failures that Node hides made visible.
+ *
+ * Node gives an empty stream for a stdin that is a directory, and opens /dev/null in place of a closed one: a put would
+ * then store an empty object and call it success. A write to a full disk ends without a word when nobody looks.
+ *
+ * Invariants: what cannot be read is an IO error before the first byte. A reader that went away ends the process
+ * silently; any other failed write to stdout is one line on stderr and the exit code of its error. Commands that serve until
+ * they are stopped survive both. A failed write to stderr never ends a process.
+ */
+
+import { fstatSync, readFileSync, statSync, type Stats } from 'node:fs'
+import { reportError } from '../../cli/context.ts'
+import { fileError } from '../../cli/data/local/files.ts'
+import { StoreError } from '../../model/errors.ts'
+
+/** 128 and the number of SIGPIPE: what a shell reports of a program whose reader went away. */
+const exitOfBrokenPipe = 141
+
+/** True when fd 0 is what Node puts in the place of a closed one: /dev/null, open for writing too. */
+function isStandIn(stats: Stats): boolean {
+  if (!stats.isCharacterDevice()) return false
+  try {
+    if (stats.rdev !== statSync('/dev/null').rdev) return false
+    const flags = /^flags:\s*([0-7]+)$/m.exec(readFileSync('/proc/self/fdinfo/0', 'utf8'))?.[1]
+    return flags !== undefined && (Number.parseInt(flags, 8) & 3) === 2
+  } catch {
+    return false // a system that does not tell: then it counts as given
+  }
+}
+
+function checkStdin(): void {
+  let stats: Stats
+  try {
+    stats = fstatSync(0)
+  } catch (error) {
+    throw fileError(error, 'read stdin')
+  }
+  if (stats.isDirectory()) {
+    throw new StoreError('IO', 'read stdin: it is a directory: redirect a file or a pipe to it', {
+      outcome: 'definite',
+    })
+  }
+  if (isStandIn(stats)) {
+    throw new StoreError('IO', 'read stdin: it is closed: redirect a file or a pipe to it', { outcome: 'definite' })
+  }
+}
+
+/** What comes in on stdin. Throws IO when it is closed or a directory. */
+export async function* readStdin(): AsyncGenerator<Uint8Array | string, void, void> {
+  checkStdin()
+  try {
+    yield* process.stdin as AsyncIterable<Uint8Array | string>
+  } catch (error) {
+    throw fileError(error, 'read stdin')
+  }
+}
+
+/** Resolves when stdout took the bytes. Rejects with NO_SPACE or IO. */
+export function writeStdout(bytes: Uint8Array): Promise<void> {
+  return new Promise((resolve, reject) => {
+    process.stdout.write(bytes, (error) => {
+      if (error === null || error === undefined) resolve()
+      else reject(fileError(error, 'write to stdout'))
+    })
+  })
+}
+
+/** A server that has stopped waits this long for a reader of its stdout. */
+const serverDrainMs = 1000
+let isServer = false
+
+/** For commands that serve until they are stopped. Their output only informs, so they go on when stdout fails. */
+export function surviveStdoutFailure(): void {
+  isServer = true
+}
+
+/** Ends a client command when stdout fails, whoever wrote to it. Ignores failures of stderr: there is nowhere to report them. */
+export function watchStdout(): void {
+  process.stderr.on('error', () => undefined)
+  process.stdout.on('error', (error: NodeJS.ErrnoException) => {
+    if (isServer) return
+    // `holdfast ls | head`: the reader has seen enough.
+    if (error.code === 'EPIPE') process.exit(exitOfBrokenPipe)
+    process.exit(reportError({ stderr: process.stderr }, fileError(error, 'write to stdout'), false))
+  })
+}
+
+/** Exits with `code` when stdout has taken all output. If stdout fails in a client command, `watchStdout` sets the code. */
+export function exitAfterOutput(code: number): void {
+  if (isServer) setTimeout(() => process.exit(code), serverDrainMs)
+  process.stdout.write('', (error) => {
+    if (isServer || error === null || error === undefined) process.exit(code)
+  })
+}

@@ -1,0 +1,107 @@
+/**
+ * Starts the controllers when this meta node becomes leader, stops them when it resigns, and hands them to the call
+ * handlers. All their state is derived; a node that does not lead holds none of it.
+ */
+
+import type { MetaConfig } from '../../config/types.ts'
+import type { StoredReplicaState } from '../../core/meta/schema/records.ts'
+import type { DiskNumber } from '../../model/ids.ts'
+import type { ReplicaState } from '../../model/states.ts'
+import type { Env } from '../../ports/env.ts'
+import type { NetServer } from '../../ports/net.ts'
+import type { holdfast } from '../../wire/messages.ts'
+import { nodeMethods } from '../../wire/methods.ts'
+import type { AppliedReply, LeaderLoss } from '../common/types.ts'
+import { Leadership } from './leadership.ts'
+import { type ControlDeps, notLeader, Term } from './runtime/leader-context.ts'
+
+/** Nothing runs before `become`. */
+export class Control {
+  readonly #env: Env
+  readonly #deps: ControlDeps
+  readonly #config: MetaConfig
+  #leadership: Leadership | undefined
+  #stopped = false
+
+  constructor(env: Env, deps: ControlDeps, config: MetaConfig) {
+    this.#env = env
+    this.#deps = deps
+    this.#config = config
+  }
+
+  /** Registers the NodeControl service. */
+  bind(server: NetServer): void {
+    server.stream(nodeMethods.attach, (stream) => {
+      if (this.#leadership !== undefined) this.#leadership.sessions.accept(stream)
+      else {
+        stream.onMessage(() => undefined)
+        stream.onClose(() => undefined)
+        stream.destroy(notLeader(this.#deps.replicator))
+      }
+    })
+  }
+
+  /** This node leads in `term`, after the `loss` of another leader. The state of earlier terms is dropped. */
+  become(term: number, loss?: LeaderLoss): void {
+    this.resign()
+    if (this.#stopped) return
+    this.#env.log.info('controllers take office', { term })
+    const leadership = new Leadership(new Term(term, this.#env, this.#deps, this.#config), loss)
+    // Whoever needs it awaits it; a term that ends before anyone does is no error.
+    leadership.loaded.catch(() => undefined)
+    this.#leadership = leadership
+  }
+
+  resign(): void {
+    if (this.#leadership === undefined) return
+    this.#env.log.info('controllers resign')
+    this.#leadership.end()
+    this.#leadership = undefined
+  }
+
+  /** Called after every applied group, in order, on every node. */
+  onApplied(_index: number, results: readonly AppliedReply[]): void {
+    this.#leadership?.onApplied(results)
+  }
+
+  stop(): Promise<void> {
+    this.#stopped = true
+    this.resign()
+    return Promise.resolve()
+  }
+
+  /** The controllers of the current term; undefined on a node that does not lead. */
+  get current(): Leadership | undefined {
+    return this.#leadership
+  }
+
+  /** The controllers of the current term. Throws NOT_LEADER. */
+  leader(): Leadership {
+    if (this.#leadership === undefined) throw notLeader(this.#deps.replicator)
+    return this.#leadership
+  }
+
+  /**
+   * Like `leader`, but waits until the view of the nodes is loaded. The view is empty right after a leader change, and no
+   * answer or decision may rest on it then.
+   */
+  async loadedLeader(): Promise<Leadership> {
+    const leadership = this.leader()
+    await leadership.loaded
+    return leadership
+  }
+
+  /** Sorted by disk number, without unknown disks. This lookup and the next two throw NOT_LEADER once the node resigns. */
+  diskAddresses(disks: Iterable<DiskNumber>): holdfast.v1.DiskAddress.$Properties[] {
+    return this.leader().topology.addresses(disks)
+  }
+
+  replicaState(disk: DiskNumber, stored: StoredReplicaState): ReplicaState {
+    return this.leader().topology.replicaState(disk, stored)
+  }
+
+  /** True when the disk's index is damaged, so that a restart of its node brings its replicas back. */
+  restartMends(disk: DiskNumber): boolean {
+    return this.leader().topology.restartMends(disk)
+  }
+}

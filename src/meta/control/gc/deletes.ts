@@ -1,0 +1,227 @@
+/**
+ * Physical deletes: what a committed entry moved to `deleting` (or what is an orphan) is ordered away, disk by disk.
+ *
+ * An order is given only for what the state still says is to go at that moment, and what can be missed (pending-deletion.ts): what was queued may
+ * be out of date, and a replica that was deleted and forgotten may have been copied to the same disk again. `pending` is true from before
+ * that look until the answer, and no copy of the chunk to the disk starts meanwhile; so what is found to go stays so.
+ * One order is outstanding for a disk. Only nodes that attached in this term get orders, and none while deletes are held.
+ *
+ * What waits is bounded over all disks. Nothing of a node that is away takes room, for the walk over its disks when it is back finds
+ * what is in `deleting`, and its report the orphans once it was fenced; so does a walk over the disks for which there was none, once
+ * there is.
+ */
+
+import type { ChunkRecord } from '../../../core/meta/schema/records.ts'
+import { isStoreError, StoreError } from '../../../model/errors.ts'
+import type { ChunkId, DiskNumber } from '../../../model/ids.ts'
+import type { GivenUp } from './pending-deletion.ts'
+import type { Sessions } from '../nodes/sessions.ts'
+import { Alarm, Pump, type Term } from '../runtime/leader-context.ts'
+
+export interface DeleteParts {
+  readonly sessions: Sessions
+  /** Those of `given`, whose copy on the disk is in `deleting`, that can be missed now. */
+  mayGo(disk: DiskNumber, given: readonly GivenUp[]): Promise<ReadonlySet<ChunkId>>
+  /** Those of `chunks` that are orphans on the disk now, after a barrier; none that is being copied there. */
+  orphans(disk: DiskNumber, chunks: readonly ChunkId[]): Promise<ChunkId[]>
+  /** True for a disk that says anew all that it holds before it counts again. */
+  fenced(disk: DiskNumber): boolean
+  /** The deletion of these was carried out or given up: they may be copied to the disk again. */
+  ended(chunks: readonly ChunkId[]): void
+  /** There is room for what was not taken of the disk: its entries are to be walked. */
+  room(disk: DiskNumber): void
+}
+
+interface DiskQueue {
+  readonly chunks: Set<ChunkId>
+  readonly orphans: Set<ChunkId>
+  readonly outstanding: Set<ChunkId>
+  /** In `deleting`, and not to be missed when they were looked at last. */
+  readonly needed: Set<ChunkId>
+  readonly pump: Pump
+}
+
+/** Ids of one order: well below the 4,096 it may hold, so that a node answers within the deadline. */
+const batchMax = 1000
+/** Chunks that one entry notes as deleted: with 8 replicas each it touches less than 4,096 records. */
+const notedMax = 400
+const pendingMax = 262_144
+const deadlineMs = 20_000
+const neededMs = 5000
+/** The more there are, the later they are looked at again. */
+const neededEachMs = 1
+/** Of a disk. What is beyond is found when the disk is walked again. */
+const neededMax = 65_536
+
+export class Deletes {
+  readonly #term: Term
+  readonly #sessions: Sessions
+  readonly #parts: DeleteParts
+  readonly #disks = new Map<DiskNumber, DiskQueue>()
+  /** Disks for which something was not taken for lack of room. */
+  readonly #overflowed = new Set<DiskNumber>()
+  readonly #neededAlarm: Alarm
+  #pending = 0
+
+  constructor(term: Term, parts: DeleteParts) {
+    this.#term = term
+    this.#parts = parts
+    this.#sessions = parts.sessions
+    this.#neededAlarm = new Alarm(term, () => this.#lookAtNeeded())
+  }
+
+  /** A replica that a committed entry moved to `deleting`. */
+  add(disk: DiskNumber, chunk: ChunkId): void {
+    this.#put(disk, chunk, this.#queue(disk).chunks)
+  }
+
+  /** Chunks that the disk holds and nobody refers to; looked at once more before the order. */
+  addOrphans(disk: DiskNumber, chunks: readonly ChunkId[]): void {
+    for (const chunk of chunks) this.#put(disk, chunk, this.#queue(disk).orphans)
+  }
+
+  /** True while the deletion of the chunk on the disk is waiting or under way. */
+  pending(disk: DiskNumber, chunk: ChunkId): boolean {
+    const queue = this.#disks.get(disk)
+    if (queue === undefined) return false
+    return queue.chunks.has(chunk) || queue.orphans.has(chunk) || queue.outstanding.has(chunk)
+  }
+
+  /** Deletes are no longer held. */
+  resume(): void {
+    for (const { pump } of this.#disks.values()) pump.kick()
+  }
+
+  /** Its node attached, or it was fenced. */
+  wake(disk: DiskNumber): void {
+    this.#disks.get(disk)?.pump.kick()
+  }
+
+  #put(disk: DiskNumber, chunk: ChunkId, into: Set<ChunkId>): void {
+    if (into.has(chunk)) return
+    if (this.#pending >= pendingMax) {
+      this.#overflowed.add(disk)
+      return
+    }
+    into.add(chunk)
+    this.#pending++
+    this.#queue(disk).pump.kick()
+  }
+
+  #queue(disk: DiskNumber): DiskQueue {
+    const known = this.#disks.get(disk)
+    if (known !== undefined) return known
+    const pump = new Pump(this.#term, 'delete replicas', () => this.#pass(disk))
+    const sets = { chunks: new Set<ChunkId>(), orphans: new Set<ChunkId>(), outstanding: new Set<ChunkId>() }
+    const queue: DiskQueue = { ...sets, needed: new Set(), pump }
+    this.#disks.set(disk, queue)
+    return queue
+  }
+
+  async #pass(disk: DiskNumber): Promise<void> {
+    const queue = this.#queue(disk)
+    while (queue.chunks.size + queue.orphans.size > 0) {
+      if (this.#sessions.ofDisk(disk) === undefined) {
+        const away = [...queue.chunks]
+        queue.chunks.clear()
+        // Where only the stream broke nobody would name them again.
+        if (this.#parts.fenced(disk)) {
+          for (const id of queue.orphans) away.push(id)
+          queue.orphans.clear()
+        }
+        this.#left(away.length)
+        this.#parts.ended(away)
+        return
+      }
+      if (this.#term.deletesHeld) return
+      await this.#batch(disk, queue, queue.chunks, true)
+      await this.#batch(disk, queue, queue.orphans, false)
+    }
+  }
+
+  async #batch(disk: DiskNumber, queue: DiskQueue, from: Set<ChunkId>, committed: boolean): Promise<void> {
+    const session = this.#sessions.ofDisk(disk)
+    const generation = session?.disks.find((known) => known.number === disk)?.generation
+    if (session === undefined || generation === undefined || from.size === 0 || this.#term.deletesHeld) return
+    const chosen = firstOf(from, batchMax)
+    for (const id of chosen) {
+      from.delete(id)
+      queue.outstanding.add(id)
+    }
+    this.#left(chosen.length)
+    try {
+      const ids = committed ? await this.#deleting(disk, chosen) : await this.#parts.orphans(disk, chosen)
+      if (ids.length === 0) return
+      // A look at the state takes a while: what it says now is what counts.
+      if (this.#term.deletesHeld) throw new StoreError('UNAVAILABLE', 'delete replicas: deletes are held')
+      const done = await session.orders.give({ delete: { disk, generation, ids } }, deadlineMs)
+      const kept = new Set(done.ids)
+      const gone = ids.filter((id) => !kept.has(id))
+      if (committed && gone.length > 0) await this.#deleted(disk, done.generation, gone)
+      if (!committed) this.#term.log.info('orphans deleted', { disk, chunks: gone.length })
+      this.#term.env.metrics.count('holdfast_deleted_replicas_total', gone.length)
+    } catch (error) {
+      // Of a node that is away a replica in `deleting` is found again by the scan of its disk. An orphan is not where only the stream
+      // broke, for then nothing is reported anew; after a hold of deletes all is. A failed disk does nothing more before it is registered.
+      const found = committed || this.#term.deletesHeld
+      const over = !isStoreError(error) || error.code === 'DISK_FAILED' || (error.code === 'UNAVAILABLE' && found)
+      if (!over) this.#term.after(1000, () => chosen.forEach((id) => this.#put(disk, id, from)))
+      throw error
+    } finally {
+      for (const id of chosen) queue.outstanding.delete(id)
+      this.#parts.ended(chosen)
+    }
+  }
+
+  /** So many wait no more. */
+  #left(count: number): void {
+    this.#pending -= count
+    if (this.#pending > pendingMax / 2) return
+    for (const disk of this.#overflowed) {
+      this.#overflowed.delete(disk)
+      this.#parts.room(disk)
+    }
+  }
+
+  /** Those of `chunks` whose replica on the disk is in `deleting` still, from where it never returns, and can be missed. */
+  async #deleting(disk: DiskNumber, chunks: readonly ChunkId[]): Promise<ChunkId[]> {
+    const records = await this.#term.queries.chunks(chunks)
+    const isGivenUp = (record: ChunkRecord): boolean =>
+      record.replicas.some((one) => one.disk === disk && one.state === 'deleting')
+    const given = chunks.flatMap((chunk, i) => {
+      const record = records[i]
+      return record !== undefined && isGivenUp(record) ? [{ chunk, record }] : []
+    })
+    const gone = await this.#parts.mayGo(disk, given)
+    const { needed } = this.#queue(disk)
+    for (const { chunk } of given) if (!gone.has(chunk) && needed.size < neededMax) needed.add(chunk)
+    if (needed.size > 0) this.#neededAlarm.setEarlier(this.#term.nowMs() + neededMs + needed.size * neededEachMs)
+    return given.flatMap(({ chunk }) => (gone.has(chunk) ? [chunk] : []))
+  }
+
+  #lookAtNeeded(): void {
+    for (const [disk, { needed, chunks }] of this.#disks) {
+      const again = [...needed]
+      needed.clear()
+      for (const chunk of again) this.#put(disk, chunk, chunks)
+    }
+  }
+
+  async #deleted(disk: DiskNumber, generation: number, chunks: readonly ChunkId[]): Promise<void> {
+    for (let at = 0; at < chunks.length; at += notedMax) {
+      const noted = chunks.slice(at, at + notedMax)
+      const reply = await this.#term.propose({ kind: 'deleted', disk, generation, chunks: noted })
+      if (!reply.ok)
+        this.#term.log.warn('deleted replicas not noted', { disk, code: reply.code, reason: reply.message })
+    }
+  }
+}
+
+function firstOf(from: ReadonlySet<ChunkId>, count: number): ChunkId[] {
+  const out: ChunkId[] = []
+  for (const id of from) {
+    if (out.length >= count) break
+    out.push(id)
+  }
+  return out.sort((a, b) => a - b)
+}

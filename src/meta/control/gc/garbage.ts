@@ -1,0 +1,140 @@
+/**
+ * Garbage: chunks that nothing refers to, reclaimed once their grace is over, and manifests in the trash, whose
+ * references are dropped one page at a time, after the same grace (readers of the old version still fetch its pages).
+ *
+ * Time is the only reason to wake up: both ranges are ordered by it, so one alarm at the first entry of each is enough.
+ *
+ * A list begins where the first entry is known to be (`Front`): LevelDB walks over what was removed as long as no merge has taken
+ * it away, and from the very beginning that would be all that was removed lately, again for each list.
+ */
+
+import { StoreError } from '../../../model/errors.ts'
+import type { ChunkId } from '../../../model/ids.ts'
+import { Alarm, Pump, type Term } from '../runtime/leader-context.ts'
+
+/** With 8 replicas each, an entry touches less than 4,096 records. */
+const reclaimMax = 400
+/**
+ * Pages that are dropped at once: twice as many after a round that was short, half as many after a long one. Those of small
+ * objects are entries like any other, and one by one they would be dropped more slowly than clients delete; one of 512
+ * chunks is work, and clients wait while it is done.
+ */
+const pagesMax = 64
+const roundMs = 50
+
+/** In the trash, with the page that is dropped next. */
+interface TrashedManifest {
+  readonly manifest: string
+  readonly nextPage: number
+}
+
+/** A time before which a range that is ordered by time has nothing. */
+class Front {
+  #ms = 0
+  /** Earliest entry that came since the last list was asked for, which may not have seen it. */
+  #newMs = Number.POSITIVE_INFINITY
+
+  added(sinceMs: number): void {
+    this.#ms = Math.min(this.#ms, sinceMs)
+    this.#newMs = Math.min(this.#newMs, sinceMs)
+  }
+
+  /** Gives what `list` finds from here on, and moves to the first of it. */
+  async list<T extends { readonly sinceMs: number }>(list: (fromMs: number) => Promise<T[]>): Promise<T[]> {
+    this.#newMs = Number.POSITIVE_INFINITY
+    const found = await list(this.#ms)
+    const [first] = found
+    if (first !== undefined) this.#ms = Math.min(first.sinceMs, this.#newMs)
+    return found
+  }
+}
+
+export class Garbage {
+  readonly #term: Term
+  readonly #pump: Pump
+  readonly #trashPump: Pump
+  readonly #alarm: Alarm
+  readonly #trashAlarm: Alarm
+  readonly #front = new Front()
+  readonly #trashFront = new Front()
+  #pages = 1
+
+  constructor(term: Term) {
+    this.#term = term
+    this.#pump = new Pump(term, 'reclaim garbage', () => this.#reclaim())
+    this.#trashPump = new Pump(term, 'empty the trash', () => this.#emptyTrash())
+    this.#alarm = new Alarm(term, () => this.#pump.kick())
+    this.#trashAlarm = new Alarm(term, () => this.#trashPump.kick())
+  }
+
+  /** At the start of a term, and when deletes are no longer held. */
+  start(): void {
+    this.#pump.kick()
+    this.#trashPump.kick()
+  }
+
+  /** A chunk lost its last reference at `sinceMs` (wall). */
+  garbage(sinceMs: number): void {
+    this.#front.added(sinceMs)
+    this.#alarm.setEarlier(this.#overMs(sinceMs))
+  }
+
+  /** A manifest went to the trash at `sinceMs` (wall). */
+  trash(sinceMs: number): void {
+    this.#trashFront.added(sinceMs)
+    this.#trashAlarm.setEarlier(this.#overMs(sinceMs))
+  }
+
+  /** When the grace that began at `sinceMs` (wall) is over; a past one is not taken up more than 20 times a second. */
+  #overMs(sinceMs: number): number {
+    const overMs = this.#term.fromWallMs(sinceMs + this.#term.config.gcGraceMs) + 1
+    return Math.max(overMs, this.#term.nowMs() + 50)
+  }
+
+  async #reclaim(): Promise<void> {
+    const graceMs = this.#term.config.gcGraceMs
+    const list = (beforeMs: number, limit: number): Promise<{ chunk: ChunkId; sinceMs: number }[]> =>
+      this.#front.list((fromMs) => this.#term.queries.garbage(beforeMs, limit, fromMs))
+    for (;;) {
+      // Taken up again by `start`.
+      if (this.#term.deletesHeld) return
+      const beforeMs = this.#term.env.clock.wallMs() - graceMs
+      const due = beforeMs < 0 ? [] : await list(beforeMs, reclaimMax)
+      if (due.length === 0) break
+      const reply = await this.#term.propose({ kind: 'reclaim', graceMs, chunks: due.map((entry) => entry.chunk) })
+      if (!reply.ok) throw new StoreError(reply.code, `reclaim ${due.length} chunks: ${reply.message}`)
+      this.#term.log.info('unreferenced chunks reclaimed', { chunks: due.length })
+      const first = (await list(beforeMs, 1))[0]
+      // Entries that stay although they were named are not asked for again at once.
+      if (first !== undefined && first.chunk === due[0]?.chunk) {
+        this.#alarm.setEarlier(this.#term.nowMs() + 1000)
+        return
+      }
+    }
+    const next = (await list(Number.MAX_SAFE_INTEGER - 1, 1))[0]
+    if (next !== undefined) this.garbage(next.sinceMs)
+  }
+
+  async #emptyTrash(): Promise<void> {
+    const list = (beforeMs: number, limit: number): Promise<(TrashedManifest & { readonly sinceMs: number })[]> =>
+      this.#trashFront.list((fromMs) => this.#term.queries.trash(beforeMs, limit, fromMs))
+    for (;;) {
+      // What is in it may be wanted back. Taken up again by `start`.
+      if (this.#term.deletesHeld) return
+      const beforeMs = this.#term.env.clock.wallMs() - this.#term.config.gcGraceMs
+      const trashed = beforeMs < 0 ? [] : await list(beforeMs, this.#pages)
+      if (trashed.length === 0) break
+      const startMs = this.#term.nowMs()
+      await Promise.all(trashed.map((one) => this.#dropPage(one)))
+      const isLong = this.#term.nowMs() - startMs > roundMs
+      this.#pages = Math.min(pagesMax, Math.max(1, isLong ? this.#pages / 2 : this.#pages * 2))
+    }
+    const next = (await list(Number.MAX_SAFE_INTEGER - 1, 1))[0]
+    if (next !== undefined) this.trash(next.sinceMs)
+  }
+
+  async #dropPage({ manifest, nextPage }: TrashedManifest): Promise<void> {
+    const reply = await this.#term.propose({ kind: 'dropPage', manifest, page: nextPage })
+    if (!reply.ok) throw new StoreError(reply.code, `drop a page of a deleted manifest: ${reply.message}`)
+  }
+}

@@ -1,0 +1,409 @@
+/**
+ * Opens an incident for every failure and writes its timeline into the state (core/meta/replicas/incidents.ts), so that whoever
+ * leads next goes on with it. What an open one has reached, and when it is over, is judged in progress.ts.
+ *
+ * T0 is the last good sign, T1 the detection, T2 the first copy that is ordered. What people announce (maintenance, an orderly
+ * stop) is no incident. Invariant: a failure that is told twice, or again to the next leader, is one incident.
+ */
+
+import type { Histogram } from '../../../base/histogram.ts'
+import { serviceLevel } from '../../../core/health/service.ts'
+import { concerns } from '../../../core/meta/replicas/incidents.ts'
+import type {
+  DiskRecord,
+  IncidentRecord,
+  IncidentsRecord,
+  NodeRecord,
+  ReplicaRecord,
+} from '../../../core/meta/schema/records.ts'
+import type { DiskNumber, NodeId } from '../../../model/ids.ts'
+import type { Sample } from '../../../ports/metrics.ts'
+import { type IncidentKind, incidentKinds, type RepairClass } from '../../../model/states.ts'
+import { beforeMs } from './client-traffic.ts'
+import type { Absence } from '../nodes/health-control.ts'
+import type { LeaderLoss } from '../../common/types.ts'
+import { IncidentProgress, type Note, type ProgressParts } from './progress.ts'
+import { Alarm, Pump, type Term } from '../runtime/leader-context.ts'
+import type { DiskView, NodeView } from '../nodes/views.ts'
+
+export interface IncidentParts extends ProgressParts {
+  absence(node: NodeId): Absence | undefined
+}
+
+interface IncidentTimes {
+  readonly detect: Histogram
+  readonly recover: Histogram
+}
+
+const lookMs = 1000
+/** While nothing is stored, leaders of a cluster this young come and go because its processes have only just started. */
+const startingMs = 30_000
+const pageEntries = 4096
+/** A zone of one node is a node. */
+const zoneNodesMin = 2
+
+export class Incidents {
+  readonly #term: Term
+  readonly #parts: IncidentParts
+  readonly #open = new Map<number, IncidentRecord>()
+  /** When the latest incident of a kind and subject was closed; wall clock. */
+  readonly #closed = new Map<string, number>()
+  /** The latest incident of each node and zone, by kind and subject. */
+  readonly #latest = new Map<string, Pick<IncidentRecord, 'lastGoodMs' | 'detectedMs'>>()
+  readonly #progress: IncidentProgress
+  /** Those whose first repair was ordered. */
+  readonly #decided = new Set<number>()
+  /** Those that are being recorded, by kind and subject, with the first repair that was ordered meanwhile. */
+  readonly #opening = new Map<string, Pick<IncidentRecord, 'kind' | 'disks'> & { decision: Note | undefined }>()
+  readonly #stale = new Set<number>()
+  readonly #reload: Pump
+  readonly #look: Pump
+  readonly #alarm: Alarm
+  /** Shown from the start, so that the first incident counts in a rate. */
+  readonly #times: Readonly<Record<IncidentKind, IncidentTimes>>
+  #loaded = false
+
+  constructor(term: Term, parts: IncidentParts) {
+    this.#term = term
+    this.#parts = parts
+    this.#progress = new IncidentProgress(term, parts)
+    this.#reload = new Pump(term, 'read incidents', () => this.#read())
+    this.#look = new Pump(term, 'follow incidents', () => this.#follow())
+    this.#alarm = new Alarm(term, () => this.#look.kick())
+    const { metrics } = term.env
+    for (const kind of incidentKinds) metrics.count('holdfast_incidents_opened_total', 0, { kind })
+    const timesOf = (kind: IncidentKind): IncidentTimes => ({
+      detect: metrics.histogram('holdfast_incident_detect_seconds', { kind }),
+      recover: metrics.histogram('holdfast_incident_recover_seconds', { kind }),
+    })
+    this.#times = {
+      node: timesOf('node'),
+      disk: timesOf('disk'),
+      zone: timesOf('zone'),
+      'meta-leader': timesOf('meta-leader'),
+      corruption: timesOf('corruption'),
+      cluster: timesOf('cluster'),
+    }
+  }
+
+  samples(): Sample[] {
+    return incidentKinds.map((kind) => {
+      const value = [...this.#open.values()].filter((incident) => incident.kind === kind).length
+      return { name: 'holdfast_incidents_open', value, labels: { kind } }
+    })
+  }
+
+  /** Takes up what the last leader left, and what went while nobody led. Does nothing below cluster version 2. */
+  async load(loss: LeaderLoss | undefined): Promise<void> {
+    if (this.#loaded || this.#term.version < 2) return
+    const head = await this.#term.queries.incidents()
+    if (head === undefined) await this.#term.propose({ kind: 'trackIncidents' })
+    else {
+      for (const { id, record } of await this.#term.queries.incidentsFrom(0, head.next)) this.#know(id, record)
+    }
+    this.#loaded = true
+    if (loss !== undefined && !(await this.#isStarting(head))) await this.#leaderLost(loss)
+    for (const disk of this.#parts.topology.disks.values()) this.diskChanged(disk)
+    for (const node of this.#parts.topology.nodes.values()) this.nodeChanged(node)
+    this.#look.kick()
+  }
+
+  async #isStarting(head: IncidentsRecord | undefined): Promise<boolean> {
+    if (head !== undefined && this.#term.env.clock.wallMs() - head.sinceMs > startingMs) return false
+    const { queries } = this.#term
+    return (await queries.applied())?.chunks === 0 && (await queries.buckets('', 1)).length === 0
+  }
+
+  /** A client got its answer after it had waited for so long before it asked this node. */
+  waited(waitedMs: number): void {
+    this.#progress.waited(waitedMs)
+  }
+
+  /** What was to be copied is copied: an incident may be whole now. */
+  repairRested(): void {
+    this.#look.kick()
+  }
+
+  /** The committed incident changed. */
+  changed(id: number): void {
+    this.#stale.add(id)
+    this.#reload.kick()
+  }
+
+  nodeChanged(node: NodeView, before?: NodeRecord): void {
+    this.#look.kick()
+    // Taken back by somebody who had removed it: it is down until it registers, and that is no failure.
+    if (before?.mode === 'decommissioned') return
+    const { id, record } = node
+    if (!this.#loaded || !isGone(node) || this.#wasClosed('node', id, record.sinceMs)) return
+    const dark = this.#darkZone(record.zone)
+    if (dark !== undefined) this.#zoneGone(record.zone, dark)
+    else {
+      const decision = 'fenced: nothing it acknowledged from here on counts until it has registered and reported'
+      this.#opens('node', id, record.disks, this.#wentAt(id, record.sinceMs), decision)
+    }
+  }
+
+  /** `before`: what was known of it in this term. */
+  diskChanged(disk: DiskView, before?: DiskRecord): void {
+    this.#look.kick()
+    const { number, record, reason } = disk
+    const subject = `${record.node}/${number}`
+    if (!this.#loaded || record.state !== 'failed' || record.removed) return
+    // Records do not say since when it has failed: what this term did not see happen may be the failure that was recorded.
+    if ((before === undefined || before.state === 'failed') && this.#wasClosed('disk', subject, 0)) return
+    const nowMs = this.#term.nowMs()
+    const went = { lastGoodMs: nowMs, detectedMs: nowMs, reason: reason === '' ? 'the disk failed' : reason }
+    this.#opens('disk', subject, [number], went, 'its copies count as lost; the other disks of the node go on')
+  }
+
+  /** A replica with wrong bytes was found. */
+  corrupt(disk: DiskNumber, finding: string): void {
+    const node = this.#parts.topology.nodeOf(disk)?.id
+    if (!this.#loaded || node === undefined) return
+    const nowMs = this.#term.nowMs()
+    for (const [id, record] of this.#open) {
+      if (record.kind === 'corruption' && record.verifiedMs > 0 && record.disks.includes(disk))
+        this.#progress.foundMore(id)
+    }
+    const went = { lastGoodMs: nowMs, detectedMs: nowMs, reason: finding }
+    this.#opens('corruption', `${node}/${disk}`, [disk], went, 'quarantined: it is replaced from a verified copy')
+  }
+
+  /** A copy of a chunk with these replicas was ordered. */
+  ordered(replicas: readonly ReplicaRecord[], need: RepairClass, from: NodeId, to: NodeId): void {
+    const decision = (): Note => ({
+      decidedMs: this.#term.env.clock.wallMs(),
+      decisions: [`repair began: chunks that are ${need} first, the first copy from ${from} to ${to}`],
+    })
+    for (const [id, record] of this.#open) {
+      if (record.decidedMs > 0 || this.#decided.has(id) || !concerns(record, replicas)) continue
+      this.#decided.add(id)
+      this.#note(id, decision())
+    }
+    for (const opening of this.#opening.values()) {
+      if (opening.decision === undefined && concerns(opening, replicas)) opening.decision = decision()
+    }
+  }
+
+  /**
+   * Wall time of the last sign of a node that is recorded as down. The record holds the later time at which it was declared down,
+   * which serves when no incident belongs to this absence.
+   */
+  lastSignMs({ id, record: { zone, sinceMs } }: NodeView): number {
+    const earliestMs = sinceMs - 2 * this.#term.config.health.downMs
+    const incident = [this.#latest.get(`node ${id}`), this.#latest.get(`zone ${zone}`)].find(
+      (one) => one !== undefined && one.detectedMs >= earliestMs,
+    )
+    return Math.min(sinceMs, incident?.lastGoodMs ?? sinceMs)
+  }
+
+  /** When and why it went; of one that was gone before this term only its record tells. */
+  #wentAt(node: NodeId, sinceMs: number): Absence {
+    const known = this.#parts.absence(node)
+    if (known !== undefined) return known
+    const atMs = this.#term.fromWallMs(sinceMs)
+    return { lastGoodMs: atMs, detectedMs: atMs, reason: 'it was down when this leader took office' }
+  }
+
+  #wasClosed(kind: IncidentKind, subject: string, sinceMs: number): boolean {
+    const closedMs = this.#closed.get(`${kind} ${subject}`)
+    return closedMs !== undefined && closedMs >= sinceMs
+  }
+
+  /** The nodes of the zone when all are gone, and they are at least two. */
+  #darkZone(zone: string): readonly NodeView[] | undefined {
+    const nodes = [...this.#parts.topology.nodes.values()].filter(
+      ({ record }) => record.zone === zone && record.mode !== 'decommissioned',
+    )
+    return nodes.length >= zoneNodesMin && nodes.every(isGone) ? nodes : undefined
+  }
+
+  #zoneGone(zone: string, nodes: readonly NodeView[]): void {
+    const sinceMs = Math.max(...nodes.map(({ record }) => record.sinceMs))
+    if (this.#wasClosed('zone', zone, sinceMs)) return
+    // One that went alone, and whose chunks were whole again, is no part of it.
+    const together = nodes.filter(({ id, record }) => !this.#wasClosed('node', id, record.sinceMs))
+    const went = (together.length > 0 ? together : nodes).map(({ id, record }) => this.#wentAt(id, record.sinceMs))
+    const names = nodes.map(({ id }) => id).join(', ')
+    this.#opens(
+      'zone',
+      zone,
+      nodes.flatMap(({ record }) => record.disks),
+      {
+        lastGoodMs: Math.min(...went.map(({ lastGoodMs }) => lastGoodMs)),
+        detectedMs: Math.min(...went.map(({ detectedMs }) => detectedMs)),
+        reason: `all ${nodes.length} nodes of the zone are down: ${names}`,
+      },
+      'fenced: nothing they acknowledged from here on counts until they have registered and reported',
+    )
+  }
+
+  #opens(of: IncidentKind, subject: string, disks: readonly DiskNumber[], went: Absence, decision: string): void {
+    for (const { kind, subject: known } of this.#open.values()) if (kind === of && known === subject) return
+    this.#opening.set(`${of} ${subject}`, { kind: of, disks, decision: undefined })
+    this.#term.run('open an incident', async () => {
+      const applied = await this.#term.queries.applied()
+      const meanBytes = applied === undefined || applied.chunks === 0 ? 0 : applied.bytes / applied.chunks
+      const chunksAtRisk = of === 'corruption' ? 1 : await this.#chunksOn(disks)
+      const level = serviceLevel(this.#parts.traffic.meter, went.lastGoodMs - beforeMs, went.lastGoodMs)
+      const reply = await this.#term.propose({
+        kind: 'openIncident',
+        of,
+        subject,
+        cause: went.reason,
+        disks,
+        lastGoodMs: this.#term.toWallMs(went.lastGoodMs),
+        detectedMs: this.#term.toWallMs(went.detectedMs),
+        chunksAtRisk,
+        bytesAtRisk: Math.round(chunksAtRisk * meanBytes),
+        before: level === undefined ? [] : [level],
+        decisions: [decision],
+      })
+      if (!reply.ok) this.#term.log.warn('incident not recorded', { of, subject, reason: reply.message })
+    })
+  }
+
+  /** As their node said last; of one that never spoke to this leader the state tells. */
+  async #chunksOn(disks: readonly DiskNumber[]): Promise<number> {
+    let chunks = 0
+    for (const disk of disks) {
+      const told = this.#parts.topology.disks.get(disk)?.chunks ?? 0
+      chunks += told > 0 ? told : await this.#listedOn(disk)
+    }
+    return chunks
+  }
+
+  async #listedOn(disk: DiskNumber): Promise<number> {
+    let listed = 0
+    for (let from = 0, pages = 0; listed === pages * pageEntries; pages++) {
+      for await (const { chunk } of this.#term.queries.walkDisk(disk, from, pageEntries)) {
+        listed++
+        from = chunk + 1
+      }
+    }
+    return listed
+  }
+
+  /** Nobody led for a while before this leader. */
+  async #leaderLost({ leader, lastHeardMs, detectedMs }: LeaderLoss): Promise<void> {
+    const own = this.#term.config.id
+    const what =
+      leader === undefined
+        ? {
+            of: 'cluster' as const,
+            subject: 'stopped',
+            cause: 'most meta nodes ended at once and nobody had stopped them: a power cut, or they were killed',
+            disks: [...this.#parts.topology.disks.keys()],
+          }
+        : {
+            of: 'meta-leader' as const,
+            subject: leader,
+            cause: leader === own ? `${leader} led and lost its majority` : `${leader} led and fell silent`,
+            disks: [],
+          }
+    const lastGoodMs = this.#term.toWallMs(lastHeardMs)
+    // Told again by a leader that came soon after the one that recorded it.
+    if (this.#wasClosed(what.of, what.subject, lastGoodMs)) return
+    const level = await this.#parts.traffic.noted(lastGoodMs)
+    await this.#term.propose({
+      kind: 'openIncident',
+      ...what,
+      lastGoodMs,
+      detectedMs: this.#term.toWallMs(detectedMs),
+      chunksAtRisk: 0,
+      bytesAtRisk: 0,
+      before: level === undefined ? [] : [level],
+      decisions: [`${own} was elected in term ${this.#term.number}`],
+    })
+  }
+
+  #know(id: number, record: IncidentRecord): void {
+    const { kind, subject, closedMs, lastGoodMs, detectedMs } = record
+    const isLatest = detectedMs >= (this.#latest.get(`${kind} ${subject}`)?.detectedMs ?? 0)
+    if (isLatest && (kind === 'node' || kind === 'zone'))
+      this.#latest.set(`${kind} ${subject}`, { lastGoodMs, detectedMs })
+    if (closedMs === 0) {
+      if (!this.#open.has(id)) this.#progress.begin(id, record)
+      this.#open.set(id, record)
+      return
+    }
+    this.#open.delete(id)
+    this.#decided.delete(id)
+    this.#progress.forget(id)
+    this.#closed.set(`${kind} ${subject}`, closedMs)
+  }
+
+  async #read(): Promise<void> {
+    for (const id of this.#stale) {
+      this.#stale.delete(id)
+      const record = await this.#term.queries.incident(id)
+      if (record === undefined) continue
+      const { kind, subject, cause, closedMs } = record
+      // Two changes may be read as one, and then once more.
+      if (closedMs > 0 && this.#closed.get(`${kind} ${subject}`) === closedMs) continue
+      const isNew = !this.#open.has(id)
+      this.#know(id, record)
+      if (isNew) {
+        this.#term.log.warn('incident opened', { incident: id, kind, subject, cause })
+        this.#opened(id, `${kind} ${subject}`)
+      }
+      if (closedMs > 0) this.#term.log.info('incident closed', { incident: id, kind, subject })
+      this.#measure(record, isNew)
+    }
+    this.#look.kick()
+  }
+
+  /** What opens and what closes is counted by whoever leads then; who scrapes all meta nodes has the sum. */
+  #measure({ kind, lastGoodMs, detectedMs, verifiedMs, closedMs }: IncidentRecord, isNew: boolean): void {
+    if (isNew) {
+      this.#term.env.metrics.count('holdfast_incidents_opened_total', 1, { kind })
+      this.#times[kind].detect.observe((detectedMs - lastGoodMs) / 1000)
+    }
+    if (closedMs > 0 && verifiedMs > 0) this.#times[kind].recover.observe((verifiedMs - lastGoodMs) / 1000)
+  }
+
+  /** Repair does not wait until the incident is recorded. */
+  #opened(id: number, name: string): void {
+    const decision = this.#opening.get(name)?.decision
+    this.#opening.delete(name)
+    if (decision === undefined) return
+    this.#decided.add(id)
+    this.#note(id, decision)
+  }
+
+  #note(id: number, note: Note): void {
+    this.#term.run('note an incident', () => this.#propose(id, note))
+  }
+
+  async #propose(id: number, note: Note): Promise<void> {
+    await this.#term.propose({
+      kind: 'noteIncident',
+      id,
+      decidedMs: 0,
+      wholeMs: 0,
+      verifiedMs: 0,
+      steadyMs: 0,
+      outageMs: 0,
+      chunksLost: [],
+      after: [],
+      decisions: [],
+      close: false,
+      ...note,
+    })
+  }
+
+  /** Looks at every open incident; again in a second while there is one. */
+  async #follow(): Promise<void> {
+    for (const [id, record] of this.#open) {
+      const note = await this.#progress.next(id, record)
+      if (note !== undefined) await this.#propose(id, note)
+    }
+    if (this.#open.size > 0) this.#alarm.setEarlier(this.#term.nowMs() + lookMs)
+  }
+}
+
+/** Down, and nobody said that it would be. */
+function isGone({ record }: NodeView): boolean {
+  return record.health === 'down' && (record.mode === 'active' || record.mode === 'draining')
+}

@@ -1,0 +1,502 @@
+/**
+ * One term of office: makes the controllers, rebuilds what they derive from the state, and carries events between them.
+ *
+ * Start: the view of nodes and the leases first (then placements are answered and nodes may register), then what is
+ * short, then a walk over every disk, those that are away first. Safe mode: deletes and trims need a node that attached
+ * in this term, and only last copies are repaired until every node that should be up has attached, for 10 s at most.
+ */
+
+import { Joint } from '../../base/async/coalescer.ts'
+import type { Effect } from '../../core/meta/schema/commands.ts'
+import type { DiskRecord, NodeRecord, ReplicaRecord } from '../../core/meta/schema/records.ts'
+import { type ChunkId, type DiskNumber, formatChunkId, type NodeId } from '../../model/ids.ts'
+import type { Sample } from '../../ports/metrics.ts'
+import type { holdfast } from '../../wire/messages.ts'
+import type { AppliedReply, LeaderLoss } from '../common/types.ts'
+import { AddressWatch } from './nodes/address-watch.ts'
+import { Balance } from './placement/balance.ts'
+import { Changes } from './runtime/replica-changes.ts'
+import { ClientSessions } from './gc/client-sessions.ts'
+import { ClientTraffic } from './incidents/client-traffic.ts'
+import { ClusterRestart } from './nodes/cluster-restart.ts'
+import { clusterSamples, repairSamples, type Totals } from './status/metrics.ts'
+import { controlStatus, type ControlStatus } from './status/cluster-status.ts'
+import { Deletes } from './gc/deletes.ts'
+import { SlowDisks } from './nodes/disk-health.ts'
+import { Discards } from './repair/discarded.ts'
+import { DiskScan } from './repair/disk-scan.ts'
+import { change, Evidence } from './verify/replica-verifier.ts'
+import { Garbage } from './gc/garbage.ts'
+import { mayGo } from './gc/pending-deletion.ts'
+import type { HeartbeatFacts } from './nodes/heartbeat.ts'
+import { HealthControl } from './nodes/health-control.ts'
+import { latestIncidents } from './incidents/list.ts'
+import { Incidents } from './incidents/incidents.ts'
+import { Leases } from './gc/leases.ts'
+import { Modes } from './nodes/modes.ts'
+import { Reconcile } from './reconcile/reconcile.ts'
+import { Recompare } from './reconcile/recompare.ts'
+import { putCodes } from './placement/write-capacity.ts'
+import { Repair } from './repair/repair.ts'
+import { Rereads } from './verify/post-repair.ts'
+import { ScrubControl } from './verify/scrub-control.ts'
+import { checkMissing } from './nodes/missing-disks.ts'
+import { NodeDirector } from './placement/node-actions.ts'
+import { placeChunks } from './placement/place-chunks.ts'
+import { RepairReport } from './status/repair-status.ts'
+import { type Session, Sessions } from './nodes/sessions.ts'
+import { Alarm, type Term } from './runtime/leader-context.ts'
+import { Topology } from './nodes/topology.ts'
+import { Trim } from './gc/trim.ts'
+import type { DiskView, NodeView } from './nodes/views.ts'
+
+/** Repairs are looked at again for what disks are worth at most once in this time: room comes and goes with every heartbeat. */
+const worthMs = 1000
+/** Of the repair queue: below it disks are walked again whose chunks found no room. */
+const roomMin = 0.5
+
+type LeaderStatus = ControlStatus & Pick<holdfast.v1.StatusReply.$Properties, 'incidents' | 'service'>
+
+/** Call handlers use the public controllers directly. */
+export class Leadership {
+  readonly term: Term
+  readonly health: HealthControl
+  readonly evidence: Evidence
+  readonly repair: Repair
+  readonly trim: Trim
+  readonly reconcile: Reconcile
+  readonly leases: Leases
+  readonly incidents: Incidents
+  readonly topology: Topology
+  readonly sessions: Sessions
+  readonly scrub: ScrubControl
+  readonly balance: Balance
+  readonly repairReport: RepairReport
+  readonly nodeDirector: NodeDirector
+  /** Concurrent callers share a run: the status may read many chunks, and callers that time out ask again. */
+  readonly status = new Joint(() => this.#readStatus())
+  /** Resolves when the view of the nodes is loaded; rejects with NOT_LEADER when the term ended first. */
+  readonly loaded: Promise<void>
+  readonly #addresses: AddressWatch
+  readonly #changes: Changes
+  readonly #deletes: Deletes
+  readonly #recompare = new Recompare((session, disk) => this.reconcile.again(session, disk))
+  readonly #restart: ClusterRestart
+  readonly #garbage: Garbage
+  readonly #discards: Discards
+  readonly #scan: DiskScan
+  readonly #clientSessions: ClientSessions
+  readonly #modes: Modes
+  readonly #traffic: ClientTraffic
+  readonly #rereads: Rereads
+  readonly #loss: LeaderLoss | undefined
+  readonly #worthAlarm: Alarm
+  /** Disks whose new state is on its way into the log. */
+  readonly #diskStates = new Set<number>()
+  /** What the cluster record said last. */
+  #held: boolean
+  #incarnation: number
+
+  /** `loss`: the leader before this one fell silent. */
+  constructor(term: Term, loss?: LeaderLoss) {
+    this.term = term
+    this.#loss = loss
+    this.topology = new Topology(term, {
+      disk: (before, after) => this.#diskChanged(before, after),
+      node: (after, before) => this.#nodeChanged(after, before),
+      // What it held waits for it no more.
+      gone: (disk) => this.#scan.add(disk, true),
+      worth: () => this.#worthAlarm.setEarlier(this.term.nowMs() + worthMs),
+      // What was stored while a zone was away is on none of its disks.
+      zones: () => this.#walkAll(),
+    })
+    this.#worthAlarm = new Alarm(term, () => this.repair.reconsider())
+    this.#restart = new ClusterRestart(term)
+    this.leases = new Leases(term, this)
+    this.loaded = this.#load()
+    this.sessions = new Sessions(term, this, this.loaded)
+    this.scrub = new ScrubControl(term, this.sessions, this.topology)
+    this.health = new HealthControl(term, this.topology, this.sessions, loss)
+    this.#addresses = new AddressWatch(term, this.topology, this.sessions, (node) => this.health.speaks(node))
+    this.#changes = new Changes(term)
+    this.evidence = new Evidence(term, this.sessions, this.#changes)
+    const { topology, sessions } = this
+    const isPlaceless = (chunk: ChunkId): boolean => this.repair.isPlaceless(chunk)
+    const takeProof = (disk: DiskNumber, chunk: ChunkId): boolean => this.trim.takeProof(disk, chunk)
+    const givenUp = { topology, sessions, evidence: this.evidence, takeProof, isPlaceless }
+    this.#deletes = new Deletes(term, {
+      sessions,
+      mayGo: (disk, given) => mayGo(term, givenUp, disk, given),
+      orphans: (disk, chunks) => this.reconcile.strays.orphans(disk, chunks),
+      fenced: (disk) => this.topology.disks.get(disk)?.record.live !== true,
+      ended: (chunks) => this.repair.deleted(chunks),
+      room: (disk) => this.#scan.add(disk, false),
+    })
+    this.balance = new Balance(term, this.topology, () => this.repair)
+    const moving = (chunk: ChunkId): DiskNumber | undefined => this.balance.leaving(chunk)
+    this.trim = new Trim(term, this.topology, this.sessions, this.evidence, moving)
+    this.repair = this.#makeRepair(moving)
+    this.reconcile = new Reconcile(term, {
+      topology: this.topology,
+      changes: this.#changes,
+      evidence: this.evidence,
+      deletes: this.#deletes,
+      inOpenLease: (chunk) => this.leases.inOpenLease(chunk),
+      copying: (disk, chunk) => this.repair.copying(disk, chunk),
+      changed: (chunk) => this.repair.changed(chunk),
+    })
+    this.#garbage = new Garbage(term)
+    this.#discards = new Discards(term, this.repair)
+    this.#modes = new Modes(term, this.topology, isPlaceless)
+    this.#scan = this.#makeScan()
+    this.#clientSessions = new ClientSessions(term)
+    this.#traffic = new ClientTraffic(term)
+    const attached = (disk: DiskNumber): boolean => this.sessions.ofDisk(disk) !== undefined
+    this.incidents = new Incidents(term, {
+      topology: this.topology,
+      traffic: this.#traffic,
+      absence: (node) => this.health.absence(node),
+      scanned: () => this.#scanned,
+      missed: () => this.repair.missed,
+      lost: () => this.repair.lost.size,
+      refuses: () => putCodes(this.topology, term.config.placement).length > 0,
+      attached,
+    })
+    this.#rereads = new Rereads(term, {
+      topology: this.topology,
+      evidence: this.evidence,
+      attached,
+      repairing: () => this.repair.copiesShort,
+    })
+    this.repairReport = new RepairReport(term, topology, this.repair, this.trim)
+    this.nodeDirector = new NodeDirector(term, topology)
+    this.#held = term.deletesHeld
+    this.#incarnation = term.toldIncarnation
+    this.term.run('take office', () => this.#start())
+  }
+
+  /** True when what is short of copies is known. */
+  get #scanned(): boolean {
+    return this.#scan.complete && this.repair.isClear
+  }
+
+  /** Ends the term: streams end with NOT_LEADER, timers and activities stop. */
+  end(): void {
+    this.term.end()
+    this.sessions.end()
+  }
+
+  onApplied(results: readonly AppliedReply[]): void {
+    for (const { effects } of results) for (const effect of effects) this.#effect(effect)
+  }
+
+  /** Throws NO_PLACEMENT, NO_SPACE or INVALID_ARGUMENT. */
+  place(request: holdfast.v1.PlaceRequest.$Properties): holdfast.v1.PlaceReply.$Properties {
+    return placeChunks(this.term, this.topology, request)
+  }
+
+  /** Gauges from memory, with these totals of the state. */
+  samples(totals: Totals): readonly Sample[] {
+    return [
+      ...clusterSamples(this.topology, this.repair, this.term.config.placement, totals),
+      ...repairSamples(this.repair, this.trim.size, totals),
+      ...this.incidents.samples(),
+    ]
+  }
+
+  /** SessionEvents. */
+  keeps(disk: string): boolean {
+    return this.topology.keeps(disk)
+  }
+
+  coming(disks: readonly string[]): () => void {
+    return this.topology.expect(disks)
+  }
+
+  blank(node: NodeId, disks: readonly string[]): Promise<void> {
+    return checkMissing(this.term, this.topology, node, disks)
+  }
+
+  attached(session: Session): void {
+    if (this.#isOld(session)) {
+      // It was fenced between its registration and its first heartbeat.
+      this.sessions.fence(session.node, 'it was fenced while it attached')
+      return
+    }
+    const disks = session.disks.map((disk) => disk.number)
+    this.term.log.info('node attached', { node: session.node, disks: disks.join(',') })
+    this.health.feed({ kind: 'attached', node: session.node })
+    this.#restart.heard(session.node)
+    // Where an older stream is still open, comparisons under way there end with it.
+    this.#recompare.lost(session)
+    this.reconcile.attached(session)
+    for (const disk of disks) {
+      this.#deletes.wake(disk)
+      this.#scan.add(disk, false)
+    }
+    this.leases.wake()
+    this.repair.holds.update()
+    this.repair.unpark()
+    this.#rereads.wake()
+  }
+
+  heard(session: Session): void {
+    this.health.feed({ kind: 'heard', node: session.node })
+  }
+
+  heartbeat(session: Session, facts: HeartbeatFacts): Promise<void> | undefined {
+    this.repair.budget.heard(session.node, facts.clients)
+    this.#traffic.heard(session.node, facts.clients)
+    this.topology.heartbeat(session.node, facts.inflightBytes, facts.disks, facts)
+    this.#addresses.heartbeat(session, facts.machine)
+    for (const disk of facts.disks) {
+      this.#diskState(disk)
+      this.scrub.reported(disk.number, disk.scrub)
+    }
+    this.#recompare.heard(session, facts.disks)
+    if (facts.corrupt.length === 0) return undefined
+    const changes = facts.corrupt.flatMap((found) => {
+      const generation = session.disks.find((disk) => disk.number === found.disk)?.generation
+      return generation === undefined ? [] : [change(found.chunk, found.disk, generation, 'corrupt', found.finding)]
+    })
+    return this.#changes.add(changes)
+  }
+
+  /** A client could not read a replica: bad bytes are looked at where they are, a node that it did not reach is probed. */
+  reported(chunk: ChunkId, disk: DiskNumber, code: string): void {
+    const node = this.topology.nodeOf(disk)?.id
+    if (code === 'UNAVAILABLE' && node !== undefined) this.health.feed({ kind: 'accused', node })
+    this.evidence.report(chunk, disk)
+  }
+
+  lost(session: Session, orderly: boolean): void {
+    this.scrub.lost(session)
+    this.#addresses.changed()
+    this.#recompare.lost(session)
+    this.repair.budget.lost(session.node)
+    this.health.feed({ kind: 'lost', node: session.node, orderly })
+    if (!orderly) return
+    // Its disks are not fenced yet, so that no change of their records tells of what is short.
+    for (const { number } of session.disks) this.#scan.add(number, true)
+    this.#modes.stopped(session.node)
+  }
+
+  /** LeaseParts. */
+  unknown(disk: number, chunks: readonly number[]): Promise<number> {
+    return this.reconcile.strays.unknown(disk, chunks)
+  }
+
+  get idsEnd(): ChunkId {
+    return this.leases.idsEnd
+  }
+
+  async #load(): Promise<void> {
+    await this.topology.load()
+    this.#restart.expect(this.topology.nodes.values())
+    await this.leases.load()
+    this.term.check()
+  }
+
+  async #start(): Promise<void> {
+    await this.loaded
+    await this.repair.holds.load()
+    for (const { disk } of await this.term.queries.findings()) this.topology.rotten.add(disk)
+    this.health.start()
+    new SlowDisks(this.term, this.topology).start()
+    this.#garbage.start()
+    this.#modes.start()
+    for (const disk of [...this.topology.disks.values()].sort((a, b) => a.number - b.number)) {
+      this.#scan.add(disk.number, !disk.record.live)
+    }
+    await this.#clientSessions.load()
+    await this.incidents.load(this.#loss)
+    this.#rereads.wake()
+    await this.repair.scanShort()
+    this.balance.settingsChanged()
+  }
+
+  #clusterChanged(): void {
+    // The version that incidents need may be in force now.
+    this.term.run('begin to record incidents', () => this.incidents.load(undefined))
+    if (this.term.toldIncarnation > this.#incarnation) {
+      // It fenced every disk: all nodes register again and report.
+      this.#incarnation = this.term.toldIncarnation
+      this.sessions.fenceAll('the metadata was recovered')
+    }
+    const wasHeld = this.#held
+    this.#held = this.term.deletesHeld
+    if (this.#held && !wasHeld) this.reconcile.hold(this.sessions.all())
+    if (this.#held || !wasHeld) return
+    this.term.log.info('deletes go on')
+    this.#deletes.resume()
+    this.#garbage.start()
+    this.trim.resume()
+    this.leases.wake()
+    this.reconcile.resume(this.sessions.all())
+  }
+
+  #walkAll(): void {
+    for (const disk of this.topology.disks.keys()) this.#scan.add(disk, false)
+  }
+
+  /** By preference the disk that others with the same trouble are on: few are to be walked again. */
+  #leftOut(replicas: readonly ReplicaRecord[]): void {
+    const disks = replicas.map(({ disk }) => disk)
+    this.#scan.leftOut(disks, (disk) => !this.topology.eligible(disk))
+  }
+
+  #makeRepair(moving: (chunk: ChunkId) => DiskNumber | undefined): Repair {
+    return new Repair(this.term, {
+      topology: this.topology,
+      sessions: this.sessions,
+      changes: this.#changes,
+      evidence: this.evidence,
+      surplus: (chunk) => this.trim.add(chunk),
+      lost: (chunk) => this.reconcile.strays.lost(chunk),
+      repaired: (chunk, disks, source) => this.scrub.repaired(chunk, disks, source),
+      walkAgain: () => this.#walkAll(),
+      leftOut: (replicas) => this.#leftOut(replicas),
+      doubt: (disk, chunk) => this.reconcile.strays.doubt(disk, chunk),
+      beingDeleted: (disk, chunk) => this.#deletes.pending(disk, chunk),
+      settledMs: (disk, need) => this.reconcile.settledMs(disk, need),
+      awaitedMs: (node) => this.#restart.awaitedMs(node),
+      moving,
+      takesMoved: (disk) => this.balance.takes(disk),
+      ordered: (replicas, need, from, to) => this.incidents.ordered(replicas, need, from, to),
+      copyEnded: () => this.#rereads.copyEnded(),
+      rested: () => this.incidents.repairRested(),
+    })
+  }
+
+  async #readStatus(): Promise<LeaderStatus> {
+    const { term, topology, health, incidents, repair, scrub, sessions, trim } = this
+    const sources = { topology, health, incidents, repair, scrub, sessions, trim, scanned: () => this.#scanned }
+    const status = await controlStatus(term, sources)
+    return { ...status, incidents: await latestIncidents(term), service: this.#traffic.status() }
+  }
+
+  #makeScan(): DiskScan {
+    const { queue } = this.repair
+    return new DiskScan(this.term, {
+      reading: () => this.repair.reading(),
+      look: (disk, chunk, record, overtaken) => {
+        const own = record.replicas.find((replica) => replica.disk === disk)
+        // Looked at once more before the order; and nothing leads out of `deleting`, so nobody else may find it.
+        if (own?.state === 'deleting') this.#deleting(disk, chunk)
+        // Left to those who look at changes: judging by this entry would undo theirs.
+        if (!overtaken) this.repair.consider(chunk, { wanted: record.copies, replicas: record.replicas })
+      },
+      looked: () => this.repair.schedule(),
+      overflowed: () => {
+        const { overflowed } = queue
+        queue.overflowed = false
+        return overflowed
+      },
+      room: () => queue.fill < roomMin,
+    })
+  }
+
+  #effect(effect: Effect): void {
+    switch (effect.kind) {
+      case 'chunk':
+        return this.repair.changed(effect.chunk)
+      case 'garbage':
+        return this.#garbage.garbage(effect.sinceMs)
+      case 'trash':
+        this.#garbage.trash(effect.sinceMs)
+        return this.#discards.add(effect.manifest)
+      case 'lease':
+        return this.leases.changed(effect.lease, effect.open, effect.expiresMs)
+      case 'deleting':
+        return this.#deleting(effect.disk, effect.chunk)
+      case 'node':
+        return this.topology.nodeChanged(effect.node)
+      case 'disk':
+        return this.topology.diskChanged(effect.disk)
+      case 'incident':
+        this.incidents.changed(effect.incident)
+        return this.#rereads.wake()
+      case 'session':
+        return this.#clientSessions.changed(effect.session, effect.open, effect.expiresMs)
+      case 'cluster':
+        return this.#clusterChanged()
+      case 'repair':
+        this.repair.holds.settingsChanged()
+        return this.balance.settingsChanged()
+      case 'corrupt':
+        return this.#corrupt(effect)
+    }
+  }
+
+  #corrupt({ chunk, disk, finding }: Extract<Effect, { kind: 'corrupt' }>): void {
+    const node = this.topology.nodeOf(disk)?.id
+    this.topology.rotten.add(disk)
+    this.incidents.corrupt(disk, finding)
+    this.term.log.warn('corrupt replica found', { chunk: formatChunkId(chunk), disk, node, finding })
+  }
+
+  #deleting(disk: DiskNumber, chunk: ChunkId): void {
+    if (!this.#modes.deleting(disk, chunk)) this.#deletes.add(disk, chunk)
+  }
+
+  #nodeChanged(after: NodeView, before: NodeRecord | undefined): void {
+    this.health.recordChanged(after)
+    this.#addresses.changed()
+    if (before !== undefined && before.incarnation !== after.record.incarnation) this.#restart.started()
+    this.repair.holds.update()
+    this.#modes.changed(after, before)
+    this.incidents.nodeChanged(after, before)
+    if (before === undefined || before.mode === after.record.mode) return
+    // What its copies are worth, and how long their repair waits, is another matter now.
+    for (const disk of after.record.disks) this.#scan.add(disk, false)
+    this.repair.unpark()
+  }
+
+  #diskChanged(before: DiskRecord | undefined, after: DiskView): void {
+    if (before === undefined) this.#recompare.isNew(after.number)
+    const counted = before?.live === true && before.reconciled
+    const counts = after.record.live && after.record.reconciled
+    if (counted && !counts) this.term.log.warn('disk does not count', { disk: after.number, node: after.record.node })
+    if (counted !== counts) this.#scan.add(after.number, true)
+    if (!counts) this.#deletes.wake(after.number)
+    if (after.record.removed) this.#modes.removed(after.number)
+    else this.#modes.kept(after.number)
+    if (counts && !counted) this.#modes.counts()
+    const session = this.sessions.ofDisk(after.number)
+    if (after.record.live && session !== undefined && this.#isOld(session)) {
+      this.sessions.fence(session.node, 'its disks were registered anew')
+    }
+    this.incidents.diskChanged(after, before)
+    this.leases.wake()
+    this.repair.unpark()
+  }
+
+  /** True when a disk of the session has a later generation: what it says under its own would count for nothing. */
+  #isOld(session: Session): boolean {
+    return session.disks.some(
+      ({ number, generation }) => (this.topology.disks.get(number)?.record.generation ?? 0) > generation,
+    )
+  }
+
+  #diskState(disk: HeartbeatFacts['disks'][number]): void {
+    const { number, generation, state } = disk
+    const record = this.topology.disks.get(number)?.record
+    if (record === undefined || record.generation !== generation || record.state === state) return
+    if (this.#diskStates.has(number)) return
+    this.#diskStates.add(number)
+    this.term.log.warn('disk state changed', {
+      disk: number,
+      node: record.node,
+      from: record.state,
+      to: state,
+      reason: disk.reason,
+    })
+    this.term.run('note the state of a disk', async () => {
+      try {
+        await this.term.propose({ kind: 'diskState', disk: number, generation, state })
+      } finally {
+        this.#diskStates.delete(number)
+      }
+    })
+  }
+}

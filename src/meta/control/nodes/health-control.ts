@@ -1,0 +1,193 @@
+/**
+ * Health of nodes, carried out: feeds the pure core with what sessions and probes show, dials nodes when it asks for a
+ * probe, and fences a node that is down by a committed entry.
+ *
+ * Invariant: a node is treated as down by others only once `nodeDown` is committed (the disk records say so); until then
+ * it is at most suspected, which only moves load away. One that said goodbye is shown as down at once, for nothing on it can be
+ * read; it is fenced, and its copies are made elsewhere, only if it does not start again in the time of a silent one.
+ */
+
+import { FlapWatch } from '../../../core/health/flaps.ts'
+import { HealthWatch, type HealthEvent, type HealthVerdict, type ProbeOutcome } from '../../../core/health/health.ts'
+import { isStoreError } from '../../../model/errors.ts'
+import type { NodeId } from '../../../model/ids.ts'
+import { storageMethods } from '../../../wire/methods.ts'
+import type { LeaderLoss } from '../../common/types.ts'
+import type { Sessions } from './sessions.ts'
+import { Alarm, type Term } from '../runtime/leader-context.ts'
+import type { Topology } from './topology.ts'
+import type { NodeView } from './views.ts'
+
+const probeTimeoutMs = 500
+/** A timer that is so late was not held up by other work. */
+const oversleptMs = 1000
+
+/** How a node went: monotonic times. */
+export interface Absence {
+  /** It was last heard of then. */
+  readonly lastGoodMs: number
+  readonly detectedMs: number
+  readonly reason: string
+}
+
+export class HealthControl {
+  readonly #term: Term
+  readonly #topology: Topology
+  readonly #sessions: Sessions
+  readonly #watch: HealthWatch
+  readonly #alarm: Alarm
+  readonly #flaps = new FlapWatch()
+  /** Nodes that are not up, as this leader saw them go. */
+  readonly #absences = new Map<NodeId, Absence>()
+  readonly #loss: LeaderLoss | undefined
+
+  /** `loss`: the leader before this one fell silent. Nodes that never come here were heard until then. */
+  constructor(term: Term, topology: Topology, sessions: Sessions, loss?: LeaderLoss) {
+    this.#loss = loss
+    this.#term = term
+    this.#topology = topology
+    this.#sessions = sessions
+    this.#watch = new HealthWatch(term.config.health)
+    this.#alarm = new Alarm(term, () => this.feed({ kind: 'time' }))
+  }
+
+  /** Every node of the metadata gets the time a new one has to be heard. */
+  start(): void {
+    // After a restart of the whole cluster nodes still start, and refuse connections meanwhile.
+    const ranOn = this.#loss?.leader !== undefined
+    for (const node of this.#topology.nodes.values()) this.#known(node, ranOn && node.record.mode !== 'maintenance')
+  }
+
+  #known(node: NodeView, dial = false): void {
+    const health = node.record.health === 'down' ? 'down' : 'up'
+    // The watch gives no verdict about what it is told, so the view is told here as well.
+    this.#topology.setHealth(node.id, health)
+    this.feed({ kind: 'known', node: node.id, health, dial: dial && health === 'up' })
+  }
+
+  feed(event: HealthEvent): void {
+    const nowMs = this.#term.nowMs()
+    const dueMs = this.#watch.nextMs()
+    // A process or machine that was stopped wakes up with its timers first: heartbeats that came meanwhile are still unread.
+    if (dueMs !== undefined && nowMs - dueMs > oversleptMs) {
+      this.#term.log.info('this leader did not run for a while', { lateMs: Math.round(nowMs - dueMs) })
+      this.#watch.feed({ kind: 'overslept' }, nowMs)
+    }
+    for (const verdict of this.#watch.feed(event, this.#term.nowMs())) this.#carryOut(verdict)
+    this.#alarm.set(this.#watch.nextMs())
+  }
+
+  silentMs(node: NodeId): number {
+    return this.#watch.silentMs(node, this.#term.nowMs()) ?? 0
+  }
+
+  /** Nodes whose disks count and that do not speak to this leader, yet or any more: they may be dead, and are known to be soon. */
+  unheard(): NodeId[] {
+    const counts = ({ health, record }: NodeView): boolean =>
+      health !== 'down' && record.disks.some((disk) => this.#topology.disks.get(disk)?.record.live === true)
+    const nodes = [...this.#topology.nodes.values()].filter((node) => counts(node) && !this.speaks(node.id))
+    return nodes.map(({ id }) => id).sort()
+  }
+
+  /** Undefined for a node that is up, or that was gone before this leader took office. */
+  absence(node: NodeId): Absence | undefined {
+    return this.#absences.get(node)
+  }
+
+  /** The committed record of a node changed: it may be new, and a session that a fence overtook must register again. */
+  recordChanged(node: NodeView): void {
+    const down = node.record.health === 'down'
+    if (this.#watch.silentMs(node.id, this.#term.nowMs()) === undefined) this.#known(node)
+    else if (down !== (this.#watch.health(node.id) === 'down') && this.#sessions.of(node.id) === undefined) {
+      // It registered after it was down, or was declared down after it came back, and has no stream that speaks for it.
+      // One that registered is up with its first heartbeat; until then its silence counts.
+      const health = down ? 'down' : 'suspected'
+      this.feed({ kind: 'known', node: node.id, health })
+      this.#topology.setHealth(node.id, health)
+    }
+    if (!down) return
+    this.#topology.setHealth(node.id, 'down')
+    this.#sessions.fence(node.id, 'it was declared down')
+  }
+
+  #carryOut(verdict: HealthVerdict): void {
+    const { node } = verdict
+    if (verdict.kind === 'probe') {
+      this.#term.run('probe a node', () => this.#probe(node))
+      return
+    }
+    if (verdict.kind === 'up') this.#absences.delete(node)
+    else if (!this.#absences.has(node) && !this.speaks(node)) {
+      const detectedMs = this.#term.nowMs()
+      const heardMs = detectedMs - this.silentMs(node)
+      const lastGoodMs =
+        this.#sessions.versionOf(node) > 0 ? heardMs : Math.min(heardMs, this.#loss?.lastHeardMs ?? heardMs)
+      this.#absences.set(node, { lastGoodMs, detectedMs, reason: verdict.reason })
+    }
+    if (verdict.kind === 'down') {
+      this.#term.log.warn('node down', { node, reason: verdict.reason })
+      this.#topology.setHealth(node, this.#watch.orderly(node) ? 'down' : 'suspected', verdict.reason)
+      this.#term.run('fence a node', () => this.#fence(node))
+      return
+    }
+    const { reason } = verdict
+    if (verdict.kind === 'up') this.#term.log.info('node up', { node, reason })
+    else if (this.#watch.orderly(node)) this.#term.log.info('node stopped in order', { node })
+    else this.#term.log.warn('node suspected', { node, reason })
+    this.#noteAbsence(node, verdict.kind)
+    const stopped = verdict.kind === 'suspected' && this.#watch.orderly(node)
+    const view = this.#topology.nodes.get(node)
+    if (view !== undefined) view.stoppedMs = stopped ? this.#term.nowMs() : undefined
+    this.#topology.setHealth(node, stopped ? 'down' : verdict.kind, verdict.reason)
+  }
+
+  /** It is not gone, whether clients reach it or not. */
+  speaks(node: NodeId): boolean {
+    return this.#sessions.of(node) !== undefined && this.silentMs(node) < this.#term.config.health.suspectMs / 2
+  }
+
+  /** What was announced, by a goodbye or an operator, is no flapping. */
+  #noteAbsence(node: NodeId, kind: 'up' | 'suspected'): void {
+    const nowMs = this.#term.nowMs()
+    const view = this.#topology.nodes.get(node)
+    if (view === undefined) return
+    if (kind === 'up') this.#flaps.back(node, nowMs)
+    else if (!this.#watch.orderly(node) && view.record.mode !== 'maintenance') this.#flaps.gone(node, nowMs)
+    view.unsteady = this.#flaps.unsteady(node, nowMs)
+    if (view.unsteady === undefined) return
+    const { steadyAtMs, absences } = view.unsteady
+    const steadyInMs = Math.round(steadyAtMs - nowMs)
+    this.#term.log.warn('node comes and goes', { node, absences, steadyInMs })
+  }
+
+  async #fence(node: NodeId): Promise<void> {
+    const incarnation = this.#topology.nodes.get(node)?.record.incarnation
+    if (incarnation === undefined) return
+    const reply = await this.#term.propose({ kind: 'nodeDown', node, incarnation })
+    if (!reply.ok) this.#term.log.warn('node was not fenced', { node, code: reply.code, reason: reply.message })
+    // The effect of the entry refreshes the view, but a node that never registered here has no session to end.
+    this.#topology.nodeChanged(node)
+  }
+
+  async #probe(node: NodeId): Promise<void> {
+    const addresses = this.#topology.nodes.get(node)?.record.addresses ?? []
+    let outcome: ProbeOutcome = 'silent'
+    for (const address of addresses) {
+      outcome = await this.#dial(address)
+      if (outcome === 'alive') break
+    }
+    if (!this.#term.over) this.feed({ kind: 'probed', node, outcome })
+  }
+
+  /** Any answer means that the process lives, whatever it thinks of chunk 0. */
+  async #dial(address: string): Promise<ProbeOutcome> {
+    try {
+      const request = { id: 0, offset: 0, length: 0, disk: 0 }
+      await this.#term.env.net.call(address, storageMethods.getChunk, request, { timeoutMs: probeTimeoutMs })
+      return 'alive'
+    } catch (error) {
+      if (isStoreError(error) && error.code === 'UNAVAILABLE') return 'refused'
+      return isStoreError(error) && error.code === 'TIMEOUT' ? 'silent' : 'alive'
+    }
+  }
+}

@@ -1,0 +1,172 @@
+/**
+ * What storage nodes say of themselves, checked at the door: fields are bounded, of a known kind, and text is fit to be shown.
+ */
+
+import type { SpeedFigures } from '../../../core/health/slow.ts'
+import type { ClientLoad } from '../../../core/repair/budget.ts'
+import type { DiskNumber } from '../../../model/ids.ts'
+import type { ScrubStatus } from '../../../model/scrub.ts'
+import { type DiskState, diskStates, scrubStates } from '../../../model/states.ts'
+import { nameOf, safeCounter } from '../../../wire/checks.ts'
+import type { holdfast } from '../../../wire/messages.ts'
+
+/** What is said of a disk at its registration and with every heartbeat. */
+export interface DiskFacts {
+  readonly state: DiskState
+  readonly capacityBytes: number
+  readonly usedBytes: number
+  readonly freeForNewBytes: number
+  readonly chunks: number
+  /** Why it is in its state. */
+  readonly reason: string
+  /** Its index is damaged: a restart of the node brings back what it held. */
+  readonly restartMends: boolean
+  readonly speed: SpeedFigures
+}
+
+/** What a heartbeat said, checked. */
+export interface HeartbeatFacts {
+  readonly inflightBytes: number
+  readonly disks: readonly (DiskFacts & {
+    readonly number: DiskNumber
+    readonly generation: number
+    /** Undefined from a node that does not scrub. */
+    readonly scrub: ScrubStatus | undefined
+    /** Rises when the disk may lack what it cannot name. */
+    readonly unnamedLosses: number
+    /** Bytes in use that are chunks. */
+    readonly liveBytes: number
+    /** Empty when it is not known. */
+    readonly filesystem: string
+  })[]
+  readonly corrupt: readonly { readonly chunk: number; readonly disk: DiskNumber; readonly finding: string }[]
+  /** Directories that the node could not open. */
+  readonly faults: readonly { readonly path: string; readonly reason: string }[]
+  /** The node has no other disks than these, and none that may open yet. */
+  readonly complete: boolean
+  /** Id of the node's machine. Empty from an older node. */
+  readonly machine: string
+  /** What the operator's health command says; undefined without one. */
+  readonly check: NodeCheck | undefined
+  /** What clients met there since the last one; undefined from a node that does not measure it. */
+  readonly clients: ClientFacts | undefined
+}
+
+export interface ClientFacts extends ClientLoad {
+  readonly putBytes: number
+  readonly getBytes: number
+  readonly failures: number
+  /** Processor time of the node's process since the last heartbeat. */
+  readonly cpuMs: number
+}
+
+/** The word of a health command: `reason` is empty when all is fine. */
+export interface NodeCheck {
+  readonly suspect: boolean
+  readonly reason: string
+}
+
+/** A node may have so many disks. */
+export const disksPerNodeMax = 256
+const findingBytesMax = 500
+const reasonBytesMax = 300
+const notesMax = 16
+
+/** `known`: the node's disks in the order of its registration, undefined for those that are none any more. Throws INVALID_ARGUMENT. */
+export function heartbeatFacts(
+  known: readonly ({ readonly number: DiskNumber; readonly generation: number } | undefined)[],
+  heartbeat: holdfast.v1.Heartbeat,
+): HeartbeatFacts {
+  const disks: HeartbeatFacts['disks'][number][] = []
+  for (const [index, report] of heartbeat.disks.entries()) {
+    const disk = known[index]
+    if (disk === undefined) continue
+    disks.push({
+      number: disk.number,
+      generation: disk.generation,
+      ...diskFacts(report),
+      scrub: scrubFacts(report.scrub),
+      unnamedLosses: safeCounter(report.unnamedLosses, 'unnamed_losses'),
+      liveBytes: liveBytes(report),
+      filesystem: oneLine(report.filesystem),
+    })
+  }
+  const own = new Set(known.map((disk) => disk?.number))
+  const corrupt = heartbeat.corrupt
+    .filter((found) => own.has(found.disk) && Number.isSafeInteger(found.chunk) && found.chunk > 0)
+    .map((found) => ({ chunk: found.chunk, disk: found.disk, finding: cut(found.finding, findingBytesMax) }))
+  const faults = heartbeat.faults
+    .slice(0, disksPerNodeMax)
+    .map(({ path, reason }) => ({ path: oneLine(path), reason: oneLine(reason) }))
+  const inflightBytes = safeCounter(heartbeat.inflightBytes, 'inflight_bytes')
+  const { check: told } = heartbeat
+  const check = told ? { suspect: told.suspect, reason: oneLine(told.reason) } : undefined
+  const { complete } = heartbeat
+  const machine = oneLine(heartbeat.machine)
+  return { inflightBytes, disks, corrupt, faults, complete, machine, check, clients: clientLoad(heartbeat.clients) }
+}
+
+/** A node that does not tell it is taken to have nothing but chunks on its disks. */
+function liveBytes({ liveBytes: told, chunks, usedBytes }: holdfast.v1.DiskReport): number {
+  return told === 0 && chunks > 0 ? safeCounter(usedBytes, 'used_bytes') : safeCounter(told, 'live_bytes')
+}
+
+function clientLoad(load: holdfast.v1.ClientLoad | null | undefined): ClientFacts | undefined {
+  if (load === null || load === undefined) return undefined
+  return {
+    puts: safeCounter(load.puts, 'clients.puts'),
+    putMs: safeCounter(load.putUs, 'clients.put_us') / 1000,
+    gets: safeCounter(load.gets, 'clients.gets'),
+    getMs: safeCounter(load.getUs, 'clients.get_us') / 1000,
+    putBytes: safeCounter(load.putBytes, 'clients.put_bytes'),
+    getBytes: safeCounter(load.getBytes, 'clients.get_bytes'),
+    failures: safeCounter(load.failures, 'clients.failures'),
+    cpuMs: safeCounter(load.cpuUs, 'clients.cpu_us') / 1000,
+  }
+}
+
+/** The beginning of a text, never with half a character at its end: nobody could read the answer that it stands in. */
+function cut(text: string, lengthMax: number): string {
+  return text.slice(0, lengthMax).toWellFormed()
+}
+
+/** Text of a node's as it may be shown. */
+function oneLine(text: string): string {
+  return cut(text, reasonBytesMax).replace(/[\p{Cc}\p{Cf}]/gu, ' ')
+}
+
+/** Throws INVALID_ARGUMENT. */
+export function diskFacts(report: holdfast.v1.DiskReport): DiskFacts {
+  return {
+    state: nameOf(report.state, diskStates, 'state'),
+    capacityBytes: safeCounter(report.capacityBytes, 'capacity_bytes'),
+    usedBytes: safeCounter(report.usedBytes, 'used_bytes'),
+    freeForNewBytes: safeCounter(report.freeForNewBytes, 'free_for_new_bytes'),
+    chunks: safeCounter(report.chunks, 'chunks'),
+    reason: oneLine(report.reason),
+    restartMends: report.restartMends,
+    speed: {
+      syncMs: safeCounter(report.syncUs, 'sync_us') / 1000,
+      readMs: safeCounter(report.readUs, 'read_us') / 1000,
+    },
+  }
+}
+
+function scrubFacts(report: holdfast.v1.ScrubReport | null | undefined): ScrubStatus | undefined {
+  if (report === null || report === undefined) return undefined
+  return {
+    state: nameOf(report.state, scrubStates, 'scrub.state'),
+    pass: safeCounter(report.pass, 'scrub.pass'),
+    scannedBytes: safeCounter(report.scannedBytes, 'scrub.scanned_bytes'),
+    totalBytes: safeCounter(report.totalBytes, 'scrub.total_bytes'),
+    bytesPerSecond: safeCounter(report.bytesPerSecond, 'scrub.bytes_per_second'),
+    debtSeconds: safeCounter(report.debtSeconds, 'scrub.debt_seconds'),
+    startedMs: safeCounter(report.startedMs, 'scrub.started_ms'),
+    finishedMs: safeCounter(report.finishedMs, 'scrub.finished_ms'),
+    findings: safeCounter(report.findings, 'scrub.findings'),
+    healed: safeCounter(report.healed, 'scrub.healed'),
+    suspects: safeCounter(report.suspects, 'scrub.suspects'),
+    direct: report.direct,
+    notes: report.notes.slice(0, notesMax).map((note) => cut(note, findingBytesMax)),
+  }
+}

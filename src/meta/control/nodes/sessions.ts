@@ -1,0 +1,228 @@
+/**
+ * Attached storage nodes: heartbeats, and the one live stream per node that orders go out on.
+ *
+ * A stream's first message is Register (registrations.ts). The node is attached with its first heartbeat after the registration was
+ * committed and answered: before it, the node may still be writing its new identity and cannot take orders. A second
+ * stream of the same node takes the place of the first. Nothing that comes on a stream is believed before its
+ * registration, and fields are checked at the door (heartbeat.ts).
+ */
+
+import { asStoreError, StoreError } from '../../../model/errors.ts'
+import type { ChunkId, DiskNumber, NodeId } from '../../../model/ids.ts'
+import type { holdfast } from '../../../wire/messages.ts'
+import { type HeartbeatFacts, heartbeatFacts } from './heartbeat.ts'
+import { type NodeStream, Orders } from './orders.ts'
+import { overtaken, type RegistrationHost, Registrations, wentAway } from './registrations.ts'
+import { notLeader, type Term } from '../runtime/leader-context.ts'
+
+export interface SessionDisk {
+  readonly id: string
+  readonly number: DiskNumber
+  readonly generation: number
+}
+
+export interface Session {
+  readonly node: NodeId
+  readonly incarnation: string
+  readonly disks: readonly SessionDisk[]
+  /** The same in the order of Register and of every heartbeat; undefined for one that was removed. */
+  readonly told: readonly (SessionDisk | undefined)[]
+  readonly orders: Orders
+  /** Where its process is. */
+  readonly address: string
+  /** When it said something last. */
+  heardMs: number
+}
+
+export interface SessionEvents extends Pick<RegistrationHost, 'keeps' | 'coming' | 'blank'> {
+  attached(session: Session): void
+  heard(session: Session): void
+  /** The answer to the heartbeat is sent when the promise resolves, and not at all when it rejects. */
+  heartbeat(session: Session, facts: HeartbeatFacts): Promise<void> | undefined
+  lost(session: Session, orderly: boolean): void
+  /** No chunk id from here on was given out in a writer lease. */
+  readonly idsEnd: ChunkId
+}
+
+export class Sessions {
+  readonly #term: Term
+  readonly #events: SessionEvents
+  readonly #loaded: Promise<void>
+  readonly #byNode = new Map<NodeId, Session>()
+  readonly #byDisk = new Map<DiskNumber, Session>()
+  readonly #streams = new Set<NodeStream>()
+  readonly #versions = new Map<NodeId, number>()
+  readonly #registrations: Registrations
+  #orders = 0
+
+  /** Registrations wait for `loaded`: the view of the nodes they are about. */
+  constructor(term: Term, events: SessionEvents, loaded: Promise<void>) {
+    this.#term = term
+    this.#events = events
+    this.#loaded = loaded
+    this.#registrations = new Registrations(term, {
+      of: (node) => this.of(node),
+      all: () => this.all(),
+      isOpen: (stream) => this.#streams.has(stream),
+      keeps: (disk) => events.keeps(disk),
+      coming: (disks) => events.coming(disks),
+      blank: (node, disks) => events.blank(node, disks),
+    })
+  }
+
+  of(node: NodeId): Session | undefined {
+    return this.#byNode.get(node)
+  }
+
+  /** The session of the node that holds the disk, when it is attached. */
+  ofDisk(disk: DiskNumber): Session | undefined {
+    return this.#byDisk.get(disk)
+  }
+
+  all(): Session[] {
+    return [...this.#byNode.values()]
+  }
+
+  /** Highest version that the node's program supports; 0 when it did not register in this term. */
+  versionOf(node: NodeId): number {
+    return this.#versions.get(node) ?? 0
+  }
+
+  /** The later incarnation of the cluster that the node follows, so that it will not come back here; undefined: none. */
+  laterOf(node: NodeId): number | undefined {
+    return this.#registrations.laterOf(node)
+  }
+
+  /** Takes a new stream. */
+  accept(stream: NodeStream): void {
+    let session: Session | undefined
+    let registering = false
+    let attached = false
+    let orderly = false
+    this.#streams.add(stream)
+    stream.onDrain(() => undefined)
+    stream.onEnd(() => stream.end())
+    stream.onClose((error) => {
+      this.#streams.delete(stream)
+      if (session !== undefined) this.#lost(session, orderly, error)
+    })
+    stream.onMessage((message) => {
+      if (session !== undefined) {
+        if (message.goodbye) orderly = true
+        if (message.heartbeat && !attached) {
+          attached = true
+          if (this.#registrations.isLatest(session.node, stream)) this.#enter(session)
+          else session.orders.close(overtaken(session.node))
+        }
+        this.#message(session, stream, message)
+      } else if (message.register && !registering) {
+        registering = true
+        this.#register(stream, message.register)
+          .then((made) => {
+            session = made
+          })
+          .catch((error: unknown) => stream.destroy(asStoreError(error, 'register a storage node')))
+      } else if (!registering) {
+        stream.destroy(new StoreError('INVALID_ARGUMENT', 'attach: the first message must be Register'))
+      }
+    })
+  }
+
+  /** Ends the session of a node that was fenced, so that it registers again. */
+  fence(node: NodeId, reason: string): void {
+    this.#byNode.get(node)?.orders.close(new StoreError('FENCED', `node ${node} must register again: ${reason}`))
+  }
+
+  /** Ends every session: all nodes register again. */
+  fenceAll(reason: string): void {
+    for (const node of this.#byNode.keys()) this.fence(node, reason)
+  }
+
+  /** The term is over. */
+  end(): void {
+    const error = notLeader(this.#term.replicator)
+    for (const session of this.#byNode.values()) session.orders.gone(error)
+    for (const stream of this.#streams) stream.destroy(error)
+    this.#byNode.clear()
+    this.#byDisk.clear()
+  }
+
+  async #register(stream: NodeStream, request: holdfast.v1.Register): Promise<Session> {
+    await this.#loaded
+    const { cluster, disks, address } = await this.#registrations.register(stream, request)
+    this.#term.check()
+    const { node, incarnation } = request
+    if (!this.#streams.has(stream)) throw wentAway(node)
+    const orders = new Orders(this.#term, node, stream, () => ++this.#orders)
+    const told = request.disks.map(({ id }) => disks.find((disk) => disk.id === id))
+    const heardMs = this.#term.nowMs()
+    const session: Session = { node, incarnation, disks: [...disks], told, orders, address, heardMs }
+    this.#versions.set(node, request.versionMax)
+    stream.send({
+      term: this.#term.fence,
+      registered: {
+        clusterId: cluster.clusterId,
+        disks: disks.map((disk) => ({ ...disk })),
+        clusterVersion: cluster.version,
+        idsEnd: this.#events.idsEnd,
+      },
+    })
+    return session
+  }
+
+  #enter(session: Session): void {
+    const before = this.#byNode.get(session.node)
+    if (before !== undefined) {
+      this.#term.log.info('node attached again, its older stream ends', { node: session.node })
+      this.#leaveDisks(before)
+    }
+    this.#byNode.set(session.node, session)
+    for (const disk of session.disks) this.#byDisk.set(disk.number, session)
+    before?.orders.close(new StoreError('FENCED', `node ${session.node} attached again on another stream`))
+    this.#events.attached(session)
+  }
+
+  #lost(session: Session, orderly: boolean, error: StoreError | undefined): void {
+    session.orders.gone(error ?? new StoreError('UNAVAILABLE', 'its stream ended'))
+    if (this.#byNode.get(session.node) !== session) return
+    this.#byNode.delete(session.node)
+    this.#leaveDisks(session)
+    if (!this.#term.over) this.#events.lost(session, orderly)
+  }
+
+  /** A disk that was moved to another node stays with that one. */
+  #leaveDisks(session: Session): void {
+    for (const { number } of session.disks) if (this.#byDisk.get(number) === session) this.#byDisk.delete(number)
+  }
+
+  #message(session: Session, stream: NodeStream, message: holdfast.v1.NodeMessage): void {
+    if (this.#byNode.get(session.node) !== session) return
+    session.heardMs = this.#term.nowMs()
+    this.#events.heard(session)
+    try {
+      if (message.heartbeat) this.#heartbeat(session, stream, message.heartbeat)
+      else if (message.result) session.orders.onResult(message.result)
+      else if (message.report) session.orders.onReport(message.report)
+    } catch (error) {
+      session.orders.close(asStoreError(error, `message of node ${session.node}`))
+    }
+  }
+
+  /** Where the meta nodes say that they are reached; the configured addresses until they have told. */
+  #metaAddresses(): string[] {
+    const told = this.#term.replicator.status().peers.flatMap((peer) => peer.addresses)
+    return told.length > 0 ? told : this.#term.config.peers.map((peer) => peer.address)
+  }
+
+  #heartbeat(session: Session, stream: NodeStream, heartbeat: holdfast.v1.Heartbeat): void {
+    const waits = this.#events.heartbeat(session, heartbeatFacts(session.told, heartbeat))
+    const answer = (): void => {
+      if (this.#byNode.get(session.node) !== session) return
+      const { idsEnd } = this.#events
+      const beat = { sequence: heartbeat.sequence, meta: this.#metaAddresses(), idsEnd }
+      stream.send({ term: this.#term.fence, beat })
+    }
+    if (waits === undefined) answer()
+    else waits.then(answer).catch((error: unknown) => this.#term.report('findings of a heartbeat', error))
+  }
+}

@@ -1,0 +1,497 @@
+/**
+ * The leader's view of nodes and disks: the committed records, what heartbeats add to them, and the placement table.
+ *
+ * Kept in memory because a put's placement and a reader's list of copies are answered from it. It follows the committed
+ * records by effects, a moment behind; nothing is decided by it alone that `apply` does not check again.
+ * Invariants: a disk weighs something in the placement only while its node is up and active and the disk is live, ok and
+ * not slow, and its node not suspect by its own health command (meta/control/placement/place-chunks.ts says when a put takes suspect ones all the same);
+ * it weighs nothing while it fails to say what it holds, for no copy on it would count;
+ * a replica counts only while its disk is live and reconciled and its node not known to be gone.
+ */
+
+import { withRoom } from '../../../core/meta/replicas/chunks.ts'
+import type { DiskRecord, NodeRecord, ReplicaRecord, StoredReplicaState } from '../../../core/meta/schema/records.ts'
+import { lossChance } from '../../../core/placement/copysets.ts'
+import { PlacementTable } from '../../../core/placement/placement.ts'
+import type { CountedCopy } from '../../../core/repair/class.ts'
+import { StoreError } from '../../../model/errors.ts'
+import type { DiskNumber, NodeId, ZoneId } from '../../../model/ids.ts'
+import { limits } from '../../../model/limits.ts'
+import { type Space, sumSpace } from '../../../model/space.ts'
+import type { Health, ReplicaState } from '../../../model/states.ts'
+import type { holdfast } from '../../../wire/messages.ts'
+import type { HeartbeatFacts } from './heartbeat.ts'
+import { SharedFilesystems } from './shared-filesystems.ts'
+import { Pump, type Term } from '../runtime/leader-context.ts'
+import {
+  comesBack,
+  type DiskView,
+  diskView,
+  isAway,
+  isFirm,
+  isSuspect,
+  type NodeView,
+  shownReplicaState,
+} from './views.ts'
+
+/** Told after the view has changed. */
+export interface TopologyEvents {
+  disk(before: DiskRecord | undefined, after: DiskView): void
+  node(after: NodeView, before: NodeRecord | undefined): void
+  /** Its node runs without the disk. */
+  gone(disk: DiskNumber): void
+  /** A disk takes new copies, or what is moved, that did not before; or what it holds is firm that was not, or no longer so. */
+  worth(): void
+  /** There are more zones than before: what stands in too few of them may be spread. */
+  zones(): void
+}
+
+/** How long a disk whose node had no room for a copy is left alone: heartbeats may be a moment behind its puts. */
+const refusalMs = 30_000
+const inflightHalvingBytes = 64 * 1024 * 1024
+/** What moves that can wait leave to clients' puts: this share of a disk within these bounds. Large disks may be full of other files. */
+const keptShare = 0.05
+const keptBytesMin = 4 * limits.chunkBytesMax
+const keptBytesMax = 8 * 2 ** 30
+/**
+ * Until a heartbeat tells, a copy is taken to need so many times its length: where it does not fit the rest of an extent, that rest, which
+ * may be nearly as long, is no room any more.
+ */
+const unheardCopyFactor = 2
+/** What the room of an unsteady node is worth: less than that of any other, and more than none. */
+const unsteadyShare = 1 / 1024
+
+export class Topology {
+  readonly nodes = new Map<NodeId, NodeView>()
+  readonly disks = new Map<DiskNumber, DiskView>()
+  /** Where wrong bytes were found: of what was given up there, nobody knows any more whether it is good. */
+  readonly rotten = new Set<DiskNumber>()
+  readonly filesystems = new SharedFilesystems()
+  readonly placement: PlacementTable
+  readonly #term: Term
+  readonly #events: TopologyEvents
+  /** Ids of disks that are being registered. */
+  readonly #expected = new Set<string>()
+  readonly #staleNodes = new Set<NodeId>()
+  readonly #staleDisks = new Set<DiskNumber>()
+  readonly #refresh: Pump
+  #zones: number | undefined
+  #memberZones: number | undefined
+  #loaded = false
+
+  constructor(term: Term, events: TopologyEvents) {
+    this.#term = term
+    this.#events = events
+    this.placement = new PlacementTable(term.config.placement.scatterWidth)
+    this.#refresh = new Pump(term, 'refresh the view of nodes', () => this.#reload())
+  }
+
+  async load(): Promise<void> {
+    for (const { id, record } of await this.#term.queries.nodes()) this.#setNode(id, record)
+    for (const { number, record } of await this.#term.queries.disks()) this.#setDisk(number, record)
+    this.#loaded = true
+    this.#tellScatter()
+    this.#refresh.kick()
+  }
+
+  #tellScatter(): void {
+    const { scatterWidth } = this.#term.config.placement
+    const nodes = this.nodes.size
+    if (scatterWidth === 0 || nodes < 3) return
+    const chance = Number(lossChance(nodes, 3, scatterWidth).toPrecision(2))
+    this.#term.log.info('copies are kept in groups of nodes', {
+      scatterWidth,
+      nodes,
+      lossChanceOfThreeFailures: chance,
+    })
+  }
+
+  /** Its committed record changed. */
+  nodeChanged(node: NodeId): void {
+    this.#staleNodes.add(node)
+    if (this.#loaded) this.#refresh.kick()
+  }
+
+  diskChanged(disk: DiskNumber): void {
+    this.#staleDisks.add(disk)
+    if (this.#loaded) this.#refresh.kick()
+  }
+
+  /**
+   * Keeps room for those of `ids` that are new, until they are here or what it gives is called. Throws OVERLOADED when the cluster
+   * would have too many disks with them.
+   */
+  expect(ids: readonly string[]): () => void {
+    const max = limits.disksMax
+    if (this.disks.size + this.#expected.size + ids.length > max) {
+      const all = new Set(this.#expected)
+      for (const { record } of this.disks.values()) all.add(record.id)
+      const fresh = ids.filter((id) => !all.has(id)).length
+      if (fresh > 0 && all.size + fresh > max) {
+        throw new StoreError(
+          'OVERLOADED',
+          `the cluster has ${all.size} disks, of ${max} at most, and ${fresh} more would join: remove nodes and disks that are gone for good ("holdfast node remove")`,
+        )
+      }
+    }
+    for (const id of ids) this.#expected.add(id)
+    return () => {
+      for (const id of ids) this.#expected.delete(id)
+    }
+  }
+
+  /** The disk with this id is known, and was not removed. */
+  keeps(id: string): boolean {
+    return [...this.disks.values()].some(({ record }) => record.id === id && !record.removed)
+  }
+
+  /** `reason`: empty when nothing new is known. */
+  setHealth(node: NodeId, health: Health, reason = ''): void {
+    const view = this.nodes.get(node)
+    if (view === undefined) return
+    if (health === 'up' || reason !== '') view.healthReason = health === 'up' ? '' : reason
+    if (view.health === health) return
+    view.health = health
+    view.turnedMs = this.#term.nowMs()
+    this.#reweighNode(view)
+  }
+
+  /** The leader finds the disk slow, for this reason, or no longer. */
+  setSlow(disk: DiskNumber, reason: string | undefined): void {
+    const view = this.disks.get(disk)
+    if (view === undefined) return
+    view.slow = reason
+    this.#reweigh(view)
+  }
+
+  /** The disk does not say what it holds, however often it is asked. */
+  setUnlisted(disk: DiskNumber): void {
+    const view = this.disks.get(disk)
+    if (view === undefined || view.record.reconciled) return
+    view.unlisted = true
+    this.#reweigh(view)
+  }
+
+  /** What a heartbeat says of the disks, by number. */
+  heartbeat(
+    node: NodeId,
+    inflightBytes: number,
+    disks: HeartbeatFacts['disks'],
+    { faults, check, complete }: Pick<HeartbeatFacts, 'faults' | 'check' | 'complete'>,
+  ): void {
+    const view = this.nodes.get(node)
+    if (view === undefined) return
+    view.inflightBytes = inflightBytes
+    view.faults = faults
+    view.check = check
+    for (const number of view.record.disks) {
+      const disk = this.disks.get(number)
+      if (disk === undefined) continue
+      disk.absent = !disks.some((usage) => usage.number === number)
+      const wasGone = disk.gone
+      disk.gone = disk.absent && complete
+      if (disk.gone && !wasGone) this.#events.gone(number)
+    }
+    for (const usage of disks) {
+      const disk = this.disks.get(usage.number)
+      if (disk === undefined) continue
+      disk.capacityBytes = usage.capacityBytes
+      disk.usedBytes = usage.usedBytes
+      disk.freeForNewBytes = usage.freeForNewBytes
+      disk.chunks = usage.chunks
+      disk.liveBytes = usage.liveBytes
+      this.filesystems.set(disk, usage.filesystem)
+      disk.heard = true
+      disk.reason = usage.reason
+      disk.restartMends = usage.restartMends
+      disk.speed = usage.speed
+      disk.placedBytes = 0
+      disk.copiedBytes = 0
+    }
+    this.#reweighNode(view)
+  }
+
+  /** It has not come and gone lately, or has stayed for long enough since. */
+  isSteady({ unsteady }: NodeView): boolean {
+    return (unsteady?.steadyAtMs ?? 0) <= this.#term.nowMs()
+  }
+
+  /** The node had no room for a copy on this disk. Heartbeats after the pause bring the disk back. */
+  refused(disk: DiskNumber): void {
+    const view = this.disks.get(disk)
+    if (view === undefined) return
+    view.refusedUntilMs = this.#term.nowMs() + refusalMs
+    this.#reweigh(view)
+  }
+
+  nodeOf(disk: DiskNumber): NodeView | undefined {
+    const view = this.disks.get(disk)
+    return view === undefined ? undefined : this.nodes.get(view.record.node)
+  }
+
+  /** The replicas that count now. `moving`: disk that its copy is to leave, though the node stays. */
+  counted(replicas: readonly ReplicaRecord[], moving?: DiskNumber): CountedCopy[] {
+    const out: CountedCopy[] = []
+    for (const replica of replicas) {
+      if (replica.state !== 'current') continue
+      const disk = this.disks.get(replica.disk)
+      const node = disk === undefined ? undefined : this.nodes.get(disk.record.node)
+      if (disk === undefined || node === undefined || !disk.record.reconciled || isAway(disk.record, node)) continue
+      const leaving = node.record.mode === 'draining'
+      const { disk: number } = replica
+      out.push({
+        disk: number,
+        zone: node.record.zone,
+        firm: isFirm(disk, node) && !leaving,
+        leaving: leaving || number === moving,
+      })
+    }
+    return out
+  }
+
+  /** Disks whose copies would count again if they came back. */
+  returnable(replicas: readonly ReplicaRecord[]): DiskNumber[] {
+    const disks: DiskNumber[] = []
+    for (const replica of replicas) {
+      const view = this.disks.get(replica.disk)
+      if (replica.state !== 'current' || view === undefined || !comesBack(view)) continue
+      const { record } = view
+      if (!record.reconciled || isAway(record, this.nodes.get(record.node))) disks.push(replica.disk)
+    }
+    return disks
+  }
+
+  /** True when a chunk with these replicas can list a copy on one more disk. */
+  hasRoom(replicas: readonly ReplicaRecord[]): boolean {
+    return withRoom(replicas, (disk) => this.disks.get(disk)?.record.live === true) !== undefined
+  }
+
+  /** Copies that are away by intent, and the wall time by which the last of them is expected back. */
+  expected(replicas: readonly ReplicaRecord[]): { copies: number; untilMs: number } {
+    let copies = 0
+    let untilMs = 0
+    for (const replica of replicas) {
+      const node = replica.state === 'current' ? this.nodeOf(replica.disk) : undefined
+      const disk = this.disks.get(replica.disk)
+      if (node === undefined || disk === undefined || !isAway(disk.record, node) || !comesBack(disk)) continue
+      const away = node.record.mode === 'maintenance'
+      const isBack = node.record.health === 'up' && node.graceUntilMs > this.#term.env.clock.wallMs()
+      if (!away && !isBack) continue
+      copies++
+      untilMs = Math.max(untilMs, away ? node.record.maintenanceUntilMs : node.graceUntilMs)
+    }
+    return { copies, untilMs }
+  }
+
+  /** Zones with a live disk that stays. */
+  get zones(): number {
+    return (this.#zones ??= this.#countZones(({ live }) => live))
+  }
+
+  /** Zones with a disk that stays, whether it is up or down. */
+  get memberZones(): number {
+    return (this.#memberZones ??= this.#countZones(({ removed }) => !removed))
+  }
+
+  #countZones(includes: (disk: DiskRecord) => boolean): number {
+    const zones = new Set<ZoneId>()
+    for (const { record } of this.disks.values()) {
+      const node = this.nodes.get(record.node)?.record
+      if (includes(record) && node !== undefined && node.mode !== 'draining') zones.add(node.zone)
+    }
+    return zones.size
+  }
+
+  /** Share of the disk that is in use; `lessBytes`: once so many bytes have gone. */
+  fullness(disk: DiskNumber, lessBytes = 0): number {
+    const view = this.disks.get(disk)
+    return view === undefined || view.capacityBytes === 0 ? 1 : (view.usedBytes - lessBytes) / view.capacityBytes
+  }
+
+  /** The space of the disks in service whose nodes have reported to this leader. */
+  space(): Space {
+    return sumSpace([...this.disks.values()].filter(({ heard, record }) => heard && record.live))
+  }
+
+  /** True when the disk may take new copies now. */
+  eligible(disk: DiskNumber): boolean {
+    const view = this.disks.get(disk)
+    return view !== undefined && this.#weight(view) > 0
+  }
+
+  /** Zones of disks that take new copies as soon as their nodes, which are suspected, are up again. */
+  suspectedWithRoom(): ZoneId[] {
+    return [...this.disks.values()].flatMap((disk) => {
+      const node = this.nodes.get(disk.record.node)
+      if (node?.health !== 'suspected') return []
+      return this.#weight(disk, { ...node, health: 'up' }) > 0 ? [node.record.zone] : []
+    })
+  }
+
+  replicaState(disk: DiskNumber, stored: StoredReplicaState): ReplicaState {
+    const record = this.disks.get(disk)?.record
+    return shownReplicaState(record, stored, record !== undefined && isAway(record, this.nodes.get(record.node)))
+  }
+
+  restartMends(disk: DiskNumber): boolean {
+    return this.disks.get(disk)?.restartMends === true
+  }
+
+  addresses(numbers: Iterable<DiskNumber>): holdfast.v1.DiskAddress.$Properties[] {
+    const out: holdfast.v1.DiskAddress.$Properties[] = []
+    for (const disk of [...new Set(numbers)].sort((a, b) => a - b)) {
+      const view = this.disks.get(disk)
+      const node = view === undefined ? undefined : this.nodes.get(view.record.node)
+      if (view === undefined || node === undefined) continue
+      out.push({
+        disk,
+        node: node.id,
+        addresses: [...node.record.addresses],
+        zone: node.record.zone,
+        health: node.health === 'up' && isSuspect(view, node) ? 'suspected' : node.health,
+        generation: view.record.generation,
+        ...(node.addressProblem === '' ? {} : { addressProblem: node.addressProblem }),
+      })
+    }
+    return out
+  }
+
+  /** A chunk of so many bytes was given a place here: until the next heartbeat others are turned to emptier disks. */
+  placed(disk: DiskNumber, bytes: number): void {
+    const view = this.disks.get(disk)
+    if (view === undefined) return
+    view.placedBytes += bytes
+    this.#reweigh(view)
+  }
+
+  /** A copy of so many bytes is ordered here. */
+  copying(disk: DiskNumber, bytes: number): void {
+    const view = this.disks.get(disk)
+    if (view === undefined) return
+    view.copyingBytes += bytes
+    this.#reweigh(view)
+  }
+
+  /** That order is over, made or not: the next heartbeat says what room it took. */
+  copied(disk: DiskNumber, bytes: number): void {
+    const view = this.disks.get(disk)
+    if (view === undefined) return
+    view.copyingBytes -= bytes
+    view.copiedBytes += bytes
+  }
+
+  /** What the room of the disk is worth, whatever the disk's state; 0: it takes nothing. */
+  roomWeight(disk: DiskView, node: NodeView): number {
+    if (node.health !== 'up' || node.record.mode !== 'active' || !disk.record.live || disk.unlisted) return 0
+    if (disk.refusedUntilMs > this.#term.nowMs()) return 0
+    // Less than one chunk of the largest size: the next one might be refused.
+    if (disk.freeForNewBytes < limits.chunkBytesMax) return 0
+    // Clients ask for places ahead, and mostly use few of them: that turns others to emptier disks, and refuses nobody. A
+    // disk that is full says so itself.
+    const shareBytes = disk.freeForNewBytes / this.filesystems.groupOf(disk).length
+    const freeBytes = Math.max(shareBytes - disk.placedBytes, limits.chunkBytesMax)
+    return ((this.isSteady(node) ? 1 : unsteadyShare) * freeBytes) / (1 + node.inflightBytes / inflightHalvingBytes)
+  }
+
+  /** Bytes that the disk takes of what is moved though nothing is short. */
+  roomForMoves(disk: DiskView): number {
+    const { weight, capacityBytes, freeForNewBytes } = disk
+    const keptBytes = Math.min(keptBytesMax, Math.max(keptBytesMin, keptShare * capacityBytes))
+    const ordered = this.filesystems.groupOf(disk).reduce((sum, one) => sum + one.copyingBytes + one.copiedBytes, 0)
+    const unheardBytes = unheardCopyFactor * ordered
+    return weight === 0 ? 0 : Math.max(0, freeForNewBytes - unheardBytes - keptBytes)
+  }
+
+  #setNode(id: NodeId, record: NodeRecord): void {
+    const known = this.nodes.get(id)
+    if (known === undefined) {
+      const [health, turnedMs] = [record.health, this.#term.nowMs()]
+      const told = { healthReason: '', inflightBytes: 0, faults: [], check: undefined, unsteady: undefined }
+      this.nodes.set(id, {
+        id,
+        record,
+        health,
+        turnedMs,
+        ...told,
+        addressProblem: '',
+        graceUntilMs: 0,
+        stoppedMs: undefined,
+      })
+    } else {
+      const { stopped, incarnation, maintenanceUntilMs } = known.record
+      if (incarnation !== record.incarnation) known.graceUntilMs = stopped ? maintenanceUntilMs : 0
+      known.record = record
+    }
+    this.#zones = this.#memberZones = undefined
+  }
+
+  #setDisk(number: DiskNumber, record: DiskRecord): DiskView {
+    let view = this.disks.get(number)
+    if (view === undefined) {
+      view = diskView(number, record)
+      this.disks.set(number, view)
+    } else view.record = record
+    this.#expected.delete(record.id)
+    if (record.reconciled) view.unlisted = false
+    this.#zones = this.#memberZones = undefined
+    this.#reweigh(view)
+    return view
+  }
+
+  async #reload(): Promise<void> {
+    const nodes = [...this.#staleNodes].sort()
+    const disks = [...this.#staleDisks].sort((a, b) => a - b)
+    const zones = this.zones
+    this.#staleNodes.clear()
+    this.#staleDisks.clear()
+    for (const id of nodes) {
+      const record = await this.#term.queries.node(id)
+      if (record === undefined) continue
+      const before = this.nodes.get(id)?.record
+      this.#setNode(id, record)
+      const view = this.nodes.get(id)
+      if (view === undefined) continue
+      this.#reweighNode(view)
+      this.#events.node(view, before)
+    }
+    for (const number of disks) {
+      const record = await this.#term.queries.disk(number)
+      if (record === undefined) {
+        const view = this.disks.get(number)
+        if (view !== undefined) this.filesystems.set(view, '')
+        this.disks.delete(number)
+        this.placement.remove(number)
+        continue
+      }
+      const before = this.disks.get(number)?.record
+      const view = this.#setDisk(number, record)
+      this.#events.disk(before, view)
+    }
+    if (this.zones > zones) this.#events.zones()
+  }
+
+  #reweighNode(node: NodeView): void {
+    for (const number of node.record.disks) {
+      const disk = this.disks.get(number)
+      if (disk !== undefined) this.#reweigh(disk)
+    }
+  }
+
+  #reweigh(disk: DiskView): void {
+    const node = this.nodes.get(disk.record.node)
+    if (node === undefined) return
+    const { weight: before, takesMoves: tookMoves, firm: wasFirm } = disk
+    disk.firm = isFirm(disk, node)
+    disk.weight = this.#weight(disk)
+    disk.takesMoves = this.roomForMoves(disk) > 0
+    const { number, weight, filesystem } = disk
+    this.placement.set({ disk: number, node: node.id, zone: node.record.zone, weight, filesystem })
+    const takesMore = (before === 0 && disk.weight > 0) || (disk.takesMoves && !tookMoves)
+    if (takesMore || disk.firm !== wasFirm) this.#events.worth()
+  }
+
+  #weight(disk: DiskView, node = this.nodes.get(disk.record.node)): number {
+    if (node === undefined || disk.record.state !== 'ok' || isSuspect(disk, node)) return 0
+    return this.roomWeight(disk, node)
+  }
+}

@@ -1,0 +1,58 @@
+/**
+ * Whether what a drain moves finds room: chunk after chunk is given to the node with the most room of those that have no copy of it,
+ * which is where placement sends most.
+ *
+ * A sum of what is free would not do: in a cluster of four nodes a chunk of three copies has one place to go to. Disks on one
+ * filesystem draw from the same free space.
+ */
+
+import type { NodeId } from '../../../model/ids.ts'
+import type { Topology } from '../nodes/topology.ts'
+import type { DiskView, NodeView } from '../nodes/views.ts'
+
+/** The free space of one filesystem. */
+interface Pool {
+  freeBytes: number
+}
+
+export class DrainRoom {
+  /** Bytes that are to move, and those of them that find room. */
+  moveBytes = 0
+  roomBytes = 0
+  readonly #pools: (readonly [NodeId, Pool])[] = []
+
+  /** `takers`: nodes that take copies. `leaving`: others that are being drained, whose chunks go there, too. */
+  constructor(topology: Topology, takers: readonly NodeView[], leaving: readonly NodeView[]) {
+    const disksOf = (nodes: readonly NodeView[]): DiskView[] =>
+      nodes.flatMap(({ record }) => record.disks.flatMap((number) => topology.disks.get(number) ?? []))
+    const pools = new Map<string | number, Pool>()
+    for (const disk of disksOf(takers)) {
+      const freeBytes = topology.roomForMoves(disk)
+      if (freeBytes === 0) continue
+      const key = disk.filesystem || disk.number
+      const pool = pools.get(key) ?? { freeBytes }
+      pools.set(key, pool)
+      this.#pools.push([disk.record.node, pool])
+    }
+    const freeBytes = [...pools.values()].reduce((sum, pool) => sum + pool.freeBytes, 0)
+    const claimed = disksOf(leaving).reduce((sum, { liveBytes }) => sum + liveBytes, 0)
+    for (const pool of pools.values()) pool.freeBytes *= Math.max(0, 1 - claimed / freeBytes)
+  }
+
+  /** A chunk leaves, and is copied until it has `wanted` copies again. `keepers`: nodes that have one and keep it. */
+  move(bytes: number, wanted: number, keepers: readonly NodeId[]): void {
+    const holders = [...keepers]
+    this.moveBytes += (wanted - keepers.length) * bytes
+    while (holders.length < wanted) {
+      let best: { readonly id: NodeId; readonly pool: Pool } | undefined
+      for (const [id, pool] of this.#pools) {
+        const isBetter = pool.freeBytes >= bytes && pool.freeBytes > (best?.pool.freeBytes ?? 0)
+        if (isBetter && !holders.includes(id)) best = { id, pool }
+      }
+      if (best === undefined) return
+      best.pool.freeBytes -= bytes
+      this.roomBytes += bytes
+      holders.push(best.id)
+    }
+  }
+}

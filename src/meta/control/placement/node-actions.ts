@@ -1,0 +1,276 @@
+/**
+ * What an operator asks of a storage node, and first what it would do to redundancy.
+ *
+ * The impact is counted over the entries of the node's disks: each repeats its chunk's replicas, so one range scan says
+ * what every chunk has left (docs/RULES.md, rule 12). An action that takes chunks below their floor (a majority of the wanted
+ * copies, and what --min-copies and --min-zones ask for) or has puts refused is carried out only when it is forced, and so is a
+ * drain that could not end.
+ */
+
+import { Mutex } from '../../../base/async/mutex.ts'
+import type { DiskChunkRecord } from '../../../core/meta/schema/records.ts'
+import { StoreError } from '../../../model/errors.ts'
+import type { ChunkId, DiskNumber, NodeId, ZoneId } from '../../../model/ids.ts'
+import { limits, majority } from '../../../model/limits.ts'
+import type { Mode } from '../../../model/states.ts'
+import type { holdfast } from '../../../wire/messages.ts'
+import { discardedOf } from '../repair/discarded.ts'
+import { DrainRoom } from './drain-capacity.ts'
+import { type Floors, refusedWithout } from './write-capacity.ts'
+import type { Proposal, Term } from '../runtime/leader-context.ts'
+import type { Topology } from '../nodes/topology.ts'
+import { comesBack, type NodeView } from '../nodes/views.ts'
+
+export const nodeActions = ['show', 'maintenance', 'activate', 'drain', 'remove'] as const
+export type NodeAction = (typeof nodeActions)[number]
+export const maintenanceMaxMs: number = 7 * 24 * 60 * 60 * 1000
+const maintenanceDefaultMs = 30 * 60 * 1000
+
+export interface NodeDirection {
+  readonly node: NodeId
+  readonly action: NodeAction
+  /** 0: 30 min. */
+  readonly forMs: number
+  /** 0: the whole node. */
+  readonly disk: DiskNumber
+  readonly force: boolean
+}
+
+/** What it takes away counts for the next decision, so these are taken one after the other. */
+function takesAway(action: NodeAction): boolean {
+  return action !== 'show' && action !== 'activate'
+}
+
+type ModeByNode = ReadonlyMap<NodeId, Mode>
+type Impact = Required<Omit<holdfast.v1.NodeImpact.$Properties, '$unknowns'>>
+type Count = 'chunks' | 'lost' | 'lastCopy' | 'belowFloor' | 'fewerZones' | 'stuck'
+
+const pageEntries = 1024
+const examplesMax = 10
+/** Counted without chunks that only deleted objects have; beyond, only whether there is any other. */
+const exactMax = 4096
+
+/** Shows, and carries out unless it hurts. Throws NOT_FOUND, CONDITION_FAILED. */
+async function directNode(
+  term: Term,
+  topology: Topology,
+  direction: NodeDirection,
+): Promise<holdfast.v1.DirectNodeReply.$Properties> {
+  const { node: id, action, disk, force } = direction
+  const node = topology.nodes.get(id)
+  if (node === undefined) {
+    throw new StoreError('NOT_FOUND', `${action} node ${id}: it is not registered: "holdfast node ls" lists them`)
+  }
+  const impact = action === 'activate' ? noImpact() : await impactOf(term, topology, node, direction)
+  // What still counts on a node that is up is to be moved off first. Nothing counts on a single disk that may be removed: it is not in use.
+  const unmoved = action === 'remove' && disk === 0 && node.health !== 'down' && impact.chunks > 0
+  const cannotEnd = impact.stuck > 0 || impact.roomBytes < impact.moveBytes
+  const isHarmful = action === 'drain' ? cannotEnd : impact.belowFloor > 0 || unmoved
+  const hurts = isHarmful || impact.fewerZones > 0 || impact.putsRefused !== ''
+  if (action === 'show' || (action !== 'activate' && hurts && !force)) return { done: false, impact }
+  const reply = await term.propose(commandOf(term, direction))
+  if (!reply.ok) throw new StoreError(reply.code, reply.message)
+  return { done: true, impact }
+}
+
+function commandOf(term: Term, { node, action, forMs, disk }: NodeDirection): Proposal {
+  if (action === 'maintenance') {
+    const untilMs = term.env.clock.wallMs() + (forMs === 0 ? maintenanceDefaultMs : forMs)
+    return { kind: 'maintain', node, untilMs, stopped: false }
+  }
+  if (action === 'remove') return { kind: 'remove', node, disk }
+  return { kind: 'setMode', node, mode: action === 'drain' ? 'draining' : 'active' }
+}
+
+function noImpact(): Impact {
+  const counts = { chunks: 0, lost: 0, lastCopy: 0, belowFloor: 0, fewerZones: 0, stuck: 0 }
+  return { ...counts, putsRefused: '', moveBytes: 0, roomBytes: 0, examples: [] }
+}
+
+/** What the fate of a chunk depends on. */
+interface Around {
+  readonly topology: Topology
+  readonly modes: ModeByNode
+  readonly floors: Floors
+  /** Disks that go. */
+  readonly disks: readonly DiskNumber[]
+  /** They are drained: what is on them is copied elsewhere first. */
+  readonly drains: boolean
+  /** Other nodes that take copies, and their zones. */
+  readonly others: ReadonlySet<NodeId>
+  readonly zones: ReadonlySet<ZoneId>
+}
+
+async function impactOf(
+  term: Term,
+  topology: Topology,
+  node: NodeView,
+  { action, disk: only }: NodeDirection,
+): Promise<Impact> {
+  const impact = noImpact()
+  const worst: Ranked[] = []
+  // The topology follows the state a moment behind, and the last decision may have been made in this moment.
+  const modes = new Map((await term.queries.nodes()).map(({ id, record }) => [id, record.mode]))
+  const floors = term.config.placement
+  const disks = only === 0 ? node.record.disks : [only]
+  const takers = nodesBeside(topology, modes, node)
+  const others = new Set(takers.map(({ id }) => id))
+  const zones = new Set(takers.map(({ record }) => record.zone))
+  const around = { topology, modes, floors, disks, drains: action === 'drain', others, zones }
+  const leaving = [...topology.nodes.values()].filter(
+    (other) => other !== node && other.health !== 'down' && modes.get(other.id) === 'draining',
+  )
+  const room = new DrainRoom(topology, takers, leaving)
+  for (const disk of disks) {
+    let from: ChunkId = 0
+    for (;;) {
+      const page = await term.queries.diskChunks(disk, from, pageEntries)
+      const fates = page.flatMap(({ chunk, record }) => fateOf(around, chunk, record, disk) ?? [])
+      const matter = fates.filter(({ counts }) => counts.some((name) => impact[name] < exactMax))
+      const { unused, lengths } = await lookUp(term, matter)
+      for (const { chunk, counts, rank, moves, wanted, keepers } of fates) {
+        if (unused.has(chunk)) continue
+        for (const name of counts) impact[name]++
+        if (rank !== undefined) remember(worst, { chunk, rank })
+        if (moves) room.move(lengths.get(chunk) ?? meanBytesOn(topology, disk), wanted, keepers)
+      }
+      const last = page.at(-1)
+      if (last === undefined || page.length < pageEntries) break
+      from = last.chunk + 1
+    }
+  }
+  const { moveBytes, roomBytes } = room
+  const active = ({ id }: NodeView): boolean => modes.get(id) === 'active'
+  // A single disk that may be removed is not in use, and took nothing.
+  const putsRefused = only === 0 ? refusedWithout(topology, floors, active, node) : ''
+  return { ...impact, putsRefused, moveBytes, roomBytes, examples: worst.map(({ chunk }) => chunk) }
+}
+
+/** Other nodes that take copies. */
+function nodesBeside(topology: Topology, modes: ModeByNode, node: NodeView): NodeView[] {
+  return [...topology.nodes.values()].filter((other) => {
+    if (other === node || modes.get(other.id) !== 'active') return false
+    return other.record.disks.some((disk) => topology.eligible(disk))
+  })
+}
+
+function meanBytesOn(topology: Topology, disk: DiskNumber): number {
+  const { liveBytes, chunks } = topology.disks.get(disk) ?? { liveBytes: 0, chunks: 0 }
+  return Math.ceil(liveBytes / Math.max(1, chunks))
+}
+
+/**
+ * Chunks that no object needs stay on a node until their grace is over: they are no reason to keep it. To look all of them up takes
+ * long where there are millions, so that is done for some only, and the lengths of the others are not known.
+ */
+async function lookUp(
+  term: Term,
+  chunks: readonly { readonly chunk: ChunkId }[],
+): Promise<{ readonly unused: ReadonlySet<ChunkId>; readonly lengths: ReadonlyMap<ChunkId, number> }> {
+  const records = await term.queries.chunks(chunks.map(({ chunk }) => chunk))
+  const entries = chunks.map(({ chunk }, i) => ({ chunk, record: records[i] }))
+  const unused = await discardedOf(term.queries, entries)
+  return { unused, lengths: new Map(entries.map(({ chunk, record }) => [chunk, record?.length ?? 0])) }
+}
+
+/** What becomes of a chunk with a copy on a disk that goes. */
+interface Fate {
+  readonly chunk: ChunkId
+  /** What it counts as. */
+  readonly counts: readonly Count[]
+  /** The lower the worse; undefined when nothing is lacking. */
+  readonly rank: number | undefined
+  /** Its copy has to go to another node, and may. */
+  readonly moves: boolean
+  readonly wanted: number
+  /** Other nodes that have a copy and keep it. */
+  readonly keepers: readonly NodeId[]
+}
+
+/** Undefined when `disk` has no good copy, nor one that was given up and is all that is left. */
+function fateOf(around: Around, chunk: ChunkId, record: DiskChunkRecord, disk: DiskNumber): Fate | undefined {
+  const { topology, modes, floors, disks, drains } = around
+  const { copies: wanted, replicas } = record
+  const own = replicas.find((replica) => replica.disk === disk)?.state
+  const copies = topology.counted(replicas)
+  if (own !== 'current' && (own !== 'deleting' || copies.length > 0)) return undefined
+  const counted = copies.map((copy) => {
+    const node = topology.nodeOf(copy.disk)?.id ?? ''
+    return { node, zone: copy.zone, mode: modes.get(node), goes: disks.includes(copy.disk) }
+  })
+  // Those on other nodes in maintenance may go at any moment, and then both would be away.
+  const now = counted.filter(({ goes, mode }) => goes || (mode !== 'maintenance' && mode !== 'decommissioned'))
+  const left = now.filter(({ goes }) => !goes)
+  // What a node had that is down is lacking already: to remove it takes nothing below the floors that were set.
+  const isBelow = left.length < Math.max(majority(wanted), Math.min(floors.minCopies, wanted, now.length))
+  const kept = counted.filter(({ goes, mode }) => !goes && mode !== 'draining')
+  const places = placesFor(around, kept)
+  // With as many copies as there may be, there is no place in its list for one more before another has gone.
+  const isStuck = places.nodes < wanted || wanted >= limits.replicasMax
+  const zonesNow = distinct((drains ? counted : now).map(({ zone }) => zone))
+  const zonesThen = drains ? places.zones : distinct(left.map(({ zone }) => zone))
+  const losesZones = !(drains ? isStuck : isBelow) && zonesThen < Math.min(floors.minZones, wanted, zonesNow)
+  const counts: Count[] = isGone(topology, disk) ? [] : ['chunks']
+  if (left.length === 0) counts.push('lost')
+  else if (left.length === 1 && wanted > 1) counts.push('lastCopy')
+  if (isBelow) counts.push('belowFloor')
+  if (losesZones) counts.push('fewerZones')
+  if (isStuck) counts.push('stuck')
+  const rank = losesZones ? left.length - 0.5 : left.length < wanted ? left.length : undefined
+  const moves = drains && !isStuck && kept.length < wanted
+  return { chunk, counts, rank, moves, wanted, keepers: kept.map(({ node }) => node) }
+}
+
+/** True when the node does not have what was on the disk: it failed, or another one is in its place. */
+function isGone({ disks, nodes }: Topology, disk: DiskNumber): boolean {
+  const view = disks.get(disk)
+  if (view === undefined || comesBack(view)) return false
+  // A removed node may be taken back with all that it has.
+  return !view.record.removed || nodes.get(view.record.node)?.record.mode !== 'decommissioned'
+}
+
+/** Where copies can be once the disks have none: on other nodes that take some, and on those that keep one though they may take no more. */
+function placesFor(
+  { others, zones }: Around,
+  kept: readonly { readonly node: NodeId; readonly zone: ZoneId }[],
+): { readonly nodes: number; readonly zones: number } {
+  const further = kept.filter(({ node }) => !others.has(node))
+  const furtherZones = further.map(({ zone }) => zone).filter((zone) => !zones.has(zone))
+  return { nodes: others.size + distinct(further.map(({ node }) => node)), zones: zones.size + distinct(furtherZones) }
+}
+
+function distinct(values: readonly string[]): number {
+  return new Set(values).size
+}
+
+interface Ranked {
+  readonly chunk: ChunkId
+  readonly rank: number
+}
+
+/** Keeps the worst. */
+function remember(worst: Ranked[], one: Ranked): void {
+  const last = worst.at(-1)
+  if (worst.length === examplesMax && last !== undefined && last.rank <= one.rank) return
+  const at = worst.findIndex(({ rank }) => rank > one.rank)
+  worst.splice(at < 0 ? worst.length : at, 0, one)
+  if (worst.length > examplesMax) worst.pop()
+}
+
+/** Runs the admin actions on storage nodes. Actions that take a node or a disk out of service run one at a time. */
+export class NodeDirector {
+  readonly #term: Term
+  readonly #topology: Topology
+  readonly #takingAway = new Mutex()
+
+  constructor(term: Term, topology: Topology) {
+    this.#term = term
+    this.#topology = topology
+  }
+
+  /** Rejects with NOT_FOUND, CONDITION_FAILED, or INCOMPATIBLE_VERSION while the cluster version is too low. */
+  direct(direction: NodeDirection): Promise<holdfast.v1.DirectNodeReply.$Properties> {
+    const direct = (): ReturnType<typeof directNode> => directNode(this.#term, this.#topology, direction)
+    return takesAway(direction.action) ? this.#takingAway.run(direct) : direct()
+  }
+}

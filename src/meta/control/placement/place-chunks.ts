@@ -1,0 +1,90 @@
+/**
+ * Places for the chunks of a put: which disks a client is to write to.
+ *
+ * Answered from the leader's memory for many chunks at once, so that no put waits for a Raft entry. Invariant: suspect disks
+ * are named only when a chunk would else get too few copies, because a slow copy is better than none; repair, which can wait,
+ * never takes them. Where places are lacking, the answer tells those that are expected soon from those that are not.
+ */
+
+import { PlacementTable } from '../../../core/placement/placement.ts'
+import type { DiskNumber } from '../../../model/ids.ts'
+import { limits } from '../../../model/limits.ts'
+import { safeCounter } from '../../../wire/checks.ts'
+import type { holdfast } from '../../../wire/messages.ts'
+import { belowFloors, noRoom, roomsIn, roomSoon, withHope } from './write-capacity.ts'
+import type { Term } from '../runtime/leader-context.ts'
+import type { Topology } from '../nodes/topology.ts'
+import { isSuspect } from '../nodes/views.ts'
+
+/** Throws INVALID_ARGUMENT, NO_SPACE or NO_PLACEMENT. */
+export function placeChunks(
+  term: Term,
+  topology: Topology,
+  request: holdfast.v1.PlaceRequest.$Properties,
+): holdfast.v1.PlaceReply.$Properties {
+  const chunks = Math.max(1, safeCounter(request.chunks ?? 0, 'chunks', 256))
+  const copies = Math.max(1, safeCounter(request.copies ?? 0, 'copies', limits.replicasMax))
+  const chunkBytes = safeCounter(request.chunkBytes ?? 0, 'chunk_bytes', limits.chunkBytesMax)
+  const exclude = request.exclude ?? []
+  const have = request.have ?? []
+  const used = new Set<DiskNumber>()
+  const placements: { disks: DiskNumber[] }[] = []
+  for (let i = 0; i < chunks; i++) {
+    const disks = chooseDisks(term, topology, { copies, exclude, have })
+    if (disks.length === 0 && exclude.length === 0) {
+      throw withHope(noRoom(topology), roomSoon(topology, term.nowMs()), copies + have.length, term.config.placement)
+    }
+    // A writer that looks for a replacement and gets none decides by its own concern.
+    if (disks.length > 0) checkFloors(term, topology, [...have, ...disks], copies + have.length)
+    for (const disk of disks) {
+      used.add(disk)
+      topology.placed(disk, chunkBytes)
+    }
+    placements.push({ disks })
+  }
+  const isShort = placements.some(({ disks }) => disks.length < copies)
+  const others = isShort ? othersOf(term, topology) : { full: 0, away: 0 }
+  const { minZones } = term.config.placement
+  const zonesUp = topology.placement.openZones
+  const zonesAway = Math.max(0, topology.memberZones - zonesUp)
+  return { placements, disks: topology.addresses(used), minZones, zonesUp, zonesAway, ...others }
+}
+
+/** Nodes that take no chunk now: those that are full, and those that are expected to take some soon. */
+function othersOf(term: Term, topology: Topology): { full: number; away: number } {
+  const { now, emptied } = roomsIn(topology)
+  return { full: emptied.nodes - now.nodes, away: roomSoon(topology, term.nowMs()).nodes - now.nodes }
+}
+
+/** Throws NO_SPACE or NO_PLACEMENT when a chunk of so many wanted copies would stand on fewer nodes or zones than is allowed. */
+function checkFloors(term: Term, topology: Topology, disks: readonly DiskNumber[], wanted: number): void {
+  const zones = new Set(disks.map((disk) => topology.nodeOf(disk)?.record.zone)).size
+  const { minCopies, minZones } = term.config.placement
+  if (disks.length >= Math.min(minCopies, wanted) && zones >= Math.min(minZones, wanted)) return
+  const floors = term.config.placement
+  const below = belowFloors({ nodes: disks.length, zones }, roomsIn(topology).emptied, wanted, floors)
+  if (below !== undefined) throw withHope(below, roomSoon(topology, term.nowMs()), wanted, floors)
+}
+
+interface Wanted {
+  readonly copies: number
+  readonly exclude: readonly DiskNumber[]
+  readonly have: readonly DiskNumber[]
+}
+
+function chooseDisks(term: Term, topology: Topology, { copies, exclude, have }: Wanted): DiskNumber[] {
+  const unit = (): number => term.env.entropy.unit()
+  const disks = topology.placement.choose({ copies, exclude, have }, unit)
+  if (disks.length === copies) return disks
+  const table = new PlacementTable()
+  let suspects = 0
+  for (const disk of topology.disks.values()) {
+    const node = topology.nodes.get(disk.record.node)
+    if (node === undefined) continue
+    const weight = isSuspect(disk, node) ? topology.roomWeight(disk, node) : 0
+    if (weight > 0) suspects++
+    table.set({ disk: disk.number, node: node.id, zone: node.record.zone, weight })
+  }
+  if (suspects === 0) return disks
+  return [...disks, ...table.choose({ copies: copies - disks.length, exclude, have: [...have, ...disks] }, unit)]
+}

@@ -1,0 +1,103 @@
+/**
+ * Where a disk and the metadata differ: ranges of ids that have to be listed to know how.
+ *
+ * The node tells a digest of the ids it holds in each span, the leader makes its own from the disk's entries. A disk that comes back
+ * as it went is compared by a few kilobytes, whatever it holds. A span with an entry that is not `current` differs always: what
+ * becomes of it depends on what the disk has. A node that knows no digests is listed in full.
+ */
+
+import { type SpanDigest, SpanDigester } from '../../../core/chunk/span-digest.ts'
+import { isStoreError } from '../../../model/errors.ts'
+import { type ChunkId, type DiskNumber, leaseSpan } from '../../../model/ids.ts'
+import type { Orders } from '../nodes/orders.ts'
+import type { Term } from '../runtime/leader-context.ts'
+
+export interface IdRange {
+  readonly from: ChunkId
+  readonly to: ChunkId
+}
+
+/** What the metadata says that a disk holds in a span. */
+interface KnownSpan extends SpanDigest {
+  readonly allCurrent: boolean
+}
+
+const entriesPage = 1024
+const everything: IdRange = { from: 0, to: Number.MAX_SAFE_INTEGER }
+
+/** `deadlineMs` is that of each order; `progress` is called after each step. */
+export async function* differences(
+  term: Term,
+  orders: Pick<Orders, 'give'>,
+  disk: DiskNumber,
+  deadlineMs: number,
+  progress: () => void,
+): AsyncGenerator<IdRange> {
+  let digests: readonly SpanDigest[]
+  try {
+    digests = await heldSpans(orders, disk, deadlineMs, progress)
+  } catch (error) {
+    if (!isStoreError(error) || error.code !== 'INCOMPATIBLE_VERSION') throw error
+    yield everything
+    return
+  }
+  let at = 0
+  /** Neighbours that differ are listed together; what lies between them holds nothing. */
+  let open: IdRange | undefined
+  for await (const known of knownSpans(term, disk, progress)) {
+    for (let held = digests[at]; held !== undefined && held.from < known.from; held = digests[++at]) {
+      open = joined(open, held)
+    }
+    const held = digests[at]?.from === known.from ? digests[at++] : undefined
+    if (known.allCurrent && held?.ids === known.ids && held.crc === known.crc) {
+      if (open !== undefined) yield open
+      open = undefined
+    } else open = joined(open, known)
+  }
+  for (const held of digests.slice(at)) open = joined(open, held)
+  if (open !== undefined) yield open
+}
+
+function joined(open: IdRange | undefined, { from }: SpanDigest): IdRange {
+  return { from: open?.from ?? from, to: from + leaseSpan }
+}
+
+/** 16 bytes a span here, one for 65,536 ids that were ever given out: a few thousand. */
+async function heldSpans(
+  orders: Pick<Orders, 'give'>,
+  disk: DiskNumber,
+  deadlineMs: number,
+  progress: () => void,
+): Promise<SpanDigest[]> {
+  const spans: SpanDigest[] = []
+  for (let from = 0; ; ) {
+    const { digests, digestsUntil } = await orders.give({ digestIds: { disk, from } }, deadlineMs)
+    progress()
+    for (const digest of digests) if (digest.from >= from) spans.push(digest)
+    if (!(digestsUntil > from)) return spans
+    from = digestsUntil
+  }
+}
+
+async function* knownSpans(term: Term, disk: DiskNumber, progress: () => void): AsyncGenerator<KnownSpan> {
+  const digester = new SpanDigester()
+  let allCurrent = true
+  let from = 0
+  for (;;) {
+    const page = await term.queries.diskChunks(disk, from, entriesPage)
+    progress()
+    for (const { chunk, record } of page) {
+      const ended = digester.add(chunk)
+      if (ended !== undefined) {
+        yield { ...ended, allCurrent }
+        allCurrent = true
+      }
+      if (record.replicas.find((replica) => replica.disk === disk)?.state !== 'current') allCurrent = false
+    }
+    const last = page.at(-1)
+    if (last === undefined || page.length < entriesPage) break
+    from = last.chunk + 1
+  }
+  const last = digester.end()
+  if (last !== undefined) yield { ...last, allCurrent }
+}

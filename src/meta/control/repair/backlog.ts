@@ -1,0 +1,153 @@
+/**
+ * What is left for repair to do and how long that takes, with the time that it gives nodes to come back.
+ *
+ * Bytes at one copy are the sum of their lengths (meta/control/status/last-copy-bytes.ts). Where more is still to be copied than was measured there, the rest
+ * is told by the mean size of chunks: the entries that are scanned for what is short do not carry lengths.
+ */
+
+import type { AppliedRecord } from '../../../core/meta/schema/records.ts'
+import { budgetRules } from '../../../core/repair/budget.ts'
+import type { LotView } from '../../../core/repair/group.ts'
+import type { ChunkId, NodeId } from '../../../model/ids.ts'
+import { limits, majority } from '../../../model/limits.ts'
+import { type ParkReason, type RepairClass, repairClasses, shortClasses } from '../../../model/states.ts'
+import type { holdfast } from '../../../wire/messages.ts'
+import type { ChunkFacts } from './chunk-facts.ts'
+import type { LastCopySize, MeasuredChunks } from '../status/last-copy-bytes.ts'
+import { placeless, type Repair } from './repair.ts'
+import { concernsClass } from './holds.ts'
+import type { Term } from '../runtime/leader-context.ts'
+import type { Topology } from '../nodes/topology.ts'
+
+/** What is parked for these is not copied until a node comes. */
+const hopeless: readonly ParkReason[] = [...placeless, 'source-away']
+const examplesMax = 10
+
+/** Of the state as applied. */
+export type Stored = Pick<AppliedRecord, 'chunks' | 'bytes'>
+export const nothingStored: Stored = { chunks: 0, bytes: 0 }
+
+/** Of a chunk. Pinned ones are in no object: where there are no others, it is what was copied that tells. */
+function meanBytes({ meter }: Repair, { chunks, bytes }: Stored): number {
+  return bytes === 0 ? meter.meanBytes : Math.min(limits.chunkBytesMax, bytes / chunks)
+}
+
+/** Still to be copied until nothing is short: a chunk that lacks two copies is copied twice. */
+export function remainingBytes(
+  repair: Repair,
+  stored: Stored,
+  known: MeasuredChunks = { chunks: 0, bytes: 0 },
+): number {
+  const { short } = repair.queue
+  if (short === 0) return 0
+  const mean = stored.bytes === 0 && known.chunks > 0 ? known.bytes / known.chunks : meanBytes(repair, stored)
+  const once = known.bytes + Math.max(0, short - known.chunks) * mean
+  return Math.round((once / short) * repair.copiesMissing)
+}
+
+/**
+ * Until nothing is short of copies; where nothing is, until nothing is misplaced that can be moved. 0 when there is nothing to do, or a
+ * part of it is not done as things are.
+ */
+export function etaSeconds(
+  repair: Repair,
+  topology: Topology,
+  stored: Stored,
+  lastCopies: LastCopySize,
+  nowMs: number,
+): number {
+  const { queue } = repair
+  const classes: readonly RepairClass[] = repair.short > 0 ? shortClasses : ['misplaced']
+  const left = classes.filter((name) => queue.count(name) > 0)
+  if (left.length === 0 || repair.lost.size > 0) return 0
+  const countParked = (reasons: readonly ParkReason[]): number =>
+    queue.countParked((reason, { class: need }) => reasons.includes(reason) && left.includes(need))
+  if (left.some((name) => queue.isHeld(name)) || countParked(hopeless) > 0) return 0
+  const takers = takersOf(topology)
+  const waiting = queue.lots
+    .filter((lot) => lot.state === 'waiting' && left.includes(lot.class))
+    .sort((a, b) => b.readyMs - a.readyMs)
+  const pace = paceOf(repair, takers.size)
+  if (pace === 0 || waiting.some(({ facts }) => !canBeFull(topology, takers, facts))) return 0
+  const count = repair.short > 0 ? queue.short : queue.count('misplaced') - countParked(['no-better-zone'])
+  const bytes = repair.short > 0 ? remainingBytes(repair, stored, lastCopies.short) : count * meanBytes(repair, stored)
+  let seconds = bytes / pace
+  // Where many are not back when their maintenance is over, what can wait is held.
+  const storm = repair.holds.stormAt(waiting[0]?.readyMs ?? nowMs)
+  // What waits longest is copied last, and not before its wait is over.
+  let after = 0
+  for (const { class: need, readyMs, size } of waiting) {
+    after += size
+    const startMs = storm !== undefined && concernsClass(storm, need) ? Math.max(readyMs, storm.untilMs) : readyMs
+    seconds = Math.max(seconds, (startMs - nowMs) / 1000 + ((after / count) * bytes) / pace)
+  }
+  return Math.ceil(seconds)
+}
+
+/**
+ * Bytes per second that repair moves when it works. Before the first copy it is taken for the least that each node gives it while
+ * clients wait, and a copy takes two nodes.
+ */
+function paceOf({ meter, budget, holds }: Repair, nodes: number): number {
+  const { bytesPerSecond } = budget.view()
+  const pace = meter.pace === 0 ? (budgetRules[holds.settings.preset].floor * nodes) / 2 : meter.pace
+  return bytesPerSecond === 0 ? pace : Math.min(pace, bytesPerSecond)
+}
+
+/** Nodes that take copies. */
+function takersOf({ disks }: Topology): ReadonlySet<NodeId> {
+  return new Set([...disks.values()].filter(({ weight }) => weight > 0).map(({ record }) => record.node))
+}
+
+/** True when there are nodes for all copies of such a chunk, also if none comes back. */
+function canBeFull(topology: Topology, takers: ReadonlySet<NodeId>, { wanted, replicas }: ChunkFacts): boolean {
+  const holders = topology.counted(replicas).map(({ disk }) => topology.nodeOf(disk)?.id ?? '')
+  return holders.length + [...takers].filter((node) => !holders.includes(node)).length >= wanted
+}
+
+/** The nodes that repair waits for. What is tried again after a failure waits for none. */
+export function waitsOf(term: Term, { queue }: Repair, topology: Topology): holdfast.v1.RepairWait.$Properties[] {
+  const waits = new Map<NodeId, { chunks: number; readyMs: number }>()
+  for (const { state, attempts, size, readyMs, facts } of queue.lots) {
+    if (state !== 'waiting' || attempts > 0) continue
+    const nodes = new Set(topology.returnable(facts.replicas).flatMap((disk) => topology.nodeOf(disk)?.id ?? []))
+    for (const node of nodes) {
+      const known = waits.get(node) ?? { chunks: 0, readyMs: 0 }
+      waits.set(node, { chunks: known.chunks + size, readyMs: Math.max(known.readyMs, readyMs) })
+    }
+  }
+  const sorted = [...waits].sort(([a], [b]) => (a < b ? -1 : 1))
+  return sorted.map(([node, { chunks, readyMs }]) => ({
+    node,
+    chunks,
+    endsInMs: Math.max(0, Math.round(readyMs - term.nowMs())),
+    untilMs: term.toWallMs(readyMs),
+  }))
+}
+
+export interface BelowFloor {
+  readonly belowFloor: number
+  readonly belowFloorExamples: ChunkId[]
+}
+
+/** Chunks of the class `from` and less urgent ones that have fewer copies than their floor, and some of them. */
+export function belowFloorOf({ queue }: Repair, topology: Topology, from: RepairClass = 'last-copy'): BelowFloor {
+  const isBelow = (need: RepairClass, { wanted, replicas }: ChunkFacts): boolean =>
+    repairClasses.indexOf(need) >= repairClasses.indexOf(from) && topology.counted(replicas).length < majority(wanted)
+  const running = queue.runningCopies().filter(({ item }) => isBelow(item.class, item.facts))
+  const examples = running.slice(0, examplesMax).map(({ item }) => item.chunk)
+  let count = running.length
+  for (const lot of queue.lots) {
+    if (!isBelow(lot.class, lot.facts)) continue
+    count += lot.size
+    remember(examples, lot)
+  }
+  return { belowFloor: count, belowFloorExamples: examples }
+}
+
+function remember(examples: ChunkId[], lot: LotView<ChunkFacts>): void {
+  for (const chunk of lot.chunks()) {
+    if (examples.length >= examplesMax) return
+    examples.push(chunk)
+  }
+}

@@ -1,0 +1,140 @@
+/**
+ * What holds classes of repair back, and until when: the safe mode of a new leader, the storm brake, a pause.
+ *
+ * Safe mode ends when almost all disks that should be there have attached, after `safeMs` at the latest. Storm and pause
+ * follow from committed records, so a new leader finds them as they were, with the same end. Every hold ends by itself.
+ */
+
+import { repairDefault, type RepairRecord } from '../../../core/meta/schema/records.ts'
+import { stormOf } from '../../../core/repair/storm.ts'
+import { type RepairClass, repairClasses, type RepairHold } from '../../../model/states.ts'
+import type { Sessions } from '../nodes/sessions.ts'
+import { Alarm, Pump, type Term } from '../runtime/leader-context.ts'
+import type { Topology } from '../nodes/topology.ts'
+
+export interface ActiveHold {
+  readonly hold: RepairHold
+  /** This class and everything less urgent is held. */
+  readonly from: RepairClass
+  /** When it ends by itself. */
+  readonly untilMs: number
+  readonly reason: string
+}
+
+/** A new leader waits so long for nodes at most. */
+const safeMs = 10_000
+/** Of the disks that should be there, so many are enough: one node that is away must not hold the others' repair up. */
+const coverageMin = 0.99
+
+/** The most urgent class that a pause holds. */
+export function pausedFrom(all: boolean): RepairClass {
+  return all ? 'last-copy' : 'at-risk'
+}
+
+/** True when the hold is one for what is repaired in the class `need`. */
+export function concernsClass({ from }: ActiveHold, need: RepairClass): boolean {
+  return repairClasses.indexOf(from) <= repairClasses.indexOf(need)
+}
+
+export class RepairHolds {
+  /** What operators said. */
+  settings: RepairRecord = repairDefault
+  readonly #term: Term
+  readonly #topology: Topology
+  readonly #sessions: Sessions
+  readonly #changed: () => void
+  readonly #alarm: Alarm
+  readonly #reload: Pump
+  #safeUntilMs: number
+  #active: readonly ActiveHold[] = []
+
+  /** `changed`: other classes are held now, or the settings are others. */
+  constructor(term: Term, topology: Topology, sessions: Sessions, changed: () => void) {
+    this.#term = term
+    this.#topology = topology
+    this.#sessions = sessions
+    this.#changed = changed
+    this.#safeUntilMs = term.nowMs() + safeMs
+    this.#alarm = new Alarm(term, () => this.update())
+    this.#reload = new Pump(term, 'read the settings of repair', () => this.load())
+  }
+
+  get active(): readonly ActiveHold[] {
+    return this.#active
+  }
+
+  /** The most urgent class that is held; undefined: none. */
+  get from(): RepairClass | undefined {
+    return repairClasses.find((name) => this.#active.some((hold) => hold.from === name))
+  }
+
+  async load(): Promise<void> {
+    this.settings = (await this.#term.queries.repair()) ?? repairDefault
+    this.update()
+    this.#changed()
+  }
+
+  /** The committed settings changed. */
+  settingsChanged(): void {
+    this.#reload.kick()
+  }
+
+  /** Nodes went or came, or time passed. */
+  update(): void {
+    const before = this.from
+    const known = new Set(this.#active.map(({ hold }) => hold))
+    this.#active = [this.#safeMode(), this.stormAt(this.#term.nowMs()), this.#pause()].filter(
+      (hold) => hold !== undefined,
+    )
+    for (const { hold, from, reason } of this.#active) {
+      if (known.delete(hold)) continue
+      // A pause is what an operator said, and safe mode is over in seconds.
+      if (hold === 'storm') this.#term.log.warn('repair is held by a storm', { from, reason })
+      else this.#term.log.info('repair is held', { hold, from, reason })
+    }
+    for (const hold of known) this.#term.log.info('repair is no longer held', { hold })
+    this.#alarm.set(this.#active.length === 0 ? undefined : Math.min(...this.#active.map(({ untilMs }) => untilMs)))
+    if (this.from !== before) this.#changed()
+  }
+
+  #safeMode(): ActiveHold | undefined {
+    if (this.#safeUntilMs <= this.#term.nowMs()) return undefined
+    let expected = 0
+    let present = 0
+    for (const { number, record } of this.#topology.disks.values()) {
+      if (!record.live) continue
+      expected++
+      if (this.#sessions.ofDisk(number) !== undefined) present++
+    }
+    if (present >= expected * coverageMin) {
+      this.#safeUntilMs = 0
+      return undefined
+    }
+    const reason = `the leader is new: ${present} of ${expected} disks have reported`
+    return { hold: 'safe-mode', from: 'at-risk', untilMs: this.#safeUntilMs, reason }
+  }
+
+  /** The storm that is on at `atMs` when nobody comes back until then: a node in maintenance is gone from the end of that on. */
+  stormAt(atMs: number): ActiveHold | undefined {
+    const { stormMs } = this.#term.config.repair
+    if (stormMs === 0) return undefined
+    const nodes = [...this.#topology.nodes.values()]
+      .filter(({ record }) => record.mode !== 'decommissioned')
+      .map(({ id, record }) => {
+        const isExpected = record.mode === 'maintenance' && this.#term.fromWallMs(record.maintenanceUntilMs) > atMs
+        const gone = record.health === 'down' && !isExpected
+        return { id, zone: record.zone, downMs: gone ? record.sinceMs : undefined }
+      })
+    const storm = stormOf(nodes, this.settings.resumedMs, stormMs, this.#term.toWallMs(atMs))
+    if (storm === undefined) return undefined
+    return { hold: 'storm', from: 'degraded', untilMs: this.#term.fromWallMs(storm.untilMs), reason: storm.reason }
+  }
+
+  #pause(): ActiveHold | undefined {
+    const { pausedUntilMs, pausedAll } = this.settings
+    if (pausedUntilMs <= this.#term.env.clock.wallMs()) return undefined
+    const from = pausedFrom(pausedAll)
+    const reason = pausedAll ? 'an operator paused all repair' : 'an operator paused it; last copies are repaired'
+    return { hold: 'paused', from, untilMs: this.#term.fromWallMs(pausedUntilMs), reason }
+  }
+}

@@ -1,0 +1,332 @@
+/**
+ * One copy planned: is it still needed, may it start now, from where, to where; or why not.
+ *
+ * Everything but `beingDeleted` follows from the disks that hold the chunk, so the answer for one chunk is the answer for all
+ * with the same replicas.
+ */
+
+import type { ReplicaRecord } from '../../../core/meta/schema/records.ts'
+import { type CountedCopy, waitMs, waitsForReturn } from '../../../core/repair/class.ts'
+import type { PlanAnswer, RepairItem } from '../../../core/repair/queue.ts'
+import type { CopyPlan, SlotView } from '../../../core/repair/slots.ts'
+import type { ChunkId, DiskNumber, NodeId, ZoneId } from '../../../model/ids.ts'
+import type { ParkReason, RepairClass } from '../../../model/states.ts'
+import type { ChunkFacts } from './chunk-facts.ts'
+import type { RepairBudget } from './budget.ts'
+import type { Sessions } from '../nodes/sessions.ts'
+import type { Term } from '../runtime/leader-context.ts'
+import type { Topology } from '../nodes/topology.ts'
+import { type Worth, worthOf } from './redundancy.ts'
+
+export interface Plan extends CopyPlan {
+  /** It does not wait for the budget. */
+  readonly urgent: boolean
+  readonly targetDisk: DiskNumber
+  /** Best first. */
+  readonly sourceDisks: readonly DiskNumber[]
+}
+
+interface Judgement extends Worth {
+  readonly class: RepairClass
+  readonly readyMs: number
+}
+
+export interface PlannerParts {
+  readonly topology: Topology
+  readonly sessions: Sessions
+  /** Ids whose deletion on the disk is under way: no copy may go there. */
+  beingDeleted(disk: DiskNumber, chunk: ChunkId): boolean
+  /** Until when the report of a disk that just attached is waited for; 0 when it is not. */
+  settledMs(disk: DiskNumber, need: RepairClass): number
+  /** Until when the node may still start after a restart of the whole cluster; 0 when it is not waited for. */
+  awaitedMs(node: NodeId): number
+  /** Disks that take what is moved for balance. */
+  takesMoved(disk: DiskNumber): boolean
+}
+
+type Source = Pick<CountedCopy, 'disk' | 'firm'>
+type Target = DiskNumber | { readonly reason: ParkReason; readonly alone?: boolean }
+
+/** Ages are told apart by this much, so that chunks that became short together are alike. */
+const ageMs = 1000
+
+/** The same text for chunks with the same facts. */
+export function kindOf({ wanted, replicas, moving = 0 }: ChunkFacts): string {
+  const sorted = [...replicas].sort((a, b) => a.disk - b.disk)
+  let kind = `${wanted} ${moving}`
+  for (const { disk, state } of sorted) kind += ` ${disk}${state}`
+  return kind
+}
+
+export class Planner {
+  readonly #term: Term
+  readonly #parts: PlannerParts
+  readonly #budget: RepairBudget
+  readonly #lateFor: (chunk: ChunkId) => readonly NodeId[]
+  /** Since when nodes are down: read once, for the two clocks never show quite the same difference. */
+  readonly #down = new Map<NodeId, { readonly wallMs: number; readonly sinceMs: number }>()
+  /** Nodes that had their share of bytes, and nodes without room: as of this round. */
+  #spent: readonly NodeId[] | undefined
+  #full: ReadonlySet<NodeId> | undefined
+  /** Disks that have room, and leave it to clients' puts where a copy can wait. */
+  #kept: readonly DiskNumber[] | undefined
+
+  /** `lateFor`: nodes that did not make a copy of the chunk in time. */
+  constructor(term: Term, parts: PlannerParts, budget: RepairBudget, lateFor: (chunk: ChunkId) => readonly NodeId[]) {
+    this.#term = term
+    this.#parts = parts
+    this.#budget = budget
+    this.#lateFor = lateFor
+  }
+
+  /** Called before a round of plans. */
+  begin(): void {
+    this.#full = undefined
+    this.#kept = undefined
+    this.#spent = undefined
+  }
+
+  /**
+   * Since when the copies are away that are waited for; now when none is. A node that is gone for good stays listed with what it held, so
+   * of more copies than are lacking it is those that went last.
+   */
+  since({ wanted, replicas }: ChunkFacts, counted: readonly CountedCopy[]): number {
+    const nowMs = coarse(this.#term.nowMs())
+    const away = this.#parts.topology.returnable(replicas)
+    const went = away.map((disk) => this.#wentMs(disk, nowMs)).sort((a, b) => b - a)
+    return went[Math.min(went.length, wanted - counted.length) - 1] ?? nowMs
+  }
+
+  #wentMs(disk: DiskNumber, nowMs: number): number {
+    const node = this.#parts.topology.nodeOf(disk)
+    if (node?.record.health !== 'down') return nowMs
+    const wallMs = node.record.sinceMs
+    let known = this.#down.get(node.id)
+    if (known?.wallMs !== wallMs) {
+      known = { wallMs, sinceMs: this.#term.fromWallMs(wallMs) }
+      this.#down.set(node.id, known)
+    }
+    return Math.min(nowMs, known.sinceMs)
+  }
+
+  readyMs(need: RepairClass, facts: ChunkFacts, counted: readonly CountedCopy[], sinceMs: number): number {
+    const { topology, settledMs, awaitedMs } = this.#parts
+    const returnable = topology.returnable(facts.replicas)
+    let readyMs = sinceMs + waitMs(need, facts.wanted, counted, returnable.length, this.#term.config.repair)
+    // Not even a last copy is made again while a node only restarts, or the whole cluster does.
+    for (const disk of returnable) {
+      const { stoppedMs } = topology.nodeOf(disk) ?? {}
+      if (stoppedMs !== undefined) readyMs = Math.max(readyMs, stoppedMs + this.#term.config.health.downMs)
+      readyMs = Math.max(readyMs, awaitedMs(this.#node(disk)))
+    }
+    const expected = topology.expected(facts.replicas)
+    // Last copies may be gone before those are back that said when. Nor does a drain stand still for so long: it ends only when there are
+    // enough copies without both.
+    const isDrained = counted.some((copy) => copy.leaving && copy.disk !== facts.moving)
+    if (need !== 'last-copy' && !isDrained && waitsForReturn(facts.wanted, counted, expected.copies)) {
+      // In whole steps: the clocks never show quite the same difference, and chunks that wait for the same node are alike.
+      readyMs = Math.max(readyMs, coarse(this.#term.fromWallMs(expected.untilMs)) + ageMs)
+    }
+    for (const replica of facts.replicas) {
+      if (replica.state === 'current') readyMs = Math.max(readyMs, settledMs(replica.disk, need))
+    }
+    return readyMs
+  }
+
+  /** The class and the wait that chunks like this have by now; undefined when no copy is to be made. */
+  judge({ facts, sinceMs }: Pick<RepairItem<ChunkFacts>, 'facts' | 'sinceMs'>): Judgement | undefined {
+    const worth = worthOf(this.#parts.topology, facts)
+    const { need, counted } = worth
+    if (need === 'none' || need === 'lost' || need === 'surplus') return undefined
+    return { ...worth, class: need, readyMs: this.readyMs(need, facts, counted, sinceMs) }
+  }
+
+  plan(item: RepairItem<ChunkFacts>, slots: SlotView): PlanAnswer<Plan> {
+    const now = this.judge(item)
+    if (now === undefined) return { kind: 'drop' }
+    const { class: need, readyMs, counted, spared } = now
+    if (need !== item.class || readyMs > this.#term.nowMs()) return { kind: 'again', class: need, readyMs }
+    const urgent = need === 'last-copy'
+    if (!urgent && this.#budget.capped) return { kind: 'park', reason: 'budget' }
+    const copies = counted.length > 0 ? counted : withBad(spared, item.facts.replicas)
+    const sources = this.#sources(item.chunk, copies, slots, urgent)
+    if (typeof sources === 'string') return { kind: 'park', reason: sources }
+    const target = this.#targetFor(item, counted, slots, urgent)
+    if (typeof target !== 'number') return { kind: 'park', ...target }
+    const source = this.#node(sources[0])
+    this.#spent = undefined
+    return {
+      kind: 'start',
+      plan: { source, target: this.#node(target), targetDisk: target, sourceDisks: sources, urgent },
+    }
+  }
+
+  /** Disks to copy from, firm ones first; those that are as good take turns. */
+  #sources(
+    chunk: ChunkId,
+    copies: readonly Source[],
+    slots: SlotView,
+    urgent: boolean,
+  ): [DiskNumber, ...DiskNumber[]] | ParkReason {
+    const reachable = copies.filter((copy) => this.#parts.sessions.ofDisk(copy.disk) !== undefined)
+    if (reachable.length === 0) return 'source-away'
+    const firmFirst = reachable.sort((a, b) => Number(b.firm) - Number(a.firm) || a.disk - b.disk)
+    const best = firmFirst.filter((copy) => copy.firm === firmFirst[0]?.firm)
+    const free = best.filter((copy) => slots.sourceFree(this.#node(copy.disk)))
+    const turn = urgent ? free : free.filter((copy) => this.#budget.isFree(this.#node(copy.disk)))
+    const first = turn[chunk % Math.max(1, turn.length)]
+    if (first === undefined) return free.length === 0 ? 'source-busy' : 'budget'
+    return [first.disk, ...firmFirst.map((copy) => copy.disk).filter((disk) => disk !== first.disk)]
+  }
+
+  /** A node that did not make a copy of the chunk in time is asked again only where no other can take it, be it later. */
+  #targetFor(item: RepairItem<ChunkFacts>, counted: readonly CountedCopy[], slots: SlotView, urgent: boolean): Target {
+    const late = this.#lateFor(item.chunk)
+    const target = this.#target(item, counted, slots, urgent, late)
+    if (late.length === 0 || typeof target === 'number') return target
+    const isBusy = target.reason === 'target-busy' || target.reason === 'budget'
+    return isBusy ? target : this.#target(item, counted, slots, urgent, [])
+  }
+
+  /** The disk whose replica went bad when it can take the chunk again, else one by placement; none of the nodes `avoided`. */
+  #target(
+    item: RepairItem<ChunkFacts>,
+    counted: readonly CountedCopy[],
+    slots: SlotView,
+    urgent: boolean,
+    avoided: readonly NodeId[],
+  ): Target {
+    const { topology, sessions, beingDeleted } = this.#parts
+    const isFree = (node: NodeId): boolean => slots.targetFree(node) && (urgent || this.#budget.isFree(node))
+    const staying = counted.filter((copy) => !copy.leaving)
+    // Where a copy leaves, its zone is to be served anew; its node takes none, for it is draining.
+    const nodes = new Set(counted.map((copy) => this.#node(copy.disk)))
+    const moves = item.class === 'misplaced' && staying.length >= item.facts.wanted
+    const { moving } = item.facts
+    const exclude = this.#disksOf(avoided)
+    if (moving !== undefined)
+      exclude.push(...[...topology.disks.keys()].filter((disk) => !this.#parts.takesMoved(disk)))
+    if (item.class === 'misplaced') exclude.push(...this.#keptForPuts())
+    let deleting = false
+    let returns = false
+    for (const { disk, state } of item.facts.replicas) {
+      const bad = state === 'corrupt' || state === 'missing'
+      const isOpen = topology.eligible(disk) && !nodes.has(this.#node(disk)) && !avoided.includes(this.#node(disk))
+      const again = item.class !== 'misplaced' && bad && isOpen
+      returns ||= again
+      if (again && isFree(this.#node(disk)) && sessions.ofDisk(disk) !== undefined) {
+        if (!beingDeleted(disk, item.chunk)) return disk
+        deleting = true
+        exclude.push(disk)
+      } else if (!bad) exclude.push(disk)
+    }
+    // A copy on a further disk would count for nothing, and be made again and again.
+    if (!topology.hasRoom(item.facts.replicas)) {
+      if (deleting) return { reason: 'being-deleted', alone: true }
+      return { reason: !returns ? 'list-full' : slots.busyTargets.length > 0 ? 'target-busy' : 'budget' }
+    }
+    this.#spent ??= this.#budget.spent
+    const busy = [...slots.busyTargets, ...(urgent ? [] : this.#spent)]
+    // A few tries: one may fall on a disk whose node is just not attached, or which still deletes the chunk.
+    const without = [...exclude, ...this.#disksOf(busy)]
+    for (let tries = 0; tries < 3; tries++) {
+      const disk = this.#choose(staying, moves, without)
+      if (disk === undefined) break
+      const zone = topology.placement.zoneOf(disk)
+      if (moving !== undefined && zonesWith(staying, zone) < zonesWith(counted)) return { reason: 'no-better-zone' }
+      const goes = beingDeleted(disk, item.chunk)
+      if (sessions.ofDisk(disk) !== undefined && !goes) {
+        // A copy in a zone that has one would be moved again. A last copy does not wait for a better place.
+        if (!urgent && busy.length > 0 && has(staying, zone) && this.#isBetterBusy(staying, exclude)) {
+          return { reason: slots.busyTargets.length > 0 ? 'target-busy' : 'budget' }
+        }
+        return disk
+      }
+      deleting ||= goes
+      without.push(disk)
+    }
+    if (deleting) return { reason: 'being-deleted', alone: true }
+    if (busy.length > 0 && this.#choose(staying, moves, exclude) !== undefined) {
+      return { reason: slots.busyTargets.length > 0 ? 'target-busy' : 'budget' }
+    }
+    if (moves) return { reason: 'no-better-zone', alone: this.#hasSpare(item.facts, counted, staying) }
+    // Nor can it take one where its own is to go.
+    for (const { disk, state } of item.facts.replicas) if (state === 'deleting') nodes.add(this.#node(disk))
+    return { reason: this.#isFullBeside(nodes) ? 'no-space' : 'no-target' }
+  }
+
+  /**
+   * True when one copy can go though the others are to be spread better, of which enough stay. Where a zone goes with it, a drain asks for
+   * that and balance does not; and it waits for a node that may take its place as soon as it is known to be up.
+   */
+  #hasSpare({ wanted, moving }: ChunkFacts, counted: readonly CountedCopy[], staying: readonly CountedCopy[]): boolean {
+    if (counted.length <= wanted) return false
+    if (zonesWith(staying) === zonesWith(counted)) return true
+    const { topology } = this.#parts
+    return moving === undefined && !topology.suspectedWithRoom().some((zone) => !has(staying, zone))
+  }
+
+  /** True when a node in a further zone would take the copy if it were not busy. */
+  #isBetterBusy(staying: readonly CountedCopy[], exclude: readonly DiskNumber[]): boolean {
+    const disk = this.#choose(staying, false, exclude)
+    return disk !== undefined && !has(staying, this.#parts.topology.placement.zoneOf(disk))
+  }
+
+  /** A disk by placement for one more copy beside `staying`; for one that `moves`, only in a further zone. */
+  #choose(staying: readonly CountedCopy[], moves: boolean, exclude: readonly DiskNumber[]): DiskNumber | undefined {
+    const { placement } = this.#parts.topology
+    const have = staying.map((copy) => copy.disk)
+    const disk = placement.choose({ copies: 1, exclude, have }, () => this.#term.env.entropy.unit())[0]
+    if (disk === undefined || !moves) return disk
+    return has(staying, placement.zoneOf(disk)) ? undefined : disk
+  }
+
+  #keptForPuts(): readonly DiskNumber[] {
+    const { disks } = this.#parts.topology
+    this.#kept ??= [...disks.values()].flatMap((disk) => (disk.weight > 0 && !disk.takesMoves ? [disk.number] : []))
+    return this.#kept
+  }
+
+  /** True when a node that has no copy would take one if it had room. */
+  #isFullBeside(holders: ReadonlySet<NodeId>): boolean {
+    const { topology } = this.#parts
+    this.#full ??= new Set(
+      [...topology.disks.values()]
+        .filter(({ record, takesMoves }) => !takesMoves && record.live && record.state === 'ok')
+        .map(({ record }) => record.node)
+        .filter((id) => {
+          const node = topology.nodes.get(id)
+          return node?.health === 'up' && node.record.mode === 'active'
+        }),
+    )
+    const among = [...holders].filter((node) => this.#full?.has(node) === true).length
+    return this.#full.size > among
+  }
+
+  #disksOf(nodes: readonly NodeId[]): DiskNumber[] {
+    return nodes.flatMap((node) => this.#parts.topology.nodes.get(node)?.record.disks ?? [])
+  }
+
+  #node(disk: DiskNumber): NodeId {
+    return this.#parts.topology.nodeOf(disk)?.id ?? ''
+  }
+}
+
+/** What was given up is good as a rule; where it is not, a copy is made of the blocks that are good in any. */
+function withBad(spared: readonly DiskNumber[], replicas: readonly ReplicaRecord[]): Source[] {
+  const bad = replicas.filter(({ state }) => state === 'corrupt')
+  return [...spared.map((disk) => ({ disk, firm: true })), ...bad.map(({ disk }) => ({ disk, firm: false }))]
+}
+
+function has(copies: readonly CountedCopy[], zone: ZoneId | undefined): boolean {
+  return copies.some((copy) => copy.zone === zone)
+}
+
+function zonesWith(copies: readonly CountedCopy[], zone?: ZoneId): number {
+  const zones = new Set(copies.map((copy) => copy.zone))
+  return zone === undefined ? zones.size : zones.add(zone).size
+}
+
+export function coarse(timeMs: number): number {
+  return Math.floor(timeMs / ageMs) * ageMs
+}

@@ -1,0 +1,449 @@
+/**
+ * Repair: finds what is short, in order of risk, and has it copied.
+ *
+ * Chunks come in by effects of committed entries, by the scan of a disk that went or came, and by the range of short
+ * chunks when a leadership starts. Classes follow from the copies that count now and are looked at again at the moment
+ * of starting, so a queue entry may be stale but a copy never starts because of one (copies.ts has it made).
+ */
+
+import { IndexedHeap } from '../../../base/heap.ts'
+import { isHeld } from '../../../core/meta/replicas/chunks.ts'
+import type { ChunkRecord, ReplicaRecord } from '../../../core/meta/schema/records.ts'
+import { type PlanAnswer, type RepairItem, RepairQueue } from '../../../core/repair/queue.ts'
+import type { SlotView } from '../../../core/repair/slots.ts'
+import { type ChunkId, type DiskNumber, formatChunkId, type NodeId } from '../../../model/ids.ts'
+import { type ParkReason, type RepairClass, repairClasses, shortClasses } from '../../../model/states.ts'
+import type { ChunkFacts } from './chunk-facts.ts'
+import { discardedOf } from './discarded.ts'
+import { copyingMs } from '../verify/replica-verifier.ts'
+import { LastCopyBytes } from '../status/last-copy-bytes.ts'
+import { LeastWanted } from '../status/min-replication.ts'
+import { LostChunks, mayReturn } from './lost-chunks.ts'
+import { type Reading, Readings } from '../runtime/stale-read-tracker.ts'
+import { RepairBudget } from './budget.ts'
+import { type CopyFailures, type CopyOutcome, type CopyParts, RepairCopies } from './copies.ts'
+import { RepairHolds } from './holds.ts'
+import { RepairMeter } from './meter.ts'
+import { coarse, kindOf, type Plan, Planner, type PlannerParts } from './planner.ts'
+import { RuinedChunks } from './salvage.ts'
+import { Alarm, Pump, type Term } from '../runtime/leader-context.ts'
+import { type Worth, worthOf } from './redundancy.ts'
+
+export interface RepairParts extends PlannerParts, CopyParts {
+  /** A chunk has more copies than wanted. */
+  surplus(chunk: ChunkId): void
+  /** A chunk has no copy any more that counts. */
+  lost(chunk: ChunkId): void
+  /** All disks are to be walked again: chunks without a copy were left out. */
+  walkAgain(): void
+  /** A chunk with these replicas is short, and there was no room to remember it. */
+  leftOut(replicas: readonly ReplicaRecord[]): void
+  /** A copy of a chunk with these replicas was ordered. */
+  ordered(replicas: readonly ReplicaRecord[], need: RepairClass, from: NodeId, to: NodeId): void
+  /** Copies were made or given up, and others were begun in their place. */
+  copyEnded(): void
+  /** Copies were made, and what became of their chunks is known: none that is short is copied now. */
+  rested(): void
+}
+
+/** About 100 MB when it is full. */
+const queueMax = 1_048_576
+const dirtyMax = 65_536
+const shortPage = 512
+const dirtyPage = 64
+/** Of a round of plans, after which others have their turn. */
+const roundMs = 2
+/** What is parked for these has no place for another copy. */
+export const placeless: readonly ParkReason[] = ['no-target', 'no-space', 'list-full']
+
+export class Repair {
+  readonly queue: RepairQueue<Plan, ChunkFacts>
+  readonly meter: RepairMeter
+  readonly holds: RepairHolds
+  readonly budget: RepairBudget
+  readonly lost: LostChunks
+  readonly lastCopyBytes: LastCopyBytes
+  readonly leastWanted: LeastWanted
+  readonly #term: Term
+  readonly #parts: RepairParts
+  readonly #dirty = new Set<ChunkId>()
+  /** Those of them that may lack copies, and are in no queue. */
+  readonly #unclear = new Set<ChunkId>()
+  readonly #dirtyPump: Pump
+  readonly #planner: Planner
+  readonly #alarm: Alarm
+  readonly #budgetAlarm: Alarm
+  /** Chunks whose `copying` replicas are waited for, by the end of the wait. */
+  readonly #deferred = new IndexedHeap<ChunkId, number>((a, b) => a - b)
+  readonly #deferredAlarm: Alarm
+  readonly #copies: RepairCopies
+  readonly #ruined: RuinedChunks
+  readonly #readings = new Readings(dirtyMax, (chunk) => this.changed(chunk))
+  #dirtyOverflow = false
+  /** Since it last rested. */
+  #hasCopied = false
+  /** Copies have ended in this turn of the event loop. */
+  #isReplacing = false
+
+  constructor(term: Term, parts: RepairParts) {
+    this.#term = term
+    this.#parts = parts
+    this.queue = new RepairQueue(term.config.repair, queueMax, ({ replicas }) => parts.leftOut(replicas))
+    this.lost = new LostChunks(() => parts.walkAgain())
+    this.lastCopyBytes = new LastCopyBytes(term, this.queue)
+    this.leastWanted = new LeastWanted(term)
+    this.meter = new RepairMeter(term)
+    this.budget = new RepairBudget(term)
+    this.holds = new RepairHolds(term, parts.topology, parts.sessions, () => this.#heldAnew())
+    this.#copies = new RepairCopies(term, parts, this.budget)
+    this.#planner = new Planner(term, parts, this.budget, (chunk) => this.#copies.failuresOf(chunk)?.late ?? [])
+    this.#ruined = new RuinedChunks(term, parts, this.#copies, () => this.holds.from === 'last-copy')
+    this.#dirtyPump = new Pump(term, 'look at changed chunks', () => this.#lookAtDirty())
+    this.#alarm = new Alarm(term, () => this.schedule())
+    this.#budgetAlarm = new Alarm(term, () => {
+      this.queue.wake('budget')
+      this.schedule()
+    })
+    this.#deferredAlarm = new Alarm(term, () => this.#lookAtDeferred())
+  }
+
+  /** The record of a chunk changed, or may have. */
+  changed(chunk: ChunkId): void {
+    if (this.#dirty.size >= dirtyMax) this.#dirtyOverflow = true
+    else this.#dirty.add(chunk)
+    this.#readings.changed(chunk)
+    this.#dirtyPump.kick()
+  }
+
+  /** Begins a read that changes may overtake; end it. */
+  reading(): Reading {
+    return this.#readings.begin()
+  }
+
+  /** Chunks that have fewer copies than wanted, as far as was looked. */
+  get short(): number {
+    return this.lost.size + this.queue.short
+  }
+
+  /** Copies that those of them lack that have one. It looks at every lot. */
+  get copiesMissing(): number {
+    const lacks = ({ wanted, replicas }: ChunkFacts): number =>
+      Math.max(1, wanted - this.#parts.topology.counted(replicas).length)
+    let missing = 0
+    for (const { item } of this.queue.runningCopies())
+      if (shortClasses.includes(item.class)) missing += lacks(item.facts)
+    for (const lot of this.queue.lots) if (shortClasses.includes(lot.class)) missing += lot.size * lacks(lot.facts)
+    return missing
+  }
+
+  /** True while copies are made of chunks that have too few. */
+  get copiesShort(): boolean {
+    return this.queue.runningCopies().some(({ item }) => shortClasses.includes(item.class))
+  }
+
+  /**
+   * Those of them that lack something they had, or that can be had: not what was always short, because more copies are wanted than
+   * there are places for them. All that are short while copies of such are made: it is asked after each, and would look at every lot.
+   */
+  get missed(): number {
+    if (this.copiesShort) return this.short
+    const nodes = [...this.#parts.topology.nodes.values()].filter(({ record }) => record.mode !== 'decommissioned')
+    const asBefore = this.queue.countParked(
+      (reason, { class: need, facts }) =>
+        placeless.includes(reason) && shortClasses.includes(need) && this.#hasAll(facts, nodes.length),
+    )
+    return this.short - asBefore
+  }
+
+  /** True when a copy of the chunk is wanted and no node there is can take it. */
+  isPlaceless(chunk: ChunkId): boolean {
+    const at = this.queue.get(chunk)?.at
+    return placeless.some((reason) => reason === at)
+  }
+
+  /** Chunks of these classes for which that is so. It looks at every lot. */
+  stuck(classes: readonly RepairClass[]): number {
+    return this.queue.countParked((reason, { class: need }) => placeless.includes(reason) && classes.includes(need))
+  }
+
+  /** True when each copy that is listed counts, or there is one on each of the nodes. */
+  #hasAll({ replicas }: ChunkFacts, nodes: number): boolean {
+    const counted = new Set(this.#parts.topology.counted(replicas).map(({ disk }) => disk))
+    if (counted.size === 0) return false
+    return counted.size >= nodes || replicas.every(({ disk, state }) => state === 'deleting' || counted.has(disk))
+  }
+
+  /** True when every chunk that seemed to lack copies was looked at. */
+  get isClear(): boolean {
+    return this.#unclear.size === 0
+  }
+
+  /** True while a copy of the chunk to the disk is ordered: what arrives there is not an orphan. */
+  copying(disk: DiskNumber, chunk: ChunkId): boolean {
+    return this.#copies.has(disk, chunk)
+  }
+
+  /**
+   * Older copies of these are no longer being deleted. Of an orphan no committed entry tells, so whoever waits for it would
+   * wait until something else changes.
+   */
+  deleted(chunks: readonly ChunkId[]): void {
+    for (const chunk of chunks) if (this.queue.get(chunk)?.at === 'being-deleted') this.changed(chunk)
+  }
+
+  failuresOf(chunk: ChunkId): CopyFailures | undefined {
+    return this.#copies.failuresOf(chunk)
+  }
+
+  /** Something in the cluster changed: what could not start is tried again. */
+  unpark(): void {
+    this.queue.wakeParked()
+    this.#ruined.wake()
+    this.schedule()
+  }
+
+  /** The copies that count are worth more or less than before, or there is room: what waits may be of another class, and start. */
+  reconsider(): void {
+    this.queue.reclassify((like) => this.#planner.judge(like))
+    this.unpark()
+  }
+
+  /** Chunks that the state keeps as short, most urgent class first. */
+  async scanShort(): Promise<void> {
+    for (const index of repairClasses.keys()) {
+      let from: ChunkId | undefined = 0
+      while (from !== undefined && !this.#fullDownTo(index)) from = await this.#scanShortPage(index, from)
+      this.schedule()
+    }
+  }
+
+  /** Looks at one page of short chunks; answers where the next one begins. */
+  async #scanShortPage(classIndex: number, from: ChunkId): Promise<ChunkId | undefined> {
+    const reading = this.reading()
+    try {
+      const page = await this.#term.queries.short(classIndex, from, shortPage)
+      const records = await this.#records(page.map(({ chunk }) => chunk))
+      for (const [i, { chunk, sinceMs }] of page.entries()) {
+        if (!reading.overtaken(chunk)) this.#look(chunk, records[i], this.#term.fromWallMs(sinceMs))
+      }
+      const last = page.at(-1)
+      return last === undefined || page.length < shortPage ? undefined : last.chunk + 1
+    } finally {
+      reading.end()
+    }
+  }
+
+  /** True when the queue has no room for the class and nothing in it that would make room: a walk brings nothing more. */
+  #fullDownTo(classIndex: number): boolean {
+    if (this.queue.fill < 1) return false
+    if (repairClasses.some((name, index) => index > classIndex && this.queue.count(name) > 0)) return false
+    this.queue.overflowed = true
+    return true
+  }
+
+  /**
+   * A chunk as a disk's entry shows it. The entry does not say whether anything refers to the chunk, so one that seems
+   * lost is looked up: it may be on its way out.
+   */
+  consider(chunk: ChunkId, facts: ChunkFacts): void {
+    const known = { ...facts, moving: this.#parts.moving(chunk) }
+    // Once for each chunk: a new leader does this for every copy in the cluster.
+    const worth = worthOf(this.#parts.topology, known)
+    const copying = facts.replicas.some((replica) => replica.state === 'copying')
+    const none = facts.wanted > 0 && worth.counted.length === 0
+    if (worth.need === 'lost' && this.lost.isFull) this.lost.leaveOut()
+    // Its disk is walked again: what is short for want of disks is in no other list.
+    else if (none && this.#dirty.size >= dirtyMax) this.queue.overflowed = true
+    else if (copying || none) {
+      if (none) this.#unclear.add(chunk)
+      this.changed(chunk)
+    } else this.#judge(chunk, known, worth, undefined)
+  }
+
+  /** Starts what can start; called when anything changed that may allow more. */
+  schedule(): void {
+    if (this.#term.over) return
+    const nowMs = this.#term.nowMs()
+    const expectedBytes = this.meter.meanBytes
+    this.queue.expect(this.meter.recentBytes)
+    this.#planner.begin()
+    const planOf = (item: RepairItem<ChunkFacts>, slots: SlotView): PlanAnswer<Plan> => {
+      const answer = this.#planner.plan(item, slots)
+      if (answer.kind === 'start') this.budget.charge(answer.plan, expectedBytes)
+      // It has enough copies without the one that is too many, and waits for a better place: that may be for ever.
+      else if (answer.kind === 'park' && answer.reason === 'no-better-zone' && answer.alone === true) {
+        this.#parts.surplus(item.chunk)
+      }
+      return answer
+    }
+    const started = this.queue.start(nowMs, planOf, () => this.#term.nowMs() - nowMs >= roundMs)
+    if (started.length > 0) this.meter.started(this.queue, started.length)
+    for (const { item, plan } of started) {
+      this.#parts.ordered(item.facts.replicas, item.class, plan.source, plan.target)
+      this.#term.run('repair a chunk', async () => {
+        const landed = (bytes: number): void => this.#landed(item.chunk, bytes)
+        this.#copied(item.chunk, await this.#copies.make(item, plan, expectedBytes, landed))
+      })
+    }
+    this.#alarm.set(this.queue.nextMs(nowMs))
+    // At once when all is open by now: the alarm that was to say so is replaced here and must not be lost.
+    this.#budgetAlarm.set(this.queue.isParked('budget') ? (this.budget.nextMs ?? this.#term.nowMs()) : undefined)
+    this.meter.settled(this.queue)
+  }
+
+  #heldAnew(): void {
+    const { preset, rateMax } = this.holds.settings
+    this.budget.set(preset, rateMax)
+    this.queue.heldFrom = this.holds.from
+    this.queue.wake('budget')
+    this.#ruined.wake()
+    this.schedule()
+  }
+
+  async #lookAtDirty(): Promise<void> {
+    while (this.#dirty.size > 0) {
+      const chunks: ChunkId[] = []
+      for (const chunk of this.#dirty) {
+        this.#dirty.delete(chunk)
+        if (chunks.push(chunk) === dirtyPage) break
+      }
+      await this.#lookAt(chunks)
+      if (this.#dirty.size === 0) this.schedule()
+    }
+    if (this.#hasCopied && this.isClear && !this.copiesShort) {
+      this.#hasCopied = false
+      this.#parts.rested()
+    }
+    if (!this.#dirtyOverflow) return
+    this.#dirtyOverflow = false
+    await this.scanShort()
+  }
+
+  async #lookAt(chunks: readonly ChunkId[]): Promise<void> {
+    const reading = this.reading()
+    try {
+      const records = await this.#records(chunks)
+      for (const [i, chunk] of chunks.entries()) {
+        if (!reading.overtaken(chunk)) this.#look(chunk, records[i], undefined)
+      }
+    } finally {
+      reading.end()
+      for (const chunk of chunks) if (!this.#dirty.has(chunk)) this.#unclear.delete(chunk)
+    }
+  }
+
+  /** Undefined for one that is lost and that no object refers to: nobody misses it. */
+  async #records(chunks: readonly ChunkId[]): Promise<(ChunkRecord | undefined)[]> {
+    const { queries } = this.#term
+    const records = await queries.chunks(chunks)
+    const entries = chunks.map((chunk, i) => ({ chunk, record: records[i] }))
+    const { topology } = this.#parts
+    const lost = entries.filter(({ record }) => record !== undefined && topology.counted(record.replicas).length === 0)
+    const discarded = await discardedOf(queries, lost)
+    return entries.map(({ chunk, record }) => (discarded.has(chunk) ? undefined : record))
+  }
+
+  #look(chunk: ChunkId, record: ChunkRecord | undefined, sinceMs: number | undefined): void {
+    if (record === undefined || !isHeld(record)) {
+      this.queue.drop(chunk)
+      this.lost.delete(chunk)
+      this.leastWanted.forget(chunk)
+      return
+    }
+    if (this.#stillCopying(chunk, record)) return
+    const facts = { wanted: record.copies, replicas: record.replicas, moving: this.#parts.moving(chunk) }
+    this.#judge(chunk, facts, worthOf(this.#parts.topology, facts), sinceMs)
+  }
+
+  /** True while copies that a commit left behind may still answer and would make the chunk whole. */
+  #stillCopying(chunk: ChunkId, record: ChunkRecord): boolean {
+    const copying = record.replicas.filter((replica) => replica.state === 'copying')
+    if (copying.length === 0) return false
+    const { topology, sessions, evidence } = this.#parts
+    const committedMs = Math.min(this.#term.nowMs(), this.#term.fromWallMs(record.committedMs))
+    evidence.watchCopying(chunk, record.replicas, committedMs)
+    const awaited = copying.filter((replica) => sessions.ofDisk(replica.disk) !== undefined).length
+    const untilMs = committedMs + copyingMs
+    if (untilMs <= this.#term.nowMs() || this.#deferred.size >= dirtyMax) return false
+    if (topology.counted(record.replicas).length + awaited < record.copies) return false
+    this.#deferred.set(chunk, untilMs)
+    this.#deferredAlarm.setEarlier(untilMs)
+    this.queue.drop(chunk)
+    return true
+  }
+
+  #lookAtDeferred(): void {
+    for (;;) {
+      const first = this.#deferred.peek()
+      if (first === undefined) return
+      if (first.value > this.#term.nowMs()) {
+        this.#deferredAlarm.setEarlier(first.value)
+        return
+      }
+      this.#deferred.pop()
+      this.changed(first.key)
+    }
+  }
+
+  #judge(chunk: ChunkId, facts: ChunkFacts, { need, counted }: Worth, sinceMs: number | undefined): void {
+    const { topology } = this.#parts
+    if (facts.wanted > 0) this.leastWanted.saw(chunk, facts.wanted)
+    if (need !== 'lost') this.lost.delete(chunk)
+    else if (this.lost.add(chunk, mayReturn(facts.replicas, this.#parts.topology))) {
+      this.#term.log.debug('chunk without a copy', { chunk: formatChunkId(chunk) })
+      this.#parts.lost(chunk)
+    }
+    if (need === 'lost') this.#ruined.add(chunk, facts.replicas)
+    const quarantined =
+      counted.length >= facts.wanted &&
+      facts.wanted > 0 &&
+      facts.replicas.some((replica) => replica.state === 'corrupt')
+    // One too many may take the place that a copy in another zone needs.
+    const inTheWay = need === 'misplaced' && counted.length > facts.wanted && !topology.hasRoom(facts.replicas)
+    if (need === 'surplus' || quarantined || inTheWay) this.#parts.surplus(chunk)
+    if (need === 'none' || need === 'lost' || need === 'surplus') {
+      this.queue.drop(chunk)
+      return
+    }
+    const since = Math.min(
+      this.queue.get(chunk)?.item.sinceMs ?? Number.POSITIVE_INFINITY,
+      sinceMs === undefined ? this.#planner.since(facts, counted) : coarse(sinceMs),
+    )
+    const readyMs = this.#planner.readyMs(need, facts, counted, since)
+    this.queue.put(chunk, { class: need, sinceMs: since, readyMs, facts, kind: kindOf(facts) })
+  }
+
+  /** The next copy need not wait until this one counts. It is committed with those that follow, if any do. */
+  #landed(chunk: ChunkId, bytes: number): void {
+    this.meter.landed(bytes)
+    this.queue.land(chunk)
+    this.#replace()
+  }
+
+  #copied(chunk: ChunkId, outcome: CopyOutcome): void {
+    if (outcome.kind === 'over') return
+    this.#hasCopied = true
+    if (outcome.kind === 'made') this.meter.copied(outcome.bytes)
+    this.queue.finish(chunk, outcome.kind === 'failed' ? outcome.retryMs : undefined)
+    // It may have been shorter than it was taken for.
+    this.queue.wake('budget')
+    // However many wait: it is in no other list when what it still lacks is away with its disk.
+    this.#dirty.add(chunk)
+    this.#unclear.add(chunk)
+    this.changed(chunk)
+    this.#replace()
+  }
+
+  /** Starts copies in the place of those that end in this turn: an entry makes hundreds count at once, and each round looks at all that is parked. */
+  #replace(): void {
+    if (this.#isReplacing) return
+    this.#isReplacing = true
+    this.#term.run('start further copies', async () => {
+      await this.#term.turn()
+      this.#isReplacing = false
+      this.schedule()
+      if (this.queue.running === 0) this.#parts.changes.flush()
+      this.#parts.copyEnded()
+    })
+  }
+}

@@ -1,0 +1,316 @@
+/**
+ * What the controllers know of the cluster's state, verdict first: the parts of `Meta.Status` that are theirs.
+ *
+ * Counts of short chunks are those the repair queue knows of: exact once the first walk over the disks is done, a lower
+ * bound before it and when the queue has overflowed. `canLose` is 0 until that walk is done, for it promises something.
+ */
+
+import type { HealthCodeName, HealthFinding } from '../../../model/health-codes.ts'
+import { lostAdvice, lostChunks, lostCountedMax } from '../../../model/lost.ts'
+import type { RepairClass } from '../../../model/states.ts'
+import type { holdfast } from '../../../wire/messages.ts'
+import { addressCodes } from '../nodes/address-watch.ts'
+import { diskCodes, shownHealth } from '../nodes/disk-health.ts'
+import { judge, openOf } from '../verify/findings.ts'
+import type { HealthControl } from '../nodes/health-control.ts'
+import type { Incidents } from '../incidents/incidents.ts'
+import { putCodes } from '../placement/write-capacity.ts'
+import type { Repair } from '../repair/repair.ts'
+import type { ActiveHold } from '../repair/holds.ts'
+import { nothingStored } from '../repair/backlog.ts'
+import { repairSummary } from './repair-status.ts'
+import type { ScrubControl } from '../verify/scrub-control.ts'
+import type { Sessions } from '../nodes/sessions.ts'
+import { countSingleZone } from '../repair/single-zone.ts'
+import type { Term } from '../runtime/leader-context.ts'
+import type { Topology } from '../nodes/topology.ts'
+import type { Trim } from '../gc/trim.ts'
+import type { NodeView } from '../nodes/views.ts'
+
+/** The parts of a StatusReply that the controllers give. */
+export type ControlStatus = Required<
+  Pick<
+    holdfast.v1.StatusReply.$Properties,
+    'verdict' | 'summary' | 'codes' | 'notices' | 'canLose' | 'nodes' | 'chunks' | 'repair' | 'corruptions' | 'scrub'
+  >
+>
+
+export interface StatusSources {
+  readonly topology: Topology
+  readonly health: HealthControl
+  readonly incidents: Pick<Incidents, 'lastSignMs'>
+  readonly repair: Repair
+  readonly scrub: ScrubControl
+  readonly sessions: Pick<Sessions, 'laterOf'>
+  readonly trim: Pick<Trim, 'size'>
+  /** True when what is short of copies is known. */
+  readonly scanned: () => boolean
+}
+
+const corruptionsMax = 20
+/** Nodes that one line names with their reasons. */
+const namedMax = 3
+
+export interface Counts {
+  readonly lost: number
+  readonly lastCopy: number
+  readonly atRisk: number
+  readonly degraded: number
+  readonly short: number
+  /** Overlaps with the other counts. */
+  readonly singleZone: number
+}
+
+export async function controlStatus(term: Term, sources: StatusSources): Promise<ControlStatus> {
+  const applied = await term.queries.applied()
+  const findings = (await term.queries.findings()).sort((a, b) => b.foundMs - a.foundMs || a.chunk - b.chunk)
+  const open = await openOf(term.queries, findings)
+  const newest = await judge(term.queries, findings.slice(0, corruptionsMax))
+  const foundOn = await sources.scrub.nodesOf(findings)
+  const lastCopies = await sources.repair.lastCopyBytes.measure()
+  const counts = countsOf(sources.repair, sources.topology)
+  const total = applied?.chunks ?? 0
+  const codes = [
+    ...outdatedCodes(sources, term.incarnation),
+    ...addressCodes(sources.topology),
+    ...codesOf(term, sources, counts, open.size),
+    ...(await replicaCodes(sources, counts)),
+    ...putCodes(sources.topology, term.config.placement),
+  ]
+  const verdict = verdictOf(counts, codes)
+  const stored = applied ?? nothingStored
+  const repair = repairSummary(term, sources.topology, sources.repair, stored, lastCopies, sources.trim.size)
+  return {
+    verdict,
+    summary: summaryOf(verdict, counts, codes, repair.etaSeconds),
+    codes,
+    notices: sources.topology.filesystems.notices(),
+    canLose: await canLose(sources, counts),
+    nodes: nodesStatus(term, sources),
+    chunks: {
+      total,
+      // Any of the others may be lost as well.
+      full: counts.lost >= lostCountedMax ? 0 : Math.max(0, total - counts.short),
+      degraded: counts.short,
+      lastCopy: counts.lastCopy,
+      lastCopyBytes: lastCopies.bytes,
+      lastCopyBytesExact: lastCopies.exact,
+      lost: counts.lost,
+      singleZone: counts.singleZone,
+    },
+    repair,
+    scrub: {
+      ...sources.scrub.summary(),
+      found: applied?.findings ?? 0,
+      open: open.size,
+    },
+    // What was deleted is neither repaired nor to be; the status of the scrub names it.
+    corruptions: newest
+      .filter(({ state }) => state !== 'deleted')
+      .map(({ finding, state }) => ({
+        ...finding,
+        repaired: state === 'repaired',
+        node: foundOn.get(finding.disk) ?? '',
+      })),
+  }
+}
+
+export function countsOf(repair: Repair, topology: Topology): Counts {
+  const lost = repair.lost.size
+  const lastCopy = repair.queue.count('last-copy')
+  const atRisk = repair.queue.count('at-risk')
+  const degraded = repair.queue.count('degraded')
+  return { lost, lastCopy, atRisk, degraded, short: repair.short, singleZone: countSingleZone(topology, repair.queue) }
+}
+
+async function canLose(sources: StatusSources, counts: Counts): Promise<number> {
+  if (!sources.scanned() || counts.lost > 0 || counts.lastCopy > 0) return 0
+  const wanted = await sources.repair.leastWanted.find()
+  if (wanted === undefined) return sources.topology.nodes.size
+  // At least two copies of every short chunk are left when none is at its last one.
+  return Math.max(0, counts.short > 0 ? Math.min(1, wanted - 1) : wanted - 1)
+}
+
+function verdictOf(counts: Counts, codes: readonly HealthFinding[]): string {
+  if (counts.lost > 0) return 'data-lost'
+  if (counts.lastCopy > 0 || counts.atRisk > 0) return 'at-risk'
+  return counts.degraded > 0 || codes.length > 0 ? 'degraded' : 'healthy'
+}
+
+function summaryOf(verdict: string, counts: Counts, codes: readonly HealthFinding[], etaSeconds: number): string {
+  if (verdict === 'healthy') return 'healthy'
+  if (codes[0]?.code === 'META_OUTDATED') {
+    return `${verdict}: the cluster was restored elsewhere, and these are the meta nodes of before`
+  }
+  const parts: string[] = []
+  if (counts.lost > 0) parts.push(`${lostChunks(counts.lost)} without a copy now`)
+  if (counts.singleZone > 0) parts.push(`${plural(counts.singleZone, 'chunk')} in one zone only`)
+  // Those without any copy are not among them, here and in fsck and the status of repair.
+  const short = counts.short - counts.lost
+  if (short > 0 && counts.lastCopy === short) parts.push(`${plural(short, 'chunk')} at 1 copy`)
+  else if (short > 0) parts.push(`${plural(short, 'chunk')} short of copies`)
+  if (counts.lastCopy > 0 && counts.lastCopy < short) parts.push(`${counts.lastCopy} of them at 1 copy`)
+  if (parts.length === 0) parts.push(...codes.slice(0, 2).map((code) => code.summary))
+  else if (codes.some(({ code }) => code === 'PUTS_REFUSED')) parts.push('new objects are refused')
+  if (counts.short > 0 && etaSeconds > 0) parts.push(`${duration(etaSeconds)} to full redundancy`)
+  return `${verdict}: ${parts.join(', ')}`
+}
+
+/** These meta nodes are those of before a restore: whatever else they say of the nodes is beside the point. */
+function outdatedCodes({ topology, sessions }: StatusSources, own: number): HealthFinding[] {
+  const gone = [...topology.nodes.keys()].filter((id) => sessions.laterOf(id) !== undefined).sort()
+  if (gone.length === 0) return []
+  const later = Math.max(...gone.map((id) => sessions.laterOf(id) ?? 0))
+  const summary = `these meta nodes are of incarnation ${own} of the cluster, and storage ${gone.join(', ')} follows ${later}, which was recovered or restored since: stop these meta nodes`
+  return [{ code: 'META_OUTDATED', severity: 'critical', summary }]
+}
+
+function chunkCodes(repair: Repair, { lost, lastCopy, atRisk, degraded, singleZone }: Counts): HealthFinding[] {
+  const codes: HealthFinding[] = []
+  const helpFor = (...classes: readonly RepairClass[]): string => {
+    const stuck = repair.stuck(classes)
+    return stuck === 0 ? '' : `; for ${stuck} no node can take another copy: add one, or bring one back`
+  }
+  if (lost > 0) {
+    const summary = `${lostChunks(lost)} without a copy now: ${lostAdvice(lost, repair.lost.ruined)}`
+    codes.push({ code: 'CHUNKS_LOST', severity: 'critical', summary })
+  }
+  if (lastCopy > 0) {
+    const summary = `${plural(lastCopy, 'chunk')} with one copy left${helpFor('last-copy')}`
+    codes.push({ code: 'CHUNKS_LAST_COPY', severity: 'critical', summary })
+  }
+  if (singleZone > 0) {
+    const summary = `${plural(singleZone, 'chunk')} in one zone only: a failure of that zone would lose data`
+    codes.push({ code: 'CHUNKS_SINGLE_ZONE', severity: 'critical', summary })
+  }
+  const rest = atRisk + degraded
+  if (rest > 0) {
+    const summary = `${plural(rest, 'chunk')} short of copies, with more than one left${helpFor('at-risk', 'degraded')}`
+    codes.push({ code: 'CHUNKS_DEGRADED', severity: 'warning', summary })
+  }
+  return codes
+}
+
+function codesOf(term: Term, sources: StatusSources, counts: Counts, open: number): HealthFinding[] {
+  const codes = chunkCodes(sources.repair, counts)
+  const nodes = [...sources.topology.nodes.values()].sort((a, b) => (a.id < b.id ? -1 : 1))
+  const missed = nodes.filter((node) => node.health === 'down' && node.record.mode !== 'decommissioned')
+  const down = missed.filter((node) => node.record.mode !== 'maintenance').map((node) => node.id)
+  const maintained = missed.filter((node) => node.record.mode === 'maintenance').map((node) => node.id)
+  const suspected = nodes.filter((node) => node.health === 'suspected').map((node) => node.id)
+  const add = (code: HealthCodeName, severity: 'warning' | 'critical', summary: string): void => {
+    codes.push({ code, severity, summary })
+  }
+  if (down.length > 0) add('NODE_DOWN', 'warning', `storage ${down.join(', ')} down`)
+  if (maintained.length > 0) add('NODE_MAINTENANCE', 'warning', `storage ${maintained.join(', ')} away for maintenance`)
+  if (suspected.length > 0) add('NODE_SUSPECTED', 'warning', `storage ${suspected.join(', ')} suspected`)
+  const warned = nodes.filter(({ health, check }) => health !== 'down' && check?.suspect === true)
+  if (warned.length > 0) {
+    const lines = warned.slice(0, namedMax).map(({ id, check }) => `${id}: ${check?.reason ?? ''}`)
+    const more = warned.length > namedMax ? `; and ${warned.length - namedMax} more` : ''
+    add('NODE_SUSPECT', 'warning', `suspect by its health command, gets nothing new: ${lines.join('; ')}${more}`)
+  }
+  codes.push(...diskCodes(sources.topology.disks.values(), nodes))
+  for (const hold of sources.repair.holds.active) codes.push(...holdCode(hold, term.nowMs()))
+  const drained = nodes.filter(({ record }) => record.mode === 'draining').map(({ id }) => id)
+  const stuck = drained.length === 0 ? 0 : sources.repair.stuck(['misplaced'])
+  if (stuck > 0) {
+    add(
+      'DRAIN_STUCK',
+      'warning',
+      `the drain of ${drained.join(', ')} waits: no other node takes ${plural(stuck, 'chunk')}`,
+    )
+  }
+  if (open > 0) add('CORRUPTION_FOUND', 'warning', `${plural(open, 'corrupt replica')} not repaired yet`)
+  return codes
+}
+
+/** Repair cannot help here, because every copy of a chunk needs a node of its own. */
+async function replicaCodes({ topology, repair }: StatusSources, { short }: Counts): Promise<HealthFinding[]> {
+  if (short === 0) return []
+  const nodes = [...topology.nodes.values()].filter(({ record }) => record.mode !== 'decommissioned').length
+  const wanted = await repair.leastWanted.mostAbove(nodes)
+  if (wanted === undefined) return []
+  const summary = `data was stored with ${wanted} replicas, which cannot be met: each needs a node of its own, and the cluster has ${plural(nodes, 'storage node')}`
+  return [{ code: 'REPLICAS_UNMET', severity: 'warning', summary }]
+}
+
+/** A hold that somebody has to know of; the safe mode of a new leader is over before anyone has read of it. */
+function holdCode({ hold, reason, untilMs }: ActiveHold, nowMs: number): HealthFinding[] {
+  if (hold === 'safe-mode') return []
+  const ends = `ends in ${duration(Math.ceil((untilMs - nowMs) / 1000))} or with "holdfast repair resume"`
+  if (hold === 'paused') return [{ code: 'REPAIR_PAUSED', severity: 'warning', summary: `${reason}; ${ends}` }]
+  const summary = `${reason}: copies that can wait are held; ${ends}`
+  return [{ code: 'STORM_BRAKE', severity: 'critical', summary }]
+}
+
+function nodesStatus(term: Term, sources: StatusSources): holdfast.v1.NodeStatus.$Properties[] {
+  // A removed node is shown for as long as something is listed on its disks.
+  const nodes = [...sources.topology.nodes.values()]
+    .filter(({ record }) => record.mode !== 'decommissioned' || record.disks.length > 0)
+    .sort((a, b) => (a.id < b.id ? -1 : 1))
+  return nodes.map((node) => ({
+    id: node.id,
+    addresses: [...node.record.addresses],
+    zone: node.record.zone,
+    health: node.health,
+    mode: node.record.mode,
+    silentMs: Math.round(silentMsOf(term, sources, node)),
+    disks: [...node.record.disks]
+      .sort((a, b) => a - b)
+      .flatMap((number) => {
+        const disk = sources.topology.disks.get(number)
+        if (disk === undefined) return []
+        const { id, generation, reconciled } = disk.record
+        const { capacityBytes, usedBytes, freeForNewBytes, chunks, heard, speed } = disk
+        const syncUs = Math.ceil(speed.syncMs * 1000)
+        const readUs = Math.ceil(speed.readMs * 1000)
+        const figures = { capacityBytes, usedBytes, freeForNewBytes, chunks, unheard: !heard, syncUs, readUs }
+        const sharedWith = sources.topology.filesystems.groupOf(disk).length - 1
+        const space = { storedBytes: disk.liveBytes, filesystem: disk.filesystem, sharedWith }
+        return [{ number, id, ...shownHealth(disk), generation, reconciled, ...figures, ...space }]
+      }),
+    faults: node.faults.map(({ path, reason }) => ({ path, reason })),
+    reason: reasonOf(term, node, sources.sessions.laterOf(node.id)),
+    addressProblem: node.addressProblem,
+  }))
+}
+
+/** The leader's own timer starts when it becomes leader, so what is known from before its term counts too. */
+function silentMsOf(term: Term, { health, incidents }: StatusSources, node: NodeView): number {
+  const ownMs = health.silentMs(node.id)
+  if (node.health === 'up' || health.speaks(node.id)) return ownMs
+  const recordedMs = node.record.health === 'down' ? term.fromWallMs(incidents.lastSignMs(node)) : undefined
+  const lastSignMs = health.absence(node.id)?.lastGoodMs ?? recordedMs ?? term.nowMs()
+  return Math.max(ownMs, term.nowMs() - lastSignMs)
+}
+
+/** What speaks against a node, or how long it is still in its mode. */
+function reasonOf(term: Term, { record, healthReason, check, unsteady }: NodeView, later: number | undefined): string {
+  const nowMs = term.nowMs()
+  if (later !== undefined) return `follows incarnation ${later} of the cluster, not these meta nodes`
+  if (record.mode === 'decommissioned')
+    return 'removed: listed until a majority of the copies of all it held is elsewhere'
+  const parts = healthReason === '' ? [] : [healthReason]
+  if (record.mode === 'maintenance') {
+    const leftMs = Math.max(0, term.fromWallMs(record.maintenanceUntilMs) - nowMs)
+    parts.push(`maintenance ends in ${duration(Math.ceil(leftMs / 1000))}`)
+  }
+  if (check !== undefined && (check.suspect || check.reason !== '')) {
+    parts.push(`health command: ${check.suspect ? 'suspect' : 'cannot tell'}: ${check.reason}`)
+  }
+  if (unsteady !== undefined && unsteady.steadyAtMs > nowMs) {
+    const wait = duration(Math.ceil((unsteady.steadyAtMs - nowMs) / 1000))
+    parts.push(`away ${unsteady.absences} times lately: new copies go to others for ${wait}`)
+  }
+  return parts.join('; ')
+}
+
+function plural(count: number, noun: string): string {
+  return `${count} ${noun}${count === 1 ? '' : 's'}`
+}
+
+function duration(seconds: number): string {
+  if (seconds < 60) return `${seconds}s`
+  return seconds < 3600 ? `${Math.ceil(seconds / 60)}m` : `${Math.ceil(seconds / 3600)}h`
+}

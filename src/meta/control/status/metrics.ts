@@ -1,0 +1,68 @@
+/** What the controllers know, for a scrape: from memory, without a look at the state. */
+
+import type { AppliedRecord } from '../../../core/meta/schema/records.ts'
+import { parkReasons, repairClasses, repairHolds } from '../../../model/states.ts'
+import type { Sample } from '../../../ports/metrics.ts'
+import { countsOf } from './cluster-status.ts'
+import { type Floors, putCodes } from '../placement/write-capacity.ts'
+import type { Repair } from '../repair/repair.ts'
+import { remainingBytes } from '../repair/backlog.ts'
+import type { Topology } from '../nodes/topology.ts'
+
+/** Of the state as applied. */
+export type Totals = Pick<AppliedRecord, 'chunks' | 'objects' | 'bytes'>
+
+/** Nodes and what they hold; chunks by redundancy as far as the repair queue knows. */
+export function clusterSamples(
+  topology: Topology,
+  repair: Repair,
+  floors: Floors,
+  { chunks, objects, bytes }: Totals,
+): Sample[] {
+  const { lost, lastCopy, atRisk, degraded, short, singleZone } = countsOf(repair, topology)
+  const states = { full: Math.max(0, chunks - short), lost, 'last-copy': lastCopy, 'at-risk': atRisk, degraded }
+  const nodes = [...topology.nodes.values()].filter(({ record }) => record.mode !== 'decommissioned')
+  const space = topology.space()
+  return [
+    { name: 'holdfast_chunks_single_zone', value: singleZone },
+    { name: 'holdfast_capacity_bytes', value: space.capacityBytes },
+    { name: 'holdfast_available_bytes', value: space.freeForNewBytes },
+    { name: 'holdfast_node_address_problems', value: nodes.filter((node) => node.addressProblem !== '').length },
+    { name: 'holdfast_objects', value: objects },
+    { name: 'holdfast_object_bytes', value: bytes },
+    { name: 'holdfast_puts_refused', value: putCodes(topology, floors).length },
+    ...nodes.map(({ id, health, record: { zone, mode } }) => ({
+      name: 'holdfast_node_up' as const,
+      value: health === 'up' ? 1 : 0,
+      labels: { node: id, zone, mode },
+    })),
+    ...Object.entries(states).map(([state, value]) => ({ name: 'holdfast_chunks' as const, value, labels: { state } })),
+  ]
+}
+
+/** What repair has to do, does, and is kept from. `surplus`: chunks with a copy too many. */
+export function repairSamples(repair: Repair, surplus: number, totals: Totals): Sample[] {
+  const { queue, holds, budget } = repair
+  const parked = queue.parkedCounts()
+  const held = new Set(holds.active.map(({ hold }) => hold))
+  return [
+    ...repairClasses.map((name) => ({
+      name: 'holdfast_repair_queue_chunks' as const,
+      value: name === 'surplus' ? surplus : queue.count(name),
+      labels: { class: name },
+    })),
+    ...parkReasons.map((reason) => ({
+      name: 'holdfast_repair_parked_chunks' as const,
+      value: parked.get(reason) ?? 0,
+      labels: { reason },
+    })),
+    ...repairHolds.map((hold) => ({
+      name: 'holdfast_repair_held' as const,
+      value: held.has(hold) ? 1 : 0,
+      labels: { hold },
+    })),
+    { name: 'holdfast_repair_running_copies', value: queue.running },
+    { name: 'holdfast_repair_remaining_bytes', value: remainingBytes(repair, totals) },
+    { name: 'holdfast_repair_budget_bytes_per_second', value: budget.view().bytesPerSecond },
+  ]
+}

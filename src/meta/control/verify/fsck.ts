@@ -1,0 +1,370 @@
+/**
+ * The check of everything that is stored, a page at a time: what every chunk has left, and which objects, down to the byte
+ * range, are touched by what has no copy. With `deep` the nodes read every copy and compare it with its sums first; what
+ * they find bad is quarantined and repaired like any other finding.
+ *
+ * The client walks and keeps the place, so a check of any length holds nothing here, and a change of the leader costs one
+ * page. Chunks that nothing refers to are on their way out and pass.
+ */
+
+import { isHeld } from '../../../core/meta/replicas/chunks.ts'
+import { concerns } from '../../../core/meta/replicas/incidents.ts'
+import type { ChunkRecord, IncidentRecord, ObjectRecord } from '../../../core/meta/schema/records.ts'
+import { hasManifest } from '../../../core/meta/objects/manifests.ts'
+import type { ChunkId, DiskNumber } from '../../../model/ids.ts'
+import { utf8 } from '../../../base/bytes.ts'
+import { isStoreError, StoreError } from '../../../model/errors.ts'
+import type { holdfast } from '../../../wire/messages.ts'
+import type { Caller } from '../../rpc/callers.ts'
+import { discardedOf } from '../repair/discarded.ts'
+import type { Evidence } from './replica-verifier.ts'
+import type { HealthControl } from '../nodes/health-control.ts'
+import { mayReturn } from '../repair/lost-chunks.ts'
+import type { Reconcile } from '../reconcile/reconcile.ts'
+import type { Sessions } from '../nodes/sessions.ts'
+import type { Term } from '../runtime/leader-context.ts'
+import type { Topology } from '../nodes/topology.ts'
+import type { NodeView } from '../nodes/views.ts'
+import { worthOf } from '../repair/redundancy.ts'
+
+/** Chunks in one answer: a look at the records, or a read of every copy. */
+const chunksMax = 2048
+const deepChunksMax = 48
+const objectsMax = 512
+/** Chunks of small objects that are looked up at once. */
+const togetherChunks = 64
+const bucketsAtOnce = 1
+const unheardRetryMs = 200
+/** Nodes that an error names. */
+const namedMax = 8
+
+type Problem = holdfast.v1.ChunkProblem.$Properties & { readonly chunk: ChunkId }
+
+export interface FsckParts {
+  readonly term: Term
+  readonly topology: Topology
+  readonly evidence: Evidence
+  readonly health: Pick<HealthControl, 'unheard'>
+  readonly sessions: Pick<Sessions, 'ofDisk'>
+  readonly reconcile: Pick<Reconcile, 'settledMs'>
+  /** Who asked: nothing is read for who has left. */
+  readonly caller?: Caller | undefined
+}
+
+/**
+ * Throws OVERLOADED while nodes are silent that may have died, as with the leader of before: what they hold would be called whole.
+ * Clients ask again by themselves.
+ */
+function checkHeard({ health }: FsckParts): void {
+  const nodes = health.unheard()
+  if (nodes.length === 0) return
+  const more = nodes.length > namedMax ? ` and ${nodes.length - namedMax} more` : ''
+  const named = `${nodes.slice(0, namedMax).join(', ')}${more}`
+  throw notYet(`the meta leader does not hear storage ${named}, and will know in a few seconds whether that is down`)
+}
+
+/**
+ * The same for a chunk that seems lost while a node that came back still says whether it has it: after a restart of the whole cluster
+ * that is so for every chunk. Such a report is waited for as long as the repair of last copies waits.
+ */
+function checkReported({ term, topology, sessions, reconcile }: FsckParts, { replicas }: ChunkRecord): void {
+  for (const { disk, state } of replicas) {
+    const view = topology.disks.get(disk)
+    if ((state !== 'current' && state !== 'deleting') || view?.record.live !== true) continue
+    if (view.record.reconciled || view.unlisted || sessions.ofDisk(disk) === undefined) continue
+    const untilMs = reconcile.settledMs(disk, 'last-copy')
+    // Without an end it is just done, and the view a moment behind.
+    if (untilMs === 0 || untilMs > term.nowMs())
+      throw notYet(`storage ${view.record.node} is back and says what it has`)
+  }
+}
+
+function notYet(why: string): StoreError {
+  return new StoreError('OVERLOADED', `not known yet: ${why}: ask again`, { details: { retryAfterMs: unheardRetryMs } })
+}
+
+/** Looks at the chunks from `from` on. */
+export async function checkChunks(
+  parts: FsckParts,
+  from: ChunkId,
+  deep: boolean,
+): Promise<holdfast.v1.CheckChunksReply.$Properties> {
+  const { term, topology, caller } = parts
+  await term.barrier()
+  checkHeard(parts)
+  caller?.check()
+  const limit = deep ? deepChunksMax : chunksMax
+  const page = await term.queries.chunksFrom(from, limit)
+  const held = page.filter(({ record }) => isHeld(record))
+  const read = deep ? await readCopies(parts, held) : { copies: 0, bad: [], unread: 0 }
+  const reply = { chunks: held.length, short: 0, lost: 0, ruined: 0, bytes: 0 }
+  const badCopies = deep ? [...knownBad(topology, held), ...read.bad] : []
+  const bad = new Set(read.bad.map(({ chunk, disk }) => `${chunk}/${disk}`))
+  const failures = await failuresFor(
+    term,
+    topology,
+    held.map(({ record }) => record),
+  )
+  const checked = held.map(({ chunk, record }) => {
+    const isGood = (disk: DiskNumber): boolean => !bad.has(`${chunk}/${disk}`)
+    const worth = worthOf(topology, { wanted: record.copies, replicas: record.replicas })
+    const counted = worth.counted.filter(({ disk }) => isGood(disk))
+    return { chunk, record, counted, lost: counted.length === 0 && !worth.spared.some(isGood) }
+  })
+  const spoiled = new Set(badCopies.map(({ chunk }) => chunk))
+  const harmed = checked.filter(({ chunk, counted }) => counted.length === 0 || spoiled.has(chunk))
+  const discarded = await discardedOf(term.queries, harmed)
+  // Nobody misses these, and one of which all copies are bad would be named until its grace is over.
+  const problems = badCopies.filter(({ chunk }) => !discarded.has(chunk))
+  for (const { chunk, record, counted, lost } of checked) {
+    reply.bytes += record.length
+    if (counted.length >= record.copies || discarded.has(chunk)) continue
+    if (!lost) reply.short++
+    else {
+      checkReported(parts, record)
+      reply.lost++
+      const notRead = record.replicas.filter(({ disk }) => !bad.has(`${chunk}/${disk}`))
+      if (!mayReturn(notRead, topology)) reply.ruined++
+    }
+    const { length, copies } = record
+    const kind = lost ? 'lost' : 'short'
+    problems.push({
+      chunk,
+      length,
+      copies,
+      counted: counted.length,
+      kind,
+      sinceMs: awaySince(term, topology, record, failures),
+    })
+  }
+  const next = page.length < limit ? 0 : (page.at(-1)?.chunk ?? 0) + 1
+  return { ...reply, copiesRead: read.copies, copiesUnread: read.unread, problems, next }
+}
+
+/**
+ * The incidents that are kept, newest first, when one of the chunks has no copy: a node knows since when it is down, a disk and a
+ * bad copy do not.
+ */
+async function failuresFor(
+  term: Term,
+  topology: Topology,
+  records: readonly (ChunkRecord | undefined)[],
+): Promise<IncidentRecord[]> {
+  if (records.every((record) => record === undefined || topology.counted(record.replicas).length > 0)) return []
+  const head = await term.queries.incidents()
+  if (head === undefined) return []
+  return (await term.queries.incidentsFrom(head.from, head.next)).map(({ record }) => record).reverse()
+}
+
+/** When the last disk that had a copy stopped to count, by the committed time; 0 when that is not known. */
+function awaySince(
+  term: Term,
+  topology: Topology,
+  { replicas }: ChunkRecord,
+  failures: readonly IncidentRecord[],
+): number {
+  const counted = topology.counted(replicas)
+  let sinceMs = 0
+  for (const replica of replicas) {
+    if (counted.some(({ disk }) => disk === replica.disk)) continue
+    const node = topology.nodeOf(replica.disk)
+    const wentMs =
+      replica.state === 'current' && node?.health === 'down'
+        ? wentAt(term, node)
+        : failures.find((failure) => concerns(failure, [replica]))?.detectedMs
+    sinceMs = Math.max(sinceMs, wentMs ?? 0)
+  }
+  return sinceMs
+}
+
+/** The record of one that said goodbye tells of it later, and only if it stays away. */
+function wentAt(term: Term, { record, stoppedMs }: NodeView): number {
+  return stoppedMs === undefined ? record.sinceMs : term.toWallMs(stoppedMs)
+}
+
+interface CopiesRead {
+  readonly copies: number
+  readonly unread: number
+  readonly bad: Problem[]
+}
+
+/** Copies that were found corrupt before, and are still kept: they do not count, so they are not read again. */
+function knownBad(
+  topology: Topology,
+  page: readonly { readonly chunk: ChunkId; readonly record: ChunkRecord }[],
+): Problem[] {
+  return page.flatMap(({ chunk, record }) =>
+    record.replicas.flatMap(({ disk, state }) =>
+      state === 'corrupt' ? [{ chunk, disk, node: topology.nodeOf(disk)?.id ?? '', kind: 'corrupt' }] : [],
+    ),
+  )
+}
+
+/** Has every copy that counts read where it is, or what was given up and is all that is left; all disks at once. */
+async function readCopies(
+  { term, topology, evidence }: FsckParts,
+  page: readonly { readonly chunk: ChunkId; readonly record: ChunkRecord }[],
+): Promise<CopiesRead> {
+  const byDisk = new Map<DiskNumber, ChunkId[]>()
+  const needed = new Set<ChunkId>()
+  for (const { chunk, record } of page) {
+    const { counted, spared } = worthOf(topology, { wanted: record.copies, replicas: record.replicas })
+    if (spared.length > 0) needed.add(chunk)
+    for (const disk of [...counted.map((copy) => copy.disk), ...spared]) {
+      byDisk.set(disk, [...(byDisk.get(disk) ?? []), chunk])
+    }
+  }
+  const bad: Problem[] = []
+  let copies = 0
+  let unread = 0
+  await Promise.all(
+    [...byDisk].map(async ([disk, chunks]) => {
+      try {
+        const proof = await evidence.examine(disk, chunks)
+        const isBad = (chunk: ChunkId): boolean => needed.has(chunk) || !proof.givenUp.includes(chunk)
+        const corrupt = proof.corrupt.filter(isBad)
+        copies += proof.intact.length + corrupt.length
+        const place = { disk, node: topology.nodeOf(disk)?.id ?? '' }
+        for (const chunk of corrupt) bad.push({ chunk, ...place, kind: 'corrupt' })
+        for (const chunk of proof.missing.filter(isBad)) bad.push({ chunk, ...place, kind: 'missing' })
+      } catch (error) {
+        term.check()
+        if (!isStoreError(error)) throw error
+        unread += chunks.length
+      }
+    }),
+  )
+  return { copies, unread, bad }
+}
+
+/** Looks at the objects after a place, or at a further page of a large one. */
+export async function checkObjects(
+  parts: FsckParts,
+  place: holdfast.v1.FsckPlace | null | undefined,
+): Promise<holdfast.v1.CheckObjectsReply.$Properties> {
+  const { term, caller } = parts
+  await term.barrier()
+  checkHeard(parts)
+  caller?.check()
+  const from = place?.bucket ?? ''
+  const bucket = (await term.queries.buckets(from, bucketsAtOnce)).at(0)
+  if (bucket === undefined) return {}
+  const { name, record } = bucket
+  const within = name === from && place !== null && place !== undefined ? place : undefined
+  const startKey = within === undefined ? new Uint8Array(0) : utf8(within.page > 0 ? within.key : `${within.key}\0`)
+  const objects = await term.queries.objects(record.number, new Uint8Array(0), startKey, objectsMax)
+  const walk = { ...parts, named: new Set(place?.named) }
+  const damage: holdfast.v1.ObjectDamage.$Properties[] = []
+  const uses: holdfast.v1.ChunkUse.$Properties[] = []
+  let checked = 0
+  let chunks = 0
+  while (checked < objects.length) {
+    caller?.check()
+    const before = objects[checked - 1]
+    if (chunks >= chunksMax && before !== undefined) {
+      return { objects: checked, damage, uses, next: { bucket: name, key: before.key } }
+    }
+    const group = smallOnes(objects, checked)
+    const reads = await Promise.all(
+      group.map(({ key, record: object }) => {
+        const goesOn = within !== undefined && within.key === key && within.version === object.version
+        return checkObject(walk, object, goesOn ? within : { page: 0, offset: 0 })
+      }),
+    )
+    for (const [i, { key, record: object }] of group.entries()) {
+      const read = reads[i]
+      if (read === undefined) continue
+      const { version } = object
+      for (const range of read.damage) damage.push({ ...range, bucket: name, key, version })
+      for (const chunk of read.named) uses.push({ chunk, bucket: name, key, version })
+      chunks += read.chunks
+      if (read.next !== undefined)
+        return { objects: checked, damage, uses, next: { bucket: name, key, version, ...read.next } }
+      checked++
+    }
+  }
+  const last = objects.at(-1)
+  if (last !== undefined && objects.length === objectsMax) {
+    return { objects: checked, damage, uses, next: { bucket: name, key: last.key } }
+  }
+  // The next bucket begins after this name.
+  return { objects: checked, damage, uses, next: { bucket: `${name}\0` } }
+}
+
+/** Of the objects from `at` on those to look at together, one at least: each waits for three lookups, one after the other. */
+function smallOnes<T extends { readonly record: ObjectRecord }>(objects: readonly T[], at: number): readonly T[] {
+  let end = at
+  for (let chunks = 0; end < objects.length; end++) {
+    chunks += Math.max(1, objects[end]?.record.chunks ?? 0)
+    if (chunks > togetherChunks && end > at) break
+  }
+  return objects.slice(at, end)
+}
+
+interface Walk extends FsckParts {
+  /** Chunks whose objects are to be named. */
+  readonly named: ReadonlySet<ChunkId>
+}
+
+interface PagePlace {
+  readonly page: number
+  readonly offset: number
+}
+
+interface ObjectRead extends Omit<PageRead, 'end'> {
+  /** Where to go on, when there was more than one answer holds. */
+  readonly next?: PagePlace
+}
+
+async function checkObject(
+  walk: Walk,
+  object: ObjectRecord,
+  { page: from, offset: start }: PagePlace,
+): Promise<ObjectRead> {
+  const damage: ObjectRead['damage'] = []
+  const named: ChunkId[] = []
+  let chunks = 0
+  let offset = start
+  const pages = hasManifest(object) ? ((await walk.term.queries.manifest(object.manifest))?.pages ?? 0) : 0
+  for (let page = from; page < pages; page++) {
+    if (chunks >= chunksMax) return { damage, named, chunks, next: { page, offset } }
+    const read = await checkPage(walk, object, page, offset)
+    damage.push(...read.damage)
+    named.push(...read.named)
+    offset = read.end
+    chunks += read.chunks
+  }
+  return { damage, named, chunks }
+}
+
+function isLost(topology: Topology, { copies, replicas }: ChunkRecord): boolean {
+  return worthOf(topology, { wanted: copies, replicas }).need === 'lost'
+}
+
+interface PageRead {
+  readonly chunks: number
+  readonly end: number
+  readonly damage: { offset: number; length: number; sinceMs: number; chunk: ChunkId }[]
+  /** Chunks of it that are to be named. */
+  readonly named: readonly ChunkId[]
+}
+
+async function checkPage(walk: Walk, object: ObjectRecord, page: number, from: number): Promise<PageRead> {
+  const { term, topology, named } = walk
+  // Gone meanwhile: the object was replaced or removed, and what replaced it is looked at in its turn or is new.
+  const entries = (await term.queries.page(object.manifest, page)) ?? []
+  const ids = entries.map(({ id }) => id)
+  const records = await term.queries.chunks(ids)
+  const failures = await failuresFor(term, topology, records)
+  const damage: PageRead['damage'] = []
+  let offset = from
+  for (const [i, { id, length }] of entries.entries()) {
+    const record = records[i]
+    if (record !== undefined && isLost(topology, record)) {
+      checkReported(walk, record)
+      damage.push({ offset, length, sinceMs: awaySince(term, topology, record, failures), chunk: id })
+    }
+    offset += length
+  }
+  return { chunks: entries.length, end: offset, damage, named: ids.filter((id) => named.has(id)) }
+}

@@ -1,0 +1,148 @@
+/**
+ * Backups of the metadata: a consistent image of the state, streamed as the bytes of a backup file while the node serves.
+ *
+ * Every node with a state gives one, so that the leader need not; what was acknowledged before the call is in it. The image
+ * is read as fast as the caller takes it, and holds a few pieces in memory whatever its size. A caller that takes nothing is
+ * left, because an open image keeps the store from giving space back.
+ */
+
+import { asStoreError, StoreError } from '../../model/errors.ts'
+import type { Env } from '../../ports/env.ts'
+import type { Duplex, NetServer } from '../../ports/net.ts'
+import { type BackupHead, BackupWriter } from '../../core/meta/schema/backup-format.ts'
+import type { holdfast } from '../../wire/messages.ts'
+import { metaMethods } from '../../wire/methods.ts'
+import type { HandlerDeps } from '../rpc/deps.ts'
+import { linearizable } from '../rpc/handlers.ts'
+import { IdleGuard, idleMs } from '../peers/idle-guard.ts'
+import type { MetaMachine } from '../state/machine.ts'
+
+/** Images that are open at a time, over all callers. */
+const backupsMax = 2
+const messageBytesMax: number = 512 * 1024
+
+type Caller = Duplex<holdfast.v1.BackupPiece.$Properties, holdfast.v1.Empty>
+
+export interface BackupDeps extends Omit<HandlerDeps, 'env' | 'machine' | 'minZones'> {
+  readonly env: Pick<Env, 'clock' | 'metrics' | 'hasher' | 'log'>
+  readonly machine: HandlerDeps['machine'] & Pick<MetaMachine, 'image'>
+}
+
+/** Serves backups on `server`. Call what it returns when the node stops: those under way end with an error. */
+export function serveBackups(server: NetServer, deps: BackupDeps): () => void {
+  const running = new Set<Outlet>()
+  let stopped = false
+  server.stream(metaMethods.backup, (stream) => {
+    let asked = false
+    const outlet = new Outlet(stream, deps.env)
+    stream.onMessage(() => {
+      if (asked) return
+      asked = true
+      const refusal = stopped
+        ? stopping()
+        : running.size >= backupsMax
+          ? new StoreError('OVERLOADED', `back up the metadata: this meta node makes ${running.size} backups already`)
+          : undefined
+      if (refusal !== undefined) {
+        outlet.fail(refusal)
+        return
+      }
+      running.add(outlet)
+      send(deps, outlet)
+        .then(
+          () => outlet.end(),
+          (error: unknown) => outlet.fail(asStoreError(error, 'back up the metadata')),
+        )
+        .finally(() => running.delete(outlet))
+    })
+  })
+  return () => {
+    stopped = true
+    for (const outlet of running) outlet.fail(stopping())
+  }
+}
+
+function stopping(): StoreError {
+  return new StoreError('SHUTTING_DOWN', 'back up the metadata: this meta node is stopping: ask another one')
+}
+
+async function send(deps: BackupDeps, outlet: Outlet): Promise<void> {
+  const { env, machine, replicator } = deps
+  await linearizable(deps)
+  const { applied, cluster, pieces } = await machine.image()
+  const { id, peers } = replicator.status()
+  const { index, term, objects, bytes, chunks } = applied
+  const { clusterId, incarnation, version } = cluster
+  const writer = new BackupWriter((from, into, at) => env.hasher.sumInto(from, into, at))
+  const members = peers.map((peer) => ({ id: peer.id, addresses: peer.addresses }))
+  const createdMs = env.clock.wallMs()
+  const head = { clusterId, incarnation, version, index, term, createdMs, node: id, objects, bytes, chunks, members }
+  env.log.info('backup begins', { index })
+  for await (const part of fileOf(writer, head, pieces)) await outlet.send(part)
+  env.log.info('backup sent', { index, tookMs: env.clock.wallMs() - createdMs })
+}
+
+/** The file part by part. The image is begun first, so that it is closed whenever the reader stops. */
+async function* fileOf(
+  writer: BackupWriter,
+  head: BackupHead,
+  pieces: AsyncIterable<Uint8Array>,
+): AsyncGenerator<Uint8Array> {
+  let begun = false
+  for await (const piece of pieces) {
+    if (!begun) yield writer.head(head)
+    begun = true
+    yield writer.piece(piece)
+  }
+  yield writer.end()
+}
+
+/** One caller: takes bytes at its pace, and ends once. */
+class Outlet {
+  readonly #stream: Caller
+  readonly #guard: IdleGuard
+  #over = false
+  #failure: StoreError | undefined
+  #drained: () => void = () => {}
+
+  constructor(stream: Caller, env: Pick<Env, 'clock'>) {
+    this.#stream = stream
+    this.#guard = new IdleGuard(env.clock, () =>
+      this.fail(new StoreError('TIMEOUT', `back up the metadata: the caller took nothing for ${idleMs} ms`)),
+    )
+    stream.onDrain(() => this.#drained())
+    stream.onClose((error) => {
+      this.fail(error ?? new StoreError('CANCELLED', 'back up the metadata: the caller went away'))
+    })
+  }
+
+  /** Resolves when more may be sent. Rejects when the caller is gone. */
+  async send(bytes: Uint8Array): Promise<void> {
+    for (let at = 0; at < bytes.length; at += messageBytesMax) {
+      if (this.#failure !== undefined) throw this.#failure
+      const ready = this.#stream.send({ data: bytes.subarray(at, at + messageBytesMax) })
+      this.#guard.progress()
+      if (!ready) {
+        await new Promise<void>((resolve) => {
+          this.#drained = resolve
+        })
+      }
+    }
+    if (this.#failure !== undefined) throw this.#failure
+  }
+
+  end(): void {
+    this.#over = true
+    this.#guard.cancel()
+    this.#stream.end()
+  }
+
+  fail(error: StoreError): void {
+    this.#guard.cancel()
+    if (this.#over) return
+    this.#over = true
+    this.#failure = error
+    this.#stream.destroy(error)
+    this.#drained()
+  }
+}

@@ -1,0 +1,219 @@
+/**
+ * Calls about the cluster itself: quotas, members of the meta group, versions, physical deletes.
+ *
+ * Members and versions are the replicator's and the controllers' business; what is checked here is what an operator must
+ * be told before anything is changed. A call that takes long answers before its caller gives up, and goes on behind.
+ */
+
+import { bucketsMax } from '../../../core/meta/objects/buckets.ts'
+import { isAddress } from '../../../model/address.ts'
+import { StoreError } from '../../../model/errors.ts'
+import { quote } from '../../../model/names.ts'
+import { newestVersion } from '../../../model/version.ts'
+import { safeCounter } from '../../../wire/checks.ts'
+import type { holdfast } from '../../../wire/messages.ts'
+import type { Caller } from '../callers.ts'
+import type { Leadership } from '../../control/leadership.ts'
+import type { AwaitedDisk } from '../../control/reconcile/reconcile.ts'
+import type { HandlerDeps, MetaCalls } from '../deps.ts'
+import { finish, mustLead, proposeTo } from '../propose.ts'
+import { checkNode, toSetQuota } from '../requests.ts'
+import { membersStatus, storageVersions } from './status.ts'
+
+/** Disks that an error names. */
+const namedMax = 8
+/** A caller waits this long for a change of members; the change itself goes on. */
+const memberChangeMs = 40_000
+
+export function createAdminCalls(deps: HandlerDeps) {
+  const now = (): number => deps.env.clock.wallMs()
+  return {
+    setQuota: (request, ticket, caller) => finish(proposeTo(deps, toSetQuota(request, now()), ticket, caller)),
+    listQuotas: (_request, _ticket, caller) => listQuotas(deps, caller),
+    addMetaMember: (request) => addMember(deps, request),
+    removeMetaMember: (request) => removeMember(deps, request),
+    transferLeadership: (request) => transfer(deps, request),
+    versionStatus: async () => {
+      mustLead(deps)
+      await deps.control.loadedLeader()
+      return versionStatus(deps)
+    },
+    raiseVersion: (request) => raiseVersion(deps, request),
+    deletesStatus: async () => {
+      mustLead(deps)
+      await deps.control.loadedLeader()
+      return deletesStatus(deps)
+    },
+    resumeDeletes: async ({ giveUp }, ticket) => {
+      mustLead(deps)
+      await deps.control.loadedLeader()
+      if (!giveUp) checkReported(deps)
+      await proposeTo(deps, { kind: 'resumeDeletes', nowMs: now() }, ticket)
+      return deletesStatus(deps)
+    },
+  } satisfies Partial<MetaCalls>
+}
+
+async function listQuotas(deps: HandlerDeps, caller: Caller): Promise<holdfast.v1.ListQuotasReply.$Properties> {
+  mustLead(deps)
+  await caller.wait(deps.replicator.barrier())
+  const image = await deps.machine.snapshotQueries()
+  try {
+    const [cluster, applied, buckets] = [
+      await image.cluster(),
+      await image.applied(),
+      await image.buckets('', bucketsMax),
+    ]
+    const quota = (
+      bucket: string,
+      from: Omit<holdfast.v1.Quota.$Properties, 'bucket'>,
+    ): holdfast.v1.Quota.$Properties => {
+      const { bytesMax = 0, objectsMax = 0, bytes = 0, objects = 0 } = from
+      return { bucket, bytesMax, objectsMax, bytes, objects }
+    }
+    const bounded = buckets.filter(({ record }) => record.bytesMax > 0 || record.objectsMax > 0)
+    const totals = { bytes: applied?.bytes ?? 0, objects: applied?.objects ?? 0 }
+    const bounds = { bytesMax: cluster?.bytesMax ?? 0, objectsMax: cluster?.objectsMax ?? 0 }
+    return { quotas: [quota('', { ...bounds, ...totals }), ...bounded.map(({ name, record }) => quota(name, record))] }
+  } finally {
+    await image.close()
+  }
+}
+
+async function addMember(
+  deps: HandlerDeps,
+  request: holdfast.v1.AddMetaMemberRequest,
+): Promise<holdfast.v1.MetaMembersReply.$Properties> {
+  const { id, address } = request
+  checkNode(id, 'id')
+  if (!isAddress(address)) {
+    throw new StoreError('INVALID_ARGUMENT', `field address ${quote(address)} is not host:port`)
+  }
+  mustLead(deps)
+  const counts = await within(deps, deps.replicator.addMember(id, address), false)
+  return { members: membersStatus(deps.replicator.status()), catchingUp: !counts }
+}
+
+async function removeMember(
+  deps: HandlerDeps,
+  request: holdfast.v1.RemoveMetaMemberRequest,
+): Promise<holdfast.v1.MetaMembersReply.$Properties> {
+  const { id, force } = request
+  checkNode(id, 'id')
+  mustLead(deps)
+  const { peers } = deps.replicator.status()
+  const doing = `remove meta node ${id}`
+  const leaving = peers.find((peer) => peer.id === id)
+  if (leaving === undefined) {
+    throw new StoreError('NOT_FOUND', `${doing}: it is no member: "holdfast meta ls" lists them`)
+  }
+  const voting = peers.filter((peer) => peer.role !== 'learner' && peer.id !== id)
+  if (leaving.role !== 'learner' && voting.length < 3 && !force) {
+    throw new StoreError(
+      'CONDITION_FAILED',
+      `${doing}: the remaining ${voting.length} could not lose one more: add another first, or force it`,
+    )
+  }
+  const late = new StoreError('TIMEOUT', `${doing}: not decided yet: "holdfast meta ls" shows how it stands`)
+  await within(deps, deps.replicator.removeMember(id), late)
+  return { members: membersStatus(deps.replicator.status()), catchingUp: false }
+}
+
+/** What `change` resolves with; after the time a caller waits, `late`, which is thrown when it is an error. */
+function within<T>(deps: HandlerDeps, change: Promise<T>, late: T | StoreError): Promise<T> {
+  return new Promise((resolve, reject) => {
+    const timer = deps.env.clock.after(memberChangeMs, () => {
+      if (late instanceof StoreError) reject(late)
+      else resolve(late)
+    })
+    change.then(resolve, reject).finally(() => timer.cancel())
+  })
+}
+
+async function transfer(
+  deps: HandlerDeps,
+  request: holdfast.v1.TransferLeadershipRequest,
+): Promise<holdfast.v1.TransferLeadershipReply.$Properties> {
+  const { to } = request
+  if (to !== '') checkNode(to, 'to')
+  mustLead(deps)
+  const startedMs = deps.env.clock.monotonicMs()
+  const { id } = deps.replicator.status()
+  const leader = await deps.replicator.transfer(to === '' ? undefined : to)
+  // Who leads already had nothing to wait for.
+  return { leader, tookMs: leader === id ? 0 : Math.round(deps.env.clock.monotonicMs() - startedMs) }
+}
+
+function versionStatus(deps: HandlerDeps): holdfast.v1.VersionStatusReply.$Properties {
+  const meta = deps.replicator.status().peers.map(({ id, versionMax }) => ({ id, kind: 'meta', versionMax }))
+  const storage = storageVersions(deps.control.current).map(({ id, versionMax }) => ({
+    id,
+    kind: 'storage',
+    versionMax,
+  }))
+  const nodes = [...meta, ...storage]
+  const possible = Math.min(newestVersion, ...nodes.map((node) => node.versionMax))
+  return { version: deps.machine.cluster()?.version ?? 0, possible, nodes }
+}
+
+async function raiseVersion(
+  deps: HandlerDeps,
+  request: holdfast.v1.RaiseVersionRequest,
+): Promise<holdfast.v1.VersionStatusReply.$Properties> {
+  const wanted = safeCounter(request.version, 'version')
+  mustLead(deps)
+  // A storage node that is not known yet would have no say in what all of them support.
+  await deps.control.loadedLeader()
+  const status = versionStatus(deps)
+  const version = wanted === 0 ? newestVersion : wanted
+  const doing = `raise the cluster version to ${version}`
+  if (version > newestVersion) {
+    throw new StoreError('INVALID_ARGUMENT', `${doing}: this program knows up to ${newestVersion}`)
+  }
+  if (version <= (status.version ?? 0)) return status
+  const old = (status.nodes ?? []).filter((node) => (node.versionMax ?? 0) < version)
+  if (old.length > 0) {
+    const named = old.map(({ id, kind, versionMax }) =>
+      versionMax === 0 ? `${kind} ${id} was not heard of` : `${kind} ${id} supports ${versionMax}`,
+    )
+    throw new StoreError('CONDITION_FAILED', `${doing}: ${named.join(', ')}: start and upgrade every node first`)
+  }
+  await proposeTo(deps, { kind: 'raiseVersion', nowMs: deps.env.clock.wallMs(), version })
+  return versionStatus(deps)
+}
+
+function deletesStatus(deps: HandlerDeps): holdfast.v1.DeletesStatusReply.$Properties {
+  const cluster = deps.machine.cluster()
+  const own = deps.replicator.clusterIncarnation()
+  const incarnation = Math.max(own, cluster?.incarnation ?? 1)
+  const held = cluster?.deletesHeld === true || own > (cluster?.incarnation ?? 1)
+  const leader = deps.control.current
+  const disks = leader?.reconcile.strays.heldBack ?? []
+  const awaited = held && leader !== undefined ? awaitedDisks(leader) : []
+  return { held, incarnation, disks, unknownReplicas: disks.reduce((sum, { replicas }) => sum + replicas, 0), awaited }
+}
+
+/** Disks that have not sent a full report since deletes were held. Meaningful only while deletes are held. */
+export function awaitedDisks({ topology, reconcile, sessions }: Leadership): AwaitedDisk[] {
+  const awaited: AwaitedDisk[] = []
+  for (const { number: disk, record } of topology.disks.values()) {
+    if (record.removed || reconcile.isCompared(disk)) continue
+    awaited.push({ disk, node: record.node, attached: record.live && sessions.ofDisk(disk) !== undefined })
+  }
+  return awaited.sort((a, b) => a.disk - b.disk)
+}
+
+/**
+ * Throws CONDITION_FAILED while a disk that is known has not said what it holds: nobody can have looked at what it holds back, and
+ * all of it would be deleted when it returns.
+ */
+function checkReported(deps: HandlerDeps): void {
+  const { awaited = [] } = deletesStatus(deps)
+  if (awaited.length === 0) return
+  const named = awaited.slice(0, namedMax).map(({ disk, node }) => `disk ${disk} of ${node}`)
+  const more = awaited.length > namedMax ? ` and ${awaited.length - namedMax} more` : ''
+  throw new StoreError(
+    'CONDITION_FAILED',
+    `resume deletes: ${named.join(', ')}${more} did not say yet what they hold, which may be the only copies of what this metadata does not know: start their nodes and wait, or, if they will never return, give --give-up`,
+  )
+}

@@ -1,0 +1,105 @@
+/**
+ * Calls about the upkeep of what is stored: scrub, repair, storage nodes and their modes, balance, fsck, incidents.
+ *
+ * The leader's controllers do the work (control/); what is asked is checked here first, so that nothing of a call that is
+ * wrong in itself reaches them.
+ */
+
+import type { Command } from '../../../core/meta/schema/commands.ts'
+import { limits } from '../../../model/limits.ts'
+import { nameOf, safeCounter } from '../../../wire/checks.ts'
+import type { holdfast } from '../../../wire/messages.ts'
+import type { Caller } from '../callers.ts'
+import { checkChunks, checkObjects, type FsckParts } from '../../control/verify/fsck.ts'
+import { incidentsMax, listIncidents } from '../../control/incidents/list.ts'
+import type { Leadership } from '../../control/leadership.ts'
+import { maintenanceMaxMs, nodeActions } from '../../control/placement/node-actions.ts'
+import { scrubActions } from '../../control/verify/scrub-control.ts'
+import type { HandlerDeps, MetaCalls } from '../deps.ts'
+import { mustLead, proposeTo } from '../propose.ts'
+import { boundedCount, checkNode, chosenTime, toPauseRepair, toSetRepair } from '../requests.ts'
+
+type RepairStatus = holdfast.v1.RepairStatusReply.$Properties
+
+export function createUpkeepCalls(deps: HandlerDeps) {
+  const { control } = deps
+  const now = (): number => deps.env.clock.wallMs()
+  const repairStatus = async (): Promise<RepairStatus> => (await control.loadedLeader()).repairReport.details()
+  const changeRepair = async (command: Command): Promise<RepairStatus> => {
+    await proposeTo(deps, command)
+    return repairStatus()
+  }
+  return {
+    scrubStatus: async () => {
+      mustLead(deps)
+      return control.leader().scrub.status()
+    },
+    directScrub: async (request) => {
+      if (request.node !== '') checkNode(request.node, 'node')
+      mustLead(deps)
+      const action = nameOf(request.action, scrubActions, 'action')
+      return control.leader().scrub.direct(action, request.node)
+    },
+    repairStatus: async () => {
+      mustLead(deps)
+      return repairStatus()
+    },
+    pauseRepair: async (request) => {
+      const command = toPauseRepair(request, now())
+      if (request.force) return changeRepair(command)
+      mustLead(deps)
+      const held = (await control.loadedLeader()).repairReport.heldByPause(request.all)
+      // Where last copies are held, what gets there meanwhile stays there, too.
+      if (!request.all && held.belowFloor === 0) return changeRepair(command)
+      return { ...(await repairStatus()), ...held, refused: true }
+    },
+    resumeRepair: () => changeRepair({ kind: 'resumeRepair', nowMs: now() }),
+    setRepair: (request) => changeRepair(toSetRepair(request, now())),
+    directNode: async (request) => {
+      checkNode(request.node, 'node')
+      const direction = {
+        node: request.node,
+        action: nameOf(request.action, nodeActions, 'action'),
+        forMs: request.forMs === 0 ? 0 : chosenTime(request.forMs, 'a maintenance', maintenanceMaxMs),
+        disk: safeCounter(request.disk, 'disk', 0xffff_ffff),
+        force: request.force,
+      }
+      mustLead(deps)
+      return (await control.loadedLeader()).nodeDirector.direct(direction)
+    },
+    balance: async ({ change, tolerance }) => {
+      const wanted = safeCounter(tolerance, 'tolerance', 50)
+      mustLead(deps)
+      await control.loadedLeader()
+      if (change) await proposeTo(deps, { kind: 'setBalance', nowMs: now(), tolerance: wanted })
+      return control.leader().balance.status(wanted)
+    },
+    checkChunks: async (request, _ticket, caller) => {
+      const from = safeCounter(request.from, 'from')
+      mustLead(deps)
+      return checkChunks(fsckParts(await control.loadedLeader(), caller), from, request.deep)
+    },
+    checkObjects: async (place, _ticket, caller) => {
+      safeCounter(place.page, 'page', 0xffff_ffff)
+      safeCounter(place.offset, 'offset')
+      boundedCount(place.named, 'named', 0, limits.namedChunksMax)
+      mustLead(deps)
+      return checkObjects(fsckParts(await control.loadedLeader(), caller), place)
+    },
+    incidents: async (request) => {
+      safeCounter(request.id, 'id')
+      safeCounter(request.before, 'before')
+      safeCounter(request.limit, 'limit', incidentsMax)
+      safeCounter(request.windowMs, 'window_ms')
+      mustLead(deps)
+      return listIncidents((await control.loadedLeader()).term, request)
+    },
+  } satisfies Partial<MetaCalls>
+}
+
+export function fsckParts(
+  { term, topology, evidence, health, sessions, reconcile }: Leadership,
+  caller?: Caller,
+): FsckParts {
+  return { term, topology, evidence, health, sessions, reconcile, caller }
+}

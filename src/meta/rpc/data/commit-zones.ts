@@ -1,0 +1,52 @@
+/** Counts the zones that hold the replicas of a write, by the committed records of disks and nodes (docs/RULES.md, rule 10). */
+
+import { copiesNeeded, countsOn } from '../../../core/meta/objects/acks.ts'
+import type { CommittedChunk } from '../../../core/meta/schema/commands.ts'
+import type { ChunkRecord } from '../../../core/meta/schema/records.ts'
+import { StoreError } from '../../../model/errors.ts'
+import type { DiskNumber } from '../../../model/ids.ts'
+import type { WriteConcern } from '../../../model/states.ts'
+import type { MetaPoints } from '../../state/queries.ts'
+
+type Points = Pick<MetaPoints, 'disk' | 'node'>
+
+/** What the client asked for with its chunks. */
+export interface WritePolicy {
+  readonly copies: number
+  readonly concern: WriteConcern
+}
+
+function countZones(points: Points, replicas: readonly { readonly disk: DiskNumber }[]): number {
+  return new Set(replicas.map(({ disk }) => points.node(points.disk(disk)?.node ?? '')?.zone)).size
+}
+
+/** Zones of the acknowledgements that `apply` would accept now. */
+export function acknowledgedZones(points: Points, { acks }: CommittedChunk): number {
+  const valid = acks.filter(({ disk, generation }) => {
+    const record = points.disk(disk)
+    return record?.live === true && record.generation === generation
+  })
+  return countZones(points, valid)
+}
+
+/** The fewest zones that hold current replicas of one of these chunks. 0 when there is no chunk. */
+export function leastZones(points: Points, chunks: readonly (ChunkRecord | undefined)[]): number {
+  const zones = chunks.map((chunk) =>
+    countZones(points, chunk?.replicas.filter((replica) => countsOn(points.disk(replica.disk), replica)) ?? []),
+  )
+  return zones.length === 0 ? 0 : Math.min(...zones)
+}
+
+/**
+ * The error for a chunk in fewer zones than `--min-zones` requires. A write that waits for fewer replicas than that needs
+ * one zone for each. A chunk in no zone is left to `apply`: either it is stored already or it fails its write concern.
+ */
+export function zoneRefusal(zones: number, { copies, concern }: WritePolicy, minZones: number): StoreError | undefined {
+  const required = Math.min(minZones, copiesNeeded(concern, copies))
+  if (zones === 0 || zones >= required) return undefined
+  return new StoreError(
+    'FENCED',
+    `a chunk has replicas in ${zones} zone${zones === 1 ? '' : 's'}, but --min-zones requires ${required}: ` +
+      'write it to a disk in another zone and commit again',
+  )
+}

@@ -1,0 +1,310 @@
+/**
+ * Reads of names and manifests for clients: buckets, lists, objects, manifest pages, chunks.
+ *
+ * Each answer comes from one consistent image of the state. The caller makes it linearizable by a barrier before. Replicas
+ * carry their effective state, which combines what is stored with what the controllers know of the disk; usable ones
+ * come first, and a copy on a disk that is not reconciled is never called current.
+ */
+
+import { compareBytes, toHex, utf8 } from '../../../base/bytes.ts'
+import { isHeld } from '../../../core/meta/replicas/chunks.ts'
+import { hasManifest } from '../../../core/meta/objects/manifests.ts'
+import { bucketsMax } from '../../../core/meta/objects/buckets.ts'
+import { keyAfterPrefix } from '../../../core/meta/schema/keys.ts'
+import type { ChunkRecord, ObjectRecord, PageChunk, StoredReplicaState } from '../../../core/meta/schema/records.ts'
+import { StoreError } from '../../../model/errors.ts'
+import { type ChunkId, type DiskNumber, formatChunkId } from '../../../model/ids.ts'
+import { limits } from '../../../model/limits.ts'
+import { checkBucketName, checkKey, keyBytesMax, quote } from '../../../model/names.ts'
+import { type ReplicaState, replicaStates } from '../../../model/states.ts'
+import { hexId, safeCounter } from '../../../wire/checks.ts'
+import type { holdfast } from '../../../wire/messages.ts'
+import type { Caller } from '../callers.ts'
+import { type IndexLookup, mayReturn } from '../../control/repair/lost-chunks.ts'
+import { bucketNotFound } from './suggest.ts'
+import type { MetaPoints, MetaQueries } from '../../state/queries.ts'
+import { chunkId } from '../requests.ts'
+
+/** What reads look up of disks, as they are now; the controllers know it. */
+export interface DiskLookup extends IndexLookup {
+  diskAddresses(numbers: readonly DiskNumber[]): holdfast.v1.DiskAddress.$Properties[]
+  replicaState(disk: DiskNumber, stored: StoredReplicaState): ReplicaState
+}
+
+/** The state as applied. */
+export interface ReadView {
+  /** For what must fit together: the object, its manifest, the page. */
+  readonly points: MetaPoints
+  readonly queries: MetaQueries
+}
+
+/** Chunk records that are read at once; more are waited for, so that nobody else waits. */
+const chunksAtOnce = 16
+/** Most objects read at once in a list that folds prefixes. */
+const foldingBatch = 128
+
+export async function listBuckets(view: MetaQueries): Promise<holdfast.v1.ListBucketsReply.$Properties> {
+  const buckets = await view.buckets('', bucketsMax)
+  return {
+    buckets: buckets.map(({ name, record }) => ({
+      name,
+      createdMs: record.createdMs,
+      objects: record.objects,
+      bytes: record.bytes,
+    })),
+  }
+}
+
+/** `bucket` and `metadata` are told of an object that was asked for by its name. */
+function toEntry(
+  key: string,
+  record: ObjectRecord,
+  bucket = '',
+  metadata: Record<string, string> = {},
+): holdfast.v1.ObjectEntry.$Properties {
+  // In one literal: what V8 makes of a spread with more behind it takes several times as long to make and to encode.
+  return {
+    bucket,
+    metadata,
+    key,
+    size: record.size,
+    etag: toHex(record.etag),
+    version: record.version,
+    modifiedMs: record.modifiedMs,
+    contentType: record.contentType,
+    chunks: record.chunks,
+  }
+}
+
+/** An object's record, and its first manifest page when wanted; little more than a yes to who knows the version already. */
+export async function openObject(
+  view: ReadView,
+  disks: DiskLookup,
+  request: holdfast.v1.OpenObjectRequest,
+): Promise<holdfast.v1.OpenObjectReply.$Properties> {
+  const { bucket: name, key } = request
+  const { points } = view
+  checkBucketName(name)
+  const bucket = points.bucket(name)
+  if (bucket === undefined) throw await bucketNotFound(view.queries, name)
+  checkKey(key)
+  const record = points.object(bucket.number, key)
+  if (record === undefined) {
+    throw new StoreError('NOT_FOUND', `object ${quote(`${name}/${key}`)} does not exist: check the name`)
+  }
+  if (record.version === request.knownVersion && record.manifest === request.knownManifest) return { unchanged: true }
+  const metadata = Object.fromEntries(record.metadata.pairs().map((pair) => [pair.name, pair.value]))
+  const object = toEntry(key, record, name, metadata)
+  const chunks = chunksOf(points, record, request.withChunks)
+  if (chunks === undefined) {
+    throw new StoreError('DATA_LOST', `the record of the chunks of ${quote(`${name}/${key}`)} is lost: put it again`)
+  }
+  const { pages, chunkBytes, page } = chunks
+  const first = await toPage(view, disks, page)
+  return { object, manifest: record.manifest, pages, first, chunkBytes }
+}
+
+interface FirstChunks {
+  readonly pages: number
+  /** As in OpenObjectReply. */
+  readonly chunkBytes: number
+  /** The first one; empty when it is not wanted. */
+  readonly page: readonly PageChunk[]
+}
+
+/** What the manifest of an object says first; undefined when it is lost. */
+function chunksOf(points: MetaPoints, record: ObjectRecord, wanted: boolean): FirstChunks | undefined {
+  if (!hasManifest(record)) return { pages: 0, chunkBytes: 0, page: [] }
+  if (wanted && record.chunks > 0 && record.chunks <= limits.pageChunksMax) {
+    // All of them are on one page: there is nothing to ask the manifest's own record, and most objects are so.
+    const page = points.page(record.manifest, 0)
+    if (page?.length === record.chunks) return { pages: 1, chunkBytes: 0, page }
+  }
+  const manifest = points.manifest(record.manifest)
+  if (manifest === undefined) return undefined
+  const { pages, chunkBytes } = manifest
+  const page = wanted && pages > 0 ? points.page(record.manifest, 0) : []
+  return page === undefined ? undefined : { pages, chunkBytes, page }
+}
+
+/** True when the manifest is known here with all its pages. */
+export function isCommitted({ points }: ReadView, request: holdfast.v1.ManifestPageRequest): boolean {
+  return points.manifest(hexId(request.manifest, 'manifest'))?.state === 'committed'
+}
+
+/** A further page of an object that was opened. */
+export async function manifestPage(
+  view: ReadView,
+  disks: DiskLookup,
+  request: holdfast.v1.ManifestPageRequest,
+): Promise<holdfast.v1.ManifestPageReply.$Properties> {
+  const id = hexId(request.manifest, 'manifest')
+  const number = safeCounter(request.page, 'page', 0xffff_ffff)
+  const manifest = view.points.manifest(id)
+  const gone = (): StoreError =>
+    new StoreError('CHANGED', `manifest ${id} is gone: the object was replaced or removed; open it again`)
+  if (manifest === undefined) throw gone()
+  if (number >= manifest.pages) {
+    throw new StoreError('INVALID_ARGUMENT', `manifest ${id} has ${manifest.pages} pages: page ${number} is too high`)
+  }
+  const page = view.points.page(id, number)
+  if (page === undefined) throw gone()
+  return toPage(view, disks, page)
+}
+
+async function toPage(
+  view: ReadView,
+  disks: DiskLookup,
+  page: readonly PageChunk[],
+): Promise<holdfast.v1.ManifestPageReply.$Properties> {
+  const ids = page.map((chunk) => chunk.id)
+  const records = ids.length <= chunksAtOnce ? ids.map((id) => view.points.chunk(id)) : await view.queries.chunks(ids)
+  const chunks: holdfast.v1.ChunkRef.$Properties[] = []
+  const named = new Set<DiskNumber>()
+  for (const [i, { id, length, root }] of page.entries()) {
+    const record = records[i]
+    // A chunk that is no longer known was overwritten and collected: its page is about to go too.
+    const replicas = record === undefined ? [] : toReplicas(disks, record)
+    for (const replica of replicas) named.add(replica.disk)
+    chunks.push({ id, length, root, replicas })
+  }
+  return { chunks, disks: disks.diskAddresses([...named].sort((a, b) => a - b)) }
+}
+
+interface ShownReplica {
+  readonly disk: DiskNumber
+  readonly generation: number
+  readonly state: ReplicaState
+}
+
+function toReplicas(disks: DiskLookup, record: ChunkRecord): ShownReplica[] {
+  const shown = record.replicas.map(({ disk, generation, state }) => ({
+    disk,
+    generation,
+    state: disks.replicaState(disk, state),
+  }))
+  return shown.sort((a, b) => replicaStates.indexOf(a.state) - replicaStates.indexOf(b.state) || a.disk - b.disk)
+}
+
+/** One chunk with all its replicas. */
+export async function statChunk(
+  view: ReadView,
+  disks: DiskLookup,
+  request: holdfast.v1.ChunkIdRequest,
+): Promise<holdfast.v1.StatChunkReply.$Properties> {
+  const id: ChunkId = chunkId(request.id, 'id')
+  const record = view.points.chunk(id)
+  if (record === undefined || !isHeld(record)) {
+    throw new StoreError('NOT_FOUND', `chunk ${formatChunkId(id)} does not exist: check the id`)
+  }
+  const replicas = toReplicas(disks, record)
+  return {
+    chunk: { id, length: record.length, root: record.root, replicas },
+    disks: disks.diskAddresses(replicas.map((replica) => replica.disk).sort((a, b) => a - b)),
+    copies: record.copies,
+    references: record.references,
+    pinned: record.pinned,
+    ruined: !mayReturn(record.replicas, disks),
+  }
+}
+
+/** One page of a bucket's objects in byte order, folded at the delimiter, consistent with one index. Ends when the caller leaves. */
+export async function listObjects(
+  view: MetaQueries,
+  request: holdfast.v1.ListObjectsRequest,
+  caller?: Pick<Caller, 'check'>,
+): Promise<holdfast.v1.ListObjectsReply.$Properties> {
+  checkBucketName(request.bucket)
+  const bucket = await view.bucket(request.bucket)
+  if (bucket === undefined) throw await bucketNotFound(view, request.bucket)
+  for (const [field, value] of Object.entries({ prefix: request.prefix, after: request.after })) {
+    if (utf8(value).length > keyBytesMax) {
+      throw new StoreError('INVALID_ARGUMENT', `field ${field} is too long: use at most ${keyBytesMax} bytes`)
+    }
+  }
+  if (utf8(request.delimiter).length > 8) {
+    throw new StoreError('INVALID_ARGUMENT', 'field delimiter is too long: use "/" or none')
+  }
+  const wanted = safeCounter(request.limit, 'limit', limits.listPageMax)
+  const limit = wanted === 0 ? limits.listPageMax : wanted
+  const walk = new ListWalk(view, bucket.number, request.prefix, request.delimiter)
+  const entries = await walk.take(startKey(request), limit + 1, caller)
+  const applied = await view.applied()
+  const more = entries.length > limit
+  const page = more ? entries.slice(0, limit) : entries
+  return { entries: page, next: more ? (page.at(-1)?.key ?? '') : '', index: applied?.index ?? 0 }
+}
+
+/** The first key bytes to look at: after `after`, past all of it when it is a folded prefix. */
+function startKey(request: holdfast.v1.ListObjectsRequest): Uint8Array | undefined {
+  const { prefix, after, delimiter } = request
+  const start = utf8(prefix)
+  if (after === '') return start
+  // A delimiter of several characters may begin in the prefix: then nothing was folded at it.
+  const isBeyond = after.length >= prefix.length + delimiter.length
+  const folded = delimiter !== '' && isBeyond && after.startsWith(prefix) && after.endsWith(delimiter)
+  const next = folded ? keyAfterPrefix(utf8(after)) : utf8(`${after}\0`)
+  if (next === undefined) return undefined
+  return compareBytes(next, start) < 0 ? start : next
+}
+
+/** A walk over a bucket's keys that steps past everything below a folded prefix with one seek. */
+class ListWalk {
+  readonly #view: MetaQueries
+  readonly #bucket: number
+  readonly #prefix: string
+  readonly #prefixBytes: Uint8Array
+  readonly #delimiter: string
+  /** Objects to read next while prefixes are folded: one after a prefix, for another one is likely, and more as objects follow. */
+  #batch = 1
+
+  constructor(view: MetaQueries, bucket: number, prefix: string, delimiter: string) {
+    this.#view = view
+    this.#bucket = bucket
+    this.#prefix = prefix
+    this.#prefixBytes = utf8(prefix)
+    this.#delimiter = delimiter
+  }
+
+  async take(
+    from: Uint8Array | undefined,
+    count: number,
+    caller?: Pick<Caller, 'check'>,
+  ): Promise<holdfast.v1.ObjectEntry.$Properties[]> {
+    const out: holdfast.v1.ObjectEntry.$Properties[] = []
+    let next = from
+    while (next !== undefined && out.length < count) {
+      caller?.check()
+      next = await this.#step(next, count - out.length, out)
+    }
+    return out
+  }
+
+  /** Reads one batch from `from` on; answers where to go on, undefined at the end. */
+  async #step(
+    from: Uint8Array,
+    count: number,
+    out: holdfast.v1.ObjectEntry.$Properties[],
+  ): Promise<Uint8Array | undefined> {
+    const batch = this.#delimiter === '' ? count : Math.min(count, this.#batch)
+    const objects = await this.#view.objects(this.#bucket, this.#prefixBytes, from, batch)
+    for (const { key, record } of objects) {
+      const folded = this.#folded(key)
+      if (folded !== undefined) {
+        out.push({ key: folded, isPrefix: true })
+        this.#batch = 1
+        return keyAfterPrefix(utf8(folded))
+      }
+      out.push(toEntry(key, record))
+    }
+    this.#batch = Math.min(2 * this.#batch, foldingBatch)
+    const last = objects.at(-1)
+    return last === undefined || objects.length < batch ? undefined : utf8(`${last.key}\0`)
+  }
+
+  #folded(key: string): string | undefined {
+    if (this.#delimiter === '') return undefined
+    const at = key.indexOf(this.#delimiter, this.#prefix.length)
+    return at < 0 ? undefined : key.slice(0, at + this.#delimiter.length)
+  }
+}

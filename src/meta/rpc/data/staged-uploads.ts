@@ -1,0 +1,74 @@
+/**
+ * Prepares the commit of a staged upload: reads its manifest pages for the etag and the zones, then recounts its replicas
+ * if that is due (recount.ts).
+ *
+ * The leader reads one page at a time. The work continues when its caller leaves, and a repeated commit waits for it. So an
+ * upload is committed even if this takes longer than the timeout of one attempt.
+ */
+
+import { EtagBuilder } from '../../../core/object/sums.ts'
+import type { Caller } from '../callers.ts'
+import { leastZones } from './commit-zones.ts'
+import type { HandlerDeps } from '../deps.ts'
+import { mustLead, withLeader } from '../propose.ts'
+import { recount, type Staged } from './recount.ts'
+
+export interface UploadSummary {
+  readonly pages: number
+  /** Stays true until the commit: a staged chunk can only be replaced by one with the same length and root. */
+  readonly etag: Uint8Array
+  /** The fewest zones that hold one of its chunks. */
+  readonly zones: number
+}
+
+export class StagedUploads {
+  readonly #deps: HandlerDeps
+  readonly #running = new Map<string, Promise<UploadSummary | undefined>>()
+
+  constructor(deps: HandlerDeps) {
+    this.#deps = deps
+  }
+
+  /** Resolves to undefined when the manifest or one of its pages does not exist. */
+  prepare(staged: Staged, caller: Caller): Promise<UploadSummary | undefined> {
+    mustLead(this.#deps)
+    let running = this.#running.get(staged.manifest)
+    if (running === undefined) {
+      running = this.#run(staged)
+      this.#running.set(staged.manifest, running)
+    }
+    return caller.wait(running)
+  }
+
+  async #run(staged: Staged): Promise<UploadSummary | undefined> {
+    const { replicator } = this.#deps
+    try {
+      // A new leader may not have applied the last page yet.
+      await replicator.barrier()
+      const summary = await summarize(this.#deps, staged.manifest)
+      if (summary !== undefined) await recount(this.#deps, staged)
+      return summary
+    } catch (error) {
+      throw withLeader(replicator, error)
+    } finally {
+      this.#running.delete(staged.manifest)
+    }
+  }
+}
+
+async function summarize(deps: HandlerDeps, manifest: string): Promise<UploadSummary | undefined> {
+  const { points, queries } = deps.machine
+  const { hasher } = deps.env
+  const pages = points.manifest(manifest)?.pages ?? 0
+  if (pages === 0) return undefined
+  const etag = new EtagBuilder()
+  let zones = Number.MAX_SAFE_INTEGER
+  for (let number = 0; number < pages; number++) {
+    mustLead(deps)
+    const page = await queries.page(manifest, number)
+    if (page === undefined) return undefined
+    for (const { length, root } of page) etag.add(length, root)
+    zones = Math.min(zones, leastZones(points, await queries.chunks(page.map(({ id }) => id))))
+  }
+  return { pages, etag: etag.finish(hasher.sumInto.bind(hasher)), zones }
+}

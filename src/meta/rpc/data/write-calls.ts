@@ -1,0 +1,134 @@
+/**
+ * The calls that bring chunks into the metadata: StagePage, Commit and CommitChunks.
+ *
+ * Before it proposes a command, the leader computes the etag of each put and checks `--min-zones`. Neither is left to the
+ * client. Both happen outside `apply`, so the commands keep their format and members of older versions apply them alike.
+ */
+
+import { toHex } from '../../../base/bytes.ts'
+import type { Command, CommittedChunk, Operation } from '../../../core/meta/schema/commands.ts'
+import { isStoreError, StoreError } from '../../../model/errors.ts'
+import type { holdfast } from '../../../wire/messages.ts'
+import type { Caller } from '../callers.ts'
+import { acknowledgedZones, leastZones, type WritePolicy, zoneRefusal } from './commit-zones.ts'
+import type { HandlerDeps, MetaCalls, Ticket } from '../deps.ts'
+import { type Accepted, finish, proposeTo, unexpected } from '../propose.ts'
+import { stagedPut } from './recount.ts'
+import { toCommit, toCommitChunks, toStagePage } from '../requests.ts'
+import { StagedUploads } from './staged-uploads.ts'
+
+type Commit = Extract<Command, { kind: 'commit' }>
+type Write = Extract<Command, { kind: 'commit' | 'stagePage' | 'commitChunks' }>
+type Put = Extract<Operation, { kind: 'put' }>
+type CommitReply = holdfast.v1.CommitReply.$Properties
+
+export function createWriteCalls(deps: HandlerDeps): Pick<MetaCalls, 'stagePage' | 'commit' | 'commitChunks'> {
+  const { env } = deps
+  const uploads = new StagedUploads(deps)
+  const sumInto = env.hasher.sumInto.bind(env.hasher)
+  return {
+    stagePage: (request, ticket, caller) => {
+      const command = toStagePage(request, env.clock.wallMs())
+      return finish(proposeUnless(deps, checkZones(deps, [command]), command, ticket, caller))
+    },
+    commit: async (request, ticket, caller) => {
+      const command = toCommit(request, env.clock.wallMs(), sumInto)
+      const staged = stagedPut(command)
+      if (staged !== undefined) return commitStaged(deps, uploads, { command, put: staged }, ticket, caller)
+      const puts = command.operations.filter((operation) => operation.kind === 'put')
+      const reply = await proposeUnless(deps, checkZones(deps, puts), command, ticket, caller)
+      const { points } = deps.machine
+      const zones = command.operations.map((operation) =>
+        operation.kind === 'put'
+          ? leastZones(
+              points,
+              operation.chunks.map(({ id }) => points.chunk(id)),
+            )
+          : 0,
+      )
+      return toCommitReply(reply, zones)
+    },
+    commitChunks: async (request, ticket, caller) => {
+      const command = toCommitChunks(request, env.clock.wallMs())
+      const reply = await proposeUnless(deps, checkZones(deps, [command]), command, ticket, caller)
+      if (reply.kind !== 'committed') throw unexpected(reply)
+      return { durable: reply.durable }
+    },
+  }
+}
+
+async function commitStaged(
+  deps: HandlerDeps,
+  uploads: StagedUploads,
+  { command, put }: { readonly command: Commit; readonly put: Put },
+  ticket: Ticket | undefined,
+  caller: Caller,
+): Promise<CommitReply> {
+  const { commitId } = command
+  const upload = await uploads.prepare({ ...put, manifest: commitId }, caller)
+  // The object of a repeated commit may be deleted by now. Its outcome still has the etag.
+  const etag = upload?.etag ?? deps.machine.points.outcome(commitId)?.objects[0]?.etag ?? put.etag
+  const refusal =
+    upload === undefined
+      ? new StoreError('FENCED', `upload ${commitId} is not staged any more: write the object again`)
+      : upload.pages !== put.stagedPages
+        ? new StoreError('INVALID_ARGUMENT', `upload ${commitId} has ${upload.pages} pages, not ${put.stagedPages}`)
+        : zoneRefusal(upload.zones, put, deps.minZones)
+  const checked = { ...command, nowMs: deps.env.clock.wallMs(), operations: [{ ...put, etag }] }
+  return toCommitReply(await proposeUnless(deps, refusal, checked, ticket, caller), [upload?.zones ?? 0])
+}
+
+function checkZones(
+  { machine, minZones }: HandlerDeps,
+  writes: readonly (WritePolicy & { readonly chunks: readonly CommittedChunk[] })[],
+): StoreError | undefined {
+  if (minZones <= 1) return undefined
+  for (const write of writes) {
+    for (const chunk of write.chunks) {
+      const refusal = zoneRefusal(acknowledgedZones(machine.points, chunk), write, minZones)
+      if (refusal !== undefined) return refusal
+    }
+  }
+  return undefined
+}
+
+/**
+ * Proposes the command, or rejects with `refusal` if there is one.
+ *
+ * A refusal goes through the log too. An earlier attempt of the same call may be in the log already, and the client must then
+ * get that result, not an error that says nothing changed. So the command is proposed under lease 0, which never exists:
+ * `apply` answers a repeated command as before and refuses a new one.
+ */
+async function proposeUnless(
+  deps: HandlerDeps,
+  refusal: StoreError | undefined,
+  command: Write,
+  ticket: Ticket | undefined,
+  caller: Caller,
+): Promise<Accepted> {
+  if (refusal === undefined) return proposeTo(deps, command, ticket, caller)
+  try {
+    return await proposeTo(deps, { ...command, lease: 0 }, ticket, caller)
+  } catch (error) {
+    if (!isStoreError(error) || (error.code !== 'FENCED' && error.code !== 'INVALID_ARGUMENT')) throw error
+    throw new StoreError(refusal.code, refusal.message, { outcome: error.outcome })
+  }
+}
+
+function toCommitReply(reply: Accepted, zones: number[]): CommitReply {
+  if (reply.kind !== 'committed') throw unexpected(reply)
+  return {
+    durable: reply.durable,
+    zones,
+    objects: reply.objects.map((object) => ({
+      bucket: object.bucket,
+      key: object.key,
+      size: object.size,
+      etag: toHex(object.etag),
+      version: object.version,
+      modifiedMs: object.modifiedMs,
+      contentType: object.contentType,
+      chunks: object.chunks,
+    })),
+  }
+}

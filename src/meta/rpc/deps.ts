@@ -1,0 +1,49 @@
+/** The types that all handlers of the Meta service share: their signatures and their dependencies. */
+
+import type { Env } from '../../ports/env.ts'
+import type { metaCalls } from '../../wire/methods.ts'
+import type { Caller } from './callers.ts'
+import type { Control } from '../control/control.ts'
+import type { MetaMachine } from '../state/machine.ts'
+import type { DiskLookup } from './data/reads.ts'
+import type { Replicator } from '../common/types.ts'
+
+/** A call's place in its client session. */
+export interface Ticket {
+  readonly session: string
+  readonly sequence: number
+  readonly lowest: number
+}
+
+/** `ticket` is set when the call belongs to a client session. `caller` tells whether the client still waits. */
+export type Handler<Request, Reply> = (request: Request, ticket: Ticket | undefined, caller: Caller) => Promise<Reply>
+
+type Table = typeof metaCalls
+
+/** One handler for each row of the call table. */
+export type MetaCalls = {
+  [Name in keyof Table]: Handler<ReturnType<Table[Name]['decodeRequest']>, Parameters<Table[Name]['encodeReply']>[0]>
+}
+
+/** What the calls work with. */
+export interface HandlerDeps {
+  readonly env: Pick<Env, 'clock' | 'metrics' | 'hasher'>
+  readonly machine: Pick<
+    MetaMachine,
+    'queries' | 'snapshotQueries' | 'lists' | 'points' | 'applied' | 'cluster' | 'foresee'
+  >
+  readonly replicator: Pick<
+    Replicator,
+    | 'propose'
+    | 'barrier'
+    | 'status'
+    | 'refusesGrowth'
+    | 'addMember'
+    | 'removeMember'
+    | 'transfer'
+    | 'clusterIncarnation'
+  >
+  readonly control: Pick<Control, 'current' | 'leader' | 'loadedLeader' | keyof DiskLookup>
+  /** The value of `--min-zones`. */
+  readonly minZones: number
+}

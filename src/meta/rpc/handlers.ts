@@ -1,0 +1,286 @@
+/**
+ * The handlers of the Meta service, one for each row of the call table (`metaCalls` in wire/methods.ts).
+ *
+ * Writes are answered by the leader; the others say NOT_LEADER with its addresses. They are proposed one by one and
+ * gathered by the replicator into groups. Reads pass a barrier first and are linearizable on every node (since cluster
+ * version 2; before, the leader alone answers them); placement and status the leader answers from memory. Calls in flight
+ * are bounded: beyond the bound OVERLOADED is the answer.
+ */
+
+import { grantedTtlMs } from '../../core/meta/objects/leases.ts'
+import type { Command } from '../../core/meta/schema/commands.ts'
+import { isStoreError, StoreError } from '../../model/errors.ts'
+import { leaseSpan } from '../../model/ids.ts'
+import { limits } from '../../model/limits.ts'
+import { safeCounter } from '../../wire/checks.ts'
+import type { holdfast } from '../../wire/messages.ts'
+import { createAdminCalls } from './admin/cluster-calls.ts'
+import type { Caller } from './callers.ts'
+import type { HandlerDeps, MetaCalls, Ticket } from './deps.ts'
+import type { ListImage } from '../state/list-images.ts'
+import { type Accepted, finish, mustLead, proposeTo, suggestBucket, unexpected, withLeader } from './propose.ts'
+import {
+  type DiskLookup,
+  isCommitted,
+  listBuckets,
+  listObjects,
+  manifestPage,
+  openObject,
+  type ReadView,
+  statChunk,
+} from './data/reads.ts'
+import { recordDisks } from './data/record-disks.ts'
+import {
+  chunkId,
+  diskNumber,
+  toChanges,
+  toCloseSession,
+  toCreateBucket,
+  toDeleteBucket,
+  toExpireLease,
+  toGrantLease,
+  toKeepSession,
+  toOpenSession,
+  toRenewLease,
+  toUnpinChunk,
+} from './requests.ts'
+import { composeStatus } from './admin/status.ts'
+import { createUpkeepCalls } from './admin/maintenance-calls.ts'
+import { createWriteCalls } from './data/write-calls.ts'
+
+/** Reads are answered by every node from this cluster version on. */
+const followerReadsVersion = 2
+
+/** Writer leases that may be open: each costs the leader memory, and clients that died keep theirs until its time is over. */
+const leasesMax = 65_536
+const leasesRetryMs = 1000
+/** Placements in one answer. */
+const placeChunksMax = 256
+/** Disks that a writer may rule out. */
+const placeListMax = 1_024
+
+/** Every handler rejects with a StoreError. */
+export function createCalls(deps: HandlerDeps): MetaCalls {
+  const { env, control } = deps
+  const now = (): number => env.clock.wallMs()
+  const write = (command: Command, ticket?: Ticket, caller?: Caller): Promise<Accepted> =>
+    proposeTo(deps, command, ticket, caller)
+  return {
+    ...createAdminCalls(deps),
+    ...createUpkeepCalls(deps),
+    ...readCalls(deps),
+    ...createWriteCalls(deps),
+    createBucket: async (request, ticket, caller) => {
+      const reply = await write(toCreateBucket(request, now()), ticket, caller)
+      if (reply.kind !== 'bucket') throw unexpected(reply)
+      return { bucket: { name: reply.name, createdMs: reply.createdMs, objects: 0, bytes: 0 } }
+    },
+    deleteBucket: (request, ticket, caller) => finish(write(toDeleteBucket(request, now()), ticket, caller)),
+    grantLease: async (request, ticket, caller) => {
+      if ((control.current?.leases.openCount ?? 0) >= leasesMax) throw tooManyLeases()
+      return toLease(await write(toGrantLease(request, now()), ticket, caller), request.ttlMs)
+    },
+    renewLease: async (request, ticket, caller) =>
+      toLease(await write(toRenewLease(request, now()), ticket, caller), request.ttlMs),
+    // Who gives back what it had may well be on its way out.
+    releaseLease: (request, ticket) => finish(write(toExpireLease(request, now()), ticket)),
+    place: async (request, _ticket, caller) => {
+      checkPlace(request)
+      mustLead(deps)
+      await caller.wait(control.loadedLeader())
+      return control.leader().place(request)
+    },
+    unpinChunk: (request, ticket, caller) => finish(write(toUnpinChunk(request, now()), ticket, caller)),
+    reportReplica: async (request) => {
+      chunkId(request.chunk, 'chunk')
+      diskNumber(request.disk, 'disk')
+      mustLead(deps)
+      control.leader().reported(request.chunk, request.disk, request.code)
+      return {}
+    },
+    status: async () => {
+      mustLead(deps)
+      const leader = await control.loadedLeader()
+      return composeStatus(deps, await leader.status.run())
+    },
+    openSession: async (request) => {
+      const reply = await write(toOpenSession(request, now()))
+      if (reply.kind !== 'session') throw unexpected(reply)
+      return { ttlMs: reply.ttlMs, callsMax: reply.callsMax }
+    },
+    keepSession: (request) => finish(write(toKeepSession(request, now()))),
+    closeSession: (request) => finish(write(toCloseSession(request, now()))),
+  }
+}
+
+type ReadCalls = Pick<
+  MetaCalls,
+  'checkCommit' | 'listBuckets' | 'openObject' | 'manifestPage' | 'listObjects' | 'statChunk' | 'whyChunk'
+>
+
+function readCalls(deps: HandlerDeps): ReadCalls {
+  const { queries, points } = deps.machine
+  const view: ReadView = { points, queries }
+  return {
+    checkCommit: (request, _ticket, caller) => checkCommit(deps, request, caller),
+    listBuckets: async (_request, _ticket, caller) => {
+      const image = await newestImage(deps, caller)
+      return listBuckets(image.queries).finally(() => image.done(false))
+    },
+    openObject: async (request, _ticket, caller) => {
+      await linearizable(deps, caller)
+      return openObject(view, await disksOf(deps, caller), request)
+    },
+    /**
+     * Pages of a committed manifest never change, so what this node has applied is as good as what is committed. That the
+     * manifest is in another state, or that there is no such page, is believed only after a barrier: this node may be late.
+     */
+    manifestPage: async (request, _ticket, caller) => {
+      if (!followersRead(deps)) mustLead(deps)
+      const disks = await disksOf(deps, caller)
+      if (isCommitted(view, request)) {
+        const page = await manifestPage(view, disks, request).catch(() => undefined)
+        if (page !== undefined) return page
+      }
+      await linearizable(deps, caller)
+      return manifestPage(view, disks, request)
+    },
+    listObjects: (request, _ticket, caller) => listPage(deps, request, caller),
+    statChunk: async (request, _ticket, caller) => {
+      await linearizable(deps, caller)
+      return statChunk(view, await disksOf(deps, caller), request)
+    },
+    whyChunk: async (request, _ticket, caller) => {
+      mustLead(deps)
+      await linearizable(deps, caller)
+      await caller.wait(deps.control.loadedLeader())
+      const stat = await statChunk(view, deps.control, request)
+      const record = points.chunk(request.id)
+      return {
+        stat,
+        ...(record === undefined ? {} : await deps.control.leader().repairReport.whyChunk(request.id, record)),
+      }
+    },
+  }
+}
+
+/** This node may have been replaced as leader: that a commit would pass is no promise, but a refusal is believed only after a barrier. */
+async function checkCommit(
+  deps: HandlerDeps,
+  request: holdfast.v1.CheckCommitRequest,
+  caller: Caller,
+): Promise<holdfast.v1.CheckCommitReply.$Properties> {
+  const changes = toChanges(request)
+  mustLead(deps)
+  try {
+    return { bytesLeft: deps.machine.foresee(changes) }
+  } catch (error) {
+    if (!isStoreError(error)) throw error
+  }
+  await linearizable(deps, caller)
+  try {
+    return { bytesLeft: deps.machine.foresee(changes) }
+  } catch (error) {
+    if (isStoreError(error) && error.code === 'NOT_FOUND') await suggestBucket(deps.machine.queries, changes)
+    throw error
+  }
+}
+
+function followersRead(deps: Pick<HandlerDeps, 'machine'>): boolean {
+  return (deps.machine.cluster()?.version ?? 0) >= followerReadsVersion
+}
+
+/** Resolves when everything that was acknowledged before the call is applied here; rejects as soon as the caller leaves. */
+export async function linearizable(
+  deps: Pick<HandlerDeps, 'machine' | 'replicator' | 'control'>,
+  caller?: Caller,
+): Promise<void> {
+  if (!followersRead(deps)) mustLead(deps)
+  try {
+    const passed = deps.replicator.barrier()
+    await (caller === undefined ? passed : caller.wait(passed))
+  } catch (error) {
+    throw withLeader(deps.replicator, error)
+  }
+}
+
+/** The leader knows its disks by their heartbeats, the others by the state's records. */
+async function disksOf(deps: HandlerDeps, caller: Caller): Promise<DiskLookup> {
+  if (deps.control.current !== undefined) {
+    try {
+      await caller.wait(deps.control.loadedLeader())
+      return deps.control
+    } catch (error) {
+      if (!isStoreError(error) || error.code !== 'NOT_LEADER' || !followersRead(deps)) throw error
+    }
+  }
+  return recordDisks(deps.machine.points)
+}
+
+/** An image of the state with everything that was acknowledged before the call. */
+async function newestImage(deps: HandlerDeps, caller: Caller): Promise<ListImage> {
+  await linearizable(deps, caller)
+  // It may wait for the disk.
+  const opening = deps.machine.lists.newest()
+  return caller.wait(opening).catch((error: unknown) => {
+    opening.then((late) => late.done(false)).catch(() => undefined)
+    throw error
+  })
+}
+
+/**
+ * The first page of a list is of the state as it is, the others of that same state for as long as it is kept. Only the leader answers: a
+ * client that asks another node for one page and the leader for the next would see two states.
+ */
+async function listPage(
+  deps: HandlerDeps,
+  request: holdfast.v1.ListObjectsRequest,
+  caller: Caller,
+): Promise<holdfast.v1.ListObjectsReply.$Properties> {
+  mustLead(deps)
+  const image = deps.machine.lists.kept(request.index) ?? (await newestImage(deps, caller))
+  let more = false
+  try {
+    const page = await listObjects(image.queries, request, caller)
+    more = request.goesOn && page.next !== ''
+    return page
+  } catch (error) {
+    // It may have become a follower that was sent another state, and closed this one.
+    mustLead(deps)
+    throw error
+  } finally {
+    image.done(more)
+  }
+}
+
+function tooManyLeases(): StoreError {
+  return new StoreError('OVERLOADED', `the cluster has ${leasesMax} open writer leases: try again later`, {
+    details: { retryAfterMs: leasesRetryMs },
+  })
+}
+
+function toLease(reply: Accepted, wantedMs: number): holdfast.v1.Lease.$Properties {
+  if (reply.kind !== 'lease') throw unexpected(reply)
+  return { id: reply.id, count: leaseSpan, ttlMs: grantedTtlMs(wantedMs) }
+}
+
+function checkPlace(request: holdfast.v1.PlaceRequest): void {
+  for (const [field, value, max] of [
+    ['chunks', request.chunks, placeChunksMax],
+    ['copies', request.copies, limits.replicasMax],
+    ['chunk_bytes', request.chunkBytes, limits.chunkBytesMax],
+  ] as const) {
+    if (safeCounter(value, field, max) === 0) {
+      throw new StoreError('INVALID_ARGUMENT', `field ${field} is 0: want 1 to ${max}`)
+    }
+  }
+  for (const [field, list] of Object.entries({ exclude: request.exclude, have: request.have })) {
+    if (list.length > placeListMax) {
+      throw new StoreError(
+        'INVALID_ARGUMENT',
+        `field ${field} has ${list.length} entries: want at most ${placeListMax}`,
+      )
+    }
+    for (const disk of list) diskNumber(disk, field)
+  }
+}

@@ -1,0 +1,116 @@
+/**
+ * From a call to its place in the log: who may propose, what may be proposed, and what the answer means.
+ *
+ * A call of a client session is wrapped with its number, so that the log carries it out once (docs/RULES.md, rule 14).
+ */
+
+import { type Command, encodeCommand, type Reply } from '../../core/meta/schema/commands.ts'
+import { isStoreError, StoreError } from '../../model/errors.ts'
+import { hexId, safeCounter } from '../../wire/checks.ts'
+import type { holdfast } from '../../wire/messages.ts'
+import type { Caller } from './callers.ts'
+import type { HandlerDeps, Ticket } from './deps.ts'
+import { checkProposal } from './proposals.ts'
+import type { MetaQueries } from '../state/queries.ts'
+import { bucketNotFound } from './data/suggest.ts'
+import type { Replicator } from '../common/types.ts'
+
+export type Accepted = Extract<Reply, { ok: true }>
+
+/** What a write needs of the node. */
+export type WriteDeps = Pick<HandlerDeps, 'replicator' | 'machine' | 'control'>
+
+/** The ticket of a request on the Session stream; undefined when it has none. */
+export function ticketOf(request: holdfast.v1.MetaRequest): Ticket | undefined {
+  if (request.session === '') return undefined
+  return {
+    session: hexId(request.session, 'session'),
+    sequence: safeCounter(request.sequence, 'sequence'),
+    lowest: safeCounter(request.lowest, 'lowest'),
+  }
+}
+
+/** Refused here, before anything is asked of the log, when this node does not lead. */
+export function mustLead(deps: Pick<WriteDeps, 'replicator' | 'control'>): void {
+  if (deps.control.current !== undefined) return
+  const status = deps.replicator.status()
+  if (status.role !== 'leader') throw notLeader(status.leaderAddresses)
+}
+
+function notLeader(leader: readonly string[]): StoreError {
+  const where = leader.length > 0 ? `ask ${leader[0]}` : 'no leader is known yet; try again'
+  return new StoreError('NOT_LEADER', `this meta node does not lead: ${where}`, { details: { leader } })
+}
+
+/** A NOT_LEADER that does not say where the leader is, told anew with what is known now. */
+export function withLeader(replicator: Pick<Replicator, 'status'>, error: unknown): unknown {
+  if (!isStoreError(error) || error.code !== 'NOT_LEADER' || error.details.leader?.length) return error
+  return notLeader(replicator.status().leaderAddresses)
+}
+
+/**
+ * Proposes a command and resolves with its reply; a refusal rejects. With a `caller` it is dropped when that one leaves before the
+ * command can be on its way into the log.
+ */
+export async function proposeTo(
+  deps: WriteDeps,
+  command: Command,
+  ticket?: Ticket,
+  caller?: Caller,
+): Promise<Accepted> {
+  mustLead(deps)
+  const cluster = deps.machine.cluster()
+  const rules = {
+    version: cluster?.version,
+    lowSpace: deps.replicator.refusesGrowth(),
+    told: cluster?.incarnation ?? 1,
+    own: deps.replicator.clusterIncarnation(),
+  }
+  checkProposal(command, rules)
+  let logged = command
+  if (ticket !== undefined) {
+    // The time is that of the call as a whole: a repeated one carries the same body.
+    const body = encodeCommand({ ...command, nowMs: 0 })
+    logged = { kind: 'inSession', nowMs: command.nowMs, ...ticket, body }
+    checkProposal(logged, rules)
+  }
+  let reply: Reply
+  try {
+    reply = await deps.replicator.propose(encodeCommand(logged), caller)
+  } catch (error) {
+    throw withLeader(deps.replicator, error)
+  }
+  if (reply.ok) return reply
+  if (reply.code === 'NOT_FOUND') await suggestBucket(deps.machine.queries, changesOf(command))
+  // Of a session that is gone nobody knows what its calls did.
+  if (reply.code === 'SESSION_EXPIRED') throw new StoreError(reply.code, reply.message)
+  throw new StoreError(reply.code, reply.message, { outcome: 'definite' })
+}
+
+type Named = { readonly bucket: string; readonly fromBucket?: string }
+
+/** When a bucket was what was not found, says so with a close name. */
+export async function suggestBucket(queries: MetaQueries, changes: readonly Named[]): Promise<void> {
+  const names = changes.flatMap(({ bucket, fromBucket }) =>
+    fromBucket === undefined ? [bucket] : [fromBucket, bucket],
+  )
+  for (const name of new Set(names)) {
+    if ((await queries.bucket(name)) === undefined) throw await bucketNotFound(queries, name)
+  }
+}
+
+/** What names buckets in the command. */
+function changesOf(command: Command): readonly Named[] {
+  if (command.kind === 'deleteBucket') return [{ bucket: command.name }]
+  if (command.kind === 'setQuota') return [command]
+  return command.kind === 'commit' ? command.operations : []
+}
+
+export async function finish(written: Promise<Accepted>): Promise<holdfast.v1.Empty.$Properties> {
+  await written
+  return {}
+}
+
+export function unexpected(reply: Accepted): StoreError {
+  return new StoreError('INTERNAL', `a command answered ${reply.kind}: this is a bug`)
+}

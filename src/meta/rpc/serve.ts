@@ -1,0 +1,269 @@
+/**
+ * The Meta service on the network: binds the table of calls to unary methods and to the Session stream, with one bound on
+ * calls in flight over all of them, a drain for an orderly stop, and counters.
+ *
+ * A session whose client does not take its replies is paused, so replies wait in the client's window and not here; what it had
+ * asked before is bounded over all sessions (outbox.ts). Nothing is read for a client that has left (callers.ts).
+ */
+
+import type { Histogram } from '../../base/histogram.ts'
+import { asStoreError, type ErrorCode, StoreError } from '../../model/errors.ts'
+import { formatTrace } from '../../model/ids.ts'
+import type { Duplex, Method, NetServer } from '../../ports/net.ts'
+import type { Env } from '../../ports/env.ts'
+import type { holdfast } from '../../wire/messages.ts'
+import { metaCalls, metaMethods, type SessionCall } from '../../wire/methods.ts'
+import type { SessionRequest } from '../../wire/session-frames.ts'
+import { Callers, UnaryCaller } from './callers.ts'
+import { Outbox } from './outbox.ts'
+import { beginSpan, failSpan } from '../../telemetry/request-span.ts'
+import { slowMs, SparingLog } from '../../telemetry/rate-limited-log.ts'
+import type { Handler, MetaCalls } from './deps.ts'
+import { ticketOf } from './propose.ts'
+
+/** Calls in flight over all clients: about 100 MB if all were the largest commit. */
+const callsMax = 4_096
+/** Calls in flight on one session. */
+const sessionCallsMax = 1_024
+const overloadedRetryMs = 50
+
+/** What clients ask in vain, or ask elsewhere: no trouble of this node. */
+const routine: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
+  'ALREADY_EXISTS',
+  'CANCELLED',
+  'CONDITION_FAILED',
+  'INVALID_ARGUMENT',
+  'NOT_FOUND',
+  'NOT_LEADER',
+  'SHUTTING_DOWN',
+])
+
+/** The handler of a call that is chosen at run time. */
+type AnyHandler = Handler<unknown, unknown>
+type SessionStream = Duplex<holdfast.v1.MetaReply.$Properties, SessionRequest>
+
+/** The bound service. */
+export interface MetaService {
+  /** From now on every call is refused with SHUTTING_DOWN; resolves when none is in flight. */
+  drain(): Promise<void>
+}
+
+/** What the service asks of its node, and tells it. */
+export interface ServeHost {
+  /** Undefined until the node belongs to a cluster. */
+  clusterId(): string | undefined
+  /** A client has its answer after it had waited for so long, elsewhere or for a leader, before it asked here. */
+  waited(waitedMs: number): void
+}
+
+/** What clients wait for; who looks after the cluster or at it is none. */
+const clientCalls: ReadonlySet<SessionCall> = new Set<SessionCall>([
+  'createBucket',
+  'deleteBucket',
+  'listBuckets',
+  'grantLease',
+  'renewLease',
+  'place',
+  'stagePage',
+  'commit',
+  'checkCommit',
+  'openObject',
+  'manifestPage',
+  'listObjects',
+  'commitChunks',
+  'statChunk',
+  'unpinChunk',
+])
+
+/** Registers the Meta service. */
+export function serveMeta(
+  server: NetServer,
+  calls: MetaCalls,
+  env: Pick<Env, 'clock' | 'metrics' | 'log' | 'tracer'>,
+  host: ServeHost,
+): MetaService {
+  const gate = new Gate(env)
+  const outbox = new Outbox()
+  bindUnary(server, calls, gate)
+  server.stream(metaMethods.session, (stream) => serveSession(stream, calls, { gate, outbox }, host, env))
+  return { drain: () => gate.drain() }
+}
+
+/** Admission of calls, and their counting. */
+class Gate {
+  readonly #env: Pick<Env, 'clock' | 'metrics' | 'log'>
+  readonly #troubles: SparingLog
+  /** By call. */
+  readonly #seconds = new Map<string, Histogram>()
+  #running = 0
+  #idle: (() => void)[] = []
+  #draining = false
+
+  constructor(env: Pick<Env, 'clock' | 'metrics' | 'log'>) {
+    this.#env = env
+    this.#troubles = new SparingLog(env.log, env.clock)
+  }
+
+  /** Carries out one call, which may also throw at once; what it fails with is a StoreError. */
+  run<T>(name: string, work: () => Promise<T>, trace = 0): Promise<T> {
+    const refusal = this.#refusal()
+    if (refusal !== undefined) return Promise.reject(refusal)
+    const startedMs = this.#env.clock.monotonicMs()
+    this.#running++
+    let under: Promise<T>
+    try {
+      under = work()
+    } catch (cause) {
+      return Promise.reject(this.#failed(name, startedMs, cause, trace))
+    }
+    return under.then(
+      (value) => {
+        this.#left(name, startedMs, trace)
+        return value
+      },
+      (cause: unknown) => {
+        throw this.#failed(name, startedMs, cause, trace)
+      },
+    )
+  }
+
+  #refusal(): StoreError | undefined {
+    if (this.#draining) return new StoreError('SHUTTING_DOWN', 'this meta node is stopping: ask another one')
+    return this.#running >= callsMax ? overloaded('this meta node') : undefined
+  }
+
+  #failed(name: string, startedMs: number, cause: unknown, trace: number): StoreError {
+    const error = asStoreError(cause, `answer ${name}`)
+    if (error.code === 'INTERNAL') this.#env.log.error('call failed by a bug', { call: name, reason: error.message })
+    this.#env.metrics.count('holdfast_meta_call_failures_total', 1, { call: name, code: error.code })
+    if (trace > 0 && !routine.has(error.code)) {
+      const { code, message } = error
+      this.#troubles.info('call failed', { trace: formatTrace(trace), call: name, code, reason: message })
+    }
+    this.#left(name, startedMs, 0)
+    return error
+  }
+
+  #left(name: string, startedMs: number, trace: number): void {
+    const { clock, metrics } = this.#env
+    this.#running--
+    let seconds = this.#seconds.get(name)
+    if (seconds === undefined) {
+      seconds = metrics.histogram('holdfast_meta_call_seconds', { call: name })
+      this.#seconds.set(name, seconds)
+    }
+    const ms = clock.monotonicMs() - startedMs
+    seconds.observe(ms / 1000)
+    if (ms >= slowMs && trace > 0) {
+      this.#troubles.info('slow call', { trace: formatTrace(trace), call: name, ms: Math.round(ms) })
+    }
+    if (this.#running === 0) for (const wake of this.#idle.splice(0)) wake()
+  }
+
+  async drain(): Promise<void> {
+    this.#draining = true
+    if (this.#running > 0) await new Promise<void>((resolve) => this.#idle.push(resolve))
+  }
+}
+
+function overloaded(what: string): StoreError {
+  return new StoreError('OVERLOADED', `${what} has too many calls in flight: try again in ${overloadedRetryMs} ms`, {
+    details: { retryAfterMs: overloadedRetryMs },
+  })
+}
+
+function bindUnary(server: NetServer, calls: MetaCalls, gate: Gate): void {
+  for (const name of Object.keys(metaCalls) as SessionCall[]) {
+    const handler = calls[name] as AnyHandler
+    server.unary(metaCalls[name] as Method<unknown, unknown, unknown, unknown>, (request, context) =>
+      gate.run(name, () => handler(request, undefined, new UnaryCaller(context))),
+    )
+  }
+}
+
+function serveSession(
+  stream: SessionStream,
+  calls: MetaCalls,
+  { gate, outbox }: { readonly gate: Gate; readonly outbox: Outbox },
+  host: ServeHost,
+  { clock, tracer }: Pick<Env, 'clock' | 'tracer'>,
+): void {
+  const callers = new Callers(clock)
+  let running = 0
+  let ended = false
+  let closed = false
+  // The object is made here field by field: spreading bodies of every kind into one costs more than encoding it.
+  const reply = (call: number, body: SessionCall | 'error', value: unknown): void => {
+    if (closed) return
+    const message: Record<string, unknown> = { call, body, clusterId: host.clusterId() ?? '' }
+    message[body] = value
+    if (!stream.send(message)) stream.pause()
+    outbox.sent(stream)
+  }
+  const settle = (call: number): void => {
+    callers.answered(call)
+    running--
+    if (ended && running === 0 && !closed) stream.end()
+  }
+  stream.onDrain(() => stream.resume())
+  stream.onEnd(() => {
+    ended = true
+    if (running === 0 && !closed) stream.end()
+  })
+  stream.onClose(() => {
+    closed = true
+    callers.close()
+    outbox.closed(stream)
+  })
+  const fail = (call: number, error: StoreError): void => reply(call, 'error', errorDetail(error))
+  stream.onMessage((request) => {
+    const { call, body } = request
+    if (body === undefined) {
+      if (request.cancel) callers.cancel(call)
+      else fail(call, request.refusal ?? unknownCall())
+      return
+    }
+    if (running >= sessionCallsMax) return fail(call, overloaded('this session'))
+    running++
+    const span = beginSpan(tracer, metaCalls[body], request)
+    const caller = callers.enter(call, request.timeoutMs)
+    const carryOut = calls[body] as AnyHandler
+    gate
+      .run(body, () => carryOut(request[body], ticketOf(request), caller), request.trace)
+      .then(
+        (value) => {
+          span?.end()
+          try {
+            reply(call, body, value)
+          } catch (cause) {
+            // An answer that is too large, for one: the others on the stream have nothing to do with it.
+            fail(call, asStoreError(cause, `answer ${body}`))
+          }
+          if (request.waitedMs > 0 && clientCalls.has(body)) host.waited(request.waitedMs)
+          settle(call)
+        },
+        (cause: unknown) => {
+          failSpan(span, cause)
+          fail(call, asStoreError(cause, 'answer a call'))
+          settle(call)
+        },
+      )
+  })
+}
+
+function unknownCall(): StoreError {
+  return new StoreError('INVALID_ARGUMENT', 'a session request without a known call: use proto/holdfast/v1/meta.proto')
+}
+
+/** An error as a session's reply carries it. */
+function errorDetail(error: StoreError): holdfast.v1.ErrorDetail.$Properties {
+  return {
+    code: error.code,
+    // Half a surrogate pair, of a name that was cut short, would make the whole answer unreadable.
+    message: error.message.toWellFormed(),
+    definite: error.outcome === 'definite',
+    leader: [...(error.details.leader ?? [])],
+    retryAfterMs: error.details.retryAfterMs ?? 0,
+    suggestion: error.details.suggestion ?? '',
+  }
+}

@@ -1,0 +1,345 @@
+/**
+ * The replicated state machine over a key-value store: carries out committed entries, makes images, installs them.
+ *
+ * Apply works in memory, over what the store holds (write-back-buffer.ts): it never waits for the store's sync, so the state on disk
+ * is that of an older index, and the log brings it forward after a crash. An image is installed into a fresh store beside
+ * the old one; a small pointer file, replaced atomically, says which one is the state.
+ * Invariants: on disk the state is always that of one index; one call of `apply`, `snapshot` or `install` at a time (the
+ * replicator's promise, asserted here); no command of a version that this program does not know is applied.
+ */
+
+import { assert } from '../../base/assert.ts'
+import { fromUtf8, utf8 } from '../../base/bytes.ts'
+import { type Applied, applyEntry, applyNothing } from '../../core/meta/apply.ts'
+import { type Command, decodeCommand } from '../../core/meta/schema/commands.ts'
+import { type Change, foresee } from '../../core/meta/objects/commit.ts'
+import type { AppliedRecord, ClusterRecord } from '../../core/meta/schema/records.ts'
+import { HotRecords, nothingApplied, readApplied, StateView, Transaction } from '../../core/meta/view.ts'
+import { StoreError } from '../../model/errors.ts'
+import { newestVersion } from '../../model/version.ts'
+import type { Clock } from '../../ports/clock.ts'
+import type { Kv } from '../../ports/kv.ts'
+import { damaged, fillStore, imagePieces } from './image.ts'
+import { ListImages } from './list-images.ts'
+import { Pending } from './write-back-buffer.ts'
+import { createPoints, createQueries, type MetaPoints, type MetaQueries, type MetaSnapshot } from './queries.ts'
+import { markRot, refuseRot, RotWatch } from './corruption-check.ts'
+import type { AppliedEntry, AppliedReply, MetaStores, StateImage, StateMachine } from '../common/types.ts'
+
+/** Newest version of commands and formats that this program applies. */
+export const commandVersion: number = newestVersion
+
+/** The file that names the store that holds the state. Without it, that is the first one. */
+export const pointerFile = 'state-current'
+export const stateName = 'state'
+
+/** The part of the cluster record that seldom changes. */
+export type ClusterFacts = Pick<
+  ClusterRecord,
+  'clusterId' | 'incarnation' | 'version' | 'bytesMax' | 'objectsMax' | 'deletesHeld'
+>
+
+/** An image of the state for a backup. */
+export interface MetaImage {
+  readonly applied: AppliedRecord
+  readonly cluster: ClusterRecord
+  readonly pieces: AsyncIterable<Uint8Array>
+}
+
+/** The state machine of one meta node, with reads of its state. */
+export interface MetaMachine extends StateMachine {
+  /** Opens the state. Throws LOCKED, CORRUPT or INCOMPATIBLE_VERSION; nothing else may be called before. */
+  open(): Promise<void>
+  readonly queries: MetaQueries
+  /** Single records as applied, at once. */
+  readonly points: MetaPoints
+  /** Totals as applied, from memory. */
+  applied(): AppliedRecord
+  /** What is in force in the cluster, as applied, from memory; undefined before the cluster is founded. */
+  cluster(): ClusterFacts | undefined
+  /** What `foresee` of core/meta/objects/commit.ts says of a commit on the state as applied. It may block for the disk like `points`. */
+  foresee(changes: readonly Change[]): number
+  /** Called after these facts changed, also by an installed image. */
+  onCluster(handler: (cluster: ClusterFacts) => void): void
+  /** The stored value of a key as applied. */
+  peek(key: Uint8Array): Uint8Array | undefined
+  /** A consistent image of the state, not older than the call, and what it says of itself. Read it to the end or leave it soon. */
+  image(): Promise<MetaImage>
+  /** Queries on one image of the state, not older than the call; close it soon, it holds back the store's space. */
+  snapshotQueries(): Promise<MetaSnapshot>
+  /** The images that lists go on from. */
+  readonly lists: ListImages
+  close(): Promise<void>
+}
+
+/**
+ * The state machine of one meta node; nothing is touched before `open`. Without a clock every group is written to the
+ * store at once.
+ */
+export function createMachine(stores: MetaStores, clock?: Pick<Clock, 'after'>): MetaMachine {
+  return new Machine(stores, clock)
+}
+
+function storeName(number: number): string {
+  return number === 0 ? stateName : `${stateName}-${number}`
+}
+
+async function readPointer(stores: MetaStores): Promise<number> {
+  const bytes = await stores.files.read(pointerFile)
+  if (bytes === undefined) return 0
+  const match = /^state-([1-9][0-9]{0,8})$/.exec(fromUtf8(bytes) ?? '')
+  if (match === null) {
+    throw new StoreError('CORRUPT', `open the metadata state: file ${pointerFile} is damaged; replace this meta node`)
+  }
+  return Number(match[1])
+}
+
+/** Name of the store that holds the state. */
+export async function currentState(stores: MetaStores): Promise<string> {
+  return storeName(await readPointer(stores))
+}
+
+/** The store that holds the state, and what is not in it yet. */
+interface Opened {
+  readonly kv: Kv
+  readonly pending: Pending
+  readonly hot: HotRecords
+}
+
+class Machine implements MetaMachine {
+  readonly queries: MetaQueries
+  readonly points: MetaPoints
+  readonly lists: ListImages
+  readonly #stores: MetaStores
+  readonly #clock: Pick<Clock, 'after'> | undefined
+  readonly #clusterHandlers: ((cluster: ClusterFacts) => void)[] = []
+  readonly #failureHandlers: ((error: unknown) => void)[] = []
+  #number = 0
+  #open: Opened | undefined
+  #applied: AppliedRecord = nothingApplied
+  #cluster: ClusterFacts | undefined
+  #watch: RotWatch | undefined
+  #busy = false
+  /** Resolves when the store that an install replaced is gone. */
+  #leaving: Promise<void> = Promise.resolve()
+
+  constructor(stores: MetaStores, clock: Pick<Clock, 'after'> | undefined) {
+    this.#stores = stores
+    this.#clock = clock
+    this.queries = createQueries(() => this.#pending)
+    this.lists = new ListImages(() => this.snapshotQueries(), clock)
+    this.points = createPoints(
+      (key) => this.#pending.getSync(key),
+      () => this.#opened.hot,
+    )
+  }
+
+  get #opened(): Opened {
+    assert(this.#open !== undefined, 'the state is open before it is used')
+    return this.#open
+  }
+
+  get #pending(): Pending {
+    return this.#opened.pending
+  }
+
+  async open(): Promise<void> {
+    assert(this.#open === undefined, 'the state is opened once')
+    this.#number = await readPointer(this.#stores)
+    // What an install left behind that was interrupted, after its switch or before.
+    if (this.#number > 0) await this.#stores.kv.destroy(storeName(this.#number - 1))
+    await refuseRot(this.#stores, storeName(this.#number))
+    this.#use(await this.#stores.kv.open(storeName(this.#number)), storeName(this.#number))
+    // Not beside an empty state: it may be there because the file that names this one was lost.
+    if (this.#applied.index > 0) await this.#stores.kv.destroy(storeName(this.#number + 1))
+    checkVersion(this.#cluster?.version ?? 0, 'open the metadata state')
+  }
+
+  #use(kv: Kv, name: string): void {
+    this.#applied = readApplied(kv)
+    const pending = new Pending(kv, this.#applied, this.#clock, (error) => this.#fail(error))
+    this.#open = { kv, pending, hot: new HotRecords() }
+    this.#cluster = this.points.cluster()
+    this.#watch?.stop()
+    if (this.#clock === undefined) return
+    this.#watch = new RotWatch(this.#stores.kv, name, this.#clock, (error) => {
+      markRot(this.#stores, name, error).then(
+        () => this.#fail(error),
+        () => this.#fail(error),
+      )
+    })
+  }
+
+  appliedIndex(): number {
+    return this.#applied.index
+  }
+
+  durableIndex(): number {
+    return this.#pending.durableIndex
+  }
+
+  digest(): number {
+    return this.#applied.digest
+  }
+
+  applied(): AppliedRecord {
+    return this.#applied
+  }
+
+  cluster(): ClusterFacts | undefined {
+    return this.#cluster
+  }
+
+  foresee(changes: readonly Change[]): number {
+    const { pending, hot } = this.#opened
+    const { index, term, timeMs } = this.#applied
+    return foresee(new Transaction(new StateView(pending, this.#applied, hot), index, term, timeMs), changes)
+  }
+
+  onCluster(handler: (cluster: ClusterFacts) => void): void {
+    this.#clusterHandlers.push(handler)
+  }
+
+  onFailure(handler: (error: unknown) => void): void {
+    this.#failureHandlers.push(handler)
+  }
+
+  peek(key: Uint8Array): Uint8Array | undefined {
+    return this.#pending.getSync(key)
+  }
+
+  async apply(entries: readonly AppliedEntry[]): Promise<readonly AppliedReply[]> {
+    return this.#alone(async () => {
+      const { pending, hot } = this.#opened
+      await pending.room()
+      const view = new StateView(pending, this.#applied, hot)
+      const replies: Applied[] = []
+      for (const entry of entries) {
+        assert(entry.index === view.applied.index + 1, `entry ${entry.index} follows applied ${view.applied.index}`)
+        replies.push(
+          entry.payload.length === 0 ? applyNothing(view, entry) : applyEntry(view, entry, knownCommand(entry.payload)),
+        )
+      }
+      pending.add(view.finish(), view.applied.index)
+      this.#applied = view.applied
+      if (replies.some(({ effects }) => effects.some(({ kind }) => kind === 'cluster'))) this.#tellCluster()
+      return replies
+    })
+  }
+
+  #tellCluster(): void {
+    const cluster = this.points.cluster()
+    this.#cluster = cluster
+    if (cluster === undefined) return
+    for (const handler of this.#clusterHandlers) handler(cluster)
+  }
+
+  async snapshot(): Promise<StateImage> {
+    return this.#alone(async () => {
+      const { index, term } = this.#applied
+      return { index, term, pieces: imagePieces(await this.#pending.snapshot()) }
+    })
+  }
+
+  async install(
+    index: number,
+    term: number,
+    pieces: AsyncIterable<Uint8Array>,
+    ready?: () => Promise<void>,
+  ): Promise<void> {
+    await this.#alone(async () => {
+      await this.#leaving
+      const old = this.#opened
+      await old.pending.flushed()
+      const number = this.#number + 1
+      const name = storeName(number)
+      await this.#stores.kv.destroy(name)
+      const kv = await this.#stores.kv.open(name)
+      try {
+        const applied = await fillStore(kv, pieces)
+        if (applied.index !== index || applied.term !== term) throw damaged('it is not the one that was announced')
+        await ready?.()
+      } catch (error) {
+        await kv.close()
+        await this.#stores.kv.destroy(name)
+        throw error
+      }
+      await this.#stores.files.write(pointerFile, utf8(name))
+      this.#use(kv, name)
+      this.#number = number
+      checkVersion(this.#cluster?.version ?? 0, 'install a snapshot of the metadata state')
+      this.#tellCluster()
+      // Who waits for the new state does not wait for the end of the old one.
+      this.#leaving = this.#discard(old, storeName(number - 1))
+    })
+  }
+
+  /** Never rejects: when it fails the node stops, and the next start clears away what is left. */
+  async #discard({ kv, pending }: Opened, name: string): Promise<void> {
+    try {
+      this.lists.clear()
+      await pending.stop()
+      await kv.close()
+      await this.#stores.kv.destroy(name)
+    } catch (error) {
+      this.#fail(error)
+    }
+  }
+
+  #fail(error: unknown): void {
+    for (const handler of this.#failureHandlers) handler(error)
+  }
+
+  async image(): Promise<MetaImage> {
+    const view = await this.#pending.snapshot()
+    const queries = createQueries(() => view)
+    const [applied, cluster] = [await queries.applied(), await queries.cluster()]
+    if (applied !== undefined && cluster !== undefined) return { applied, cluster, pieces: imagePieces(view) }
+    await view.close()
+    throw new StoreError('UNAVAILABLE', 'take an image of the metadata: the cluster is not founded yet: try again')
+  }
+
+  async snapshotQueries(): Promise<MetaSnapshot> {
+    const view = await this.#pending.snapshot()
+    return { ...createQueries(() => view), close: () => view.close() }
+  }
+
+  async close(): Promise<void> {
+    const opened = this.#open
+    if (opened === undefined) return
+    this.#watch?.stop()
+    this.lists.clear()
+    // What could not be written is in the log.
+    await opened.pending.flushed().catch(() => undefined)
+    await opened.pending.stop()
+    await this.#leaving
+    await opened.kv.close()
+  }
+
+  async #alone<T>(work: () => Promise<T>): Promise<T> {
+    assert(!this.#busy, 'one change of the state at a time')
+    this.#busy = true
+    try {
+      return await work()
+    } finally {
+      this.#busy = false
+    }
+  }
+}
+
+function checkVersion(version: number, doing: string): void {
+  if (version <= commandVersion) return
+  throw new StoreError(
+    'INCOMPATIBLE_VERSION',
+    `${doing}: the cluster runs version ${version}, this program knows ${commandVersion}; upgrade it`,
+  )
+}
+
+/** A node that is left behind by a raise must stop: what comes after it means something to newer programs only. */
+function knownCommand(payload: Uint8Array): Command {
+  const command = decodeCommand(payload)
+  if (command.kind === 'raiseVersion' || command.kind === 'found') {
+    checkVersion(command.version, 'apply a command to the metadata state')
+  }
+  return command
+}

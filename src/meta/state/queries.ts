@@ -1,0 +1,392 @@
+/**
+ * Typed reads of the metadata state: every getter and range scan that handlers and controllers use, over the state's
+ * key-value store, so that nobody else decodes its keys and values.
+ *
+ * Each call reads what is applied here at that moment. Call `replicator.barrier()` first where the answer must be
+ * linearizable. Scans are paged (`from` is inclusive, `limit` bounds the page); two pages may be of different indexes
+ * unless they come from one `snapshot()`.
+ */
+
+import { decode, type Schema } from '../../base/schema.ts'
+import { keyAfterPrefix, keyParts, keys, prefixEnd } from '../../core/meta/schema/keys.ts'
+import { manifestIdsOf } from '../../core/meta/objects/commit.ts'
+import {
+  type AppliedRecord,
+  appliedRecord,
+  type BucketRecord,
+  bucketRecord,
+  type ChunkRecord,
+  chunkRecord,
+  type ClusterRecord,
+  clusterRecord,
+  type DiskChunkRecord,
+  diskChunkRecord,
+  type DiskRecord,
+  diskRecord,
+  type FindingRecord,
+  findingRecord,
+  type IncidentRecord,
+  incidentRecord,
+  type IncidentsRecord,
+  incidentsRecord,
+  type LeaseRecord,
+  leaseRecord,
+  lossesRecord,
+  type ManifestRecord,
+  manifestRecord,
+  type NodeRecord,
+  nodeRecord,
+  type ObjectRecord,
+  objectRecord,
+  type PageChunk,
+  type OutcomeRecord,
+  outcomeRecord,
+  pageRecord,
+  type RepairRecord,
+  repairRecord,
+  type ServiceRecord,
+  serviceRecord,
+  type SessionRecord,
+  sessionRecord,
+  shortRecord,
+  trashRecord,
+  unverifiedRecord,
+} from '../../core/meta/schema/records.ts'
+import { HotRecords, keyName } from '../../core/meta/view.ts'
+import type { ChunkId, CommitId, DiskNumber, LeaseId, NodeId } from '../../model/ids.ts'
+import type { KvEntry, KvRange } from '../../ports/kv.ts'
+
+/** What queries need of a store; `Pending` and a `KvSnapshot` both have it. */
+export interface KvReader {
+  get(key: Uint8Array): Promise<Uint8Array | undefined>
+  iterate(range: KvRange): AsyncIterable<KvEntry>
+  /** The values of rising keys below `end` that lie close together, read at once. */
+  getNear?(sorted: readonly Uint8Array[], end: Uint8Array): Promise<(Uint8Array | undefined)[]>
+}
+
+/**
+ * Single records as applied, without waiting: for answers that must fit together, and because one such read costs less
+ * than a wait for one. It may block for the disk, so use it for a few records.
+ */
+export interface MetaPoints {
+  cluster(): ClusterRecord | undefined
+  /** How often disks ceased to count. */
+  losses(): number
+  bucket(name: string): BucketRecord | undefined
+  object(bucketNumber: number, key: string): ObjectRecord | undefined
+  manifest(id: string): ManifestRecord | undefined
+  page(manifest: string, page: number): readonly PageChunk[] | undefined
+  chunk(id: ChunkId): ChunkRecord | undefined
+  node(id: NodeId): NodeRecord | undefined
+  disk(number: DiskNumber): DiskRecord | undefined
+  session(id: string): SessionRecord | undefined
+  /** What a recent commit answered. */
+  outcome(commitId: CommitId): OutcomeRecord | undefined
+}
+
+/**
+ * Single records of whatever `read` reads. `hot` are those of the same state that apply keeps decoded: the same few disks, nodes and
+ * buckets are asked for with every object.
+ */
+export function createPoints(
+  read: (key: Uint8Array) => Uint8Array | undefined,
+  hot: () => HotRecords = () => new HotRecords(),
+): MetaPoints {
+  function one<T>(key: Uint8Array, schema: Schema<T>): T | undefined {
+    const value = read(key)
+    return value === undefined ? undefined : decode(schema, value)
+  }
+  function often<T>(key: Uint8Array, schema: Schema<T>): T | undefined {
+    const records = hot()
+    const name = keyName(key)
+    const known = records.get(name) as T | undefined
+    if (known !== undefined) return known
+    const record = one(key, schema)
+    if (record !== undefined) records.set(name, record)
+    return record
+  }
+  return {
+    cluster: () => often(keys.cluster(), clusterRecord),
+    losses: () => one(keys.losses(), lossesRecord)?.count ?? 0,
+    bucket: (name) => often(keys.bucket(name), bucketRecord),
+    object: (bucketNumber, key) => one(keys.object(bucketNumber, key), objectRecord),
+    manifest: (id) => one(keys.manifest(id), manifestRecord),
+    page: (manifest, page) => one(keys.page(manifest, page), pageRecord),
+    chunk: (id) => one(keys.chunk(id), chunkRecord),
+    node: (id) => often(keys.node(id), nodeRecord),
+    disk: (number) => often(keys.disk(number), diskRecord),
+    session: (id) => one(keys.session(id), sessionRecord),
+    outcome: (commitId) => one(keys.outcome(commitId), outcomeRecord),
+  }
+}
+
+/** A chunk as the list of one of its disks has it. */
+export interface DiskEntry {
+  readonly chunk: ChunkId
+  readonly record: DiskChunkRecord
+}
+
+/** Reads of the state. Byte fields of the answers belong to the caller. */
+export interface MetaQueries {
+  /** Undefined until the first command was applied. */
+  cluster(): Promise<ClusterRecord | undefined>
+  /** Undefined until the first entry was applied. */
+  applied(): Promise<AppliedRecord | undefined>
+  bucket(name: string): Promise<BucketRecord | undefined>
+  /** All buckets in byte order of their names, from `from` on. */
+  buckets(from: string, limit: number): Promise<{ name: string; record: BucketRecord }[]>
+  object(bucketNumber: number, key: string): Promise<ObjectRecord | undefined>
+  /** Objects of a bucket with keys in [fromKey, end of `prefix`), at most `limit`. `fromKey` are key bytes, inclusive. */
+  objects(
+    bucketNumber: number,
+    prefix: Uint8Array,
+    fromKey: Uint8Array,
+    limit: number,
+  ): Promise<{ key: string; record: ObjectRecord }[]>
+  manifest(id: string): Promise<ManifestRecord | undefined>
+  /** Those that the commit made and that are not forgotten. */
+  manifestsOf(commitId: CommitId): Promise<{ id: string; record: ManifestRecord }[]>
+  page(manifest: string, page: number): Promise<readonly PageChunk[] | undefined>
+  chunk(id: ChunkId): Promise<ChunkRecord | undefined>
+  /** The chunks of `ids`, in their order. Ids that lie close together are read in one scan. */
+  chunks(ids: readonly ChunkId[]): Promise<(ChunkRecord | undefined)[]>
+  /** Chunks by id, from one on. */
+  chunksFrom(from: ChunkId, limit: number): Promise<{ chunk: ChunkId; record: ChunkRecord }[]>
+  node(id: NodeId): Promise<NodeRecord | undefined>
+  /** All nodes, sorted by id. */
+  nodes(): Promise<{ id: NodeId; record: NodeRecord }[]>
+  disk(number: DiskNumber): Promise<DiskRecord | undefined>
+  /** All disks, sorted by number. */
+  disks(): Promise<{ number: DiskNumber; record: DiskRecord }[]>
+  lease(id: LeaseId): Promise<LeaseRecord | undefined>
+  /** Open and expired leases that are not forgotten, by id. */
+  leases(from: LeaseId, limit: number): Promise<{ id: LeaseId; record: LeaseRecord }[]>
+  /** Manifests staged under the lease and not committed: what `abortUpload` is for once it expired. */
+  uploads(lease: LeaseId, limit: number): Promise<string[]>
+  /** Chunks with a replica (of any stored state, `deleting` included) on the disk, by id, below `toChunk` when given. */
+  diskChunks(disk: DiskNumber, fromChunk: ChunkId, limit: number, toChunk?: ChunkId): Promise<DiskEntry[]>
+  /** The same one by one, of one moment: what has been taken is not kept. */
+  walkDisk(disk: DiskNumber, fromChunk: ChunkId, limit: number): AsyncIterable<DiskEntry>
+  /** Chunks whose stored copies put them in the class (position in `repairClasses`), by id. */
+  short(classIndex: number, fromChunk: ChunkId, limit: number): Promise<{ chunk: ChunkId; sinceMs: number }[]>
+  /** Chunks that lost their last reference at or before `beforeMs`, oldest first. */
+  garbage(beforeMs: number, limit: number, fromMs?: number): Promise<{ chunk: ChunkId; sinceMs: number }[]>
+  /** Manifests trashed at or before `beforeMs` whose references are to be dropped, oldest first, with the next page. */
+  trash(
+    beforeMs: number,
+    limit: number,
+    fromMs?: number,
+  ): Promise<{ manifest: string; sinceMs: number; nextPage: number }[]>
+  /** Corruption findings that are kept, in no particular order of time; at most `findingSlots`. */
+  findings(): Promise<FindingRecord[]>
+  session(id: string): Promise<SessionRecord | undefined>
+  /** What operators said of repair; undefined when they said nothing. */
+  repair(): Promise<RepairRecord | undefined>
+  /** Undefined before failures are recorded. */
+  incidents(): Promise<IncidentsRecord | undefined>
+  incident(id: number): Promise<IncidentRecord | undefined>
+  /** How clients were served when they were last at work. */
+  service(): Promise<ServiceRecord | undefined>
+  /** Incidents with ids in [from, to), rising. */
+  incidentsFrom(from: number, to: number): Promise<{ id: number; record: IncidentRecord }[]>
+  /** Repaired copies that are to be read again, by chunk and disk, with the incidents that wait for them. */
+  unverified(
+    fromChunk: ChunkId,
+    fromDisk: DiskNumber,
+    limit: number,
+  ): Promise<{ chunk: ChunkId; disk: DiskNumber; incidents: readonly number[] }[]>
+  /** Client sessions by id. */
+  sessions(from: string, limit: number): Promise<{ id: string; record: SessionRecord }[]>
+}
+
+/** Queries on one consistent image of the state; must be closed. */
+export interface MetaSnapshot extends MetaQueries {
+  close(): Promise<void>
+}
+
+/** Queries on whatever `current` gives at each call: the store may be replaced by an installed snapshot. */
+export function createQueries(current: () => KvReader): MetaQueries {
+  return { ...singleQueries(current), ...scanQueries(current) }
+}
+
+type Single =
+  | 'cluster'
+  | 'applied'
+  | 'bucket'
+  | 'object'
+  | 'manifest'
+  | 'manifestsOf'
+  | 'page'
+  | 'chunk'
+  | 'chunks'
+  | 'node'
+  | 'disk'
+  | 'lease'
+  | 'session'
+  | 'repair'
+  | 'incidents'
+  | 'incident'
+  | 'service'
+
+function singleQueries(current: () => KvReader): Pick<MetaQueries, Single> {
+  async function one<T>(key: Uint8Array, schema: Schema<T>): Promise<T | undefined> {
+    const value = await current().get(key)
+    return value === undefined ? undefined : decode(schema, value)
+  }
+
+  return {
+    cluster: () => one(keys.cluster(), clusterRecord),
+    applied: () => one(keys.applied(), appliedRecord),
+    bucket: (name) => one(keys.bucket(name), bucketRecord),
+    object: (bucketNumber, key) => one(keys.object(bucketNumber, key), objectRecord),
+    manifest: (id) => one(keys.manifest(id), manifestRecord),
+    manifestsOf: async (commitId) => {
+      const ids = manifestIdsOf(commitId)
+      const sorted = ids.map(keys.manifest)
+      const reader = current()
+      const end = keyAfterPrefix(keys.manifest(ids.at(-1) ?? '')) ?? prefixEnd('m')
+      const values = await (reader.getNear?.(sorted, end) ?? Promise.all(sorted.map((key) => reader.get(key))))
+      return ids.flatMap((id, i) => {
+        const value = values[i]
+        return value === undefined ? [] : [{ id, record: decode(manifestRecord, value) }]
+      })
+    },
+    page: (manifest, page) => one(keys.page(manifest, page), pageRecord),
+    chunk: (id) => one(keys.chunk(id), chunkRecord),
+    chunks: async (ids) => {
+      if (ids.length === 0) return []
+      const sorted = [...new Set(ids)].sort((a, b) => a - b)
+      const last = sorted.at(-1) ?? 0
+      const reader = current()
+      const dense = last - (sorted[0] ?? 0) <= sorted.length * densityMin
+      const few = sorted.length < scanMin
+      if (few || !dense || reader.getNear === undefined)
+        return Promise.all(ids.map((id) => one(keys.chunk(id), chunkRecord)))
+      const values = await reader.getNear(sorted.map(keys.chunk), keys.chunk(last + 1))
+      const byId = new Map(sorted.map((id, i) => [id, values[i]]))
+      return ids.map((id) => {
+        const value = byId.get(id)
+        return value === undefined ? undefined : decode(chunkRecord, value)
+      })
+    },
+    node: (id) => one(keys.node(id), nodeRecord),
+    disk: (number) => one(keys.disk(number), diskRecord),
+    lease: (id) => one(keys.lease(id), leaseRecord),
+    session: (id) => one(keys.session(id), sessionRecord),
+    repair: () => one(keys.repair(), repairRecord),
+    incidents: () => one(keys.incidents(), incidentsRecord),
+    incident: (id) => one(keys.incident(id), incidentRecord),
+    service: () => one(keys.service(), serviceRecord),
+  }
+}
+
+/** A walk goes on for many seconds, and whatever else the node does waits for a step of it each time. */
+const walkedAtOnce = 128
+
+function diskRange(disk: DiskNumber, fromChunk: ChunkId, limit: number, toChunk?: ChunkId): KvRange {
+  const lt = toChunk === undefined ? keys.diskChunk(disk + 1, 0) : keys.diskChunk(disk, toChunk)
+  return { gte: keys.diskChunk(disk, fromChunk), lt, limit }
+}
+
+function diskEntryOf({ key, value }: KvEntry): DiskEntry {
+  return { chunk: keyParts.diskChunk(key).chunk, record: decode(diskChunkRecord, value) }
+}
+
+function scanQueries(current: () => KvReader): Omit<MetaQueries, Single> {
+  async function scan<T>(range: KvRange, take: (entry: KvEntry) => T): Promise<T[]> {
+    const out: T[] = []
+    for await (const entry of current().iterate(range)) out.push(take(entry))
+    return out
+  }
+
+  return {
+    buckets: (from, limit) =>
+      scan({ gte: keys.bucket(from), lt: prefixEnd('b'), limit }, (entry) => ({
+        name: keyParts.bucketName(entry.key),
+        record: decode(bucketRecord, entry.value),
+      })),
+    objects: (bucketNumber, prefix, fromKey, limit) =>
+      scan(objectRange(bucketNumber, prefix, fromKey, limit), (entry) => ({
+        key: keyParts.objectKey(entry.key),
+        record: decode(objectRecord, entry.value),
+      })),
+    nodes: () =>
+      scan({ gte: keys.node(''), lt: prefixEnd('n') }, (entry) => ({
+        id: keyParts.nodeId(entry.key),
+        record: decode(nodeRecord, entry.value),
+      })),
+    disks: () =>
+      scan({ gte: keys.disk(0), lt: prefixEnd('k') }, (entry) => ({
+        number: keyParts.disk(entry.key),
+        record: decode(diskRecord, entry.value),
+      })),
+    leases: (from, limit) =>
+      scan({ gte: keys.lease(from), lt: prefixEnd('l'), limit }, (entry) => ({
+        id: keyParts.lease(entry.key),
+        record: decode(leaseRecord, entry.value),
+      })),
+    uploads: (lease, limit) =>
+      scan(
+        { gte: keys.upload(lease, firstId), lt: keys.upload(lease + 1, firstId), limit },
+        (entry) => keyParts.upload(entry.key).manifest,
+      ),
+    chunksFrom: (from, limit) =>
+      scan({ gte: keys.chunk(from), lt: prefixEnd('c'), limit }, (entry) => ({
+        chunk: keyParts.chunk(entry.key),
+        record: decode(chunkRecord, entry.value),
+      })),
+    diskChunks: (disk, fromChunk, limit, toChunk) => scan(diskRange(disk, fromChunk, limit, toChunk), diskEntryOf),
+    walkDisk: async function* (disk, fromChunk, limit) {
+      const range = { ...diskRange(disk, fromChunk, limit), atOnce: walkedAtOnce }
+      for await (const entry of current().iterate(range)) yield diskEntryOf(entry)
+    },
+    short: (classIndex, fromChunk, limit) =>
+      scan({ gte: keys.short(classIndex, fromChunk), lt: keys.short(classIndex + 1, 0), limit }, (entry) => ({
+        chunk: keyParts.short(entry.key).chunk,
+        sinceMs: decode(shortRecord, entry.value).sinceMs,
+      })),
+    garbage: (beforeMs, limit, fromMs = 0) =>
+      scan({ gte: keys.garbage(fromMs, 0), lt: keys.garbage(beforeMs + 1, 0), limit }, (entry) =>
+        keyParts.garbage(entry.key),
+      ),
+    trash: (beforeMs, limit, fromMs = 0) =>
+      scan({ gte: keys.trash(fromMs, firstId), lt: keys.trash(beforeMs + 1, firstId), limit }, (entry) => ({
+        ...keyParts.trash(entry.key),
+        nextPage: decode(trashRecord, entry.value).nextPage,
+      })),
+    findings: () => scan({ gte: keys.finding(0), lt: prefixEnd('x') }, (entry) => decode(findingRecord, entry.value)),
+    incidentsFrom: (from, to) =>
+      scan({ gte: keys.incident(from), lt: keys.incident(to) }, (entry) => ({
+        id: keyParts.incident(entry.key),
+        record: decode(incidentRecord, entry.value),
+      })),
+    unverified: (fromChunk, fromDisk, limit) =>
+      scan({ gte: keys.unverified(fromChunk, fromDisk), lt: prefixEnd('v'), limit }, (entry) => ({
+        ...keyParts.unverified(entry.key),
+        incidents: decode(unverifiedRecord, entry.value).incidents,
+      })),
+    sessions: (from, limit) =>
+      scan({ gte: keys.session(from), lt: prefixEnd('e'), limit }, (entry) => ({
+        id: keyParts.session(entry.key),
+        record: decode(sessionRecord, entry.value),
+      })),
+  }
+}
+
+/** One scan beats single reads when at least one id in this many is wanted. */
+const densityMin = 4
+/** Fewer records are read one by one: to begin a scan costs as much as some reads. */
+const scanMin = 4
+const firstId = '0'.repeat(32)
+
+function objectRange(bucketNumber: number, prefix: Uint8Array, fromKey: Uint8Array, limit: number): KvRange {
+  const head = keys.object(bucketNumber, '')
+  const join = (tail: Uint8Array): Uint8Array => {
+    const out = new Uint8Array(head.length + tail.length)
+    out.set(head)
+    out.set(tail, head.length)
+    return out
+  }
+  const end = keyAfterPrefix(join(prefix))
+  return { gte: join(fromKey), ...(end === undefined ? {} : { lt: end }), limit }
+}

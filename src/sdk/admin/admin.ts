@@ -1,0 +1,283 @@
+/**
+ * What operators do from a program: status, membership of the metadata service, quotas, versions, held deletes.
+ *
+ * Changes of the membership take as long as a node needs to catch up; the call waits for it as far as the cluster does
+ * and says when it is still going on.
+ */
+
+import { isNodeId } from '../../model/ids.ts'
+import { quote } from '../../model/names.ts'
+import { repairPresets } from '../../model/states.ts'
+import { asStoreError, StoreError } from '../../model/errors.ts'
+import type { Env } from '../../ports/env.ts'
+import { v1 } from '../../wire/messages.ts'
+import { backup } from './backup.ts'
+import { deletesOf, impactOf, membersOf, quotaOf, repairOf, scrubOf, statusOf, versionsOf } from '../entries.ts'
+import type { BalanceAdmin, BalanceStatus, ForceOptions, NodeDirected, NodesAdmin } from '../api/maintenance-types.ts'
+import { fsck } from './fsck.ts'
+import { createIncidents } from './incidents.ts'
+import type { MetaCaller } from '../meta/calls.ts'
+import { checkAddress, checkBound, checkBucket, checkText } from '../call/validate.ts'
+import { within } from '../call/scope.ts'
+import { survey } from './probe-members.ts'
+import type { Admin, MetaAdmin, QuotaAdmin, RepairAdmin, ScrubAdmin } from '../api/admin-types.ts'
+
+/** The cluster answers a change of the membership within this time, caught up or not. */
+const changeMs = 80_000
+/** A leader waits so long for its successor at most. */
+const transferMs = 15_000
+/** A leader waits so long for the nodes at most. */
+const directMs = 15_000
+/** A leader looks at every chunk of a node within this time: about a second for each million. */
+const impactMs = 60_000
+
+function checkNode(id: unknown): asserts id is string {
+  checkText(id, 'the node id')
+  if (!isNodeId(id)) {
+    throw new StoreError(
+      'INVALID_ARGUMENT',
+      `${JSON.stringify(id.slice(0, 80))} is not a node name: use a-z, 0-9, ".", "_" and "-", at most 63`,
+    )
+  }
+}
+
+/** What a node of version 1 answers a call that it does not know. */
+const unknownCall = 'a session request without a known call'
+
+function isUnknownCall({ code, message }: StoreError): boolean {
+  return code === 'INVALID_ARGUMENT' && message.startsWith(unknownCall)
+}
+
+/** Says of calls that an older program does not know what is the matter, once it is the leader that does not know them. */
+function explained(meta: MetaCaller): MetaCaller {
+  return {
+    call: async (kind, request, options) => {
+      try {
+        return await meta.call(kind, request, options)
+      } catch (error) {
+        if (!isUnknownCall(asStoreError(error, kind))) throw error
+      }
+      // An older follower does not name the leader to who asks what it does not know. Every program knows this call.
+      await meta.call('status', {}, { signal: options.signal })
+      try {
+        return await meta.call(kind, request, options)
+      } catch (error) {
+        const failure = asStoreError(error, kind)
+        if (!isUnknownCall(failure)) throw failure
+        throw new StoreError(
+          'INCOMPATIBLE_VERSION',
+          `${kind}: the leader runs an older program that does not know this call: upgrade every meta node first`,
+          { cause: failure },
+        )
+      }
+    },
+  }
+}
+
+/** The admin calls of a Store. `addresses`: the meta nodes that were named. */
+export function createAdmin(env: Env, caller: MetaCaller, addresses: readonly string[]): Omit<Admin, 'testWrites'> {
+  const meta = explained(caller)
+  const { clock } = env
+  return {
+    status: (options = {}) =>
+      within(clock, options, 'status', async (signal) => statusOf(await meta.call('status', {}, { signal }))),
+    survey: (options = {}) => survey(env, addresses, options),
+    meta: createMetaAdmin(env, meta),
+    quotas: createQuotas(env, meta),
+    version: {
+      status: (options = {}) =>
+        within(clock, options, 'versions', async (signal) =>
+          versionsOf(await meta.call('versionStatus', {}, { signal })),
+        ),
+      raise: (version = 0, options = {}) =>
+        within(clock, options, 'raise the version', async (signal) => {
+          checkBound(version, 'the version')
+          return versionsOf(await meta.call('raiseVersion', { version }, { signal }))
+        }),
+    },
+    deletes: {
+      status: (options = {}) =>
+        within(clock, options, 'deletes', async (signal) =>
+          deletesOf(await meta.call('deletesStatus', {}, { signal })),
+        ),
+      resume: (options = {}) =>
+        within(clock, options, 'resume deletes', async (signal) =>
+          deletesOf(await meta.call('resumeDeletes', { giveUp: options.giveUp === true }, { signal })),
+        ),
+    },
+    scrub: createScrub(env, meta),
+    repair: createRepair(env, meta),
+    nodes: createNodes(env, meta),
+    balance: createBalance(env, meta),
+    incidents: createIncidents(env, meta),
+    backup: (take, options = {}) =>
+      within(clock, options, 'back up the metadata', (signal) => backup(env, meta, addresses, take, signal)),
+    fsck: (options = {}) => within(clock, options, 'fsck', (signal) => fsck(meta, options, signal)),
+  }
+}
+
+function createNodes(env: Env, meta: MetaCaller): NodesAdmin {
+  const direct = (
+    action: 'show' | 'maintenance' | 'activate' | 'drain' | 'remove',
+    node: string,
+    options: ForceOptions & { readonly forMs?: number | undefined; readonly disk?: number | undefined },
+  ): Promise<NodeDirected> =>
+    within(env.clock, options, `${action} node ${node}`, async (signal) => {
+      checkNode(node)
+      const { forMs = 0, disk = 0, force = false } = options
+      checkBound(forMs, 'forMs')
+      checkBound(disk, 'disk')
+      const reply = await meta.call('directNode', { node, action, forMs, disk, force }, { signal, attemptMs: impactMs })
+      return { done: reply.done, impact: impactOf(reply.impact) }
+    })
+  return {
+    impact: async (node, options = {}) => (await direct('show', node, options)).impact,
+    maintenance: (node, options = {}) => direct('maintenance', node, options),
+    activate: (node, options = {}) => direct('activate', node, options),
+    drain: (node, options = {}) => direct('drain', node, options),
+    remove: (node, options = {}) => direct('remove', node, options),
+  }
+}
+
+function checkedTolerance(tolerance: number): number {
+  if (Number.isInteger(tolerance) && tolerance >= 1 && tolerance <= 50) return tolerance
+  throw new StoreError('INVALID_ARGUMENT', `a tolerance of ${tolerance} percent is out of range: use 1 to 50`)
+}
+
+function createBalance(env: Env, meta: MetaCaller): BalanceAdmin {
+  const ask = async (request: { change: boolean; tolerance: number }, signal: AbortSignal): Promise<BalanceStatus> => {
+    const { tolerance, share, moving, movedBytes, leftBytes, disks } = await meta.call('balance', request, { signal })
+    const shown = disks.map(({ disk, node, capacityBytes, usedBytes, toMoveBytes }) => ({
+      disk,
+      node,
+      capacityBytes,
+      usedBytes,
+      toMoveBytes,
+    }))
+    return { tolerance: tolerance || null, share: share / 1000, moving, movedBytes, leftBytes, disks: shown }
+  }
+  return {
+    status: (options = {}) =>
+      within(env.clock, options, 'balance status', async (signal) =>
+        ask(
+          { change: false, tolerance: options.tolerance === undefined ? 0 : checkedTolerance(options.tolerance) },
+          signal,
+        ),
+      ),
+    set: (tolerance, options = {}) =>
+      within(env.clock, options, 'set the balance', async (signal) =>
+        ask({ change: true, tolerance: tolerance === null ? 0 : checkedTolerance(tolerance) }, signal),
+      ),
+  }
+}
+
+function createScrub(env: Env, meta: MetaCaller): ScrubAdmin {
+  const direct =
+    (action: 'start' | 'pause' | 'resume'): ScrubAdmin['start'] =>
+    (node, options = {}) =>
+      within(env.clock, options, `${action} the scrub`, async (signal) => {
+        if (node !== undefined) checkNode(node)
+        const { disks, refused } = await meta.call(
+          'directScrub',
+          { action, node: node ?? '' },
+          { signal, attemptMs: directMs },
+        )
+        return { disks, refused: [...refused] }
+      })
+  return {
+    status: (options = {}) =>
+      within(env.clock, options, 'scrub status', async (signal) =>
+        scrubOf(await meta.call('scrubStatus', {}, { signal })),
+      ),
+    start: direct('start'),
+    pause: direct('pause'),
+    resume: direct('resume'),
+  }
+}
+
+function createRepair(env: Env, meta: MetaCaller): RepairAdmin {
+  return {
+    status: (options = {}) =>
+      within(env.clock, options, 'repair status', async (signal) =>
+        repairOf(await meta.call('repairStatus', {}, { signal })),
+      ),
+    pause: (options = {}) =>
+      within(env.clock, options, 'pause repair', async (signal) => {
+        const { forMs = 0, all = false, force = false } = options
+        checkBound(forMs, 'forMs')
+        const reply = await meta.call('pauseRepair', { forMs, all, force }, { signal })
+        return { ...repairOf(reply), done: !reply.refused }
+      }),
+    resume: (options = {}) =>
+      within(env.clock, options, 'resume repair', async (signal) =>
+        repairOf(await meta.call('resumeRepair', {}, { signal })),
+      ),
+    set: ({ preset, rateMax }, options = {}) =>
+      within(env.clock, options, 'set the pace of repair', async (signal) => {
+        if (preset !== undefined && !repairPresets.includes(preset)) {
+          throw new StoreError('INVALID_ARGUMENT', `preset ${quote(String(preset))}: use ${repairPresets.join(', ')}`)
+        }
+        const bytesPerSecond = rateMax ?? 0
+        checkBound(bytesPerSecond, 'rateMax')
+        const request = { preset: preset ?? '', bytesPerSecond, keepRate: rateMax === undefined }
+        return repairOf(await meta.call('setRepair', request, { signal }))
+      }),
+  }
+}
+
+function createMetaAdmin(env: Env, meta: MetaCaller): MetaAdmin {
+  const members = async (signal: AbortSignal): Promise<ReturnType<typeof membersOf>> =>
+    membersOf((await meta.call('status', {}, { signal })).meta)
+  return {
+    ls: (options = {}) => within(env.clock, options, 'list meta nodes', members),
+    add: (id, address, options = {}) =>
+      within(env.clock, options, `add meta node ${id}`, async (signal) => {
+        checkNode(id)
+        checkAddress(address)
+        // Finds the leader by a quick call, so that the long one is not spent on a node that is not there.
+        await members(signal)
+        const reply = await meta.call('addMetaMember', { id, address }, { signal, attemptMs: changeMs })
+        return { members: membersOf(reply.members), catchingUp: reply.catchingUp }
+      }),
+    remove: (id, options = {}) =>
+      within(env.clock, options, `remove meta node ${id}`, async (signal) => {
+        checkNode(id)
+        await members(signal)
+        const reply = await meta.call(
+          'removeMetaMember',
+          { id, force: options.force === true },
+          {
+            signal,
+            attemptMs: changeMs,
+            // It is gone: an earlier attempt, or somebody else, removed it.
+            afterUnknown: (error) => (error.code === 'NOT_FOUND' ? new v1.MetaMembersReply() : undefined),
+          },
+        )
+        return reply.members.length > 0 ? membersOf(reply.members) : members(signal)
+      }),
+    transfer: (to, options = {}) =>
+      within(env.clock, options, 'transfer leadership', async (signal) => {
+        if (to !== undefined) checkNode(to)
+        await members(signal)
+        const reply = await meta.call('transferLeadership', { to: to ?? '' }, { signal, attemptMs: transferMs })
+        return { leader: reply.leader, tookMs: reply.tookMs }
+      }),
+  }
+}
+
+function createQuotas(env: Env, meta: MetaCaller): QuotaAdmin {
+  return {
+    list: (options = {}) =>
+      within(env.clock, options, 'list quotas', async (signal) =>
+        (await meta.call('listQuotas', {}, { signal })).quotas.map(quotaOf),
+      ),
+    set: (bucket, bounds, options = {}) =>
+      within(env.clock, options, 'set a quota', async (signal) => {
+        if (bucket !== null) checkBucket(bucket)
+        const { bytesMax = 0, objectsMax = 0 } = bounds
+        checkBound(bytesMax, 'bytesMax')
+        checkBound(objectsMax, 'objectsMax')
+        await meta.call('setQuota', { bucket: bucket ?? '', bytesMax, objectsMax }, { signal })
+      }),
+  }
+}

@@ -1,0 +1,179 @@
+/**
+ * `admin.backup`: reads a backup of the metadata from one meta node and hands its bytes on as they come, checked.
+ *
+ * Followers are asked before the leader, which has more to do. A node that stops in the middle ends the attempt; the next
+ * node is asked from the beginning, because two nodes' images are not of the same moment.
+ *
+ * Invariants: what the taker is given without an error is a whole, undamaged backup; at most a few messages wait here.
+ */
+
+import { type BackupHead, BackupReader } from '../../core/meta/schema/backup-format.ts'
+import { asStoreError, StoreError } from '../../model/errors.ts'
+import type { Timer } from '../../ports/clock.ts'
+import type { Env } from '../../ports/env.ts'
+import type { Duplex } from '../../ports/net.ts'
+import type { holdfast } from '../../wire/messages.ts'
+import { metaMethods } from '../../wire/methods.ts'
+import { hostOf, preferHosts } from '../transport/addresses.ts'
+import type { BackupSummary } from '../api/admin-types.ts'
+import type { MetaCaller } from '../meta/calls.ts'
+import { abortReason, sleep } from '../call/scope.ts'
+
+const silenceMs = 30_000
+/** Messages that wait for the taker before the node is held up. */
+const queuedMax = 4
+/** Times that all nodes are asked: a cluster that changes its leader answers soon. */
+const roundsMax = 3
+const roundMs = 1_000
+
+/** Takes the bytes of one backup. Called again, with another one from its beginning, when a node failed in the middle. */
+export type BackupTaker = (bytes: AsyncIterable<Uint8Array>) => Promise<void>
+
+/** `seeds`: the addresses that the client was given. Rejects with what the taker throws, or when no node gives a whole backup. */
+export async function backup(
+  env: Env,
+  meta: MetaCaller,
+  seeds: readonly string[],
+  take: BackupTaker,
+  signal: AbortSignal,
+): Promise<BackupSummary> {
+  const near = new Set(seeds.map(hostOf))
+  const failures = new Map<string, StoreError>()
+  for (let round = 1; ; round++) {
+    const { clusterId, meta: members } = await meta.call('status', {}, { signal })
+    for (const { id, address } of inOrder(members, near)) {
+      const source = new Source(env, address, clusterId, signal)
+      try {
+        await take(source.bytes())
+        return source.summary()
+      } catch (error) {
+        if (signal.aborted) throw abortReason(signal)
+        // The taker's own trouble (a full disk) would meet the next node too.
+        if (source.failure === undefined) throw error
+        failures.set(id, source.failure)
+        env.log.warn('backup from a meta node failed', { node: id, reason: source.failure.message })
+      } finally {
+        source.close()
+      }
+    }
+    if (round === roundsMax) break
+    await sleep(env.clock, roundMs, signal)
+  }
+  const reasons = [...failures].map(([id, { message }]) => `${id}: ${message}`).join('; ')
+  const code = [...failures.values()].at(-1)?.code ?? 'UNAVAILABLE'
+  throw new StoreError(code, `back up the metadata: no meta node gave a whole backup (${reasons}): try again`)
+}
+
+/** Addresses of the nodes that keep a state, those of the leader last. */
+function inOrder(
+  members: readonly holdfast.v1.MetaStatus[],
+  near: ReadonlySet<string>,
+): { readonly id: string; readonly address: string }[] {
+  const able = ['follower', 'leader'].flatMap((role) => members.filter((one) => one.reachable && one.role === role))
+  return able.flatMap(({ id, addresses }) => preferHosts(addresses, near).map((address) => ({ id, address })))
+}
+
+/** One backup on its way from one node. */
+class Source {
+  readonly #env: Env
+  readonly #stream: Duplex<holdfast.v1.Empty.$Properties, holdfast.v1.BackupPiece>
+  readonly #clusterId: string
+  readonly #signal: AbortSignal
+  readonly #queue: Uint8Array[] = []
+  #closed = false
+  #wake: () => void = () => {}
+  #head: BackupHead | undefined
+  #fileBytes = 0
+  /** Why the node did not give a whole backup; undefined while that is not so. */
+  failure: StoreError | undefined
+
+  constructor(env: Env, address: string, clusterId: string, signal: AbortSignal) {
+    this.#env = env
+    this.#clusterId = clusterId
+    this.#signal = signal
+    this.#stream = env.net.open(address, metaMethods.backup)
+    this.#stream.onMessage(({ data }) => {
+      this.#queue.push(data)
+      if (this.#queue.length >= queuedMax) this.#stream.pause()
+      this.#wake()
+    })
+    this.#stream.onClose((error) => {
+      this.failure ??= error
+      this.#closed = true
+      this.#wake()
+    })
+    this.#stream.onEnd(() => this.#stream.end())
+    this.#stream.send({})
+  }
+
+  summary(): BackupSummary {
+    if (this.#head === undefined) throw new StoreError('INTERNAL', 'back up the metadata: the bytes were not taken')
+    return { ...this.#head, fileBytes: this.#fileBytes }
+  }
+
+  async *bytes(): AsyncGenerator<Uint8Array, void, void> {
+    const { hasher } = this.#env
+    const reader = new BackupReader((from, into, at) => hasher.sumInto(from, into, at))
+    const stop = (): void => this.#wake()
+    this.#signal.addEventListener('abort', stop, { once: true })
+    try {
+      for (let data = await this.#next(); data !== undefined; data = await this.#next()) {
+        this.#check(() => {
+          for (const part of reader.push(data as Uint8Array)) if (part.kind === 'head') this.#take(part.head)
+        })
+        this.#fileBytes += data.length
+        yield data
+      }
+      this.#check(() => reader.finish())
+    } finally {
+      this.#signal.removeEventListener('abort', stop)
+    }
+  }
+
+  /** Also when the bytes were never asked for. */
+  close(): void {
+    if (!this.#closed) this.#stream.destroy()
+  }
+
+  #take(head: BackupHead): void {
+    if (head.clusterId !== this.#clusterId) {
+      throw new StoreError('WRONG_CLUSTER', `it is of cluster ${head.clusterId}: check the addresses of the meta nodes`)
+    }
+    this.#head = head
+  }
+
+  /** What is wrong with the bytes is the node's failure, not the taker's. */
+  #check(work: () => void): void {
+    try {
+      work()
+    } catch (error) {
+      this.failure = asStoreError(error, 'check the backup')
+      throw this.failure
+    }
+  }
+
+  async #next(): Promise<Uint8Array | undefined> {
+    let timer: Timer | undefined
+    try {
+      for (;;) {
+        if (this.#signal.aborted) throw abortReason(this.#signal)
+        const data = this.#queue.shift()
+        if (data !== undefined) {
+          this.#stream.resume()
+          return data
+        }
+        if (this.failure !== undefined) throw this.failure
+        if (this.#closed) return undefined
+        timer ??= this.#env.clock.after(silenceMs, () => {
+          this.failure ??= new StoreError('TIMEOUT', `the node said nothing for ${silenceMs} ms`)
+          this.#wake()
+        })
+        await new Promise<void>((resolve) => {
+          this.#wake = resolve
+        })
+      }
+    } finally {
+      timer?.cancel()
+    }
+  }
+}

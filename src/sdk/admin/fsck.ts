@@ -1,0 +1,151 @@
+/**
+ * The check of everything: walks all chunks and then all objects page by page, and names what is wrong.
+ *
+ * Memory is bounded, whatever was lost: problems and the chunks that they name are kept up to a number, counts go on. Chunks
+ * come first, so that what a deep check finds bad is already taken into account when objects are looked at.
+ */
+
+import { type ChunkId, formatChunkId } from '../../model/ids.ts'
+import type { holdfast } from '../../wire/messages.ts'
+import { limits } from '../../model/limits.ts'
+import type { BadCopy, ChunkObject, Fsck, FsckOptions, LostRange } from '../api/maintenance-types.ts'
+import type { MetaCaller } from '../meta/calls.ts'
+import { progressFailure } from '../call/progress.ts'
+import { withSignal } from '../call/scope.ts'
+
+const problemsMax = 10_000
+/** A page of copies is read within this time. */
+const deepMs = 120_000
+
+type Mutable<T> = { -readonly [K in keyof T]: T[K] }
+
+/** Rejects with the signal's reason, or when no leader answers. */
+export async function fsck(meta: MetaCaller, options: FsckOptions, signal: AbortSignal): Promise<Fsck> {
+  const found: Mutable<Omit<Fsck, 'verdict'>> = {
+    objects: 0,
+    chunks: 0,
+    bytes: 0,
+    short: 0,
+    lost: 0,
+    ruined: 0,
+    copiesRead: 0,
+    copiesUnread: 0,
+    badCopies: [],
+    lostRanges: [],
+    more: false,
+  }
+  const badCopies: BadCopy[] = []
+  const users = new Users()
+  const deep = options.deep === true
+  let from: ChunkId = 0
+  do {
+    const page = await meta.call('checkChunks', { from, deep }, { signal, ...(deep ? { attemptMs: deepMs } : {}) })
+    for (const name of ['chunks', 'bytes', 'short', 'lost', 'ruined', 'copiesRead', 'copiesUnread'] as const) {
+      found[name] += page[name]
+    }
+    for (const { chunk, node, disk, kind } of page.problems) {
+      if (kind !== 'corrupt' && kind !== 'missing') continue
+      if (badCopies.length < problemsMax) {
+        badCopies.push({ chunk: formatChunkId(chunk), node, disk, kind, objects: users.of(chunk) })
+      } else found.more = true
+    }
+    try {
+      await withSignal(Promise.resolve(options.onProgress?.(page.bytes)), signal)
+    } catch (error) {
+      throw progressFailure(error, 'fsck')
+    }
+    from = page.next
+  } while (from !== 0)
+  const ranges = new Ranges()
+  const { named } = users
+  let place: holdfast.v1.FsckPlace.$Properties | null | undefined = {}
+  while (place !== null && place !== undefined) {
+    const page: holdfast.v1.CheckObjectsReply = await meta.call('checkObjects', { ...place, named }, { signal })
+    found.objects += page.objects
+    for (const damage of page.damage) ranges.add(damage)
+    for (const use of page.uses) users.add(use)
+    place = page.next
+  }
+  // The chunks were walked first: what was lost since is known by the objects.
+  found.lost = Math.max(found.lost, ranges.chunks.size)
+  const all = { ...found, badCopies, lostRanges: ranges.list, more: found.more || ranges.more || users.more }
+  return { verdict: verdictOf(all), ...all }
+}
+
+function verdictOf({ lost, short, badCopies, lostRanges }: Omit<Fsck, 'verdict'>): Fsck['verdict'] {
+  if (lost > 0 || lostRanges.length > 0) return 'lost'
+  if (badCopies.length > 0) return 'corrupt'
+  return short > 0 ? 'degraded' : 'whole'
+}
+
+/** The objects of the chunks that have bad copies, found while all objects are walked. */
+class Users {
+  more = false
+  readonly #objects = new Map<ChunkId, ChunkObject[]>()
+  #count = 0
+
+  /** Chunks whose objects are looked for. */
+  get named(): ChunkId[] {
+    return [...this.#objects.keys()]
+  }
+
+  /** The objects that have the chunk: filled as they are found. */
+  of(chunk: ChunkId): readonly ChunkObject[] {
+    const known = this.#objects.get(chunk)
+    if (known !== undefined) return known
+    const objects: ChunkObject[] = []
+    if (this.#objects.size < limits.namedChunksMax) this.#objects.set(chunk, objects)
+    else this.more = true
+    return objects
+  }
+
+  add({ chunk, bucket, key, version }: holdfast.v1.ChunkUse): void {
+    const objects = this.#objects.get(chunk)
+    const last = objects?.at(-1)
+    // It may have the chunk in several places.
+    if (objects === undefined || (last?.bucket === bucket && last.key === key)) return
+    if (this.#count >= problemsMax) {
+      this.more = true
+      return
+    }
+    this.#count++
+    objects.push({ bucket, key, version })
+  }
+}
+
+interface OpenRange extends Mutable<Omit<LostRange, 'chunks'>> {
+  readonly chunks: string[]
+}
+
+/** Damaged chunks that lie side by side in an object are one range. */
+class Ranges {
+  readonly list: OpenRange[] = []
+  /** Different ones, as many as are kept. */
+  readonly chunks = new Set<ChunkId>()
+  more = false
+  /** Chunks named beyond the first of each range, over all of them: a range may have any number. */
+  #furtherChunks = 0
+
+  add({ bucket, key, version, offset, length, sinceMs, chunk }: holdfast.v1.ObjectDamage): void {
+    if (this.chunks.size < problemsMax) this.chunks.add(chunk)
+    const last = this.list.at(-1)
+    const end = offset + length - 1
+    if (last?.bucket === bucket && last.key === key && last.version === version && last.range[1] + 1 === offset) {
+      last.range = [last.range[0], end]
+      last.sinceMs = Math.max(last.sinceMs ?? 0, sinceMs) || null
+      last.chunkCount++
+      if (this.#furtherChunks >= problemsMax) this.more = true
+      else {
+        this.#furtherChunks++
+        last.chunks.push(formatChunkId(chunk))
+      }
+      return
+    }
+    if (this.list.length >= problemsMax) {
+      this.more = true
+      return
+    }
+    const chunks = [formatChunkId(chunk)]
+    this.list.push({ bucket, key, version, range: [offset, end], sinceMs: sinceMs || null, chunkCount: 1, chunks })
+  }
+}

@@ -1,0 +1,188 @@
+/**
+ * The lifetime of one call: its cancellation, its deadline, and waiting inside it.
+ *
+ * A Scope is one AbortSignal made of the caller's signal and a deadline on the port's clock. Its reason is always a
+ * StoreError (CANCELLED or TIMEOUT), so that whoever stops because of it can throw the reason as it is.
+ *
+ * Invariant: `close` must be called; it removes the timer and the listener on the caller's signal.
+ */
+
+import { onAbort } from '../../base/async/on-abort.ts'
+import { asStoreError, isStoreError, StoreError } from '../../model/errors.ts'
+import type { Clock, Timer } from '../../ports/clock.ts'
+import type { CallLimits } from '../api/types.ts'
+
+/** When a signal aborts because its time is over, on the monotonic clock, where that is known. */
+const deadlines = new WeakMap<AbortSignal, number>()
+
+/** When the time of the signal is over, on the monotonic clock; infinite when it has no deadline, or nobody knows it. */
+export function deadlineOf(signal: AbortSignal): number {
+  return deadlines.get(signal) ?? Number.POSITIVE_INFINITY
+}
+
+export class Scope {
+  readonly #controller = new AbortController()
+  readonly #stopListening: () => void
+  readonly #timer: Timer | undefined
+
+  constructor(clock: Clock, limits: CallLimits, doing: string) {
+    const { signal, timeoutMs } = limits
+    const follow = (): void => this.#controller.abort(reasonOf(signal, doing))
+    if (signal?.aborted === true) follow()
+    const ownMs = timeoutMs === undefined ? Number.POSITIVE_INFINITY : clock.monotonicMs() + timeoutMs
+    const dueMs = signal === undefined ? ownMs : Math.min(ownMs, deadlineOf(signal))
+    if (dueMs < Number.POSITIVE_INFINITY) deadlines.set(this.#controller.signal, dueMs)
+    this.#stopListening = signal === undefined ? () => undefined : onAbort(signal, follow)
+    this.#timer =
+      timeoutMs === undefined
+        ? undefined
+        : clock.after(timeoutMs, () => {
+            this.#controller.abort(
+              new StoreError(
+                'TIMEOUT',
+                `${doing}: not done within ${timeoutMs} ms: allow more time or look at the status`,
+              ),
+            )
+          })
+  }
+
+  get signal(): AbortSignal {
+    return this.#controller.signal
+  }
+
+  /** Gives up everything that runs in this scope. */
+  abort(reason: StoreError): void {
+    this.#controller.abort(reason)
+  }
+
+  close(): void {
+    this.#timer?.cancel()
+    this.#stopListening()
+  }
+}
+
+function reasonOf(signal: AbortSignal | undefined, doing: string): StoreError {
+  const reason: unknown = signal?.reason
+  if (reason instanceof StoreError) return reason
+  return new StoreError('CANCELLED', `${doing}: cancelled by the caller`, { cause: reason })
+}
+
+/** The StoreError an aborted signal stands for. */
+export function abortReason(signal: AbortSignal, doing = 'call'): StoreError {
+  return reasonOf(signal, doing)
+}
+
+export function throwIfAborted(signal: AbortSignal | undefined): void {
+  if (signal?.aborted === true) throw abortReason(signal)
+}
+
+/** Resolves after `delayMs`; rejects with the reason when the signal aborts first. */
+export function sleep(clock: Pick<Clock, 'after'>, delayMs: number, signal: AbortSignal): Promise<void> {
+  return new Promise((resolve, reject) => {
+    if (signal.aborted) {
+      reject(abortReason(signal))
+      return
+    }
+    const timer = clock.after(delayMs, () => {
+      stopListening()
+      resolve()
+    })
+    const stopListening = onAbort(signal, () => {
+      timer.cancel()
+      reject(abortReason(signal))
+    })
+  })
+}
+
+/**
+ * Settles like `work`, or rejects with the reason as soon as the signal aborts. `work` itself goes on. `obstacle`: what stands in its way
+ * by then, which says more than that the time is over.
+ */
+export function withSignal<T>(
+  work: Promise<T>,
+  signal: AbortSignal,
+  obstacle?: () => StoreError | undefined,
+): Promise<T> {
+  return new Promise((resolve, reject) => {
+    const give = (): void => {
+      const reason = abortReason(signal)
+      reject(reason.code === 'TIMEOUT' ? (obstacle?.() ?? reason) : reason)
+    }
+    if (signal.aborted) give()
+    const stopListening = onAbort(signal, give)
+    work.then(
+      (value) => {
+        stopListening()
+        resolve(value)
+      },
+      (error: unknown) => {
+        stopListening()
+        reject(error as Error)
+      },
+    )
+  })
+}
+
+/** The signal of all calls without limits. */
+const unlimited = new AbortController().signal
+
+/** What is wrong with limits that a program without types gave. */
+function wrongLimits({ signal, timeoutMs }: CallLimits, doing: string): StoreError | undefined {
+  const refuse = (what: string): StoreError => new StoreError('INVALID_ARGUMENT', `${doing}: ${what}`)
+  if (
+    signal !== undefined &&
+    !(typeof signal?.addEventListener === 'function' && typeof signal.aborted === 'boolean')
+  ) {
+    return refuse('the option signal is no AbortSignal: give the signal of an AbortController')
+  }
+  if (timeoutMs !== undefined && (typeof timeoutMs !== 'number' || Number.isNaN(timeoutMs))) {
+    return refuse(`the option timeoutMs is ${String(timeoutMs)}: give a number of milliseconds`)
+  }
+  return undefined
+}
+
+/** Runs `work` under the caller's limits. */
+export async function limited<T>(
+  clock: Clock,
+  limits: CallLimits,
+  doing: string,
+  work: (signal: AbortSignal) => Promise<T>,
+): Promise<T> {
+  const wrong = wrongLimits(limits, doing)
+  if (wrong !== undefined) {
+    // Given up from the start it lets go of what it was given, like a stream.
+    await work(AbortSignal.abort(wrong)).catch(() => undefined)
+    throw wrong
+  }
+  const { signal = unlimited } = limits
+  if (limits.timeoutMs === undefined && !signal.aborted) {
+    // Nothing is made for the call: a signal of its own costs more than a small call does.
+    try {
+      return await work(signal)
+    } catch (error) {
+      if (!signal.aborted || !isStoreError(error) || error.code !== 'CANCELLED') throw error
+      const { message } = reasonOf(signal, doing)
+      throw new StoreError('CANCELLED', message, { cause: signal.reason, outcome: error.outcome })
+    }
+  }
+  const scope = new Scope(clock, limits, doing)
+  try {
+    return await work(scope.signal)
+  } finally {
+    scope.close()
+  }
+}
+
+/** Runs one call under the caller's limits; whatever it throws leaves as a StoreError. */
+export async function within<T>(
+  clock: Clock,
+  limits: CallLimits,
+  doing: string,
+  work: (signal: AbortSignal) => Promise<T>,
+): Promise<T> {
+  try {
+    return await limited(clock, limits, doing, work)
+  } catch (error) {
+    throw asStoreError(error, doing)
+  }
+}

@@ -1,0 +1,100 @@
+/**
+ * Answers of meta that are kept for a while, because what they say of immutable things holds for ever.
+ *
+ * Where replicas are and how their nodes fare does change, so an answer is fresh for `freshMs` only.
+ *
+ * Why two maps and no list of who was used last: a Map that loses its first entries again and again is slow to find the first one
+ * that is left, and keeps what it lost for the garbage collector (base/churn-map.ts). Here whole maps are let go.
+ *
+ * Invariant: what is kept is no larger than `bytesMax` by `sizeOf`; what was used in the last half of that is there.
+ */
+
+import type { Clock } from '../../ports/clock.ts'
+
+const bytesMaxDefault = 8 * 1024 * 1024
+const freshMs = 10_000
+/** Rough size in memory of an entry without its value. */
+const entryBytes = 512
+
+interface Entry<T> {
+  readonly value: T
+  readonly atMs: number
+  readonly bytes: number
+}
+
+/** Entries, and their bytes. */
+class Share<K, T> {
+  readonly #entries = new Map<K, Entry<T>>()
+  bytes = 0
+
+  get(key: K): Entry<T> | undefined {
+    return this.#entries.get(key)
+  }
+
+  add(key: K, entry: Entry<T>): void {
+    this.#entries.set(key, entry)
+    this.bytes += entry.bytes
+  }
+
+  delete(key: K): void {
+    const entry = this.#entries.get(key)
+    if (entry === undefined) return
+    this.#entries.delete(key)
+    this.bytes -= entry.bytes
+  }
+}
+
+export class Recent<K extends string | number, T> {
+  readonly #clock: Clock
+  readonly #sizeOf: (value: T) => number
+  readonly #bytesMax: number
+  /** What came or was used since the older half was let go, and what was there then. No key is in both. */
+  #newer = new Share<K, T>()
+  #older = new Share<K, T>()
+
+  constructor(clock: Clock, sizeOf: (value: T) => number, bytesMax: number = bytesMaxDefault) {
+    this.#clock = clock
+    this.#sizeOf = sizeOf
+    this.#bytesMax = bytesMax
+  }
+
+  /** Bytes held now, roughly. */
+  get bytes(): number {
+    return this.#newer.bytes + this.#older.bytes
+  }
+
+  get(key: K): T | undefined {
+    const newer = this.#newer.get(key)
+    const entry = newer ?? this.#older.get(key)
+    if (entry === undefined) return undefined
+    if (this.#clock.monotonicMs() - entry.atMs >= freshMs) {
+      this.delete(key)
+      return undefined
+    }
+    if (newer === undefined) {
+      this.#older.delete(key)
+      this.#add(key, entry)
+    }
+    return entry.value
+  }
+
+  #add(key: K, entry: Entry<T>): void {
+    if (this.#newer.bytes + entry.bytes > this.#bytesMax / 2) {
+      this.#older = this.#newer
+      this.#newer = new Share()
+    }
+    this.#newer.add(key, entry)
+  }
+
+  set(key: K, value: T): void {
+    this.delete(key)
+    const bytes = entryBytes + (typeof key === 'string' ? 2 * key.length : 8) + this.#sizeOf(value)
+    if (bytes > this.#bytesMax / 8) return
+    this.#add(key, { value, atMs: this.#clock.monotonicMs(), bytes })
+  }
+
+  delete(key: K): void {
+    this.#newer.delete(key)
+    this.#older.delete(key)
+  }
+}

@@ -1,0 +1,441 @@
+/**
+ * The read of a part of one chunk: which replica, when another one is asked, and when to give up.
+ *
+ * A replica that gives wrong bytes, none, or goes silent is left where it stopped: the next one goes on at the same offset,
+ * and meta is told of the bad one. One that is late (no further half MiB in the time that most reads need) keeps its
+ * chance while a second one is asked for what is missing: who completes the half MiB goes on alone. When a round
+ * over all replicas failed, meta is asked where the chunk is now, and the round is repeated while there is hope (a
+ * replica that may come back).
+ *
+ * A node is asked for so many reads at once and no more: the others wait for their turn.
+ *
+ * Invariants: a byte is given out once, in order, and only after it was verified. At most two replicas are asked at once.
+ * When the read is over, no replica reads for it any more.
+ */
+
+import { onAbort } from '../../base/async/on-abort.ts'
+import type { Release } from '../../base/async/semaphore.ts'
+import type { Sum } from '../../core/chunk/sums.ts'
+import { asStoreError, StoreError } from '../../model/errors.ts'
+import { limits } from '../../model/limits.ts'
+import type { Env } from '../../ports/env.ts'
+import type { holdfast } from '../../wire/messages.ts'
+import { BlockCheck } from '../transport/block-check.ts'
+import type { ChunkStreams, GetReceiver } from '../transport/chunk-streams.ts'
+import type { MetaCaller } from '../meta/calls.ts'
+import {
+  gaveUp,
+  isItsOwn,
+  type LocatedChunk,
+  lostError,
+  mayComeBack,
+  report,
+  type Whereabouts,
+  whereNow,
+} from './read-failures.ts'
+import type { LateRead, ReadPace } from '../transport/read-policy.ts'
+import { type Candidate, weightOf } from '../transport/replica-choice.ts'
+import { abortReason, sleep } from '../call/scope.ts'
+import type { Target } from '../transport/target.ts'
+import { noTrace, type Trace } from '../call/trace.ts'
+
+/** A replica that does not bring a read on for this long is left. Twice as long each time, for the line may be slow. */
+const patienceMinMs = 2_000
+const patienceMaxMs = 16_000
+/**
+ * The same while its stream brings at least so much: then the line is slow, and to leave the replica would only fill the line
+ * with bytes that nobody wants any more. A stream that has brought others so many times what this read waits for is quick enough:
+ * then it is the disk.
+ */
+const slowLineMs = 32_000
+const slowLineBytesPerMs = 16
+const othersMax = 16
+const lineLookMs = 1_000
+/** A read is brought on by so many bytes, or by its end: less in the same time is a trickle. */
+const unitBytes = limits.frameBytes
+
+export interface ReadDeps {
+  readonly env: Env
+  readonly meta: MetaCaller
+  readonly streams: ChunkStreams
+  /** Of the operation that reads. */
+  readonly trace?: Trace
+  /** How long a read waits for replicas that may come back. */
+  readonly retryMs: number
+}
+
+/** What went wrong in a read. */
+interface Trouble {
+  /** Why each node did not give the chunk, the last reason of each. */
+  readonly reasons: Map<string, string>
+  /** What meta was told already. */
+  readonly reported: Set<string>
+}
+
+/** What is read, and who gets it. */
+interface Wanted {
+  readonly chunk: LocatedChunk
+  readonly from: number
+  readonly to: number
+  readonly give: (bytes: Uint8Array) => void
+  readonly signal: AbortSignal
+}
+
+/** Reads bytes [from, to) of `chunk` into `give`. Rejects with DATA_LOST, CHANGED, UNAVAILABLE or the signal's reason. */
+export function readChunk(
+  deps: ReadDeps,
+  chunk: LocatedChunk,
+  from: number,
+  to: number,
+  give: (bytes: Uint8Array) => void,
+  signal: AbortSignal,
+): Promise<void> {
+  if (signal.aborted) return Promise.reject(abortReason(signal))
+  return new Promise((resolve, reject) => {
+    new ChunkRead(deps, { chunk, from, to, give, signal }, resolve, reject).start()
+  })
+}
+
+/** One replica that is asked. */
+class Lane implements GetReceiver {
+  readonly #read: ChunkRead
+  readonly #deps: ReadDeps
+  readonly #pace: ReadPace
+  readonly #wanted: Wanted
+  readonly #check: BlockCheck
+  readonly #get: { cancel(): void; readonly lineBytes: number }
+  readonly #weight: number
+  /** Gives its place at the node to the next read. */
+  readonly #leavePlace: Release
+  readonly target: Target
+  readonly askedMs: number
+  /** Next byte of the chunk that it gives. */
+  at: number
+  /** When the last whole unit came. */
+  unitMs: number
+  #over = false
+  /** What had come by its stream at the last look and at the first one of the current unit, and whether that was a slow line. */
+  #line = { unitMs: -1, unitBytes: 0, atMs: 0, bytes: 0, isSlow: false }
+
+  constructor(
+    read: ChunkRead,
+    deps: ReadDeps,
+    { target, state }: Candidate,
+    wanted: Wanted,
+    at: number,
+    leavePlace: Release,
+  ) {
+    const { hasher, clock } = deps.env
+    const sumInto: Sum = hasher.sumInto.bind(hasher)
+    this.#read = read
+    this.#deps = deps
+    this.#pace = deps.streams.pace
+    this.#wanted = wanted
+    this.target = target
+    this.#weight = weightOf(wanted.to - at)
+    this.#leavePlace = leavePlace
+    this.at = at
+    this.askedMs = clock.monotonicMs()
+    this.unitMs = this.askedMs
+    this.#check = new BlockCheck(wanted.chunk, at, wanted.to, sumInto, (bytes) => read.take(this, bytes))
+    this.#pace.choice.asked(target, this.#weight)
+    const damaged = state === 'corrupt'
+    this.#get = deps.streams.get(
+      target,
+      { id: wanted.chunk.id, offset: at, length: wanted.to - at, trace: deps.trace ?? noTrace, damaged },
+      this,
+    )
+  }
+
+  begin(begin: holdfast.v1.GetBegin): void {
+    this.#pace.choice.heard(this.target, this.#pace.nowMs())
+    this.#check.begin(begin)
+  }
+
+  piece(bytes: Uint8Array): boolean {
+    const nowMs = this.#pace.nowMs()
+    this.#pace.choice.heard(this.target, nowMs)
+    if (!this.#check.frame(bytes)) return false
+    this.#over = true
+    this.#leavePlace()
+    this.#pace.choice.over(this.target, this.#weight, nowMs - this.askedMs)
+    this.#read.done()
+    return true
+  }
+
+  failed(error: StoreError): void {
+    if (this.#over) return
+    this.#over = true
+    this.#leavePlace()
+    this.#pace.choice.over(this.target, this.#weight, undefined)
+    if (isItsOwn(error)) this.#pace.choice.failed(this.target)
+    this.#read.failed(this, error)
+  }
+
+  /** How long it may take for a unit. To be asked again and again while it is late. */
+  patienceMs(nowMs: number, silentMs: number): number {
+    const before = this.#line
+    const passedMs = nowMs - before.atMs
+    if (before.unitMs !== this.unitMs) {
+      const { lineBytes: bytes } = this.#get
+      this.#line = { unitMs: this.unitMs, unitBytes: bytes, atMs: nowMs, bytes, isSlow: false }
+    } else if (passedMs >= lineLookMs) {
+      const { lineBytes: bytes } = this.#get
+      const waitsFor = Math.min(unitBytes, this.#wanted.to - this.at)
+      const isSlow =
+        bytes - before.bytes >= slowLineBytesPerMs * passedMs && bytes - before.unitBytes < othersMax * waitsFor
+      this.#line = { ...before, atMs: nowMs, bytes, isSlow }
+    }
+    return this.#line.isSlow ? slowLineMs : silentMs
+  }
+
+  /** Nobody waits for it any more. */
+  leave(): void {
+    if (this.#over) return
+    this.#over = true
+    this.#leavePlace()
+    this.#pace.choice.over(this.target, this.#weight, this.#pace.nowMs() - this.askedMs, true)
+    this.#get.cancel()
+    if (this.#pace.choice.mayProbe(this.target)) probe(this.#deps, this.target, this.#wanted.chunk.id)
+  }
+}
+
+/** Asks a disk that is away for a byte, whose arrival tells that it is back. `mayProbe` gave the right to. */
+function probe(deps: ReadDeps, target: Target, id: number): void {
+  const { choice } = deps.streams.pace
+  const heard = (): void => {
+    choice.probed(target)
+    choice.heard(target, deps.env.clock.monotonicMs())
+  }
+  const get = deps.streams.get(
+    target,
+    { id, offset: 0, length: 1, trace: deps.trace ?? noTrace },
+    {
+      begin: () => {
+        heard()
+        get.cancel()
+      },
+      piece: () => true,
+      failed: (error) => {
+        if (!isItsOwn(error)) return heard()
+        choice.probed(target)
+        choice.failed(target)
+      },
+    },
+  )
+}
+
+class ChunkRead implements LateRead {
+  readonly #deps: ReadDeps
+  readonly #pace: ReadPace
+  readonly #wanted: Wanted
+  readonly #resolve: () => void
+  readonly #reject: (error: StoreError) => void
+  readonly #stopListening: () => void
+  /** Made with the first failure: most reads have none. */
+  #trouble: Trouble | undefined
+  #where: Whereabouts
+  #tried: number[] = []
+  #lanes: Lane[] = []
+  /** The lane that was started because another one was late. */
+  #hedge: Lane | undefined
+  #round = 1
+  #hope = false
+  #last: StoreError | undefined
+  #patienceMs = patienceMinMs
+  /** Next byte to give out, and the one that the current unit began with. */
+  #at: number
+  #unitAt: number
+  /** When the current unit began, and when the read last got on. */
+  #unitMs: number
+  #movedMs: number
+  #over = false
+  kind = 0
+
+  constructor(deps: ReadDeps, wanted: Wanted, resolve: () => void, reject: (error: StoreError) => void) {
+    this.#deps = deps
+    this.#pace = deps.streams.pace
+    this.#wanted = wanted
+    this.#resolve = resolve
+    this.#reject = reject
+    this.#where = wanted.chunk
+    this.#at = wanted.from
+    this.#unitAt = wanted.from
+    this.#movedMs = deps.env.clock.monotonicMs()
+    this.#unitMs = this.#movedMs
+    this.#stopListening = onAbort(wanted.signal, () => this.#end(this.#gaveUp()))
+  }
+
+  start(): void {
+    const { chunk, from, to } = this.#wanted
+    const away = this.#pace.choice.toProbe(this.#where.candidates)
+    if (away !== undefined) probe(this.#deps, away, chunk.id)
+    const first = this.#pickNext()
+    if (first !== undefined) this.kind = this.#pace.kindOf(to - from, first.target)
+    this.#pace.budget.earn()
+    this.#next(first)
+  }
+
+  #pickNext(): Candidate | undefined {
+    return this.#pace.choice.pick(this.#where.candidates, this.#tried)
+  }
+
+  #ask(candidate: Candidate, leavePlace: Release): Lane {
+    this.#tried.push(candidate.target.disk)
+    const lane = new Lane(this, this.#deps, candidate, this.#wanted, this.#at, leavePlace)
+    this.#lanes.push(lane)
+    return lane
+  }
+
+  /** Asks the next replica, when its node has a place for one more read; when all were tried, the next round begins. */
+  #next(candidate: Candidate | undefined): void {
+    const leavePlace = candidate && this.#pace.placesAt(candidate.target).tryAcquire()
+    if (candidate !== undefined && leavePlace !== undefined) {
+      this.#ask(candidate, leavePlace)
+      this.#pace.watch(this)
+      return
+    }
+    const going = candidate === undefined ? this.#again() : this.#queue(candidate)
+    going.catch((error: unknown) => this.#end(asStoreError(error, 'read a chunk')))
+  }
+
+  /** Waits for a place at the node, which is no time that a replica took. */
+  async #queue(candidate: Candidate): Promise<void> {
+    const { choice } = this.#pace
+    const { target } = candidate
+    const sinceMs = this.#pace.nowMs()
+    const weight = weightOf(this.#wanted.to - this.#at)
+    choice.asked(target, weight)
+    const waiting = this.#pace.placesAt(target).acquire(1, this.#wanted.signal)
+    const leavePlace = await waiting.finally(() => choice.over(target, weight, undefined))
+    if (this.#over) return leavePlace()
+    const waitedMs = this.#pace.nowMs() - sinceMs
+    this.#unitMs += waitedMs
+    this.#movedMs += waitedMs
+    // The disk may have fallen silent meanwhile.
+    const other = choice.isAway(target) ? this.#pickNext() : undefined
+    if (other !== undefined && choice.isGood(other)) {
+      leavePlace()
+      this.#next(other)
+      return
+    }
+    this.#ask(candidate, leavePlace)
+    this.#pace.watch(this)
+  }
+
+  /** Verified bytes came on one lane. Of two lanes the one that completes the unit goes on alone. */
+  take(lane: Lane, bytes: Uint8Array): void {
+    lane.at += bytes.length
+    const fresh = lane.at - this.#at
+    if (fresh <= 0) return
+    this.#at = lane.at
+    this.#wanted.give(fresh < bytes.length ? bytes.subarray(bytes.length - fresh) : bytes)
+    if (this.#at < this.#wanted.to && this.#at - this.#unitAt < unitBytes) return
+    if (this.#lanes.length > 1) this.#settleRace(lane)
+    const nowMs = this.#pace.nowMs()
+    this.#pace.observe(this, nowMs - this.#unitMs)
+    lane.unitMs = nowMs
+    this.#unitMs = nowMs
+    this.#movedMs = nowMs
+    this.#unitAt = this.#at
+    if (this.#at < this.#wanted.to) this.#pace.watch(this)
+  }
+
+  #settleRace(winner: Lane): void {
+    this.#pace.budget.settled(winner === this.#hedge)
+    this.#hedge = undefined
+    const others = this.#lanes.filter((lane) => lane !== winner)
+    this.#lanes = [winner]
+    for (const lane of others) {
+      lane.leave()
+      // It was slower, and may be needed yet.
+      this.#tried = this.#tried.filter((disk) => disk !== lane.target.disk)
+    }
+  }
+
+  done(): void {
+    this.#end(undefined)
+  }
+
+  failed(lane: Lane, error: StoreError): void {
+    if (this.#over) return
+    if (this.#at >= this.#wanted.to) return this.#end(undefined)
+    const { target } = lane
+    this.#last = error
+    const { reasons, reported } = this.#troubles()
+    reasons.set(target.node, error.message)
+    if (mayComeBack(error)) this.#hope = true
+    if (error.code === 'OVERLOADED') this.#pace.budget.overloaded(this.#pace.nowMs())
+    report(this.#deps, this.#wanted.chunk.id, target, error, reported)
+    this.#lanes = this.#lanes.filter((one) => one !== lane)
+    if (this.#lanes.length === 0) this.#next(this.#pickNext())
+  }
+
+  /** Called while no further unit comes: once when that is unusual, and then again and again. */
+  late(): void {
+    if (this.#lanes.length === 0) return
+    this.#pace.watchOn(this)
+    const nowMs = this.#pace.nowMs()
+    const waiting = this.#lanes
+    for (const lane of waiting) {
+      this.#pace.choice.late(lane.target, lane.askedMs)
+      const patienceMs = lane.patienceMs(nowMs, this.#patienceMs)
+      if (nowMs - lane.unitMs >= patienceMs) this.#leave(lane, patienceMs)
+    }
+    const [lane] = this.#lanes
+    if (lane === undefined || !waiting.includes(lane) || this.#lanes.length > 1) return
+    const other = this.#pickNext()
+    if (other === undefined || !this.#pace.mayHedge(lane.target, nowMs - lane.unitMs, other)) return
+    // Hedges are few, and have room beside the places.
+    this.#hedge = this.#ask(other, () => undefined)
+  }
+
+  #leave(lane: Lane, waitedMs: number): void {
+    this.#patienceMs = Math.min(patienceMaxMs, 2 * this.#patienceMs)
+    lane.leave()
+    const text = `storage node ${lane.target.node} sent nothing of use for ${waitedMs} ms: another replica is used`
+    this.failed(lane, new StoreError('TIMEOUT', text))
+  }
+
+  /** All replicas were tried: waits, asks where the chunk is now, and begins the next round. */
+  async #again(): Promise<void> {
+    const { env, retryMs } = this.#deps
+    const { chunk, signal } = this.#wanted
+    const elapsedMs = env.clock.monotonicMs() - this.#movedMs
+    if ((!this.#hope && this.#round >= 2) || elapsedMs >= retryMs) {
+      throw lostError(chunk, this.#where, this.#hope, this.#last, this.#troubles().reasons)
+    }
+    await sleep(env.clock, this.#pace.retries.delayMs(this.#round + 2, this.#last?.details.retryAfterMs), signal)
+    this.#where = await whereNow(this.#deps, chunk, signal)
+    if (this.#over) return
+    this.#round++
+    this.#hope = false
+    this.#tried = []
+    this.#unitMs = env.clock.monotonicMs()
+    this.#next(this.#pickNext())
+  }
+
+  #troubles(): Trouble {
+    this.#trouble ??= { reasons: new Map(), reported: new Set() }
+    return this.#trouble
+  }
+
+  #gaveUp(): StoreError {
+    const { reasons } = this.#troubles()
+    for (const { target } of this.#lanes) {
+      if (!reasons.has(target.node)) reasons.set(target.node, 'no answer yet')
+    }
+    return gaveUp(this.#wanted.chunk, reasons, this.#wanted.signal)
+  }
+
+  #end(error: StoreError | undefined): void {
+    if (this.#over) return
+    this.#over = true
+    this.#stopListening()
+    this.#pace.forget(this)
+    for (const lane of this.#lanes) lane.leave()
+    this.#lanes = []
+    if (error === undefined) this.#resolve()
+    else this.#reject(error)
+  }
+}

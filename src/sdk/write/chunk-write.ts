@@ -1,0 +1,433 @@
+/**
+ * The write of one chunk to all its disks in parallel, until its write concern is met and beyond.
+ *
+ * A target that fails is replaced by another disk within the write, and so is one that is late against the others: it is
+ * not waited for, and whichever copies are done first count. Once the concern is met the rest are stragglers: they get two
+ * more seconds, then they are given up and named as `copying` in the commit, for meta to finish (docs/RULES.md, rule 10).
+ *
+ * The fastest copies are often those of one zone. So the write also waits for as many zones as `--min-zones` requires, and fails
+ * without them. While two zones are up it waits for a second zone in any case, but continues without it when that zone fails.
+ *
+ * Invariants: a disk is counted once. An acknowledgement counts only for the disk and root that were asked for. After
+ * `settled` no target holds on to the chunk's bytes, except a stream that may still be reading them (`tainted`).
+ */
+
+import { onAbort } from '../../base/async/on-abort.ts'
+import { emptyBytes, equalBytes } from '../../base/bytes.ts'
+import { asStoreError, StoreError } from '../../model/errors.ts'
+import { limits, majority } from '../../model/limits.ts'
+import type { WriteConcern } from '../../model/states.ts'
+import type { Env } from '../../ports/env.ts'
+import type { holdfast } from '../../wire/messages.ts'
+import type { ChunkStreams, PutFields } from '../transport/chunk-streams.ts'
+import { countZones, type Placements, roomAdvice } from './placements.ts'
+import { abortReason, sleep } from '../call/scope.ts'
+import type { Target } from '../transport/target.ts'
+import type { Trace } from '../call/trace.ts'
+import type { LateWrite, WritePace } from './write-policy.ts'
+
+/** How long a write to all looks for another disk that no node is expected back with: with none for so long, the cluster lacks disks. */
+const allPatienceMs = 5_000
+/** Times that a target with too much to do is asked before another one is used. */
+const overloadTries = 6
+/** When to put again what nodes had no room for, where they do not say. */
+const busyMs = 1_000
+const fewZones = 'store a chunk: its copies stand in fewer zones than --min-zones asks for: bring nodes back'
+
+export interface WriteDeps {
+  readonly env: Env
+  readonly streams: ChunkStreams
+  readonly placements: Placements
+  readonly writes: WritePace
+  /** How long a write looks for targets before it fails. */
+  readonly retryMs: number
+}
+
+export interface ChunkToWrite {
+  readonly id: number
+  readonly lease: number
+  readonly bytes: Uint8Array
+  readonly root: Uint8Array
+  readonly blockSums: Uint8Array
+  /** Of the operation that it is part of. */
+  readonly trace: Trace
+}
+
+export interface ChunkWriteOptions {
+  readonly targets: readonly Target[]
+  readonly copies: number
+  readonly concern: WriteConcern
+  readonly signal: AbortSignal
+  /** Called when the write counts and copies are late: false gives them up, because their bytes have no room. */
+  readonly keepStragglers?: () => boolean
+}
+
+/** A disk said that the chunk is durable on it. */
+export interface Ack {
+  readonly target: Target
+  readonly generation: number
+}
+
+/** One target that was asked and has not answered. */
+interface Copy {
+  readonly target: Target
+  readonly askedMs: number
+  tries: number
+  /** Another disk is asked in its place; its answer still counts when it comes first. */
+  isLate: boolean
+  cancel: () => void
+}
+
+/** Acknowledgements that a chunk needs before its write counts. */
+export function neededAcks(concern: WriteConcern, copies: number): number {
+  if (concern === 'all') return copies
+  return concern === 'quorum' ? majority(copies) : 1
+}
+
+/** True when another node answered the put, or when it failed at an address that the leader also finds wrong. */
+function isMisaddressed({ addressProblem = '' }: Target, { code }: StoreError): boolean {
+  return code === 'NOT_FOUND' || (addressProblem !== '' && code !== 'NO_SPACE' && code !== 'OVERLOADED')
+}
+
+export class ChunkWrite implements LateWrite {
+  readonly length: number
+  /** Acknowledgements that the concern needs. */
+  readonly needed: number
+  readonly #deps: WriteDeps
+  /** The chunk as a put names it. */
+  readonly fields: PutFields
+  /** Let go of when settled: the write itself is kept for the manifest page. */
+  #bytes: Uint8Array
+  readonly #options: Omit<ChunkWriteOptions, 'targets'>
+  readonly #startMs: number
+  readonly #acks: Ack[] = []
+  /** By disk; given up stragglers stay. */
+  readonly #open = new Map<number, Copy>()
+  readonly #failed = new Set<number>()
+  /** Disks that failed for a reason that may pass. A wrong address does not pass, so nobody waits for it. */
+  readonly #mayRecover = new Set<number>()
+  readonly #misaddressed = new Set<number>()
+  /** Nodes that were told of no writer lease with the id. */
+  #unleased = 0
+  #firstFailureMs: number | undefined
+  /** Looks for other disks that are under way. */
+  #searches = 0
+  #isMet = false
+  #isNamed = false
+  #over = false
+  readonly #stopListening: () => void
+  #resolveMet: () => void = () => undefined
+  #rejectMet: (error: StoreError) => void = () => undefined
+  #resolveSettled: () => void = () => undefined
+  /** The concern is met; rejects when it cannot be. */
+  readonly met: Promise<void>
+  /** Every target answered or was given up. Never rejects. */
+  readonly settled: Promise<void>
+  /** True when a target ended without an answer: its stream may still read the bytes. */
+  tainted = false
+
+  constructor(deps: WriteDeps, chunk: ChunkToWrite, { targets, ...options }: ChunkWriteOptions) {
+    this.#deps = deps
+    const { id, lease, bytes, root, blockSums, trace } = chunk
+    this.fields = { id, lease, blockSums, root, trace }
+    this.#bytes = bytes
+    this.length = bytes.length
+    this.#options = options
+    this.needed = neededAcks(options.concern, options.copies)
+    this.#startMs = deps.env.clock.monotonicMs()
+    this.met = new Promise((resolve, reject) => {
+      this.#resolveMet = resolve
+      this.#rejectMet = reject
+    })
+    this.met.catch(() => undefined) // whoever awaits it sees the failure; nobody may be waiting yet
+    this.settled = new Promise((resolve) => {
+      this.#resolveSettled = resolve
+    })
+    const { signal } = options
+    this.#stopListening = onAbort(signal, () => this.#fail(abortReason(signal)))
+    if (signal.aborted) this.#fail(abortReason(signal))
+    else {
+      for (const target of targets) this.#ask(target)
+      deps.writes.began(this)
+    }
+    this.#look()
+  }
+
+  /** The chunk as a commit names it, with what has answered by now. From then on late copies are meta's to replace. */
+  ref(): holdfast.v1.ChunkRef.$Properties {
+    this.#isNamed = true
+    const missing = Math.max(0, this.#options.copies - this.#acks.length)
+    // The last ones that were asked stand in for those before them.
+    const copying = missing === 0 ? [] : [...this.#open.keys()].slice(-missing)
+    return {
+      id: this.fields.id,
+      length: this.length,
+      root: this.fields.root,
+      replicas: this.#acks.map(({ target, generation }) => ({ disk: target.disk, generation })),
+      copying: copying.sort((a, b) => a - b),
+    }
+  }
+
+  /** True when copies on these disks meet the concern. */
+  suffices(copies: readonly { readonly target: Target }[]): boolean {
+    return copies.length >= this.needed && this.#zonesLacking(copies) === 0
+  }
+
+  #zonesLacking(copies: readonly { readonly target: Target }[]): number {
+    const least = Math.min(this.#deps.placements.minZones, this.needed)
+    return least <= 1 ? 0 : Math.max(0, least - countZones(copies.map(({ target }) => target)))
+  }
+
+  /** True while all acknowledgements are from one zone, and one from a second zone can still be expected. */
+  #awaitsSecondZone(): boolean {
+    const { placements, writes } = this.#deps
+    if (Math.min(placements.zonesWanted, this.needed) < 2) return false
+    const zone = this.#acks[0]?.target.zone
+    if (this.#acks.some(({ target }) => target.zone !== zone)) return false
+    if (this.#searches > 0) return true
+    return [...this.#open.values()].some(
+      ({ target, askedMs }) => target.zone !== zone && !writes.isUnresponsive(target.disk, askedMs),
+    )
+  }
+
+  #checkMet(): void {
+    if (this.#isMet || !this.suffices(this.#acks) || this.#awaitsSecondZone()) return
+    this.#isMet = true
+    this.#resolveMet()
+    this.#deps.writes.straggles(this)
+  }
+
+  /** What has acknowledged by now. */
+  get acks(): readonly Ack[] {
+    return this.#acks
+  }
+
+  /**
+   * A copy that was made after the write settled; it takes the place of an earlier acknowledgement of the disk, or else of one of those
+   * that are `lost`: a commit names at most `limits.replicasMax` disks.
+   */
+  addCopy(target: Target, done: holdfast.v1.PutDone, lost: readonly Ack[]): void {
+    const wrong = this.#mismatch(target, done)
+    if (wrong !== undefined) throw wrong
+    const before =
+      this.#acks.find((ack) => ack.target.disk === target.disk) ?? this.#acks.find((ack) => lost.includes(ack))
+    if (before !== undefined) this.#acks.splice(this.#acks.indexOf(before), 1)
+    this.#open.delete(target.disk)
+    this.#acks.push({ target, generation: done.generation })
+  }
+
+  #ask(target: Target): void {
+    const copy: Copy = {
+      target,
+      askedMs: this.#deps.env.clock.monotonicMs(),
+      tries: 0,
+      isLate: false,
+      cancel: () => undefined,
+    }
+    this.#open.set(target.disk, copy)
+    this.#send(copy)
+  }
+
+  #send(copy: Copy): void {
+    copy.tries++
+    const put = this.#deps.streams.put(copy.target, this.fields, this.#bytes, {
+      stored: (done) => this.#onStored(copy, done),
+      failed: (error) => this.#onFailed(copy, error),
+    })
+    copy.cancel = () => put.cancel()
+  }
+
+  #mismatch(target: Target, done: holdfast.v1.PutDone): StoreError | undefined {
+    const { id, root } = this.fields
+    if (done.id === id && done.disk === target.disk && equalBytes(done.root, root)) return undefined
+    return new StoreError('INTERNAL', `storage node ${target.node} acknowledged another chunk than it was sent`)
+  }
+
+  #onStored(copy: Copy, done: holdfast.v1.PutDone): void {
+    const { target, askedMs } = copy
+    const wrong = this.#mismatch(target, done)
+    if (wrong !== undefined) {
+      this.#onFailed(copy, wrong)
+      return
+    }
+    const { env, writes } = this.#deps
+    writes.stored(this, target.disk, env.clock.monotonicMs() - askedMs)
+    this.#open.delete(target.disk)
+    this.#acks.push({ target, generation: done.generation })
+    this.#look()
+  }
+
+  #onFailed(copy: Copy, error: StoreError): void {
+    const { target, tries } = copy
+    const { env, writes } = this.#deps
+    this.tainted = true
+    if (error.code === 'OVERLOADED' && tries < overloadTries) {
+      // It asks for patience, not for another node: the others are likely as busy.
+      const delayMs = writes.againMs(tries, error.details.retryAfterMs ?? 50)
+      const timer = env.clock.after(delayMs, () => this.#send(copy))
+      copy.cancel = () => timer.cancel()
+      return
+    }
+    this.#open.delete(target.disk)
+    // After a recovery of the metadata nobody may know of the lease: another one helps, and no other node.
+    const isUnleased = error.code === 'FENCED' && ++this.#unleased >= this.needed
+    if (error.code === 'CONFLICT' || error.code === 'INVALID_ARGUMENT' || isUnleased) {
+      this.#fail(error)
+      this.#look()
+      return
+    }
+    this.#failed.add(target.disk)
+    if (isMisaddressed(target, error)) {
+      this.#misaddressed.add(target.disk)
+      this.#mayRecover.delete(target.disk)
+    } else this.#mayRecover.add(target.disk)
+    const { code, message } = error
+    // After the answer the caller may use its memory again: then the disk refuses what is no more the chunk.
+    if (code !== 'CORRUPT' || !this.#isNamed) writes.avoid(target.disk)
+    this.fields.trace.noteFailure?.(`${target.node} at ${this.#deps.streams.addressOf(target)}: ${message}`)
+    env.log.debug('chunk target failed', { node: target.node, disk: target.disk, code, reason: message })
+    if (!this.#isNamed) this.#replace(target, error)
+    this.#look()
+  }
+
+  /** Settles when nothing is left to wait for. */
+  #look(): void {
+    if (this.#over) return
+    this.#checkMet()
+    const isDone = this.#isMet && this.#acks.length >= this.#options.copies
+    if (!isDone && this.#open.size + this.#searches > 0) return
+    if (!this.#isMet) {
+      const isFew = this.#acks.length < this.needed
+      const found = isFew ? `only ${this.#acks.length} of ${this.needed} needed copies could be stored` : fewZones
+      this.#rejectMet(new StoreError('NO_PLACEMENT', found))
+    }
+    this.#settle()
+  }
+
+  /** Nothing of the write goes on after this. */
+  #settle(): void {
+    if (this.#over) return
+    this.#over = true
+    this.#stopListening()
+    this.#deps.writes.ended(this)
+    for (const copy of this.#open.values()) {
+      this.tainted = true
+      copy.cancel()
+    }
+    this.#bytes = emptyBytes
+    this.#resolveSettled()
+  }
+
+  /** The write cannot count; no effect once it does. */
+  #fail(error: StoreError): void {
+    if (!this.#isMet) this.#rejectMet(error)
+    else if (!this.#options.signal.aborted) return
+    this.#settle()
+  }
+
+  /** Copies are late against what is usual, and what other disks do. */
+  late(): void {
+    const { copies, keepStragglers } = this.#options
+    this.#look()
+    if (this.#over) return
+    // The write lacks only a second zone. The leader may know by now that it is down.
+    if (!this.#isMet && this.suffices(this.#acks)) this.#deps.placements.refreshZones(copies)
+    if (this.#isMet && keepStragglers?.() === false) {
+      this.giveUpStragglers()
+      return
+    }
+    if (!this.#isNamed && (this.#acks.length > 0 || copies === 1)) {
+      for (const copy of this.#open.values()) {
+        if (copy.isLate || !this.#deps.writes.mayReplace(this, copy.target.disk, copy.askedMs)) continue
+        copy.isLate = true
+        this.#replace(copy.target, undefined)
+      }
+    }
+    if (!this.#isMet) this.#deps.writes.watchOn(this)
+  }
+
+  /** Ends what has not answered, once the concern is met. The disks are avoided for a while. */
+  giveUpStragglers(): void {
+    if (!this.#isMet) return
+    for (const disk of this.#open.keys()) this.#deps.writes.avoid(disk)
+    this.#settle()
+  }
+
+  /** Writes to another disk in place of one that failed for `reason`, or that is only late. */
+  #replace(target: Target, reason: StoreError | undefined): void {
+    this.#searches++
+    this.#find(target, reason)
+      .catch((error: unknown) => this.#fail(asStoreError(error, 'store a chunk')))
+      .finally(() => {
+        this.#searches--
+        this.#look()
+      })
+      .catch((error: unknown) => this.#deps.env.log.error('chunk write bookkeeping failed', { reason: String(error) }))
+  }
+
+  /** Copies that nobody is expected to make soon. */
+  get #lacking(): number {
+    const expected = [...this.#acks, ...[...this.#open.values()].filter(({ isLate }) => !isLate)]
+    const hasRoom = this.#acks.length + this.#open.size < limits.replicasMax
+    return Math.max(this.#options.copies - expected.length, hasRoom ? this.#zonesLacking(expected) : 0)
+  }
+
+  async #find(target: Target, reason: StoreError | undefined): Promise<void> {
+    const { env, placements, retryMs } = this.#deps
+    const { concern, signal } = this.#options
+    this.#firstFailureMs ??= env.clock.monotonicMs()
+    const sinceMs = concern === 'all' ? this.#firstFailureMs : this.#startMs
+    for (let round = 1; !this.#over && this.#lacking > 0; round++) {
+      const have = [...this.#acks.map((ack) => ack.target.disk), ...this.#open.keys()].sort((a, b) => a - b)
+      // After a first round without success, a disk that failed once is better than none; then also this one, whose node may have restarted.
+      const exclude = round === 1 ? [...this.#failed] : round === 2 ? [target.disk] : []
+      const { target: other, away } = await placements.replacement(have, [...exclude, ...this.#misaddressed], signal)
+      if (this.#over) return
+      if (other !== undefined) {
+        // Another search for this chunk may have been given the same disk meanwhile: then ask again.
+        if (this.#open.has(other.disk) || this.#acks.some((ack) => ack.target.disk === other.disk)) continue
+        this.#ask(other)
+        return
+      }
+      // One that is late is better than none, and so are the others while they may do.
+      if (reason === undefined || this.#isMet || this.suffices([...this.#acks, ...this.#open.values()])) return
+      const patienceMs = concern === 'all' && away < this.#lacking ? Math.min(allPatienceMs, retryMs) : retryMs
+      const isHopeless = away === 0 && this.#mayRecover.size === 0 && this.#open.size === 0
+      if (isHopeless || env.clock.monotonicMs() - sinceMs >= patienceMs) throw this.#noPlacement(target, reason)
+      await sleep(env.clock, 100 + env.entropy.unit() * 200 * round, signal)
+      if (round >= 2) this.#failed.clear()
+    }
+  }
+
+  #noPlacement(failed: Target, reason: StoreError): StoreError {
+    const { concern, copies } = this.#options
+    const address = this.#deps.streams.addressOf(failed)
+    if (isMisaddressed(failed, reason)) {
+      const problem = failed.addressProblem || `the node that answers at ${address} has no disk ${failed.disk}`
+      const message = `store a chunk: ${failed.node} cannot be reached at ${address} (${problem}): correct its --advertise`
+      return new StoreError('NO_PLACEMENT', message, { cause: reason })
+    }
+    if (this.#acks.length >= this.needed && reason.code !== 'NO_SPACE' && reason.code !== 'OVERLOADED') {
+      return new StoreError('NO_PLACEMENT', `${fewZones} (${failed.node}: ${reason.message})`, { cause: reason })
+    }
+    const stored = `store a chunk with ${copies} copies, write ${concern}: ${this.#acks.length} stored and no disk `
+    if (reason.code === 'NO_SPACE') {
+      return new StoreError('NO_SPACE', `${stored}with room is left: ${roomAdvice}`, { cause: reason })
+    }
+    if (reason.code === 'OVERLOADED') {
+      const { retryAfterMs = busyMs } = reason.details
+      return new StoreError(
+        'OVERLOADED',
+        `${stored}can take more now (${failed.node} has too much to do): put it again later, or fewer at once`,
+        { cause: reason, details: { retryAfterMs } },
+      )
+    }
+    const fewer = concern === 'all' ? 'write with quorum, ask for fewer copies' : 'ask for fewer copies'
+    const advice = reason.details.isLocal === true ? '' : `: ${fewer} or bring nodes back`
+    return new StoreError(
+      'NO_PLACEMENT',
+      `${stored}is left to replace ${failed.node} (${reason.code} at ${address}: ${reason.message})${advice}`,
+      { cause: reason },
+    )
+  }
+}

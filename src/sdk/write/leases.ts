@@ -1,0 +1,264 @@
+/**
+ * Writer leases of one client: the ranges its chunk ids come from.
+ *
+ * One lease serves the uploads of the client and is fetched ahead of need, so that none is on the path of a put. Each upload is
+ * promised the ids of a manifest page at a time; where so many run that a lease cannot promise more, there is a second one. It is
+ * renewed at a third of its life while it is used, and given back when it was idle for a life, after ten minutes of use, when an
+ * upload under it failed (so that what it left behind is collected), and on close.
+ *
+ * Invariants: an id is handed out once, and who was promised one gets it. A lease is not released while an upload under it is
+ * open. After a renewal is refused, or a whole life without one, no id is taken from the lease; whether a commit under it counts,
+ * meta decides.
+ */
+
+import { asStoreError, StoreError } from '../../model/errors.ts'
+import { limits } from '../../model/limits.ts'
+import type { Timer } from '../../ports/clock.ts'
+import type { Env } from '../../ports/env.ts'
+import type { MetaCaller } from '../meta/calls.ts'
+import { Scope, withSignal } from '../call/scope.ts'
+
+const ttlMs = 60_000
+/** The next lease is fetched when fewer ids are left. */
+const aheadIds = 16_384
+/**
+ * The same for one that is in use for so long. What was written under an open lease is not collected, for its writer may still name
+ * it: the space of what a busy client deletes and overwrites would not come back before all ids of its lease are used.
+ */
+const ageMaxMs = 10 * 60_000
+
+interface Held {
+  readonly id: number
+  next: number
+  readonly end: number
+  /** Ids that its users may take yet before they look again. */
+  promised: number
+  readonly grantedMs: number
+  renewedMs: number
+  lifeMs: number
+  users: number
+  used: boolean
+  retired: boolean
+  lost: boolean
+  timer: Timer | undefined
+}
+
+/** The ids of one upload. */
+export interface LeaseUse {
+  /** Lease of the ids given since the last `turnPage`. */
+  readonly lease: number
+  /** The next chunk id. */
+  take(): number
+  /** Call between two manifest pages: the next page may come from another lease. */
+  turnPage(signal: AbortSignal): Promise<void>
+  /** `failed`: something may have been written and not committed. */
+  close(failed: boolean): void
+}
+
+export class Leases {
+  readonly #env: Env
+  readonly #meta: MetaCaller
+  readonly #held = new Set<Held>()
+  readonly #lifetime: Scope
+  readonly #releases = new Set<Promise<void>>()
+  #fetching: Promise<void> | undefined
+  /** Why the lease that is being fetched is not there yet. */
+  #obstacle: StoreError | undefined
+
+  constructor(env: Env, meta: MetaCaller) {
+    this.#env = env
+    this.#meta = meta
+    this.#lifetime = new Scope(env.clock, {}, 'hold a writer lease')
+  }
+
+  /** Opens the ids of one upload. It takes at most `ids` before it turns the page. */
+  async open(signal: AbortSignal, ids: number = limits.pageChunksMax): Promise<LeaseUse> {
+    let held = await this.#acquire(ids, signal)
+    let promised = ids
+    const all = [held]
+    const giveBack = (): void => {
+      held.promised -= promised
+      promised = 0
+    }
+    return {
+      get lease() {
+        return held.id
+      },
+      take: () => {
+        // What was written under it could not be committed: better to know now than after the last byte.
+        if (held.lost) {
+          throw new StoreError('FENCED', 'the writer lease ran out before it was renewed: start the upload again', {
+            outcome: 'definite',
+          })
+        }
+        if (held.next >= held.end) {
+          throw new StoreError('OVERLOADED', 'the writer lease ran out of chunk ids: start fewer uploads at once', {
+            outcome: 'definite',
+          })
+        }
+        if (promised > 0) {
+          promised--
+          held.promised--
+        }
+        held.used = true
+        return held.next++
+      },
+      turnPage: async (pageSignal) => {
+        giveBack()
+        // Its own lease is as good as the next one until it is given back, and before cluster version 2 it has to stay there.
+        if (this.#lasts(held, limits.pageChunksMax)) held.promised += limits.pageChunksMax
+        else {
+          held = await this.#acquire(limits.pageChunksMax, pageSignal)
+          all.push(held)
+        }
+        promised = limits.pageChunksMax
+      },
+      close: (failed) => {
+        giveBack()
+        for (const one of all.splice(0)) {
+          one.users--
+          if (failed) this.#retire(one)
+          this.#releaseIfDone(one)
+        }
+      },
+    }
+  }
+
+  /** True while so many more ids can be promised. */
+  #lasts(held: Held, ids: number): boolean {
+    return !held.lost && held.end - held.next - held.promised >= ids && this.#isAlive(held)
+  }
+
+  #isAlive({ renewedMs, lifeMs }: Held): boolean {
+    return this.#env.clock.monotonicMs() - renewedMs < lifeMs
+  }
+
+  /** True when new uploads are to go to the next lease as soon as there is one. */
+  #isNearItsEnd(held: Held): boolean {
+    const ageMs = this.#env.clock.monotonicMs() - held.grantedMs
+    return ageMs >= ageMaxMs || held.end - held.next < aheadIds || !this.#isAlive(held)
+  }
+
+  /** The caller is a user of what it gets from the first moment on: the next lease may come before it goes on, and ends one without. */
+  async #acquire(ids: number, signal: AbortSignal): Promise<Held> {
+    for (;;) {
+      for (const held of this.#held) {
+        if (held.retired || !this.#lasts(held, ids)) continue
+        if (this.#isNearItsEnd(held)) this.#fetch().catch(() => undefined) // asked again when it is needed
+        held.promised += ids
+        held.users++
+        return held
+      }
+      // Others that wait for it may be promised all of it first.
+      await withSignal(this.#fetch(), signal, () => this.#obstacle)
+    }
+  }
+
+  #fetch(): Promise<void> {
+    this.#fetching ??= this.#grant().finally(() => {
+      this.#fetching = undefined
+      this.#obstacle = undefined
+    })
+    return this.#fetching
+  }
+
+  async #grant(): Promise<void> {
+    const askedMs = this.#env.clock.monotonicMs()
+    const failing = (error: StoreError): void => void (this.#obstacle = error)
+    const lease = await this.#meta.call('grantLease', { ttlMs }, { signal: this.#lifetime.signal, failing })
+    if (!Number.isSafeInteger(lease.id + lease.count) || lease.id <= 0 || lease.count < 2 * aheadIds) {
+      throw new StoreError(
+        'INTERNAL',
+        `meta granted a writer lease of ${lease.count} ids: want at least ${2 * aheadIds}`,
+      )
+    }
+    for (const held of this.#held) if (this.#isNearItsEnd(held)) this.#retire(held)
+    const held: Held = {
+      id: lease.id,
+      next: lease.id,
+      end: lease.id + lease.count,
+      promised: 0,
+      grantedMs: askedMs,
+      renewedMs: askedMs,
+      lifeMs: lease.ttlMs,
+      users: 0,
+      used: true,
+      retired: false,
+      lost: false,
+      timer: undefined,
+    }
+    this.#held.add(held)
+    this.#renewLater(held, lease.ttlMs / 3)
+  }
+
+  #renewLater(held: Held, delayMs: number): void {
+    held.timer = this.#env.clock.after(delayMs, () => {
+      this.#renew(held).catch(() => undefined) // `renew` deals with its failures
+    })
+  }
+
+  async #renew(held: Held): Promise<void> {
+    if (held.users === 0 && !held.used) this.#retire(held)
+    if (this.#releaseIfDone(held)) return
+    held.used = false
+    const askedMs = this.#env.clock.monotonicMs()
+    try {
+      const lease = await this.#meta.call('renewLease', { id: held.id, ttlMs }, { signal: this.#lifetime.signal })
+      held.renewedMs = askedMs
+      held.lifeMs = lease.ttlMs
+      if (this.#held.has(held)) this.#renewLater(held, lease.ttlMs / 3)
+    } catch (error) {
+      const failure = asStoreError(error, 'renew the writer lease')
+      if (failure.code === 'CANCELLED') return
+      this.#env.log.warn('writer lease not renewed', { lease: held.id, code: failure.code, reason: failure.message })
+      const lateMs = this.#env.clock.monotonicMs() - held.renewedMs
+      if (failure.code === 'FENCED' || failure.code === 'NOT_FOUND' || lateMs >= held.lifeMs) {
+        held.lost = true
+        this.#retire(held)
+        this.#releaseIfDone(held)
+      } else if (this.#held.has(held)) {
+        this.#renewLater(held, held.lifeMs / 20)
+      }
+    }
+  }
+
+  #retire(held: Held): void {
+    held.retired = true
+    this.#releaseIfDone(held)
+  }
+
+  /** True when the lease is (being) given back. */
+  #releaseIfDone(held: Held): boolean {
+    if (!held.retired || held.users > 0) return false
+    if (!this.#held.delete(held)) return true
+    held.timer?.cancel()
+    if (!held.lost) {
+      const release = this.#meta.call('releaseLease', { id: held.id }, { signal: this.#lifetime.signal }).then(
+        () => undefined,
+        () => undefined, // it expires by itself
+      )
+      this.#releases.add(release)
+      release.finally(() => this.#releases.delete(release)).catch(() => undefined)
+    }
+    return true
+  }
+
+  /** Gives everything back, waiting at most `waitMs` for the answers. */
+  async close(waitMs: number): Promise<void> {
+    for (const held of this.#held) {
+      held.users = 0
+      this.#retire(held)
+    }
+    const timer = this.#env.clock.after(waitMs, () => {
+      this.#lifetime.abort(
+        new StoreError('CANCELLED', 'closed before the writer lease was given back: it expires by itself'),
+      )
+    })
+    if (this.#fetching !== undefined)
+      this.#lifetime.abort(new StoreError('CANCELLED', 'the connection was closed by the caller'))
+    await Promise.all(this.#releases)
+    timer.cancel()
+    this.#lifetime.abort(new StoreError('CANCELLED', 'the connection was closed by the caller'))
+    this.#lifetime.close()
+  }
+}

@@ -1,0 +1,122 @@
+/**
+ * New copies for chunks of manifest pages that were staged, when too few are left at the commit.
+ *
+ * The client keeps nothing of a staged page: meta tells what is on it and where. What has too few copies is read back from those that
+ * are left, verified as every read is, and stored as new chunks; then the page is staged again with these in the place of the old ones.
+ * A known chunk would gain no copy from an acknowledgement (docs/RULES.md, rule 4), and one of an earlier page may be of a lease that is
+ * over.
+ *
+ * Invariants: one page and a few chunks at a time are in memory, the chunks within the budget of uploads. Which copies count is decided
+ * by meta alone, at the commit.
+ */
+
+import { blockSumsOf } from '../../core/chunk/sums.ts'
+import { asStoreError, type StoreError } from '../../model/errors.ts'
+import { formatChunkId } from '../../model/ids.ts'
+import type { WriteConcern } from '../../model/states.ts'
+import type { holdfast } from '../../wire/messages.ts'
+import { ChunkWrite, neededAcks, type WriteDeps } from './chunk-write.ts'
+import type { LeaseUse } from './leases.ts'
+import { countZones, targetsOf } from './placements.ts'
+import { locate, type LocatedChunk } from '../read/read-failures.ts'
+import { readBack, type RecopyDeps } from './recopy.ts'
+import { throwIfAborted, withSignal } from '../call/scope.ts'
+import type { Trace } from '../call/trace.ts'
+
+/** Chunks that are copied at once. */
+const copyingMax = 4
+
+export type ChunkRef = holdfast.v1.ChunkRef.$Properties
+
+/** An upload with staged pages. */
+export interface StagedUpload {
+  readonly commitId: string
+  readonly pages: number
+  readonly copies: number
+  readonly concern: WriteConcern
+  readonly lease: LeaseUse
+  readonly trace: Trace
+  /** Stages a page under the lease that ids come from now. */
+  readonly stage: (page: number, chunks: readonly ChunkRef[], signal: AbortSignal) => Promise<void>
+}
+
+type Deps = RecopyDeps & WriteDeps
+
+/**
+ * Stores anew what has too few copies. Resolves to the number of chunks; ends early at a page with one that could not be read or stored,
+ * for without it the others are of no use.
+ */
+export async function restoreStaged(deps: Deps, upload: StagedUpload, signal: AbortSignal): Promise<number> {
+  const { commitId, pages, trace } = upload
+  let restored = 0
+  for (let page = 0; page < pages; page++) {
+    const reply = await deps.meta.call('manifestPage', { manifest: commitId, page }, { signal, trace })
+    const { done, failure } = await restorePage(deps, upload, page, reply, signal)
+    restored += done
+    if (failure === undefined) continue
+    const { code, message } = failure
+    deps.env.log.info('chunk of an upload not stored again', { page, code, reason: message })
+    break
+  }
+  return restored
+}
+
+async function restorePage(
+  deps: Deps,
+  upload: StagedUpload,
+  page: number,
+  { chunks, disks }: holdfast.v1.ManifestPageReply,
+  signal: AbortSignal,
+): Promise<{ readonly done: number; readonly failure: StoreError | undefined }> {
+  const needed = neededAcks(upload.concern, upload.copies)
+  const targets = targetsOf(disks)
+  const short = [...chunks.entries()].filter(([, { replicas }]) => {
+    const current = replicas.filter(({ state }) => state === 'current')
+    const zones = countZones(current.flatMap(({ disk }) => targets.get(disk) ?? []))
+    return current.length < needed || zones < Math.min(deps.placements.minZones, needed)
+  })
+  if (short.length === 0) return { done: 0, failure: undefined }
+  await upload.lease.turnPage(signal)
+  const refs: ChunkRef[] = chunks.map(({ id, length, root }) => ({ id, length, root, replicas: [], copying: [] }))
+  let done = 0
+  let failure: StoreError | undefined
+  const next = short.values()
+  const copyNext = async (): Promise<void> => {
+    for (const [at, ref] of next) {
+      if (failure !== undefined) return
+      try {
+        refs[at] = await storeAgain(deps, upload, locate(ref, targets), signal)
+        done++
+      } catch (error) {
+        failure = asStoreError(error, `store chunk ${formatChunkId(ref.id)} again`)
+      }
+    }
+  }
+  await Promise.all(Array.from({ length: copyingMax }, copyNext))
+  throwIfAborted(signal)
+  if (done > 0) await upload.stage(page, refs, signal)
+  return { done, failure }
+}
+
+/** Reads a chunk back and stores it under a new id. */
+async function storeAgain(
+  deps: Deps,
+  { copies, concern, lease, trace }: StagedUpload,
+  chunk: LocatedChunk,
+  signal: AbortSignal,
+): Promise<ChunkRef> {
+  const { env, budget, placements } = deps
+  await budget.take(chunk.length, signal)
+  try {
+    const bytes = await readBack(deps, chunk, signal)
+    const blockSums = blockSumsOf(env.hasher.sumInto.bind(env.hasher), bytes)
+    const targets = await placements.take(copies, neededAcks(concern, copies), signal)
+    const fields = { id: lease.take(), lease: lease.lease, bytes, root: chunk.root, blockSums, trace }
+    const write = new ChunkWrite(deps, fields, { targets, copies, concern, signal })
+    await write.met
+    await withSignal(write.settled, signal)
+    return write.ref()
+  } finally {
+    budget.release(chunk.length)
+  }
+}

@@ -1,0 +1,409 @@
+/**
+ * From a body to chunks on disks and a manifest that a commit can name.
+ *
+ * Chunks are hashed and sent while the body is still being read, as many at once as the client's byte budget allows; a
+ * chunk leaves the budget when all its targets are done with its bytes. Manifests above 512 chunks are staged page by
+ * page as the upload goes, so that neither the client nor one Raft entry ever holds a large manifest.
+ *
+ * Invariants: memory is the shared budget plus one chunk per upload. After `close`, no write of this upload runs. Nothing
+ * is visible before the commit that the caller makes with `operation` fields; a failed upload leaves bytes that belong
+ * to its lease and are collected with it.
+ */
+
+import { toHex } from '../../base/bytes.ts'
+import { blockSumsOf, chunkRoot } from '../../core/chunk/sums.ts'
+import { EtagBuilder } from '../../core/object/sums.ts'
+import { asStoreError, StoreError } from '../../model/errors.ts'
+import { limits } from '../../model/limits.ts'
+import type { WriteConcern } from '../../model/states.ts'
+import type { Env } from '../../ports/env.ts'
+import { type BufferPool, type ChunkSource, isInMemory, openBody, type Piece, sizeOfBody } from './body.ts'
+import type { ByteBudget } from '../call/byte-budget.ts'
+import { ChunkWrite, neededAcks, type WriteDeps } from './chunk-write.ts'
+import { retryFenced, type Stored, storedBy } from './fenced.ts'
+import type { Leases, LeaseUse } from './leases.ts'
+import type { MetaCaller } from '../meta/calls.ts'
+import { progressFailure } from '../call/progress.ts'
+import type { PutTurns } from './put-limiter.ts'
+import { Scope, throwIfAborted, withSignal } from '../call/scope.ts'
+import { type ChunkRef, restoreStaged } from './staged-copies.ts'
+import type { Trace } from '../call/trace.ts'
+import type { Body } from '../api/types.ts'
+import { stragglerMs } from './write-policy.ts'
+
+/** What can be stored again from its start is stored at most so often when its lease or its disks were fenced. */
+const putTries = 3
+/** A chunk takes at least so much of the budget: what it needs beside its bytes is bounded with them. */
+const chargeMin = 16 * 1024
+/**
+ * Bytes that the caller holds anyway count so much. They cost the client no memory, and more of them share a sync; all of the
+ * budget is then still less than a disk has room for (storage/engine/disk.ts). Only where all copies are waited for: else more chunks could
+ * be late at once than there is room for stragglers, and would be left to repair.
+ */
+const heldByCallerPart = 1 / 2
+
+export interface UploadDeps extends WriteDeps {
+  readonly meta: MetaCaller
+  readonly leases: Leases
+  /** Bytes of chunks on their way, of all uploads. */
+  readonly budget: ByteBudget
+  /** Bytes of chunks that wait for stragglers only, of all uploads. */
+  readonly stragglers: ByteBudget
+  readonly pool: BufferPool
+  readonly turns: PutTurns
+  /** Size that bodies are cut into. */
+  readonly chunkBytes: number
+  /** Takes over work that goes on after the answer; `Store.close` waits for it. */
+  readonly background: (work: Promise<void>) => void
+}
+
+export interface UploadOptions {
+  readonly commitId: string
+  readonly copies: number
+  readonly concern: WriteConcern
+  readonly size: number | undefined
+  /** More are refused; without it they are staged in pages. */
+  readonly chunksMax: number | undefined
+  readonly signal: AbortSignal
+  readonly trace: Trace
+  /** Asked before the first of so many bytes is sent: how many there may be. Rejects when the commit would be refused. */
+  readonly admit: (bytes: number) => Promise<number>
+  /** Given what the body was asked for; settles like it. */
+  readonly sourced: <T>(chunk: Promise<T>) => Promise<T>
+  readonly onProgress: ((bytes: number) => unknown) | undefined
+}
+
+interface SizedBody {
+  readonly body: Body
+  readonly size?: number | undefined
+}
+
+/** What the commit says of the content. */
+export interface UploadedContent {
+  readonly size: number
+  /** 16 hex digits. */
+  readonly etag: string
+  readonly stagedPages: number
+  readonly chunks: ChunkRef[]
+}
+
+/** Chunks that the body of a put has; undefined when only its end tells. */
+export function chunksOfPut({ body, size = sizeOfBody(body) }: SizedBody, chunkBytes: number): number | undefined {
+  // Text is measured when it is cut; this much is known before.
+  if (typeof body === 'string' && 3 * body.length <= chunkBytes) return 1
+  return size === undefined ? undefined : Math.ceil(size / chunkBytes)
+}
+
+/** Runs `store`, and starts over when that was fenced: nothing of it is visible then. */
+export async function startingOver<T>({ log }: Pick<Env, 'log'>, store: () => Promise<T>): Promise<T> {
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return await store()
+    } catch (error) {
+      const failure = asStoreError(error, 'commit')
+      if (failure.code !== 'FENCED' || failure.outcome === 'unknown' || attempt >= putTries) throw failure
+      log.info('put starts over', { reason: failure.message, attempt })
+    }
+  }
+}
+
+/** Only the manifest of an object that is stored alone can be staged. */
+export function tooManyTogether(chunkBytes: number): StoreError {
+  const most = limits.pageChunksMax * chunkBytes
+  return new StoreError(
+    'INVALID_ARGUMENT',
+    `the objects of one commit have at most ${limits.pageChunksMax} chunks together, ${most} bytes: put large ones alone`,
+  )
+}
+
+/** What a commit needs of the content of a put. */
+export type Uploaded = Pick<Upload, 'lease' | 'named' | 'stagedPages' | 'content' | 'retryFenced' | 'close'>
+
+/** The content of a put without a byte: nothing is sent for it, and no lease is needed. */
+export function uploadedNothing({ hasher }: Pick<Env, 'hasher'>): Uploaded {
+  const etag = toHex(new EtagBuilder().finish(hasher.sumInto.bind(hasher)))
+  return {
+    lease: 0,
+    named: [],
+    stagedPages: 0,
+    content: () => ({ size: 0, etag, stagedPages: 0, chunks: [] }),
+    retryFenced: (_writes, commit) => commit(),
+    close: () => Promise.resolve(),
+  }
+}
+
+export class Upload {
+  readonly #deps: UploadDeps
+  readonly #options: UploadOptions
+  readonly #scope: Scope
+  readonly #lease: LeaseUse
+  readonly #etag = new EtagBuilder()
+  readonly #running = new Set<ChunkWrite>()
+  readonly #startMs: number
+  #page: ChunkWrite[] = []
+  #staged = 0
+  #stagedChunks = 0
+  /** Lease that the staged pages live by: that of the last one. */
+  #stagedLease = 0
+  #staging: Promise<void> = Promise.resolve()
+  #stored = 0
+  /** The whole body is, and what is left is the commit. */
+  #isStored = false
+  #admitted = 0
+  /** Called when no write runs any more. */
+  #onQuiet: (() => void) | undefined
+
+  private constructor(deps: UploadDeps, options: UploadOptions, lease: LeaseUse) {
+    this.#deps = deps
+    this.#options = options
+    this.#lease = lease
+    this.#scope = new Scope(deps.env.clock, { signal: options.signal }, 'put')
+    this.#startMs = deps.env.clock.monotonicMs()
+  }
+
+  /** Stores the whole body; resolves when every chunk meets its concern. Call `close` in any case afterwards. */
+  static async run(deps: UploadDeps, body: Body, options: UploadOptions, lease: LeaseUse): Promise<Upload> {
+    const upload = new Upload(deps, options, lease)
+    try {
+      await upload.#store(body)
+      return upload
+    } catch (error) {
+      const failure = asStoreError(error, 'put')
+      await upload.close(failure)
+      throw failure
+    }
+  }
+
+  async #store(body: Body): Promise<void> {
+    const size = this.#options.size ?? sizeOfBody(body)
+    const source = openBody(body, this.#deps.pool, this.#deps.chunkBytes, size)
+    let failure: Error | undefined
+    try {
+      await this.#storeAll(source, isInMemory(body) && this.#options.concern === 'all' ? heldByCallerPart : 1)
+    } catch (error) {
+      failure = error as Error
+      throw error
+    } finally {
+      // A source that does not let go must not hold up the answer.
+      source
+        .close(failure)
+        .catch((error: unknown) => this.#deps.env.log.debug('body not closed', { reason: String(error) }))
+    }
+  }
+
+  /** Refuses a body of another size than was announced: as soon as it is too large, and at its end, where no `more` bytes come. */
+  #checkSize(more: number): void {
+    const { size } = this.#options
+    const given = this.#etag.size + more
+    if (size === undefined || given === size || (more > 0 && given < size)) return
+    const gave = more > 0 ? `${given} bytes or more` : `${given} bytes`
+    throw new StoreError(
+      'INVALID_ARGUMENT',
+      `put: the body gave ${gave} but ${size} were announced: nothing was stored`,
+    )
+  }
+
+  /** `part`: what a byte takes of the budget. */
+  async #storeAll(source: ChunkSource, part: number): Promise<void> {
+    for (;;) {
+      const piece = await withSignal(this.#options.sourced(source.next()), this.#scope.signal)
+      this.#checkSize(piece?.bytes.length ?? 0)
+      if (piece === undefined) break
+      if (this.#page.length === this.#options.chunksMax) throw tooManyTogether(this.#deps.chunkBytes)
+      const bytes = this.#etag.size + piece.bytes.length
+      if (bytes > this.#admitted) {
+        this.#admitted = await withSignal(this.#options.admit(bytes), this.#scope.signal)
+      }
+      if (this.#page.length === limits.pageChunksMax) await this.#turnPage()
+      await this.#send(piece, part)
+    }
+    if (this.#staged > 0 && this.#page.length > 0) this.#stagePage()
+    await this.#staging
+    for (const write of this.#running) await withSignal(write.met, this.#scope.signal)
+    await this.#waitForStragglers()
+    throwIfAborted(this.#scope.signal)
+    this.#isStored = true
+  }
+
+  async #send(piece: Piece, part: number): Promise<void> {
+    const { bytes } = piece
+    const { env, budget, stragglers } = this.#deps
+    const sumInto = env.hasher.sumInto.bind(env.hasher)
+    const blockSums = blockSumsOf(sumInto, bytes)
+    const root = chunkRoot(sumInto, bytes.length, blockSums)
+    this.#etag.add(bytes.length, root)
+    const { copies, concern } = this.#options
+    const charge = Math.max(Math.ceil(bytes.length * part), chargeMin)
+    const lateCharge = Math.max(bytes.length, chargeMin)
+    await budget.take(charge, this.#scope.signal)
+    let straggling = false
+    // Copies that are late give their room to new chunks while there is other room for them; else repair makes them.
+    const keepStragglers = (): boolean => {
+      if (straggling) return true
+      straggling = stragglers.tryTake(lateCharge)
+      if (straggling) budget.release(charge)
+      return straggling
+    }
+    let write: ChunkWrite
+    try {
+      const targets = await this.#deps.placements.take(copies, neededAcks(concern, copies), this.#scope.signal)
+      const { trace } = this.#options
+      const chunk = { id: this.#lease.take(), lease: this.#lease.lease, bytes, root, blockSums, trace }
+      const { signal } = this.#scope
+      write = new ChunkWrite(this.#deps, chunk, { targets, copies, concern, signal, keepStragglers })
+    } catch (error) {
+      budget.release(charge)
+      throw error
+    }
+    this.#page.push(write)
+    this.#running.add(write)
+    this.#follow(write, piece, () => (straggling ? stragglers.release(lateCharge) : budget.release(charge)))
+  }
+
+  /** Accounts for one chunk until its last target is done with it. */
+  #follow(write: ChunkWrite, piece: Piece, release: () => void): void {
+    write.met
+      .then(() => {
+        this.#stored += write.length
+        this.#tellProgress()
+      })
+      .catch((error: unknown) => this.#scope.abort(asStoreError(error, 'put')))
+    write.settled
+      .then(() => {
+        release()
+        if (!write.tainted) piece.recycle()
+        this.#running.delete(write)
+        if (this.#running.size === 0) this.#onQuiet?.()
+      })
+      .catch((error: unknown) => this.#scope.abort(asStoreError(error, 'put')))
+  }
+
+  /** Nobody waits for a function that is asynchronous; when it fails in time that counts like a throw. */
+  #tellProgress(): void {
+    const fail = (error: unknown): void => {
+      if (!this.#isStored) this.#scope.abort(progressFailure(error, 'put'))
+    }
+    try {
+      Promise.resolve(this.#options.onProgress?.(this.#stored)).catch(fail)
+    } catch (error) {
+      fail(error)
+    }
+  }
+
+  async #turnPage(): Promise<void> {
+    await this.#staging // at most one page waits to be staged while the next one fills
+    this.#stagePage()
+    await this.#lease.turnPage(this.#scope.signal)
+  }
+
+  #stagePage(): void {
+    const writes = this.#page
+    const page = this.#staged++
+    const { lease } = this.#lease
+    this.#page = []
+    this.#staging = this.#stage(writes, page, lease)
+    this.#staging.catch((error: unknown) => this.#scope.abort(asStoreError(error, 'put')))
+  }
+
+  async #stage(writes: readonly ChunkWrite[], page: number, lease: number): Promise<void> {
+    for (const write of writes) await withSignal(write.met, this.#scope.signal)
+    const { signal } = this.#scope
+    await this.retryFenced(writes, () =>
+      this.#sendPage(
+        page,
+        lease,
+        writes.map((write) => write.ref()),
+        signal,
+      ),
+    )
+    this.#stagedChunks += writes.length
+  }
+
+  async #sendPage(page: number, lease: number, chunks: readonly ChunkRef[], signal: AbortSignal): Promise<void> {
+    const { commitId, copies, concern, trace } = this.#options
+    const request = { commitId, lease, page, chunks: [...chunks], copies, write: concern }
+    await this.#deps.meta.call('stagePage', request, { signal, trace })
+    this.#stagedLease = lease
+  }
+
+  /** Sends a page or commit of `writes`, again when copies of them were lost meanwhile. The commit of staged pages names none. */
+  retryFenced<T>(writes: readonly ChunkWrite[], commit: () => Promise<T>): Promise<T> {
+    const stored = writes.length > 0 ? storedBy(this.#deps, writes) : this.#stagedPages()
+    return retryFenced(this.#deps, this.#scope.signal, stored, commit)
+  }
+
+  #stagedPages(): Stored {
+    const { commitId, copies, concern, trace } = this.#options
+    const lease = this.#lease
+    const stage = (page: number, chunks: readonly ChunkRef[], signal: AbortSignal): Promise<void> =>
+      this.#sendPage(page, lease.lease, chunks, signal)
+    const upload = { commitId, pages: this.#staged, copies, concern, lease, trace, stage }
+    return {
+      chunks: this.#stagedChunks,
+      settled: () => this.drain(),
+      replace: (signal) => restoreStaged(this.#deps, upload, signal),
+    }
+  }
+
+  /** The chunks that the commit itself names; those of staged pages it does not. */
+  get named(): readonly ChunkWrite[] {
+    return this.#staged > 0 ? [] : this.#page
+  }
+
+  /**
+   * Lets late copies arrive before the commit, so that it names them and no repair is planned: as long again as the
+   * upload took, at most two seconds. A hung disk thus costs a small put 50 ms and not two seconds.
+   */
+  async #waitForStragglers(): Promise<void> {
+    if (this.#running.size === 0) return
+    const elapsedMs = this.#deps.env.clock.monotonicMs() - this.#startMs
+    const waitMs = Math.min(stragglerMs, Math.max(50, elapsedMs))
+    // An abort ends the writes, and with them the wait.
+    await new Promise<void>((resolve) => {
+      const timer = this.#deps.env.clock.after(waitMs, resolve)
+      this.#onQuiet = () => {
+        timer.cancel()
+        resolve()
+      }
+    })
+  }
+
+  /** Lease of the chunks that the commit names. */
+  get lease(): number {
+    return this.#staged > 0 ? this.#stagedLease : this.#lease.lease
+  }
+
+  /** Manifest pages that were sent ahead of the commit. */
+  get stagedPages(): number {
+    return this.#staged
+  }
+
+  /** The content as of now; call it again for each try of a commit, late acknowledgements come in. */
+  content(): UploadedContent {
+    return {
+      size: this.#etag.size,
+      etag: toHex(this.#etag.finish(this.#deps.env.hasher.sumInto.bind(this.#deps.env.hasher))),
+      stagedPages: this.#staged,
+      chunks: this.#staged > 0 ? [] : this.#page.map((write) => write.ref()),
+    }
+  }
+
+  /** Resolves when the late copies are in or given up, at most two seconds after their chunk counted. */
+  async drain(): Promise<void> {
+    for (const write of this.#running) await write.settled
+  }
+
+  /** True when nothing of the upload goes on: there is nothing to wait for, nor to give up. */
+  get isQuiet(): boolean {
+    return this.#running.size === 0
+  }
+
+  /** Ends the upload. With a failure everything that still runs is given up at once. */
+  async close(failure: StoreError | undefined): Promise<void> {
+    if (failure !== undefined) this.#scope.abort(failure)
+    // Who has the answer may abort for other reasons: late copies go on.
+    this.#scope.close()
+    await this.drain()
+    await this.#staging.catch(() => undefined) // reported where it was awaited
+  }
+}

@@ -1,0 +1,263 @@
+/**
+ * Pulls one chunk from another node, for repair: the target pulls, verifies, fsyncs, and only then says so.
+ *
+ * The source's root and length must be the order's, its block sums must hash to that root, and the engine checks every
+ * block against those sums before it stores anything; so a source can delay a copy but never falsify it. A source that
+ * fails, answers something else or goes quiet is left for the next one; one that does not have the chunk, or not intact, is named:
+ * meta counts a copy there. When none has it intact, the copy is made of the blocks that are good in any of them (block-salvage.ts).
+ */
+
+import { asStoreError, type ErrorCode, StoreError } from '../../model/errors.ts'
+import type { Timer } from '../../ports/clock.ts'
+import type { Env } from '../../ports/env.ts'
+import { pieceMemory } from '../../wire/byte-pool.ts'
+import type { holdfast } from '../../wire/messages.ts'
+import { type CopyOrder, checkSums, late, quietMs } from './copy-order.ts'
+import { copyGoodBlocks } from './block-salvage.ts'
+import type { PullStream, PullStreams } from './pull-streams.ts'
+import type { ChunkWriter, DiskEngine } from '../types.ts'
+
+export interface CopyDone {
+  readonly bytes: number
+  /** Disk that the bytes came from; 0: the chunk was there already, or they came from several. */
+  readonly source: number
+  /** Disks of sources that do not have the chunk, or not intact. */
+  readonly without: readonly number[]
+}
+
+type ChunkReply = holdfast.v1.ChunkReply
+
+/** What a source answers that lacks the chunk. Its other errors say nothing of what it holds. */
+const lacks: readonly ErrorCode[] = ['NOT_FOUND', 'CORRUPT']
+
+/** One pull from one address. Resolves when the chunk is durable. */
+class Pull {
+  readonly #env: Env
+  readonly #engine: DiskEngine
+  readonly #order: CopyOrder
+  readonly #doing: string
+  readonly #streams: PullStreams
+  readonly #stream: PullStream
+  readonly #stop = new AbortController()
+  readonly #resolve: () => void
+  readonly #reject: (error: StoreError) => void
+  #timer: Timer
+  #writer: ChunkWriter | undefined
+  #received = 0
+  #begun = false
+  #over = false
+
+  constructor(
+    env: Env,
+    engine: DiskEngine,
+    order: CopyOrder,
+    from: { streams: PullStreams; stream: PullStream },
+    settle: Settle,
+  ) {
+    this.#env = env
+    this.#streams = from.streams
+    this.#stream = from.stream
+    this.#engine = engine
+    this.#order = order
+    this.#doing = `copy chunk ${order.chunk} from ${from.stream.address}`
+    this.#resolve = settle.resolve
+    this.#reject = settle.reject
+    this.#timer = this.#arm()
+  }
+
+  start(disk: number): void {
+    this.#stream.get(this.#order.chunk, disk, {
+      message: (message) => this.#receive(message),
+      closed: (error) => this.fail(error ?? new StoreError('UNAVAILABLE', `${this.#doing}: the stream ended early`)),
+    })
+  }
+
+  /** `answered`: the source has said all that it will. */
+  fail(error: unknown, answered = false): void {
+    if (this.#over) return
+    this.#finish(answered)
+    this.#stop.abort()
+    this.#writer?.abort()
+    this.#reject(asStoreError(error, this.#doing))
+  }
+
+  #arm(): Timer {
+    const { receivedBytes } = this.#stream
+    return this.#env.clock.after(quietMs, () => {
+      // Between sites a frame may take longer than that to be whole; the order has a deadline.
+      if (this.#stream.receivedBytes > receivedBytes) this.#timer = this.#arm()
+      else this.fail(new StoreError('TIMEOUT', `${this.#doing}: nothing came for ${quietMs} ms`))
+    })
+  }
+
+  #finish(answered: boolean): void {
+    this.#over = true
+    this.#timer.cancel()
+    if (answered) this.#streams.giveBack(this.#stream)
+    else this.#stream.destroy()
+  }
+
+  #receive(message: ChunkReply): void {
+    if (this.#over) return
+    this.#timer.cancel()
+    this.#timer = this.#arm()
+    try {
+      if (message.failure) this.#refused(message.failure)
+      else if (message.getBegin) this.#begin(message.getBegin)
+      else if (message.getData) this.#take(message.getData.data)
+    } catch (error) {
+      this.fail(error)
+    }
+  }
+
+  #refused({ code, message }: holdfast.v1.Failure): void {
+    const own = lacks.find((one) => one === code) ?? 'UNAVAILABLE'
+    this.fail(new StoreError(own, `${this.#doing}: the source answered ${code}: ${message}`), true)
+  }
+
+  #begin(message: holdfast.v1.GetBegin): void {
+    const order = this.#order
+    if (this.#begun) throw new StoreError('CORRUPT', `${this.#doing}: the source began twice`)
+    this.#begun = true
+    checkSums(this.#env, order, message)
+    const blockSums = message.blockSums.slice()
+    const request = {
+      id: order.chunk,
+      length: order.length,
+      lease: 0,
+      blockSums,
+      root: order.root,
+      replace: order.replace,
+      unhurried: true,
+    }
+    // Room for the chunk is waited for here; the source is no longer the one that is quiet.
+    this.#stream.pause()
+    this.#timer.cancel()
+    this.#engine.beginPut(request, this.#stop.signal).then(
+      (writer) => {
+        if (this.#over) {
+          writer.abort()
+          return
+        }
+        this.#writer = writer
+        this.#timer = this.#arm()
+        this.#stream.resume()
+      },
+      (error: unknown) => this.fail(error),
+    )
+  }
+
+  #take(bytes: Uint8Array): void {
+    const writer = this.#writer
+    if (writer === undefined) throw new StoreError('CORRUPT', `${this.#doing}: bytes came before the beginning`)
+    writer.write(bytes)
+    this.#received += bytes.length
+    pieceMemory.giveBack(bytes)
+    if (this.#received < this.#order.length) return
+    // From here on the engine owns the writer: an abort can no longer undo it.
+    this.#writer = undefined
+    this.#finish(true)
+    writer.commit().then(
+      () => this.#resolve(),
+      (error: unknown) => this.#reject(asStoreError(error, this.#doing)),
+    )
+  }
+}
+
+interface Settle {
+  readonly resolve: () => void
+  readonly reject: (error: StoreError) => void
+}
+
+/** Where copies come from and go to. */
+export interface CopyParts {
+  readonly env: Env
+  readonly engine: DiskEngine
+  readonly streams: PullStreams
+}
+
+async function pullOver(
+  { env, engine, streams }: CopyParts,
+  order: CopyOrder,
+  disk: number,
+  stream: PullStream,
+  signal: AbortSignal,
+): Promise<void> {
+  let onAbort = (): void => undefined
+  try {
+    await new Promise<void>((resolve, reject) => {
+      const running = new Pull(env, engine, order, { streams, stream }, { resolve, reject })
+      onAbort = () => running.fail(late(order))
+      signal.addEventListener('abort', onAbort)
+      running.start(disk)
+    })
+  } finally {
+    signal.removeEventListener('abort', onAbort)
+  }
+}
+
+async function pull(
+  parts: CopyParts,
+  order: CopyOrder,
+  disk: number,
+  address: string,
+  signal: AbortSignal,
+): Promise<void> {
+  if (signal.aborted) throw late(order)
+  const stream = parts.streams.take(address)
+  try {
+    await pullOver(parts, order, disk, stream, signal)
+  } catch (error) {
+    // Closed by the source while nobody used it: that says nothing of the source.
+    const isStale = stream.mayBeStale && asStoreError(error, 'pull').code === 'UNAVAILABLE'
+    if (!isStale || signal.aborted) throw error
+    await pullOver(parts, order, disk, parts.streams.take(address, true), signal)
+  }
+}
+
+/** Errors of this disk, for which another source is no remedy. */
+function isOwnFault(error: StoreError): boolean {
+  return error.code === 'NO_SPACE' || error.code === 'DISK_FAILED' || error.code === 'CONFLICT'
+}
+
+/** True when the disk has the chunk already, left over from before, and intact: storing it again would change nothing there. */
+async function isHeld({ engine }: CopyParts, { chunk, root, replace }: CopyOrder): Promise<boolean> {
+  if (replace || (await engine.missing([chunk], [root])).length > 0) return false
+  return (await engine.verify(chunk, root)) === 'intact'
+}
+
+/**
+ * Copies the chunk from the first source that can give it, unless it is there. Rejects with what the last source failed with, NOT_FOUND or CORRUPT
+ * when any lacks the chunk, or at once with NO_SPACE, DISK_FAILED, CONFLICT, or TIMEOUT when `signal` aborts.
+ */
+export async function copyChunk(parts: CopyParts, order: CopyOrder, signal: AbortSignal): Promise<CopyDone> {
+  if (await isHeld(parts, order)) return { bytes: 0, source: 0, without: [] }
+  let last = new StoreError('UNAVAILABLE', `copy chunk ${order.chunk}: the order names no source`)
+  let told: StoreError | undefined
+  const without: number[] = []
+  for (const source of order.sources) {
+    // Not before its other addresses were tried: one may lead to another node.
+    let lacking: StoreError | undefined
+    for (const address of source.addresses) {
+      try {
+        await pull(parts, order, source.disk, address, signal)
+        return { bytes: order.length, source: source.disk, without }
+      } catch (error) {
+        last = asStoreError(error, `copy chunk ${order.chunk}`)
+        parts.env.log.info('copy source failed', {
+          chunk: order.chunk,
+          node: source.node,
+          address,
+          code: last.code,
+          reason: last.message,
+        })
+        if (signal.aborted || isOwnFault(last)) throw last
+        if (lacks.includes(last.code)) lacking = last
+      }
+    }
+    if (lacking !== undefined) without.push(source.disk)
+    told = lacking ?? told
+  }
+  if (told === undefined || !(await copyGoodBlocks(parts, order, signal))) throw told ?? last
+  return { bytes: order.length, source: 0, without }
+}

@@ -1,0 +1,468 @@
+/**
+ * The disk engine: chunks of one directory, kept in an extent log with a LevelDB index beside it (docs/ARCHITECTURE.md, "The disk").
+ *
+ * What it promises: a put that resolved is fdatasynced; what is read was checked against its sums; a replica that is not
+ * intact is kept, no longer served, and reported once; a delete that resolved stays deleted; after a crash everything
+ * acknowledged is there. What it does not: that a put that failed left nothing behind (meta's chunk report removes it).
+ *
+ * A change of an id holds the id's lock from the look-up to the end of the append, so each record in the log says exactly
+ * what it frees.
+ */
+
+import { equalBytes } from '../../base/bytes.ts'
+import { Mutex } from '../../base/async/mutex.ts'
+import { Semaphore } from '../../base/async/semaphore.ts'
+import { sectorBytes } from '../../core/chunk/position.ts'
+import type { Sum } from '../../core/chunk/sums.ts'
+import { type IoKind, ioErrorClass } from '../../core/health/disk.ts'
+import { freedBy } from '../../core/chunk/index-record.ts'
+import type { Freed } from '../../core/chunk/record.ts'
+import type { DiskIdentity } from '../../core/chunk/identity.ts'
+import { asStoreError, isStoreError, StoreError } from '../../model/errors.ts'
+import { type ChunkId, formatChunkId } from '../../model/ids.ts'
+import type { ChunkReader, ChunkWriter, DiskEngine, DiskStatus, PutRequest, PutResult, ScrubStatus } from '../types.ts'
+import type { Room } from '../../core/chunk/compaction.ts'
+import { Arena, type Slot } from './arena.ts'
+import { tendBallast } from './space/ballast.ts'
+import { compactionDefaults, Compactor } from './space/compactor.ts'
+import { placeUnknown } from './scrub/damaged-records.ts'
+import { DiskRoom } from './space/write-budget.ts'
+import { adoptIdentity } from './recovery/identity-file.ts'
+import { closedInOrder, forgetRebuild, readMark } from './index/state.ts'
+import { KeyedLocks } from './keyed-locks.ts'
+import type { LogItem } from './log/group-layout.ts'
+import { Probe } from './health/probe.ts'
+import type { DiskParts } from './parts.ts'
+import { checkPut, slotBytes, SlotWriter } from './put.ts'
+import { isUnreadable } from './recovery/read-errors.ts'
+import { blockRange, ExtentReader, InlineReader, type ReadParts, RecentReads } from './read.ts'
+import { holds, Replicas } from './replicas.ts'
+import { Scrubber } from './scrub/scrubber.ts'
+import type { DiskDeps, DiskGate, DiskOptions } from './types.ts'
+import { Work } from './work.ts'
+
+const arenaBytesDefault = 64 * 1024 * 1024
+/** Reads of extents that run at once: they share the process's I/O threads with the log's writes. */
+const readsMax = 8
+/** Of these, those that chunks of several pieces may take for all but their first one. */
+const bulkReadsMax = 6
+const probeMsDefault = 10_000
+/** A disk that clients used so lately is busy. */
+const busyMs = 1000
+/** Ids deleted by one batch of log records. */
+const deleteBatch = 1024
+
+export class Disk implements DiskEngine {
+  readonly path: string
+  readonly clean: boolean
+  readonly rebuilt: boolean
+  readonly #deps: DiskDeps
+  readonly #options: DiskOptions
+  readonly #parts: DiskParts
+  readonly #gate: DiskGate
+  readonly #sum: Sum
+  readonly #arena: Arena
+  readonly #locks = new KeyedLocks()
+  readonly #adopting = new Mutex()
+  readonly #permits = new Semaphore(readsMax)
+  readonly #bulk = new Semaphore(bulkReadsMax)
+  readonly #work: Work
+  readonly #room: DiskRoom
+  readonly #replicas: Replicas
+  readonly #probe: Probe
+  readonly #scrubber: Scrubber
+  readonly #compactor: Compactor
+  readonly #reading: ReadParts
+  readonly #readingCold: ReadParts
+  readonly #recent = new RecentReads()
+  #usedMs = Number.NEGATIVE_INFINITY
+  #identity: DiskIdentity
+  #idMax: ChunkId
+  #closed: Promise<void> | undefined
+
+  constructor(deps: DiskDeps, options: DiskOptions, parts: DiskParts, gate: DiskGate, sum: Sum, idMax: ChunkId) {
+    this.path = options.path
+    this.clean = parts.clean
+    this.rebuilt = parts.rebuilt
+    this.#deps = deps
+    this.#options = options
+    this.#parts = parts
+    this.#gate = gate
+    this.#sum = sum
+    this.#arena = new Arena(deps.extents.arena(options.arenaBytes ?? arenaBytesDefault))
+    this.#work = new Work(gate)
+    this.#room = new DiskRoom(options.path, parts, options.reserveBytes)
+    const { clock, extents } = deps
+    this.#reading = this.#readParts(extents.scratch ?? ((bytes) => new Uint8Array(bytes)))
+    this.#readingCold = { directScratch: extents.directScratch?.bind(extents), ...this.#reading }
+    const shared = {
+      path: options.path,
+      deps,
+      parts,
+      gate,
+      sum,
+      locks: this.#locks,
+      arena: this.#arena,
+      work: this.#work,
+    }
+    const replicas = new Replicas(shared)
+    this.#replicas = replicas
+    const busy = (): boolean => clock.monotonicMs() - this.#usedMs < busyMs
+    this.#scrubber = new Scrubber({ ...shared, replicas, options: options.scrub, busy })
+    const room = (): Room => this.#room.forMoves
+    this.#compactor = new Compactor({ ...shared, replicas, options: options.compaction ?? compactionDefaults, room })
+    this.#identity = parts.identity
+    this.#idMax = idMax
+    const { diskId } = parts.identity
+    const { reserveBytes, probeMs: everyMs = probeMsDefault } = options
+    const onRun = (): void => {
+      parts.table.retryRefused()
+      // Others may have taken the room that was there when something changed last.
+      this.#compactor.look()
+    }
+    this.#probe = new Probe({ ...shared, diskId, table: parts.table, everyMs, reserveBytes, onRun })
+    this.#countRead(0)
+  }
+
+  /** At the start: looks through the index for places that are not there. */
+  sweepAll(): Promise<void> {
+    return this.#replicas.sweepAll()
+  }
+
+  /** At the start: what was found before and is still out of service is told again. */
+  recall(): Promise<void> {
+    return this.#replicas.recall()
+  }
+
+  /** At the end of the start: background work. */
+  async begin(): Promise<void> {
+    // Not waited for: it takes a moment on a busy disk. Each probe looks after it again.
+    this.#work.run(() => tendBallast(this.#deps.extents, this.#options.reserveBytes)).catch(() => undefined)
+    await this.#scrubber.start()
+    this.#replicas.secondLooks.all()
+    this.#compactor.look()
+  }
+
+  /** Clients use the disk: background work stands back. */
+  #used(): void {
+    this.#usedMs = this.#deps.clock.monotonicMs()
+    this.#compactor.client()
+  }
+
+  get id(): string {
+    return this.#identity.diskId
+  }
+
+  get clusterId(): string | undefined {
+    return this.#identity.clusterId
+  }
+
+  get clusterIncarnation(): number {
+    return this.#identity.clusterIncarnation
+  }
+
+  adopt(clusterId: string, nodeId: string, incarnation = 1): Promise<void> {
+    const owner = { clusterId, nodeId, incarnation }
+    // One at a time: registrations may follow each other closely.
+    return this.#adopting.run(async () => {
+      this.#gate.check()
+      try {
+        this.#identity = await adoptIdentity(this.#deps.files, this.path, this.#identity, owner, this.#sum)
+        if (this.rebuilt) await this.#rebuildTold()
+      } catch (error) {
+        if (isStoreError(error) && error.code === 'WRONG_CLUSTER') throw error
+        const doing = 'writing its identity'
+        if (ioErrorClass(error) === 'other') throw this.#gate.stop('writing', error)
+        // Nothing may be ordered under an incarnation that is not on disk. Reads need none, and may be of last copies.
+        if (this.clusterId === undefined || !this.#gate.turnReadOnly(doing, error)) throw this.#gate.fail(doing, error)
+      }
+    })
+  }
+
+  /** Meta has registered the disk with `rebuilt`; a rebuild that has become due since stays due. */
+  async #rebuildTold(): Promise<void> {
+    const { files } = this.#deps
+    await this.#parts.guard.marks.run(async () => {
+      if ((await readMark(files))?.state === 'done') await forgetRebuild(files)
+    })
+  }
+
+  get hungIn(): IoKind | undefined {
+    return this.#gate.hungIn
+  }
+
+  status(): DiskStatus {
+    const { space, ledger } = this.#parts
+    this.#gate.look()
+    if (space.stale && !this.#gate.closing && this.#gate.failure === undefined) space.refresh().catch(() => undefined)
+    return {
+      state: this.#gate.state,
+      reason: this.#gate.reason || this.#room.whyRefused,
+      restartMends: this.#gate.mendable || this.#replicas.damaged.isIndexDamaged,
+      speed: this.#gate.figures,
+      capacityBytes: space.totalBytes,
+      usedBytes: Math.max(0, space.totalBytes - this.#room.bytes),
+      freeForNewBytes: this.#room.forChunks,
+      liveBytes: ledger.totalLiveBytes,
+      reclaimableBytes: ledger.ranking.deadBytes,
+      chunks: ledger.chunks,
+      chunkIdMax: this.#idMax,
+      unnamedLosses: this.#replicas.damaged.incompletes + this.#replicas.secondLooks.returns,
+    }
+  }
+
+  async beginPut(request: PutRequest, signal: AbortSignal): Promise<ChunkWriter> {
+    const slot = this.#slotFor(request)
+    await this.#room.admit(slot)
+    try {
+      return this.#writer(request, slot, await this.#arena.take(slot, signal))
+    } catch (error) {
+      this.#room.settle(slot)
+      throw asStoreError(error, `put chunk ${formatChunkId(request.id)}`)
+    }
+  }
+
+  tryBeginPut(request: PutRequest): ChunkWriter | undefined {
+    const slot = this.#slotFor(request)
+    if (!this.#room.tryAdmit(slot)) return undefined
+    const memory = this.#arena.tryTake(slot)
+    if (memory !== undefined) return this.#writer(request, slot, memory)
+    this.#room.settle(slot)
+    return undefined
+  }
+
+  /** Bytes of the arena that a put needs. Throws when it cannot be stored here, whatever is free. */
+  #slotFor(request: PutRequest): number {
+    this.#gate.checkWritable()
+    this.#used()
+    checkPut(request)
+    const slot = slotBytes(request.length)
+    if (slot <= this.#options.extentBytes / 2 + sectorBytes) return slot
+    throw new StoreError('INVALID_ARGUMENT', `put chunk: ${request.length} bytes do not fit this disk's extents`)
+  }
+
+  #writer(request: PutRequest, slot: number, memory: Slot): ChunkWriter {
+    return new SlotWriter(request, memory, {
+      sum: this.#sum,
+      store: (put, result, item) => this.#work.run(() => this.#store(put, result, item)),
+      early: (bytes) => this.#parts.log.early(bytes),
+      settled: () => this.#room.settle(slot),
+    })
+  }
+
+  #store(request: PutRequest, result: PutResult, item: Omit<LogItem, 'record'>): Promise<void> {
+    const { id, length, lease } = request
+    return this.#locks.run([id], async () => {
+      const { index, log } = this.#parts
+      const known = await index.get(id)
+      if (known.kind === 'held' && request.replace !== true) {
+        if (equalBytes(known.record.root, result.root)) return
+        const message = `put chunk ${formatChunkId(id)}: disk ${this.path} holds other content under this id`
+        throw new StoreError('CONFLICT', message)
+      }
+      const frees: Freed[] = known.kind === 'held' ? [freedBy(known.record.location, true)] : []
+      if (known.kind === 'damaged') frees.push(placeUnknown)
+      const { clock } = this.#deps
+      const startMs = clock.monotonicMs()
+      await log.append({ record: { kind: 'put', id, length, lease, ...result, frees }, ...item })
+      if (known.kind === 'damaged') this.#replicas.damaged.forget(id)
+      this.#compactor.client(clock.monotonicMs() - startMs)
+      this.#idMax = Math.max(this.#idMax, id)
+      this.#deps.metrics.count('holdfast_disk_written_bytes_total', length)
+    })
+  }
+
+  async openRead(id: ChunkId, offset: number, length: number, damaged = false): Promise<ChunkReader> {
+    this.#gate.check()
+    this.#used()
+    const kept = damaged && !(await this.#parts.index.has(id)) ? await this.#replicas.secondLooks.find(id) : undefined
+    const { record, held } = kept ?? this.#replicas.tryFind(id) ?? (await this.#replicas.find(id))
+    try {
+      const range = blockRange(id, record.length, offset, length)
+      if (record.inline !== undefined) {
+        if (this.#replicas.inlineIntact(record)) {
+          held.release()
+          this.#countRead(record.inline.length)
+          return new InlineReader(record, record.inline)
+        }
+        // The log has the bytes too: what it says decides.
+        this.#deps.log.warn('a small chunk is damaged in the index', {
+          disk: this.path,
+          chunk: formatChunkId(id),
+        })
+      }
+      if (kept === undefined && this.#recent.isCold(id, range.end - range.start)) {
+        return new ExtentReader(id, record, range, held, this.#readingCold)
+      }
+      // That bytes in quarantine are bad is no news.
+      const reading = kept === undefined ? this.#reading : { ...this.#reading, onBad: () => Promise.resolve() }
+      return new ExtentReader(id, record, range, held, reading)
+    } catch (error) {
+      held.release()
+      throw error
+    }
+  }
+
+  #countRead(bytes: number): void {
+    this.#deps.metrics.count('holdfast_disk_read_bytes_total', bytes)
+  }
+
+  #readParts(scratch: (bytes: number) => Uint8Array): ReadParts {
+    return {
+      sum: this.#sum,
+      gate: this.#gate,
+      clock: this.#deps.clock,
+      recent: this.#recent,
+      permits: this.#permits,
+      bulk: this.#bulk,
+      scratch,
+      onRead: (bytes) => {
+        this.#used()
+        this.#countRead(bytes)
+      },
+      onBad: (id, record, finding) => this.#replicas.bad(id, record, finding),
+    }
+  }
+
+  verify(id: ChunkId, root?: Uint8Array): Promise<'intact' | 'corrupt' | 'missing'> {
+    return this.#replicas.verify(id, root)
+  }
+
+  async missing(ids: readonly ChunkId[], roots: readonly Uint8Array[] = []): Promise<ChunkId[]> {
+    this.#gate.check()
+    const out: ChunkId[] = []
+    let at = 0
+    for await (const [id, known] of this.#parts.index.getAll(ids)) if (!holds(known, roots[at++])) out.push(id)
+    return out
+  }
+
+  async quarantined(ids: readonly ChunkId[]): Promise<ChunkId[]> {
+    this.#gate.check()
+    const out: ChunkId[] = []
+    for (const id of ids) if ((await this.#parts.index.quarantinesOf(id)).length > 0) out.push(id)
+    return out
+  }
+
+  async list(from: ChunkId, to: ChunkId, limit: number): Promise<{ ids: ChunkId[]; until: ChunkId }> {
+    this.#gate.check()
+    if (from >= to) return { ids: [], until: to }
+    const ids = await this.#parts.index.list(from, to, limit)
+    const last = ids.at(-1)
+    return { ids, until: ids.length < limit || last === undefined ? to : last + 1 }
+  }
+
+  async delete(ids: readonly ChunkId[]): Promise<readonly ChunkId[]> {
+    const sorted = [...new Set(ids)].sort((a, b) => a - b)
+    const kept: ChunkId[] = []
+    for (let at = 0; at < sorted.length; at += deleteBatch) {
+      const batch = sorted.slice(at, at + deleteBatch)
+      kept.push(...(await this.#work.run(() => this.#deleteBatch(batch))))
+    }
+    return kept
+  }
+
+  /** Gives the ids that the index cannot be read for: one bad place must not keep the space of all others. */
+  #deleteBatch(ids: readonly ChunkId[]): Promise<ChunkId[]> {
+    return this.#locks.run(ids, async () => {
+      const { index, log } = this.#parts
+      const appends: Promise<unknown>[] = []
+      const kept: ChunkId[] = []
+      let reason = ''
+      const keep = (id: ChunkId, error: unknown): void => {
+        if (!isUnreadable(error)) throw error
+        kept.push(id)
+        reason = asStoreError(error, 'delete').message
+      }
+      try {
+        for await (const [id, known] of index.getAll(ids, keep)) {
+          const frees = await index.quarantinesOf(id).catch((error: unknown) => keep(id, error))
+          if (frees === undefined) continue
+          if (known.kind === 'none' && frees.length === 0) continue
+          if (known.kind === 'held') frees.push(freedBy(known.record.location, true))
+          if (known.kind === 'damaged') {
+            frees.push(placeUnknown)
+            this.#replicas.damaged.forget(id)
+          }
+          const append = log.append({ record: { kind: 'delete', id, frees } })
+          append.catch(() => undefined)
+          appends.push(append)
+        }
+      } finally {
+        // An id whose record is still on its way must not be unlocked because another one's append or look-up failed: whoever
+        // came next would free its place once more, and with it the extent of chunks that are of use.
+        await Promise.allSettled(appends)
+      }
+      await Promise.all(appends)
+      const [first] = kept
+      if (first !== undefined) {
+        const fields = { disk: this.path, chunks: kept.length, first: formatChunkId(first), reason }
+        this.#deps.log.warn('chunks could not be deleted', fields)
+      }
+      return kept
+    })
+  }
+
+  scrub(): ScrubStatus {
+    return this.#scrubber.status()
+  }
+
+  startScrub(): void {
+    this.#gate.check()
+    this.#scrubber.startPass()
+  }
+
+  pauseScrub(): void {
+    this.#scrubber.pause()
+  }
+
+  resumeScrub(): void {
+    this.#scrubber.resume()
+  }
+
+  suspect(id: ChunkId): void {
+    this.#scrubber.suspect(id)
+  }
+
+  onCorrupt(handler: (id: ChunkId, finding: string) => void): void {
+    this.#replicas.onCorrupt(handler)
+  }
+
+  onFailed(handler: (reason: Error) => void): void {
+    this.#gate.onFailed(handler)
+  }
+
+  onHealth(handler: () => void): void {
+    this.#gate.onHealth(handler)
+  }
+
+  close(): Promise<void> {
+    this.#closed ??= this.#close()
+    return this.#closed
+  }
+
+  async #close(): Promise<void> {
+    const { log, checkpointer, table, index } = this.#parts
+    this.#scrubber.stop()
+    this.#gate.startClosing()
+    this.#probe.stop()
+    this.#compactor.stop()
+    this.#replicas.damaged.stop()
+    this.#replicas.secondLooks.stop()
+    await this.#work.quiet()
+    await this.#replicas.damaged.marked()
+    await this.#scrubber.save().catch(() => undefined)
+    const clean = await log.finish()
+    checkpointer.stop()
+    if (this.#gate.refusal === undefined) {
+      await checkpointer.save(clean).catch((error: unknown) => this.#gate.stop('saving the index', error))
+    }
+    const release = await this.#permits.acquire(readsMax)
+    if (this.#gate.refusal === undefined) await table.trim().catch(() => undefined)
+    await table.close()
+    await this.#parts.guard.marked
+    await index.close()
+    if (this.#gate.refusal === undefined) await closedInOrder(this.#deps.files).catch(() => undefined)
+    // Who waited for its turn meanwhile is told that the disk is closed.
+    release()
+  }
+}

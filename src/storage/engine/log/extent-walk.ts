@@ -1,0 +1,131 @@
+/**
+ * The groups and records of one extent, in order, found by its own headers: for replay, compaction and whoever else reads
+ * the log as such. What is no valid header is stepped over by sectors, so damage hides only the group it is in. A sector that
+ * cannot be read is damage like any other: nearly every large disk has one, and a disk with one has to start.
+ *
+ * Memory: one window per walk, whatever the extent holds.
+ */
+
+import {
+  decodeGroupHeader,
+  type FoundGroup,
+  groupEnd,
+  headBytes,
+  locationOf,
+  readFrames,
+} from '../../../core/chunk/group.ts'
+import { groupHeadBytesMax } from '../../../core/chunk/group.ts'
+import { sectorBytes } from '../../../core/chunk/position.ts'
+import type { Location, LogRecord } from '../../../core/chunk/record.ts'
+import type { Sum } from '../../../core/chunk/sums.ts'
+import type { HeldExtent } from './extent-table.ts'
+import { isUnreadable } from '../recovery/read-errors.ts'
+
+/** Read at once while looking for headers. */
+const windowBytes = 128 * 1024
+/** Bytes of memory that a walk needs. */
+export const walkBufferBytes: number = groupHeadBytesMax
+/** With more sectors of an extent that cannot be read the walk fails: each may take seconds, and so many may be a cable. */
+const unreadableMax = 64
+
+export interface Content {
+  readonly record: LogRecord
+  readonly location: Location
+  /** Bytes of a small chunk, a copy. */
+  readonly inline: Uint8Array | undefined
+}
+
+export class ExtentWalk {
+  readonly #held: HeldExtent
+  readonly #sum: Sum
+  readonly #buffer: Uint8Array
+  readonly #direct: boolean
+  #start = 0
+  #filled = 0
+  #unreadable = 0
+
+  /** `buffer` of `walkBufferBytes`. `direct`: past the page cache where the driver can; the buffer is aligned then. */
+  constructor(held: HeldExtent, sum: Sum, buffer: Uint8Array, direct = false) {
+    this.#held = held
+    this.#sum = sum
+    this.#buffer = buffer
+    this.#direct = direct
+  }
+
+  /** The groups whose headers check out, from `from` to `until`. */
+  async *groups(from: number, until: number): AsyncGenerator<FoundGroup> {
+    const nonce = this.#held.header?.nonce
+    if (nonce === undefined) return
+    for (let at = from; at < until; ) {
+      let group: FoundGroup | undefined
+      try {
+        const sector = await this.#at(at, sectorBytes, windowBytes)
+        if (sector.length < sectorBytes) return
+        group = decodeGroupHeader(sector, { extent: this.#held.sequence, offset: at }, nonce, this.#sum)
+      } catch (error) {
+        // Background work has the index to go by, and need not look for the next header.
+        if (this.#direct || !isUnreadable(error) || ++this.#unreadable > unreadableMax) throw error
+      }
+      if (group === undefined) at += sectorBytes
+      else {
+        yield group
+        at = groupEnd(group).offset
+      }
+    }
+  }
+
+  /** The records of a group; not `whole` when one of its frames is damaged. */
+  async contents(group: FoundGroup): Promise<{ contents: Content[]; whole: boolean }> {
+    const nonce = this.#held.header?.nonce
+    if (nonce === undefined) return { contents: [], whole: false }
+    const head = await this.#head(group.offset, headBytes(group.framesBytes))
+    const { frames, whole } = readFrames(head, group, nonce, this.#sum)
+    const contents = frames.map((frame): Content => {
+      const small = group.payloadBytes === 0 && frame.record.kind === 'put'
+      return {
+        record: frame.record,
+        location: locationOf(group, frame),
+        inline: small ? frame.inline.slice() : undefined,
+      }
+    })
+    return { contents, whole }
+  }
+
+  /** The head of a group, or what lies before the first sector of it that cannot be read. */
+  async #head(offset: number, length: number): Promise<Uint8Array> {
+    try {
+      return await this.#at(offset, length, length)
+    } catch (error) {
+      if (!isUnreadable(error)) throw error
+    }
+    const out = new Uint8Array(length)
+    let at = 0
+    try {
+      for (; at < length; at += sectorBytes) out.set(await this.#at(offset + at, sectorBytes, sectorBytes), at)
+    } catch (error) {
+      if (!isUnreadable(error)) throw error
+    }
+    return out.subarray(0, at)
+  }
+
+  /** `length` bytes at `offset`, fewer at the end of the file; reads `ahead` bytes when they are not there yet. A view. */
+  async #at(offset: number, length: number, ahead: number): Promise<Uint8Array> {
+    if (offset < this.#start || offset + length > this.#start + this.#filled) {
+      this.#start = offset
+      this.#filled = 0
+      this.#filled = await this.#read(offset, Math.max(length, ahead)).catch((error: unknown) => {
+        // What is read ahead may be a payload that nobody asked for.
+        if (ahead > length && isUnreadable(error)) return this.#read(offset, length)
+        throw error
+      })
+    }
+    const at = offset - this.#start
+    return this.#buffer.subarray(at, Math.min(at + length, this.#filled))
+  }
+
+  async #read(offset: number, length: number): Promise<number> {
+    const into = this.#buffer.subarray(0, length)
+    const { file } = this.#held
+    return (this.#direct ? file.readDirect?.(into, offset) : undefined) ?? file.read(into, offset)
+  }
+}

@@ -1,0 +1,482 @@
+/**
+ * Appends to the extent log with group commit: decides when groups are written, synced and indexed (what is in them:
+ * group-layout.ts).
+ *
+ * Three stages, each taking everything that waits when it gets round to it: write (one batch of groups at a time), sync
+ * (one fdatasync for all that was written while the one before ran), index (one batch of changes at a time, in log order).
+ * An append resolves when its record is synced and in the index.
+ *
+ * Invariants: a batch lies in one extent; nothing is written below a place that was synced; a failed write or sync fails the
+ * disk for good, except a full filesystem, which takes the batch back: none of it was acknowledged, so its place is written
+ * again. Groups behind that lose their headers before the log leaves the extent.
+ */
+
+import { assert } from '../../../base/assert.ts'
+import { groupHeadBytesMax, groupHeaderBytes, headBytes } from '../../../core/chunk/group.ts'
+import { indexChanges, type IndexChange, indexedChange } from '../../../core/chunk/index-record.ts'
+import { alignUp, type Position, sectorBytes } from '../../../core/chunk/position.ts'
+import { encodeRecord, frameBytes, type Location } from '../../../core/chunk/record.ts'
+import { isStoreError, StoreError } from '../../../model/errors.ts'
+import type { Clock, Timer } from '../../../ports/clock.ts'
+import type { ExtentFile } from '../../../ports/extents.ts'
+import type { Checkpointer } from './checkpointer.ts'
+import type { ChunkIndex } from '../index/chunk-index.ts'
+import { EarlyWrites } from './early-writes.ts'
+import type { ExtentTable, HeldExtent } from './extent-table.ts'
+import type { Purpose } from './free-extents.ts'
+import {
+  type EncodedItem,
+  GroupLayout,
+  type GroupWrite,
+  type LayoutParts,
+  type LogItem,
+  type Placed,
+} from './group-layout.ts'
+import type { Ledger } from '../index/space-accounting.ts'
+import { dropTail } from '../recovery/replay.ts'
+import type { DiskGate } from '../types.ts'
+
+/** End of an extent that puts leave to deletes and quarantines, so that a full disk can still note them. */
+export const urgentTailBytes = 64 * 1024
+
+/** Groups written by one call. */
+const runPiecesMax = 256
+const runBytesMax = 2 * 1024 * 1024
+/** To make an extent takes a dozen calls one after another, and on a busy disk each waits for a batch. */
+const batchesAhead = 32
+/** Another append took the place of what was written early: the log is not as idle as it looked, and nothing is for so long. */
+const earlyPauseMs = 1000
+
+interface Pending extends EncodedItem {
+  readonly resolve: (location: Location) => void
+  readonly reject: (error: Error) => void
+}
+
+interface Batch {
+  readonly placed: Placed<Pending>[]
+  readonly extent: HeldExtent
+  readonly end: Position
+  readonly chain: Uint8Array
+  readonly headBytes: number
+}
+
+/**
+ * Starts the writes. Groups lie one after another: small neighbours go in one call, which costs a tenth of a call for
+ * each; large ones in several at once, which keeps the disk busy.
+ */
+function writeRuns(file: ExtentFile, writes: readonly GroupWrite[]): Promise<void>[] {
+  const started: Promise<void>[] = []
+  let run: GroupWrite[] = []
+  let bytes = 0
+  const start = (): void => {
+    const [first] = run
+    if (first === undefined) return
+    const pieces = run.map((write) => write.bytes)
+    if (run.length > 1 && file.writeAll !== undefined) started.push(file.writeAll(pieces, first.offset))
+    else for (const write of run) started.push(file.write(write.bytes, write.offset))
+    run = []
+    bytes = 0
+  }
+  for (const write of writes) {
+    if (run.length === runPiecesMax || bytes + write.bytes.length > runBytesMax) start()
+    run.push(write)
+    bytes += write.bytes.length
+  }
+  start()
+  return started
+}
+
+export interface LogParts extends LayoutParts {
+  readonly table: ExtentTable
+  readonly index: ChunkIndex
+  readonly ledger: Ledger
+  readonly checkpointer: Checkpointer
+  readonly gate: DiskGate
+  readonly clock: Clock
+  /** Quiet time after which the closing watermark is written. */
+  readonly idleMs: number
+  /** Bytes of a large chunk that are written at once while it comes in. */
+  readonly earlyBytes: number
+}
+
+export class LogWriter {
+  readonly #parts: LogParts
+  readonly #layout: GroupLayout
+  #active: HeldExtent | undefined
+  #synced: Position
+  /** Up to where the extent may have groups that were taken back. */
+  #takenBack = 0
+  #queue: Pending[] = []
+  #written: Batch[] = []
+  #syncedBatches: Batch[] = []
+  #writing: Promise<void> | undefined
+  #syncing: Promise<void> | undefined
+  #indexing: Promise<void> | undefined
+  /** Up to where the log is in the books, and the size of that extent; undefined before the first batch of a new one. */
+  #booked: { readonly end: Position; readonly size: number } | undefined
+  #markWanted = false
+  #unmarked = false
+  #leaveWanted = false
+  #finished = false
+  #idle: Timer | undefined
+  /** What may be under way behind the end of the log. */
+  #early: EarlyWrites | undefined
+  #earlyFromMs = 0
+
+  /** `active` holds the extent of `tail`; undefined when the next append starts a new extent. */
+  constructor(parts: LogParts, active: HeldExtent | undefined, tail: Position, chain: Uint8Array) {
+    this.#parts = parts
+    this.#active = active
+    this.#booked = active === undefined ? undefined : { end: tail, size: active.header?.size ?? active.file.size }
+    this.#layout = new GroupLayout(parts, { tail, chain })
+    this.#synced = tail
+  }
+
+  /** A mark is due, though nothing was appended. */
+  oweMark(): void {
+    this.#unmarked = true
+    this.#watchIdle()
+  }
+
+  /** The log goes on in another extent, if there is room for one, so that the one it is in can be compacted. */
+  leave(): void {
+    if (this.#finished) return
+    this.#leaveWanted = true
+    // Its first group says where the log left the one before.
+    this.#markWanted = true
+    this.#kickWrite()
+  }
+
+  /** Bytes left in the extent that is being written. */
+  get roomBytes(): number {
+    return this.#active === undefined ? 0 : Math.max(0, this.#endOf(this.#active) - this.#layout.tail.offset)
+  }
+
+  /**
+   * For a chunk that comes in, in the memory that will be its `payload`: writes it on the way, when nothing else is being appended.
+   * Give it to `append`, or stop it.
+   */
+  early(slot: Uint8Array): EarlyWrites | undefined {
+    const { gate, clock, earlyBytes } = this.#parts
+    const busy = this.#writing !== undefined || this.#syncing !== undefined || this.#early?.ended === false
+    if (busy || this.#finished || gate.refusal !== undefined || this.#leaveWanted) return undefined
+    const { offset } = this.#layout.tail
+    if (this.#active === undefined || this.#takenBack > offset || !this.#fits(slot.length, false)) return undefined
+    if (clock.monotonicMs() < this.#earlyFromMs) return undefined
+    this.#early = new EarlyWrites(this.#active.file, offset, slot, earlyBytes)
+    return this.#early
+  }
+
+  /**
+   * What was written early of the next record, when its place is still the end of the log: to be used in the same turn, for the log may be
+   * told to leave the extent in the next one. What is of no use stays, for `#dropEarly`.
+   */
+  #takeEarly(): EarlyWrites | undefined {
+    const early = this.#early
+    if (early?.begun !== true || this.#queue[0]?.early !== early || this.#leaveWanted) return undefined
+    this.#early = undefined
+    return early
+  }
+
+  /** Resolves when nothing is under way any more behind the end of the log. */
+  async #dropEarly(early: EarlyWrites): Promise<void> {
+    this.#early = undefined
+    if (early.begun && !early.ended) this.#earlyFromMs = this.#parts.clock.monotonicMs() + earlyPauseMs
+    await early.settled()
+  }
+
+  /** Resolves to the record's place when it is durable and in the index. NO_SPACE, DISK_FAILED. */
+  append(item: LogItem): Promise<Location> {
+    const { gate } = this.#parts
+    if (gate.refusal !== undefined) return Promise.reject(gate.refusal)
+    if (this.#finished) return Promise.reject(new StoreError('SHUTTING_DOWN', 'the log of this disk is closed'))
+    return new Promise((resolve, reject) => {
+      // What is new comes first: behind a spread each field costs more than all else here (bench/README.md).
+      this.#queue.push({ body: encodeRecord(item.record), resolve, reject, ...item })
+      this.#unmarked = true
+      this.#kickWrite()
+    })
+  }
+
+  /**
+   * Waits for everything, then closes the log: the watermark covers all of it. What a late reader still finds is not noted. False:
+   * groups that were taken back may lie behind its end, so the next start has to look.
+   */
+  async finish(): Promise<boolean> {
+    this.#finished = true
+    await this.#settle()
+    if (this.#unmarked && this.#parts.gate.refusal === undefined) {
+      this.#markWanted = true
+      this.#kickWrite()
+      await this.#settle()
+    }
+    this.#idle?.cancel()
+    await this.#early?.settled()
+    this.#active?.release()
+    this.#active = undefined
+    return this.#takenBack <= this.#layout.tail.offset
+  }
+
+  async #settle(): Promise<void> {
+    for (;;) {
+      const work = this.#writing ?? this.#syncing ?? this.#indexing
+      if (work === undefined) return
+      await work
+    }
+  }
+
+  #kickWrite(): void {
+    this.#writing ??= this.#writeAll().finally(() => {
+      this.#writing = undefined
+      if (this.#queue.length > 0 || this.#markWanted) this.#kickWrite()
+      else this.#watchIdle()
+    })
+  }
+
+  async #writeAll(): Promise<void> {
+    // Lets everything that is appended in this turn into one batch.
+    await Promise.resolve()
+    while (this.#queue.length > 0 || this.#markWanted) {
+      const { refusal } = this.#parts.gate
+      if (refusal !== undefined) return this.#rejectQueue(refusal)
+      try {
+        await this.#writeBatch()
+      } catch (error) {
+        this.#failDisk('writing', error)
+      }
+    }
+  }
+
+  async #writeBatch(): Promise<void> {
+    const early = this.#takeEarly()
+    if (this.#early !== undefined) await this.#dropEarly(this.#early)
+    const first = this.#queue[0]
+    const needed = first === undefined ? sectorBytes : this.#sizeAlone(first)
+    const purpose = first?.move === true ? 'move' : first?.record.kind === 'put' ? 'chunk' : 'note'
+    const isFitting = this.#active !== undefined && this.#fits(needed, purpose === 'note')
+    if (!isFitting || this.#leaveWanted) {
+      this.#leaveWanted = false
+      try {
+        await this.#roll(needed, purpose)
+      } catch (error) {
+        if (!isStoreError(error) || error.code !== 'NO_SPACE') throw error
+        if (first === undefined) this.#markWanted = false
+        else if (!isFitting) this.#queue.shift()?.reject(error)
+        if (first === undefined || !isFitting) return
+      }
+    }
+    const active = this.#active
+    assert(active !== undefined, 'a batch has an extent')
+    const before = this.#layout.end
+    const { placed, writes, heads } = this.#layOut(active, early !== undefined)
+    const { tail, chain } = this.#layout.end
+    const held = await this.#parts.table.hold(active.sequence)
+    assert(held !== undefined, 'the active extent is in use')
+    const results = await Promise.allSettled(early?.finish() ?? writeRuns(active.file, writes))
+    const failed = results.find((result) => result.status === 'rejected')
+    if (failed === undefined) {
+      this.#written.push({ placed, extent: held, end: tail, chain, headBytes: heads })
+      if (this.#isNextDue(active, tail.offset - before.tail.offset)) this.#parts.table.prepareAhead()
+      this.#kickSync()
+      return
+    }
+    held.release()
+    const full = results.every(
+      (r) => r.status === 'fulfilled' || (isStoreError(r.reason) && r.reason.code === 'NO_SPACE'),
+    )
+    this.#takenBack = Math.max(this.#takenBack, tail.offset)
+    this.#layout.takeBack(before)
+    // A closing mark among it is due again, as after any append.
+    this.#unmarked = true
+    const error: Error = full ? (failed.reason as Error) : this.#parts.gate.stop('writing', failed.reason)
+    for (const { item } of placed) item.reject(error)
+  }
+
+  /** True when half of the extent is written, or the rest lasts for few batches like the last one. */
+  #isNextDue(active: HeldExtent, batchBytes: number): boolean {
+    const isHeavy = batchBytes >= runBytesMax && this.roomBytes < batchesAhead * batchBytes
+    return isHeavy || this.#layout.tail.offset > this.#endOf(active) / 2
+  }
+
+  #endOf(extent: HeldExtent): number {
+    return (extent.header?.size ?? extent.file.size) - sectorBytes
+  }
+
+  #fits(bytes: number, urgent: boolean): boolean {
+    const room = this.roomBytes
+    const tail =
+      urgent || this.#active === undefined ? 0 : Math.min(urgentTailBytes, alignUp(this.#endOf(this.#active) / 16))
+    return bytes + tail <= room
+  }
+
+  #sizeAlone(item: Pending): number {
+    return (
+      headBytes(frameBytes(item.body, item.inline?.length ?? 0)) + (item.payload?.length ?? sectorBytes) - sectorBytes
+    )
+  }
+
+  async #roll(needed: number, purpose: Purpose): Promise<void> {
+    const end = this.#layout.tail
+    if (this.#takenBack > end.offset) {
+      // They would lie below the watermark of what follows.
+      const blank = this.#parts.packing.subarray(0, sectorBytes).fill(0)
+      await dropTail(this.#parts, { end, tail: this.#takenBack }, blank)
+    }
+    this.#takenBack = 0
+    const tail = purpose === 'note' ? 0 : urgentTailBytes
+    const next = await this.#parts.table.next(needed + tail, purpose)
+    this.#active?.release()
+    this.#active = next
+    this.#layout.enter(next.sequence)
+  }
+
+  /** Takes from the queue what fits the extent, or only the first: small records in one group, each large one in its own. */
+  #layOut(active: HeldExtent, alone: boolean): { placed: Placed<Pending>[]; writes: GroupWrite[]; heads: number } {
+    const nonce = active.header?.nonce
+    assert(nonce !== undefined, 'the extent that is written has its header')
+    const small: Pending[] = []
+    const large: Pending[] = []
+    let framesBytes = 0
+    let largeBytes = 0
+    while (this.#queue.length > 0) {
+      const item = this.#queue[0]
+      assert(item !== undefined, 'the queue is not empty')
+      const frames = framesBytes + (item.payload === undefined ? frameBytes(item.body, item.inline?.length ?? 0) : 0)
+      const larges = largeBytes + (item.payload?.length ?? 0)
+      if (groupHeaderBytes + frames > groupHeadBytesMax) break
+      if (!this.#fits((frames > 0 ? headBytes(frames) : 0) + larges, item.record.kind !== 'put')) break
+      this.#queue.shift()
+      framesBytes = frames
+      largeBytes = larges
+      if (item.payload === undefined) small.push(item)
+      else large.push(item)
+      if (alone) break
+    }
+    const marks = { nonce, watermark: this.#synced }
+    const placed: Placed<Pending>[] = []
+    const writes: GroupWrite[] = []
+    if (small.length > 0 || (this.#markWanted && !alone)) {
+      this.#markWanted = false
+      if (small.length === 0 && large.length === 0) this.#unmarked = false
+      writes.push(this.#layout.small(small, framesBytes, marks, placed))
+    }
+    for (const item of large) writes.push(this.#layout.large(item, marks, placed))
+    assert(writes.length > 0, 'a batch writes something')
+    return { placed, writes, heads: headBytes(framesBytes) + large.length * sectorBytes }
+  }
+
+  #kickSync(): void {
+    this.#syncing ??= this.#syncAll().finally(() => {
+      this.#syncing = undefined
+      if (this.#written.length > 0) this.#kickSync()
+      else this.#watchIdle()
+    })
+  }
+
+  async #syncAll(): Promise<void> {
+    while (this.#written.length > 0) {
+      const batches = this.#written
+      this.#written = []
+      const { gate } = this.#parts
+      try {
+        if (gate.refusal !== undefined) throw gate.refusal
+        const files = new Map(batches.map((batch) => [batch.extent.sequence, batch.extent.file]))
+        await Promise.all([...files.values()].map((file) => file.sync()))
+      } catch (error) {
+        this.#rejectBatches(batches, gate.stop('syncing', error))
+        continue
+      }
+      const last = batches.at(-1)
+      if (last !== undefined) this.#synced = last.end
+      this.#syncedBatches.push(...batches)
+      this.#kickIndex()
+    }
+  }
+
+  #kickIndex(): void {
+    this.#indexing ??= this.#indexAll().finally(() => {
+      this.#indexing = undefined
+      if (this.#syncedBatches.length > 0) this.#kickIndex()
+      else this.#watchIdle()
+    })
+  }
+
+  async #indexAll(): Promise<void> {
+    while (this.#syncedBatches.length > 0) {
+      const batches = this.#syncedBatches
+      this.#syncedBatches = []
+      const { index, checkpointer, gate, sum } = this.#parts
+      const changes: IndexChange[] = []
+      for (const { placed } of batches) {
+        for (const { item, location } of placed) changes.push(...indexChanges(item.record, location, item.inline, sum))
+      }
+      const last = batches.at(-1)
+      if (changes.length > 0 && last !== undefined) changes.push(indexedChange(last.end, sum))
+      checkpointer.applying()
+      try {
+        if (gate.refusal !== undefined) throw gate.refusal
+        if (changes.length > 0) await index.apply(changes)
+      } catch (error) {
+        this.#rejectBatches(batches, gate.stop('writing the index', error))
+        continue
+      }
+      this.#account(batches)
+    }
+  }
+
+  #account(batches: readonly Batch[]): void {
+    const { ledger, checkpointer } = this.#parts
+    const emptied: number[] = []
+    let heads = 0
+    for (const batch of batches) {
+      heads += batch.headBytes
+      if (this.#booked !== undefined && this.#booked.end.extent !== batch.end.extent) {
+        const { end, size } = this.#booked
+        ledger.seal(end.extent, size, end.offset)
+        emptied.push(end.extent)
+      }
+      this.#booked = { end: batch.end, size: batch.extent.header?.size ?? batch.extent.file.size }
+      for (const { item, location } of batch.placed) emptied.push(...ledger.apply(item.record, location))
+    }
+    const last = batches.at(-1)
+    if (last !== undefined) checkpointer.applied(last.end, last.chain, heads)
+    for (const extent of emptied) checkpointer.emptied(extent)
+    for (const batch of batches) {
+      batch.extent.release()
+      for (const { item, location } of batch.placed) item.resolve(location)
+    }
+    ledger.booked()
+  }
+
+  #watchIdle(): void {
+    if (this.#writing !== undefined || this.#syncing !== undefined || this.#indexing !== undefined) return
+    if (!this.#unmarked || this.#idle !== undefined || this.#parts.gate.closing) return
+    this.#idle = this.#parts.clock.after(this.#parts.idleMs, () => {
+      this.#idle = undefined
+      if (this.#parts.gate.refusal !== undefined || this.#parts.gate.closing) return
+      if (this.#writing === undefined && this.#queue.length === 0) {
+        this.#markWanted = true
+        this.#kickWrite()
+      }
+    })
+  }
+
+  #failDisk(doing: 'writing', error: unknown): void {
+    this.#rejectQueue(this.#parts.gate.stop(doing, error))
+  }
+
+  #rejectQueue(error: Error): void {
+    const items = this.#queue
+    this.#queue = []
+    this.#markWanted = false
+    this.#leaveWanted = false
+    for (const item of items) item.reject(error)
+  }
+
+  #rejectBatches(batches: readonly Batch[], error: Error): void {
+    for (const batch of batches) {
+      batch.extent.release()
+      for (const { item } of batch.placed) item.reject(error)
+    }
+  }
+}

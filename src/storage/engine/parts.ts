@@ -1,0 +1,55 @@
+/** The components of an open disk. */
+
+import type { DiskIdentity } from '../../core/chunk/identity.ts'
+import type { Sum } from '../../core/chunk/sums.ts'
+import type { ChunkId } from '../../model/ids.ts'
+import type { Arena } from './arena.ts'
+import type { Checkpointer } from './log/checkpointer.ts'
+import type { ChunkIndex } from './index/chunk-index.ts'
+import type { ExtentTable } from './log/extent-table.ts'
+import type { IndexGuard } from './index/state.ts'
+import type { KeyedLocks } from './keyed-locks.ts'
+import type { Ledger } from './index/space-accounting.ts'
+import type { LogWriter } from './log/writer.ts'
+import type { LostExtents } from './recovery/lost-extents.ts'
+import type { ReplayResult } from './recovery/replay.ts'
+import type { Space } from './space/filesystem-space.ts'
+import type { DiskDeps, DiskGate } from './types.ts'
+import type { Work } from './work.ts'
+
+/** A disk that is ready to serve, in parts. */
+export interface DiskParts {
+  readonly identity: DiskIdentity
+  readonly index: ChunkIndex
+  readonly ledger: Ledger
+  readonly table: ExtentTable
+  readonly checkpointer: Checkpointer
+  readonly log: LogWriter
+  readonly space: Space
+  /** Highest id that is held, 0 when none is. */
+  readonly idMax: ChunkId
+  /** Where the index's reads say that LevelDB calls them corrupt. */
+  readonly guard: IndexGuard
+  readonly clean: boolean
+  /** The index was rebuilt from the log, now or since meta last registered the disk. */
+  readonly rebuilt: boolean
+  readonly replayed: ReplayResult
+  /** Extents whose files are gone or were cut off while nobody looked. */
+  readonly lost: LostExtents
+  /** True when the index may name places that are not there: it has to be looked through. */
+  readonly suspicious: boolean
+}
+
+/** A disk that is open, as those see it who look after what it holds. */
+export interface OpenDisk {
+  /** The directory, for messages. */
+  readonly path: string
+  readonly deps: DiskDeps
+  readonly parts: DiskParts
+  readonly gate: DiskGate
+  readonly sum: Sum
+  /** Of chunks that are being changed. */
+  readonly locks: KeyedLocks
+  readonly arena: Arena
+  readonly work: Work
+}

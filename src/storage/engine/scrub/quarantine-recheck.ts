@@ -1,0 +1,253 @@
+/**
+ * Looks again at what is in quarantine: what could not be read, or lay in a file that was missing, may be intact after all, and be
+ * the last copy of something.
+ *
+ * All of it is looked at after a start and with each pass of the scrub. A new finding is looked at again a second later, and, as long as
+ * it cannot be read, after twice as long each time, up to an hour; while readers ask for it, every ten seconds: they ask for a copy that
+ * is out of service when there is no other. What does not match its sums waits for the next pass. One chunk at a time, for half of the
+ * time.
+ *
+ * Invariants: what is intact is appended again by a record that frees the quarantined place (docs/RULES.md, rule 5). Only the newest
+ * bytes of an id come back, and only while it has no others: a delete or a copy that came first wins. Whether they are wanted is for
+ * meta to say, which compares the disk then.
+ * Does not see: an extent whose file was missing at the start and came back since; the next start does.
+ */
+
+import { IndexedHeap } from '../../../base/heap.ts'
+import { type ChunkRecord, freedBy } from '../../../core/chunk/index-record.ts'
+import { alignUp, sectorBytes } from '../../../core/chunk/position.ts'
+import type { Location } from '../../../core/chunk/record.ts'
+import { isIntact, type Sum } from '../../../core/chunk/sums.ts'
+import { asStoreError, StoreError } from '../../../model/errors.ts'
+import { type ChunkId, formatChunkId } from '../../../model/ids.ts'
+import type { Timer } from '../../../ports/clock.ts'
+import type { HeldExtent } from '../log/extent-table.ts'
+import type { LogItem } from '../log/group-layout.ts'
+import { readExtentHeader } from '../log/read-header.ts'
+import type { OpenDisk } from '../parts.ts'
+import { type LogContent, readPayload, recordBufferBytes, recordsDiffer, Verifier } from './verify.ts'
+
+const firstMs = 1000
+const longestMs = 3_600_000
+/** At most so often for readers. */
+const askedMs = 10_000
+/** Chunks that wait for another look. When there were more, all are looked at once half of these are through. */
+const waitingMax = 4096
+const pageRecords = 64
+/** Meta is told at most so often while chunks come back: the node goes through all its ids when it is compared. */
+const newsMs = 10_000
+
+interface Waiting {
+  readonly dueMs: number
+  /** How long it waits this time. */
+  readonly waitMs: number
+}
+
+export class SecondLooks {
+  readonly #disk: OpenDisk
+  /** One of its own: what cannot be read may take long, and nobody else is to wait for it. */
+  readonly #verifier: Verifier
+  readonly #waiting = new IndexedHeap<ChunkId, Waiting>((a, b) => a.dueMs - b.dueMs)
+  /** Some found no room there. */
+  #leftOut = false
+  /** To be looked at now, and from where on there is more of that. */
+  #page: ChunkId[] = []
+  #from: ChunkId | undefined
+  #timer: Timer | undefined
+  #looking = false
+  #restMs = 0
+  #isNews = false
+  #toldMs = Number.NEGATIVE_INFINITY
+  readonly #stopped = new AbortController()
+  /** Times that chunks came back and meta is to compare the disk. */
+  returns = 0
+
+  constructor(disk: OpenDisk) {
+    this.#disk = disk
+    this.#verifier = new Verifier(disk.deps.extents.arena(recordBufferBytes), disk.sum)
+  }
+
+  /** Everything in quarantine is to be looked at. */
+  all(): void {
+    this.#from = 0
+    this.#arm()
+  }
+
+  /** The chunk was taken out of service just now. */
+  add(id: ChunkId): void {
+    this.#wait(id, firstMs)
+    this.#arm()
+  }
+
+  /** Somebody wants a chunk that is not held. */
+  asked(id: ChunkId): void {
+    const waiting = this.#waiting.get(id)
+    if (waiting === undefined || waiting.waitMs <= askedMs) return
+    const dueMs = waiting.dueMs - waiting.waitMs + askedMs
+    this.#waiting.set(id, { dueMs, waitMs: askedMs })
+    this.#arm()
+  }
+
+  /** No look begins any more, and nobody waits for memory. */
+  stop(): void {
+    this.#stopped.abort()
+    this.#timer?.cancel()
+  }
+
+  #nowMs(): number {
+    return this.#disk.deps.clock.monotonicMs()
+  }
+
+  #wait(id: ChunkId, waitMs: number): void {
+    if (this.#waiting.size < waitingMax || this.#waiting.has(id))
+      this.#waiting.set(id, { dueMs: this.#nowMs() + waitMs, waitMs })
+    else this.#leftOut = true
+  }
+
+  /** Until there is something to do; undefined: until somebody asks. */
+  #dueInMs(): number | undefined {
+    if (this.#page.length > 0 || this.#from !== undefined) return 0
+    const first = this.#waiting.peek()
+    return first === undefined ? undefined : Math.max(0, first.value.dueMs - this.#nowMs())
+  }
+
+  #arm(): void {
+    const dueInMs = this.#dueInMs()
+    if (this.#looking || this.#stopped.signal.aborted || dueInMs === undefined) return
+    this.#timer?.cancel()
+    this.#timer = this.#disk.deps.clock.after(Math.max(this.#restMs, dueInMs), () => {
+      this.#run().catch((error: unknown) => {
+        this.#disk.deps.log.error('the scrub stopped by a bug', { disk: this.#disk.path, reason: String(error) })
+      })
+    })
+  }
+
+  async #run(): Promise<void> {
+    const { deps, gate, path, work } = this.#disk
+    // Nothing can come back on a disk that takes no writes, and it takes none before the next start.
+    if (gate.refusal !== undefined || gate.closing) return
+    const startMs = this.#nowMs()
+    this.#looking = true
+    try {
+      await work.run(() => this.#step())
+    } catch (error) {
+      if (gate.refusal !== undefined || gate.closing) return
+      // A part of the index cannot be read: the next pass tries again.
+      this.#from = undefined
+      deps.log.warn('the scrub could not go on', { disk: path, reason: asStoreError(error, 'look again').message })
+    } finally {
+      this.#looking = false
+    }
+    this.#restMs = this.#nowMs() - startMs
+    this.#arm()
+  }
+
+  async #step(): Promise<void> {
+    if (this.#page.length === 0 && this.#from !== undefined) await this.#turnPage(this.#from)
+    const id = this.#page.shift()
+    const first = this.#waiting.peek()
+    if (id !== undefined) await this.#look(id, 0)
+    else if (first !== undefined && first.value.dueMs <= this.#nowMs()) await this.#look(first.key, first.value.waitMs)
+    if (this.#leftOut && this.#waiting.size <= waitingMax / 2) {
+      this.#leftOut = false
+      this.#from = 0
+    }
+    if (!this.#isNews || (this.#dueInMs() === 0 && this.#nowMs() - this.#toldMs < newsMs)) return
+    this.#isNews = false
+    this.#toldMs = this.#nowMs()
+    this.returns++
+  }
+
+  async #turnPage(from: ChunkId): Promise<void> {
+    const found = await this.#disk.parts.index.quarantines(pageRecords, from)
+    const last = found.at(-1)
+    this.#from = last === undefined || found.length < pageRecords ? undefined : last.id + 1
+    this.#page = [...new Set(found.map(({ id }) => id))]
+  }
+
+  async #look(id: ChunkId, waitedMs: number): Promise<void> {
+    const { deps, gate, path } = this.#disk
+    this.#waiting.delete(id)
+    try {
+      if (!(await this.#takeBack(id))) return
+      this.#isNews = true
+      deps.log.info('a chunk is out of quarantine', { disk: path, chunk: formatChunkId(id) })
+    } catch (error) {
+      if (gate.refusal !== undefined || gate.closing) throw error
+      this.#wait(id, Math.min(longestMs, Math.max(firstMs, 2 * waitedMs)))
+      const { message } = asStoreError(error, 'look again')
+      deps.log.debug('a chunk stays in quarantine', { disk: path, chunk: formatChunkId(id), reason: message })
+    }
+  }
+
+  /** Somebody wants the newest bytes of the chunk in quarantine. Gives them held, with what the log says of them; undefined when there are none, or it does not tell. */
+  async find(id: ChunkId): Promise<{ readonly record: ChunkRecord; readonly held: HeldExtent } | undefined> {
+    const { parts, sum } = this.#disk
+    this.asked(id)
+    const location = (await parts.index.newestQuarantine(id))?.location
+    const held = location === undefined ? undefined : await parts.table.hold(location.extent)
+    if (location === undefined || held === undefined) return undefined
+    let record: ChunkRecord | undefined
+    try {
+      const found = await this.#verifier.logContent(id, location, await withHeader(held, sum))
+      if (found !== undefined) record = { ...found.put, location, inline: undefined }
+    } finally {
+      if (record === undefined) held.release()
+    }
+    return record === undefined ? undefined : { record, held }
+  }
+
+  /** False when it is not intact, or not to come back. Throws when it cannot be read, or there is no room for it. */
+  async #takeBack(id: ChunkId): Promise<boolean> {
+    const { arena, parts, sum } = this.#disk
+    const place = await this.#placeOf(id)
+    const held = place === undefined ? undefined : await parts.table.hold(place.extent)
+    if (place === undefined || held === undefined) return false
+    try {
+      const found = await this.#verifier.logContent(id, place, await withHeader(held, sum))
+      if (found === undefined) return false
+      const { put, inline } = found
+      if (inline !== undefined) {
+        return isIntact(sum, inline, put) && (await this.#append(found, place, { inline }))
+      }
+      const slot = await arena.take(sectorBytes + alignUp(put.length), this.#stopped.signal)
+      try {
+        if ((await readPayload(sum, put, place, held, slot.bytes)) !== undefined) return false
+        return await this.#append(found, place, { payload: slot.bytes })
+      } finally {
+        slot.release()
+      }
+    } finally {
+      held.release()
+    }
+  }
+
+  /** Where the newest bytes of the chunk are, if they may come back. */
+  async #placeOf(id: ChunkId): Promise<Location | undefined> {
+    const { index } = this.#disk.parts
+    const newest = await index.newestQuarantine(id)
+    // Which of two records is right is not for us to say.
+    if (newest === undefined || newest.finding === recordsDiffer || (await index.has(id))) return undefined
+    return newest.location
+  }
+
+  #append({ put }: LogContent, place: Location, content: Pick<LogItem, 'inline' | 'payload'>): Promise<boolean> {
+    const { locks, parts } = this.#disk
+    const { id, length, lease, root, blockSums } = put
+    return locks.run([id], async () => {
+      const now = await this.#placeOf(id)
+      if (now?.extent !== place.extent || now.payload !== place.payload) return false
+      const record = { kind: 'put', id, length, lease, root, blockSums, frees: [freedBy(place, false)] } as const
+      // Nothing else may be left of it: it may use a part of the reserve.
+      await parts.log.append({ record, ...content, move: true })
+      return true
+    })
+  }
+}
+
+/** The extent with its header, which may have been damaged when the file was opened. */
+async function withHeader(held: HeldExtent, sum: Sum): Promise<HeldExtent> {
+  const header = held.header ?? (await readExtentHeader(held.file, sum))
+  if (header !== undefined) return { ...held, header }
+  throw new StoreError('CORRUPT', `extent ${held.sequence}: neither copy of its header can be read`)
+}

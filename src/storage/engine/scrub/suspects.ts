@@ -1,0 +1,186 @@
+/**
+ * What the scrub of a disk looks at before its pass goes on: chunks that somebody named, extents near a finding, and every
+ * chunk that the index has in an extent that did not check out.
+ *
+ * The last is a sweep: one walk over the index for all such extents, a page at a time. It also meets what is in no extent
+ * at all, and tells when the index has less in an extent than its books count: then LevelDB lost records, which no chunk that is
+ * there can show. Bounds: chunks, extents and pages as below; what does not fit is met by the pass. What cannot be checked for want
+ * of descriptors or memory stays suspect.
+ */
+
+import { ioErrorClass } from '../../../core/health/disk.ts'
+import { asStoreError } from '../../../model/errors.ts'
+import { type ChunkId, formatChunkId } from '../../../model/ids.ts'
+import { limits } from '../../../model/limits.ts'
+import type { OpenDisk } from '../parts.ts'
+import type { Replicas } from '../replicas.ts'
+import type { ScrubWalk } from './walk.ts'
+
+const chunksMax = 4096
+export const suspectExtentsMax = 64
+/** Index records looked at in one step of a sweep. */
+const pageRecords = 256
+/** Sweeps take at most this part of the time, so that a disk full of flaws is not only swept. */
+const sweepShare = 0.1
+
+/** An extent that is being walked. */
+export interface Walking {
+  readonly walk: ScrubWalk
+  /** What the books said is of use in the extent when it began. */
+  readonly liveBytes: number
+}
+
+export interface SuspectsParts extends OpenDisk {
+  readonly replicas: Replicas
+  /** Undefined when the extent is not in use any more. */
+  beginWalk(extent: number): Walking | undefined
+}
+
+/** A walk over the index for what it has in flawed extents. */
+interface Sweep {
+  /** With what the books say is of use in each. */
+  readonly extents: ReadonlyMap<number, number>
+  /** What the index had in them so far. */
+  readonly met: Map<number, number>
+  readonly startedMs: number
+  from: ChunkId | undefined
+  readonly queue: { id: ChunkId; length: number }[]
+}
+
+export class Suspects {
+  readonly #disk: SuspectsParts
+  readonly #chunks = new Set<ChunkId>()
+  readonly #extents = new Set<number>()
+  readonly #flawed = new Set<number>()
+  #side: Walking | undefined
+  #sweep: Sweep | undefined
+  #sweepAllowedMs = 0
+
+  constructor(disk: SuspectsParts) {
+    this.#disk = disk
+  }
+
+  /** What waits to be looked at. */
+  get size(): number {
+    const walking = this.#side === undefined ? 0 : 1
+    return this.#chunks.size + this.#extents.size + walking + this.#flawed.size + (this.#sweep?.extents.size ?? 0)
+  }
+
+  addChunk(id: ChunkId): void {
+    if (this.#chunks.size < chunksMax) this.#chunks.add(id)
+  }
+
+  addExtent(extent: number): void {
+    if (extent === this.#side?.walk.extent || this.#sweep?.extents.has(extent) === true) return
+    if (this.#extents.size < suspectExtentsMax) this.#extents.add(extent)
+  }
+
+  /** A walk has ended. */
+  walked(walk: ScrubWalk): void {
+    if (walk.isFlawed(this.#disk.parts.ledger.liveBytes(walk.extent))) this.#flawed.add(walk.extent)
+  }
+
+  /** One piece of work, with the bytes read; undefined when nothing is suspect. `last`: the pass waits for it to end. */
+  async step(nowMs: number, last: boolean): Promise<number | undefined> {
+    for (const id of this.#chunks) {
+      this.#chunks.delete(id)
+      const isChecked = await this.#verify(id).catch((error: unknown) => {
+        this.#chunks.add(id)
+        throw error
+      })
+      return isChecked ? limits.chunkBytesDefault : 0
+    }
+    if (this.#sweep !== undefined) return this.#sweepStep(this.#sweep)
+    if (this.#flawed.size > 0 && (nowMs >= this.#sweepAllowedMs || last)) {
+      this.#beginSweep(this.#flawed)
+      return 0
+    }
+    if (this.#side === undefined) {
+      for (const extent of this.#extents) {
+        this.#extents.delete(extent)
+        this.#side = this.#disk.beginWalk(extent)
+        if (this.#side !== undefined) break
+      }
+    }
+    const side = this.#side
+    if (side === undefined) return undefined
+    const bytes = await side.walk.step()
+    if (side.walk.ended) {
+      this.#side = undefined
+      this.walked(side.walk)
+    }
+    return bytes
+  }
+
+  #beginSweep(flawed: Set<number>): void {
+    const { ledger } = this.#disk.parts
+    const extents = new Map([...flawed].map((extent) => [extent, ledger.liveBytes(extent)]))
+    flawed.clear()
+    this.#sweep = { extents, met: new Map(), startedMs: this.#disk.deps.clock.monotonicMs(), from: 0, queue: [] }
+    const named = [...extents.keys()].slice(0, 20).join(' ')
+    this.#disk.deps.log.warn('extents did not check out', {
+      disk: this.#disk.path,
+      extents: named,
+    })
+  }
+
+  async #sweepStep(sweep: Sweep): Promise<number> {
+    const next = sweep.queue[0]
+    if (next !== undefined) {
+      const isChecked = await this.#verify(next.id)
+      sweep.queue.shift()
+      return isChecked ? next.length : 0
+    }
+    if (sweep.from === undefined) {
+      const nowMs = this.#disk.deps.clock.monotonicMs()
+      this.#sweepAllowedMs = nowMs + (nowMs - sweep.startedMs) / sweepShare
+      this.#sweep = undefined
+      await this.#compare(sweep)
+      return 0
+    }
+    const page = await this.#disk.parts.index.records(sweep.from, pageRecords).catch((error: unknown) => {
+      // The pass would wait for this for ever, where a part of the index cannot be read.
+      this.#sweep = undefined
+      throw error
+    })
+    for (const { id, record } of page) {
+      const place = record?.location.extent
+      if (place !== undefined && sweep.extents.has(place))
+        sweep.met.set(place, (sweep.met.get(place) ?? 0) + (record?.location.span ?? 0))
+      const there = place !== undefined && this.#disk.parts.table.has(place) && !sweep.extents.has(place)
+      if (!there) sweep.queue.push({ id, length: record?.length ?? 0 })
+    }
+    const last = page.at(-1)
+    sweep.from = last === undefined || page.length < pageRecords ? undefined : last.id + 1
+    return 0
+  }
+
+  /** An extent that is not written any more has in the index what its books count, unless the index lost something. */
+  async #compare({ extents, met }: Sweep): Promise<void> {
+    const { ledger, checkpointer } = this.#disk.parts
+    for (const [extent, booked] of extents) {
+      // Deletes and moves only take away: the same figure means that nothing happened.
+      if (extent >= checkpointer.position.extent || ledger.liveBytes(extent) !== booked) continue
+      if ((met.get(extent) ?? 0) + ledger.pinnedBytes(extent) < booked)
+        await this.#disk.replicas.damaged.incomplete(extent)
+    }
+  }
+
+  /** False when the chunk cannot be checked. Throws when it can be later: what the process lacked says nothing about it. */
+  async #verify(id: ChunkId): Promise<boolean> {
+    try {
+      await this.#disk.replicas.verify(id)
+      return true
+    } catch (error) {
+      if (this.#disk.gate.failure !== undefined || this.#disk.gate.closing || ioErrorClass(error) === 'other')
+        throw error
+      const reason = asStoreError(error, 'scrub').message
+      this.#disk.deps.log.warn('a chunk could not be checked', {
+        disk: this.#disk.path,
+        chunk: formatChunkId(id),
+        reason,
+      })
+      return false
+    }
+  }
+}

@@ -1,0 +1,278 @@
+/**
+ * Moves what is of use out of one extent: read, checked, appended again as a record that frees the old place.
+ *
+ * Invariants (docs/RULES.md, rule 5):
+ * - A move is a `put` record of the same chunk that frees its old place, appended under the id's lock after the place was
+ *   looked up again: a delete, a replacement or a quarantine that came first wins.
+ * - Bytes are checked against the chunk's sums before they are appended; what does not match is quarantined where it is.
+ * - What is quarantined is not moved.
+ * - A chunk whose index record is damaged is appended again from here.
+ * - An extent of which the books say more than the index knows is kept.
+ * - What the extent's records hide or quarantine elsewhere is said again (core/chunk/tombstones.ts).
+ * Memory: one window, one slot of the arena, and a batch of small chunks.
+ */
+
+import { type ChunkRecord, freedBy } from '../../../core/chunk/index-record.ts'
+import { alignUp, firstGroupOffset, sectorBytes } from '../../../core/chunk/position.ts'
+import {
+  type Freed,
+  type Location,
+  type LogRecord,
+  type PutRecord,
+  quarantineAgain,
+  type QuarantineLogRecord,
+} from '../../../core/chunk/record.ts'
+import { isIntact } from '../../../core/chunk/sums.ts'
+import { noteName, shadowsOf, WrittenAgain } from '../../../core/chunk/tombstones.ts'
+import { isStoreError } from '../../../model/errors.ts'
+import type { ChunkId } from '../../../model/ids.ts'
+import type { LogCopy } from '../scrub/damaged-records.ts'
+import { type Content, ExtentWalk, walkBufferBytes } from '../log/extent-walk.ts'
+import type { HeldExtent } from '../log/extent-table.ts'
+import type { OpenDisk } from '../parts.ts'
+import type { Replicas } from '../replicas.ts'
+import { findingOf, readPayload } from '../scrub/verify.ts'
+
+/** Small chunks appended at once. */
+const batchBytes = 512 * 1024
+const batchRecords = 1024
+/** Index records read at once by the search for what the headers do not show. */
+const pageRecords = 256
+/** About what reading one of them costs. */
+const recordBytes = 256
+
+export interface MoverParts extends OpenDisk {
+  readonly replicas: Replicas
+}
+
+/** What a mover asks before each step, and whom it tells. */
+export interface MoverPass {
+  readonly signal: AbortSignal
+  over(): boolean
+  /** Waits until `bytes` may be read or written. False when it is over. */
+  allow(bytes: number): Promise<boolean>
+  /** A chunk of so many bytes has another place now. */
+  moved(bytes: number): void
+  /** Something went wrong that does not end the work. */
+  failed(error: unknown): void
+}
+
+export class Mover {
+  readonly #disk: MoverParts
+  readonly #pass: MoverPass
+  readonly #again = new WrittenAgain()
+  #buffer: Uint8Array | undefined
+
+  constructor(disk: MoverParts, pass: MoverPass) {
+    this.#disk = disk
+    this.#pass = pass
+  }
+
+  /** Moves what the extent's own headers show, and carries on what it hides. False when it was stopped before the end. */
+  async walk(held: HeldExtent): Promise<boolean> {
+    this.#buffer ??= this.#disk.deps.extents.arena(walkBufferBytes)
+    const walk = new ExtentWalk(held, this.#disk.sum, this.#buffer, true)
+    let batch: Content[] = []
+    let bytes = 0
+    const flush = async (): Promise<void> => {
+      const items = batch
+      batch = []
+      bytes = 0
+      await this.#all(items.map((content) => this.#moveSmall(content, held)))
+    }
+    try {
+      for await (const group of walk.groups(firstGroupOffset, held.file.size - sectorBytes)) {
+        if (!(await this.#pass.allow(sectorBytes))) return false
+        for (const content of (await walk.contents(group)).contents) {
+          const { record, location, inline } = content
+          if (record.kind === 'put' && inline === undefined) await this.#moveLarge(record, location, held)
+          else {
+            batch.push({ location, inline, record: keptOf(record) })
+            bytes += inline?.length ?? 0
+          }
+          if (bytes < batchBytes && batch.length < batchRecords) continue
+          if (!(await this.#pass.allow(bytes))) return false
+          await flush()
+        }
+      }
+      if (!(await this.#pass.allow(bytes))) return false
+    } catch (error) {
+      // A header that cannot be read hides records: they are found by the index.
+      if (isStoreError(error) && error.code !== 'IO') throw error
+      this.#pass.failed(error)
+    }
+    await flush()
+    return !this.#pass.over()
+  }
+
+  /** All of them: one that fails must not leave others behind its back. */
+  async #all(work: readonly Promise<unknown>[]): Promise<void> {
+    for (const end of await Promise.allSettled(work)) if (end.status === 'rejected') throw end.reason
+  }
+
+  #inUse(extent: number): boolean {
+    return this.#disk.parts.table.has(extent)
+  }
+
+  /** The chunk's record when the index has it at this place; `damaged` when it does not say where it has it. */
+  async #current(id: ChunkId, { extent, payload }: Location): Promise<ChunkRecord | 'damaged' | undefined> {
+    const known = await this.#disk.parts.index.get(id)
+    if (known.kind === 'damaged') return 'damaged'
+    if (known.kind === 'none') return undefined
+    const { location } = known.record
+    return location.extent === extent && location.payload === payload ? known.record : undefined
+  }
+
+  /** A small chunk, a tombstone, or a quarantine: under the id's lock all is known. */
+  async #moveSmall({ record, location, inline }: Content, held: HeldExtent): Promise<void> {
+    if (record.kind === 'quarantine') return this.#sayAgain(record, location.extent)
+    const { id } = record
+    const shadows = shadowsOf(record.frees, location.extent, (extent) => this.#inUse(extent))
+    if (inline === undefined && shadows.length === 0) return
+    let rotten: ChunkRecord | 'damaged' | undefined
+    await this.#disk.locks.run([id], async () => {
+      const current = inline === undefined ? undefined : await this.#current(id, location)
+      if (current === undefined || inline === undefined) return this.#carry(id, shadows, location.extent)
+      if (current === 'damaged') {
+        rotten = current
+        return
+      }
+      if (!isIntact(this.#disk.sum, inline, current)) {
+        rotten = current
+        return
+      }
+      await this.#append(id, current, shadows, { inline })
+    })
+    if (rotten === undefined) return
+    if (rotten === 'damaged') {
+      if (record.kind === 'put') await this.#restore({ put: record, location, inline, shadows }, held)
+      return
+    }
+    const finding = 'its bytes in the log do not match their checksum'
+    const { replicas } = this.#disk
+    if (!(await replicas.healLog(id, rotten, finding))) await replicas.bad(id, rotten, finding)
+  }
+
+  /** Quarantined bytes elsewhere stay known, as long as they are kept. */
+  #sayAgain(record: QuarantineLogRecord, from: number): Promise<void> {
+    const { id, location } = record
+    return this.#disk.locks.run([id], async () => {
+      const { index, log } = this.#disk.parts
+      const { extent, payload } = location
+      const note = noteName('quarantine', id, location)
+      if (extent === from || !this.#inUse(extent) || this.#isElsewhere(note, from)) return
+      if (!(await index.isQuarantined(id, extent, payload))) return
+      this.#again.add(note, (await log.append({ record: quarantineAgain(record), move: true })).extent)
+    })
+  }
+
+  /** True when the note need not be written again: another extent than `from` has it. */
+  #isElsewhere(note: string, from: number): boolean {
+    const extent = this.#again.extentOf(note)
+    return extent !== undefined && extent !== from && this.#inUse(extent)
+  }
+
+  /** Under the id's lock. A deleted chunk stays deleted whatever is recycled; one that is here hides older copies itself. */
+  async #carry(id: ChunkId, shadows: readonly Freed[], from: number): Promise<void> {
+    const { index, log } = this.#disk.parts
+    const frees = shadows.filter((place) => !this.#isElsewhere(noteName('delete', id, place), from))
+    if (frees.length === 0 || (await index.has(id)) || (await index.quarantinesOf(id)).length > 0) return
+    const { extent } = await log.append({ record: { kind: 'delete', id, frees }, move: true })
+    for (const place of frees) this.#again.add(noteName('delete', id, place), extent)
+  }
+
+  /** Under the id's lock, which was held since `current` was looked up. */
+  async #append(
+    id: ChunkId,
+    current: ChunkRecord,
+    shadows: readonly Freed[],
+    content: { inline?: Uint8Array; payload?: Uint8Array },
+  ): Promise<void> {
+    const { length, lease, root, blockSums, location } = current
+    const frees = [freedBy(location, true), ...shadows]
+    await this.#disk.parts.log.append({
+      record: { kind: 'put', id, length, lease, root, blockSums, frees },
+      ...content,
+      move: true,
+    })
+    this.#pass.moved(location.span)
+  }
+
+  /** The index does not know where it has the chunk, the log's record is here. */
+  async #restore(copy: LogCopy, held: HeldExtent): Promise<void> {
+    const { damaged } = this.#disk.replicas
+    if (await damaged.restore(copy, held)) this.#pass.moved(copy.location.span)
+    else await damaged.note(copy.put.id)
+  }
+
+  async #moveLarge(put: PutRecord, place: Location, held: HeldExtent): Promise<void> {
+    const { locks, arena, sum, replicas } = this.#disk
+    const { id } = put
+    const shadows = shadowsOf(put.frees, place.extent, (extent) => this.#inUse(extent))
+    const seen = await this.#current(id, place)
+    if (seen === undefined) {
+      if (shadows.length > 0) await locks.run([id], () => this.#carry(id, shadows, place.extent))
+      return
+    }
+    if (!(await this.#pass.allow(2 * place.span))) return
+    if (seen === 'damaged') return this.#restore({ put, location: place, inline: undefined, shadows }, held)
+    const slot = await arena.take(sectorBytes + alignUp(seen.length), this.#pass.signal)
+    try {
+      const finding = await findingOf(readPayload(sum, seen, seen.location, held, slot.bytes))
+      if (finding !== undefined) {
+        await replicas.bad(id, seen, finding)
+        return
+      }
+      await locks.run([id], async () => {
+        const current = await this.#current(id, place)
+        if (current !== undefined && current !== 'damaged')
+          await this.#append(id, current, shadows, { payload: slot.bytes })
+      })
+    } finally {
+      slot.release()
+    }
+  }
+
+  /**
+   * The books say that more of the extent is of use than its headers show. The index is looked through for what is in it; when that is
+   * not all, the index has lost something: a record that vanished, or one that was damaged when its chunk was deleted. Only the log
+   * can tell the two apart, so the extent is kept until the index is made again from it.
+   */
+  async search(held: HeldExtent): Promise<void> {
+    const { index, ledger, checkpointer } = this.#disk.parts
+    const extent = held.sequence
+    const unmet = (): boolean => !this.#pass.over() && ledger.liveBytes(extent) > ledger.pinnedBytes(extent)
+    let unknown = false
+    for (let from = 0; ; ) {
+      if (!(await this.#pass.allow(pageRecords * recordBytes))) return
+      const page = await index.records(from, pageRecords)
+      for (const { id, record } of page) {
+        if (this.#pass.over()) return
+        if (record === undefined) unknown = true
+        else if (record.location.extent === extent) await this.#rescue(id, record, held)
+      }
+      const last = page.at(-1)
+      if (last === undefined || page.length < pageRecords) break
+      from = last.id + 1
+    }
+    // A chunk whose index record is damaged could be in it, unseen.
+    if (unknown || !unmet()) return
+    // A delete that is in the index is in the books a moment later, and by the next checkpoint.
+    if ((await checkpointer.covered(this.#pass.signal)) && unmet()) await this.#disk.replicas.damaged.incomplete(extent)
+  }
+
+  /** A chunk whose header in the log is damaged: its bytes are moved when they check out, else it is quarantined. */
+  async #rescue(id: ChunkId, record: ChunkRecord, held: HeldExtent): Promise<void> {
+    const { length, lease, root, blockSums } = record
+    const put: PutRecord = { kind: 'put', id, length, lease, root, blockSums, frees: [] }
+    if (record.inline === undefined) return this.#moveLarge(put, record.location, held)
+    const inline = new Uint8Array(record.length)
+    await held.file.read(inline, record.location.payload).catch(() => 0)
+    await this.#moveSmall({ record: put, location: record.location, inline }, held)
+  }
+}
+
+/** A record that outlives the buffer it was read into. */
+function keptOf(record: LogRecord): LogRecord {
+  return record.kind === 'put' ? { ...record, root: record.root.slice(), blockSums: record.blockSums.slice() } : record
+}

@@ -1,0 +1,369 @@
+/**
+ * The node's one stream to the meta leader: find it, register, and again when it breaks. What happens on a stream is in
+ * attach-session.ts.
+ *
+ * The highest fence seen is kept for the life of the process and orders below it are refused. Of its two parts the term
+ * needs no disk: after a restart the first order can only follow a Registered, which a deposed leader cannot commit. The
+ * incarnation of the cluster is kept in the disks' identities, before anything is ordered under it: leaders from before a
+ * recovery of the metadata could commit among themselves (docs/RULES.md, rule 2).
+ * Invariant: at most one stream at a time; grants, findings and orders belong to the stream they came on.
+ */
+
+import { Backoff } from '../../base/backoff.ts'
+import { toHex } from '../../base/bytes.ts'
+import { isAddress } from '../../model/address.ts'
+import { StoreError } from '../../model/errors.ts'
+import type { NodeId, ZoneId } from '../../model/ids.ts'
+import { fenceOf, incarnationOf } from '../../model/fence.ts'
+import { newestVersion } from '../../model/version.ts'
+import type { Timer } from '../../ports/clock.ts'
+import type { Env } from '../../ports/env.ts'
+import type { holdfast } from '../../wire/messages.ts'
+import { Session, type SessionOwner } from './attach-session.ts'
+import type { ClientLoad } from '../rpc/client-load.ts'
+import type { DiskFault, Disks, DiskSlot, Machine } from '../disks.ts'
+import { Findings } from './findings.ts'
+import type { DiskStatus } from '../types.ts'
+import { scrubReport } from './scrub-report.ts'
+import { Successor } from './successor.ts'
+
+/** NOT_LEADER hints followed in a row without waiting. */
+const hintsMax = 3
+
+export interface AttachOptions {
+  readonly id: NodeId
+  readonly zone: ZoneId
+  /** Addresses that others shall use. */
+  readonly addresses: readonly string[]
+  /** Addresses of meta nodes to start with. */
+  readonly meta: readonly string[]
+  readonly heartbeatMs: number
+  readonly metaSilenceMs: number
+  /** Directories that could not be opened, as of now. */
+  readonly faults?: readonly DiskFault[]
+  readonly machine?: Machine | undefined
+  /** An empty directory is a new disk, whatever is missing. */
+  readonly acceptsEmpty?: boolean
+  /** Bytes of puts in flight. */
+  readonly inflightBytes: () => number
+  readonly clients: ClientLoad
+  /** What the health command says; undefined without one. */
+  readonly check?: () => holdfast.v1.NodeCheck.$Properties | undefined
+  /** The node can never attach here (another cluster, too old a program). */
+  readonly onFatal: (error: StoreError) => void
+}
+
+/** Keeps the node attached from `start` to `stop`. */
+export class Attach implements SessionOwner {
+  readonly #env: Env
+  readonly #disks: Disks
+  readonly #options: AttachOptions
+  readonly #incarnation: string
+  readonly #findings = new Findings()
+  readonly #backoff = new Backoff({ firstMs: 100, maxMs: 2000 })
+  #meta: readonly string[]
+  #hints: string[] = []
+  #hintsInRow = 0
+  #next = 0
+  #session: Session | undefined
+  #retry: Timer | undefined
+  #sequence = 0
+  #registrations = 0
+  #termSeen: number
+  #wrongCluster = 0
+  #lossLogged: string | undefined
+  /** It was logged that a leader of before a restore was refused. */
+  #outdated = false
+  readonly #successor: Successor
+  #stopped = false
+
+  constructor(env: Env, disks: Disks, options: AttachOptions) {
+    this.#env = env
+    this.#disks = disks
+    this.#options = options
+    this.#meta = options.meta
+    this.#termSeen = fenceOf(0, Math.max(1, ...disks.slots.map(({ engine }) => engine.clusterIncarnation)))
+    this.#incarnation = toHex(env.entropy.bytes(16))
+    this.#successor = new Successor(env, (incarnation, address) => this.#goesOnElsewhere(incarnation, address))
+    for (const slot of disks.slots) this.#listen(slot)
+  }
+
+  #listen(slot: DiskSlot): void {
+    slot.engine.onCorrupt((chunk, finding) => this.#foundCorrupt(slot, chunk, finding))
+  }
+
+  /** A disk was added: the node registers again, with all. */
+  added(slot: DiskSlot): void {
+    this.#listen(slot)
+    this.#termSeen = Math.max(this.#termSeen, fenceOf(0, slot.engine.clusterIncarnation))
+    const session = this.#session
+    // Else it is about to register anyway.
+    if (session === undefined || this.#stopped) return
+    session.replace()
+    this.#session = undefined
+    this.#findings.detach(this.#env.clock.monotonicMs(), session.registered)
+    this.#hints = [session.address]
+    this.#connect()
+  }
+
+  /** True while a leader knows the node and answers. */
+  get attached(): boolean {
+    return this.#session?.registered === true && this.#disks.fresh()
+  }
+
+  start(): void {
+    this.#next = Math.floor(this.#env.entropy.unit() * this.#meta.length)
+    this.#connect()
+  }
+
+  /** Says goodbye and stays away. */
+  stop(): void {
+    this.#stopped = true
+    this.#retry?.cancel()
+    this.#session?.goodbye()
+  }
+
+  /** Something in the report changed that meta should hear at once. */
+  changed(): void {
+    this.#session?.heartbeat()
+  }
+
+  #foundCorrupt(slot: DiskSlot, chunk: number, finding: string): void {
+    this.#findings.add({ chunk, slot, finding })
+    this.#session?.tell()
+  }
+
+  #connect(): void {
+    if (this.#stopped || this.#session !== undefined) return
+    const hint = this.#hints.shift()
+    const address = hint ?? (this.#meta[this.#next % this.#meta.length] as string)
+    if (hint === undefined) this.#next = (this.#next + 1) % this.#meta.length
+    this.#session = new Session(this.#env, this.#disks, this, address, this.#options)
+  }
+
+  // SessionOwner.
+
+  isOld(term: number): boolean {
+    return term < this.#termSeen
+  }
+
+  /** What an old leader is told; one of before a recovery or a restore will never be the leader again. */
+  refusalOf(term: number): StoreError {
+    const [old, own] = [incarnationOf(term), incarnationOf(this.#termSeen)]
+    if (old === own) return new StoreError('NOT_LEADER', `order of fence ${term}: a later leader was seen`)
+    const why = `it is of incarnation ${old} of the cluster and this node has followed ${own}`
+    return new StoreError('FENCED', `${why}: the metadata was recovered or restored since, stop that meta node`)
+  }
+
+  /** A fence of this node's own cluster that is not old. */
+  seen(term: number): void {
+    this.#termSeen = Math.max(this.#termSeen, term)
+  }
+
+  get clusterId(): string | undefined {
+    return this.#disks.slots.find((slot) => slot.engine.clusterId !== undefined)?.engine.clusterId
+  }
+
+  registration(): holdfast.v1.Register.$Properties {
+    this.#registrations += 1
+    return {
+      node: this.#options.id,
+      clusterId: this.clusterId ?? '',
+      addresses: [...this.#options.addresses],
+      zone: this.#options.zone,
+      incarnation: this.#incarnation,
+      disks: this.#disks.told.map((slot) => ({ ...this.#report(slot), blank: this.#isBlank(slot) })),
+      termSeen: this.#termSeen,
+      versionMax: newestVersion,
+      sequence: this.#registrations,
+    }
+  }
+
+  /** Made of an empty directory, and of no cluster yet. */
+  #isBlank({ engine, failed }: DiskSlot): boolean {
+    return this.#options.acceptsEmpty !== true && !failed && engine.clusterId === undefined
+  }
+
+  #faults(): holdfast.v1.DiskFault.$Properties[] {
+    const refused = this.#disks.slots.flatMap(({ engine, refused: reason }) =>
+      reason === undefined ? [] : [{ path: engine.path, reason }],
+    )
+    return [...(this.#options.faults ?? []).map(({ path, reason }) => ({ path, reason })), ...refused]
+  }
+
+  #report(slot: DiskSlot): holdfast.v1.DiskReport.$Properties {
+    const status = slot.engine.status()
+    const { capacityBytes, usedBytes, liveBytes, freeForNewBytes, chunks, chunkIdMax, unnamedLosses } = status
+    const { id, clean, rebuilt } = slot.engine
+    const state = this.#disks.stateOf(slot)
+    return {
+      id,
+      state,
+      capacityBytes,
+      usedBytes,
+      liveBytes,
+      filesystem: this.#options.machine?.filesystems.get(slot.engine.path) ?? '',
+      freeForNewBytes,
+      chunks,
+      chunkIdMax,
+      clean,
+      rebuilt,
+      unnamedLosses: this.#findings.comparisons(id, unnamedLosses),
+      ...healthOf(status),
+      ...scrubReport(slot),
+    }
+  }
+
+  /** True while there are findings that meta was not told on this stream. */
+  get unsent(): boolean {
+    return this.#findings.unsent
+  }
+
+  /** The number of the next heartbeat. */
+  get nextSequence(): number {
+    return this.#sequence + 1
+  }
+
+  nextHeartbeat(): { sequence: number; message: holdfast.v1.Heartbeat.$Properties } {
+    this.#sequence += 1
+    const sequence = this.#sequence
+    const check = this.#options.check?.()
+    const faults = this.#faults()
+    const message = {
+      sequence,
+      disks: this.#disks.told.map((slot) => this.#report(slot)),
+      inflightBytes: this.#options.inflightBytes(),
+      clients: this.#options.clients.take(),
+      corrupt: this.#findings.take(sequence),
+      faults,
+      machine: this.#options.machine?.id ?? '',
+      complete: faults.length === 0 && this.#disks.opening === 0,
+      ...(check === undefined ? {} : { check }),
+    }
+    return { sequence, message }
+  }
+
+  copied(disk: string, chunk: number, isLate: boolean): void {
+    this.#findings.copied(disk, chunk, this.#env.clock.monotonicMs(), isLate)
+  }
+
+  acknowledged(sequence: number, meta: readonly string[]): void {
+    this.#findings.acknowledge(sequence)
+    const usable = meta.filter(isAddress)
+    // The configured ones last: after a restore the first meta node may be at an address that only the operator knew.
+    if (usable.length === 0) return
+    this.#meta = [...new Set([...usable, ...this.#options.meta])]
+    const unnamed = this.#options.meta.filter((address) => !usable.includes(address))
+    this.#successor.look(unnamed, this.clusterId ?? '', incarnationOf(this.#termSeen))
+  }
+
+  /** The metadata was recovered or restored there: whoever leads here must not be followed any more. */
+  #goesOnElsewhere(incarnation: number, address: string): void {
+    const fence = fenceOf(0, incarnation)
+    if (this.#stopped || fence <= this.#termSeen) return
+    this.#termSeen = fence
+    const text = `the cluster goes on as incarnation ${incarnation} at ${address}: stop the meta nodes of before`
+    this.#env.log.warn('outdated meta nodes lead', { code: 'FENCED', reason: text })
+    this.#outdated = true
+    this.#hints = [address]
+    this.#session?.leave(new StoreError('FENCED', text))
+  }
+
+  /**
+   * Gives the disks that meta has `named` the cluster's and the node's id and the incarnation; one that has them already is only
+   * checked. A disk that cannot take them fails or turns read-only by itself, and the node goes on with the others. One that was
+   * added since is left alone: meta may refuse it.
+   */
+  async adopt(clusterId: string, incarnation: number, named: ReadonlySet<string>): Promise<void> {
+    for (const slot of this.#disks.slots) {
+      if (slot.failed || !named.has(slot.engine.id)) continue
+      try {
+        await slot.engine.adopt(clusterId, this.#options.id, incarnation)
+      } catch (error) {
+        if (!slot.failed) throw error
+      }
+    }
+  }
+
+  registeredBy(session: Session, term: number): void {
+    if (session !== this.#session) return
+    this.#backoff.reset()
+    this.#hints = []
+    this.#hintsInRow = 0
+    this.#wrongCluster = 0
+    this.#lossLogged = undefined
+    this.#outdated = false
+    this.#env.log.info('attached to meta leader', { term })
+  }
+
+  sessionEnded(session: Session, error: StoreError | undefined): void {
+    if (session !== this.#session) return
+    this.#session = undefined
+    this.#findings.detach(this.#env.clock.monotonicMs(), session.registered)
+    if (this.#stopped) return
+    this.#logLoss(error, session.registered)
+    const fatal = this.#fatalOf(error)
+    if (fatal !== undefined) {
+      this.#stopped = true
+      this.#options.onFatal(fatal)
+      return
+    }
+    const leader = error?.code === 'NOT_LEADER' ? (error.details.leader ?? []).filter(isAddress) : []
+    if (leader.length > 0 && this.#hintsInRow < hintsMax) {
+      this.#hintsInRow += 1
+      this.#hints = [...leader]
+      this.#connect()
+      return
+    }
+    this.#hintsInRow = 0
+    this.#retry = this.#env.clock.after(this.#backoff.next(this.#env.entropy.unit()), () => this.#connect())
+  }
+
+  /** A line when it begins and when the reason changes, not one for each try. */
+  #logLoss(error: StoreError | undefined, registered: boolean): void {
+    const code = error?.code ?? 'ended'
+    if (code === this.#lossLogged) return
+    this.#lossLogged = code
+    const fields = { code, reason: error?.message }
+    if (code === 'FENCED' && !registered) {
+      // Other meta nodes that do not lead are asked in between.
+      if (!this.#outdated) this.#env.log.warn('outdated meta nodes lead', fields)
+      this.#outdated = true
+    } else if (code === 'LOCKED') this.#env.log.warn('another process has the name of this node', fields)
+    else this.#env.log.info('not attached to a meta leader', fields)
+  }
+
+  /**
+   * Why the node cannot go on, if so. One wrong address among right ones is only skipped; when every one refuses, trying
+   * on would hide the mistake.
+   */
+  #fatalOf(error: StoreError | undefined): StoreError | undefined {
+    if (error?.code === 'CONDITION_FAILED') return this.#leaveBlank(error)
+    // Who was attached before waits until the other one, a copy most likely, is gone.
+    if (error?.code === 'LOCKED') return this.#sequence === 0 ? error : undefined
+    if (error?.code !== 'WRONG_CLUSTER' && error?.code !== 'INCOMPATIBLE_VERSION') return undefined
+    this.#wrongCluster += 1
+    return this.#wrongCluster >= this.#meta.length ? error : undefined
+  }
+
+  /** Meta does not take the empty directories for new disks: the node goes on without them, if it has others. */
+  #leaveBlank({ message }: StoreError): StoreError | undefined {
+    const blank = this.#disks.told.filter((slot) => this.#isBlank(slot))
+    for (const slot of blank) {
+      this.#env.log.error('disk left out', { path: slot.engine.path, reason: message })
+      this.#disks.refuse(slot, message)
+    }
+    const paths = blank.map(({ engine }) => engine.path).join(', ')
+    return this.#disks.told.length > 0 ? undefined : new StoreError('DISK_FAILED', `open disk ${paths}: ${message}`)
+  }
+}
+
+/** What a disk says of its health besides its state. */
+function healthOf({
+  reason,
+  restartMends,
+  speed,
+}: DiskStatus): Pick<holdfast.v1.DiskReport, 'reason' | 'restartMends' | 'syncUs' | 'readUs' | 'errors'> {
+  const { syncMs, readMs, errors } = speed
+  return { reason, restartMends, syncUs: Math.ceil(syncMs * 1000), readUs: Math.ceil(readMs * 1000), errors }
+}

@@ -1,0 +1,144 @@
+/**
+ * One chunk on its way in, whatever it came by (stream or unary): checks of the message, admission, the acknowledgement.
+ *
+ * Invariant: a PutDone is made only after the engine's commit resolved, with the disk's generation of that moment, and
+ * only while the node is in contact with meta.
+ */
+
+import { onAbort } from '../../base/async/on-abort.ts'
+import { isStoreError, StoreError } from '../../model/errors.ts'
+import { type ChunkId, formatChunkId, type LeaseId, leaseSpan } from '../../model/ids.ts'
+import { blockCount, limits } from '../../model/limits.ts'
+import type { Clock, Timer } from '../../ports/clock.ts'
+import { chunkId, exactBytes, safeCounter } from '../../wire/checks.ts'
+import type { holdfast } from '../../wire/messages.ts'
+import { overloaded } from './limits.ts'
+import type { Disks, DiskSlot } from '../disks.ts'
+import type { ChunkWriter, PutRequest } from '../types.ts'
+
+/** Puts that wait for room are looked after so often. */
+export const roomWatchMs = 500
+
+type PutBegin = holdfast.v1.PutBegin
+/** PutDone as it is sent. */
+export type PutDoneOut = holdfast.v1.PutDone.$Properties
+
+export interface PutPlan {
+  readonly slot: DiskSlot
+  readonly request: PutRequest
+  /** The sums came with the put, so they need not be sent back. */
+  readonly withSums: boolean
+}
+
+/**
+ * An id that somebody made up is not taken: meta would hold all deletes for the disk that has it, or not let the disk in again
+ * (docs/RULES.md, rule 2). Whether there is such a lease is looked at when the put begins.
+ */
+function checkLeased(id: ChunkId, lease: LeaseId): void {
+  if (id >= lease && id < lease + leaseSpan) return
+  throw new StoreError(
+    'INVALID_ARGUMENT',
+    `store chunk ${formatChunkId(id)}: writer lease ${lease} has no such id; take the ids from GrantLease, and name their lease`,
+  )
+}
+
+/** Checks a PutBegin and picks its disk. Throws INVALID_ARGUMENT, or what `checkWritable` and `forPut` throw. */
+export function planPut(disks: Disks, begin: PutBegin): PutPlan {
+  const id = chunkId(begin.id)
+  if (id === 0) throw new StoreError('INVALID_ARGUMENT', 'store a chunk: 0 is not a chunk id')
+  const length = safeCounter(begin.length, 'length', limits.chunkBytesMax)
+  if (length === 0) throw new StoreError('INVALID_ARGUMENT', 'store a chunk: a chunk has at least one byte')
+  const lease = safeCounter(begin.lease, 'lease')
+  checkLeased(id, lease)
+  const withSums = begin.blockSums.length > 0
+  if (withSums) {
+    exactBytes(begin.blockSums, 'block_sums', blockCount(length) * 8)
+    exactBytes(begin.root, 'root', 8)
+  } else if (begin.root.length > 0) {
+    throw new StoreError('INVALID_ARGUMENT', 'store a chunk: root without block_sums; send both or none')
+  }
+  disks.checkWritable()
+  const slot = disks.forPut(safeCounter(begin.disk, 'disk'))
+  // Copies: the fields are views on a receive buffer that may be a thousand times larger.
+  const sums = withSums ? { blockSums: begin.blockSums.slice(), root: begin.root.slice() } : {}
+  return { slot, request: { id, length, lease, ...sums }, withSums }
+}
+
+export function noRoom({ slot, request }: PutPlan): StoreError {
+  return overloaded(`store chunk ${formatChunkId(request.id)}: disk ${slot.number} has no room in memory for it`, 200)
+}
+
+/** The writer, or undefined when something has to be waited for. */
+export function tryBeginPut(disks: Disks, { slot, request }: PutPlan): ChunkWriter | undefined {
+  const writer = disks.ids.has(request.id) ? slot.engine.tryBeginPut(request) : undefined
+  if (writer !== undefined) slot.room.given()
+  return writer
+}
+
+/**
+ * Waits until the id is known to be given out, then for room in the memory of the disk. Who is refused for the id or by a disk that is full
+ * waits for no memory.
+ */
+export async function beginPut(disks: Disks, { slot, request }: PutPlan, signal: AbortSignal): Promise<ChunkWriter> {
+  try {
+    await disks.ids.check(request.id, signal)
+    return await slot.engine.beginPut(request, signal)
+  } catch (error) {
+    if (isStoreError(error) && (error.code === 'NO_SPACE' || error.code === 'FENCED')) slot.room.given()
+    throw error
+  }
+}
+
+/**
+ * Room for the chunk in the memory of its disk, waited for as long as anybody gets some there. Rejects with OVERLOADED when nobody does,
+ * with CANCELLED when the caller is gone.
+ */
+export function waitForRoom(disks: Disks, plan: PutPlan, clock: Clock, caller: AbortSignal): Promise<ChunkWriter> {
+  const { room } = plan.slot
+  return new Promise((resolve, reject) => {
+    const over = new AbortController()
+    let timer: Timer | undefined
+    const end = (): void => {
+      over.abort()
+      timer?.cancel()
+      stopListening()
+    }
+    const fail = (error: unknown): void => {
+      end()
+      reject(error)
+    }
+    const watch = (): void => {
+      if (room.lacks(clock.monotonicMs())) fail(noRoom(plan))
+      else timer = clock.after(roomWatchMs, watch)
+    }
+    const stopListening = onAbort(caller, () =>
+      fail(new StoreError('CANCELLED', 'store a chunk: the caller went away')),
+    )
+    beginPut(disks, plan, over.signal).then((writer) => {
+      if (over.signal.aborted) {
+        writer.abort()
+        return
+      }
+      end()
+      room.given()
+      resolve(writer)
+    }, fail)
+    watch()
+  })
+}
+
+/** Makes the chunk durable and gives the acknowledgement. */
+export async function finishPut(disks: Disks, plan: PutPlan, writer: ChunkWriter): Promise<PutDoneOut> {
+  const result = await writer.commit()
+  // Contact may have been lost while it was written: then the disk may be fenced by now, and nobody must count on it.
+  disks.checkContact()
+  if (plan.slot.failed) throw new StoreError('DISK_FAILED', 'store a chunk: its disk failed meanwhile; use another one')
+  return {
+    id: plan.request.id,
+    disk: plan.slot.number ?? 0,
+    generation: plan.slot.generation,
+    root: result.root,
+    takesData: true,
+    ...(plan.withSums ? {} : { blockSums: result.blockSums }),
+  }
+}

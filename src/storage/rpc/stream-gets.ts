@@ -1,0 +1,230 @@
+/**
+ * The gets of one Chunks stream: which deliver, what is read for them, and what the client has not taken yet.
+ *
+ * Bounded by the room for bytes on their way out that all streams of the node share: more of a chunk is read only when the
+ * stream takes more, one of few read slots of the disk is free, and there is room for it. Gets of one disk never wait for
+ * those of another: it may hang. Nor do short ones wait for long ones, whose clients may read nothing.
+ *
+ * Invariant: the room that was taken is given back as the client takes the bytes, as the get ends, or with the stream.
+ */
+
+import { asStoreError, type StoreError } from '../../model/errors.ts'
+import type { DiskNumber } from '../../model/ids.ts'
+import { limits } from '../../model/limits.ts'
+import type { Clock } from '../../ports/clock.ts'
+import { pieceMemory } from '../../wire/byte-pool.ts'
+import { chunkId, safeCounter } from '../../wire/checks.ts'
+import type { holdfast } from '../../wire/messages.ts'
+import { type Admission, isShortRead } from './limits.ts'
+import type { ClientLoad } from './client-load.ts'
+import type { Disks, DiskSlot } from '../disks.ts'
+import type { Get } from './operations.ts'
+import type { ChunkReader } from '../types.ts'
+
+/** Gets of one stream and disk that deliver at once, long ones and short ones each; the rest wait in order. */
+const activeMax = 4
+/** Short ones while the node has plenty of room: what is asked together is then looked up and answered together. */
+const shortActiveMax = 32
+/** Bytes of a chunk that are read at once while the node has plenty of room for them; else piece by piece. */
+const readBytesMax = limits.chunkBytesDefault
+/** A client that takes nothing for so long is cut off when others need the room that its bytes take, or its operations. */
+const deafMs = 5000
+/** Room that an answer takes at least: its messages and what waits for them to leave are memory too. */
+const roomMin = 4096
+
+/** What gets need of their stream. */
+export interface GetsHost {
+  readonly disks: Disks
+  readonly admission: Admission
+  readonly clients: ClientLoad
+  readonly clock: Clock
+  /** Resolves when the stream takes more; undefined when it does now. */
+  writable(): Promise<void> | undefined
+  /** `sent` is called when the client's system has the bytes. */
+  send(reply: holdfast.v1.ChunkReply.$Properties, sent?: () => void): void
+  /** The stream gets on; gives the time. */
+  progress(): number
+  /** The get is over, answered or with `error` for the client. */
+  finish(request: number, error?: unknown): void
+  broken(error: StoreError): void
+}
+
+export class StreamGets {
+  readonly #host: GetsHost
+  readonly #queued: { readonly request: number; readonly get: Get }[] = []
+  /** Gets that deliver, by the disk that was asked for. */
+  readonly #long = new Map<DiskNumber, number>()
+  readonly #short = new Map<DiskNumber, number>()
+  /** Bytes on their way out, and when the client last took some. */
+  #sendingBytes = 0
+  #takenMs = 0
+  #released = false
+
+  constructor(host: GetsHost) {
+    this.#host = host
+  }
+
+  /** Takes up a get that is open. */
+  start(request: number, get: Get): void {
+    this.#queued.push({ request, get })
+    this.#startQueued()
+  }
+
+  /** True when the client takes nothing of what it asked for, and others need what it holds. */
+  isDeaf(nowMs: number): boolean {
+    return this.#sendingBytes > 0 && nowMs - this.#takenMs >= deafMs && this.#host.admission.isCrowded
+  }
+
+  /** The stream is over. */
+  release(): void {
+    this.#released = true
+    this.#queued.length = 0
+    this.#host.admission.sending.giveBack(this.#sendingBytes)
+  }
+
+  #startQueued(): void {
+    const shortMax = this.#host.admission.sending.isPlenty ? shortActiveMax : activeMax
+    for (let at = 0; at < this.#queued.length; ) {
+      const { request, get } = this.#queued[at] as { request: number; get: Get }
+      const { disk, length } = get.message
+      const isShort = length > 0 && length <= limits.blockBytes
+      const counts = isShort ? this.#short : this.#long
+      const active = counts.get(disk) ?? 0
+      if (!get.over && active >= (isShort ? shortMax : activeMax)) {
+        at++
+        continue
+      }
+      this.#queued.splice(at, 1)
+      if (get.over) continue
+      counts.set(disk, active + 1)
+      this.#start(request, get, counts)
+    }
+  }
+
+  #start(request: number, get: Get, counts: Map<DiskNumber, number>): void {
+    const { disk } = get.message
+    this.#deliver(request, get)
+      .then(
+        () => {
+          // The number may be another operation's by now, after a cancel.
+          if (!get.over) this.#host.finish(request)
+        },
+        (error: unknown) => {
+          if (!get.over) this.#host.finish(request, error)
+        },
+      )
+      .then(() => {
+        const active = (counts.get(disk) ?? 1) - 1
+        if (active > 0) counts.set(disk, active)
+        else counts.delete(disk)
+        this.#startQueued()
+      })
+      .catch((error: unknown) => this.#host.broken(asStoreError(error, 'chunk stream')))
+  }
+
+  async #deliver(request: number, get: Get): Promise<void> {
+    const { message } = get
+    const { reader, slot } = await this.#host.disks.openRead(
+      safeCounter(message.disk, 'disk'),
+      chunkId(message.id),
+      safeCounter(message.offset, 'offset', limits.chunkBytesMax),
+      safeCounter(message.length, 'length', limits.chunkBytesMax),
+      message.damaged,
+    )
+    if (get.over) {
+      reader.close()
+      return
+    }
+    get.reader = reader
+    try {
+      await this.#deliverFrom(reader, slot, request, get)
+    } finally {
+      this.#host.admission.sending.giveBack(get.room)
+      get.room = 0
+    }
+  }
+
+  async #deliverFrom(reader: ChunkReader, slot: DiskSlot, request: number, get: Get): Promise<void> {
+    const { message } = get
+    let left = reader.bytes
+    while (!get.over && left > 0) {
+      const writable = this.#host.writable()
+      if (writable !== undefined) {
+        await writable
+        continue
+      }
+      const piece = await this.#nextPiece(get, reader, slot, left)
+      if (piece === undefined || get.over) return
+      const nowMs = this.#host.progress()
+      // Before anything is sent, which may end the stream.
+      const room = piece.length === left ? get.room : piece.length
+      get.room -= room
+      if (this.#sendingBytes === 0) this.#takenMs = nowMs
+      this.#sendingBytes += room
+      if (left === reader.bytes) {
+        if (!message.repair) this.#host.clients.get(nowMs - get.askedMs, reader.bytes, message.trace, message.id)
+        // Announced only now, so that a short answer leaves in one piece.
+        const { length, root, blockSums, offset, bytes } = reader
+        this.#host.send({ request, getBegin: { length, root, blockSums, offset, bytes } })
+      }
+      left -= piece.length
+      if (piece.length > limits.frameBytes) await this.#sendFrames(request, get, piece, room)
+      else this.#host.send({ request, getData: { data: piece } }, () => this.#taken(piece, room))
+    }
+  }
+
+  /** Sends a piece of several frames as the stream takes them. Its memory is in use until the last one that was sent is taken. */
+  async #sendFrames(request: number, get: Get, piece: Uint8Array, room: number): Promise<void> {
+    let users = 1
+    const leave = (): void => {
+      if (--users === 0) this.#taken(piece, room)
+    }
+    const sent = (): void => {
+      this.#takenMs = this.#host.progress()
+      leave()
+    }
+    for (let at = 0; at < piece.length && !get.over; ) {
+      const writable = this.#host.writable()
+      if (writable !== undefined) {
+        await writable
+        continue
+      }
+      const data = piece.subarray(at, at + limits.frameBytes)
+      at += data.length
+      users++
+      this.#host.send({ request, getData: { data } }, sent)
+    }
+    leave()
+  }
+
+  /**
+   * The next piece, for which room was taken (`get.room`); undefined when the get ended before it was read. The turn at the disk comes first:
+   * who waits for a disk that hangs holds no room that others need.
+   */
+  async #nextPiece(get: Get, reader: ChunkReader, slot: DiskSlot, left: number): Promise<Uint8Array | undefined> {
+    const isShort = isShortRead(reader.bytes)
+    const turns = isShort ? slot.shortReads : slot.reads
+    const release = turns.tryAcquire() ?? (await turns.acquire())
+    try {
+      if (get.room === 0) {
+        const { sending } = this.#host.admission
+        const room = Math.min(Math.max(left, roomMin), sending.isPlenty ? readBytesMax : limits.frameBytes)
+        const turn = sending.take(room, isShort)
+        if (turn !== undefined) await turn
+        get.room = room
+      }
+      return get.over ? undefined : await reader.next(get.room, get.message.repair)
+    } finally {
+      release()
+    }
+  }
+
+  /** The client took a piece that had `room`, or all of it that it gets. */
+  #taken(piece: Uint8Array, room: number): void {
+    pieceMemory.giveBack(piece)
+    if (this.#released) return
+    this.#takenMs = this.#host.clock.monotonicMs()
+    this.#sendingBytes -= room
+    this.#host.admission.sending.giveBack(room)
+  }
+}

@@ -1,0 +1,354 @@
+/**
+ * The storage node: serves chunks of its disks to clients and other nodes, and stays attached to the meta leader.
+ *
+ * No metadata decision is taken here. Bounds: streams of the node, disk reads at once, and what storage/rpc/limits.ts counts over all
+ * clients; what is above them is answered OVERLOADED.
+ */
+
+import { onAbort } from '../base/async/on-abort.ts'
+import { concatBytes } from '../base/bytes.ts'
+import { asStoreError, StoreError } from '../model/errors.ts'
+import type { NodeId, ZoneId } from '../model/ids.ts'
+import { limits } from '../model/limits.ts'
+import { diskStates } from '../model/states.ts'
+import type { Env } from '../ports/env.ts'
+import type { Sample } from '../ports/metrics.ts'
+import type { CallContext, NetServer } from '../ports/net.ts'
+import { chunkId, safeCounter } from '../wire/checks.ts'
+import type { holdfast } from '../wire/messages.ts'
+import { storageMethods } from '../wire/methods.ts'
+import { beginSpan, failSpan, type Traced } from '../telemetry/request-span.ts'
+import { Attach } from './heartbeat/attach.ts'
+import { ClientLoad } from './rpc/client-load.ts'
+import { Admission, isShortRead, noMoreStreams, overloaded } from './rpc/limits.ts'
+import { serveChunkStream } from './rpc/chunk-stream.ts'
+import { type DiskFault, Disks, type Machine, type OpenedDisks } from './disks.ts'
+import { HealthCheck, type HealthCheckOptions } from './heartbeat/health-check.ts'
+import { scrubSamples } from './heartbeat/scrub-report.ts'
+import { finishPut, planPut, type PutDoneOut, type PutPlan, tryBeginPut, waitForRoom } from './rpc/put.ts'
+import type { ChunkReader, ChunkWriter, DiskEngine } from './types.ts'
+
+/** Chunk streams at once: as many as there may be connections. */
+const streamsMax = 4096
+/** Of these only nodes that pull copies get the last ones: however many clients there are, repair finds its sources open. */
+const pullStreamsMax = 256
+
+export interface StorageNodeConfig {
+  readonly id: NodeId
+  readonly zone: ZoneId
+  /** Addresses that clients and peers shall use. */
+  readonly advertise: readonly string[]
+  readonly meta: readonly string[]
+  readonly heartbeatMs: number
+  readonly metaSilenceMs: number
+  /** Directories that could not be opened, for meta to know. */
+  readonly faults?: readonly DiskFault[]
+  /** Directories that are still being opened: what comes of each joins the rest. Never reject. */
+  readonly late?: readonly Promise<OpenedDisks>[]
+  readonly machine?: Machine
+  /** An empty directory is a new disk, also while a disk of this node is missing. */
+  readonly acceptsEmpty?: boolean
+  /** The operator's own word on the health of the machine. */
+  readonly check?: HealthCheckOptions | undefined
+  /** Processor time of this process so far, in microseconds. */
+  readonly cpuUs?: () => number
+}
+
+export interface StorageNode {
+  /** Registers the Storage service. */
+  bind(server: NetServer): void
+  /** Attaches to meta. `addresses` replaces the advertised ones when the port was not known before. */
+  start(addresses?: readonly string[]): void
+  /** Says goodbye, refuses new puts, closes the disks in order. */
+  stop(): Promise<void>
+  /** True while the node takes reads and writes. */
+  ready(): boolean
+  /** Why it does not, in a few words; undefined while it does. */
+  notReady(): string | undefined
+  /** The state of its disks as gauges, from memory. */
+  samples(): readonly Sample[]
+}
+
+async function readWhole(reader: ChunkReader): Promise<holdfast.v1.GetChunkReply.$Properties> {
+  const { length, root, blockSums, offset, bytes } = reader
+  if (bytes > limits.unaryChunkBytesMax) {
+    throw new StoreError(
+      'INVALID_ARGUMENT',
+      `read chunk: ${bytes} bytes in one message; ask for at most 1 MiB or use Chunks`,
+    )
+  }
+  const pieces: Uint8Array[] = []
+  for (;;) {
+    const piece = await reader.next()
+    if (piece === undefined) break
+    pieces.push(piece)
+  }
+  return { begin: { length, root, blockSums, offset, bytes }, data: concatBytes(pieces) }
+}
+
+/** What `work` gives, while the caller waits for it. A disk that hangs keeps the work, and not the caller's place. */
+function whileWanted<T>(signal: AbortSignal, work: Promise<T>): Promise<T> {
+  return new Promise((resolve, reject) => {
+    const giveUp = (): void => reject(new StoreError('CANCELLED', 'the caller went away, or its deadline passed'))
+    if (signal.aborted) giveUp()
+    onAbort(signal, giveUp)
+    work.then(resolve, reject)
+  })
+}
+
+class StorageNodeService implements StorageNode {
+  readonly #env: Env
+  readonly #config: StorageNodeConfig
+  readonly #disks: Disks
+  readonly #faults: DiskFault[]
+  readonly #onFatal: (error: StoreError) => void
+  readonly #admission = new Admission()
+  readonly #check: HealthCheck | undefined
+  #attach: Attach | undefined
+  #inflightBytes = 0
+  readonly #clients: ClientLoad
+  #streams = 0
+  #stopped = false
+
+  constructor(
+    env: Env,
+    engines: readonly DiskEngine[],
+    config: StorageNodeConfig,
+    onFatal: (error: StoreError) => void,
+  ) {
+    this.#env = env
+    this.#config = config
+    this.#onFatal = onFatal
+    this.#clients = new ClientLoad(env, config.cpuUs ?? (() => 0))
+    const changed = (): void => this.#changed()
+    this.#disks = new Disks(engines, env.clock, env.log, config.metaSilenceMs, changed)
+    this.#faults = [...(config.faults ?? [])]
+    for (const one of config.late ?? []) {
+      this.#disks.opening++
+      one.then((opened) => this.#join(opened)).catch((error: unknown) => onFatal(asStoreError(error, 'add a disk')))
+    }
+    if (config.check !== undefined) this.#check = new HealthCheck(env.clock, env.log, config.check, changed)
+  }
+
+  /** Something in the report to meta changed. */
+  #changed(): void {
+    if (this.#attach === undefined) return
+    const why = this.#disks.heldUp
+    if (why === undefined) {
+      this.#attach.changed()
+      return
+    }
+    // Meta is not told that the last one failed: it is held up, and sound.
+    this.#attach.stop()
+    this.#onFatal(why)
+  }
+
+  /** What came of a directory that took long to open. */
+  #join({ engines, faults }: OpenedDisks): void {
+    this.#disks.opening--
+    if (this.#stopped) {
+      for (const engine of engines) engine.close().catch(() => undefined)
+      return
+    }
+    this.#faults.push(...faults)
+    for (const engine of engines) {
+      const slot = this.#disks.add(engine)
+      this.#attach?.added(slot)
+    }
+  }
+
+  bind(server: NetServer): void {
+    server.stream(storageMethods.chunks, (stream) => {
+      if (this.#streams >= streamsMax || this.#stopped) {
+        stream.destroy(noMoreStreams(this.#stopped ? 'SHUTTING_DOWN' : 'OVERLOADED'))
+        return
+      }
+      const onlyPulls = this.#streams >= streamsMax - pullStreamsMax
+      this.#streams += 1
+      serveChunkStream(stream, {
+        disks: this.#disks,
+        clock: this.#env.clock,
+        admission: this.#admission,
+        onlyPulls,
+        inflight: (deltaBytes) => {
+          this.#inflightBytes += deltaBytes
+        },
+        clients: this.#clients,
+        tracer: this.#env.tracer,
+        onOver: () => {
+          this.#streams -= 1
+        },
+      })
+    })
+    const { putChunk, getChunk, identify } = storageMethods
+    server.unary(identify, () => Promise.resolve({ node: this.#config.id, clusterId: this.#attach?.clusterId ?? '' }))
+    server.unary(putChunk, (request, context) =>
+      this.#counted(putChunk, request.begin, () => this.#putChunk(request, context)),
+    )
+    server.unary(getChunk, (request, { signal }) =>
+      this.#counted(getChunk, request, () => whileWanted(signal, this.#getChunk(request, signal))),
+    )
+  }
+
+  /** One call among the operations of the node. */
+  async #counted<T>(
+    method: { readonly path: string },
+    traced: Traced | null | undefined,
+    work: () => Promise<T>,
+  ): Promise<T> {
+    this.#admission.begin()
+    const span = traced ? beginSpan(this.#env.tracer, method, traced) : undefined
+    try {
+      return await work()
+    } catch (error) {
+      failSpan(span, error)
+      throw error
+    } finally {
+      span?.end()
+      this.#admission.operations.giveBack(1)
+    }
+  }
+
+  async #putChunk(request: holdfast.v1.PutChunkRequest, context: CallContext): Promise<PutDoneOut> {
+    if (!request.begin) throw new StoreError('INVALID_ARGUMENT', 'store a chunk: the field begin is missing')
+    if (request.data.length !== request.begin.length || request.data.length > limits.unaryChunkBytesMax) {
+      throw new StoreError(
+        'INVALID_ARGUMENT',
+        'store a chunk: data must be begin.length bytes, at most 1 MiB; use Chunks for more',
+      )
+    }
+    const plan = planPut(this.#disks, request.begin)
+    this.#inflightBytes += plan.request.length
+    try {
+      const writer = await this.#writerFor(plan, context.signal)
+      try {
+        writer.write(request.data)
+      } catch (error) {
+        writer.abort()
+        throw error
+      }
+      return await whileWanted(context.signal, finishPut(this.#disks, plan, writer))
+    } finally {
+      this.#inflightBytes -= plan.request.length
+    }
+  }
+
+  /** Its bytes are here already, and count as waiting until there is room for them. */
+  async #writerFor(plan: PutPlan, signal: AbortSignal): Promise<ChunkWriter> {
+    const ready = tryBeginPut(this.#disks, plan)
+    if (ready !== undefined) return ready
+    const { waitingBytes } = this.#admission
+    if (!waitingBytes.take(plan.request.length)) throw overloaded('store a chunk: too many bytes wait on this node')
+    try {
+      return await waitForRoom(this.#disks, plan, this.#env.clock, signal)
+    } finally {
+      waitingBytes.giveBack(plan.request.length)
+    }
+  }
+
+  async #getChunk(request: holdfast.v1.Get, signal: AbortSignal): Promise<holdfast.v1.GetChunkReply.$Properties> {
+    const length = safeCounter(request.length, 'length', limits.chunkBytesMax)
+    const offset = safeCounter(request.offset, 'offset', limits.chunkBytesMax)
+    const id = chunkId(request.id)
+    const disk = safeCounter(request.disk, 'disk')
+    const { reader, slot } = await this.#disks.openRead(disk, id, offset, length, request.damaged)
+    const { sending } = this.#admission
+    try {
+      // The turn at the disk comes first: who waits for one that hangs holds no room that others need.
+      const isShort = isShortRead(reader.bytes)
+      const release = await (isShort ? slot.shortReads : slot.reads).acquire(1, signal)
+      const room = Math.min(limits.unaryChunkBytesMax, reader.bytes)
+      try {
+        await sending.take(room, isShort)
+        return await readWhole(reader).finally(() => sending.giveBack(room))
+      } finally {
+        release()
+      }
+    } finally {
+      reader.close()
+    }
+  }
+
+  start(addresses: readonly string[] = this.#config.advertise): void {
+    const { id, zone, meta, heartbeatMs, metaSilenceMs, acceptsEmpty = false } = this.#config
+    this.#attach = new Attach(this.#env, this.#disks, {
+      id,
+      zone,
+      addresses,
+      meta,
+      heartbeatMs,
+      metaSilenceMs,
+      faults: this.#faults,
+      machine: this.#config.machine,
+      acceptsEmpty,
+      inflightBytes: () => this.#inflightBytes,
+      clients: this.#clients,
+      check: () => this.#check?.message,
+      onFatal: this.#onFatal,
+    })
+    this.#attach.start()
+    this.#check?.start()
+  }
+
+  async stop(): Promise<void> {
+    if (this.#stopped) return
+    this.#stopped = true
+    this.#check?.stop()
+    this.#disks.stop()
+    this.#attach?.stop()
+    const engines = this.#disks.slots.map(({ engine }) => engine)
+    const closed = await Promise.allSettled(engines.map((engine) => engine.close()))
+    for (const [i, result] of closed.entries()) {
+      if (result.status === 'fulfilled') continue
+      this.#env.log.error('disk did not close in order', {
+        path: engines[i]?.path,
+        reason: String(result.reason),
+      })
+    }
+  }
+
+  ready(): boolean {
+    return this.notReady() === undefined
+  }
+
+  notReady(): string | undefined {
+    if (this.#stopped) return 'stopping'
+    if (this.#attach === undefined) return 'starting'
+    if (this.#disks.allFailed) return 'every disk of it has failed'
+    return this.#attach.attached ? undefined : 'no contact with meta'
+  }
+
+  samples(): readonly Sample[] {
+    const disks = this.#disks.slots.flatMap(({ engine, number }): Sample[] => {
+      const { state, capacityBytes, usedBytes, freeForNewBytes, chunks } = engine.status()
+      const labels = { path: engine.path }
+      return [
+        { name: 'holdfast_disk_info', value: 1, labels: { ...labels, disk: String(number ?? '') } },
+        { name: 'holdfast_disk_capacity_bytes', value: capacityBytes, labels },
+        { name: 'holdfast_disk_used_bytes', value: usedBytes, labels },
+        { name: 'holdfast_disk_available_bytes', value: freeForNewBytes, labels },
+        { name: 'holdfast_disk_chunks', value: chunks, labels },
+        ...scrubSamples(engine),
+        ...diskStates.map((one) => ({
+          name: 'holdfast_disk_state' as const,
+          value: one === state ? 1 : 0,
+          labels: { ...labels, state: one },
+        })),
+      ]
+    })
+    return [{ name: 'holdfast_chunk_inflight_bytes', value: this.#inflightBytes }, ...disks]
+  }
+}
+
+/**
+ * A storage node over open disks. `onFatal` is called when it can never attach (WRONG_CLUSTER, INCOMPATIBLE_VERSION), or when one disk
+ * holds up the others (DISK_FAILED): the process shall end with that error.
+ */
+export function createStorageNode(
+  env: Env,
+  engines: readonly DiskEngine[],
+  config: StorageNodeConfig,
+  onFatal: (error: StoreError) => void,
+): StorageNode {
+  return new StorageNodeService(env, engines, config, onFatal)
+}

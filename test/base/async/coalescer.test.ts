@@ -1,0 +1,52 @@
+/** One run of work serves everybody who asked before it began. */
+
+import { expect } from 'chai'
+import { Joint } from '../../../src/base/async/coalescer.ts'
+
+describe('work for everybody who asks', () => {
+  const ends: ((failure?: Error) => void)[] = []
+  let begun = 0
+  let joint: Joint<number>
+
+  beforeEach(() => {
+    ends.length = 0
+    begun = 0
+    joint = new Joint(() => {
+      const own = ++begun
+      return new Promise((resolve, reject) => {
+        ends.push((failure) => (failure === undefined ? resolve(own) : reject(failure)))
+      })
+    })
+  })
+  /** All that can go on without the work has gone on. */
+  const settled = () => new Promise((resolve) => setImmediate(resolve))
+
+  it('runs one at a time, and once more for all who asked meanwhile', async () => {
+    const first = joint.run()
+    await settled()
+    const later = [joint.run(), joint.run(), joint.run()]
+    await settled()
+    expect(begun).to.equal(1)
+    ends[0]?.()
+    expect(await first).to.equal(1)
+    await settled()
+    expect(begun).to.equal(2)
+    const last = joint.run()
+    ends[1]?.()
+    expect(await Promise.all(later)).to.deep.equal([2, 2, 2])
+    await settled()
+    ends[2]?.()
+    expect(await last).to.equal(3)
+  })
+
+  it('tells those who waited for it of a failure, and nobody else', async () => {
+    const first = joint.run().catch((error: Error) => error.message)
+    await settled()
+    const second = joint.run()
+    ends[0]?.(new Error('broken'))
+    expect(await first).to.equal('broken')
+    await settled()
+    ends[1]?.()
+    expect(await second).to.equal(2)
+  })
+})

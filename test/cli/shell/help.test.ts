@@ -1,0 +1,157 @@
+/** Help groups, help topics, tab completion, warnings and tables of the command line. */
+
+import { spawnSync } from 'node:child_process'
+import { mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { dirname, join, resolve } from 'node:path'
+import { expect } from 'chai'
+import type { Environment } from '../../../src/config/environment.ts'
+import { table } from '../../../src/cli/format.ts'
+import { addNodeCommands } from '../../../src/main/node/node-commands.ts'
+import { StoreError } from '../../../src/model/errors.ts'
+import { runHoldfast, runOnFake, type Said } from '../../support/command-line.ts'
+import { createFakeCluster } from '../../sdk/fakes/cluster.ts'
+
+const program = resolve('dist/src/main/cli.js')
+
+function run(line: string, environment: Environment = {}): Promise<Said> {
+  const connect = (): Promise<never> => Promise.reject(new StoreError('UNAVAILABLE', 'see docs/operating/repair.md'))
+  return runHoldfast(line.split(' '), { connect, environment }, addNodeCommands)
+}
+
+describe('help', () => {
+  it('has every command in a group', () => {
+    const { stdout } = spawnSync(process.execPath, [program, '--help'], { encoding: 'utf8' })
+    expect(stdout).to.match(/Store and read data:\n {2}mb [^]*Run a cluster:\n {2}up /)
+    expect(stdout, 'add the command to src/cli/help/groups.ts').not.to.match(/^Commands:/m)
+  })
+
+  it('prints and lists every runbook that the source names', async () => {
+    const files = readdirSync('src', { recursive: true, encoding: 'utf8' }).filter((file) => /\.tsx?$/.test(file))
+    const source = files.map((file) => readFileSync(join('src', file), 'utf8')).join('\n')
+    const named = source.matchAll(/(?:docs\/operating\/|page: ')([a-z-]+)\.md|"holdfast help (?!topics)([a-z-]+)"/g)
+    const topics = new Set([...named].map(([, page, topic]) => page ?? topic))
+    expect(topics.size).to.be.greaterThan(10)
+    const listed = (await run('help topics')).out
+    for (const topic of topics) {
+      expect((await run(`help ${topic}`)).out, topic).to.include(readFileSync(`docs/operating/${topic}.md`, 'utf8'))
+      expect(listed).to.match(new RegExp(`^${topic} +\\S`, 'm'))
+    }
+  })
+
+  it('prints the usage and then the runbook when a name is both', async () => {
+    const page = readFileSync('docs/operating/repair.md', 'utf8')
+    expect((await run('help repair')).out).to.equal(`${(await run('repair --help')).out}\n${page}`)
+    expect((await run('help docs/operating/repair.md')).out).to.equal(page)
+    expect((await run('help repair pause')).out).to.equal((await run('repair pause --help')).out)
+  })
+
+  it('suggests a topic for a misspelt one, and reads no other file', async () => {
+    expect((await run('help replace-a-disc')).err).to.include('did you mean replace-a-disk?')
+    expect((await run('help ../RULES')).code).to.equal(2)
+  })
+
+  it('names the help command in place of the path of a runbook, but leaves names of objects alone', async () => {
+    expect((await run('node ls')).err).to.equal('holdfast: see "holdfast help repair"\n')
+    const cluster = await createFakeCluster(3)
+    await runOnFake(cluster, ['mb', 'docs'])
+    await runOnFake(cluster, ['put', '-', 'docs/docs/operating/repair.md'])
+    expect((await runOnFake(cluster, ['ls', 'docs/docs/operating/'])).out).to.include(' docs/operating/repair.md')
+  })
+})
+
+describe('completion', () => {
+  async function complete(line: string): Promise<string> {
+    const [kind = '', ...lines] = (await run(`__complete ${line}`)).out.trimEnd().split('\n')
+    return kind === 'words' ? lines.map((one) => one.split('\t')[0]).join(' ') : `<${kind}>`
+  }
+
+  it('offers commands, options, values, topics and local paths', async () => {
+    const expected = {
+      sta: 'stat status',
+      'repair pa': 'pause',
+      'repair set --timeout 1s --pres': '--preset',
+      'repair set --preset ': 'gentle balanced fast',
+      'put --write=q': 'quorum',
+      'storage --scrub ': 'on off',
+      'storage --end': '',
+      'storage --config ': '<files>',
+      'storage inspect ': '<directories>',
+      'put -r ': '<files>',
+      'put -- -': '<files>',
+      'rm ': '',
+      'drill kill-m': 'kill-meta-leader',
+      'completion ': 'bash zsh fish',
+      'help replace-a-d': 'replace-a-disk',
+      'help repair pa': 'pause',
+    }
+    for (const [line, words] of Object.entries(expected)) expect(await complete(line), line).to.equal(words)
+  })
+
+  it('completes profile names in bash', async () => {
+    const home = mkdtempSync(join(tmpdir(), 'holdfast-completion-'))
+    try {
+      symlinkSync(program, join(home, 'holdfast'))
+      await run('profile add prod --meta p1', { HOME: home })
+      const words = 'COMP_WORDS=(holdfast ls --timeout = 1s --profile = p); COMP_CWORD=7'
+      const script = `${(await run('completion bash')).out}${words}; _holdfast; echo "\${COMPREPLY[@]}"`
+      const env = { HOME: home, PATH: [home, dirname(process.execPath), process.env['PATH']].join(':') }
+      const { stdout, stderr } = spawnSync('bash', ['--norc', '-c', script], { env, encoding: 'utf8' })
+      expect([stdout, stderr]).to.deep.equal(['prod\n', ''])
+    } finally {
+      rmSync(home, { recursive: true, force: true })
+    }
+  })
+})
+
+describe('warnings of the command line', () => {
+  it('go to stderr and leave the JSON document alone', async () => {
+    const { code, out, err } = await run('profile ls --json', { holdfast_meta: 'a' })
+    expect([code, out]).to.deep.equal([0, '{"profiles":[]}\n'])
+    expect(err).to.match(/^holdfast: warning: .*"holdfast_meta".*did you mean HOLDFAST_META\?\n$/)
+  })
+
+  it('are JSON log lines of a node', () => {
+    // The node is not among its peers, so it ends before it opens anything.
+    const args = 'meta --id m1 --listen 127.0.0.1 --data none --peers m2=127.0.0.1 --gc-grace 3600'.split(' ')
+    const { stderr } = spawnSync(process.execPath, [program, ...args], { env: { HOLDFAST_X: '1' }, encoding: 'utf8' })
+    const [variable, unit, last] = stderr.split('\n')
+    expect(JSON.parse(variable ?? '')).to.include({ level: 'warn', event: 'configuration warning' })
+    expect(JSON.parse(unit ?? ''))
+      .to.have.property('warning')
+      .that.includes('read as 3600 ms (3.6 s)')
+    expect(last).to.include('is not in the list')
+  })
+
+  it('say when --replicas cannot be met', async () => {
+    const cluster = await createFakeCluster(5)
+    await runOnFake(cluster, ['mb', 'photos'])
+    const put = (replicas: string): Promise<Said> =>
+      runOnFake(cluster, ['put', '-', 'photos/a', '--replicas', replicas])
+    expect(await put('5')).to.include({ code: 0, err: '' })
+    const { code, err } = await put('8')
+    expect(code).to.equal(0)
+    expect(err).to.include('--replicas 8 cannot be met: the cluster has 5 storage nodes')
+  })
+
+  it('ask for the unit of a duration, and shorten long input', async () => {
+    expect((await run('ls --timeout 30')).err).to.include('add a unit, for example 30s')
+    expect((await run('ls --timeout 1h30m')).code).to.equal(5)
+    expect((await run(`ls --${'x'.repeat(5000)}`)).err).to.have.length.below(200)
+  })
+})
+
+describe('tables', () => {
+  before(() => run('--version'))
+
+  it('align by display width, and escape control characters', () => {
+    const rows = ['日本語', '🎉', 'e\u0301', 'a\nb'].map((name) => [name, '1'])
+    expect(table(['NAME', 'N'], rows).split('\n')).to.deep.equal([
+      'NAME      N',
+      '日本語    1',
+      '🎉        1',
+      'e\u0301         1',
+      'a\\u000ab  1',
+    ])
+  })
+})

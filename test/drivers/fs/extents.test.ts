@@ -1,0 +1,146 @@
+/** Extent files on a real filesystem: what the disk engine's own tests do not ask of them. */
+
+import { execFile } from 'node:child_process'
+import { copyFile, mkdtemp, rename, rm, statfs, writeFile } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { promisify } from 'node:util'
+import { expect } from 'chai'
+import { extentPathOf, openExtentFiles } from '../../../src/drivers/fs/extents.ts'
+
+/** Renames and removes an extent with no descriptor left in the process, and tells which there are afterwards. */
+const withoutDescriptors = `
+const { closeSync, openSync } = await import('node:fs')
+const { openExtentFiles } = await import(process.argv[1])
+const files = await openExtentFiles(process.argv[2])
+await (await files.create(1, 65536)).close()
+const taken = []
+try {
+  for (;;) taken.push(openSync('/dev/null', 'r'))
+} catch {}
+const ends = await Promise.allSettled([files.rename(1, 2), files.remove(1)])
+for (const fd of taken) closeSync(fd)
+console.log(JSON.stringify([ends.map(({ reason }) => reason?.code), await files.list()]))
+`
+
+describe('extent files of node', () => {
+  it('have their names as before when the process has no descriptor left to make new ones durable', async () => {
+    const directory = await mkdtemp(join(tmpdir(), 'holdfast-extents-'))
+    try {
+      const driver = new URL('../../../src/drivers/fs/extents.js', import.meta.url).href
+      const limited = ['-c', 'ulimit -n 64; exec "$@"', 'sh', process.execPath, '--input-type=module', '-e']
+      const { stdout } = await promisify(execFile)('sh', [...limited, withoutDescriptors, driver, directory])
+      expect(JSON.parse(stdout)).to.deep.equal([['EMFILE', 'EMFILE'], [1]])
+    } finally {
+      await rm(directory, { recursive: true })
+    }
+  })
+
+  it('are none of ours with a number that no disk comes to: the next one would have no name', async () => {
+    const directory = await mkdtemp(join(tmpdir(), 'holdfast-extents-'))
+    try {
+      const files = await openExtentFiles(directory)
+      await (await files.create(1, 65536)).close()
+      await copyFile(extentPathOf(directory, 1), join(directory, `extent-${Number.MAX_SAFE_INTEGER}.log`))
+      expect(await files.list()).to.deep.equal([1])
+    } finally {
+      await rm(directory, { recursive: true })
+    }
+  })
+
+  it('counts as used what is used, not what the filesystem keeps back', async () => {
+    const directory = await mkdtemp(join(tmpdir(), 'holdfast-extents-'))
+    try {
+      const files = await openExtentFiles(directory)
+      const { free, total } = await files.space()
+      const { bsize, blocks, bfree } = await statfs(directory)
+      // Others write here too, at the same time.
+      expect(total - free).to.be.closeTo(bsize * (blocks - bfree), 1024 ** 3)
+    } finally {
+      await rm(directory, { recursive: true })
+    }
+  })
+
+  it('know when another file took their name, or nobody has it any more', async () => {
+    const directory = await mkdtemp(join(tmpdir(), 'holdfast-extents-'))
+    try {
+      const files = await openExtentFiles(directory)
+      const [replaced, removed] = [await files.create(1, 65536), await files.create(2, 65536)]
+      expect(await replaced.hasName?.()).equal(true)
+      await rename(extentPathOf(directory, 2), extentPathOf(directory, 1))
+      expect(await replaced.hasName?.()).equal(false)
+      expect(await removed.hasName?.()).equal(true)
+      await rm(extentPathOf(directory, 1))
+      expect(await removed.hasName?.()).equal(false)
+      for (const file of [replaced, removed]) await file.close()
+    } finally {
+      await rm(directory, { recursive: true })
+    }
+  })
+
+  it('gives parts of a file back, which read as zeros, and keeps the rest', async function () {
+    const directory = await mkdtemp(join(tmpdir(), 'holdfast-extents-'))
+    try {
+      const files = await openExtentFiles(directory)
+      const size = 1 << 20
+      const file = await files.create(1, size)
+      await file.write(files.arena(size).fill(7), 0)
+      await file.sync()
+      const before = (await files.holesOf?.(1)) ?? 0
+      const ranges = [
+        { offset: 64 * 1024, length: 256 * 1024 },
+        { offset: 512 * 1024, length: 128 * 1024 },
+      ]
+      // Where the system has no such thing it says so, and nothing has happened.
+      const done = (await files.punch?.(1, ranges)) ?? false
+      const expected = new Uint8Array(size).fill(7)
+      if (done) for (const { offset, length } of ranges) expected.fill(0, offset, offset + length)
+      const read = new Uint8Array(size)
+      expect(await file.read(read, 0)).to.equal(size)
+      expect(Buffer.compare(read, expected)).to.equal(0)
+      expect(((await files.holesOf?.(1)) ?? 0) - before).to.equal(done ? 384 * 1024 : 0)
+      expect(await files.sizeOf(1)).to.equal(size)
+      await file.close()
+    } finally {
+      await rm(directory, { recursive: true })
+    }
+  })
+
+  it('opened as durable says that its writes need no sync, and holds what was written', async () => {
+    const directory = await mkdtemp(join(tmpdir(), 'holdfast-extents-'))
+    try {
+      const files = await openExtentFiles(directory)
+      const made = await files.create(1, 64 * 1024)
+      expect(made.durable).to.equal(false)
+      await made.close()
+      const file = await files.open(1, true)
+      expect(file.durable).to.equal(true)
+      await file.write(files.arena(4096).fill(7), 8192)
+      const read = new Uint8Array(4096)
+      expect(await file.read(read, 8192)).to.equal(4096)
+      expect(read).to.deep.equal(new Uint8Array(4096).fill(7))
+      await file.close()
+    } finally {
+      await rm(directory, { recursive: true })
+    }
+  })
+
+  it('understands a system that speaks another language', async () => {
+    const { PATH } = process.env
+    const directory = await mkdtemp(join(tmpdir(), 'holdfast-extents-'))
+    const script = `#!/bin/sh
+[ "$1" = --version ] && exit 0
+[ "$LC_ALL" = C ] && echo 'fallocate: Operation not supported' >&2 || echo 'fallocate: Nicht unterstützt' >&2
+exit 1`
+    await writeFile(join(directory, 'fallocate'), script, { mode: 0o755 })
+    process.env['PATH'] = `${directory}:${PATH}`
+    try {
+      const files = await openExtentFiles(directory)
+      await (await files.create(7, 64 * 1024)).close()
+      expect(await files.punch?.(7, [{ offset: 4096, length: 4096 }])).to.equal(false)
+    } finally {
+      process.env['PATH'] = PATH
+      await rm(directory, { recursive: true })
+    }
+  })
+})

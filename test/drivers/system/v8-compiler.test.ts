@@ -1,0 +1,33 @@
+/** V8 is told to compile late only while a node copies much and clients hardly call. */
+
+import { expect } from 'chai'
+import { createTextMetrics } from '../../../src/drivers/telemetry/metrics-text.ts'
+import { type Compiling, followWork } from '../../../src/drivers/system/v8-compiler.ts'
+
+const MiB = 1024 * 1024
+
+/** What is said at each look, when before it so many MiB were written and so many puts answered. */
+function said(...looks: readonly [mebibytes: number, puts: number][]): Compiling[] {
+  const metrics = createTextMetrics('storage')
+  const look = followWork((name) => metrics.total(name))
+  return looks.map(([mebibytes, puts], at) => {
+    metrics.with({ disk: `${at % 2}` }).count('holdfast_disk_written_bytes_total', mebibytes * MiB)
+    for (let put = 0; put < puts; put++) metrics.histogram('holdfast_chunk_seconds', { operation: 'put' }).observe(0)
+    return look()
+  })
+}
+
+describe('when V8 compiles', () => {
+  it('is early in a node that rests or serves clients, whatever their size', () => {
+    expect(said([0, 0], [1, 200], [40, 10], [4, 0])).to.deep.equal(['early', 'early', 'early', 'early'])
+  })
+
+  it('is late during a repair, also between its commits, and early again soon after it', () => {
+    const quiet = Array.from({ length: 5 }, (): [number, number] => [0, 0])
+    expect(said([40, 0], [0, 1], [40, 1], ...quiet).join()).to.equal('late,late,late,late,late,late,late,early')
+  })
+
+  it('is early as soon as clients come', () => {
+    expect(said([40, 0], [40, 50])).to.deep.equal(['late', 'early'])
+  })
+})

@@ -1,0 +1,31 @@
+/** What `holdfast bench repair` asks for room, and what it makes of an incident's times. */
+
+import { expect } from 'chai'
+import { outcomeOf, parseFill, showRepair } from '../../../src/main/drill/bench-repair-command.ts'
+import type { Incident } from '../../../src/sdk/api/incident-types.ts'
+
+const GiB = 1024 ** 3
+
+describe('bench repair', () => {
+  it('is refused where the copies, and those that are made again, have no room', () => {
+    expect(parseFill('1GiB', 8 * GiB, '/tmp')).to.equal(GiB)
+    expect(() => parseFill('1GiB', 8 * GiB - 1, '/tmp'))
+      .to.throw(/^--fill "1GiB" needs 8\.0 GiB and \/tmp has 8\.0 GiB free/)
+      .with.property('code', 'NO_SPACE')
+    expect(() => parseFill('none', 8 * GiB, '/tmp'))
+      .to.throw(/too little/)
+      .with.property('code', 'USAGE')
+  })
+
+  it('tells each step apart, and counts bytes only while copies are made', () => {
+    const times = { lastGoodMs: 1000, detectedMs: 1100, decidedMs: 2000, wholeMs: 4000, verifiedMs: 5500 }
+    const incident = { ...times, subject: 's2', chunksRepaired: 50, bytesRepaired: 200e6 } as Incident
+    const floor = { megabytesPerSecond: 200, cpuSecondsPerGigabyte: 1 }
+    const outcome = outcomeOf(incident, floor)
+    expect(outcome).to.deep.include({ detectionMs: 100, planningMs: 900, copyingMs: 2000, verifyingMs: 1500 })
+    expect(outcome).to.deep.include({ node: 's2', megabytesPerSecond: 100, ofFloor: 0.5 })
+    expect(showRepair(outcome, floor))
+      .to.match(/^copying 50 chunks, 191 MiB +2\.00 +100 +0\.50$/m)
+      .and.to.match(/^this machine: .* 200$/m)
+  })
+})

@@ -1,0 +1,104 @@
+/** What the composition of a storage node decides by itself. */
+
+import { cp, mkdir, mkdtemp, rm, symlink } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { expect } from 'chai'
+import { PassingSet } from '../../../src/base/churn-map.ts'
+import { loadConfig } from '../../../src/config/load.ts'
+import { storageConfig } from '../../../src/config/node-config.ts'
+import { storageOptions } from '../../../src/config/options.ts'
+import { createNodeEnv } from '../../../src/main/compose.ts'
+import { firstEnds, ioShare, openDisks, reserveOf } from '../../../src/main/node/storage-disks.ts'
+import { ManualClock } from '../../support/fakes/manual-clock.ts'
+import { codeOf } from '../../support/outcomes.ts'
+
+const MiB = 1024 * 1024
+const GiB = 1024 * MiB
+
+describe('reserve of a disk', () => {
+  it('is what is configured, at most 2 % of the filesystem and at least 64 MiB', () => {
+    expect(reserveOf(GiB, 1000 * GiB)).to.equal(GiB)
+    expect(reserveOf(GiB, 10 * GiB)).to.equal(Math.floor(0.2 * GiB))
+    expect(reserveOf(GiB, GiB)).to.equal(64 * MiB)
+    expect(reserveOf(0, 1000 * GiB)).to.equal(64 * MiB)
+  })
+})
+
+describe('share of the I/O threads of a disk', () => {
+  it('leaves others a thread, whatever one of them keeps; a disk alone has all', () => {
+    expect(ioShare(4, 1)).to.equal(Number.POSITIVE_INFINITY)
+    expect(ioShare(4, 2)).to.equal(3)
+    expect(ioShare(16, 2)).to.equal(8)
+    expect(ioShare(16, 12)).to.equal(3)
+    for (let threads = 4; threads < 64; threads++) {
+      for (let disks = 2; disks < 16; disks++) expect(ioShare(threads, disks)).to.be.within(3, threads - 1)
+    }
+  })
+})
+
+describe('disks at the start', () => {
+  const never = new Promise<string>(() => undefined)
+  const broken = (): Promise<string> => Promise.reject(new Error('broken'))
+
+  it('are waited for until the time of the slow ones is over and another one is open', async () => {
+    const clock = new ManualClock()
+    const ends = firstEnds(clock, [never, Promise.resolve('open'), broken()], 5000)
+    clock.advance(5000)
+    expect((await ends).map((end) => end?.status)).to.deep.equal([undefined, 'fulfilled', 'rejected'])
+  })
+
+  it('are waited for as long as it takes when no other one is open', async () => {
+    const clock = new ManualClock()
+    let open: (name: string) => void = () => undefined
+    const slow = new Promise<string>((resolve) => {
+      open = resolve
+    })
+    const ends = firstEnds(clock, [slow, broken()], 5000)
+    clock.advance(5000)
+    open('late')
+    expect((await ends).map((end) => end?.status)).to.deep.equal(['fulfilled', 'rejected'])
+  })
+
+  describe('of which two are the same', () => {
+    let directory: string
+    let one: string
+    let other: string
+
+    beforeEach(async () => {
+      directory = await mkdtemp(join(tmpdir(), 'holdfast-disks-'))
+      one = join(directory, 'one')
+      other = join(directory, 'other')
+      await mkdir(one)
+    })
+
+    afterEach(() => rm(directory, { recursive: true, force: true }))
+
+    /** Opens these disks and closes them again. */
+    async function openAll(...disks: readonly string[]): Promise<void> {
+      const env = { ...(await createNodeEnv({ level: 'error' })), underWay: new PassingSet<object>() }
+      const flags = { id: 's1', listen: '127.0.0.1:1', disk: disks.join(','), meta: '127.0.0.1:1' }
+      try {
+        const { engines } = await openDisks(env, storageConfig(loadConfig(storageOptions, { flags, environment: {} })))
+        await Promise.all(engines.map((engine) => engine.close()))
+      } finally {
+        await env.net.close()
+      }
+    }
+
+    it('are refused when they are one directory by a link', async () => {
+      await symlink(one, other)
+      expect(await codeOf(openAll(one, other))).to.equal('USAGE')
+    })
+
+    it('are refused when one is a copy of the other, which stays as it is', async () => {
+      await openAll(one)
+      await cp(one, other, { recursive: true })
+      const refused = await openAll(one, other).then(undefined, (error: unknown) => error)
+      expect(refused).to.include({ code: 'USAGE' })
+      for (const named of [one, other, 'leave out the other']) expect(String(refused)).to.include(named)
+      await openAll(one)
+      await openAll(other)
+    })
+  })
+})

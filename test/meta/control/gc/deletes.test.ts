@@ -1,0 +1,223 @@
+/** Physical deletes: an order is given only for what the state says is to go at that moment. */
+
+import { expect } from 'chai'
+import { decodeCommand } from '../../../../src/core/meta/schema/commands.ts'
+import type { ReplicaRecord } from '../../../../src/core/meta/schema/records.ts'
+import { StoreError } from '../../../../src/model/errors.ts'
+import { limits } from '../../../../src/model/limits.ts'
+import { Deletes } from '../../../../src/meta/control/gc/deletes.ts'
+import type { Sessions } from '../../../../src/meta/control/nodes/sessions.ts'
+import { Term } from '../../../../src/meta/control/runtime/leader-context.ts'
+import { turns } from '../../../support/turns.ts'
+
+const disk = 7
+const generation = 3
+/** Replicas that may wait, over all disks. */
+const pendingMax = 262_144
+
+type State = ReplicaRecord['state']
+
+/** Deletes of one disk over a state that tests write, with the ids of every order that was given. */
+class Desk {
+  readonly states = new Map<number, State>()
+  readonly orphans = new Set<number>()
+  /** Those that cannot be missed. */
+  readonly needed = new Set<number>()
+  readonly given: number[] = []
+  /** How many chunks each entry names as deleted. */
+  readonly noted: number[] = []
+  held = false
+  pendingAtLook = true
+  /** Disks that say anew what they hold when they are back. */
+  readonly fenced = new Set<number>()
+  readonly ended: number[] = []
+  /** Disks that are to be walked again. */
+  readonly walks: number[] = []
+  /** What the node answers to the next orders instead of carrying them out. */
+  readonly refusals: StoreError[] = []
+  /** Timers that are set. */
+  readonly timers: (() => void)[] = []
+  readonly deletes: Deletes
+
+  constructor() {
+    const log = { debug: nothing, info: nothing, warn: nothing, error: nothing, with: () => log }
+    const after = (_ms: number, ring: () => void): unknown => {
+      this.timers.push(ring)
+      return { cancel: nothing }
+    }
+    const clock = { wallMs: () => 0, monotonicMs: () => 0, after }
+    const env = { log, clock, metrics: { count: nothing } }
+    const queries = {
+      chunks: async (ids: readonly number[]) => {
+        this.pendingAtLook &&= ids.every((id) => this.deletes.pending(disk, id))
+        return ids.map((id) => {
+          const state = this.states.get(id)
+          return state === undefined ? undefined : { replicas: [{ disk, generation, state }] }
+        })
+      },
+    }
+    const propose = async (payload: Uint8Array): Promise<unknown> => {
+      const command = decodeCommand(payload)
+      if (command.kind === 'deleted') this.noted.push(command.chunks.length)
+      return { ok: true, kind: 'done' }
+    }
+    const replicator = { propose, clusterIncarnation: () => 1 }
+    const machine = { queries, cluster: () => ({ version: 2, incarnation: 1, deletesHeld: this.held }) }
+    const term = new Term(1, env as never, { machine, replicator } as never, {} as never)
+    const give = async (order: { delete: { ids: readonly number[] } }): Promise<unknown> => {
+      const refusal = this.refusals.shift()
+      if (refusal !== undefined) throw refusal
+      this.given.push(...order.delete.ids)
+      return { generation, ids: [], bytes: 0 }
+    }
+    const session = { disks: [{ number: disk, generation }], orders: { give } }
+    const sessions = { ofDisk: (one: number) => (one === disk ? session : undefined) } as unknown as Sessions
+    this.deletes = new Deletes(term, {
+      sessions,
+      mayGo: async (_disk, given) => new Set(given.flatMap(({ chunk }) => (this.needed.has(chunk) ? [] : [chunk]))),
+      orphans: async (_disk, chunks) => {
+        this.pendingAtLook &&= chunks.every((id) => this.deletes.pending(disk, id))
+        return chunks.filter((id) => this.orphans.has(id))
+      },
+      ended: (chunks) => void this.ended.push(...chunks.filter((id) => !this.deletes.pending(disk, id))),
+      fenced: (one) => this.fenced.has(one),
+      room: (one) => void this.walks.push(one),
+    })
+  }
+}
+
+function nothing(): void {
+  return undefined
+}
+
+async function settle(): Promise<void> {
+  await turns(10)
+}
+
+describe('controllers: deletes', () => {
+  it('orders away what is in deleting, and not what was copied to the disk again', async () => {
+    const desk = new Desk()
+    desk.held = true
+    for (const [id, state] of [
+      [1, 'deleting'],
+      [2, 'deleting'],
+      [3, 'deleting'],
+    ] as const) {
+      desk.states.set(id, state)
+      desk.deletes.add(disk, id)
+    }
+    await settle()
+    desk.states.set(2, 'current')
+    desk.states.delete(3)
+    desk.held = false
+    desk.deletes.resume()
+    await settle()
+    expect(desk.given).to.deep.equal([1])
+    expect(desk.pendingAtLook).to.equal(true)
+    for (const id of [1, 2, 3]) expect(desk.deletes.pending(disk, id)).to.equal(false)
+  })
+
+  it('looks at orphans once more, while no copy of them may start', async () => {
+    const desk = new Desk()
+    desk.orphans.add(11)
+    desk.deletes.addOrphans(disk, [11, 12])
+    await settle()
+    expect(desk.given).to.deep.equal([11])
+    expect(desk.pendingAtLook).to.equal(true)
+    expect(desk.deletes.pending(disk, 12)).to.equal(false)
+    expect(desk.ended).to.deep.equal([11, 12])
+  })
+
+  it('wait while the copy cannot be missed, and hold up no others', async () => {
+    const desk = new Desk()
+    desk.needed.add(1)
+    for (const id of [1, 2]) {
+      desk.states.set(id, 'deleting')
+      desk.deletes.add(disk, id)
+    }
+    await settle()
+    expect(desk.given).to.deep.equal([2])
+    for (const ring of desk.timers.splice(0)) ring()
+    await settle()
+    expect(desk.given).to.deep.equal([2])
+    desk.needed.clear()
+    for (const ring of desk.timers.splice(0)) ring()
+    await settle()
+    expect(desk.given).to.deep.equal([2, 1])
+  })
+
+  it('are ordered again when the node was too busy, those of orphans too', async () => {
+    const desk = new Desk()
+    desk.refusals.push(new StoreError('OVERLOADED', 'busy'), new StoreError('TIMEOUT', 'slow'))
+    desk.states.set(1, 'deleting')
+    desk.orphans.add(11)
+    desk.deletes.add(disk, 1)
+    await settle()
+    desk.deletes.addOrphans(disk, [11])
+    for (let rings = 0; rings < 3; rings++) {
+      for (const ring of desk.timers.splice(0)) ring()
+      await settle()
+    }
+    expect(desk.given.sort((a, b) => a - b)).to.deep.equal([1, 11])
+  })
+
+  it('of orphans are ordered again after the stream of the node broke, for it does not report them again', async () => {
+    const desk = new Desk()
+    desk.refusals.push(new StoreError('UNAVAILABLE', 'the stream broke'))
+    desk.orphans.add(11)
+    desk.deletes.addOrphans(disk, [11])
+    await settle()
+    for (const ring of desk.timers.splice(0)) ring()
+    await settle()
+    expect(desk.given).to.deep.equal([11])
+  })
+
+  it('are noted in entries that touch no more than 4,096 records, however many copies there are', async () => {
+    const desk = new Desk()
+    desk.held = true
+    for (let id = 1; id <= 1500; id++) {
+      desk.states.set(id, 'deleting')
+      desk.deletes.add(disk, id)
+    }
+    desk.held = false
+    desk.deletes.resume()
+    while (desk.deletes.pending(disk, 1500)) await settle()
+    expect(desk.noted.reduce((sum, count) => sum + count, 0)).to.equal(1500)
+    // The chunk, what each of its disks has of it, and its place among those that are short.
+    expect(Math.max(...desk.noted) * (limits.replicasMax + 2)).to.be.at.most(4096)
+  })
+
+  it('of a node that is away take no room from the others', async () => {
+    const desk = new Desk()
+    for (let id = 1; id <= pendingMax; id++) desk.deletes.add(disk + 1, id)
+    await settle()
+    desk.states.set(1, 'deleting')
+    desk.deletes.add(disk, 1)
+    await settle()
+    expect(desk.given).to.deep.equal([1])
+  })
+
+  it('of orphans wait for a node that is away, until it is fenced', async () => {
+    const desk = new Desk()
+    const ids = Array.from({ length: pendingMax }, (_, i) => i + 1)
+    desk.deletes.addOrphans(disk + 1, ids)
+    await settle()
+    expect(desk.deletes.pending(disk + 1, 1)).to.equal(true)
+    desk.fenced.add(disk + 1)
+    desk.deletes.wake(disk + 1)
+    await settle()
+    desk.states.set(1, 'deleting')
+    desk.deletes.add(disk, 1)
+    await settle()
+    expect(desk.given).to.deep.equal([1])
+  })
+
+  it('has a disk walked again for which there was no room, once there is', async () => {
+    const desk = new Desk()
+    for (let id = 1; id <= pendingMax + 10; id++) desk.deletes.add(disk, id)
+    expect(desk.deletes.pending(disk, pendingMax + 10)).to.equal(false)
+    expect(desk.walks).to.deep.equal([])
+    while (desk.deletes.pending(disk, pendingMax)) await settle()
+    expect(desk.walks).to.deep.equal([disk])
+  })
+})

@@ -1,0 +1,90 @@
+/** How fast the references of deleted objects are dropped. */
+
+import { expect } from 'chai'
+import type { MetaConfig } from '../../../../src/config/types.ts'
+import type { Env } from '../../../../src/ports/env.ts'
+import { type ControlDeps, Term } from '../../../../src/meta/control/runtime/leader-context.ts'
+import { Garbage } from '../../../../src/meta/control/gc/garbage.ts'
+import { ManualClock } from '../../../support/fakes/manual-clock.ts'
+import { turn } from '../../../support/turns.ts'
+import { hex } from '../fake-node.ts'
+import { silentLog } from '../../../support/fakes/sinks.ts'
+
+const objects = 2000
+
+/** A trash of objects that were deleted one a millisecond; what is proposed is committed together, `entryMs` for each. */
+class Trash {
+  readonly clock = new ManualClock()
+  readonly manifests = new Map<string, number>()
+  /** Where each list of the trash began. */
+  readonly begins: number[] = []
+  readonly rounds: number[] = []
+  #proposed: (() => void)[] = []
+  readonly garbage: Garbage
+
+  constructor() {
+    this.clock.advance(1_000_000)
+    for (let i = 0; i < objects; i++) this.manifests.set(hex(i + 1), 1000 + i)
+    const queries = {
+      trash: async (beforeMs: number, limit: number, fromMs = 0) => {
+        this.begins.push(fromMs)
+        const found = [...this.manifests].filter(([, sinceMs]) => sinceMs >= fromMs && sinceMs <= beforeMs)
+        return found.slice(0, limit).map(([manifest, sinceMs]) => ({ manifest, sinceMs, nextPage: 0 }))
+      },
+      garbage: async () => [],
+    }
+    const propose = () => new Promise((resolve) => this.#proposed.push(() => resolve({ ok: true })))
+    const env = { clock: this.clock, log: silentLog } as unknown as Env
+    const cluster = () => ({ version: 9, incarnation: 1, deletesHeld: false })
+    const replicator = { propose, clusterIncarnation: () => 1 }
+    const deps = { machine: { queries, cluster }, replicator } as unknown as ControlDeps
+    this.garbage = new Garbage(new Term(1, env, deps, { gcGraceMs: 1000 } as MetaConfig))
+  }
+
+  async empty(entryMs: number): Promise<void> {
+    this.garbage.start()
+    for (let idle = 0; idle < 5; ) {
+      await turn()
+      const proposed = this.#proposed
+      this.#proposed = []
+      idle = proposed.length === 0 ? idle + 1 : 0
+      if (proposed.length === 0) continue
+      this.rounds.push(proposed.length)
+      this.clock.advance(Math.ceil(2 + entryMs * proposed.length))
+      for (const manifest of [...this.manifests.keys()].slice(0, proposed.length)) this.manifests.delete(manifest)
+      for (const commit of proposed) commit()
+    }
+  }
+}
+
+describe('references of deleted objects', () => {
+  it('are dropped many at a time while that is quick', async () => {
+    const trash = new Trash()
+    await trash.empty(0.1)
+    expect(trash.manifests.size).to.equal(0)
+    expect(trash.rounds.length).to.be.lessThan(objects / 50)
+  })
+
+  it('are dropped few at a time where each is work that clients wait for', async () => {
+    const trash = new Trash()
+    await trash.empty(30)
+    expect(trash.manifests.size).to.equal(0)
+    expect(Math.max(...trash.rounds)).to.be.at.most(2)
+  })
+
+  it('are found also when they come with an earlier time than those before', async () => {
+    const trash = new Trash()
+    await trash.empty(0.1)
+    trash.manifests.set(hex(objects + 1), 500)
+    trash.garbage.trash(500)
+    await trash.empty(0.1)
+    expect(trash.manifests.size).to.equal(0)
+  })
+
+  it('are not looked for again where all is dropped', async () => {
+    const trash = new Trash()
+    await trash.empty(0.1)
+    const again = trash.begins.filter((fromMs) => fromMs === 0)
+    expect(again.length, 'only the first list').to.equal(1)
+  })
+})

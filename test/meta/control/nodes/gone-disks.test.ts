@@ -1,0 +1,117 @@
+/** A disk that its node runs without: nobody waits for its return, and it is forgotten when it was removed. */
+
+import { expect } from 'chai'
+import { ControlWorld } from '../world.ts'
+
+describe('controllers: a disk that its node runs without', () => {
+  let world: ControlWorld
+  let chunk: number
+
+  afterEach(() => world.stopWithoutErrors())
+
+  /** Four nodes, and a chunk on three of them. */
+  async function make(): Promise<void> {
+    const waits = { waitDegradedMs: 300_000, waitAtRiskMs: 60_000, stopGraceMs: 0 }
+    const repair = { ...waits, copiesMax: 8, copiesPerNode: 4, stormMs: 0 }
+    world = await ControlWorld.make(['a', 'b', 'c', 'd'], { repair }, 2)
+    chunk = await world.chunk(await world.lease(), 0, 3, [1, 2, 3])
+  }
+
+  /** One that has a copy is down, and its repair waits. */
+  async function makeDown(): Promise<void> {
+    await make()
+    world.node(2).kill()
+    await world.until('down', async () => (await world.machine.queries.disk(2))?.live === false)
+  }
+
+  /** The node is back with an empty disk in the place of the one that it had. */
+  function replace(): void {
+    world.node(2).swapDisk()
+    world.node(2).restart()
+  }
+
+  const isWhole = async (): Promise<boolean> => (await world.copiesOf(chunk)).length === 3
+
+  async function worthOfGone(): Promise<string | undefined> {
+    const record = await world.machine.queries.chunk(chunk)
+    if (record === undefined) throw new Error('no chunk')
+    return (await world.control.whyChunk(chunk, record)).worth?.find(({ disk }) => disk === 2)?.reason
+  }
+
+  it('is waited for no more when the node is back without it, nor when another copy turns out to be bad', async () => {
+    await makeDown()
+    expect(await worthOfGone()).to.equal('s2 is down: it counts again when that is back')
+    replace()
+    await world.until('repaired', isWhole, 3000)
+    expect(await worthOfGone()).to.equal('s2 runs without this disk: it counts again only when that is put back')
+    const bad = world.node(3)
+    bad.corrupt = [{ chunk, disk: bad.disk, finding: 'block 7 differs' }]
+    await world.until('replaced', () => world.copied.length === 2, 3000)
+    expect(await isWhole()).to.equal(true)
+  })
+
+  for (const how of ['emptied', 'failed'] as const) {
+    it(`holds no copies any more when it was ${how}`, async () => {
+      await make()
+      const held = async (): Promise<number | undefined> => {
+        const show = { node: 's2', action: 'show', forMs: 0, disk: 0, force: false } as const
+        return (await world.control.directNode(show)).impact?.chunks
+      }
+      expect(await held()).to.equal(1)
+      await world.propose({ kind: 'pauseRepair', forMs: 3_600_000, all: true })
+      if (how === 'failed') world.node(2).state = 'failed'
+      else {
+        world.node(2).kill()
+        await world.until('down', async () => (await world.machine.queries.disk(2))?.live === false)
+        expect(await held()).to.equal(1)
+        replace()
+      }
+      await world.until('known', async () => (await held()) === 0)
+    })
+  }
+
+  it('is not waited for by a new leader either, as soon as the node has spoken', async () => {
+    await makeDown()
+    world.node(2).registerMs = 2000
+    world.resign()
+    replace()
+    world.back()
+    for (const node of world.nodes) node.attach()
+    await world.advance(1000)
+    expect(await isWhole()).to.equal(false)
+    await world.until('repaired', isWhole, 5000)
+  })
+
+  it('is not back with a new leader when it failed and was removed, though the process still names it', async () => {
+    await make()
+    const failed = world.node(3)
+    failed.state = 'failed'
+    await world.until('failed', async () => (await world.machine.queries.disk(3))?.live === false)
+    await world.until('copied', () => world.copied.length === 1)
+    const removal = { node: 's3', action: 'remove', disk: 3, forMs: 0, force: true } as const
+    expect((await world.control.directNode(removal)).done).to.equal(true)
+    const forgotten = async (): Promise<boolean> => (await world.machine.queries.disk(3)) === undefined
+    for (const isForgotten of [false, true]) {
+      expect(await forgotten()).to.equal(isForgotten)
+      world.resign()
+      world.back()
+      for (const node of [1, 3, 4]) world.node(node).attach()
+      await world.advance(1000)
+      const { codes, nodes } = await world.control.status()
+      expect(codes.map(({ code }) => code)).not.to.include('DISK_FAILED')
+      expect(nodes.find(({ id }) => id === 's3')).to.deep.include({ health: 'up' })
+      expect((await world.machine.queries.disks()).map(({ number }) => number)).not.to.include(5)
+      await world.until('forgotten', forgotten)
+    }
+  })
+
+  it('is waited for while the node still opens directories', async () => {
+    await makeDown()
+    world.node(2).complete = false
+    replace()
+    await world.advance(60_000)
+    expect(world.copied).to.deep.equal([])
+    world.node(2).complete = true
+    await world.until('repaired', isWhole, 3000)
+  })
+})

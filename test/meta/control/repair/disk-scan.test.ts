@@ -1,0 +1,109 @@
+/** Walks over the chunks of disks: they hold nobody up, and what there was no room for is found again. */
+
+import { expect } from 'chai'
+import { StoreError } from '../../../../src/model/errors.ts'
+import { DiskScan } from '../../../../src/meta/control/repair/disk-scan.ts'
+import { Term } from '../../../../src/meta/control/runtime/leader-context.ts'
+import { ManualClock } from '../../../support/fakes/manual-clock.ts'
+import { turns } from '../../../support/turns.ts'
+
+function nothing(): void {
+  return undefined
+}
+
+/** A term in whose state each disk lists the chunks from 1 to `chunks`; `read` is told each entry that is taken. */
+function termWith(clock: ManualClock, chunks: number, read: (disk: number) => void): Term {
+  const log = { debug: nothing, info: nothing, warn: nothing, error: nothing, with: () => log }
+  async function* walkDisk(disk: number, from: number, limit: number): AsyncGenerator<{ chunk: number }> {
+    for (let chunk = Math.max(1, from); chunk <= chunks && chunk < Math.max(1, from) + limit; chunk++) {
+      read(disk)
+      yield { chunk }
+    }
+  }
+  const deps = { machine: { queries: { walkDisk } }, replicator: {} }
+  return new Term(1, { log, clock } as never, deps as never, {} as never)
+}
+
+const idle = {
+  reading: () => ({ overtaken: () => false, end: nothing }),
+  look: nothing,
+  looked: nothing,
+  overflowed: () => false,
+  room: () => true,
+}
+
+describe('controllers: walks over disks', () => {
+  for (const [machine, entryMs, turnEntriesMax] of [
+    ['on which no time passes', 0, 3000],
+    ['that is slow', 0.05, 128],
+  ] as const) {
+    it(`look at each chunk once, keep none that was read, and let others run, on a machine ${machine}`, async () => {
+      const clock = new ManualClock()
+      const chunks = 20_000
+      const seen: number[] = []
+      let read = 0
+      let kept = 0
+      const scan = new DiskScan(
+        termWith(clock, chunks, () => read++),
+        {
+          ...idle,
+          look: (_disk, chunk) => {
+            kept = Math.max(kept, read - seen.push(chunk))
+            if (entryMs > 0) clock.advance(entryMs)
+          },
+        },
+      )
+      scan.add(1, true)
+      for (let before = 0; !scan.complete; before = seen.length, clock.advance(0)) {
+        await turns(1)
+        expect(seen.length - before).to.be.within(1, turnEntriesMax)
+      }
+      expect(seen).to.deep.equal(Array.from({ length: chunks }, (_, i) => i + 1))
+      expect(kept).to.equal(0)
+    })
+  }
+
+  for (const urgent of [true, false]) {
+    it(`are made again when a read failed, ${urgent ? 'urgent' : 'calm'} ones`, async () => {
+      const clock = new ManualClock()
+      const seen = new Set<number>()
+      let read = 0
+      const failOnce = (): void => {
+        if (++read === 700) throw new StoreError('IO', 'too many open files')
+      }
+      const scan = new DiskScan(termWith(clock, 1000, failOnce), {
+        ...idle,
+        look: (_disk, chunk) => void seen.add(chunk),
+      })
+      scan.add(1, urgent)
+      for (; !scan.complete; clock.advance(1000)) await turns(1)
+      expect(seen.size).to.equal(1000)
+    })
+  }
+
+  it('go once more over one disk of chunks that were given up for lack of room, when there is some', async () => {
+    const clock = new ManualClock()
+    const walked: number[] = []
+    const term = termWith(clock, 1, (disk) => walked.push(disk))
+    let hasRoom = false
+    const scan = new DiskScan(term, { ...idle, room: () => hasRoom })
+    const pass = async (): Promise<void> => {
+      clock.advance(1000)
+      await turns(10)
+    }
+    for (const disk of [1, 2, 3]) scan.add(disk, false)
+    await pass()
+    expect(scan.complete).to.equal(true)
+    // All were on disk 3, which is gone.
+    const isGone = (disk: number): boolean => disk === 3
+    scan.leftOut([1, 3], isGone)
+    scan.leftOut([2, 3], isGone)
+    expect(scan.complete).to.equal(false)
+    await pass()
+    expect(walked).to.deep.equal([1, 2, 3])
+    hasRoom = true
+    await pass()
+    expect(walked).to.deep.equal([1, 2, 3, 3])
+    expect(scan.complete).to.equal(true)
+  })
+})

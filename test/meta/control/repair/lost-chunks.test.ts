@@ -1,0 +1,27 @@
+/** What is lost for now, when it is more than can be remembered. */
+
+import { expect } from 'chai'
+import { LostChunks } from '../../../../src/meta/control/repair/lost-chunks.ts'
+
+describe('controllers: lost chunks', () => {
+  it('has those looked for again that there was no room for, once half of the others are back', () => {
+    let looks = 0
+    const lost = new LostChunks(() => looks++, 10)
+    for (let chunk = 1; chunk <= 10; chunk++) expect(lost.add(chunk)).to.equal(true)
+    expect(lost.add(10)).to.equal(false)
+    expect(lost.isFull).to.equal(true)
+    expect(lost.add(11)).to.equal(false)
+    for (let chunk = 1; chunk <= 4; chunk++) lost.delete(chunk)
+    expect(looks).to.equal(0)
+    lost.delete(5)
+    expect(looks).to.equal(1)
+    for (let chunk = 6; chunk <= 11; chunk++) lost.delete(chunk)
+    expect([looks, lost.size]).to.deep.equal([1, 0])
+  })
+
+  it('looks for nothing when there was room for all', () => {
+    const lost = new LostChunks(() => expect.fail('nothing was left out'), 10)
+    for (let chunk = 1; chunk <= 10; chunk++) lost.add(chunk)
+    for (let chunk = 1; chunk <= 10; chunk++) lost.delete(chunk)
+  })
+})

@@ -1,0 +1,63 @@
+/** How long repair waits for nodes that may return, and when it does not wait any longer. */
+
+import { expect } from 'chai'
+import { ControlWorld } from '../world.ts'
+
+describe('controllers: waits of repair', () => {
+  let world: ControlWorld
+
+  afterEach(() => world.stopWithoutErrors())
+
+  it('gives a node that may return the wait of the class, and a corrupt replica none', async () => {
+    world = await ControlWorld.make(['a', 'b', 'a', 'b'], {
+      repair: {
+        waitDegradedMs: 20_000,
+        waitAtRiskMs: 5000,
+        stopGraceMs: 0,
+        copiesMax: 8,
+        copiesPerNode: 4,
+        stormMs: 1_800_000,
+      },
+    })
+    const lease = await world.lease()
+    const waiting = await world.chunk(lease, 0, 3, [1, 2, 3])
+    const bad = await world.chunk(lease, 1, 3, [2, 3, 4])
+    world.node(1).kill()
+    world.node(2).chunks.set(bad, 'bad')
+    world.node(2).corrupt = [{ chunk: bad, disk: world.node(2).disk, finding: 'block 0 differs' }]
+    await world.until('down', () => world.events('node down').length === 1, 3000)
+    await world.until('replaced', async () => (await world.copiesOf(bad)).length === 3, 3000)
+    expect(await world.copiesOf(waiting)).to.deep.equal(['s2', 's3'])
+    await world.advance(15_000)
+    expect(world.copied).to.deep.equal([bad])
+    await world.until('repaired', async () => (await world.copiesOf(waiting)).length === 3, 10_000)
+  })
+
+  it('waits no longer for a node once all that is left is on nodes and disks that may go', async () => {
+    const waits = { waitDegradedMs: 300_000, waitAtRiskMs: 300_000, stopGraceMs: 0, stormMs: 0 }
+    world = await ControlWorld.make(['a', 'b', 'a', 'b'], { repair: { ...waits, copiesMax: 8, copiesPerNode: 4 } })
+    const chunk = await world.chunk(await world.lease(), 0, 3, [1, 2, 3])
+    world.node(4).copyCode = 'UNAVAILABLE'
+    world.node(1).kill()
+    await world.advance(15_000)
+    expect((await world.control.status()).chunks).to.include({ degraded: 1, lastCopy: 0 })
+    world.node(2).state = 'suspect'
+    world.node(3).check = { suspect: true }
+    await world.until('told', async () => (await world.control.status()).chunks.lastCopy === 1, 3000)
+    world.node(4).copyCode = ''
+    await world.until('copied', async () => (await world.copiesOf(chunk)).includes('s4'), 10_000)
+  })
+
+  it('gives a node that restarts its wait, though another one that had a copy is gone for good', async () => {
+    const waits = { waitDegradedMs: 20_000, waitAtRiskMs: 20_000, stopGraceMs: 0, stormMs: 0 }
+    world = await ControlWorld.make(['a', 'b', 'c', 'a', 'b'], { repair: { ...waits, copiesMax: 8, copiesPerNode: 4 } })
+    const chunk = await world.chunk(await world.lease(), 0, 3, [1, 2, 3])
+    world.node(1).kill()
+    await world.until('repaired', () => world.copied.length === 1)
+    await world.advance(60_000)
+    world.node(2).kill()
+    await world.advance(10_000)
+    expect(world.copied).to.deep.equal([chunk])
+    await world.until('copied when it stays away', () => world.copied.length === 2, 20_000)
+  })
+})

@@ -1,0 +1,191 @@
+/** How fast a dead, reset or standing leader is replaced, and what must not replace one: real host, virtual time. */
+
+import { expect } from 'chai'
+import { utf8 } from '../../../src/base/bytes.ts'
+import { simClock } from '../../../src/sim/world/clock.ts'
+import { Cluster, type Host } from '../raft-cluster.ts'
+
+/** The times of the product. */
+const times = { tickMs: 25, heartbeatTicks: 2, electionTicks: 10, electionSpreadTicks: 6, leaseReads: false }
+
+async function formed(
+  seed: number,
+  ids: readonly string[] = ['m1', 'm2', 'm3'],
+): Promise<{ cluster: Cluster; leader: Host }> {
+  const cluster = new Cluster(ids, {}, seed)
+  cluster.times = times
+  await cluster.startAll()
+  const leader = await cluster.untilLeader()
+  await cluster.propose(leader, 'x')
+  await cluster.run(1000 + seed * 7)
+  return { cluster, leader }
+}
+
+/** Milliseconds until another leader has answered a write. */
+async function gap(cluster: Cluster, old: Host): Promise<number> {
+  const beganMs = cluster.world.nowMs
+  await cluster.until('another leads', () => {
+    const next = cluster.leader()
+    return next !== undefined && next !== old
+  })
+  const next = await cluster.untilLeader()
+  await cluster.propose(next, 'after')
+  return cluster.world.nowMs - beganMs
+}
+
+describe('raft failover', () => {
+  it('after the death of the leader writes go on at once: its connections break', async () => {
+    for (let seed = 1; seed <= 10; seed++) {
+      const { cluster, leader } = await formed(seed)
+      cluster.crash(leader)
+      expect(await gap(cluster, leader), `seed ${seed}`).to.be.below(700)
+    }
+  })
+
+  it('after the leader stands still writes go on within an election timeout and a little', async () => {
+    for (let seed = 1; seed <= 10; seed++) {
+      const { cluster, leader } = await formed(seed)
+      cluster.pause(leader)
+      expect(await gap(cluster, leader), `seed ${seed}`).to.be.below(550)
+      cluster.resume(leader)
+      await cluster.until('it follows', () => leader.running.status().role === 'follower')
+    }
+  })
+
+  it('after the disk of the leader stops answering writes go on in seconds', async () => {
+    const { cluster, leader } = await formed(4)
+    leader.device.stall(600_000)
+    const write = cluster.outcome(leader.running.propose(utf8('y')))
+    expect(await gap(cluster, leader)).to.be.below(3000)
+    expect(await write).to.have.nested.property('error.outcome', 'unknown')
+  })
+
+  it('with five members as with three', async () => {
+    for (let seed = 1; seed <= 5; seed++) {
+      const { cluster, leader } = await formed(seed, ['m1', 'm2', 'm3', 'm4', 'm5'])
+      cluster.crash(leader)
+      expect(await gap(cluster, leader), `seed ${seed}`).to.be.below(700)
+    }
+  })
+
+  it('a reset connection between the leader and one member replaces nobody', async () => {
+    const { cluster, leader } = await formed(3)
+    const { term } = leader.running.status()
+    for (let i = 0; i < 20; i++) {
+      const other = cluster.hosts[i % 3] as Host
+      if (other !== leader) cluster.net.reset(leader.process, other.process)
+      await cluster.run(40)
+    }
+    await cluster.run(1000)
+    expect(leader.running.status()).to.include({ role: 'leader', term })
+    expect(leader.leaderships).to.deep.equal([term])
+  })
+
+  it('scenario 14: a follower that stood still longer than the election timeout raises no term when it goes on', async () => {
+    for (let seed = 1; seed <= 5; seed++) {
+      const { cluster, leader } = await formed(seed)
+      const { term } = leader.running.status()
+      const follower = cluster.hosts.find((host) => host !== leader) as Host
+      cluster.pause(follower)
+      await cluster.run(5000)
+      cluster.resume(follower)
+      await cluster.run(2000)
+      expect(leader.running.status(), `seed ${seed}`).to.include({ role: 'leader', term })
+      expect(follower.running.status().leader).to.equal(leader.process.id)
+    }
+  })
+
+  it('a leader that lost its majority for a while says since when, and one that was called to lead says nothing', async () => {
+    const { cluster, leader } = await formed(2)
+    const others = cluster.hosts.filter((host) => host !== leader)
+    for (const host of others) cluster.crash(host)
+    const lostMs = cluster.world.nowMs
+    await cluster.run(5000)
+    expect(cluster.leader()).to.equal(undefined)
+    for (const host of others) await cluster.start(host)
+    const next = await cluster.untilLeader()
+    const [loss, ...more] = next.losses
+    expect(more).to.deep.equal([])
+    expect(loss?.leader).to.equal(leader.process.id)
+    expect(loss?.lastHeardMs).to.be.within(lostMs - 100, lostMs + 1000)
+    const to = cluster.hosts.find((host) => host !== next) as Host
+    await cluster.run(1000)
+    await cluster.outcome(next.running.transfer(to.process.id))
+    await cluster.until('it leads', () => cluster.leader() === to)
+    expect(to.losses).to.deep.equal([])
+  })
+
+  it('after a power cut the new leader says since when most were gone; after an orderly stop there is nothing to say', async () => {
+    for (const [died, known] of [
+      [[9000, 4000, 8000], true],
+      [[0, 4000, 0], false],
+    ] as const) {
+      const { cluster } = await formed(5)
+      await cluster.run(10_000)
+      const startMs = simClock(cluster.world, cluster.host('m1').process).wallMs() - cluster.world.nowMs
+      for (const host of cluster.hosts) cluster.crash(host)
+      await cluster.run(60_000)
+      for (const [at, host] of cluster.hosts.entries()) {
+        host.diedMs = died[at] ? startMs + (died[at] as number) : 0
+        await cluster.start(host)
+      }
+      const { losses } = await cluster.untilLeader()
+      if (!known) expect(losses).to.deep.equal([])
+      else {
+        expect(losses).to.have.length(1)
+        expect(losses[0]?.leader).to.equal(undefined)
+        // Until the second of three was gone there was a majority; who was not heard yet may be the one that went first.
+        expect(Math.round(losses[0]?.lastHeardMs ?? 0)).to.be.oneOf([4000, 8000])
+      }
+    }
+  })
+
+  it('leaders that come and go after a power cut leave it to the next one to say so, and one that stayed has said it', async () => {
+    const { cluster } = await formed(4)
+    await cluster.run(10_000)
+    const cutMs = cluster.world.nowMs
+    const cutWallMs = simClock(cluster.world, cluster.host('m1').process).wallMs()
+    for (const host of cluster.hosts) cluster.crash(host)
+    await cluster.run(60_000)
+    for (const host of cluster.hosts) {
+      host.diedMs = cutWallMs
+      await cluster.start(host)
+    }
+    const first = await cluster.untilLeader()
+    expect(first.losses.map(({ leader }) => leader)).to.deep.equal([undefined])
+    cluster.pause(first)
+    const second = await cluster.untilLeader()
+    expect(second).not.to.equal(first)
+    expect(second.losses.map(({ leader }) => leader)).to.deep.equal([undefined])
+    expect(second.losses[0]?.lastHeardMs).to.be.closeTo(cutMs, 1)
+    cluster.resume(first)
+    await cluster.run(10_000)
+    cluster.pause(second)
+    const third = await cluster.untilLeader()
+    expect(third.losses.at(-1)?.leader).to.equal(second.process.id)
+  })
+
+  it('an orderly stop of the leader takes less than 50 ms', async () => {
+    for (let seed = 1; seed <= 5; seed++) {
+      const { cluster, leader } = await formed(seed)
+      leader.running.stop().catch(() => undefined)
+      expect(await gap(cluster, leader), `seed ${seed}`).to.be.below(50)
+    }
+  })
+
+  it('minutes of writes change no leader', async () => {
+    const { cluster, leader } = await formed(1)
+    const { term } = leader.running.status()
+    let answered = 0
+    for (let minute = 0; minute < 2; minute++) {
+      for (let i = 0; i < 40; i++) {
+        const writes = Array.from({ length: 8 }, (_, n) => leader.running.propose(new Uint8Array(100).fill(n)))
+        await cluster.outcome(Promise.all(writes))
+        answered += writes.length
+      }
+      await cluster.run(59_000)
+    }
+    expect(answered).to.equal(640)
+    expect(leader.running.status()).to.include({ role: 'leader', term })
+  })
+})

@@ -1,0 +1,46 @@
+/** What the status says of the meta nodes, and what to do. */
+
+import { expect } from 'chai'
+import { metaMethods as meta } from '../../../../src/wire/methods.ts'
+import { MetaKit } from '../../kit.ts'
+
+describe('status of the meta nodes', () => {
+  let kit: MetaKit
+
+  beforeEach(async () => {
+    kit = await MetaKit.open()
+  })
+
+  it('says that a meta node is silent', async () => {
+    const all = kit.status()
+    kit.status = () => ({ ...all, peers: all.peers.map((peer) => ({ ...peer, reachable: peer.id !== 'm3' })) })
+    const status = await kit.call(meta.status, {})
+    expect([status.verdict, status.codes[0]?.code, status.codes[0]?.severity]).to.deep.equal([
+      'degraded',
+      'META_DOWN',
+      'critical',
+    ])
+    expect(status.summary).to.contain('2 of 3 meta nodes')
+    expect(status.codes[0]?.summary).to.match(/restart it$/)
+  })
+
+  it('says that a silent meta node has a program that is too old', async () => {
+    const all = kit.status()
+    const m3 = { reachable: false, versionMax: 1 }
+    kit.status = () => ({ ...all, peers: all.peers.map((peer) => (peer.id === 'm3' ? { ...peer, ...m3 } : peer)) })
+    await kit.log.command({ kind: 'raiseVersion', version: 2 })
+    const { codes } = await kit.call(meta.status, {})
+    expect(codes[0]?.summary).to.match(/the program of m3 is too old for version 2: upgrade it$/)
+  })
+
+  it('says what to do while the metadata has one copy', async () => {
+    const all = kit.status()
+    const summary = async (ids: readonly string[]): Promise<string | undefined> => {
+      kit.status = () => ({ ...all, solo: true, peers: all.peers.filter(({ id: peer }) => ids.includes(peer)) })
+      const { codes } = await kit.call(meta.status, {})
+      return codes.find(({ code }) => code === 'META_ONE_COPY')?.summary
+    }
+    expect(await summary(['m1', 'm2'])).to.match(/bring the other meta node back$/)
+    expect(await summary(['m1'])).to.match(/add another meta node, and let it catch up$/)
+  })
+})

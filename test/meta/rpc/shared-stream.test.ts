@@ -1,0 +1,85 @@
+/** Calls that share a Session stream, over a real connection: what is wrong with one of them is the others' affair in no way. */
+
+import { expect } from 'chai'
+import { isStoreError } from '../../../src/model/errors.ts'
+import { limits } from '../../../src/model/limits.ts'
+import { type holdfast, v1 } from '../../../src/wire/messages.ts'
+import { metaMethods } from '../../../src/wire/methods.ts'
+import { createKit, type Kit } from '../../drivers/grpc/kit.ts'
+import { RawSession } from '../../support/clients/raw-session.ts'
+import { id, MetaKit } from '../kit.ts'
+
+type Request = Omit<holdfast.v1.MetaRequest.$Properties, 'call'>
+
+const tooLong = 'x'.repeat(limits.messageBytesMax + 1)
+const manyPairs = Object.fromEntries(Array.from({ length: 171 }, (_, i) => [`n${i}`, '']))
+const put = (key: string) => ({
+  bucket: 'photos',
+  key,
+  etag: '0'.repeat(16),
+  copies: 3,
+  write: 'all',
+  metadata: manyPairs,
+})
+const richCommit: Request = {
+  commit: { commitId: id(9), operations: Array.from({ length: 128 }, (_, i) => ({ put: put(`k${i}`) })) },
+}
+/** A program that looks at nothing before it sends, as those of other languages do. */
+const careless = {
+  ...metaMethods.session,
+  encodeRequest: (message: holdfast.v1.MetaRequest.$Properties) => v1.MetaRequest.encode(message).finish(),
+}
+
+describe('a session that many calls share', () => {
+  let net: Kit
+  let kit: MetaKit
+  let address: string
+  let sessions: RawSession[]
+
+  beforeEach(async () => {
+    net = createKit()
+    kit = await MetaKit.open()
+    address = await net.start((server) => void kit.serve(server))
+    sessions = []
+  })
+
+  afterEach(async () => {
+    await Promise.all(sessions.map((session) => session.close()))
+    await net.stop()
+  })
+
+  /** The code that the call fails with while another one waits on the same stream, which is answered after it. */
+  async function codeBeside(request: Request, method?: typeof careless): Promise<string | undefined> {
+    const session = await RawSession.open(address, method)
+    sessions.push(session)
+    let release = (): void => undefined
+    kit.hold = new Promise((resolve) => {
+      release = resolve
+    })
+    const neighbour = session.call({ grantLease: { ttlMs: 60_000 } })
+    const code = await session.call(request).then(
+      (reply) => reply.error?.code,
+      (error: unknown) => (isStoreError(error) ? error.code : String(error)),
+    )
+    release()
+    expect((await neighbour).grantLease?.id).greaterThan(0)
+    return code
+  }
+
+  it('goes on when a request is too large to be sent, or has too much in it', async () => {
+    expect(await codeBeside({ openObject: { bucket: 'photos', key: tooLong } })).equal('INVALID_ARGUMENT')
+    expect(await codeBeside(richCommit)).equal('INVALID_ARGUMENT')
+  })
+
+  it('goes on when a node cannot read a request', async () => {
+    expect(await codeBeside(richCommit, careless)).equal('INVALID_ARGUMENT')
+    expect(await codeBeside({ openObject: { bucket: 'photos', key: '\ud800' } }, careless)).equal('INVALID_ARGUMENT')
+  })
+
+  it('goes on when an answer is too large, or cannot be read', async () => {
+    kit.control.repairStatus = () => Promise.resolve({ preset: tooLong })
+    expect(await codeBeside({ repairStatus: {} })).equal('INVALID_ARGUMENT')
+    kit.control.repairStatus = () => Promise.resolve({ preset: '\ud800' })
+    expect(await codeBeside({ repairStatus: {} })).equal('INTERNAL')
+  })
+})

@@ -1,0 +1,234 @@
+/** Bytes of the state that change on disk, in real files of LevelDB: a node neither starts over them nor goes on. */
+
+import { expect } from 'chai'
+import { cp, mkdtemp, readdir, readFile, rename, rm, truncate, writeFile } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { createFiles } from '../../../src/drivers/fs/files.ts'
+import { createLevelFactory } from '../../../src/drivers/leveldb/kv.ts'
+import { isStoreError } from '../../../src/model/errors.ts'
+import { createMachine, type MetaMachine } from '../../../src/meta/state/machine.ts'
+import type { KvFactory } from '../../../src/ports/kv.ts'
+import { mendState, refuseRot } from '../../../src/meta/state/corruption-check.ts'
+import type { MetaStores } from '../../../src/meta/common/types.ts'
+import { ManualClock } from '../../support/fakes/manual-clock.ts'
+import { id, LocalLog, openMachine } from '../kit.ts'
+
+/** Enough for several blocks of LevelDB's log. */
+const bucketsCount = 600
+/** Made in one write to the store. */
+const bucketsAtOnce = 20
+
+describe('meta machine: rot in the files of the state', () => {
+  let base = ''
+  let directory = ''
+  const stores = (): MetaStores => ({ files: createFiles(directory), kv: createLevelFactory(directory) })
+
+  /** The newest file of the state that ends so. */
+  async function file(ending: string): Promise<string> {
+    const names = (await readdir(join(directory, 'state'))).filter((name) => name.endsWith(ending)).sort()
+    return join(directory, 'state', names.at(-1) ?? ending)
+  }
+
+  async function flip(path: string, at: (length: number) => number): Promise<void> {
+    const bytes = await readFile(path)
+    const place = at(bytes.length)
+    bytes[place] = (bytes[place] as number) ^ 0x10
+    await writeFile(path, bytes)
+  }
+
+  async function refusal(): Promise<string> {
+    try {
+      await (await openMachine(stores())).close()
+      return 'it opens'
+    } catch (error) {
+      return isStoreError(error) ? `${error.code} ${error.message}` : String(error)
+    }
+  }
+
+  /** The next open makes a table of what is in the log. */
+  async function makeTable(): Promise<void> {
+    await (await openMachine(stores())).close()
+  }
+
+  /** A write since the table was made says how far the state goes; gives that. */
+  async function makeTableAndWrite(): Promise<number> {
+    await makeTable()
+    const machine = await openMachine(stores())
+    const log = new LocalLog(machine)
+    log.index = machine.appliedIndex()
+    await log.command({ kind: 'createBucket', name: 'last', commitId: id(bucketsCount) })
+    await machine.close()
+    return machine.appliedIndex()
+  }
+
+  async function fill(machine: MetaMachine): Promise<void> {
+    const log = new LocalLog(machine)
+    await log.command({ kind: 'found', clusterId: id(1), version: 1 })
+    for (let i = 0; i < bucketsCount; i++) {
+      // A scan waits until the store has what came before.
+      if (i % bucketsAtOnce === 0) await machine.queries.buckets('', 1)
+      await log.command({ kind: 'createBucket', name: `${'bucket-'.repeat(8)}${i}`, commitId: id(i) })
+    }
+    await machine.close()
+  }
+
+  before(async () => {
+    base = await mkdtemp(join(tmpdir(), 'holdfast-state-rot-'))
+    directory = join(base, 'whole')
+    await fill(await openMachine(stores()))
+  })
+
+  beforeEach(async () => {
+    directory = join(base, 'work')
+    await rm(directory, { recursive: true, force: true })
+    await cp(join(base, 'whole'), directory, { recursive: true })
+  })
+
+  after(async () => {
+    await rm(base, { recursive: true, force: true })
+  })
+
+  it('in a table: the node does not start, and says what to do', async () => {
+    await makeTable()
+    expect(await refusal()).to.equal('it opens')
+    await flip(await file('.ldb'), (length) => Math.floor(length / 3))
+    expect(await refusal()).to.match(/^CORRUPT .*\.ldb.*: remove this member and add it again with an empty directory/)
+  })
+
+  it('in the log of the store, with later writes behind it: the node does not start', async () => {
+    await flip(await file('.log'), () => 100)
+    expect(await refusal()).to.match(/^CORRUPT .*\.log.*: remove this member/)
+  })
+
+  it('a last write that a power cut tore is none: the raft log has it', async () => {
+    const path = await file('.log')
+    await truncate(path, (await readFile(path)).length - 5)
+    const machine = await openMachine(stores())
+    expect(machine.appliedIndex()).to.be.within(1 + bucketsCount - bucketsAtOnce, bucketsCount)
+    await machine.close()
+  })
+
+  it('at the end of its MANIFEST: the node does not start without what was written since', async () => {
+    directory = join(base, 'merged')
+    const kv = createLevelFactory(directory, { writeBufferBytes: 64 * 1024 })
+    await fill(await openMachine({ ...stores(), kv }))
+    expect(await file('.ldb')).to.match(/\d+\.ldb$/)
+    const names = await readdir(join(directory, 'state'))
+    const path = join(directory, 'state', names.find((name) => name.startsWith('MANIFEST')) ?? '')
+    await truncate(path, (await readFile(path)).length - 5)
+    // The record that is cut off says that tables were made of a log, or of other tables: those were removed then. Or the store was closed
+    // while it made its first table, and it is the one that names the first log.
+    expect(await refusal()).to.match(/^CORRUPT .*(\.(log|ldb) is missing|MANIFEST-\d+: it ends).*: remove this member/)
+  })
+
+  it('in the records that its MANIFEST begins with: the node does not start, and says what to do', async () => {
+    const names = await readdir(join(directory, 'state'))
+    const path = join(directory, 'state', names.find((name) => name.startsWith('MANIFEST')) ?? '')
+    await truncate(path, (await readFile(path)).length - 5)
+    expect(await refusal()).to.match(/^CORRUPT .*MANIFEST-\d+: it ends within.*: remove this member/)
+  })
+
+  it('that took away a table: the node does not start, and says what to do', async () => {
+    await makeTable()
+    await rm(await file('.ldb'))
+    expect(await refusal()).to.match(/^CORRUPT .*the table \d+\.ldb is missing.*: remove this member/)
+  })
+
+  it('that took away CURRENT: the node does not start with the last records alone, and mending gives all back', async () => {
+    const applied = await makeTableAndWrite()
+    await rm(join(directory, 'state', 'CURRENT'))
+    expect(await refusal()).to.match(/^CORRUPT .*CURRENT is missing: remove this member/)
+    const { lost, firstLost } = await mendState(stores(), 'state', false)
+    expect([lost.length, firstLost]).to.deep.equal([1, false])
+    const machine = await openMachine(stores())
+    expect(machine.appliedIndex()).to.equal(applied)
+    expect(await machine.queries.buckets('', bucketsCount + 2)).to.have.length(bucketsCount + 1)
+    await machine.close()
+  })
+
+  it('that took away CURRENT and the file that it named: a backup is needed', async () => {
+    await makeTableAndWrite()
+    for (const name of await readdir(join(directory, 'state'))) {
+      if (/^(CURRENT|MANIFEST)/.test(name)) await rm(join(directory, 'state', name))
+    }
+    expect(await mendState(stores(), 'state', false).catch(String)).to.match(/CURRENT is missing: restore a backup/)
+  })
+
+  it('can be given up when there is no other copy: the rest is there', async () => {
+    const applied = await makeTableAndWrite()
+    await flip(await file('.ldb'), (length) => Math.floor(length / 3))
+    expect(await refusal()).to.match(/^CORRUPT/)
+    expect((await mendState(stores(), 'state', true)).lost).to.have.length(1)
+    expect(await refusal()).to.match(/^CORRUPT/)
+    expect((await mendState(stores(), 'state', false)).copy).to.equal(join(directory, 'state.damaged-1'))
+    const mended = await openMachine(stores())
+    expect(mended.appliedIndex()).to.equal(applied)
+    const buckets = await mended.queries.buckets('', 1000)
+    expect(buckets.length).to.be.within(bucketsCount / 2, bucketsCount)
+    expect(buckets.map(({ name }) => name)).to.include('last')
+    await mended.close()
+  })
+
+  it('can be given up in the log of the store too', async () => {
+    await flip(await file('.log'), (length) => Math.floor(length / 2))
+    expect((await mendState(stores(), 'state', false)).lost).to.have.length(1)
+    const mended = await openMachine(stores())
+    expect(mended.appliedIndex()).to.equal(1 + bucketsCount)
+    expect((await mended.queries.buckets('', 1000)).length).to.be.within(1, bucketsCount - 1)
+    await mended.close()
+  })
+
+  it('is not given up when it may be what says how far the state goes: entries would be applied twice', async () => {
+    await makeTable()
+    await flip(await file('.ldb'), () => 20)
+    const outcome = await mendState(stores(), 'state', false).catch(String)
+    expect(outcome).to.match(/how far the metadata state goes is lost.*: restore a backup/)
+    expect(await readdir(directory)).to.not.include('state.damaged-1')
+  })
+
+  it('that comes while the node runs ends it, and every start after it', async () => {
+    await makeTable()
+    const clock = new ManualClock()
+    const machine = createMachine(stores(), clock)
+    const failures: unknown[] = []
+    machine.onFailure((error) => failures.push(error))
+    await machine.open()
+    const pass = async (): Promise<void> => {
+      for (let i = 0; i < 100; i++) {
+        clock.advance(60_000)
+        await new Promise<void>((resolve) => setTimeout(resolve, 1))
+      }
+    }
+    await pass()
+    expect(failures).to.deep.equal([])
+    await flip(await file('.ldb'), (length) => Math.floor(length / 3))
+    while (failures.length === 0) await pass()
+    expect(String(failures[0])).to.match(/\.ldb.*: remove this member/)
+    await machine.close()
+    // A merge may have given the damage good sums since.
+    await rm(join(directory, 'state'), { recursive: true })
+    await cp(join(base, 'whole', 'state'), join(directory, 'state'), { recursive: true })
+    expect(await refusal()).to.match(/^CORRUPT .*\.ldb.*: remove this member/)
+  })
+
+  it('that took away the file which names the state: the state is left alone', async () => {
+    await rename(join(directory, 'state'), join(directory, 'state-1'))
+    const empty = await openMachine(stores())
+    expect(empty.appliedIndex()).to.equal(0)
+    await empty.close()
+    expect(await readdir(join(directory, 'state-1'))).to.include('CURRENT')
+  })
+
+  it('is looked for in the newest files before a start, and in the others later', async () => {
+    let looked = 0
+    const kv: KvFactory = {
+      ...createLevelFactory(directory),
+      rot: async function* () {
+        while (looked < 100_000) yield await Promise.resolve(looked++ === 5000 ? 'old damage' : undefined)
+      },
+    }
+    await refuseRot({ ...stores(), kv }, 'state')
+    expect(looked).to.be.within(100, 1000)
+  })
+})

@@ -1,0 +1,102 @@
+/** How long the state is kept for the next page of a list: an image that stays open for ever would fill the disk. */
+
+import { expect } from 'chai'
+import { ListImages } from '../../../src/meta/state/list-images.ts'
+import type { MetaSnapshot } from '../../../src/meta/state/queries.ts'
+import { ManualClock } from '../../support/fakes/manual-clock.ts'
+
+describe('images that lists go on from', () => {
+  let clock: ManualClock
+  let images: ListImages
+  let index: number
+  let open: number[]
+
+  beforeEach(() => {
+    clock = new ManualClock()
+    index = 0
+    open = []
+    images = new ListImages(() => {
+      const at = ++index
+      open.push(at)
+      const close = (): Promise<void> => Promise.resolve(void open.splice(open.indexOf(at), 1))
+      return Promise.resolve({ applied: () => Promise.resolve({ index: at }), close } as unknown as MetaSnapshot)
+    }, clock)
+  })
+
+  it('are closed with the page when it was the only one', async () => {
+    const image = await images.newest()
+    expect(open).to.deep.equal([1])
+    image.done(false)
+    expect(open).to.deep.equal([])
+    expect(images.kept(1)).to.equal(undefined)
+  })
+
+  it('are there for a minute after the last page, and for ten after the first', async () => {
+    const first = await images.newest()
+    first.done(true)
+    for (let minutes = 0.9; minutes < 10; minutes += 0.9) {
+      clock.advance(54_000)
+      const next = images.kept(1)
+      expect(next?.queries, `after ${minutes} minutes`).to.equal(first.queries)
+      next?.done(true)
+    }
+    clock.advance(54_000)
+    expect(images.kept(1)).to.equal(undefined)
+    const second = await images.newest()
+    second.done(true)
+    clock.advance(60_000)
+    expect(images.kept(2)).to.equal(undefined)
+    expect(open).to.deep.equal([])
+  })
+
+  it('are one for all lists that began at its index, and there for the whole time of the last one', async () => {
+    const begin = async (): Promise<void> => {
+      index = 0
+      ;(await images.newest()).done(true)
+    }
+    for (let minutes = 0; minutes < 9.9; minutes += 0.9) {
+      await begin()
+      clock.advance(54_000)
+    }
+    await begin()
+    expect(open).to.deep.equal([1])
+    for (let minutes = 0.9; minutes < 10; minutes += 0.9) {
+      clock.advance(54_000)
+      const next = images.kept(1)
+      expect(next, `after ${minutes} minutes`).not.to.equal(undefined)
+      next?.done(true)
+    }
+    clock.advance(54_000)
+    expect(images.kept(1)).to.equal(undefined)
+    expect(open).to.deep.equal([])
+  })
+
+  it('are not closed while somebody reads them', async () => {
+    const first = await images.newest()
+    first.done(true)
+    const next = images.kept(1)
+    clock.advance(600_000)
+    expect(open).to.deep.equal([1])
+    next?.done(true)
+    expect(open).to.deep.equal([])
+    expect(images.kept(1)).to.equal(undefined)
+  })
+
+  it('are a thousand at most, and the one that was read longest ago goes', async () => {
+    for (let i = 0; i < 1024; i++) (await images.newest()).done(true)
+    images.kept(1)?.done(true)
+    ;(await images.newest()).done(true)
+    expect(open).to.have.length(1024)
+    expect(images.kept(2)).to.equal(undefined)
+    expect(images.kept(1)).not.to.equal(undefined)
+  })
+
+  it('are closed with the store', async () => {
+    for (let i = 0; i < 3; i++) (await images.newest()).done(true)
+    const read = await images.newest()
+    images.clear()
+    read.done(true)
+    expect(open).to.deep.equal([])
+    expect(images.kept(4)).to.equal(undefined)
+  })
+})

@@ -1,0 +1,43 @@
+/** Retries of one client: spread in time, no sooner than asked for, and few when nothing gets through. */
+
+import { expect } from 'chai'
+import { RetryPace } from '../../../src/sdk/call/retry.ts'
+
+describe('retries', () => {
+  let unit: number
+  let pace: RetryPace
+
+  beforeEach(() => {
+    unit = 0.5
+    pace = new RetryPace({ unit: () => unit, bytes: (count) => new Uint8Array(count) })
+  })
+
+  /** The shortest and the longest wait before retry number `attempt`. */
+  function range(attempt: number, floorMs?: number): number[] {
+    return [0, 1].map((drawn) => {
+      unit = drawn
+      return pace.delayMs(attempt, floorMs)
+    })
+  }
+
+  it('come at any time up to a bound that doubles, so that those that failed together do not come back together', () => {
+    expect([1, 2, 3, 20].map((attempt) => range(attempt))).to.deep.equal([
+      [0, 40],
+      [0, 80],
+      [0, 160],
+      [0, 1000],
+    ])
+  })
+
+  it('come no sooner than the other side wants, and not all at that moment', () => {
+    expect(range(1, 400)).to.deep.equal([400, 800])
+  })
+
+  it('are slow for all calls once a budget is spent, until others succeed', () => {
+    const waits = Array.from({ length: 1000 }, () => pace.delayMs(1))
+    expect(waits.filter((waitMs) => waitMs < 500).length).to.equal(200)
+    for (let calls = 0; calls < 100; calls++) pace.succeeded()
+    const later = Array.from({ length: 100 }, () => pace.delayMs(1))
+    expect(later.filter((waitMs) => waitMs < 500).length).to.be.within(9, 10)
+  })
+})

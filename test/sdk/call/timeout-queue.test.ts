@@ -1,0 +1,82 @@
+/** One timer that watches over many. */
+
+import { expect } from 'chai'
+import { Lapses } from '../../../src/sdk/call/timeout-queue.ts'
+import { ManualClock } from '../../support/fakes/manual-clock.ts'
+
+describe('lapses', () => {
+  let clock: ManualClock
+  let lapsed: string[]
+  let lapses: Lapses<string>
+
+  beforeEach(() => {
+    clock = new ManualClock()
+    lapsed = []
+    lapses = new Lapses(
+      clock,
+      () => 50,
+      (item) => lapsed.push(item),
+    )
+  })
+
+  it('tells each item that waited for the time, once, and no other', () => {
+    lapses.watch('a')
+    clock.advance(30)
+    lapses.watch('b')
+    lapses.watch('c')
+    lapses.forget('c')
+    clock.advance(20)
+    expect(lapsed).to.deep.equal(['a'])
+    clock.advance(29)
+    expect(lapsed).to.deep.equal(['a'])
+    clock.advance(1)
+    expect(lapsed).to.deep.equal(['a', 'b'])
+    clock.advance(1000)
+    expect(lapsed).to.deep.equal(['a', 'b'])
+  })
+
+  it('gives an item that is watched again its time anew', () => {
+    lapses.watch('a')
+    clock.advance(40)
+    lapses.watch('a')
+    clock.advance(40)
+    expect(lapsed).to.deep.equal([])
+    clock.advance(10)
+    expect(lapsed).to.deep.equal(['a'])
+  })
+
+  it('does not take a standstill of this process for silence', () => {
+    lapses.watch('a')
+    clock.advance(10_000)
+    expect(lapsed).to.deep.equal([])
+    clock.advance(50)
+    expect(lapsed).to.deep.equal(['a'])
+  })
+
+  it('lets what has arrived be handled first', () => {
+    const turns: (() => void)[] = []
+    const busy = new Lapses<string>(
+      {
+        monotonicMs: () => clock.monotonicMs(),
+        wallMs: () => 0,
+        after: (ms, run) => clock.after(ms, run),
+        turn: (run) => turns.push(run),
+      },
+      () => 50,
+      (item) => lapsed.push(item),
+    )
+    busy.watch('answered')
+    busy.watch('silent')
+    clock.advance(50)
+    busy.forget('answered')
+    for (const run of turns) run()
+    expect(lapsed).to.deep.equal(['silent'])
+  })
+
+  it('says nothing after it was closed', () => {
+    lapses.watch('a')
+    lapses.close()
+    clock.advance(50)
+    expect(lapsed).to.deep.equal([])
+  })
+})

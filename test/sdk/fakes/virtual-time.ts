@@ -1,0 +1,29 @@
+/** Work on a clock that moves by hand: it takes as long as it waits for something, and no longer on a busy machine. */
+
+import type { ManualClock } from '../../support/fakes/manual-clock.ts'
+import { turns } from '../../support/turns.ts'
+
+/** Lets everything happen that needs no time. */
+export async function settle(): Promise<void> {
+  await turns(12)
+}
+
+/** Runs the clock, `stepMs` at a time, until `work` is done; gives its result and how long it took. */
+export async function timed<T>(
+  clock: ManualClock,
+  work: Promise<T>,
+  stepMs = 1,
+): Promise<{ value: T; tookMs: number }> {
+  const startMs = clock.monotonicMs()
+  let over = false
+  const watched = work.finally(() => {
+    over = true
+  })
+  watched.catch(() => undefined)
+  await settle()
+  while (!over) {
+    clock.advance(stepMs)
+    await settle()
+  }
+  return { value: await watched, tookMs: clock.monotonicMs() - startMs }
+}

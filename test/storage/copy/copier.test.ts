@@ -1,0 +1,44 @@
+/** A copy that comes over a slow line. */
+
+import { expect } from 'chai'
+import { StoreError } from '../../../src/model/errors.ts'
+import type { Env } from '../../../src/ports/env.ts'
+import { copyChunk } from '../../../src/storage/copy/copier.ts'
+import { PullStreams } from '../../../src/storage/copy/pull-streams.ts'
+import type { DiskEngine } from '../../../src/storage/types.ts'
+import { ManualClock } from '../../support/fakes/manual-clock.ts'
+import { turn } from '../../support/turns.ts'
+import { silentLog } from '../../support/fakes/sinks.ts'
+
+describe('a copy of a chunk', () => {
+  it('goes on while bytes come, and is given up when none do', async () => {
+    const clock = new ManualClock()
+    let receivedBytes = 0
+    const nothing = (): void => undefined
+    const stream = {
+      send: () => true,
+      destroy: nothing,
+      onMessage: nothing,
+      onClose: nothing,
+      traffic: () => ({ receivedBytes, queuedBytes: 0 }),
+    }
+    const env = { clock, net: { open: () => stream }, log: silentLog } as unknown as Env
+    const sources = [{ disk: 1, node: 's1', addresses: ['s1:7000'] }]
+    const order = { chunk: 1, length: 10, root: new Uint8Array(8), sources, replace: false }
+    let failure: unknown
+    const engine = { missing: async () => [1] } as unknown as DiskEngine
+    const parts = { env, engine, streams: new PullStreams(env) }
+    const copying = copyChunk(parts, order, new AbortController().signal).catch((error: unknown) => {
+      failure = error
+    })
+    for (let seconds = 0; seconds < 30; seconds++) {
+      receivedBytes += 1000
+      clock.advance(1000)
+      await turn()
+    }
+    expect(failure).to.equal(undefined)
+    for (let seconds = 0; seconds < 10; seconds++) clock.advance(1000)
+    await copying
+    expect(failure instanceof StoreError && failure.code).to.equal('TIMEOUT')
+  })
+})

@@ -1,0 +1,65 @@
+/** When an emptied extent is given back: at the latest a moment after, also on a disk that nobody writes to any more. */
+
+import { expect } from 'chai'
+import { ExtentRanking } from '../../../../src/core/chunk/compaction.ts'
+import { Checkpointer } from '../../../../src/storage/engine/log/checkpointer.ts'
+import type { ChunkIndex } from '../../../../src/storage/engine/index/chunk-index.ts'
+import type { ExtentTable } from '../../../../src/storage/engine/log/extent-table.ts'
+import { Ledger } from '../../../../src/storage/engine/index/space-accounting.ts'
+import { DiskGate } from '../../../../src/storage/engine/types.ts'
+import { ManualClock } from '../../../support/fakes/manual-clock.ts'
+import { turns } from '../../../support/turns.ts'
+
+/** A checkpointer, and the checkpoints that it began: each is durable when it is called. */
+function slowly() {
+  const clock = new ManualClock()
+  const saves: (() => void)[] = []
+  const index = { saveCheckpoint: () => new Promise<void>((resolve) => saves.push(resolve)) }
+  const retired: number[] = []
+  const table = { has: () => true, retire: (extent: number) => retired.push(extent) }
+  const checkpointer = new Checkpointer(
+    {
+      index: index as unknown as ChunkIndex,
+      table: table as unknown as ExtentTable,
+      ledger: new Ledger(0, new Map(), new ExtentRanking(1 << 20)),
+      gate: new DiskGate('/disk'),
+      clock,
+    },
+    { extent: 9, offset: 4096 },
+    new Uint8Array(8),
+  )
+  return { clock, saves, retired, checkpointer }
+}
+
+describe('checkpointer', () => {
+  it('begins none beside the first one of a start, which alone has the figures of what was replayed', async () => {
+    const { clock, saves, retired, checkpointer } = slowly()
+    checkpointer.emptied(1)
+    const saving = checkpointer.save(false)
+    clock.advance(1000)
+    expect(saves).to.have.length(1)
+    saves[0]?.()
+    await saving
+    await turns(10)
+    expect(retired).to.deep.equal([1])
+    checkpointer.stop()
+  })
+
+  it('gives an extent back that was emptied while a slow checkpoint ran, though nothing is written after it', async () => {
+    const { clock, saves, retired, checkpointer } = slowly()
+    checkpointer.emptied(1)
+    clock.advance(1000)
+    expect(saves).to.have.length(1)
+    checkpointer.applying()
+    checkpointer.applied({ extent: 9, offset: 8192 }, new Uint8Array(8), 4096)
+    checkpointer.emptied(2)
+    clock.advance(1000)
+    saves[0]?.()
+    await turns(10)
+    expect(retired).to.deep.equal([1])
+    saves[1]?.()
+    await turns(10)
+    expect(retired).to.deep.equal([1, 2])
+    checkpointer.stop()
+  })
+})

@@ -1,0 +1,34 @@
+/**
+ * The memory that chunks on their way in pass through: who waits for it is not overtaken.
+ */
+
+import { expect } from 'chai'
+import { Arena } from '../../../src/storage/engine/arena.ts'
+
+describe('memory of a disk', () => {
+  it('is given at once while there is room and nobody waits', async () => {
+    const arena = new Arena(new Uint8Array(4 * 4096))
+    const { signal } = new AbortController()
+    const first = arena.tryTake(5000)
+    expect(first?.bytes.length).equal(2 * 4096)
+    expect(arena.tryTake(3 * 4096)).equal(undefined)
+    const waiting = arena.take(3 * 4096, signal)
+    expect(arena.tryTake(1), 'room that another one waits for').equal(undefined)
+    first?.release()
+    const second = await waiting
+    expect(arena.tryTake(1)?.bytes.length).equal(4096)
+    second.release()
+  })
+
+  it('has some for small chunks when slow clients hold the rest with large ones', async () => {
+    const arena = new Arena(new Uint8Array(8 * 1024 * 1024))
+    const { signal } = new AbortController()
+    const large = 1024 * 1024
+    while (arena.tryTake(large) !== undefined);
+    const waiting = arena.take(large, signal).then(() => 'large')
+    const small = arena.take(4096, signal).then(() => 'small')
+    expect(await Promise.race([waiting, small])).equal('small')
+    expect(arena.tryTake(64 * 1024 + 4096)).not.equal(undefined)
+    expect(arena.tryTake(large)).equal(undefined)
+  })
+})

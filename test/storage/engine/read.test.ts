@@ -1,0 +1,172 @@
+/** How the pieces of a chunk are read from an extent: all that there is room for at once, and in an order of their own. */
+
+import { expect } from 'chai'
+import type { ExtentFile, ExtentFiles } from '../../../src/ports/extents.ts'
+import { limits } from '../../../src/model/limits.ts'
+import { openDisk } from '../../../src/storage/engine/open.ts'
+import type { ChunkReader, DiskEngine } from '../../../src/storage/types.ts'
+import { content, DiskWorld, put } from '../../support/disk/world.ts'
+import { turn, turns, turnsUntil } from '../../support/turns.ts'
+import { codeOf } from '../../support/outcomes.ts'
+
+const chunkBytes = limits.chunkBytesDefault
+const piecesOfChunk = chunkBytes / limits.frameBytes
+
+/** A read that the disk was asked for; it goes on when it is let. */
+interface Asked {
+  readonly offset: number
+  readonly bytes: number
+  readonly answer: () => void
+}
+
+/** Extents whose reads wait, once `holds` is set, and are noted in the order in which they begin. */
+class SlowReads {
+  readonly asked: Asked[] = []
+  holds = false
+  fails = false
+
+  over(files: ExtentFiles): ExtentFiles {
+    return new Proxy(files, {
+      get: (target, name) => {
+        if (name === 'open') return async (number: number) => this.#slow(await target.open(number))
+        if (name === 'create') return async (...of: [number, number]) => this.#slow(await target.create(...of))
+        const value: unknown = Reflect.get(target, name)
+        return typeof value === 'function' ? value.bind(target) : value
+      },
+    })
+  }
+
+  #slow(file: ExtentFile): ExtentFile {
+    const read = file.read.bind(file)
+    file.read = async (into, offset) => {
+      if (this.holds) await new Promise<void>((answer) => this.asked.push({ offset, bytes: into.length, answer }))
+      if (this.fails) throw Object.assign(new Error('EIO: it says so'), { code: 'EIO' })
+      return read(into, offset)
+    }
+    return file
+  }
+}
+
+async function slowDisk() {
+  const world = new DiskWorld(1, { extentBytes: 32 << 20, arenaBytes: 16 << 20 })
+  const reads = new SlowReads()
+  const disk = await openDisk({ ...world.deps, extents: reads.over(world.deps.extents) }, world.options)
+  return { disk, reads, clock: world.clock }
+}
+
+/** Resolves when the next extent, which a large chunk has made, is there too: that is read once. */
+async function stored(disk: DiskEngine, id: number, bytes: Uint8Array): Promise<void> {
+  await put(disk, id, bytes)
+  await turns(40)
+}
+
+async function rest(reader: ChunkReader, room: number): Promise<Uint8Array[]> {
+  const pieces: Uint8Array[] = []
+  for (let piece = await reader.next(room); piece !== undefined; piece = await reader.next(room)) pieces.push(piece)
+  return pieces
+}
+
+describe('reads of a chunk', () => {
+  it('never go on where the one before ended, which would make the system read on behind the chunk', async () => {
+    const { disk, reads } = await slowDisk()
+    const bytes = content(1, chunkBytes + 100_000)
+    await stored(disk, 1, bytes)
+    const reader = await disk.openRead(1, 0, 0)
+    reads.holds = true
+    const all = rest(reader, chunkBytes)
+    for (let answered = 0; answered <= piecesOfChunk; answered++) {
+      await turnsUntil(() => reads.asked.length > answered)
+      reads.asked[answered]?.answer()
+    }
+    expect(Buffer.concat(await all).equals(bytes)).to.equal(true)
+    const whole = reads.asked.slice(0, piecesOfChunk)
+    for (const [i, { offset }] of whole.entries()) {
+      const before = whole[i - 1]
+      if (before !== undefined) expect(offset).to.not.equal(before.offset + before.bytes)
+    }
+    reader.close()
+    await disk.close()
+  })
+
+  it('take no more at once than there is room for', async () => {
+    const { disk, reads } = await slowDisk()
+    await stored(disk, 1, content(1, chunkBytes))
+    const reader = await disk.openRead(1, 0, 0)
+    reads.holds = true
+    const first = reader.next(2 * limits.frameBytes)
+    await turnsUntil(() => reads.asked.length > 1)
+    expect(reads.asked.map(({ bytes }) => bytes)).to.deep.equal([limits.frameBytes, limits.frameBytes])
+    for (const { answer } of reads.asked) answer()
+    expect((await first)?.length).to.equal(limits.frameBytes)
+    await reader.next(chunkBytes)
+    expect(reads.asked.length, 'what was read is given before more is read').to.equal(2)
+    reader.close()
+    await disk.close()
+  })
+
+  it('do not keep a short one waiting until long ones are done', async () => {
+    const { disk, reads } = await slowDisk()
+    for (const id of [1, 2, 3]) await stored(disk, id, content(id, chunkBytes))
+    await stored(disk, 4, content(4, 100_000))
+    reads.holds = true
+    const readers = await Promise.all([1, 2, 3, 4].map((id) => disk.openRead(id, 0, 0)))
+    const all = readers.map((reader) => rest(reader, chunkBytes))
+    const isShort = ({ bytes }: Asked): boolean => bytes === 100_000
+    let answered = 0
+    while (!reads.asked.some(isShort)) {
+      await turnsUntil(() => reads.asked.length > answered)
+      reads.asked[answered++]?.answer()
+    }
+    expect(answered).to.be.lessThan(piecesOfChunk)
+    reads.holds = false
+    for (const { answer } of reads.asked) answer()
+    await Promise.all(all)
+    for (const reader of readers) reader.close()
+    await disk.close()
+  })
+
+  it('that nobody waits for any more are not begun', async () => {
+    const { disk, reads } = await slowDisk()
+    for (const id of [1, 2]) await stored(disk, id, content(id, chunkBytes))
+    reads.holds = true
+    const [left, other] = await Promise.all([disk.openRead(1, 0, 0), disk.openRead(2, 0, 0)])
+    left.next(chunkBytes).catch(() => undefined)
+    await turnsUntil(() => reads.asked.length > 1)
+    const begun = reads.asked.length
+    left.close()
+    const all = rest(other, chunkBytes)
+    for (let answered = 0; answered < begun + piecesOfChunk; answered++) {
+      await turnsUntil(() => reads.asked.length > answered)
+      reads.asked[answered]?.answer()
+    }
+    await all
+    expect(reads.asked.length).to.equal(begun + piecesOfChunk)
+    other.close()
+    await disk.close()
+  })
+
+  it('that all fail are one damage, which leaves the disk in use', async () => {
+    const { disk, reads, clock } = await slowDisk()
+    await stored(disk, 1, content(1, chunkBytes))
+    const reader = await disk.openRead(1, 0, 0)
+    reads.fails = true
+    const reading = codeOf(reader.next(chunkBytes))
+    let time = 0
+    const passing = async (until: Promise<unknown>): Promise<void> => {
+      let over = false
+      const end = (): void => void (over = true)
+      until.then(end, end)
+      for (; !over && time < 10_000; time += 100) {
+        await turn()
+        clock.advance(100)
+      }
+    }
+    await passing(reading)
+    expect(await reading).to.equal('CORRUPT')
+    reader.close()
+    const closing = disk.close()
+    await passing(closing)
+    await closing
+    expect(disk.status().speed.errors).to.equal(1)
+  })
+})

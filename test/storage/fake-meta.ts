@@ -1,0 +1,23 @@
+/** The stream of a storage node to a meta leader, in memory: a test says what the leader says. */
+
+import type { holdfast } from '../../src/wire/messages.ts'
+
+export class MetaLine {
+  /** What the node said, oldest first. */
+  readonly sent: holdfast.v1.NodeMessage.$Properties[] = []
+  say: (order: object) => void = () => undefined
+  readonly net = {
+    open: () => ({
+      send: (message: holdfast.v1.NodeMessage.$Properties) => this.sent.push(message) > 0,
+      onMessage: (handler: (order: object) => void) => (this.say = handler),
+      onDrain: () => undefined,
+      onClose: () => undefined,
+    }),
+  }
+
+  /** The leader knows these disks as 1, 2, ... */
+  register(ids: readonly string[]): void {
+    const disks = ids.map((id, i) => ({ id, number: i + 1, generation: 1 }))
+    this.say({ term: 1, registered: { clusterId: 'c'.repeat(32), disks, clusterVersion: 1, idsEnd: 0 } })
+  }
+}

@@ -1,0 +1,15 @@
+/**
+ * A program of somebody who uses the SDK and has traces of its own: one object is put and read within one of its spans. Run as
+ * `node --import ./tracing.mjs traced-program.js HOST:PORT,...`.
+ */
+
+import { trace } from '@opentelemetry/api'
+import { connect } from '../../../src/main/index.ts'
+
+await trace.getTracer('program').startActiveSpan('job', async (span) => {
+  const store = await connect({ meta: process.argv[2] })
+  await store.put('photos', 'cat', new Uint8Array(300_000), { write: 'all' })
+  await (await store.get('photos', 'cat')).bytes()
+  await store.close()
+  span.end()
+})

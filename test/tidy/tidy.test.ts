@@ -2,6 +2,7 @@
 
 import { expect } from 'chai'
 import { checkBanned } from '../../tools/tidy/banned.ts'
+import { checkFolders } from '../../tools/tidy/folders.ts'
 import { checkLayers } from '../../tools/tidy/layers.ts'
 import { codeOnly, importsOf } from '../../tools/tidy/source.ts'
 
@@ -55,6 +56,17 @@ describe('tidy: layer table', () => {
   it('lets services see the types of the configuration and nothing else of it', () => {
     expect(layerFindings('src/meta/rpc/a.ts', "import type { x } from '../../config/types.ts'")).to.have.length(0)
     expect(layerFindings('src/meta/rpc/a.ts', "import { x } from '../../config/load.ts'")).to.have.length(1)
+  })
+
+  it('refuses imports between the meta node and the storage node', () => {
+    expect(layerFindings('src/meta/a.ts', "import type { x } from '../storage/types.ts'")).to.have.length(1)
+    expect(layerFindings('src/storage/a.ts', "import type { x } from '../meta/meta.ts'")).to.have.length(1)
+  })
+
+  it('refuses a folder with more than 15 source files', () => {
+    const files = Array.from({ length: 16 }, (_, i) => ({ path: `src/sdk/file-${i}.ts`, text: '' }))
+    expect(checkFolders(files).map(({ path }) => path)).to.deep.equal(['src/sdk'])
+    expect(checkFolders([...files.slice(1), { path: 'src/sdk/read/a.ts', text: '' }])).to.deep.equal([])
   })
 
   it('refuses a folder that has no row', () => {

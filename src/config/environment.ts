@@ -1,6 +1,4 @@
-/**
- * The HOLDFAST_* environment variables: their names, and warnings for those that nothing reads.
- */
+/** Names of the HOLDFAST_* environment variables, and warnings for unknown ones. */
 
 import { closest } from '../base/suggest.ts'
 import { quote } from '../model/names.ts'
@@ -14,7 +12,7 @@ const otherVariables = ['HOLDFAST_LANE', 'HOLDFAST_PROFILE']
 /** The tests and benchmarks read these, and the processes that they start inherit them. */
 const developerVariables = ['HOLDFAST_SEED', 'HOLDFAST_BENCH_DIR']
 
-/** `gc-grace` as the environment spells it. */
+/** `gc-grace` becomes `HOLDFAST_GC_GRACE`. */
 export function environmentName(option: string): string {
   return prefix + option.toUpperCase().replaceAll('-', '_')
 }

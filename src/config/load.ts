@@ -13,7 +13,7 @@ import { type Environment, environmentName } from './environment.ts'
 import type { ConfigOption } from './options.ts'
 import { type ConfigValues, parseOption, unitWarning } from './values.ts'
 
-/** Meant for one start. In a file or in the environment it would stay, and take the directory below an unmounted disk some day. */
+/** Values allowed only as flags. If `empty-disk: accept` persisted, a later start could format an empty mount point. */
 const once: Readonly<Record<string, string>> = { 'empty-disk': 'accept' }
 
 export interface ConfigSources {
@@ -66,8 +66,11 @@ export function loadConfig(options: readonly ConfigOption[], sources: ConfigSour
     const { name } = option
     values[name] = parseOption(option, written, source)
     if (values[name] === once[name] && source !== `--${name}`) {
-      const advice = `take it out and start the node once with --${name} ${once[name]}`
-      throw new StoreError('USAGE', `${source}: ${name}: ${quote(String(written))} is for one start: ${advice}`)
+      const advice = `remove it and start the node once with --${name} ${once[name]}`
+      throw new StoreError(
+        'USAGE',
+        `${source}: ${name}: ${quote(String(written))} is only allowed as a flag: ${advice}`,
+      )
     }
     places[name] = source === sources.file ? `${source}: ${name}` : source
     const warning = unitWarning(option, String(written))

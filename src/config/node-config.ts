@@ -1,7 +1,4 @@
-/**
- * From single values to the configuration of a process, with the rules that concern several of them: names that must be in
- * a list, times that must be longer than others. Every refusal says where the value was written.
- */
+/** Builds a node's configuration from parsed values and checks rules between options. Errors name a value's source. */
 
 import { defaultPorts, portOf, withDefaultPort } from '../model/address.ts'
 import { isNodeId } from '../model/ids.ts'
@@ -36,20 +33,20 @@ function advertised(values: ConfigValues, listen: string): readonly string[] {
     throw wrong(
       values,
       'advertise',
-      `${wildcard} is a wildcard, where everybody reaches himself: give an address of this node`,
+      `${wildcard} is a wildcard address: give an address at which others can reach this node`,
     )
   }
   if (isWildcard(listen)) {
     throw wrong(
       values,
       'advertise',
-      `the listen address ${listen} is a wildcard: say under which host:port others reach this node`,
+      `the listen address ${listen} is a wildcard: give the host:port at which others can reach this node`,
     )
   }
   return [listen]
 }
 
-/** Where a node listens, and where others reach it. Throws USAGE. */
+/** The listen and advertised addresses. Throws USAGE. */
 export function placeOfNode(
   values: ConfigValues,
   defaultPort: number = defaultPorts.meta,
@@ -72,7 +69,7 @@ function raftTimes(values: ConfigValues): RaftTimes {
     throw wrong(
       values,
       'raft-election-ticks',
-      `${electionTicks} ticks without a heartbeat are not more than the ${heartbeatTicks} between two: use more`,
+      `the election timeout (${electionTicks} ticks) must exceed the heartbeat interval (${heartbeatTicks} ticks)`,
     )
   }
   return {
@@ -84,7 +81,7 @@ function raftTimes(values: ConfigValues): RaftTimes {
   }
 }
 
-/** Checked configuration of a meta node, or with `witness` of one that votes and keeps no data. Throws USAGE. */
+/** Checked configuration of a meta node or a witness. Throws USAGE. */
 export function metaConfig(values: ConfigValues, witness = false): MetaConfig {
   const id = checkId(values, 'id')
   const place = placeOfNode(values)
@@ -132,7 +129,7 @@ function scrubConfig(values: ConfigValues): ScrubConfig {
   const periodMs = numberOf(values, 'scrub-period')
   const rateMin = numberOf(values, 'scrub-rate-min')
   const rateMax = numberOf(values, 'scrub-rate-max')
-  if (rateMin > rateMax) throw wrong(values, 'scrub-rate-min', 'is more than scrub-rate-max: use less')
+  if (rateMin > rateMax) throw wrong(values, 'scrub-rate-min', 'must not exceed scrub-rate-max')
   return { on, periodMs, rateMin, rateMax }
 }
 

@@ -1,9 +1,8 @@
 /**
- * The table of everything a node can be told: name, type, default, bounds and what it means.
+ * The table of all node options. Flags, environment variables, --config keys and the help are generated from it:
+ * `--gc-grace 15m`, `HOLDFAST_GC_GRACE=15m` and `{"gc-grace": "15m"}` are equivalent.
  *
- * Flags, environment variables, the keys of a --config file and the help are all made from it, so that they cannot differ:
- * `--gc-grace 15m`, `HOLDFAST_GC_GRACE=15m` and `{"gc-grace": "15m"}` are the same thing. To add a setting, add a row here, a
- * field in types.ts, and the line in node-config.ts that joins them.
+ * To add an option, add a row here, a field in types.ts, and the line in node-config.ts that joins them.
  */
 
 export type OptionType = 'text' | 'switch' | 'list' | 'count' | 'duration' | 'bytes'
@@ -12,7 +11,7 @@ export interface ConfigOption {
   /** Kebab-case: the flag without its dashes. */
   readonly name: string
   readonly type: OptionType
-  /** As a user would write it; undefined: required, or derived as `doc` says. */
+  /** The default, as a user would write it. Undefined if the option is required, or derived as `doc` says. */
   readonly fallback: string | undefined
   readonly required?: boolean
   /** In the base unit: count, milliseconds or bytes. */
@@ -21,7 +20,7 @@ export interface ConfigOption {
   /** Placeholder of the value in the help. */
   readonly value: string
   readonly doc: string
-  /** Of use only to a node that may lead: a witness takes it and does without. */
+  /** Used only by the leader. A witness accepts the option and ignores it. */
   readonly leader?: boolean
 }
 
@@ -36,14 +35,14 @@ const listenOption: ConfigOption = {
   fallback: undefined,
   required: true,
   value: 'H:P',
-  doc: 'address to serve gRPC on (default port: 7400, for storage 7410); HTTP (health, metrics) is on port + 1000',
+  doc: 'gRPC listen address (default port: 7400, for storage 7410); HTTP (health, metrics) is on port + 1000',
 }
 const advertiseOption: ConfigOption = {
   name: 'advertise',
   type: 'list',
   fallback: undefined,
   value: 'H:P[,H:P]',
-  doc: 'addresses that others try in order to reach this node; default: the listen address, required when that is a wildcard',
+  doc: 'addresses at which others reach this node, tried in order; default: the listen address; required if that is a wildcard',
 }
 
 function duration(name: string, fallback: string, min: number, max: number, doc: string): ConfigOption {
@@ -54,72 +53,53 @@ function count(name: string, fallback: string, min: number, max: number, doc: st
   return { name, type: 'count', fallback, min, max, value: 'N', doc }
 }
 
-const heartbeatOption = duration('heartbeat', '500ms', 50, 60 * secondMs, 'time between heartbeats of a storage node')
+const heartbeatOption = duration('heartbeat', '500ms', 50, 60 * secondMs, 'heartbeat interval of storage nodes')
 
-/** What the leader decides by. */
 const leaderOptions: readonly ConfigOption[] = [
   duration(
     'repair-wait-degraded',
     '5m',
     0,
     dayMs,
-    'wait before a chunk with a majority of its copies left is repaired',
+    'delay before repairing a chunk that still has a majority of its replicas',
   ),
-  duration('repair-wait-at-risk', '15s', 0, dayMs, 'wait before a chunk with fewer than a majority left is repaired'),
+  duration('repair-wait-at-risk', '15s', 0, dayMs, 'delay before repairing a chunk that lacks a majority of replicas'),
   duration(
     'stop-grace',
     '5m',
     0,
     dayMs,
-    'a storage node that was stopped cleanly has this long to come back before repair, while a majority of the copies is up',
+    'repair delay after a clean shutdown of a storage node, if a majority of replicas is up',
   ),
-  count(
-    'repair-copies-max',
-    '32',
-    1,
-    10_000,
-    'repair copies at once in the cluster; up to 16 times as many of small chunks',
-  ),
-  count(
-    'repair-copies-per-node',
-    '8',
-    1,
-    1000,
-    'repair copies at once from and to one node; up to 16 times as many of small chunks',
-  ),
+  count('repair-copies-max', '32', 1, 10_000, 'maximum concurrent repair copies in the cluster (16x for small chunks)'),
+  count('repair-copies-per-node', '8', 1, 1000, 'maximum concurrent repair copies per node (16x for small chunks)'),
   duration(
     'repair-storm-hold',
     '30m',
     0,
     dayMs,
-    'when a zone or a quarter of the nodes fails at once, repair that can wait is held back for this long; 0: never',
+    'how long non-urgent repair is held when a zone or a quarter of the nodes fails at once; 0 disables the hold',
   ),
-  count('min-copies', '1', 1, 8, 'a put is refused unless its chunks can be stored on at least this many nodes'),
-  count('min-zones', '1', 1, 8, 'a put is refused unless its chunks can be stored in at least this many zones'),
+  count('min-copies', '1', 1, 8, 'reject a put unless its chunks can be stored on at least this many nodes'),
+  count('min-zones', '1', 1, 8, 'reject a put unless its chunks can be stored in at least this many zones'),
   count(
     'scatter-width',
     '0',
     0,
     1000,
-    'about how many other nodes each node shares chunks with: with fewer, several failures at once lose data less often, and repair is slower; 0: any number',
+    'approximate number of nodes that each node shares chunks with; a lower value makes data loss from simultaneous failures less likely, but slows repair; 0: no limit',
   ),
   heartbeatOption,
-  duration('suspect-after', '3s', 200, dayMs, 'silence after which a storage node is suspected'),
-  duration('down-after', '10s', 500, dayMs, 'silence after which a storage node is down, fenced and repaired'),
+  duration('suspect-after', '3s', 200, dayMs, 'time without a heartbeat before a storage node is suspected'),
+  duration('down-after', '10s', 500, dayMs, 'time without a heartbeat before a storage node is marked down and fenced'),
   count(
     'down-after-refusals',
     '3',
     1,
     1000,
-    'connections in a row, 300 ms apart, that its machine refuses until a storage node is down without that silence',
+    'consecutive refused connections, 300 ms apart, that mark a storage node down early',
   ),
-  duration(
-    'gc-grace',
-    '15m',
-    secondMs,
-    30 * dayMs,
-    'unreferenced chunks are kept for this long, for reads that are still under way',
-  ),
+  duration('gc-grace', '15m', secondMs, 30 * dayMs, 'how long unreferenced chunks are kept for reads in progress'),
 ]
 
 /** Options of `holdfast meta` and `holdfast witness`. */
@@ -130,7 +110,7 @@ export const metaOptions: readonly ConfigOption[] = [
     fallback: undefined,
     required: true,
     value: 'M',
-    doc: 'name of this meta node, one of the peers',
+    doc: 'name of this meta node; must be listed in --peers',
   },
   listenOption,
   advertiseOption,
@@ -140,7 +120,7 @@ export const metaOptions: readonly ConfigOption[] = [
     fallback: undefined,
     required: true,
     value: 'DIR',
-    doc: 'directory of the log and the metadata',
+    doc: 'data directory for the Raft log and the metadata',
   },
   {
     name: 'peers',
@@ -148,24 +128,24 @@ export const metaOptions: readonly ConfigOption[] = [
     fallback: undefined,
     required: true,
     value: 'm1=H:P,...',
-    doc: 'every meta node of the cluster, this one too, the same list on each',
+    doc: 'all meta nodes, including this one; use the same list on each',
   },
   duration('raft-tick', '25ms', 5, 10 * secondMs, 'length of one Raft tick'),
-  count('raft-heartbeat-ticks', '2', 1, 1000, 'ticks between heartbeats of the leader'),
-  count('raft-election-ticks', '10', 3, 10_000, 'ticks of silence before an election'),
+  count('raft-heartbeat-ticks', '2', 1, 1000, 'ticks between leader heartbeats'),
+  count('raft-election-ticks', '10', 3, 10_000, 'election timeout in ticks'),
   count(
     'raft-election-spread',
     '6',
     0,
     10_000,
-    'up to this many ticks are added to that at random, so that two nodes rarely stand for election at once',
+    'maximum random ticks added to the election timeout, to avoid split votes',
   ),
   {
     name: 'raft-lease-reads',
     type: 'switch',
     fallback: 'off',
     value: 'on|off',
-    doc: 'the leader answers reads from its lease: faster, and wrong if the clocks of meta nodes run at very different rates',
+    doc: 'serve reads under the leader lease: faster, but reads can be stale if the clocks of meta nodes run at very different rates',
   },
   {
     name: 'reserve',
@@ -174,7 +154,7 @@ export const metaOptions: readonly ConfigOption[] = [
     min: 0,
     max: TiB,
     value: 'SIZE',
-    doc: 'growth of the metadata is refused when less than this is free on its filesystem',
+    doc: 'reject operations that add metadata when free space falls below this',
   },
   ...leaderOptions.map((option) => ({ ...option, leader: true })),
 ]
@@ -197,10 +177,10 @@ export const storageOptions: readonly ConfigOption[] = [
     type: 'text',
     fallback: 'refuse',
     value: 'refuse|accept',
-    doc: 'what to do with an empty directory while a disk of this node is missing and its copies are needed: refuse it, because the disk may not be mounted, or accept it as a new one; accept holds for one start and is only taken as a flag',
+    doc: 'how to treat an empty directory while a disk with needed replicas is missing: refuse it (the disk may be unmounted) or accept it as a new disk; accept is only allowed as a flag and applies to one start',
   },
   { name: 'meta', type: 'list', fallback: undefined, required: true, value: 'H:P,...', doc: 'addresses of meta nodes' },
-  { name: 'zone', type: 'text', fallback: 'default', value: 'Z', doc: 'failure domain: copies are spread over zones' },
+  { name: 'zone', type: 'text', fallback: 'default', value: 'Z', doc: 'failure domain: replicas spread over zones' },
   {
     name: 'extent-size',
     type: 'bytes',
@@ -208,7 +188,7 @@ export const storageOptions: readonly ConfigOption[] = [
     min: 16 * MiB,
     max: TiB,
     value: 'SIZE',
-    doc: 'size of one extent file; on a small disk at most three quarters of its reserve, so that a full disk can compact',
+    doc: 'size of an extent file; on a small disk capped at 3/4 of the reserve, so that a full disk can still compact',
   },
   {
     name: 'reserve',
@@ -217,14 +197,14 @@ export const storageOptions: readonly ConfigOption[] = [
     min: 0,
     max: TiB,
     value: 'SIZE',
-    doc: 'new chunks are refused when less is free; at most 2 % of the filesystem is kept, at least 64 MiB',
+    doc: 'reject new chunks when free space falls below this; capped at 2 % of the filesystem or 64 MiB, whichever is larger',
   },
   count(
     'compact-below',
     '50',
     0,
     95,
-    'percent: an extent is compacted when less of it than this is live; the threshold rises to up to 95 once a fifth of the disk or less is free',
+    'compact an extent when its live data is below this percentage; rises towards 95 when 20 % of the disk or less is free',
   ),
   {
     name: 'compact-rate',
@@ -233,29 +213,23 @@ export const storageOptions: readonly ConfigOption[] = [
     min: MiB,
     max: TiB,
     value: 'SIZE',
-    doc: 'bytes per second that compaction reads and writes at most; a quarter or less of it while clients use the disk',
+    doc: 'compaction rate limit in bytes per second; reduced to a quarter or less while clients use the disk',
   },
   duration(
     'compact-idle',
     '5m',
     secondMs,
     365 * dayMs,
-    'a disk that no client has used for this long is compacted until it takes at most a tenth more than its live data',
+    'idle time after which a disk is compacted until it uses at most 10 % more than its live data',
   ),
   {
     name: 'scrub',
     type: 'switch',
     fallback: 'on',
     value: 'on|off',
-    doc: 'read and verify everything on the disks, over and over; off: only on "holdfast scrub start"',
+    doc: 'verify all stored data periodically; off: only on "holdfast scrub start"',
   },
-  duration(
-    'scrub-period',
-    '7d',
-    60 * secondMs,
-    365 * dayMs,
-    'the scrub reads and verifies everything once within this time',
-  ),
+  duration('scrub-period', '7d', 60 * secondMs, 365 * dayMs, 'target time for one full scrub pass'),
   {
     name: 'scrub-rate-min',
     type: 'bytes',
@@ -263,7 +237,7 @@ export const storageOptions: readonly ConfigOption[] = [
     min: 0,
     max: TiB,
     value: 'SIZE',
-    doc: 'bytes per second that the scrub reads at least while no client uses the disk',
+    doc: 'minimum scrub rate of an idle disk, in bytes per second',
   },
   {
     name: 'scrub-rate-max',
@@ -272,43 +246,19 @@ export const storageOptions: readonly ConfigOption[] = [
     min: 64 * 1024,
     max: TiB,
     value: 'SIZE',
-    doc: 'bytes per second that the scrub of a disk never exceeds',
+    doc: 'maximum scrub rate per disk, in bytes per second',
   },
-  duration('meta-silence', '5s', 500, dayMs, 'writes are refused after this long without contact to a meta node'),
+  duration('meta-silence', '5s', 500, dayMs, 'reject writes after this long without contact with a meta node'),
   heartbeatOption,
   {
     name: 'health-command',
     type: 'text',
     fallback: undefined,
     value: 'CMD',
-    doc: 'shell command that judges the machine: exit code 0 means fine, 1 suspect (no new chunks are put here), any other that it cannot tell; its last line is shown',
+    doc: 'shell command that checks the machine: exit code 0 means healthy, 1 suspect (the node gets no new chunks), any other unknown; status shows its last line of output',
   },
-  duration(
-    'health-interval',
-    '30s',
-    secondMs,
-    dayMs,
-    'time between two runs of the health command, and the longest that one may take',
-  ),
-  duration(
-    'disk-probe',
-    '10s',
-    100,
-    dayMs,
-    'time between two probes of a disk: a few bytes written, synced, read back',
-  ),
-  duration(
-    'disk-suspect-after',
-    '5s',
-    50,
-    dayMs,
-    'an I/O that takes longer marks its disk as suspect: it gets no new chunks',
-  ),
-  duration(
-    'disk-fail-after',
-    '30s',
-    100,
-    dayMs,
-    'an I/O that has not returned after this long marks its disk as failed',
-  ),
+  duration('health-interval', '30s', secondMs, dayMs, 'interval and timeout of the health command'),
+  duration('disk-probe', '10s', 100, dayMs, 'interval between disk probes (a small write, sync and read)'),
+  duration('disk-suspect-after', '5s', 50, dayMs, 'I/O latency that marks a disk suspect, so it gets no new chunks'),
+  duration('disk-fail-after', '30s', 100, dayMs, 'I/O timeout that marks a disk failed'),
 ]

@@ -1,4 +1,4 @@
-/** What each process is configured with, parsed and checked (options.ts has units, defaults, bounds and docs). */
+/** The parsed and checked configuration of each kind of node. options.ts has the defaults, limits and descriptions. */
 
 import type { NodeId, ZoneId } from '../model/ids.ts'
 
@@ -8,45 +8,43 @@ export interface PeerAddress {
 }
 
 export interface RaftTimes {
-  /** One tick. Election and heartbeat are counted in ticks. */
   readonly tickMs: number
   readonly heartbeatTicks: number
   /** An election starts after electionTicks to electionTicks + electionSpreadTicks of silence. */
   readonly electionTicks: number
   readonly electionSpreadTicks: number
-  /** The leader answers reads from its lease. Off unless the operator trusts the clocks' rates. */
+  /** Serve reads under the leader lease. Safe only if the clocks of the meta nodes run at similar rates. */
   readonly leaseReads: boolean
 }
 
 export interface RepairConfig {
-  /** Wait before a chunk with a majority of its copies left is repaired. `last-copy` never waits. */
+  /** Repair delay for a chunk that has a majority of its replicas. The `last-copy` class has no delay. */
   readonly waitDegradedMs: number
-  /** Wait for a chunk with fewer than a majority left. */
+  /** Repair delay for a chunk with fewer than a majority. */
   readonly waitAtRiskMs: number
-  /** What a node that stops in order held is given this long before it is copied elsewhere; 0: no longer than any other. */
+  /** Repair delay after a clean shutdown of a node; 0: no extra delay. */
   readonly stopGraceMs: number
-  /** Copies that run at once in the cluster, and per node as source and as target. */
+  /** Concurrent copies in the cluster, and per node as source and as target. */
   readonly copiesMax: number
   readonly copiesPerNode: number
-  /** How long the storm brake holds what can wait; 0: it never does. */
+  /** How long the storm brake holds non-urgent repair; 0 disables it. */
   readonly stormMs: number
 }
 
-/** Where copies may be put. */
 export interface PlacementConfig {
-  /** A chunk that could not be put on so many nodes, or zones, is refused; at most what it wants is asked of it. */
+  /** A chunk is rejected unless it can be placed on this many nodes and zones. Capped at its replication factor. */
   readonly minCopies: number
   readonly minZones: number
-  /** Nodes that a node shares chunks with, about; 0: any. */
+  /** Approximate number of nodes that a node shares chunks with; 0: no limit. */
   readonly scatterWidth: number
 }
 
 export interface HealthConfig {
   readonly heartbeatMs: number
-  /** Silence after which a node is suspected, and after which it is down. */
+  /** Time without a heartbeat before a node is suspected, and before it is down. */
   readonly suspectMs: number
   readonly downMs: number
-  /** Connections in a row that its machine must refuse until it is down sooner. */
+  /** Consecutive refused connections that mark a node down before `downMs`. */
   readonly refusalsDown?: number
 }
 
@@ -58,7 +56,7 @@ export interface MetaConfig {
   readonly peers: readonly PeerAddress[]
   /** This node votes and keeps no data (docs/RULES.md, rule 8). */
   readonly witness: boolean
-  /** Growth of the metadata is refused when less than this is free on its filesystem. */
+  /** Operations that add metadata are rejected when free space is below this. */
   readonly reserveBytes: number
   readonly raft: RaftTimes
   readonly repair: RepairConfig
@@ -68,22 +66,20 @@ export interface MetaConfig {
   readonly gcGraceMs: number
 }
 
-/** When and how fast the space of deleted chunks is given back. */
 export interface CompactionConfig {
-  /** An extent is compacted when less of it than this is of use, 0 to 1. */
+  /** An extent is compacted when its live fraction (0 to 1) is below this. */
   readonly liveRatio: number
   readonly bytesPerSecond: number
-  /** Time without clients after which all is compacted that is worth it. */
+  /** Idle time after which the disk is compacted more aggressively. */
   readonly idleMs: number
 }
 
-/** How everything on a disk is read and verified over and over. */
 export interface ScrubConfig {
-  /** False: only when somebody asks for a pass. */
+  /** False: a pass runs only on request. */
   readonly on: boolean
-  /** A full pass shall take no longer than this. */
+  /** Target duration of a full pass. */
   readonly periodMs: number
-  /** Bytes per second of an idle disk at least, and of any disk at most. */
+  /** In bytes per second. The minimum applies only to an idle disk. */
   readonly rateMin: number
   readonly rateMax: number
 }
@@ -93,11 +89,10 @@ export interface StorageConfig {
   readonly listen: string
   readonly advertise: readonly string[]
   readonly disks: readonly string[]
-  /** An empty directory is a new disk, also while a disk of this node is missing. */
+  /** Treat an empty directory as a new disk even while a disk of this node is missing. */
   readonly acceptsEmpty: boolean
   readonly zone: ZoneId
   readonly meta: readonly string[]
-  /** Size of one extent file. */
   readonly extentBytes: number
   /** New chunks are refused when less than this is free on the filesystem. */
   readonly reserveBytes: number
@@ -106,13 +101,12 @@ export interface StorageConfig {
   /** A node without meta contact for this long refuses writes. */
   readonly metaSilenceMs: number
   readonly heartbeatMs: number
-  /** Given to the shell every `healthIntervalMs`; undefined: there is none. */
+  /** Shell command that runs every `healthIntervalMs`. */
   readonly healthCommand: string | undefined
   readonly healthIntervalMs: number
-  /** Time between two probes of a disk. */
   readonly diskProbeMs: number
-  /** An I/O of a disk that takes longer makes it suspect. */
+  /** I/O latency that marks a disk suspect. */
   readonly diskSuspectMs: number
-  /** An I/O that has not returned after so long makes the disk failed. */
+  /** I/O timeout that marks a disk failed. */
   readonly diskFailMs: number
 }

@@ -1,7 +1,7 @@
 /**
- * Single values: from what a user wrote to base units, and out again by the name of the option.
+ * Parses single option values into base units, and looks them up by option name.
  *
- * Invariant: a value outside its bounds is refused with the option's name and bounds, never clamped.
+ * Invariant: an out-of-range value is rejected with the option's name and range, never clamped.
  */
 
 import { StoreError } from '../model/errors.ts'
@@ -19,7 +19,7 @@ import {
 /** Values of one kind of node, in base units. */
 export interface ConfigValues {
   readonly byName: Readonly<Record<string, string | number | readonly string[]>>
-  /** Where each that is no default was written, as a message names the place. */
+  /** The source (flag, variable or file) of each value that is not a default, for error messages. */
   readonly places: Readonly<Record<string, string>>
   /** How numbers without a unit were read. */
   readonly warnings: readonly string[]
@@ -36,7 +36,7 @@ function usage(source: string, message: string): StoreError {
   return new StoreError('USAGE', `${source}: ${message}`)
 }
 
-/** What is wrong with a value, said of the place where it was written. */
+/** A USAGE error that names the source of the value. */
 export function wrong({ places }: ConfigValues, name: string, message: string): StoreError {
   return usage(places[name] ?? `--${name}`, message)
 }
@@ -70,7 +70,7 @@ export function parseOption(option: ConfigOption, written: unknown, source: stri
     const hint = Array.isArray(written) ? ', not a list: put a value that starts with "[" in quotes' : ''
     throw usage(source, `${option.name} must be text or a number${hint}`)
   }
-  // The end of a line of Windows is no part of a directory's name.
+  // Trim, so that a Windows line ending does not become part of a directory name.
   const text = String(written).trim()
   if (option.type === 'text' || option.type === 'switch') {
     if (text === '') throw usage(source, `${option.name} is empty: give ${option.value}`)
@@ -79,7 +79,7 @@ export function parseOption(option: ConfigOption, written: unknown, source: stri
   return parseNumber(option, option.type, text, source)
 }
 
-/** A warning when `text` has no unit and may mean something else than it is read as. */
+/** A warning if `text` has no unit and the user may have meant another one. */
 export function unitWarning({ type }: ConfigOption, text: string): string | undefined {
   if (type === 'duration') return bareDurationWarning(text)
   return type === 'bytes' ? bareSizeWarning(text) : undefined

@@ -1,11 +1,8 @@
 /**
- * The closed table of everything that can go wrong, and the one class that carries it.
+ * The table of all error codes and the StoreError class. No other error reaches a user.
  *
- * A row says whether trying again can help and how (`retry`), whether the operation may have happened (`outcome`), the
- * gRPC status it travels as, and the exit code of the command line. Nothing outside this table reaches a user.
- *
- * `outcome: 'definite'` promises that nothing was changed. A write whose outcome is `unknown` may be repeated only with
- * the same commit id.
+ * `outcome: 'definite'` guarantees that nothing was changed. A write whose outcome is `unknown` may be retried only
+ * with the same commit id.
  */
 
 export type Retry = 'no' | 'now-elsewhere' | 'after-refresh' | 'after-delay'
@@ -31,49 +28,49 @@ const row = (retry: Retry, outcome: Outcome, grpc: number, exit: number, meaning
 })
 
 export const errorTable = {
-  USAGE: row('no', 'definite', 3, 2, 'the command line or configuration is wrong'),
-  INVALID_ARGUMENT: row('no', 'definite', 3, 2, 'a name, range, size or message does not fit its rules'),
+  USAGE: row('no', 'definite', 3, 2, 'the command line or configuration is invalid'),
+  INVALID_ARGUMENT: row('no', 'definite', 3, 2, 'a name, range, size or message is invalid'),
   NOT_FOUND: row('no', 'definite', 5, 3, 'no such bucket, object, chunk or node'),
-  ALREADY_EXISTS: row('no', 'definite', 6, 4, 'the thing to create exists'),
-  CONDITION_FAILED: row('no', 'definite', 9, 4, 'a condition (if-absent, if-match, not empty) does not hold'),
-  CONFLICT: row('no', 'definite', 10, 4, 'the same id is held with other content'),
-  CHANGED: row('no', 'definite', 10, 4, 'the version that was being read is gone; open the object again'),
+  ALREADY_EXISTS: row('no', 'definite', 6, 4, 'the resource already exists'),
+  CONDITION_FAILED: row('no', 'definite', 9, 4, 'a precondition (if-absent, if-match, not empty) failed'),
+  CONFLICT: row('no', 'definite', 10, 4, 'the id already exists with different content'),
+  CHANGED: row('no', 'definite', 10, 4, 'the version being read no longer exists; open the object again'),
   FENCED: row('after-refresh', 'definite', 10, 4, 'the lease, disk generation or term is no longer valid'),
-  NOT_LEADER: row('now-elsewhere', 'definite', 14, 5, 'this meta node does not lead'),
-  OVERLOADED: row('after-delay', 'definite', 8, 5, 'a bound is reached; try again later'),
-  NO_SPACE: row('now-elsewhere', 'definite', 8, 6, 'not enough space on the disks that may hold it'),
+  NOT_LEADER: row('now-elsewhere', 'definite', 14, 5, 'this meta node is not the leader'),
+  OVERLOADED: row('after-delay', 'definite', 8, 5, 'a limit was reached; try again later'),
+  NO_SPACE: row('now-elsewhere', 'definite', 8, 6, 'not enough space on the eligible disks'),
   QUOTA_EXCEEDED: row('no', 'definite', 8, 6, 'a quota of the bucket or the cluster would be exceeded'),
-  SESSION_EXPIRED: row('no', 'unknown', 9, 4, 'the client session is gone; what it asked last may have happened'),
-  NO_PLACEMENT: row('after-delay', 'definite', 9, 5, 'not enough eligible disks for the wanted copies'),
-  NO_QUORUM: row('after-delay', 'unknown', 14, 5, 'no majority of meta nodes answers'),
-  UNAVAILABLE: row('now-elsewhere', 'unknown', 14, 5, 'the other side does not answer'),
-  TIMEOUT: row('after-delay', 'unknown', 4, 5, 'not done within the time allowed'),
-  CANCELLED: row('no', 'unknown', 1, 1, 'the caller gave up'),
+  SESSION_EXPIRED: row('no', 'unknown', 9, 4, 'the client session expired; its last request may have been applied'),
+  NO_PLACEMENT: row('after-delay', 'definite', 9, 5, 'not enough eligible disks for the requested replicas'),
+  NO_QUORUM: row('after-delay', 'unknown', 14, 5, 'no majority of meta nodes is reachable'),
+  UNAVAILABLE: row('now-elsewhere', 'unknown', 14, 5, 'the node is unreachable'),
+  TIMEOUT: row('after-delay', 'unknown', 4, 5, 'the operation timed out'),
+  CANCELLED: row('no', 'unknown', 1, 1, 'the caller cancelled the operation'),
   CORRUPT: row('now-elsewhere', 'definite', 15, 6, 'stored bytes do not match their checksum'),
-  DATA_LOST: row('no', 'definite', 15, 6, 'no intact copy can be reached'),
-  DISK_FAILED: row('now-elsewhere', 'definite', 14, 6, 'the disk refused an operation and is out of service'),
-  LOCKED: row('no', 'definite', 9, 1, 'another process has the directory'),
+  DATA_LOST: row('no', 'definite', 15, 6, 'no intact replica is reachable'),
+  DISK_FAILED: row('now-elsewhere', 'definite', 14, 6, 'the disk failed an operation and is out of service'),
+  LOCKED: row('no', 'definite', 9, 1, 'another process has locked the directory'),
   WRONG_CLUSTER: row('no', 'definite', 9, 1, 'this node or directory belongs to another cluster'),
-  INCOMPATIBLE_VERSION: row('no', 'definite', 9, 1, 'a format or protocol is newer than this program'),
-  PORT_IN_USE: row('no', 'definite', 9, 1, 'the address is taken'),
+  INCOMPATIBLE_VERSION: row('no', 'definite', 9, 1, 'a format or protocol is newer than this binary'),
+  PORT_IN_USE: row('no', 'definite', 9, 1, 'the address is already in use'),
   SHUTTING_DOWN: row('now-elsewhere', 'definite', 14, 5, 'the node is stopping'),
-  IO: row('no', 'unknown', 13, 1, 'a local file, or what the caller gave to be stored, could not be read or written'),
+  IO: row('no', 'unknown', 13, 1, 'a local file or the upload source could not be read or written'),
   INTERNAL: row('no', 'unknown', 13, 70, 'a bug in Holdfast'),
 } as const satisfies Record<string, ErrorRow>
 
 export type ErrorCode = keyof typeof errorTable
 
-/** Facts a caller may act on. All optional; a code's documentation says which it sets. */
+/** Details that a caller can act on. Each field names the codes that set it. */
 export interface ErrorDetails {
   /** NOT_LEADER: where the leader is, as `host:port` addresses to try in order. */
   readonly leader?: readonly string[]
-  /** OVERLOADED: wait this long before the next try. NO_PLACEMENT, NO_SPACE: nodes are expected back soon, ask again then. */
+  /** OVERLOADED: the delay before a retry. NO_PLACEMENT, NO_SPACE: the time until nodes are expected back. */
   readonly retryAfterMs?: number
-  /** NOT_FOUND: a name close to the one that was asked for. */
+  /** NOT_FOUND: a similar name that exists. */
   readonly suggestion?: string
-  /** UNAVAILABLE: this program lacks something of its own to connect, such as files it may open. No node is to blame. */
+  /** UNAVAILABLE: this process lacks a resource to connect, such as file descriptors. The node is not at fault. */
   readonly isLocal?: boolean
-  /** The operation that failed, as the logs of all nodes name it. */
+  /** Trace id of the failed operation, as it appears in node logs. */
   readonly trace?: string
 }
 
@@ -107,7 +104,7 @@ export class StoreError extends Error {
   }
 }
 
-/** Total test: true for a StoreError of any loaded copy of this package. */
+/** Unlike `instanceof`, also recognizes a StoreError from another loaded copy of this package. */
 export function isStoreError(value: unknown): value is StoreError {
   return typeof value === 'object' && value !== null && (value as Record<symbol, unknown>)[brand] === true
 }
@@ -122,7 +119,6 @@ export function asStoreError(value: unknown, doing: string): StoreError {
   return new StoreError('INTERNAL', `${doing}: ${reason}`, { cause: value })
 }
 
-/** The same failure, of which more is known: whether the operation may have happened. */
 export function withOutcome(error: StoreError, outcome: Outcome): StoreError {
   if (error.outcome === outcome) return error
   return new StoreError(error.code, error.message, { cause: error, details: error.details, outcome })

@@ -1,6 +1,6 @@
 /**
- * The fence of what the meta leader orders (docs/RULES.md, rule 2): its term, and above all terms the incarnation of the
- * cluster, which rises when the metadata is recovered. One number, so that what is older is what is lower.
+ * The fencing token on the meta leader's commands (docs/RULES.md, rule 2). It combines the cluster incarnation, which a
+ * metadata recovery increments, with the Raft term. An older leader always has a lower token.
  */
 
 import { assert } from '../base/assert.ts'
@@ -8,7 +8,7 @@ import { assert } from '../base/assert.ts'
 /** Above every term that a cluster can reach: ten elections a second for thirteen years. */
 const termSpan: number = 2 ** 32
 
-/** Terms above it are refused wherever they come from outside. */
+/** Higher terms in external input are rejected. */
 export const termMax: number = termSpan - 1
 /** Highest incarnation of a cluster whose fences are safe integers. */
 export const incarnationMax: number = 2 ** 21

@@ -1,6 +1,6 @@
 /**
- * The files that say whose a directory is. Each kind of node looks for the other's before it makes its data: who is told to
- * empty the directory of a meta node must not lose chunks by it.
+ * Names of the identity files of data directories. Each kind of node rejects a directory with the other kind's file.
+ * Otherwise an operator who empties a meta directory could delete chunks.
  */
 
 export const metaIdentityName = 'raft-identity'

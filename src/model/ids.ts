@@ -9,12 +9,12 @@
  * | chunk | safe integer from a writer lease | 16 hex digits |
  * | lease | first chunk id of its range | 16 hex digits |
  *
- * Random ids are never taken from the wire unchecked: the `is*` functions are the only door.
+ * Ids from the wire must be validated with the `is*` functions.
  */
 
-/** Safe integer, unique for ever: ranges are handed out by committed writer leases and never twice. */
+/** A safe integer that is never reused: committed writer leases allocate disjoint ranges. */
 export type ChunkId = number
-/** Small positive integer that meta gives to a disk at its first registration. */
+/** Small positive integer that meta assigns to a disk at its first registration. */
 export type DiskNumber = number
 /** Write fence of a disk: bumped by every registration and every time the disk is declared down. */
 export type Generation = number
@@ -27,9 +27,9 @@ export type ClusterId = string
 /** 32 hex digits; also names the manifest that the commit creates. */
 export type CommitId = string
 
-/** A writer lease covers this many chunk ids, so that a lease is never on the path of one put. */
+/** Chunk ids per writer lease. The range is large so that a put does not have to wait for a new lease. */
 export const leaseSpan: number = 1 << 16
-/** Every chunk id is below this: the ids after it would not fill a lease. */
+/** Exclusive upper limit of chunk ids. The safe integers above it would not fill a lease. */
 export const chunkIdsEnd: ChunkId = Math.floor(Number.MAX_SAFE_INTEGER / leaseSpan) * leaseSpan
 
 export function isNodeId(value: string): boolean {
@@ -51,7 +51,7 @@ export function parseChunkId(text: string): ChunkId | undefined {
   return Number.isSafeInteger(id) && id > 0 ? id : undefined
 }
 
-/** One operation of a client, as logs of all nodes name it: 13 hex digits. Unique for as long as anyone looks for it. */
+/** The trace id of a client operation as node logs show it: 13 hex digits. */
 export function formatTrace(trace: number): string {
   return trace.toString(16).padStart(13, '0')
 }

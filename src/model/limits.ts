@@ -1,6 +1,4 @@
-/**
- * Every bound of the system, with its reason. A bound that is a matter of taste is configuration; these are not.
- */
+/** The fixed limits of the system, with their reasons. Tunable values are in src/config/options.ts. */
 
 const KiB = 1024
 const MiB = 1024 * KiB
@@ -14,24 +12,24 @@ export const limits = {
   blockBytes: 64 * KiB,
   /** Chunks up to this size are packed in a group record and kept in LevelDB too. */
   inlineBytesMax: 16 * KiB,
-  /** Payload of one data frame: measured, throughput is flat from 256 KiB to 1 MiB, and smaller cancels sooner. */
+  /** Payload of one data frame. Measured throughput is flat from 256 KiB to 1 MiB; smaller frames cancel sooner. */
   frameBytes: 512 * KiB,
-  /** Puts and gets of a client that a storage node takes at once. */
+  /** Concurrent puts and gets that a storage node accepts from one client. */
   streamOperationsMax: 512,
-  /** Puts of a client on one stream that wait for their answer; more wait in the client. */
+  /** Unacknowledged puts on one stream. Further puts queue in the client. */
   streamPutsMax: 192,
   /** Unary PutChunk and GetChunk, for clients without streams. */
   unaryChunkBytesMax: 1 * MiB,
-  /** gRPC message bound on every server: a frame and its header fit, a whole chunk does not. */
+  /** gRPC message limit on every server. A frame and its header fit; a whole chunk does not. */
   messageBytesMax: 4 * MiB,
   /**
-   * Fields and numbers in one request: twice what the largest commit brings that has little metadata. A message has room for
-   * millions of empty ones, and to read them took more than a second, in which the node did nothing else.
+   * Values in one request: twice as many as in the largest commit with little user metadata. A message can hold
+   * millions of empty values, and decoding them blocked a node for more than a second.
    */
   requestValuesMax: 65_536,
   /** Chunks in one manifest page: one Raft entry of at most about 4,096 touched records. */
   pageChunksMax: 512,
-  /** Disks of a cluster, those that are away included: the leader keeps and names all of them, in one message where it is asked. */
+  /** Disks per cluster, including unavailable ones. The leader keeps all in memory and lists them in one message. */
   disksMax: 8192,
   /** Replicas listed for one chunk, dead ones included. */
   replicasMax: 8,
@@ -39,17 +37,17 @@ export const limits = {
   userMetadataBytesMax: 8 * KiB,
   /** Entries in one page of a list. */
   listPageMax: 1000,
-  /** Chunks whose objects a check names: their ids go with each request of its walk over all objects. */
+  /** Chunks that fsck maps to object names. Their ids are sent with every request of the object scan. */
   namedChunksMax: 1024,
   /** Objects in one atomic commit. */
   commitObjectsMax: 128,
   /** Chunk ids in one report page of a storage node. */
   reportPageMax: 4096,
-  /** Stragglers of a quorum write the SDK keeps in memory (docs/RULES.md, rule 10). */
+  /** Memory that the SDK keeps for the stragglers of quorum writes (docs/RULES.md, rule 10). */
   stragglerBytesMax: 32 * MiB,
   /** Sum of advertised receive windows of one process (docs/RULES.md, rule 16). */
   windowBytesMax: 192 * MiB,
-  /** Lowest cap on repair, in bytes per second: below it repair would take years. */
+  /** Lowest repair rate limit, in bytes per second. Below it, repair would take years. */
   repairRateMin: 1 * MiB,
 } as const
 
@@ -58,7 +56,7 @@ export function blockCount(length: number): number {
   return Math.ceil(length / limits.blockBytes)
 }
 
-/** What a put asks for that says nothing else. */
+/** Default replication factor. */
 export const copiesDefault = 3
 
 /** Majority of `wanted` copies, the write concern `quorum`. */

@@ -20,7 +20,7 @@ export function checkBucketName(name: string): void {
   }
 }
 
-/** Most keys: letters, digits and a few marks, in segments that do not begin with a dot. Nothing of it is against a rule. */
+/** Fast path for common keys. Every key that matches is valid. */
 const plainKey = /^[\w=+@-][\w=+@.-]*(?:\/[\w=+@-][\w=+@.-]*)*$/
 
 /** Throws INVALID_ARGUMENT unless `key` fits the rules above. */
@@ -28,7 +28,7 @@ export function checkKey(key: string): void {
   if (key.length <= keyBytesMax && plainKey.test(key)) return
   if (key === '') throw new StoreError('INVALID_ARGUMENT', 'object name is empty: give a name after the bucket')
   if (!key.isWellFormed()) {
-    throw new StoreError('INVALID_ARGUMENT', `object name ${quote(key)} has half a surrogate pair: use valid Unicode`)
+    throw new StoreError('INVALID_ARGUMENT', `object name ${quote(key)} has an unpaired surrogate: use valid Unicode`)
   }
   const length = utf8Length(key)
   if (length > keyBytesMax) {
@@ -45,10 +45,7 @@ export function checkKey(key: string): void {
       )
     }
     if (segment === '.' || segment === '..') {
-      throw new StoreError(
-        'INVALID_ARGUMENT',
-        `object name ${quote(key)} has the segment "${segment}": write it without`,
-      )
+      throw new StoreError('INVALID_ARGUMENT', `object name ${quote(key)} has the segment "${segment}": remove it`)
     }
   }
 }

@@ -1,7 +1,7 @@
 /**
- * The cluster version (docs/RULES.md, rule 15): which commands and formats are in force. 1 is Holdfast 0.1, 2 is 0.2. It
- * is raised by an operator when every node runs a program that knows it, and there is no way back.
+ * The cluster version selects the active commands and formats (docs/RULES.md, rule 15). 1 is Holdfast 0.1, 2 is 0.2. An
+ * operator raises it once every node supports it. It cannot be lowered.
  */
 
-/** Newest version that this program knows. */
+/** Newest version that this binary supports. */
 export const newestVersion = 2

@@ -1,9 +1,8 @@
 /**
- * The metadata state machine: `applyEntry` carries out one committed command on a view of the state.
+ * The metadata state machine: `applyEntry` applies one committed command to a view of the state.
  *
- * Pure and synchronous: what it does follows from the state and the entry alone, so every replica does the same. A command
- * happens whole or not at all; a refusal is an answer, and moves nothing but the applied index and the clamped time.
- * Anything else that is thrown is a broken invariant and ends the process.
+ * It is pure and synchronous, so all replicas agree. Commands are atomic. A refusal is a normal reply and advances only
+ * the applied index and the time. Any other exception is a broken invariant and ends the process.
  */
 
 import { unreachable } from '../../base/assert.ts'
@@ -37,13 +36,12 @@ import { changeReplicas, deleted, forgetReplicas, reclaim, trim } from './replic
 import { closeSession, expireSessions, findCall, keepSession, openSession, settleCall } from './sessions.ts'
 import { type StateView, Transaction } from './view.ts'
 
-/** Where an entry stands in the log. */
 interface EntryPosition {
   readonly index: number
   readonly term: number
 }
 
-/** What a command answered, and what it means for the controllers. */
+/** A command's reply, and its effects for the controllers. */
 export interface Applied {
   readonly reply: Reply
   readonly effects: readonly Effect[]
@@ -51,7 +49,6 @@ export interface Applied {
 
 const done: Reply = { ok: true, kind: 'done' }
 
-/** Applies one command to the view. */
 export function applyEntry(view: StateView, entry: EntryPosition, command: Command): Applied {
   const { nowMs } = command
   try {
@@ -73,7 +70,7 @@ function refusal(error: { code: Extract<Reply, { ok: false }>['code']; message: 
   return { ok: false, code: error.code, message: error.message }
 }
 
-/** Carries out a call of a client session once; the session and the reply are written even when the call is refused. */
+/** Applies a session call exactly once. The session and the reply are stored even if the call is refused. */
 function applyInSession(view: StateView, entry: EntryPosition, body: Extract<Command, { kind: 'inSession' }>): Applied {
   const begin = (): Transaction => new Transaction(view, entry.index, entry.term, body.nowMs)
   let tx = begin()
@@ -94,33 +91,33 @@ function applyInSession(view: StateView, entry: EntryPosition, body: Extract<Com
     reply = refusal(error)
     tx = begin()
   }
-  // Nothing was carried out, and a later try may go well: such a refusal is no answer to keep.
+  // A transient refusal is not stored: nothing was applied, and a retry may succeed.
   const passing = !reply.ok && passingRefusals.has(reply.code)
   settleCall(tx, body, session, passing ? undefined : encodeReply(command, reply))
   tx.commit()
   return { reply, effects: tx.effects }
 }
 
-/** The command that a session carries. The leader encoded it, so anything else is refused and not believed. */
+/** Decodes the command inside a session call. Refuses anything that is not a session command. */
 function sessionCommand(body: Uint8Array): SessionCommand {
   let command: Command
   try {
     command = decodeCommand(body)
   } catch (error) {
     if (!(error instanceof SchemaError)) throw error
-    return refuse('INVALID_ARGUMENT', 'the call of the session is no command: send it again')
+    return refuse('INVALID_ARGUMENT', 'the session call is not a valid command: send it again')
   }
   demand(isSessionCommand(command), `a session does not carry ${command.kind}: call it without one`)
   return command
 }
 
-/** Applies an entry that holds no command: a leader's first, or a change of configuration. */
+/** Applies an entry without a command: a leader's no-op or a configuration change. */
 export function applyNothing(view: StateView, entry: EntryPosition): Applied {
   view.pass(entry.index, entry.term, 0)
   return { reply: done, effects: [] }
 }
 
-/** The leader proposes nothing above the version in force; here it is certain. */
+/** The authoritative version check. The leader also checks before it proposes. */
 function checkVersion(tx: Transaction, command: Command): void {
   const { version, incarnation } = tx.cluster()
   const needed = versionOf(command.kind, incarnation > 1)
@@ -194,7 +191,7 @@ type ClusterKind =
 
 type IncidentKind = 'trackIncidents' | 'openIncident' | 'noteIncident' | 'copiesRead' | 'noteService'
 
-/** Commands with nothing to tell but that they are done. */
+/** Commands whose only reply is `done`. */
 function carryOutQuietly(tx: Transaction, command: Quiet): void {
   switch (command.kind) {
     case 'deleteBucket':
@@ -276,7 +273,7 @@ function carryOutForCluster(tx: Transaction, command: Extract<Quiet, { kind: Clu
     case 'forgetDisk':
       return forgetDisk(tx, command.disk)
     case 'inSession':
-      return refuse('INVALID_ARGUMENT', 'a session does not carry a call of a session')
+      return refuse('INVALID_ARGUMENT', 'session calls cannot be nested')
     default:
       return carryOutForIncidents(tx, command)
   }

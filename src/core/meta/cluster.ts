@@ -1,9 +1,8 @@
 /**
- * What concerns the cluster as a whole: its founding, its version, and the time after the metadata was recovered
- * (docs/RULES.md, rules 2 and 15).
+ * Cluster-wide commands: bootstrap, version, and the aftermath of a recovery (docs/RULES.md, rules 2 and 15).
  *
- * Invariants: version and incarnation never go back; chunk ids are never handed out below one that a disk has reported;
- * once deletes are held, only `resumeDeletes` allows them again.
+ * Invariants: version and incarnation never decrease. New chunk ids are above every id that a disk has reported. Only
+ * `resumeDeletes` releases held deletes.
  */
 
 import { type ChunkId, chunkIdsEnd, leaseSpan } from '../../model/ids.ts'
@@ -17,9 +16,9 @@ import type { Transaction } from './view.ts'
 
 /** Small numbers are never chunk ids, so that a mistaken counter is not taken for one. */
 const firstChunkId: ChunkId = 1 << 16
-/** Ids left out after a recovery: leases that only the lost members knew of were granted from these. */
+/** Ids skipped after a recovery, because the lost members may have leased them. */
 const recoveryGap: number = 1024 * leaseSpan
-/** A disk that reports an id further beyond the known ones than this is not believed: ids are finite. */
+/** A reported id further than this beyond the known ones is refused, because ids are finite. */
 const reservationMax: number = 2 ** 44
 /** Added to a disk's generation at a recovery: more than the lost members can have added. */
 const recoveryGenerations: number = 1 << 20
@@ -49,13 +48,13 @@ export function raiseVersion(tx: Transaction, version: number): void {
   const cluster = tx.cluster()
   if (version <= cluster.version) return
   putCluster(tx, { ...cluster, version })
-  // What was lost before was not noted: the copies of uploads that are under way are counted again.
+  // Earlier versions did not track losses, so uploads in progress must be recounted.
   noteLoss(tx)
 }
 
 /**
- * The metadata was recovered from one survivor, which may lack entries that the others had. Every disk must register
- * again and report in full; nothing is deleted until someone has looked.
+ * The metadata was recovered from one survivor and may lack entries. Every disk must register again and send a full
+ * report. Deletes are held until an operator resumes them.
  */
 export function recovered(tx: Transaction, incarnation: number): void {
   const cluster = tx.cluster()
@@ -65,16 +64,13 @@ export function recovered(tx: Transaction, incarnation: number): void {
   for (let disk = 1; disk < cluster.nextDisk; disk++) fenceDisk(tx, disk, recoveryGenerations)
 }
 
-/**
- * A disk holds an id that was never handed out here: the metadata is older than the disk, so deletes are held as after
- * a recovery, and the id is not handed out again.
- */
+/** A disk holds an id that was never allocated, so the metadata is stale. Skips past the id and holds deletes. */
 export function reserveChunkIds(tx: Transaction, above: ChunkId): void {
   const cluster = tx.cluster()
   if (above <= cluster.nextChunk) return
   demand(
     above <= cluster.nextChunk + reservationMax && above <= chunkIdsEnd,
-    `chunk id ${above} is far beyond every one that was handed out: check the disk that reports it`,
+    `chunk id ${above} is far beyond all allocated ids: check the disk that reports it`,
   )
   const nextChunk = Math.ceil(above / leaseSpan) * leaseSpan
   putCluster(tx, { ...cluster, nextChunk, deletesHeld: true })

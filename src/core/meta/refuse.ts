@@ -1,7 +1,6 @@
 /**
- * How a command is refused inside apply: by a StoreError that `applyEntry` turns into a `Refusal` value.
- *
- * A refusal is deterministic: it depends on the state and the command only. Nothing of a refused command is written.
+ * Apply refuses a command by throwing a StoreError, which `applyEntry` turns into a `Refusal`. A refusal depends only
+ * on the state and the command. A refused command writes nothing.
  */
 
 import { assert } from '../../base/assert.ts'
@@ -19,14 +18,14 @@ export function demand(condition: boolean, message: string): asserts condition {
 }
 
 /**
- * Called when a record that others name is not there, or not as they say: `what` would hold. In a cluster that was recovered from a damaged state that
- * can be (`meta recover --drop-damaged`), and the command does without it; in any other it is a bug, and nothing goes on over it.
+ * Call when a referenced record is missing or inconsistent; `what` is the violated invariant. That is tolerated in a
+ * recovered cluster (`meta recover --drop-damaged`). Anywhere else it is a bug, and the assertion fails.
  */
 export function expectLost(tx: Transaction, what: string): void {
   assert(tx.cluster().incarnation > 1, what)
 }
 
-/** A total after something was taken away, which may never have been counted when records were lost. */
+/** Clamps a total at 0. It can be negative only if records were lost. */
 export function totalLeft(tx: Transaction, total: number, what: string): number {
   if (total >= 0) return total
   expectLost(tx, `${what} are counted`)

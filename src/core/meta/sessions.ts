@@ -1,12 +1,9 @@
 /**
- * Client sessions: a call that carries its session and number is carried out once, however often it is repeated
- * (docs/RULES.md, rule 14).
+ * Client sessions: a call with a session id and sequence number is applied at most once (docs/RULES.md, rule 14).
  *
- * Invariants: a session lives until an entry forgets it, which only its client or the committed time brings about; a
- * full table refuses new sessions and never drops one; a call whose number is known gets the reply that is kept, one
- * below `lowest` or of a session that is gone is never carried out (again); a refusal is a reply like any other, unless it
- * passes by itself (apply.ts): then the call is carried out when it comes again; a session keeps at most
- * `sessionCallsMax` replies.
+ * Invariants: a session ends only by its client's request or by committed time. A full table refuses new sessions and
+ * never evicts. A repeated call gets the stored reply. A call below `lowest`, or in an ended session, is never applied.
+ * Refusals are stored too, except transient ones (apply.ts). A session stores at most `sessionCallsMax` replies.
  */
 
 import type { Schema } from '../../base/schema.ts'
@@ -16,22 +13,22 @@ import { type SessionRecord, sessionRecord } from './schema/records.ts'
 import { demand, expectLost, refuse, totalLeft } from './refuse.ts'
 import type { Transaction } from './view.ts'
 
-/** Sessions of a cluster, with those that were closed lately. */
+/** Limit on sessions per cluster, including recently closed ones. */
 export const sessionsMax = 16_384
-/** Calls of one session that may be unanswered, as far as the cluster knows. */
+/** Limit on calls per session whose reply the client has not yet confirmed. */
 export const sessionCallsMax = 256
-/** Sessions that one command may forget: with their replies less than 4,096 records. */
+/** Sessions expired per command. With their replies, that is under 4,096 records. */
 export const sessionsForgottenMax = 15
-/** Life of a session without a call. */
+/** Idle timeout of a session. */
 export const sessionTtlMs: number = 15 * 60_000
-/** How long the id of a closed session is kept: longer than an open may be under way that was sent before the close. */
+/** How long a closed session's id is kept: longer than an earlier `openSession` can be in flight. */
 const closedKeptMs = 60_000
 /** `lowest` of a session that was closed: every call lies below. */
 const closedLowest: number = Number.MAX_SAFE_INTEGER
 const ttlMinMs = 1_000
 const ttlMaxMs: number = 24 * 3_600_000
 
-/** Kept as it is encoded. */
+/** Stores already encoded bytes unchanged. */
 const raw: Schema<Uint8Array> = {
   write: (writer, value) => writer.raw(value),
   read: (reader) => reader.raw(reader.remaining),
@@ -63,17 +60,17 @@ function mustSession(tx: Transaction, id: string): SessionRecord {
 }
 
 function gone(id: string): never {
-  refuse('SESSION_EXPIRED', `session ${id} is gone: this call was not carried out; open a new session`)
+  refuse('SESSION_EXPIRED', `session ${id} has expired: this call was not applied; open a new session`)
 }
 
 /**
- * Ends the session and forgets its replies. Nothing happens when it is gone. Its id is kept for a while, so that an
- * `openSession` that comes late does not begin it anew, with calls that were carried out.
+ * Ends the session and drops its replies. The id is kept for a while, so that a delayed `openSession` cannot revive the
+ * session and let its calls be applied again.
  */
 export function closeSession(tx: Transaction, id: string): void {
   const session = tx.get(keys.session(id), sessionRecord)
   if (session === undefined || session.lowest === closedLowest) return
-  // In a full table the room is worth more than safety from an open that was sent before the close and arrives after it.
+  // In a full table, freeing the slot matters more than guarding against a delayed open.
   if (tx.counters.sessions >= sessionsMax) {
     forgetSession(tx, id, session)
     return
@@ -91,7 +88,7 @@ function forgetSession(tx: Transaction, id: string, session: SessionRecord): voi
   tx.effect({ kind: 'session', session: id, open: false, expiresMs: session.expiresMs })
 }
 
-/** Forgets those of the sessions whose time is over by the committed time. */
+/** Removes those of the sessions that have expired by committed time. */
 export function expireSessions(tx: Transaction, ids: readonly string[]): void {
   demand(ids.length <= sessionsForgottenMax, `${ids.length} sessions at once: name at most ${sessionsForgottenMax}`)
   for (const id of ids) {
@@ -102,14 +99,13 @@ export function expireSessions(tx: Transaction, ids: readonly string[]): void {
 
 type CallBody = Extract<Command, { kind: 'inSession' }>
 
-/** A call on its way through its session. */
 export interface SessionCall {
   readonly session: SessionRecord
-  /** The reply that is kept; undefined: the call is to be carried out now. */
+  /** The stored reply; undefined if the call must be applied now. */
   readonly known: Uint8Array | undefined
 }
 
-/** Looks a call up. Refuses what must not be carried out. Writes nothing. */
+/** Looks up a call, and refuses it if it must not be applied. Writes nothing. */
 export function findCall(tx: Transaction, body: CallBody): SessionCall {
   const { session: id, sequence, lowest } = body
   demand(
@@ -118,7 +114,7 @@ export function findCall(tx: Transaction, body: CallBody): SessionCall {
   )
   const session = mustSession(tx, id)
   if (sequence < session.lowest) {
-    refuse('SESSION_EXPIRED', `call ${sequence} of session ${id} was answered before: its reply is forgotten`)
+    refuse('SESSION_EXPIRED', `call ${sequence} of session ${id} was already answered: its reply is no longer stored`)
   }
   const left = session.kept.filter((kept) => kept >= lowest)
   if (session.kept.includes(sequence)) {
@@ -130,12 +126,12 @@ export function findCall(tx: Transaction, body: CallBody): SessionCall {
     return { session, known }
   }
   if (left.length >= sessionCallsMax) {
-    refuse('OVERLOADED', `session ${id} has ${sessionCallsMax} calls that are not settled: settle some first`)
+    refuse('OVERLOADED', `session ${id} has ${sessionCallsMax} outstanding calls: wait for some to finish`)
   }
   return { session, known: undefined }
 }
 
-/** Notes that the call was answered: puts off the session's end, forgets what is settled, keeps the reply if it is new. */
+/** Records an answered call: renews the session, drops replies below `lowest`, and stores a new reply. */
 export function settleCall(tx: Transaction, body: CallBody, session: SessionRecord, reply?: Uint8Array): void {
   const { session: id, sequence } = body
   const lowest = Math.max(session.lowest, body.lowest)

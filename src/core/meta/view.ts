@@ -1,13 +1,10 @@
 /**
- * What apply reads and writes: an overlay over the durable state, in two levels.
+ * A two-level write overlay over the durable state. `StateView` collects the writes of one apply group. `Transaction`
+ * collects those of one entry, and is dropped if the command is refused. Reads check the transaction, then the view,
+ * then the store.
  *
- * `StateView` collects the writes of one apply group. `Transaction` collects those of one entry: a refused command drops
- * its transaction, so a command happens whole or not at all. Reads see the entry's writes, then the group's, then the
- * store's.
- *
- * Invariants: the digest chain runs over each entry's writes in the order the entry first touched its keys, so it does
- * not depend on how entries were grouped. Values are encoded once, when the entry is accepted. Decoded values are
- * never changed in place.
+ * Invariants: the digest covers each entry's writes in the order that it first touched their keys, so it is independent
+ * of grouping. Values are encoded once, on commit. Decoded values are never mutated.
  */
 
 import { crc32c } from '../../base/crc32c.ts'
@@ -24,7 +21,7 @@ export interface StateReader {
   getSync(key: Uint8Array, name: string): Uint8Array | undefined
 }
 
-/** One write of an apply group; `name` is the key's. */
+/** One write of an apply group. `name` is `keyName(key)`. */
 export type StateWrite =
   | { readonly type: 'put'; readonly key: Uint8Array; readonly name: string; readonly value: Uint8Array }
   | { readonly type: 'del'; readonly key: Uint8Array; readonly name: string }
@@ -66,10 +63,7 @@ const hotPrefixes: readonly boolean[] = Array.from({ length: 256 }, (_, byte) =>
 )
 const hotMax = 4096
 
-/**
- * Decoded hot records as applied: those that were read. Kept over groups by whoever makes the views; a state of its own
- * needs its own.
- */
+/** Cache of decoded hot records. It outlives apply groups and belongs to exactly one state. */
 export class HotRecords {
   readonly #records = new Map<string, unknown>()
 
@@ -82,7 +76,7 @@ export class HotRecords {
     this.#records.set(name, record)
   }
 
-  /** The record was written: undefined when it was removed. What nobody has read yet, as each new outcome, is not kept. */
+  /** Updates a cached record, or removes it if undefined. Records not yet read, such as new outcomes, are not added. */
   changed(name: string, record: unknown): void {
     if (record === undefined) this.#records.delete(name)
     else if (this.#records.has(name)) this.#records.set(name, record)
@@ -93,13 +87,13 @@ function isHot(key: Uint8Array): boolean {
   return hotPrefixes[key[0] as number] === true
 }
 
-/** The state as the entries of one group see it. Bounded by the group: make a new one for each. */
+/** The state as seen by one apply group. Create one per group, which limits its size. */
 export class StateView {
   readonly #reader: StateReader
   readonly #hot: HotRecords
   readonly #written = new Map<string, StateWrite>()
   #applied: AppliedRecord
-  /** Of the writes so far. */
+  /** Digest of the writes so far. */
   #digest: number
 
   constructor(reader: StateReader, applied: AppliedRecord, hot: HotRecords = new HotRecords()) {
@@ -138,7 +132,7 @@ export class StateView {
     if (isHot(key)) this.#hot.changed(name, bytes === undefined ? undefined : value)
   }
 
-  /** The writes of an accepted entry are all in; `applied` is ours from now on. */
+  /** Ends an accepted entry. Takes ownership of `applied`. */
   accept(applied: Counters): void {
     applied.digest = this.#digest
     this.#applied = applied
@@ -159,7 +153,7 @@ export class StateView {
 
 type Counters = { -readonly [Field in keyof AppliedRecord]: AppliedRecord[Field] }
 
-/** The counters of `before`, at another entry. Field by field: a record that is spread for every entry has no one shape. */
+/** Copies the counters to a new entry. Field by field, because repeated spreading gives V8 no stable object shape. */
 function countersAt(before: AppliedRecord, index: number, term: number, timeMs: number): Counters {
   return {
     index,
@@ -184,10 +178,10 @@ interface EntrySlot {
   written: boolean
 }
 
-/** Entries that touch no more keys than this look through them; others look them up. */
+/** Up to this many keys, a linear search is used instead of a map. */
 const scannedMax = 12
 
-/** What an entry touched, in the order it first did. Most entries touch a handful of keys, for which a map costs more. */
+/** The keys that an entry touched, in first-touch order. Most entries touch so few that a map would be slower. */
 class Slots {
   readonly all: EntrySlot[] = []
   #byName: Map<string, EntrySlot> | undefined
@@ -216,7 +210,7 @@ export class Transaction {
   /** The entry's time: the leader's clock, clamped to never go back. */
   readonly nowMs: number
   readonly #counters: Counters
-  /** The key that was named last: what is read is often written next. */
+  /** Caches the last key's name, because a read is often followed by a write of the same key. */
   #lastKey: Uint8Array = clusterKey
   #lastName: string = clusterName
 
@@ -263,7 +257,7 @@ export class Transaction {
     this.#set(key, undefined, undefined)
   }
 
-  /** The order in which an entry first touches its keys is that of the digest: a known slot stays where it is. */
+  /** An existing slot keeps its position, because the digest depends on first-touch order. */
   #set(key: Uint8Array, schema: Schema<unknown> | undefined, value: unknown): void {
     const name = this.#nameOf(key)
     const slot = this.#slots.find(name)
@@ -288,7 +282,7 @@ export class Transaction {
   cluster(): ClusterRecord {
     const cluster = this.#get(clusterKey, clusterName, clusterRecord)
     if (cluster === undefined) {
-      throw new StoreError('UNAVAILABLE', 'the cluster is not founded yet: try again', { outcome: 'definite' })
+      throw new StoreError('UNAVAILABLE', 'the cluster is not initialized yet: try again', { outcome: 'definite' })
     }
     return cluster
   }
@@ -300,7 +294,7 @@ export class Transaction {
   }
 }
 
-/** Value of entries whose key says everything. */
+/** The empty value of key-only records. */
 export const noValue: Schema<true> = {
   write: () => undefined,
   read: () => true,
@@ -308,7 +302,7 @@ export const noValue: Schema<true> = {
 
 const head = new Uint8Array(9)
 
-/** One step of the digest chain: deletes and puts, keys and values cannot be mistaken for each other. */
+/** One step of the digest chain. The header keeps deletes, puts, keys and values unambiguous. */
 function chain(digest: number, key: Uint8Array, value: Uint8Array | undefined): number {
   head[0] = value === undefined ? 0 : 1
   putU32(head, 1, key.length)

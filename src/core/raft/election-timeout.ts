@@ -1,30 +1,29 @@
 /**
- * How long a silence is borne beyond the election timeout: longer where silences lately ended by themselves.
+ * Adaptive election timeout. A CPU-starved leader can be silent past the timeout and still be alive. Replacing it costs
+ * an outage and gains nothing, because its successor shares the machine. So each member tracks how long peers were
+ * silent before they resumed, and waits twice as long. A single silence changes nothing, and a peer whose connection
+ * was reset counts as dead (`gone`).
  *
- * A process that gets its processor only now and then is silent for longer than the timeout and yet alive. Deposing it costs a
- * gap each time and helps nobody, since its successor has the same machine. So every member remembers how long others were
- * silent before they spoke again, and waits twice as long, for a while and within bounds. One silence alone may be an accident, and
- * changes nothing. A leader whose connection was reset is dead, and nobody waits for it (`gone`).
- * Invariants: without at least two such silences nothing is added; what is added is bounded by `stretchMax` election timeouts and
- * forgotten in the end; it is counted in ticks of this node, which do not pass while it stands still itself.
+ * Invariants: the extension needs two such silences, is at most `stretchMax` election timeouts, and decays to zero. It
+ * is measured in this node's ticks, which stop while this node is paused.
  */
 
 import type { NodeId } from '../../model/ids.ts'
 
-/** Most that is added, in election timeouts. */
+/** Maximum extension, in election timeouts. */
 const stretchMax = 3
-/** Who is silent for more election timeouts was away, and not busy. */
+/** A peer silent for more election timeouts than this was down, not busy. */
 const busyMax = 8
-/** Election timeouts after which half of what was learned is forgotten. */
+/** Half-life of the extension, in election timeouts. */
 const memory = 240
 
 export class Patience {
   readonly #electionTicks: number
   #now = 0
-  /** When each member spoke last that is expected to speak all the time. */
+  /** Tick of the last message from each member that is expected to send regularly. */
   readonly #spoke = new Map<NodeId, number>()
   #extra = 0
-  /** There was such a silence: the next one counts. */
+  /** One long silence was seen, so the next one extends the timeout. */
   #warned = false
   #learned = 0
 
@@ -32,7 +31,7 @@ export class Patience {
     this.#electionTicks = electionTicks
   }
 
-  /** Ticks that are waited on top of an election timeout. */
+  /** Ticks added to the election timeout. */
   get extra(): number {
     return this.#extra
   }
@@ -45,12 +44,12 @@ export class Patience {
     this.#learned = this.#now
   }
 
-  /** `id` spoke, and is expected to speak again with the next heartbeat. */
+  /** Records a message from `id` and expects another by the next heartbeat. */
   expect(id: NodeId): void {
     this.#spoke.set(id, this.#now)
   }
 
-  /** `id` speaks: what a silence of it was is known now. */
+  /** A message from `id` ends its silence. Adjusts the extension to the length of that silence. */
   heard(id: NodeId): void {
     const spoke = this.#spoke.get(id)
     if (spoke === undefined || spoke === this.#now) return
@@ -64,7 +63,7 @@ export class Patience {
     this.#learned = this.#now
   }
 
-  /** `id` is gone, and not busy. */
+  /** The connection to `id` broke, so its silence must not extend the timeout. */
   gone(id: NodeId): void {
     this.#spoke.delete(id)
   }

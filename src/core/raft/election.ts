@@ -1,14 +1,14 @@
 /**
- * Elections: campaigning, granting votes, counting them, and how the loss of a leader is noticed.
+ * Elections: campaigns, granting and counting votes, and detecting leader loss.
  *
- * Safety rules kept here: a vote goes only to a log that is at least as complete (`mayVote`), once per term, and is
- * answered only after it is durable (gated). Requests for votes are gated too: a candidate that crashed before its own
- * vote was durable must not be able to win the same term twice. A node counts its own vote when it is durable.
- * Pre-votes change nothing at anybody; they keep a node that cannot win from raising the term.
- * Who may vote is not asked: a candidate asks those who decide by its own configuration, and one that is behind (a
- * learner that was promoted meanwhile, a member that does not know the candidate yet) must be able to help. A learner that
- * cannot help, because it has more than the candidate, leads itself when the voters want it: its promotion may have begun,
- * and then there is nobody else who could. It counts in no majority; when it has committed what it has it steps aside.
+ * Safety: a node votes once per term, and only for a log at least as up to date as its own (`mayVote`). Vote replies
+ * and requests are gated on the vote being durable, so a candidate that crashes cannot win the same term twice. A node
+ * counts its own vote only once it is durable. Pre-votes change no state; they stop a node that cannot win from raising
+ * the term.
+ *
+ * A node votes even if its own configuration does not list it as a voter or does not list the candidate, because that
+ * configuration may be stale. A learner whose log is ahead of a candidate's campaigns itself: its promotion may have
+ * begun, and then no other node can win. It counts in no majority, and steps down once its entries are committed.
  */
 
 import { termMax } from '../../model/fence.ts'
@@ -18,17 +18,17 @@ import { isFull, isWitness } from './membership/membership.ts'
 import { voteOutcome } from './membership/quorum.ts'
 import type { RaftState } from './state.ts'
 
-/** `pre`: ask first. `real`: raise the term and ask. `forced`: the leader asked us to take over. */
+/** `pre`: pre-vote. `real`: raise the term and request votes. `forced`: leadership transfer. */
 export type CampaignKind = 'pre' | 'real' | 'forced'
 
-/** Ticks between the campaigns of the members that lost the same leader, and for which a campaign is new. */
+/** Ticks between the staggered campaigns after a leader is lost. Also how long a campaign counts as new. */
 const rankTicks = 2
-/** A disk that took longer than so many election timeouts for a sync hung, and does not any more. */
+/** Limit, in election timeouts, on the extra wait after a slow sync. A longer sync was a one-off hang. */
 const slowestTimeouts = 8
 
 /**
- * True when this node may lead: it holds everything, and decides under a configuration that may be in force. A node
- * whose removal is not known to be committed is still needed to commit it; a learner that was asked in vain is needed too.
+ * True if this node is a full voter in any configuration that may be active. A node whose removal is uncommitted is
+ * still needed to commit it. A learner that is ahead of a candidate also qualifies.
  */
 function mayCampaign(state: RaftState): boolean {
   const role = state.ownRole
@@ -53,7 +53,7 @@ export function campaign(state: RaftState, kind: CampaignKind): void {
   if (pre) countPreVote(state, state.id, true)
 }
 
-/** Time passes without a word of a leader. */
+/** Advances the election timer of a non-leader. */
 export function tickElection(state: RaftState): void {
   state.sinceLeader++
   // No election is won or lost before the term and the vote are on disk.
@@ -61,7 +61,7 @@ export function tickElection(state: RaftState): void {
     state.savingElapsed++
     return
   }
-  // While a leader is believed to be there; who has none does not wait for anybody.
+  // The adaptive extension applies only while a leader is known.
   const extra = state.leader === '' ? 0 : state.patience.extra
   if (++state.electionElapsed < state.electionTimeout + extra) return
   state.electionElapsed = 0
@@ -70,10 +70,9 @@ export function tickElection(state: RaftState): void {
 }
 
 /**
- * The connection to the leader was reset or refused. Nobody here waits for it any more, and the members that may follow
- * it campaign one after the other, in the order of their ids, so that they do not split the votes. A member that still
- * hears the leader refuses, so a reset for another reason changes nothing. With lease reads a leader is believed to be
- * alive for the whole election timeout.
+ * Handles a reset or refused connection to the leader. Members campaign without waiting for the timeout, staggered by
+ * id to avoid split votes. Members that still hear the leader refuse, so a spurious reset is harmless. Disabled with
+ * lease reads, where the leader is presumed alive for the whole election timeout.
  */
 export function leaderLost(state: RaftState, id: string): void {
   if (state.role !== 'follower' || state.leader !== id || state.leaseReads) return
@@ -90,8 +89,8 @@ export function leaderLost(state: RaftState, id: string): void {
 }
 
 /**
- * Term and vote are on disk. The votes of the others wait for disks that may be as slow as this one, so a candidate, and whoever has voted,
- * waits as much longer: with syncs near the election timeout nobody would ever win otherwise. The candidate's own vote counts from now on.
+ * Called once term and vote are durable; the candidate's own vote now counts. Other members' disks may be as slow, so
+ * the election timer is extended by the sync time. Otherwise syncs near the timeout would fail every election.
  */
 export function hardStateSaved(state: RaftState): void {
   if (state.hardChanged) return
@@ -102,16 +101,16 @@ export function hardStateSaved(state: RaftState): void {
   if (state.role === 'candidate' && !state.votes.has(state.id)) countVote(state, state.id, true)
 }
 
-/** While a leader is alive here, nobody else's election is supported, except on the leader's own request. */
+/** True if a vote request must be ignored because the leader is alive. Leadership transfers are exempt. */
 export function supportsLeader(state: RaftState, message: Message): boolean {
   if (message.kind !== 'vote' || message.forced) return false
   const { leader, electionElapsed, electionTicks, patience } = state
-  // A leader that asks for votes leads no more.
+  // A leader that requests votes has stepped down.
   const follows = leader !== '' && leader !== message.from
   return (follows && electionElapsed < electionTicks + patience.extra) || withholdsVotes(state)
 }
 
-/** A lease may rest on this node having heard a leader, even if it has forgotten it (a restart, a newer term). */
+/** A leader's lease may depend on this node, even after a restart or a newer term made it forget that leader. */
 function withholdsVotes(state: RaftState): boolean {
   return state.leaseReads && state.role !== 'leader' && state.sinceLeader < state.electionTicks
 }
@@ -125,16 +124,16 @@ function mayVote(state: RaftState, request: VoteRequest): boolean {
 }
 
 /**
- * While a slow disk saves the vote for somebody, nobody else is told that it may stand: this answer would leave together with the vote,
- * and whoever follows it ends the election that the vote would have won.
+ * Refuses other pre-votes while a vote is being synced. The grant would be sent together with the vote, and the
+ * resulting campaign would abort the election that the vote decides.
  */
 function isGiving({ hardChanged, vote }: RaftState, { pre, from }: VoteRequest): boolean {
   return pre && hardChanged && vote !== '' && vote !== from
 }
 
 /**
- * Two members with equal logs that ask at the same time would grant each other and then split the votes: the one whose
- * id comes first goes on. Only while its own campaign is new, since it may not be heard.
+ * Tie-break for simultaneous pre-candidates with equal logs, which would otherwise split the vote: the lower id
+ * proceeds. Applies only while its campaign is new, because its messages may be getting lost.
  */
 function goesFirst(state: RaftState, { pre, from, lastIndex, lastTerm }: VoteRequest): boolean {
   const asks = pre && state.role === 'pre-candidate' && state.electionElapsed < rankTicks
@@ -157,7 +156,7 @@ export function handleVoteRequest(state: RaftState, request: VoteRequest): void 
 
 export function handleVoteReply(state: RaftState, reply: VoteReply): void {
   if (!reply.pre) {
-    // Its own vote is among them when it has asked in this life, and nobody has led since: no term is led twice.
+    // Count only if this process campaigned and has seen no leader since, so that no term is won twice.
     if (state.votes.has(state.id)) countVote(state, reply.from, reply.granted)
     return
   }
@@ -172,7 +171,7 @@ function countPreVote(state: RaftState, from: string, granted: boolean): void {
   else if (outcome === 'won') campaign(state, 'real')
 }
 
-/** Of this node's own term: it may have lost patience, and asked for pre-votes since. */
+/** Counts a vote of the current term, even if this node has since timed out and started a pre-vote. */
 function countVote(state: RaftState, from: string, granted: boolean): void {
   if (!state.votes.has(from)) state.votes.set(from, granted)
   const outcome = voteOutcome(state.voters, state.votes)

@@ -1,9 +1,9 @@
 /**
- * A follower's side of replication.
+ * The follower's side of replication.
  *
- * Safety rules kept here: entries are taken only after a matching previous entry; commit is at most what the leader and
- * this log are known to share (`min(leaderCommit, prevIndex + entries)`), and no more is acknowledged; every answer about
- * the log is gated behind the disk, refusals included; a node whose committed entries are not the leader's stops.
+ * Safety: entries are accepted only after a matching previous entry. The follower commits and acknowledges only the
+ * prefix known to match the leader's (`min(leaderCommit, prevIndex + entries)`). All append replies, even rejections,
+ * wait for the disk. A node stops if its committed entries conflict with the leader's.
  */
 
 import { assert } from '../../base/assert.ts'
@@ -12,7 +12,6 @@ import type { AppendRequest, Heartbeat, ReadIndexReply, SnapshotOffer, TimeoutNo
 import { campaign } from './election.ts'
 import type { RaftState } from './state.ts'
 
-/** A message of the current term's leader arrived: follow it. */
 function follow(state: RaftState, leader: string): void {
   assert(state.role !== 'leader', 'one leader per term')
   if (state.role !== 'follower') state.becomeFollower(state.term, leader)
@@ -20,14 +19,14 @@ function follow(state: RaftState, leader: string): void {
 }
 
 /**
- * Throws when the leader has another entry where one is committed here. A majority has lost it then, which happens when nodes are started with
- * old copies of their directories. This node can never agree with the others again, and must not count as if it did.
+ * Throws if the leader's entry conflicts with a committed one. That means a majority lost the entry, for example by
+ * starting from old copies of their directories. This node can never converge and must not count in a quorum.
  */
 function checkCommitted(state: RaftState, leader: string, index: number, term: number): void {
   if (!state.log.contradicts(index, term)) return
   throw new StoreError(
     'CORRUPT',
-    `meta node ${state.id}: entry ${index} of its log was decided, and the leader ${leader} has another one: most members lost it, perhaps by an old copy of a directory; this node stops; remove this member and add it again with an empty directory, and keep the old one, which may have the only copy`,
+    `meta node ${state.id}: committed log entry ${index} conflicts with the log of leader ${leader}: a majority lost the entry, possibly by starting from an old copy of a data directory; this node stops; remove this member and add it again with an empty directory, and keep the old directory, which may hold the only copy`,
   )
 }
 
@@ -49,7 +48,7 @@ export function handleAppend(state: RaftState, request: AppendRequest): void {
   acknowledge(state, to, session, last)
 }
 
-/** Says that everything up to `index` is here, once it is durable. */
+/** Acknowledges the log up to `index` once it is durable. */
 export function acknowledge(state: RaftState, to: string, session: number, index: number): void {
   const { id: from, term } = state
   state.emit({ kind: 'appendReply', from, to, term, session, accepted: true, index, hintIndex: 0, hintTerm: 0 }, true)
@@ -57,13 +56,13 @@ export function acknowledge(state: RaftState, to: string, session: number, index
 
 export function handleHeartbeat(state: RaftState, message: Heartbeat): void {
   follow(state, message.from)
-  // The leader sends at most what it knows to match here; a message of an earlier life of this log may say more.
+  // The leader caps commit at this node's match index, but that may predate a loss of the log's tail.
   state.log.commitTo(Math.min(message.commit, state.log.lastIndex))
   const { from: to, context } = message
   state.emit({ kind: 'heartbeatReply', from: state.id, to, term: state.term, context }, false)
 }
 
-/** Announces a snapshot: the host receives and installs it, then calls `snapshotInstalled`. */
+/** Handles a snapshot offer. The host receives and installs the snapshot, then calls `snapshotInstalled`. */
 export function handleSnapshotOffer(state: RaftState, offer: SnapshotOffer): void {
   follow(state, offer.from)
   if (offer.index > state.log.commit) return
@@ -80,16 +79,13 @@ export function handleTimeoutNow(state: RaftState, message: TimeoutNow): void {
 /** A follower applies this many committed entries without waiting for the next tick. */
 const gatheredEntries = 32
 
-/**
- * Nobody waits for what a follower applies, unless it serves a read: it lets entries gather for a tick, because applying a
- * few at once costs little more than applying one.
- */
+/** A follower batches committed entries for up to a tick unless a read needs them. Larger batches are cheaper. */
 export function mayApply(state: RaftState): boolean {
   const { log, role, applyDue, readsNeed } = state
   return role === 'leader' || applyDue || readsNeed > log.applied || log.commit - log.applied >= gatheredEntries
 }
 
-/** Asks the leader about the reads that wait here. Called once before each `Ready`. */
+/** Requests a read index from the leader for the waiting reads. Called once before each `Ready`. */
 export function flushFollower(state: RaftState): void {
   const { id: from, followerReads, leader: to, limits, log, term } = state
   log.release(log.applied)
@@ -97,7 +93,7 @@ export function flushFollower(state: RaftState): void {
   state.emit({ kind: 'readIndex', from, to, term, context: followerReads.ask() }, false)
 }
 
-/** What was asked may be lost: it is asked again under the same context, as often as the leader sends heartbeats. */
+/** Resends unanswered ReadIndex requests, with the same context, every heartbeat interval. */
 export function askAgain(state: RaftState): void {
   if (++state.heartbeatElapsed < state.heartbeatTicks) return
   state.heartbeatElapsed = 0

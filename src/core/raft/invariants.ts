@@ -1,6 +1,6 @@
 /**
- * Invariants that cost too much to be checked after every step in production: they walk what is in memory. On with
- * `paranoid`, in tests and simulations; the cheap ones are always on (`check` of each part).
+ * Invariant checks that scan memory and are too slow for production. `paranoid` enables them in tests and simulations.
+ * The cheap checks (each part's `check`) are always on.
  */
 
 import { assert } from '../../base/assert.ts'

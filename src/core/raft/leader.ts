@@ -1,10 +1,10 @@
 /**
- * A leader's side: appending, committing, hearing of the others, serving read indexes.
+ * The leader's side: appending, committing, handling replies and serving ReadIndex.
  *
- * Safety rules kept here: only entries of the current term commit by counting (`advanceCommit`); the leader counts
- * itself only up to what it has on disk; the first entry of a term is a no-op; reads wait for it and for a quorum that
- * answered after they came; a leader that hears no quorum for an election timeout steps down; answers of another
- * replication session change nothing.
+ * Safety: only entries of the current term commit by counting replicas (`advanceCommit`). The leader counts itself only
+ * up to its durable index. A term starts with a no-op; reads wait for it and for a quorum that replied after they
+ * arrived. A leader without a quorum for an election timeout steps down. Replies from another replication session are
+ * ignored.
  */
 
 import { emptyBytes } from '../../base/bytes.ts'
@@ -19,7 +19,7 @@ import { handOver, tickDisk, tickTransfer } from './membership/transfer.ts'
 import { entryOverheadBytes, type ProposeResult } from './types.ts'
 import { considerSolo } from './membership/witness.ts'
 
-/** First act of a new leader. */
+/** Starts a new leader's term. */
 export function lead(state: RaftState): void {
   state.appendOwn('noop', emptyBytes)
   considerSolo(state, 0)
@@ -41,7 +41,7 @@ export function propose(state: RaftState, payload: Uint8Array): ProposeResult {
   return { ok: true, term: entry.term, index: entry.index }
 }
 
-/** Counts what is durable where; commits entries of this term that a quorum has. */
+/** Commits the entries of this term that are durable on a quorum. */
 export function advanceCommit(state: RaftState): void {
   const { log } = state
   const matchOf = (id: NodeId): number => (id === state.id ? log.durable : (state.progress.get(id)?.match ?? 0))
@@ -53,7 +53,7 @@ export function advanceCommit(state: RaftState): void {
   settleConfig(state)
 }
 
-/** Lowest match of the members that were heard of lately; the end of the log when there are none. */
+/** Lowest match index among recently active members; the last index if there are none. */
 export function slowestMatch(state: RaftState, counts: (progress: Progress) => boolean = () => true): number {
   let lowest = state.log.lastIndex
   for (const progress of state.progress.values()) {
@@ -63,7 +63,7 @@ export function slowestMatch(state: RaftState, counts: (progress: Progress) => b
   return lowest
 }
 
-/** Sends what may be sent to everybody and serves reads. Called once before each `Ready`. */
+/** Sends pending entries and serves reads. Called once before each `Ready`. */
 export function flushLeader(state: RaftState): void {
   const { reads, log } = state
   if (reads.waiting > 0 && reads.underWay < state.limits.readBatches && log.commit >= state.firstOwnIndex) {
@@ -80,7 +80,7 @@ export function flushLeader(state: RaftState): void {
   log.release(slowestMatch(state))
 }
 
-/** Asks for a linearizable read of this leader. */
+/** Starts a linearizable read on the leader. */
 export function readHere(state: RaftState, token: number): 'waiting' | 'not-leader' | 'overloaded' {
   const { reads, log, lease, limits } = state
   if (state.transferee !== '') return 'not-leader'
@@ -92,7 +92,7 @@ export function readHere(state: RaftState, token: number): 'waiting' | 'not-lead
   return 'waiting'
 }
 
-/** A member wants to serve reads itself. When it cannot be helped now, it asks again. */
+/** Handles a follower's ReadIndex request. It may be dropped, because the follower retries. */
 export function handleReadRequest(state: RaftState, request: ReadIndexRequest): void {
   const { reads, limits } = state
   if (!state.isMember(request.from) || state.transferee !== '' || reads.waiting >= limits.readsWaiting) return

@@ -1,19 +1,17 @@
 /**
- * The leader's lease: while a quorum heard this leader recently, nobody else can have been elected, and reads need no
- * round of messages. Off unless `leaseReads` is set on every member.
+ * Leader lease: while a quorum has recently acknowledged this leader, no other can have been elected, so reads need no
+ * heartbeat round. Requires `leaseReads` on every member, and `Raft.clock`.
  *
- * What counts is when the heartbeat was sent, not when its answer came. The lease lasts half an election timeout by the
- * host's monotonic clock (`Raft.clock`), while members withhold their votes for a whole one, counted in their own ticks:
- * the other half is the margin for clocks whose rates differ. Ticks would not do for the leader: a process that was
- * paused has not counted them. A leader that tried to hand over has no lease for the rest of its term, because the vote
- * that it asked for is given without waiting.
- * Invariant: without `Raft.clock` there is no lease.
+ * The lease runs from when a heartbeat was sent, for half an election timeout. Members withhold votes for a whole
+ * timeout, in their own ticks; the other half is the margin for clock drift. The leader uses the monotonic clock,
+ * because a paused process misses ticks. After a transfer attempt the lease is off for the rest of the term, because
+ * forced votes are granted without waiting.
  */
 
 import type { NodeId } from '../../model/ids.ts'
 import { hasQuorum, type VoterGroups } from './membership/quorum.ts'
 
-/** Rounds of heartbeats whose time is remembered; an answer to an older one proves nothing recent. */
+/** Heartbeat rounds whose send time is kept. A reply to an older round is ignored. */
 const roundsMax = 64
 
 export class Lease {
@@ -22,7 +20,7 @@ export class Lease {
   #off = false
   /** When each round was sent, in order. */
   #rounds: { readonly context: number; readonly at: number }[] = []
-  /** When the newest round that a member answered was sent. */
+  /** Send time of the newest round that each member acknowledged. */
   readonly #answered = new Map<NodeId, number>()
 
   constructor(electionTicks: number) {
@@ -34,7 +32,7 @@ export class Lease {
     this.#now = now
   }
 
-  /** No lease for the rest of this term. */
+  /** Disables the lease for the rest of this term. */
   giveUp(): void {
     this.#off = true
   }
@@ -45,7 +43,7 @@ export class Lease {
     this.#answered.clear()
   }
 
-  /** A round of heartbeats leaves. */
+  /** Records the send time of a heartbeat round. */
   sent(context: number): void {
     if (this.#now === undefined) return
     this.#rounds.push({ context, at: this.#now })

@@ -1,11 +1,9 @@
 /**
- * What Raft nodes say to each other, and its bytes (docs/formats/raft.md).
+ * Raft messages and their encoding (docs/formats/raft.md). A tag never changes meaning.
  *
- * `from` and `to` are not encoded: the frame that carries messages names both and is checked before its messages are
- * looked at. Decoding is total: bytes that are no message give SchemaError. A tag never changes meaning.
- * Invariants of received messages that the core relies on are checked here (`decodeMessage`), so that no peer can break
- * an assertion of ours: entries are contiguous, terms do not decrease and do not exceed the message's term, which is
- * within the bound that fences rest on.
+ * `from` and `to` are not encoded: the enclosing frame carries them and is checked first. `decodeMessage` throws
+ * SchemaError for malformed input and checks what the core relies on, so that no peer can trip an assertion: entries
+ * are contiguous, their terms never decrease or exceed the message's term, and that is at most `termMax`.
  */
 
 import {
@@ -39,9 +37,9 @@ interface Envelope {
 
 export interface VoteRequest extends Envelope {
   readonly kind: 'vote'
-  /** Asks whether a vote would be given; changes nothing at the receiver. */
+  /** Pre-vote: changes no state at the receiver. */
   readonly pre: boolean
-  /** Sent on the leader's request (transfer): a live leader is no reason to refuse. */
+  /** Part of a leadership transfer: a live leader is no reason to refuse. */
   readonly forced: boolean
   readonly lastIndex: number
   readonly lastTerm: number
@@ -102,10 +100,7 @@ export interface TimeoutNow extends Envelope {
   readonly lastTerm: number
 }
 
-/**
- * A follower asks the leader for a read index. Cluster version 2. `context` is the follower's own, unique and rising;
- * a lost request is sent again with the same one.
- */
+/** A follower's request for a read index (cluster version 2). `context` is unique, rising, and reused on retry. */
 export interface ReadIndexRequest extends Envelope {
   readonly kind: 'readIndex'
   readonly context: number
@@ -135,7 +130,7 @@ const incarnation: Schema<string> = {
   read: (reader) => toHex(reader.raw(16)),
 }
 
-/** A configuration of voters alone, as cluster version 1 knows it. */
+/** The voters-only configuration format of cluster version 1. */
 const plainConfig = struct({ members: list(struct({ id: text, incarnation, addresses: list(text) })) })
 const fullConfig = struct({
   members: list(struct({ id: text, incarnation, addresses: list(text), role: oneOf(memberRoles) })),
@@ -143,9 +138,8 @@ const fullConfig = struct({
 })
 
 /**
- * Members as they are stored in configuration entries, snapshots and identities. A configuration of voters alone is stored
- * as version 1 knows it, so that a cluster that was not raised can go back to version 1. Any other starts with a zero
- * byte, which is no member count of version 1.
+ * Membership as stored in configuration entries, snapshots and identity files. A voters-only configuration uses the
+ * version 1 format, so that a cluster at version 1 can still be downgraded. Any other starts with a zero byte.
  */
 export const clusterConfig: Schema<ClusterConfig> = {
   write: (writer, value) => {
@@ -159,7 +153,7 @@ export const clusterConfig: Schema<ClusterConfig> = {
   read: (reader) => {
     if (reader.peek() === 0) {
       reader.byte()
-      // Nobody, which version 1 writes as a count of zero; it is followed by nothing or by a zero.
+      // An empty version 1 configuration: a zero count, followed by nothing or by another zero.
       if (reader.remaining === 0 || reader.peek() === 0) return { members: [], outgoing: [] }
       return fullConfig.read(reader)
     }
@@ -171,7 +165,7 @@ export const clusterConfig: Schema<ClusterConfig> = {
 const entry: Schema<Entry> = struct({ index: uint, term: uint, type: oneOf(entryTypes), payload: bytes })
 const entriesList = list(entry)
 
-/** What stands before the entries of an append. */
+/** The fields of an append that precede its entries. */
 const appendHead = { term: uint, session: uint, prevIndex: uint, prevTerm: uint, commit: uint }
 
 const body = union({
@@ -204,10 +198,10 @@ export function encodeMessage(message: Message): Uint8Array {
   return encode(body, message)
 }
 
-/** An append without its entries: what differs from one receiver to another. */
+/** An append without its entries: the part that differs between receivers. */
 const bareAppend = union({ append: { tag: 3, body: struct(appendHead) } })
 
-/** Encodes messages, the entries of an append once for all that are sent the same ones. */
+/** Encodes messages. Entries sent to several peers are encoded only once. */
 export class MessageEncoder {
   #entries: readonly Entry[] = []
   #encoded: Uint8Array = encode(entriesList, [])
@@ -221,7 +215,7 @@ export class MessageEncoder {
     return concatBytes([encode(bareAppend, message), this.#encoded])
   }
 
-  /** Forgets what it holds: the same entries are not sent again soon. */
+  /** Drops the cached entries. */
   forget(): void {
     this.#entries = []
   }
@@ -231,10 +225,10 @@ function sameRun(a: readonly Entry[], b: readonly Entry[]): boolean {
   return a.length === b.length && a.every((item, i) => item === b[i])
 }
 
-/** Payloads of a message up to this size are views on it: they are nearly all of it, and go together. */
+/** Up to this message size, payloads are views: they make up most of the message and are freed together. */
 const viewBytesMax = 64 * 1024
 
-/** Throws SchemaError unless `encoded` is one well-formed message. Payloads are views on it, or copies when it is large. */
+/** Throws SchemaError if malformed. Payloads are views on `encoded`, or copies if it is large. */
 export function decodeMessage(encoded: Uint8Array, from: NodeId, to: NodeId): Message {
   const value = decode(body, encoded)
   if (value.term > termMax) throw new SchemaError('the term is out of bounds')
@@ -250,7 +244,7 @@ export function decodeMessage(encoded: Uint8Array, from: NodeId, to: NodeId): Me
   return addressed(value, from, to)
 }
 
-/** Completes what was just decoded, and is nobody else's, in place: a copy costs as much as the decoding. */
+/** Adds the addresses in place, because a copy costs as much as the decoding. */
 function addressed(value: TypeOf<typeof body>, from: NodeId, to: NodeId): Message {
   const message = value as TypeOf<typeof body> & { from: NodeId; to: NodeId }
   message.from = from

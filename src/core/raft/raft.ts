@@ -1,10 +1,9 @@
 /**
- * The Raft core: a pure, synchronous step machine. Messages, ticks, proposals and completions go in; `ready()` gives
- * what to do, in three lanes (types.ts). No clock, no I/O, no promise.
+ * The Raft core: a pure, synchronous state machine without clock or I/O. Messages, ticks, proposals and completions go
+ * in. `ready()` returns the work for the host's three pipelines: send, append and apply (ready.ts).
  *
- * Invariants: terms are compared in one place, the top of `step`; `step` never throws on what a peer sends (assertions
- * are for broken invariants of this node), unless a leader lacks what is committed here (follower.ts); one append task and one
- * apply task are under way at most.
+ * Invariants: at most one append task and one apply task are in flight. Peer input never makes `step` throw, unless the
+ * leader lacks an entry committed here (follower.ts). Assertions are for this node's own invariants.
  */
 
 import { assert } from '../../base/assert.ts'
@@ -32,7 +31,7 @@ import type {
   SnapshotMark,
 } from './types.ts'
 
-/** What is worth showing of a node. */
+/** Read-only status of a node. */
 export interface RaftView {
   readonly role: Role
   readonly term: number
@@ -45,9 +44,9 @@ export interface RaftView {
   readonly transferring: boolean
   /** Leader: commits with the witness alone, because the other full member is silent. */
   readonly solo: boolean
-  /** Ticks since another leader was heard of. */
+  /** Ticks since the last message from another leader. */
   readonly sinceLeader: number
-  /** It leads, or campaigns, because the leader asked it to. */
+  /** This node leads or campaigns because of a leadership transfer. */
   readonly called: boolean
 }
 
@@ -70,7 +69,7 @@ export class Raft {
   readonly #state: RaftState
   #task: AppendTask | undefined
   #seq = 0
-  /** Set while a snapshot is being put in place: no append task starts. */
+  /** Set while a snapshot is swapped in. No append task starts. */
   #held = false
 
   constructor(options: RaftOptions) {
@@ -121,17 +120,17 @@ export class Raft {
   }
 
   /**
-   * Leader: lowest match of the members that answer, which compaction should not pass without need. A witness does not
-   * matter: its snapshot is a mark.
+   * Leader: lowest match index of responsive members, which compaction should avoid passing. Witnesses are ignored,
+   * because their snapshots are empty.
    */
   slowestMatch(): number {
     return leading.slowestMatch(this.#state, (progress) => !progress.witness)
   }
 
   /**
-   * What committed configurations say of this node, known by its `incarnation`. A new member's log begins before it was
-   * added (`unknown`); `removed` is final, because whoever comes back has another incarnation, or was removed before `since`,
-   * when it had nothing yet.
+   * This node's status in the committed configurations after index `since`. `unknown`: the log has not reached the
+   * entry that adds it. `removed` is final: a node that rejoins has a new incarnation, or was removed before `since`,
+   * while its log was still empty.
    */
   membership(incarnation: string, since = 0): 'member' | 'removed' | 'unknown' {
     const { id, log } = this.#state
@@ -160,15 +159,15 @@ export class Raft {
     this.#state.lease.now = now
   }
 
-  /** Starts an election at once: for a single node, which has nobody to wait for. */
+  /** Starts an election at once. For single-node clusters. */
   campaign(): void {
     campaign(this.#state, 'pre')
     this.#state.check()
   }
 
   step(message: Message): void {
-    // The log store is being reset to a snapshot: entries are as good as lost, and commit stands still, because the
-    // snapshot must not be behind it when it is in place. The leader says both again.
+    // While the log store is reset to a snapshot, new entries would be lost, and commit must not pass the snapshot. The
+    // leader resends both.
     if (this.#held && message.kind === 'append') return
     if (this.#held && message.kind === 'heartbeat') step(this.#state, { ...message, commit: 0 })
     else step(this.#state, message)
@@ -179,19 +178,13 @@ export class Raft {
     return leading.propose(this.#state, payload)
   }
 
-  /**
-   * Asks for a linearizable read; the token comes back in `reads` or `droppedReads`. A follower asks its leader, and
-   * serves the read itself.
-   */
+  /** Starts a linearizable read, on a leader or a follower. The token comes back in `reads` or `droppedReads`. */
   readIndex(token: number): 'waiting' | 'not-leader' | 'overloaded' {
     const state = this.#state
     return state.role === 'leader' ? leading.readHere(state, token) : readThroughLeader(state, token)
   }
 
-  /**
-   * Starts a change of the membership (types.ts says which). It is done when a configuration at or after the index in
-   * the result is committed and not joint.
-   */
+  /** Starts a membership change. It ends when a non-joint configuration at or after the returned index commits. */
   change(wanted: MemberChange): ChangeResult {
     const result = change(this.#state, wanted)
     this.#state.check()
@@ -205,19 +198,19 @@ export class Raft {
     this.#state.check()
   }
 
-  /** The cluster version in force was raised; it never goes back. */
+  /** Sets the active cluster version, which never decreases. */
   setVersion(version: number): void {
     this.#state.clusterVersion = Math.max(version, this.#state.clusterVersion)
   }
 
-  /** Hands leadership over; false when this node does not lead or `to` is no voter. */
+  /** Starts a leadership transfer. False if this node is not the leader or `to` is not a voter. */
   transfer(to: NodeId): boolean {
     const started = transferTo(this.#state, to)
     this.#state.check()
     return started
   }
 
-  /** The connection to a peer broke: what was sent may be lost. */
+  /** The connection to a peer broke, so messages in flight may be lost. */
   unreachable(id: NodeId): void {
     this.#state.progress.get(id)?.restart()
     this.#state.patience.gone(id)
@@ -233,7 +226,7 @@ export class Raft {
     this.#state.check()
   }
 
-  /** Steps the announcement of a snapshot; true when the host should receive and install it. */
+  /** Steps a snapshot offer. True if the host should receive and install the snapshot. */
   offerSnapshot(offer: SnapshotOffer): boolean {
     this.step(offer)
     return this.wantsSnapshot(offer)
@@ -244,7 +237,7 @@ export class Raft {
     return role === 'follower' && term === offer.term && leader === offer.from && offer.index > log.commit
   }
 
-  /** While held, no append task starts, so that the log store can be reset. True when none is under way. */
+  /** Pauses or resumes append tasks, so that the log store can be reset. True if none is in flight. */
   hold(held: boolean): boolean {
     this.#held = held
     return this.#task === undefined
@@ -255,7 +248,7 @@ export class Raft {
     return this.#state.log.keepsSuffix(mark)
   }
 
-  /** State machine and log store hold the snapshot now. Only while held and with no append task under way. */
+  /** Call when state machine and log store hold the snapshot, with appends paused and none in flight. */
   snapshotInstalled(mark: SnapshotMark, offer: SnapshotOffer): void {
     const state = this.#state
     assert(this.#held && this.#task === undefined, 'a snapshot is installed while appends are held')
@@ -264,7 +257,7 @@ export class Raft {
     state.check()
   }
 
-  /** Unsaved entries would be lost by a reset of the log store: they are saved or refused first. */
+  /** A reset of the log store would lose unsaved entries, so the host must wait until this is false. */
   get hasUnsaved(): boolean {
     return this.#state.log.hasUnsaved
   }
@@ -275,7 +268,7 @@ export class Raft {
     this.#state.check()
   }
 
-  /** What there is to do; undefined when nothing is. What it gives is under way from then on. */
+  /** Takes the pending work, if any. The returned tasks count as in flight. */
   ready(): Ready | undefined {
     const state = this.#state
     if (state.role === 'leader') leading.flushLeader(state)

@@ -1,16 +1,15 @@
 /**
- * Linearizable reads by ReadIndex, in batches. A leader's batch remembers the commit index when it began and is
- * confirmed when a quorum answered a heartbeat that was sent after it began. A follower asks its leader for an index
- * and serves the read from its own state.
+ * Batched linearizable reads (ReadIndex). A leader's batch records the commit index, and is confirmed when a quorum
+ * acknowledges a later heartbeat. A follower gets an index from the leader and reads its own state.
  *
- * Invariants: contexts are unique and rise (never the caller's token, which a retry could repeat); an answer to context
- * c confirms c and everything older; the read index of a batch is at least every commit known when its reads came.
+ * Invariants: contexts are unique and rising (a caller's token is not, because of retries). A reply to a context also
+ * confirms all older ones. A batch's index is at least the commit index at which its reads arrived.
  */
 
 import type { NodeId } from '../../model/ids.ts'
 import { hasQuorum, type VoterGroups } from './membership/quorum.ts'
 
-/** A follower's question: who asked, and under which of its contexts. */
+/** A follower's ReadIndex request. */
 export interface RemoteRead {
   readonly from: NodeId
   readonly context: number
@@ -46,17 +45,16 @@ export class Reads {
     return this.#batches.length
   }
 
-  /** Context that heartbeats carry: the newest one, which confirms all batches under way; 0 when none is needed. */
+  /** The context for heartbeats: the newest, which confirms all batches in flight, or 0 if there are none. */
   get context(): number {
     return this.#batches.length === 0 ? 0 : this.#contexts
   }
 
-  /** The newest context, needed or not. */
   get newest(): number {
     return this.#contexts
   }
 
-  /** A context of its own for a round of heartbeats, so that the answers tell when they were asked. */
+  /** Allocates a context for a heartbeat round, so that replies identify their round. */
   newRound(): number {
     return ++this.#contexts
   }
@@ -65,7 +63,7 @@ export class Reads {
     this.#waiting.push(token)
   }
 
-  /** Notes a follower's question, unless it is a repetition of one that waits. */
+  /** Queues a follower's request, unless it is a duplicate. */
   addRemote(read: RemoteRead): void {
     const same = (other: RemoteRead): boolean => other.from === read.from && other.context === read.context
     if (this.#remote.some(same) || this.#batches.some((batch) => batch.remote.some(same))) return
@@ -81,7 +79,6 @@ export class Reads {
     this.#remote = []
   }
 
-  /** `from` answered `context`. */
   confirm(from: NodeId, context: number): void {
     for (const batch of this.#batches) {
       if (batch.context <= context) batch.confirmed.add(from)
@@ -95,7 +92,7 @@ export class Reads {
     return this.#batches.splice(0, newest + 1)
   }
 
-  /** Gives up all reads and returns the tokens of its own. Contexts go on rising. */
+  /** Cancels all reads and returns the local tokens. The context counter is not reset. */
   drop(): number[] {
     const tokens = [...this.#batches.flatMap((batch) => batch.tokens), ...this.#waiting]
     this.#batches = []
@@ -105,13 +102,13 @@ export class Reads {
   }
 }
 
-/** Contexts of one life of a node; its lives are told apart by the seed of each. */
+/** Contexts reserved for one process run. The seed tells runs apart. */
 const contextsPerLife = 2 ** 20
 
-/** A follower's reads, which its leader is asked about. */
+/** A follower's reads that wait for a read index from the leader. */
 export class FollowerReads {
   #waiting: number[] = []
-  /** Tokens of each question that has no answer yet, in the order they were asked. */
+  /** Tokens of each unanswered request, in request order. */
   readonly #asked = new Map<number, readonly number[]>()
   #context: number
 
@@ -123,7 +120,7 @@ export class FollowerReads {
     return this.#waiting.length
   }
 
-  /** Contexts of the questions that have no answer yet. */
+  /** Contexts of the unanswered requests. */
   get asked(): readonly number[] {
     return [...this.#asked.keys()]
   }
@@ -136,7 +133,7 @@ export class FollowerReads {
     this.#waiting.push(token)
   }
 
-  /** Makes one question of all waiting reads; returns its context. */
+  /** Batches all waiting reads into one request and returns its context. */
   ask(): number {
     this.#context++
     this.#asked.set(this.#context, this.#waiting)
@@ -144,14 +141,14 @@ export class FollowerReads {
     return this.#context
   }
 
-  /** Takes the reads of the question that was answered; empty for an unknown one. */
+  /** Takes the tokens of an answered request; empty for an unknown context. */
   answered(context: number): readonly number[] {
     const tokens = this.#asked.get(context) ?? []
     this.#asked.delete(context)
     return tokens
   }
 
-  /** Gives up all reads and returns their tokens. */
+  /** Cancels all reads and returns their tokens. */
   drop(): readonly number[] {
     if (this.#asked.size === 0 && this.#waiting.length === 0) return []
     const tokens = [...[...this.#asked.values()].flat(), ...this.#waiting]

@@ -1,9 +1,7 @@
 /**
- * The work that the Raft core hands to its host.
- *
- * Contract: the host steps messages and ticks in, takes one `Ready` at a time, and carries out
- * its lanes. `send` may leave at once. `append` is the only append task in flight; its `sendAfter` leaves after it is
- * durable and `appendDone(seq)` was called. `apply` is the only apply task in flight, confirmed with `applyDone`.
+ * The work that the Raft core hands to its host, one `Ready` at a time. `send` may go out at once. An append task's
+ * `sendAfter` goes out after the task is durable and `appendDone(seq)` was called. An apply task ends with `applyDone`.
+ * At most one task of each kind is in flight.
  */
 
 import type { NodeId } from '../../model/ids.ts'
@@ -17,7 +15,7 @@ export interface AppendTask {
   readonly entries: readonly Entry[]
   /** Present when term or vote changed. */
   readonly hardState: HardState | undefined
-  /** Hint to be stored with it, never a reason to sync. */
+  /** Commit hint, stored with the entries. It never forces a sync. */
   readonly commit: number
   /** False when the task only orders its messages behind earlier ones: nothing is written. */
   readonly mustSync: boolean
@@ -48,6 +46,6 @@ export interface Ready {
   readonly snapshots: readonly { readonly to: NodeId; readonly term: number }[]
   /** Reads whose index is confirmed: serve once `index` is applied. */
   readonly reads: readonly { readonly token: number; readonly index: number }[]
-  /** Reads that were given up because this node stopped leading, or lost the leader that it had asked. */
+  /** Reads cancelled because this node stepped down or lost its leader. */
   readonly droppedReads: readonly number[]
 }

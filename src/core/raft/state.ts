@@ -1,10 +1,9 @@
 /**
- * The mutable state of one Raft node and the primitives that its roles share: changing term, changing role, emitting
- * messages into the right lane. The rules of the roles are in election.ts, leader.ts and follower.ts; `step` is in
- * raft.ts.
+ * The mutable state of one Raft node, and the primitives shared by all roles: term changes, role changes and queueing
+ * messages. The role logic is in election.ts, leader.ts and follower.ts.
  *
- * Invariants (asserted in `check`): the term never goes back; one vote per term; a leader leads itself, voted for itself
- * and has its term durable; nothing of a term leaves before that term is durable (`emit`).
+ * Invariants (asserted): the term never decreases. A node votes once per term. A leader voted for itself and its term
+ * is durable. No message of a term is sent before that term is durable (`emit`).
  */
 
 import { assert } from '../../base/assert.ts'
@@ -34,7 +33,7 @@ import {
   type MemberRole,
 } from './types.ts'
 
-/** Most messages that wait for the disk: what a leader's heartbeats leave in several minutes. */
+/** Limit on messages that wait for the disk: several minutes' worth of heartbeat traffic. */
 const waitingMax = 10_000
 
 export class RaftState {
@@ -52,7 +51,7 @@ export class RaftState {
 
   #term: number
   #vote: NodeIdOrNone
-  /** What is known to be durable of term and vote. */
+  /** The term and vote known to be durable. */
   savedHard: HardState
   role: Role = 'follower'
   leader: NodeIdOrNone = ''
@@ -60,47 +59,47 @@ export class RaftState {
   /** The configuration that `#roster` was made from. */
   #rosterOf: ConfigAt
 
-  /** Ticks since the leader was heard of (follower), the election began, or quorum was checked (leader). */
+  /** Ticks since the last leader message (follower), campaign start (candidate) or quorum check (leader). */
   electionElapsed = 0
-  /** Ticks since term or vote changed that are not on disk yet, without a leader. */
+  /** Ticks spent without a leader, waiting for term and vote to become durable. */
   savingElapsed = 0
   heartbeatElapsed = 0
   electionTimeout: number
   /** The timeout was shortened because the leader seems to be gone. */
   hurried = false
-  /** Who led last as far as this node knows, and the ticks since it was heard of, in whatever term. */
+  /** The last known leader, of any term, and the ticks since its last message. */
   lastLeader: NodeIdOrNone = ''
   sinceLeader = 0
-  /** The leader asked this node to take over, and it has not campaigned by itself since. */
+  /** This node's latest campaign was started by a leadership transfer. */
   called = false
 
-  /** Not a leader: what is committed is applied now, also when it is little (follower.ts). */
+  /** Non-leader: apply committed entries now, however few (follower.ts). */
   applyDue = false
   /** Highest index that a read which this follower serves waits for. */
   readsNeed = 0
 
-  /** Learner: its log is newer than that of a candidate, and no leader was heard of since. */
+  /** Learner: its log is ahead of a candidate's, and no leader has appeared since. */
   askedInVain = false
 
-  /** What was answered to this node as a candidate of its term. */
+  /** Vote replies received in the current term. */
   readonly votes = new Map<NodeId, boolean>()
   readonly preVotes = new Map<NodeId, boolean>()
-  /** Leader: of every other member and of those that just left, sorted by id. */
+  /** Leader: progress of the other members, including recently removed ones, sorted by id. */
   readonly progress = new Map<NodeId, Progress>()
   /** Leader: index of its first entry; reads and configuration changes wait until it is committed. */
   firstOwnIndex = 0
   uncommittedBytes = 0
-  /** Leader: member that leadership is being handed to, and for how long that has been tried. */
+  /** Leader: target of the leadership transfer, and the ticks since it began. */
   transferee: NodeIdOrNone = ''
   transferElapsed = 0
-  /** Leader: last entry on its own disk, and the ticks for which it took none while another member had more. */
+  /** Leader: its durable index, and the ticks for which that has stalled while another member was ahead. */
   diskMark = 0
   diskWait = 0
   /** Leader: commits with the witness alone (core/raft/membership/witness.ts). */
   solo = false
-  /** Leader: its newest entry that says so; 0 when there is none of its term. */
+  /** Leader: index of its newest `solo` entry in this term, or 0. */
   soloIndex = 0
-  /** Leader with a witness: the last entry that a full member is waited for, and for how many ticks. */
+  /** Leader with a witness: the index that a full member must reach, and the ticks waited for that. */
   pairMark = 0
   pairWait = 0
 
@@ -147,7 +146,7 @@ export class RaftState {
     return this.#vote
   }
 
-  /** Who takes part under the configuration in force. */
+  /** The members of the active configuration. */
   get roster(): Roster {
     const { config } = this.log
     if (config !== this.#rosterOf) {
@@ -157,7 +156,7 @@ export class RaftState {
     return this.#roster
   }
 
-  /** Voters in force, one list for each majority that must agree. */
+  /** Active voters, one list for each majority that must agree. */
   get voters(): VoterGroups {
     return this.roster.groups
   }
@@ -166,12 +165,12 @@ export class RaftState {
     return this.roster.roleOf(id) !== undefined
   }
 
-  /** True when the configuration in force lets this node lead. */
+  /** True if the active configuration lets this node lead. */
   get isVoter(): boolean {
     return isFull(this.ownRole)
   }
 
-  /** Part that this very directory plays; undefined also when only an earlier life of this id is listed. */
+  /** This node's role. Undefined if it is not listed, or is listed with another incarnation. */
   get ownRole(): MemberRole | undefined {
     return this.log.config.config.members.find((member) => this.isSelf(member))?.role
   }
@@ -192,7 +191,7 @@ export class RaftState {
     return this.electionTicks + this.#prng.below(this.electionSpreadTicks + 1)
   }
 
-  /** The leader was heard of: nothing is known that speaks against waiting in full. */
+  /** Records a message from the leader and restores the full election timeout. */
   hearLeader(leader: NodeId): void {
     this.#follow(leader)
     this.lastLeader = leader
@@ -205,13 +204,12 @@ export class RaftState {
     this.electionTimeout = this.#drawTimeout()
   }
 
-  /** No leader is known any more; what was asked of it is given up. */
+  /** Forgets the leader and cancels the reads that depend on it. */
   forgetLeader(): void {
     this.leader = ''
     this.droppedReads.push(...this.followerReads.drop())
   }
 
-  /** Appends an entry of this leader. */
   appendOwn(type: Entry['type'], payload: Uint8Array): Entry {
     assert(this.role === 'leader', 'only a leader appends on its own')
     const entry: Entry = { index: this.log.lastIndex + 1, term: this.#term, type, payload }
@@ -221,9 +219,8 @@ export class RaftState {
   }
 
   /**
-   * Queues a message. Gated messages (votes, requests for votes, answers about the log) leave only after everything
-   * that is unsaved now is durable; others at once, if their term is durable already. What waits for a disk that hangs is bounded:
-   * further ones are lost, as on the network.
+   * Queues a message. Gated messages (votes, vote requests, append replies) wait until all unsaved state is durable.
+   * Others wait only for their term to be durable. Beyond `waitingMax`, as with a hung disk, messages are dropped.
    */
   emit(message: Message, gated: boolean): void {
     if (!gated && this.savedHard.term === this.#term) this.send.push(message)
@@ -274,10 +271,7 @@ export class RaftState {
     this.#follow(leader)
   }
 
-  /**
-   * Somebody leads this term, or it is not known who. Votes that are still on their way to this node count no more then: they were
-   * given by the members of that time, and the leader may have changed them since.
-   */
+  /** Once a leader is known, late votes must not count: the leader may have changed the membership since. */
   #follow(leader: NodeIdOrNone): void {
     this.leader = leader
     if (leader !== '') this.votes.clear()
@@ -317,8 +311,8 @@ export class RaftState {
   }
 
   /**
-   * Leader: follows the progress of whoever is a member now. A new one gets the index of the configuration that brought
-   * it as its session; one that is no member any more is kept for a while, to be told.
+   * Leader: updates `progress` to the current members. A new member's session is the index of the configuration. A
+   * removed member is kept for a while, so that it learns of its removal.
    */
   adoptMembers(): void {
     const { index } = this.log.config

@@ -1,12 +1,12 @@
 /**
- * One message arrives. Terms are compared here and nowhere else.
+ * Dispatches an incoming message. Terms are compared here and nowhere else.
  *
- * Messages are not refused because their sender is no member: the configuration of a node that lags does not name a
- * leader or candidate that came later, and following it is how the node learns of it. The transport has checked the
- * cluster and, of members, the incarnation. Four rules keep a stranger from disturbing: its vote requests are not
- * supported while a leader is alive; its answers do not carry a newer term in, and count for nothing, because what
- * counts is asked of the configuration; it carries in no term that is far ahead, so that no single message can use up
- * the terms there are; and it cannot lead without the votes of a majority.
+ * Messages from non-members are accepted, because a lagging node learns of new members only by following them. The
+ * transport has checked the cluster id and members' incarnations. Four rules stop a non-member from disrupting:
+ * - Its vote requests are ignored while a leader is alive.
+ * - Its replies neither raise the term nor count in a quorum.
+ * - It cannot raise the term by much, so no single message can exhaust the terms.
+ * - It cannot lead without a majority of votes.
  */
 
 import { handleVoteReply, handleVoteRequest, supportsLeader } from './election.ts'
@@ -15,7 +15,7 @@ import { handleAppendReply, handleHeartbeatReply, handleReadRequest } from './le
 import type { Message } from './messages.ts'
 import type { RaftState } from './state.ts'
 
-/** How far above this node's a term may be that somebody unknown carries in. */
+/** How far a non-member may raise this node's term. */
 const strangerTermsMax = 65_536
 
 type FromLeader = Extract<Message, { kind: 'append' | 'heartbeat' | 'snapshot' }>
@@ -25,7 +25,7 @@ export function step(state: RaftState, message: Message): void {
   state.patience.heard(message.from)
   if (message.term > state.term) {
     if (supportsLeader(state, message) || !mayRaiseTerm(state, message)) return
-    // A pre-vote and its grant carry a term that nobody is in yet.
+    // A pre-vote and its grant carry a future term, which must not be adopted.
     const asksOnly = (message.kind === 'vote' || (message.kind === 'voteReply' && message.granted)) && message.pre
     if (!asksOnly) state.becomeFollower(message.term, isFromLeader(message) ? message.from : '')
   } else if (message.term < state.term) {
@@ -36,8 +36,8 @@ export function step(state: RaftState, message: Message): void {
 }
 
 /**
- * Leaders and candidates may be unknown here. Whoever answers was asked by this node, so it is a member. A node that missed
- * more elections than `strangerTermsMax` and knows no member any more is replaced.
+ * Leaders and candidates may be unknown here, but valid replies only come from members. A node that missed more than
+ * `strangerTermsMax` elections and knows no current member must be replaced.
  */
 function mayRaiseTerm(state: RaftState, message: Message): boolean {
   if (state.isMember(message.from)) return true
@@ -58,7 +58,7 @@ function answerOldTerm(state: RaftState, message: Message): void {
 }
 
 function dispatch(state: RaftState, message: Message): void {
-  // A second leader of one term does not exist; if a peer says so, it is not believed.
+  // A term has one leader. Ignore a peer that claims to be a second.
   if (state.role === 'leader' && isFromLeader(message)) return
   if (message.kind === 'append') handleAppend(state, message)
   else if (message.kind === 'heartbeat') handleHeartbeat(state, message)
@@ -73,7 +73,6 @@ function dispatch(state: RaftState, message: Message): void {
   else handleReadRequest(state, message)
 }
 
-/** Messages that only a leader sends. */
 function isFromLeader(message: Message): message is FromLeader {
   return message.kind === 'append' || message.kind === 'heartbeat' || message.kind === 'snapshot'
 }

@@ -1,12 +1,8 @@
-/**
- * The words of the Raft core: entries, hard state, configuration and limits.
- *
- * Invariants: indexes and terms are safe integers; index 0 means "before the first entry" and has term 0.
- */
+/** Types of the Raft core. Indexes and terms are safe integers. Index 0 precedes the first entry and has term 0. */
 
 import type { NodeId } from '../../model/ids.ts'
 
-/** A member, or '' for nobody: what hard state and messages carry, where a field is always there. */
+/** A node id, or '' for none. Hard state and messages have no optional fields. */
 export type NodeIdOrNone = NodeId
 
 /**
@@ -32,16 +28,16 @@ export function entryBytes(entry: Entry): number {
   return entry.payload.length + entryOverheadBytes
 }
 
-/** What must be durable before anything of `term` leaves the node. `vote` is '' when none was given in `term`. */
+/** Must be durable before any message of `term` is sent. `vote` is '' if none was cast in `term`. */
 export interface HardState {
   readonly term: number
   readonly vote: NodeIdOrNone
 }
 
 /**
- * `voter` counts for majorities and may lead; `learner` gets the log and does not count; `witness` votes and counts, but
- * holds no payloads and never leads; `leaving` (was a voter) and `leaving-witness` are on their way out: they vote only
- * through `outgoing`. The position in this list is what is stored.
+ * `voter`: counts in majorities and may lead. `learner`: receives the log but does not count. `witness`: votes and
+ * counts, but holds no payloads and never leads. `leaving` (a former voter) and `leaving-witness`: being removed, and
+ * vote only through `outgoing`. The position in this list is stored.
  */
 export const memberRoles = ['voter', 'learner', 'witness', 'leaving', 'leaving-witness'] as const
 export type MemberRole = (typeof memberRoles)[number]
@@ -55,23 +51,22 @@ export interface Member {
 }
 
 /**
- * Who takes part, and who decides. The incoming majority is of the members with role `voter` or `witness`. While a
- * change is under way (joint), `outgoing` lists the voters of the old configuration and both majorities must agree;
- * otherwise it is empty. Members sorted by id, `outgoing` too.
+ * Cluster membership. Voters and witnesses form the incoming majority. During a joint change, `outgoing` lists the old
+ * voters and both majorities must agree; otherwise it is empty. Both lists are sorted by id.
  */
 export interface ClusterConfig {
   readonly members: readonly Member[]
   readonly outgoing: readonly NodeId[]
 }
 
-/** One change of the membership, as it is asked for. Voters change through a joint configuration, learners at once. */
+/** A requested membership change. Voters change through a joint configuration, learners directly. */
 export type MemberChange =
   /** Adds a learner (`role: 'learner'`), or a witness beside exactly two voters. */
   | { readonly kind: 'add'; readonly member: Member }
   /** Makes a learner a voter. */
   | { readonly kind: 'promote'; readonly id: NodeId }
   | { readonly kind: 'remove'; readonly id: NodeId }
-  /** The member is reached elsewhere from now on. */
+  /** Changes a member's addresses. */
   | { readonly kind: 'move'; readonly id: NodeId; readonly addresses: readonly string[] }
 
 /** A configuration and the index of the entry that brought it. */
@@ -80,7 +75,7 @@ export interface ConfigAt {
   readonly config: ClusterConfig
 }
 
-/** What a snapshot stands for: everything up to `index`. */
+/** Snapshot metadata. The snapshot covers all entries up to `index`. */
 export interface SnapshotMark {
   readonly index: number
   readonly term: number
@@ -90,9 +85,9 @@ export interface SnapshotMark {
 export type Role = 'follower' | 'pre-candidate' | 'candidate' | 'leader'
 
 export interface RaftLimits {
-  /** Most bytes of committed entries kept in memory for members that lag; what all have and is applied leaves at once. */
+  /** Limit on committed entries cached for lagging members. Applied entries that all have are dropped at once. */
   readonly cacheBytes: number
-  /** Largest payload of one entry; it travels in one frame, whose head needs some room too. */
+  /** Largest payload of one entry. It must fit in one frame together with the frame header. */
   readonly entryBytes: number
   /** Leader: bytes and count of entries that may be proposed and not yet committed. */
   readonly uncommittedBytes: number
@@ -132,12 +127,12 @@ export const defaultRaftLimits: RaftLimits = {
   trailingEntries: 5000,
 }
 
-/** What a node starts the core with: its durable state as the log store verified it. */
+/** Startup options of the core, including the durable state verified by the log store. */
 export interface RaftOptions {
   readonly id: NodeId
   /**
-   * Incarnation of this node's directory: a member of the same id and another incarnation is an earlier life, whose rights
-   * this node does not have. Absent: not compared, for tests with one life.
+   * Incarnation of this node's directory. A member with the same id but another incarnation is a different node. Tests
+   * may omit it to skip the comparison.
    */
   readonly incarnation?: string | undefined
   /** An election starts after `electionTicks` to `electionTicks + electionSpreadTicks` of silence. */
@@ -145,22 +140,22 @@ export interface RaftOptions {
   readonly electionSpreadTicks: number
   readonly heartbeatTicks: number
   /**
-   * The leader answers reads from its lease instead of asking a quorum. Needs clocks whose rates differ by little, the
-   * host's `Raft.clock`, and the same setting on all members: with it, votes are withheld while a leader may be alive.
+   * The leader serves reads from its lease instead of asking a quorum. Needs low clock drift, `Raft.clock`, and the
+   * same setting on all members, which then withhold votes while a leader may be alive.
    */
   readonly leaseReads: boolean
-  /** Cluster version in force (docs/RULES.md, rule 15): nothing newer is sent or proposed. See `Raft.setVersion`. */
+  /** Active cluster version (docs/RULES.md, rule 15). Nothing newer is sent or proposed. See `Raft.setVersion`. */
   readonly clusterVersion: number
   readonly limits: RaftLimits
   /**
-   * Seed of the election jitter and of the contexts of this node's reads, 32-bit unsigned. It must differ at each start:
-   * an answer to a read of an earlier life must not look like one to a read of this life.
+   * Unsigned 32-bit seed for election jitter and read contexts. It must differ at each start, so that a reply to a
+   * previous process's read is not mistaken for a current one.
    */
   readonly seed: number
   /** Also checks the invariants that cost time (invariants.ts) after every step: for tests and simulations. */
   readonly paranoid?: boolean
   readonly hardState: HardState
-  /** What precedes the first entry of the log: index, term and configuration in force there. */
+  /** Index, term and configuration just before the first entry of the log. */
   readonly base: SnapshotMark
   /** Term of each entry after the base, in order, as runs: the first index of each term. */
   readonly termRuns: readonly { readonly first: number; readonly term: number }[]
@@ -179,8 +174,8 @@ export type ProposeResult =
   | { readonly ok: false; readonly reason: 'not-leader' | 'overloaded' | 'transferring' | 'too-large' }
 
 /**
- * Answer to a membership change. `pending`: another one is under way. `not-ready`: nothing of this term is committed yet.
- * `invalid`: `why` says what is wrong with it, in words for an operator.
+ * Result of a membership change. `pending`: another change is in progress. `not-ready`: no entry of this term is
+ * committed yet. `invalid`: `why` explains the problem to the operator.
  */
 export type ChangeResult =
   | { readonly ok: true; readonly term: number; readonly index: number }

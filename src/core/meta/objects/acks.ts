@@ -1,11 +1,10 @@
 /**
- * Taking a writer's chunks into the state: which acknowledgements count, and whether they are enough (docs/RULES.md,
- * rules 3 and 10).
+ * Admits a writer's chunks: decides which acknowledgements are valid and whether they suffice (docs/RULES.md, rules 3
+ * and 10).
  *
- * Invariants: an acknowledgement counts only under the current generation of a live disk; too few for the write concern
- * refuse the whole command with FENCED; a chunk id is taken only from the range of the command's open lease. A chunk
- * that is known already gains no `current` copy from an acknowledgement except where it was `copying`: its other
- * replicas may have been ordered away since.
+ * Invariants: an acknowledgement is valid only for a live disk's current generation. Too few for the write concern
+ * refuse the whole command with FENCED. Chunk ids must come from the command's open lease. For a known chunk, an
+ * acknowledgement only promotes `copying` replicas, because others may have been marked for deletion since.
  */
 
 import { equalBytes } from '../../../base/bytes.ts'
@@ -25,7 +24,7 @@ import {
 import { demand, refuse } from '../refuse.ts'
 import type { Transaction } from '../view.ts'
 
-/** What a writer asks for with its chunks. */
+/** The parameters for admitting a writer's chunks. */
 export interface Intake {
   readonly commitId: CommitId
   readonly leaseId: LeaseId
@@ -36,17 +35,17 @@ export interface Intake {
   readonly pin: boolean
   /** True: refuse chunks that came with another commit. */
   readonly own: boolean
-  /** Live disks that were looked up already: a page names the same few again and again. */
+  /** Cache of live-disk lookups. A page names the same few disks repeatedly. */
   readonly disks: Map<number, DiskRecord | undefined>
 }
 
-/** Copies that must be current for the write concern. */
+/** Current replicas that the write concern requires. */
 export function copiesNeeded(concern: WriteConcern, copies: number): number {
   if (concern === 'all') return copies
   return concern === 'quorum' ? majority(copies) : 1
 }
 
-/** Stores one committed chunk and answers how many of its copies count now. */
+/** Stores one committed chunk and returns its number of valid replicas. */
 export function takeChunk(tx: Transaction, chunk: CommittedChunk, intake: Intake): number {
   checkChunk(chunk, intake)
   const known = getChunk(tx, chunk.id)
@@ -56,7 +55,7 @@ export function takeChunk(tx: Transaction, chunk: CommittedChunk, intake: Intake
   if (counted < needed) {
     refuse(
       'FENCED',
-      `chunk ${formatChunkId(chunk.id)} has ${counted} acknowledgements in force, ${intake.concern} needs ${needed}: ` +
+      `chunk ${formatChunkId(chunk.id)} has ${counted} valid acknowledgements, ${intake.concern} needs ${needed}: ` +
         'write it to other disks and commit again',
     )
   }
@@ -81,7 +80,7 @@ function checkChunk(chunk: CommittedChunk, intake: Intake): void {
   )
 }
 
-/** The disk when what it acknowledges counts. */
+/** The disk's record, if it is live. */
 function liveDisk(tx: Transaction, intake: Intake, disk: number): DiskRecord | undefined {
   if (intake.disks.has(disk)) return intake.disks.get(disk)
   const record = tx.get(keys.disk(disk), diskRecord)
@@ -90,10 +89,7 @@ function liveDisk(tx: Transaction, intake: Intake, disk: number): DiskRecord | u
   return live
 }
 
-/**
- * A stored copy counts towards durability at commit when its disk is live in the generation it was acknowledged in, or has said since
- * what it holds.
- */
+/** True if a replica is valid: current, on a live disk that has the same generation or was reconciled since. */
 export function countsOn(disk: DiskRecord | undefined, replica: ReplicaRecord): boolean {
   if (replica.state !== 'current' || disk?.live !== true) return false
   return disk.generation === replica.generation || disk.reconciled
@@ -131,10 +127,10 @@ function knownChunk(tx: Transaction, chunk: CommittedChunk, intake: Intake, know
     refuse('CONFLICT', `chunk ${formatChunkId(chunk.id)} is known with other content: use a fresh id`)
   }
   if (intake.own && known.commitId !== intake.commitId) {
-    refuse('CONFLICT', `chunk ${formatChunkId(chunk.id)} came with another commit: use a fresh id`)
+    refuse('CONFLICT', `chunk ${formatChunkId(chunk.id)} belongs to another commit: use a fresh id`)
   }
   if (isReclaimed(known)) {
-    refuse('FENCED', `chunk ${formatChunkId(chunk.id)} was collected: write it again under a fresh id`)
+    refuse('FENCED', `chunk ${formatChunkId(chunk.id)} was garbage-collected: write it again under a fresh id`)
   }
   const acked = new Map(chunk.acks.map((ack) => [ack.disk, ack.generation]))
   const replicas = known.replicas.map((replica): ReplicaRecord => {

@@ -1,8 +1,4 @@
-/**
- * Buckets, and the totals of their objects and of the cluster's.
- *
- * Invariant: totals follow every change, and are never more than a record can hold.
- */
+/** Buckets and usage totals. Invariant: totals reflect every change and always fit in a record. */
 
 import { checkBucketName } from '../../../model/names.ts'
 import type { CommitId } from '../../../model/ids.ts'
@@ -12,7 +8,7 @@ import { type BucketRecord, bucketRecord, clusterRecord, type ObjectRecord } fro
 import { refuse, totalLeft } from '../refuse.ts'
 import type { Transaction } from '../view.ts'
 
-/** Their list fits one message. */
+/** Keeps the bucket list within one message. */
 export const bucketsMax = 10_000
 
 export function createBucket(tx: Transaction, name: string, commitId: CommitId): Reply {
@@ -54,7 +50,7 @@ export function deleteBucket(tx: Transaction, name: string): void {
   tx.put(keys.cluster(), clusterRecord, { ...cluster, buckets: cluster.buckets - 1 })
 }
 
-/** Its record. NOT_FOUND when there is none. */
+/** Throws NOT_FOUND if the bucket does not exist. */
 export function mustBucket(tx: Transaction, name: string, at: Uint8Array = keys.bucket(name)): BucketRecord {
   checkBucketName(name)
   const bucket = tx.get(at, bucketRecord)
@@ -71,10 +67,10 @@ export interface Changed {
   bytes: number
 }
 
-/** Objects and bytes as a commit changes them: written once for each bucket, after its last operation. */
+/** Accumulates a commit's usage changes, so that each bucket is written once. */
 export class Totals {
   readonly #cluster: Usage
-  /** In the order they were first named; a commit names few. */
+  /** In order of first use. A commit touches few buckets. */
   readonly #buckets: Changed[] = []
 
   constructor(tx: Transaction) {
@@ -91,12 +87,12 @@ export class Totals {
     return changed
   }
 
-  /** Writes the totals; answers what they were before and are now. */
+  /** Writes the totals and returns their old and new values. */
   write(tx: Transaction): Before {
     let { objects, bytes } = this.#cluster
     const buckets = this.#buckets.map((one) => {
       const { name, at, before } = one
-      // Field by field: what is made of itself by spreading, put after put, never settles on one shape.
+      // Field by field, because repeated spreading gives V8 no stable object shape.
       const after: BucketRecord = {
         number: before.number,
         createdMs: before.createdMs,
@@ -118,7 +114,7 @@ export class Totals {
   }
 }
 
-/** Copies take no space, so a few thousand of the largest objects are enough. Beyond, no record could hold the sum. */
+/** Object copies use no space, so a few thousand copies of the largest object can overflow a total. */
 function checkCountable(bytes: number, where: string): void {
   if (Number.isSafeInteger(bytes)) return
   refuse('QUOTA_EXCEEDED', `${where} would hold over 9 PB, more than can be counted: remove objects first`)
@@ -126,7 +122,7 @@ function checkCountable(bytes: number, where: string): void {
 
 type Sized = Pick<ObjectRecord, 'size'>
 
-/** An object of the bucket takes the place of another one, or of none; or goes. */
+/** Accounts for a created, replaced or deleted object. */
 export function count(changed: Changed, before: Sized | undefined, after: Sized | undefined): void {
   changed.objects += (after === undefined ? 0 : 1) - (before === undefined ? 0 : 1)
   changed.bytes += (after?.size ?? 0) - (before?.size ?? 0)

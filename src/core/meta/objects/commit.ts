@@ -1,9 +1,9 @@
 /**
- * The atomic commit of puts, deletes and copies of objects.
+ * Atomically commits puts, deletes and copies of objects.
  *
- * Invariants: every operation is checked against the state before the commit, and nothing is written unless all pass; a
- * key's version is the Raft index of its last change; bucket and cluster totals follow every change; new references
- * are taken before old ones are dropped, so that a copy and a delete of its source may share a commit.
+ * Invariants: all operations are checked against the state before the commit, and nothing is written unless all pass. A
+ * key's version is the Raft index of its last change. Usage totals reflect every change. New references are taken
+ * before old ones are dropped, so one commit can copy an object and delete the source.
  */
 
 import { assert } from '../../../base/assert.ts'
@@ -58,13 +58,13 @@ interface Planned<T extends Change = Operation> {
   readonly source: ObjectRecord | undefined
 }
 
-/** Makes all operations visible or none; the same commit id again answers what the first one answered. */
+/** Makes all operations visible, or none. A repeated commit id gets the original reply. */
 export function commit(tx: Transaction, body: CommitBody): Reply {
   const { commitId, operations } = body
   const fingerprint = fingerprintOf(operations)
   const known = knownOutcome(tx, commitId, fingerprint)
   if (known !== undefined) {
-    // A fingerprint is a short sum: another commit may have the same one.
+    // The fingerprint is a short checksum and can collide.
     if (known.objects.length !== operations.length) otherCommit(commitId)
     const objects = known.objects.map((object, i) => {
       const operation = operations[i]
@@ -90,8 +90,8 @@ export function commit(tx: Transaction, body: CommitBody): Reply {
 }
 
 /**
- * Refuses what a commit of these changes would be refused for as things are, before any byte is stored for it. Answers how many bytes
- * more its puts could have by the quotas. What it writes is not to be kept.
+ * Dry run before any data is uploaded: refuses the changes if a commit would be refused now. Returns the bytes left
+ * under the quotas. The caller must discard `tx`.
  */
 export function foresee(tx: Transaction, changes: readonly Change[]): number {
   const totals = new Totals(tx)
@@ -132,7 +132,7 @@ function checkShape(body: CommitBody): void {
 
 function checkPut(put: Put, operations: number): void {
   const { stagedPages, chunks, metadata } = put
-  // Messages are made when they are needed: this runs on every member for every put.
+  // Error messages are built lazily, because this runs on every member for every put.
   const wrong = (rule: (name: string) => string): never =>
     refuse('INVALID_ARGUMENT', rule(quote(`${put.bucket}/${put.key}`)))
   if (stagedPages > 0) {
@@ -193,7 +193,7 @@ function checkCondition(operation: Change, before: ObjectRecord | undefined): vo
 
 interface Stored {
   readonly object: CommittedObject
-  /** Least counted copies of the chunks it brought; the largest integer when it brought none. */
+  /** Fewest valid replicas among its chunks; MAX_SAFE_INTEGER if it has none. */
   readonly durable: number
 }
 
@@ -275,7 +275,7 @@ function storePut(
   }
 }
 
-/** The first put of a commit takes the commit id as its manifest's; the others take it with their position mixed in. */
+/** A put's manifest id is the commit id with the operation's position mixed in. */
 function manifestIdOf(commitId: CommitId, position: number): string {
   if (position === 0) return commitId
   const head = (Number.parseInt(commitId.slice(0, 8), 16) ^ position) >>> 0
@@ -315,7 +315,7 @@ function takeInline(
   put: Put,
   id: string,
 ): { readonly chunks: number; readonly durable: number } {
-  if (getManifest(tx, id) !== undefined) refuse('CONFLICT', `commit id ${id} was used before: draw a new one`)
+  if (getManifest(tx, id) !== undefined) refuse('CONFLICT', `commit id ${id} was used before: generate a new one`)
   const chunks = put.chunks.length
   let durable = 0
   if (chunks > 0) {
@@ -358,7 +358,7 @@ interface ChunksBody {
   readonly concern: Put['concern']
 }
 
-/** Pins chunks that belong to no object. Repeatable: pins that are there under this commit id are the answer. */
+/** Pins chunks that belong to no object. Idempotent by commit id. */
 export function commitChunks(tx: Transaction, body: ChunksBody): Reply {
   const fingerprint = fingerprintOfChunks(body.chunks)
   const known = knownOutcome(tx, body.commitId, fingerprint)

@@ -1,8 +1,8 @@
 /**
- * Writer leases: ranges of chunk ids with a committed life (docs/RULES.md, rule 1).
+ * Writer leases: ranges of chunk ids with a committed expiry (docs/RULES.md, rule 1).
  *
- * Invariants: a range is handed out once and never again; expiry is irreversible; whether a lease is open is a stored
- * fact, never a comparison with a clock, so a commit and an expiry can meet in one order only.
+ * Invariants: a range is granted only once. Expiry is irreversible. Whether a lease is open is a stored flag, never a
+ * clock comparison, so the log alone orders a commit and an expiry.
  */
 
 import { type ChunkId, formatChunkId, type LeaseId, leaseSpan } from '../../../model/ids.ts'
@@ -12,11 +12,9 @@ import { clusterRecord, type LeaseRecord, leaseRecord } from '../schema/records.
 import { expectLost, refuse } from '../refuse.ts'
 import type { Transaction } from '../view.ts'
 
-/** Bounds of a lease's life. */
 const leaseTtlMinMs = 1_000
 const leaseTtlMaxMs = 10 * 60_000
 
-/** The life that is granted for a wanted one. */
 export function grantedTtlMs(wantedMs: number): number {
   return Math.min(Math.max(wantedMs, leaseTtlMinMs), leaseTtlMaxMs)
 }
@@ -25,8 +23,7 @@ export function grantLease(tx: Transaction, ttlMs: number): Reply {
   const cluster = tx.cluster()
   const id = cluster.nextChunk
   const end = id + leaseSpan
-  if (!Number.isSafeInteger(end))
-    refuse('NO_SPACE', 'every chunk id was handed out: this cluster can take no more chunks')
+  if (!Number.isSafeInteger(end)) refuse('NO_SPACE', 'chunk ids are exhausted: this cluster can take no more chunks')
   const expiresMs = tx.nowMs + grantedTtlMs(ttlMs)
   tx.put(keys.cluster(), clusterRecord, { ...cluster, nextChunk: end })
   tx.put(keys.lease(id), leaseRecord, { end, expiresMs, open: true, uploads: 0 })
@@ -49,7 +46,7 @@ export function expireLease(tx: Transaction, id: LeaseId): void {
   tx.effect({ kind: 'lease', lease: id, open: false, expiresMs: lease.expiresMs })
 }
 
-/** Expires the lease if its time is over: a renewal that came before this entry counts. */
+/** Expires the lease if it is due. An earlier renewal keeps it open. */
 export function lapseLease(tx: Transaction, id: LeaseId): void {
   const lease = tx.get(keys.lease(id), leaseRecord)
   if (lease !== undefined && lease.expiresMs <= tx.nowMs) expireLease(tx, id)
@@ -65,7 +62,7 @@ export function forgetLease(tx: Transaction, id: LeaseId): void {
   tx.del(keys.lease(id))
 }
 
-/** The lease when it is open; FENCED when it has expired or is unknown, which is the same thing later. */
+/** Returns an open lease. FENCED if it is expired or unknown; expired leases are eventually removed. */
 export function openLease(tx: Transaction, id: LeaseId): LeaseRecord {
   const lease = tx.get(keys.lease(id), leaseRecord)
   if (lease === undefined || !lease.open) {
@@ -88,7 +85,7 @@ export function countUploads(tx: Transaction, id: LeaseId, by: 1 | -1): void {
   tx.put(keys.lease(id), leaseRecord, { ...lease, uploads: lease.uploads + by })
 }
 
-/** True while the lease that a chunk id was handed out under is open: its writer may still name the chunk. */
+/** True while the lease that contains `chunk` is open, so that its writer may still commit the chunk. */
 export function writerIsOpen(tx: Transaction, chunk: ChunkId): boolean {
   return leaseIsOpen(tx, chunk - (chunk % leaseSpan))
 }

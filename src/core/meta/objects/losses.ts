@@ -1,14 +1,13 @@
 /**
- * Whether the copies of a staged upload still count at its commit (docs/RULES.md, rules 3, 10 and 11).
+ * Checks that a staged upload still has enough replicas when it commits (docs/RULES.md, rules 3, 10 and 11). Its pages
+ * may have been staged days ago, and are too many to recount in one entry. So the count is kept up to date:
+ * - A chunk that loses a replica lowers its own upload's count. Other uploads are unaffected, even while a dying disk
+ *   reports bad chunks for hours.
+ * - Apply cannot list the chunks of a lost disk, so a disk loss only increments a cluster-wide counter.
+ * - After a disk loss, or if the count is too low, the leader recounts page by page outside the log. Only replica
+ *   losses after `beginRecount` lower the result. It is accepted unless another disk was lost. Undercounting is safe.
  *
- * Its pages were counted when they were staged, which may be days ago, and are too many to be counted again in one entry. So what was
- * counted is kept true. A chunk that loses a copy tells the upload that it came with how many it has left: that costs other uploads nothing,
- * though a disk that dies finds one bad chunk after the other for hours. When a disk ceases to count nobody knows here whose chunks
- * it has, so the cluster counts such losses. After one, or when too few copies are known, the leader counts those of all pages anew, a page
- * at a time and outside the log, and says what it found. From the entry that begins a count the upload takes note of what its chunks lose
- * meanwhile, and of nothing before. What was found is believed unless another disk was lost. More copies than were counted do no harm.
- *
- * Invariant: while a staged upload knows of all `losses` of the cluster, each of its chunks has `durable` copies that count, or more.
+ * Invariant: while an upload's `losses` equals the cluster's, each of its chunks has at least `durable` valid replicas.
  */
 
 import type { WriteConcern } from '../../../model/states.ts'
@@ -22,35 +21,34 @@ import type { Transaction } from '../view.ts'
 
 /** Cluster version from which losses are counted. */
 const lossesVersion = 2
-/** The `losses` of an upload that is being counted: the cluster never has so many. */
+/** Sentinel `losses` value of an upload that is being recounted. */
 const counting = Number.MAX_SAFE_INTEGER
 
-/** All copies on a disk cease to count. */
+/** Records that all replicas on a disk became invalid. */
 export function noteLoss(tx: Transaction): void {
   if (tx.cluster().version < lossesVersion) return
   tx.put(keys.losses(), lossesRecord, { count: lossesOf(tx) + 1 })
 }
 
-/** One copy of the chunk ceases to count, and `left` others do. */
+/** Records that a chunk lost a replica and has `left` valid ones. */
 export function noteLostCopy(
   tx: Transaction,
   { commitId, copies, references }: Pick<ChunkRecord, 'commitId' | 'copies' | 'references'>,
   left: number,
 ): void {
-  // One that was replaced is on no page any more.
+  // A replaced chunk is no longer on any page.
   if (tx.cluster().version < lossesVersion || references === 0) return
   const manifest = getManifest(tx, commitId)
   if (manifest?.state !== 'staging') return
   putManifest(tx, commitId, { ...manifest, durable: Math.min(manifest.durable, left, copies) })
 }
 
-/** What the writer of an upload was promised. */
 interface Promised {
   readonly copies: number
   readonly concern: WriteConcern
 }
 
-/** True when the copies of a staged upload are to be counted again before its commit: some were lost, or too few were found. */
+/** True if a staged upload needs a recount before its commit: a disk was lost, or its replica count is too low. */
 export function isRecountDue(
   { version }: Pick<ClusterRecord, 'version'>,
   losses: number,
@@ -61,7 +59,7 @@ export function isRecountDue(
   return manifest.losses !== losses || manifest.durable < copiesNeeded(concern, copies)
 }
 
-/** Refuses the commit of a staged upload whose chunks may have fewer copies than its concern needs. */
+/** Refuses the commit of a staged upload that may have too few replicas for its write concern. */
 export function checkCopies(tx: Transaction, id: string, manifest: ManifestRecord, promised: Promised): void {
   const losses = lossesOf(tx)
   if (!isRecountDue(tx.cluster(), losses, manifest, promised)) return
@@ -76,14 +74,13 @@ export function checkCopies(tx: Transaction, id: string, manifest: ManifestRecor
   )
 }
 
-/** The leader begins to count the copies of a staged upload. */
 export function beginRecount(tx: Transaction, id: string): void {
   const manifest = getManifest(tx, id)
   if (manifest?.state !== 'staging') return
   putManifest(tx, id, { ...manifest, losses: counting, durable: Number.MAX_SAFE_INTEGER, counts: manifest.counts + 1 })
 }
 
-/** It has counted them. Ignored when a disk was lost meanwhile, or another count began. */
+/** Stores a recount's result, unless a disk was lost or another recount began in the meantime. */
 export function recountUpload(tx: Transaction, body: Extract<Command, { kind: 'recountUpload' }>): void {
   const manifest = getManifest(tx, body.manifest)
   if (manifest?.state !== 'staging' || manifest.counts !== body.counts) return

@@ -1,14 +1,13 @@
 /**
- * Manifests: the chunks of one object version, in pages, shared by every object that is a copy of it.
+ * A manifest lists the chunks of one object version, in pages. Copies of the object share it.
  *
- * A manifest is `staging` while its upload runs, `committed` while objects name it, `dropping` in the trash. Its chunks
- * are referenced in all three; pages leave the trash one entry at a time, so no command touches more records than a
- * page has (docs/RULES.md, rule 11). An upload lives by the lease of its latest page: a large one outlasts the ids of
- * many leases.
+ * It is `staging` during the upload, `committed` while objects reference it, and `dropping` in the trash. Its chunks
+ * are referenced in all three states. Each entry drops one page, which limits the records per command (docs/RULES.md,
+ * rule 11). An upload belongs to the lease of its latest page, because a large one uses up many leases.
  *
- * Invariants: every page but the last holds `limits.pageChunksMax` chunks, so that with chunks of one length a byte's page is known
- * (`chunkBytes`); a staging manifest is listed under its lease;
- * a dropping one is in the trash under its `trashedMs`; a committed one has at least one reference.
+ * Invariants: every page but the last holds `limits.pageChunksMax` chunks, so a byte's page can be computed from
+ * `chunkBytes`. A staging manifest is listed under its lease, and a dropping one under its `trashedMs`. A committed one
+ * has at least one reference.
  */
 
 import { equalBytes } from '../../../base/bytes.ts'
@@ -35,32 +34,31 @@ import { noValue, type Transaction } from '../view.ts'
 /** Pages of one manifest: 65,536 pages of 512 chunks hold 128 TiB of 4 MiB chunks. */
 export const manifestPagesMax = 65_536
 
-/** In an object without chunks, which needs no manifest since cluster version 2. */
+/** Manifest id of an object without chunks, since cluster version 2. */
 const noManifest = '0'.repeat(32)
 const bareObjectsVersion = 2
 
-/** The manifest that an object without chunks names: its own, as it always had, or none. */
+/** The manifest id for an object without chunks: `id` at cluster version 1, otherwise `noManifest`. */
 export function bareManifest(tx: Transaction, id: string): string {
   return tx.cluster().version < bareObjectsVersion ? id : noManifest
 }
 
-/** True when the object names a manifest that is there. */
 export function hasManifest(object: { readonly manifest: string; readonly chunks: number }): boolean {
   return object.chunks > 0 || object.manifest !== noManifest
 }
 
 /**
- * Cluster version from which the pages of an upload may come from several leases. So its writer may come with a good one after the upload was
- * given up for the sake of an earlier one, which is FENCED since then.
+ * From this cluster version, an upload may span several leases. A writer can then hold a valid lease for an upload that
+ * was aborted when an earlier lease expired. Such a page is refused with FENCED.
  */
 const manyLeasesVersion = 2
 /** Cluster version from which a staged manifest says how long its chunks are. */
 const chunkBytesVersion = 2
 /** Cluster version from which chunks of a staged page may be replaced. */
 const replacingVersion = 2
-/** Cluster version from which an upload stages only chunks that came with it: they tell it when they lose copies (losses.ts). */
+/** From this cluster version, an upload stages only its own chunks, so that they can report losses (losses.ts). */
 const ownChunksVersion = 2
-/** Cluster version from which a staged manifest counts no copies that may be trimmed. */
+/** From this cluster version, a staged manifest does not count surplus replicas. */
 const lastingVersion = 2
 
 /** One page of an upload as its writer sends it. */
@@ -81,7 +79,7 @@ export function putManifest(tx: Transaction, id: string, record: ManifestRecord)
   tx.put(keys.manifest(id), manifestRecord, record)
 }
 
-/** Takes one page of a large object; the same page again is answered the same. */
+/** Stages one page of a large object. Idempotent. */
 export function stagePage(tx: Transaction, staged: StagedPage): void {
   const { commitId, page } = staged
   demand(
@@ -136,7 +134,7 @@ export function stagePage(tx: Transaction, staged: StagedPage): void {
   })
 }
 
-/** How often disks ceased to count (losses.ts). */
+/** The cluster's count of disk losses (losses.ts). */
 export function lossesOf(tx: Transaction): number {
   return tx.get(keys.losses(), lossesRecord)?.count ?? 0
 }
@@ -147,8 +145,8 @@ function intakeOf(tx: Transaction, staged: StagedPage, lease: LeaseRecord): Inta
 }
 
 /**
- * Takes new chunks with the same content for some of a staged page: those that were there lost copies. False when the content is another
- * one. What stays is not counted: the copies of the upload are counted before its commit (losses.ts).
+ * Replaces chunks of a staged page that lost replicas with new ones of equal content. False if the content differs.
+ * Unchanged chunks are not counted here, but before the commit (losses.ts).
  */
 function replaceChunks(tx: Transaction, staged: StagedPage, before: ManifestRecord): boolean {
   const { commitId, page, chunks } = staged
@@ -175,12 +173,12 @@ function replaceChunks(tx: Transaction, staged: StagedPage, before: ManifestReco
   return true
 }
 
-/** Of the copies that count now, those that stay until the commit unless they are lost: more than are wanted may be trimmed. */
+/** Ignores surplus replicas, which may be trimmed before the commit. */
 function lastingCopies(tx: Transaction, counted: number, wanted: number): number {
   return tx.cluster().version < lastingVersion ? counted : Math.min(counted, wanted)
 }
 
-/** Length of every chunk but the last, which is no longer, with those of a further page; 0 when they differ. */
+/** The length shared by all chunks, including this page's, or 0 if they differ. The last chunk may be shorter. */
 function commonLength(
   tx: Transaction,
   before: ManifestRecord | undefined,
@@ -205,7 +203,7 @@ function samePage(tx: Transaction, manifest: string, page: number, chunks: reado
   )
 }
 
-/** Stores a page and takes its chunks; answers their size together and the least counted copies. */
+/** Stores a page and its chunks. Returns their total size and their lowest replica count. */
 export function takePage(
   tx: Transaction,
   manifest: string,
@@ -225,7 +223,7 @@ export function takePage(
   return { size, durable }
 }
 
-/** One object less names the manifest; the last one sends it to the trash. */
+/** Drops one reference. The last one moves the manifest to the trash. */
 export function releaseManifest(tx: Transaction, id: string): void {
   const manifest = getManifest(tx, id)
   if (manifest === undefined || manifest.references === 0) {
@@ -247,7 +245,7 @@ function trashManifest(tx: Transaction, id: string, manifest: ManifestRecord): v
   tx.effect({ kind: 'trash', manifest: id, sinceMs: tx.nowMs })
 }
 
-/** Gives up an upload whose lease has expired. Ignored when it was committed or given up meanwhile. */
+/** Aborts an upload whose lease has expired. Ignored if it is already committed or aborted. */
 export function abortUpload(tx: Transaction, id: string): void {
   const manifest = getManifest(tx, id)
   if (manifest === undefined || manifest.state !== 'staging') return
@@ -258,13 +256,13 @@ export function abortUpload(tx: Transaction, id: string): void {
   trashManifest(tx, id, manifest)
 }
 
-/** The upload lives by this lease. */
+/** Lists the upload under the lease. */
 function openUpload(tx: Transaction, id: string, lease: LeaseId): void {
   countUploads(tx, lease, 1)
   tx.put(keys.upload(lease, id), noValue, true)
 }
 
-/** The upload is no longer staging, or lives by another lease: this one forgets it. */
+/** Unlists the upload from its lease. */
 export function closeUpload(tx: Transaction, id: string, manifest: ManifestRecord): void {
   tx.del(keys.upload(manifest.lease, id))
   countUploads(tx, manifest.lease, -1)

@@ -1,8 +1,7 @@
 /**
- * What commits answered, kept for a while under their commit ids, so that a repeated commit answers the same and changes
- * nothing (docs/RULES.md, rule 14), even when the key was overwritten in between.
- *
- * Bounded by age and number: each new outcome makes room by forgetting up to two old ones, by the committed time alone.
+ * Stores commit replies by commit id for a while. A repeated commit then gets the same reply and changes nothing, even
+ * if the key was overwritten since (docs/RULES.md, rule 14). Limited by count and by age in committed time: each new
+ * outcome evicts up to two old ones.
  */
 
 import { encode, fixed, list, oneOf, struct, text, uint } from '../../../base/schema.ts'
@@ -25,7 +24,7 @@ const identity = list(
 /** What `identity` wants of an operation that brings no content. */
 const noContent = { size: 0, etag: new Uint8Array(8) }
 
-/** What makes two commands the same commit. Acknowledgements do not: a writer may know of more by the second try. */
+/** Identifies a repeated commit. Acknowledgements are excluded, because a retry may carry more of them. */
 export function fingerprintOf(operations: readonly Operation[]): number {
   return crc32c(encode(identity, operations.map(identityOf)))
 }
@@ -45,7 +44,7 @@ export function fingerprintOfChunks(chunks: readonly { readonly id: ChunkId }[])
 }
 
 export function otherCommit(commitId: CommitId): never {
-  refuse('CONFLICT', `commit id ${commitId} was used for another commit: draw a new one`)
+  refuse('CONFLICT', `commit id ${commitId} was used for another commit: generate a new one`)
 }
 
 /** The outcome of an earlier commit with this id; CONFLICT when that was another one. */
@@ -55,7 +54,7 @@ export function knownOutcome(tx: Transaction, commitId: CommitId, fingerprint: n
   return outcome
 }
 
-/** Keeps what a commit answered, and forgets what is too old. */
+/** Stores a commit's reply and evicts old ones. */
 export function keepOutcome(
   tx: Transaction,
   commitId: CommitId,

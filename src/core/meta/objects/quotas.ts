@@ -1,8 +1,7 @@
 /**
- * Quotas: most bytes and objects of a bucket and of the whole cluster, one copy of each object counted.
+ * Bucket and cluster quotas on objects and logical bytes. Staged pages count once they are committed.
  *
- * Invariant: no commit leaves a bucket or the cluster above a quota unless it was above it before and the commit adds
- * nothing of that kind; so what only removes or shrinks is always allowed. Staged pages count when they are committed.
+ * Invariant: a commit is refused only if it increases a total and leaves it over quota. Shrinking is always allowed.
  */
 
 import { type Before, mustBucket, type Usage } from './buckets.ts'
@@ -27,7 +26,7 @@ interface Bounds {
   readonly objectsMax: number
 }
 
-/** Refuses the commit when it added more than there is room for. */
+/** Refuses the commit if it exceeds a quota. */
 export function checkQuotas(tx: Transaction, { cluster, buckets }: Before): void {
   check('the cluster', cluster, tx.counters, tx.cluster())
   for (const { name, before, after } of buckets) check(`bucket ${name}`, before, after, after)

@@ -1,12 +1,12 @@
 /**
- * Chunk records and everything derived from them: the one place that writes a chunk, so that its mirrors never drift.
+ * The only writer of chunk records, which keeps their secondary indexes consistent.
  *
  * Invariants, after every entry:
- * - each replica of a chunk has a disk -> chunk entry that repeats the chunk's wanted copies and replicas;
- * - a chunk that is referenced or pinned is listed under exactly the shortfall class of its stored copies, or none;
- * - an unreferenced chunk that still has a replica outside `deleting` has exactly one garbage entry and no shortfall;
- * - a chunk without references and replicas is forgotten.
- * Stored copies are replicas in state `current`, whatever their disks are doing: nothing here changes when a node dies.
+ * - Each replica has a disk -> chunk entry that repeats the chunk's replication factor and replicas.
+ * - A referenced or pinned chunk is listed under exactly the repair class of its stored replicas, if any.
+ * - An unreferenced chunk with a replica not yet `deleting` has exactly one garbage entry and no repair class.
+ * - A chunk without references and replicas is removed.
+ * Stored replicas are those in state `current`, whatever their disks' health: nothing here changes when a node dies.
  */
 
 import { assert } from '../../../base/assert.ts'
@@ -37,8 +37,8 @@ export function storedCopies(replicas: readonly ReplicaRecord[]): number {
 }
 
 /**
- * Position in `repairClasses` of a chunk by its stored copies; undefined when nothing is to do. Enough copies beside a
- * corrupt one is a surplus too: the quarantined bytes are to be trimmed.
+ * A chunk's position in `repairClasses`, by its stored replicas; undefined if it needs no work. A corrupt replica of a
+ * fully replicated chunk counts as surplus, so that the quarantined bytes get trimmed.
  */
 export function shortClass(chunk: Pick<ChunkRecord, 'copies' | 'replicas'>): number | undefined {
   const copies = storedCopies(chunk.replicas)
@@ -50,12 +50,12 @@ export function shortClass(chunk: Pick<ChunkRecord, 'copies' | 'replicas'>): num
   return extra ? surplus : undefined
 }
 
-/** True while an object, an upload or a pin holds the chunk. */
+/** True while an object, an upload or a pin references the chunk. */
 export function isHeld(chunk: Pick<ChunkRecord, 'references' | 'pinned'>): boolean {
   return chunk.references > 0 || chunk.pinned
 }
 
-/** True once the replicas of an unreferenced chunk were ordered away: it never comes back. */
+/** True once all replicas of an unreferenced chunk are marked for deletion. This is irreversible. */
 export function isReclaimed(chunk: ChunkRecord): boolean {
   return !isHeld(chunk) && chunk.replicas.every((replica) => replica.state === 'deleting')
 }
@@ -65,8 +65,8 @@ export function getChunk(tx: Transaction, id: ChunkId): ChunkRecord | undefined 
 }
 
 /**
- * Stores a chunk's new record with all its mirrors; forgets it when nothing is left of it. `sinceMs` is the time an
- * unreferenced chunk's grace runs from (now unless told); `before` the record that is stored.
+ * Stores a chunk record and updates its indexes, or removes a chunk without references and replicas. `sinceMs` starts
+ * an unreferenced chunk's grace period. `before` is the currently stored record.
  */
 export function putChunk(
   tx: Transaction,
@@ -101,7 +101,7 @@ export function putChunk(
     tx.effect({ kind: 'garbage', chunk: id, sinceMs: after.garbageMs })
 }
 
-/** `missing` entries tell users and controllers what is lost; once enough copies are there they say nothing more. */
+/** Drops `missing` entries once the chunk is fully replicated or unreferenced. They only serve to report losses. */
 function tidyReplicas(chunk: ChunkRecord): readonly ReplicaRecord[] {
   const enough = storedCopies(chunk.replicas) >= chunk.copies || !isHeld(chunk)
   return enough ? chunk.replicas.filter((replica) => replica.state !== 'missing') : chunk.replicas
@@ -134,7 +134,7 @@ function moveMirrors(
   }
 }
 
-/** The disk -> chunk entries of a stored chunk record: what `moveMirrors` keeps beside it. */
+/** Derives the disk -> chunk index entries from an encoded chunk record. */
 export function mirrorsOf(id: ChunkId, stored: Uint8Array): { key: Uint8Array; value: Uint8Array }[] {
   const { copies, replicas } = decode(rawChunkRecord, stored)
   const value = encode(diskChunkRecord, { copies, replicas })
@@ -151,7 +151,7 @@ function sameReplicas(a: readonly ReplicaRecord[], b: readonly ReplicaRecord[]):
   )
 }
 
-/** Moves the shortfall entry; the time since when it is short survives a change of class. */
+/** Updates the repair-class index. The time since which the chunk is under-replicated survives a class change. */
 function moveShort(
   tx: Transaction,
   id: ChunkId,
@@ -196,10 +196,7 @@ export function unpinChunk(tx: Transaction, id: ChunkId): void {
   putChunk(tx, id, { ...chunk, pinned: false })
 }
 
-/**
- * `replicas` with room for one more: drops what says least, first `missing` entries, then copies on disks that are not
- * live. Undefined when every entry matters.
- */
+/** Makes room for one more replica by dropping a `missing` entry, or else one on a dead disk. Undefined if neither. */
 export function withRoom(
   replicas: readonly ReplicaRecord[],
   isLive: (disk: DiskNumber) => boolean,

@@ -1,12 +1,11 @@
 /**
- * Incidents: every failure with its timeline, kept in the state so that it outlives the leaders that follow it.
+ * Incidents: each failure and its timeline, kept in the state so that it survives leader changes. The leader reports
+ * progress (`openIncident`, `noteIncident`). Repairs are counted here, in the entry that makes the new replica valid.
+ * Each repaired replica stays listed until it is verified.
  *
- * The leader says what it sees (openIncident, noteIncident); what was repaired because of an incident is counted here, with the
- * entry that makes the copy count, and each such copy is listed until it has been read again.
- *
- * Invariants: at most one incident of a kind and subject is open, so that the same news told twice is one incident; an incident
- * is closed once and then never changes; `unverified` is the number of listed copies that name the incident; of the closed ones
- * the latest `keptMax` are kept, and older ones only until those that are opened after their end have pushed them out.
+ * Invariants: at most one incident is open per kind and subject, so duplicate reports merge. A closed incident never
+ * changes. `unverified` is the number of listed replicas that name the incident. The latest `keptMax` are kept; older
+ * closed ones are evicted as new ones open.
  */
 
 import type { ChunkId, DiskNumber } from '../../../model/ids.ts'
@@ -25,12 +24,12 @@ import {
 import { refuse } from '../refuse.ts'
 import type { Transaction } from '../view.ts'
 
-/** Beyond it a failure is not recorded: when so much fails at once, one incident for a zone says more. */
+/** Further failures are not recorded. At that scale, one incident for the zone is more useful. */
 export const openMax = 64
 const keptMax = 1000
-/** Old ones that leave with each new one. */
+/** Old incidents evicted per new one. */
 const forgetMax = 8
-/** Ids looked at for it: most are gone already when one was closed that had been open for long. */
+/** Ids scanned per eviction. After a long-open incident closes, most ids that follow it are already gone. */
 const looksMax = 256
 const decisionsMax = 64
 const textMax = 300
@@ -86,7 +85,7 @@ export function openIncident(tx: Transaction, body: Extract<Command, { kind: 'op
   tx.put(keys.incidents(), incidentsRecord, { ...head, from, next: id + 1, open: [...head.open, id] })
 }
 
-/** Drops the oldest closed ones that are too many, past those that are open; answers the first that was not looked at. */
+/** Evicts the oldest closed incidents over the limit, skipping open ones. Returns the first id not scanned. */
 function forgetOld(tx: Transaction, from: number, newest: number): number {
   const end = Math.min(newest - keptMax + 1, from + looksMax)
   let next = from
@@ -105,10 +104,10 @@ export function noteIncident(tx: Transaction, body: Extract<Command, { kind: 'no
   const decisions = [...before.decisions]
   for (const said of body.decisions) {
     const text = said.slice(0, textMax)
-    // Told twice when an answer was lost.
+    // The leader repeats a note if the reply was lost.
     if (decisions.at(-1)?.text !== text) decisions.push({ atMs: tx.nowMs, text })
   }
-  // How it began and how it ends is worth more than what lies between.
+  // Keep the first and last decisions, which matter most.
   if (decisions.length > decisionsMax) decisions.splice(decisionsMax / 2, decisions.length - decisionsMax)
   putIncident(tx, body.id, {
     ...before,
@@ -125,11 +124,11 @@ export function noteIncident(tx: Transaction, body: Extract<Command, { kind: 'no
   if (!body.close) return
   const head = headOf(tx)
   const open = head.open.filter((id) => id !== body.id)
-  // One that was passed over while it was open is forgotten next.
+  // Rewind `from`, in case eviction skipped this incident while it was open.
   tx.put(keys.incidents(), incidentsRecord, { ...head, from: Math.min(head.from, body.id), open })
 }
 
-/** True when the chunk lost a copy with the incident. `chunk`: as it was before the repair. */
+/** True if the chunk lost a replica in the incident. `replicas` is the list before the repair. */
 export function concerns(
   { kind, disks }: Pick<IncidentRecord, 'kind' | 'disks'>,
   replicas: ChunkRecord['replicas'],
@@ -137,7 +136,7 @@ export function concerns(
   return replicas.some(({ disk, state }) => (kind !== 'corruption' || state === 'corrupt') && disks.includes(disk))
 }
 
-/** A repair copy on `disk` counts from now on: the incidents that made it necessary wait until it has been read again. */
+/** Records a repaired replica on `disk`. The incidents that caused the repair wait until it is verified. */
 export function noteRepaired(tx: Transaction, chunk: ChunkId, disk: DiskNumber, before: ChunkRecord): void {
   const { open } = headOf(tx)
   const incidents: number[] = []

@@ -1,10 +1,9 @@
 /**
- * Storage nodes and their disks: registration, fencing, modes, removal (docs/RULES.md, rule 3).
+ * Storage nodes and their disks: registration, fencing, modes and removal (docs/RULES.md, rule 3).
  *
- * Invariants: a disk's generation only rises, and rises with everything that puts what it holds or acknowledged in doubt:
- * a new start of its process, its node declared down, its failure. `reconciled` implies `live`. A registration of the
- * process that is registered already, on a disk that was never fenced, changes no generation: a change of leader must
- * not refuse the writes that are in flight.
+ * Invariants: a disk's generation never decreases. It rises whenever the disk's contents are in doubt: on a process
+ * restart, a node declared down, or a disk failure. `reconciled` implies `live`. If the same process re-registers an
+ * unfenced disk, the generation stays, so that a leader change does not fail writes in flight.
  */
 
 import type { DiskNumber, NodeId } from '../../../model/ids.ts'
@@ -21,7 +20,7 @@ import type { Transaction } from '../view.ts'
 
 /** Disks of one node. */
 const disksOfNodeMax = 256
-/** Cluster version from which a node that is removed while it is down stays down since it went: that is when its copies were missed. */
+/** From this cluster version, removing a down node keeps `sinceMs`: the time its replicas became unavailable. */
 const downSinceVersion = 2
 
 type Registration = Extract<Command, { kind: 'registerNode' }>
@@ -36,7 +35,7 @@ function putDisk(tx: Transaction, number: DiskNumber, record: DiskRecord): void 
   tx.effect({ kind: 'disk', disk: number })
 }
 
-/** Registers one start of a node's process; answers the number and generation of every disk, in the command's order. */
+/** Registers a node's process. Returns each disk's number and generation, in the command's order. */
 export function registerNode(tx: Transaction, body: Registration): Reply {
   demand(isNodeId(body.node), `node id ${quote(body.node)} is not valid: use a-z, 0-9, ".", "_" and "-"`)
   demand(body.disks.length <= disksOfNodeMax, `node ${body.node} has too many disks: use at most ${disksOfNodeMax}`)
@@ -46,7 +45,7 @@ export function registerNode(tx: Transaction, body: Registration): Reply {
   if (before?.mode === 'decommissioned') {
     refuse(
       'CONDITION_FAILED',
-      `node ${body.node} was removed from the cluster: stop it, or take it back with "holdfast node activate ${body.node}"`,
+      `node ${body.node} was removed from the cluster: stop it, or reactivate it with "holdfast node activate ${body.node}"`,
     )
   }
   const sameProcess = before?.incarnation === body.incarnation
@@ -72,7 +71,7 @@ type ModeFields = Pick<NodeRecord, 'mode' | 'maintenanceUntilMs' | 'stopped' | '
 
 const active: ModeFields = { mode: 'active', maintenanceUntilMs: 0, stopped: false, resumesDrain: false }
 
-/** A start ends what the orderly stop before it began; what people said stays. */
+/** A restart ends the maintenance that a clean shutdown began. Modes set by an operator stay. */
 function modeAfterStart(before: NodeRecord | undefined): ModeFields {
   if (before === undefined || before.stopped) return active
   const { mode, maintenanceUntilMs, stopped, resumesDrain } = before
@@ -98,7 +97,7 @@ function registerDisk(
     node,
     generation,
     live,
-    // A disk that meta never saw holds nothing that meta counts: there is nothing to compare.
+    // A new disk has no known replicas, so there is nothing to reconcile.
     reconciled: live && (before === undefined || (unbroken && before.reconciled)),
     state: disk.state,
     capacityBytes: disk.capacityBytes,
@@ -109,8 +108,8 @@ function registerDisk(
 }
 
 /**
- * A disk that was moved is no longer among those of its former node, which would be shown with it for ever, also when it was removed. Not
- * before cluster version 2, for members with an older program leave it there.
+ * Unlists a moved disk from its former node, which would otherwise show it forever, even after its removal. Only from
+ * cluster version 2, because older binaries leave it listed.
  */
 function leaveNode(tx: Transaction, node: NodeId, number: DiskNumber): void {
   const former = tx.get(keys.node(node), nodeRecord)
@@ -125,7 +124,7 @@ function newDiskNumber(tx: Transaction, id: string): DiskNumber {
   return cluster.nextDisk
 }
 
-/** Nothing the disk acknowledged in its old generation counts from here on. */
+/** Invalidates everything that the disk acknowledged in its old generation. */
 export function fenceDisk(tx: Transaction, number: DiskNumber, generations = 1, state?: DiskState): void {
   const disk = getDisk(tx, number)
   if (disk === undefined) return
@@ -148,16 +147,16 @@ export function nodeDown(tx: Transaction, node: NodeId, incarnation: string): vo
   tx.effect({ kind: 'node', node })
 }
 
-/** What a disk's node says of it; a failed disk is fenced. Ignored under another generation. */
+/** Stores a disk's reported state, and fences a failed disk. Ignored for another generation. */
 export function diskState(tx: Transaction, number: DiskNumber, generation: number, state: DiskState): void {
   const disk = getDisk(tx, number)
   if (disk === undefined || disk.generation !== generation || disk.state === state) return
   if (state === 'failed') fenceDisk(tx, number, 1, state)
-  // Out of `failed` leads only a new registration.
+  // Only a new registration clears `failed`.
   else if (disk.state !== 'failed') putDisk(tx, number, { ...disk, state })
 }
 
-/** The disk's full report of this generation was compared: its replicas count again. */
+/** The disk's full report for this generation was reconciled, so its replicas are valid again. */
 export function reconciled(tx: Transaction, number: DiskNumber, generation: number): void {
   const disk = getDisk(tx, number)
   if (disk === undefined || disk.generation !== generation || !disk.live || disk.reconciled) return
@@ -175,17 +174,17 @@ function putNode(tx: Transaction, node: NodeId, record: NodeRecord): void {
   tx.effect({ kind: 'node', node })
 }
 
-/** Takes a removed node back, too: its disks count again when it has registered and reported. */
+/** Also reactivates a removed node. Its disks become valid again after it registers and reports. */
 export function setMode(tx: Transaction, node: NodeId, mode: Mode): void {
   const before = getNode(tx, node)
   demand(mode === 'active' || mode === 'draining', `mode ${mode} is not set this way: use maintain or remove`)
-  demand(mode === 'active' || before.mode !== 'decommissioned', `node ${node} was removed: nothing is to drain`)
+  demand(mode === 'active' || before.mode !== 'decommissioned', `node ${node} was removed: there is nothing to drain`)
   putNode(tx, node, { ...before, ...active, mode })
 }
 
 export function maintain(tx: Transaction, body: Extract<Command, { kind: 'maintain' }>): void {
   const before = getNode(tx, body.node)
-  // A stop in order changes nothing that people said, and its end is the next start.
+  // A clean shutdown does not override a mode set by an operator.
   if (body.stopped && before.mode !== 'active') return
   demand(before.mode !== 'decommissioned', `node ${body.node} was removed: activate it first`)
   const { untilMs, stopped } = body
@@ -199,11 +198,11 @@ export function endMaintenance(tx: Transaction, node: NodeId, untilMs: number): 
   putNode(tx, node, { ...before, ...active, mode: before.resumesDrain ? 'draining' : 'active' })
 }
 
-/** What is removed counts no more; who holds the last copy of something stays listed until that is healed or deleted. */
+/** Removes a node or disk permanently. A disk with a chunk's last replica stays listed until repair or deletion. */
 export function remove(tx: Transaction, body: Extract<Command, { kind: 'remove' }>): void {
   const node = getNode(tx, body.node)
   if (body.disk === 0) {
-    // One that was moved before cluster version 2 is listed here, too.
+    // A disk moved to another node before cluster version 2 is still listed here.
     const disks = node.disks.filter((number) => getDisk(tx, number)?.node === body.node)
     for (const number of disks) removeDisk(tx, number)
     const wasDown = node.health === 'down' && tx.cluster().version >= downSinceVersion
@@ -230,7 +229,7 @@ function removeDisk(tx: Transaction, number: DiskNumber): void {
   if (disk !== undefined) putDisk(tx, number, { ...disk, removed: true })
 }
 
-/** Forgets a removed disk; should it ever come back it is a new one. A removed node keeps its name, so that it stays out. */
+/** Deletes a removed disk's record; if it returns, it is a new disk. A removed node's record stays, to keep it out. */
 export function forgetDisk(tx: Transaction, number: DiskNumber): void {
   const disk = getDisk(tx, number)
   if (disk?.removed !== true) return

@@ -1,7 +1,6 @@
 /**
- * What operators say of repair: how fast it may go, and when it is to wait. In the state, so that it outlives the leader.
- *
- * Invariant: a pause ends by itself, `pauseMaxMs` after the command at the latest.
+ * Operator settings for repair: rate and pause. They are kept in the state so that they survive leader changes. A pause
+ * always ends within `pauseMaxMs`.
  */
 
 import { limits } from '../../../model/limits.ts'
@@ -19,7 +18,7 @@ function change(tx: Transaction, changes: Partial<RepairRecord>): void {
   tx.effect({ kind: 'repair' })
 }
 
-/** `rateMax` 0: no cap. Undefined: as it is. */
+/** `rateMax` 0 means no limit. Undefined leaves a setting unchanged. */
 export function setRepair(tx: Transaction, preset: RepairPreset | undefined, rateMax: number | undefined): void {
   demand(
     rateMax === undefined || rateMax === 0 || rateMax >= limits.repairRateMin,
@@ -35,7 +34,7 @@ export function setBalance(tx: Transaction, tolerance: number): void {
 }
 
 export function pauseRepair(tx: Transaction, forMs: number, all: boolean): void {
-  demand(forMs > 0 && forMs <= pauseMaxMs, 'repair is paused for 24 hours at most')
+  demand(forMs > 0 && forMs <= pauseMaxMs, 'repair can be paused for 24 hours at most')
   change(tx, { pausedUntilMs: tx.nowMs + forMs, pausedAll: all })
 }
 

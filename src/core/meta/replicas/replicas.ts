@@ -1,9 +1,9 @@
 /**
- * What becomes of single replicas after their commit: copied, missing, corrupt, trimmed, reclaimed, deleted.
+ * Replica state changes after the commit: copied, missing, corrupt, trimmed, reclaimed, deleted.
  *
- * Invariants (docs/RULES.md, rules 3 and 4): nothing is believed of a disk but under its current generation while it is
- * live; a replica enters `deleting` only by `trim`, with a proof of enough other copies, or by `reclaim`, when nothing
- * holds the chunk; out of `deleting` leads only the deletion.
+ * Invariants (docs/RULES.md, rules 3 and 4): a disk's report is accepted only while it is live, and for its current
+ * generation. A replica enters `deleting` only by `trim`, with proof of enough other replicas, or because the chunk is
+ * reclaimed. Only the deletion itself ends `deleting`.
  */
 
 import type { ChunkId, DiskNumber } from '../../../model/ids.ts'
@@ -21,10 +21,10 @@ import { type ChunkRecord, findingRecord, findingSlots, type ReplicaRecord } fro
 import { refuse } from '../refuse.ts'
 import type { Transaction } from '../view.ts'
 
-/** A `copying` replica of a commit is given this long before anybody acts on its absence (rule 10). */
+/** Time that a `copying` replica gets before its absence is acted on (rule 10). */
 const copyingDeadlineMs = 10_000
 
-/** Carries out what controllers learned of single replicas; what is out of date is dropped. */
+/** Applies the controllers' reports about replicas, and ignores stale ones. */
 export function changeReplicas(tx: Transaction, changes: readonly ReplicaChange[]): void {
   for (const change of changes) {
     const chunk = getChunk(tx, change.chunk)
@@ -39,7 +39,7 @@ export function changeReplicas(tx: Transaction, changes: readonly ReplicaChange[
 function copied(tx: Transaction, change: ReplicaChange, chunk: ChunkRecord, replica: ReplicaRecord | undefined): void {
   if (replica?.state === 'deleting' || replica?.state === 'current') return
   if (isReclaimed(chunk)) {
-    // Nothing holds the chunk and its grace is over: the copy came too late and goes the way of the others.
+    // The chunk was reclaimed before the copy finished, so delete this replica too.
     setReplica(tx, change.chunk, chunk, { disk: change.disk, generation: change.generation, state: 'deleting' })
     tx.effect({ kind: 'deleting', chunk: change.chunk, disk: change.disk, generation: change.generation })
     return
@@ -50,24 +50,24 @@ function copied(tx: Transaction, change: ReplicaChange, chunk: ChunkRecord, repl
   forgetRemoved(tx, change.chunk, chunk.copies)
 }
 
-/** Drops the entries of removed disks from a chunk that has `enough` copies without them, or no use any more. */
+/** Drops a chunk's replicas on removed disks, if it has `enough` others or is unreferenced. */
 function forgetRemoved(tx: Transaction, id: ChunkId, enough: number): void {
   const chunk = getChunk(tx, id)
   const removed = chunk?.replicas.filter((replica) => getDisk(tx, replica.disk)?.removed === true) ?? []
   if (chunk === undefined || removed.length === 0) return
-  // Whether a disk that is back still has its copy is known when it was compared.
+  // A returning disk's replica is trusted only after reconciliation.
   const sound = chunk.replicas.filter(
     ({ disk, state }) => state === 'current' && getDisk(tx, disk)?.reconciled === true,
   )
   const rest = chunk.replicas.filter((replica) => {
     if (!removed.includes(replica)) return true
-    // Only a good copy that may be missed keeps its place: it says where the bytes were.
+    // Keep only a good replica that may still be needed: it records where the data was.
     return replica.state === 'current' && isHeld(chunk) && sound.length < enough
   })
   if (rest.length < chunk.replicas.length) putChunk(tx, id, { ...chunk, replicas: rest })
 }
 
-/** The leader names chunks that have their copies, or for which there is no node to take another one: then a majority is enough. */
+/** The leader lists chunks that are fully replicated or have no repair target. A majority of replicas suffices. */
 export function forgetReplicas(tx: Transaction, number: DiskNumber, chunks: readonly ChunkId[]): void {
   if (getDisk(tx, number)?.removed !== true) return
   for (const id of chunks) forgetRemoved(tx, id, majority(getChunk(tx, id)?.copies ?? 0))
@@ -123,8 +123,8 @@ function recordFinding(tx: Transaction, change: ReplicaChange): void {
 }
 
 /**
- * Marks the newest open finding on this replica; an older one may have left the ring. Called when the bad bytes stop
- * being a listed replica: replaced in place, trimmed because enough good copies were proven, or gone.
+ * Marks this replica's newest open finding as repaired, if it is still in the ring. Called when the corrupt replica is
+ * replaced in place, trimmed, or missing.
  */
 function markRepaired(tx: Transaction, chunk: ChunkId, disk: DiskNumber): void {
   const { findings } = tx.counters
@@ -137,13 +137,13 @@ function markRepaired(tx: Transaction, chunk: ChunkId, disk: DiskNumber): void {
   }
 }
 
-/** Orders one replica away that is not needed; refused unless the proof names enough other verified copies. */
+/** Marks a surplus replica for deletion. Refused unless the proof lists enough other verified replicas. */
 export function trim(tx: Transaction, body: Extract<Command, { kind: 'trim' }>): void {
   const name = `chunk ${formatChunkId(body.chunk)}`
   const chunk = getChunk(tx, body.chunk)
-  if (chunk === undefined) refuse('NOT_FOUND', `${name} does not exist: nothing is to trim`)
+  if (chunk === undefined) refuse('NOT_FOUND', `${name} does not exist: nothing to trim`)
   const replica = chunk.replicas.find((one) => one.disk === body.disk)
-  if (replica === undefined) refuse('NOT_FOUND', `${name} has no replica on disk ${body.disk}: nothing is to trim`)
+  if (replica === undefined) refuse('NOT_FOUND', `${name} has no replica on disk ${body.disk}: nothing to trim`)
   if (replica.state === 'deleting') return
   const proven = new Set<DiskNumber>()
   for (const { disk: number, generation } of body.proof) {
@@ -161,14 +161,14 @@ export function trim(tx: Transaction, body: Extract<Command, { kind: 'trim' }>):
   putDeleting(tx, body.chunk, chunk, [replica])
 }
 
-/** Orders away every replica of chunks that nothing holds, whose grace is over and whose writer can no longer name them. */
+/** Marks unreferenced chunks for deletion, once their grace period is over and their writer's lease is closed. */
 export function reclaim(tx: Transaction, graceMs: number, chunks: readonly ChunkId[]): void {
   for (const id of chunks) {
     const chunk = getChunk(tx, id)
     if (chunk === undefined || isHeld(chunk) || isReclaimed(chunk)) continue
     if (chunk.garbageMs + graceMs > tx.nowMs) continue
     if (writerIsOpen(tx, id)) {
-      // Its writer may still commit it. Later again, behind what can go now.
+      // The writer may still commit the chunk. Requeue it behind those that can be reclaimed now.
       restartGrace(tx, id, chunk)
       continue
     }

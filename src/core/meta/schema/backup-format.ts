@@ -1,10 +1,9 @@
 /**
- * The bytes of a metadata backup (docs/formats/backup.md): a head that says what it is of, the image of the state in pieces,
- * and an end that says how many there were.
+ * The metadata backup format (docs/formats/backup.md): a header, the pieces of the state image, and a trailer.
  *
- * They are made of frames: kind u8, length u32, body, sum. A sum is the XXH64 of everything from the first byte of the sum
- * before it (of the magic, for the first frame) to the end of the body. So each piece is checked by itself, and the last sum
- * stands for the whole file: what was cut off, changed, left out or put elsewhere does not pass.
+ * Each is a frame: kind u8, length u32, body, checksum. The checksum is the XXH64 from the start of the previous
+ * checksum (or the magic) to the end of the body. So each piece is verified on its own, and the last checksum covers
+ * the whole file: truncation, changes, omissions and reordering are all detected.
  */
 
 import { copyBytes, equalBytes, getU32, putU32, utf8 } from '../../../base/bytes.ts'
@@ -14,10 +13,10 @@ import { type SumInto, sumBytes } from '../../object/sums.ts'
 import { hexId } from './records.ts'
 
 const formatVersion = 1
-/** As long as a sum, in whose place it stands for the first frame. */
+/** As long as a checksum, because it serves as the first frame's previous checksum. */
 const magic: Uint8Array = utf8('HFBACKUP')
 const headBytes = 5
-/** More than the largest entry of a state: a length above it is damage, and nothing is gathered for it. */
+/** Larger than any state record. A greater length is corruption, and is rejected without buffering. */
 const bodyBytesMax: number = 8 * 1024 * 1024
 const kinds = ['head', 'piece', 'end'] as const
 type Kind = (typeof kinds)[number]
@@ -40,7 +39,6 @@ const headRecord = struct({
   chunks: uint,
   members: list(struct({ id: text, addresses: list(text) })),
 })
-/** What a backup says of itself before its state. */
 export type BackupHead = Omit<TypeOf<typeof headRecord>, 'format'>
 
 const endRecord = struct({ pieces: uint, bytes: uint })
@@ -53,7 +51,7 @@ export type BackupPart =
   | { readonly kind: 'piece'; readonly piece: Uint8Array }
   | { readonly kind: 'end'; readonly end: BackupEnd }
 
-/** True for bytes that begin as a backup does, whatever follows. */
+/** True if `bytes` start with the backup magic. */
 export function beginsAsBackup(bytes: Uint8Array): boolean {
   return equalBytes(bytes.subarray(0, magic.length), magic)
 }
@@ -92,18 +90,18 @@ export class BackupWriter {
     out.set(body, sumBytes + headBytes)
     this.#sumInto(out.subarray(0, sumAt), out, sumAt)
     this.#sum = out.subarray(sumAt)
-    // The sum before is in the file already; the magic is not.
+    // The previous checksum is already in the file. The magic is not.
     return kind === 'head' ? out : out.subarray(sumBytes)
   }
 }
 
 /**
- * Checks and takes apart what comes in, in portions of any size. Holds one frame at most. Throws CORRUPT for what is not a
- * whole, undamaged backup, INCOMPATIBLE_VERSION for one of a later format.
+ * Streaming parser that buffers at most one frame. Throws CORRUPT for an incomplete or damaged backup, and
+ * INCOMPATIBLE_VERSION for a newer format.
  */
 export class BackupReader {
   readonly #sumInto: SumInto
-  /** Bytes from the sum before the next frame on. */
+  /** Unparsed bytes, starting at the previous frame's checksum. */
   #buffer: Uint8Array = new Uint8Array(0)
   #length = 0
   /** Where the buffer begins in the file. */
@@ -126,10 +124,7 @@ export class BackupReader {
     if (!this.#begun) {
       if (this.#length < sumBytes) return parts
       if (!beginsAsBackup(this.#buffer)) {
-        throw new StoreError(
-          'CORRUPT',
-          'read the backup: it does not begin as one: give a file that "holdfast backup" made',
-        )
+        throw new StoreError('CORRUPT', 'read the backup: not a backup file: use a file created by "holdfast backup"')
       }
       this.#begun = true
     }
@@ -140,7 +135,7 @@ export class BackupReader {
       at = end - sumBytes
     }
     if (at > 0) {
-      // What was parsed is the caller's: the rest moves to memory of its own.
+      // The returned parts are views on the buffer, so move the remainder to a new one.
       this.#buffer = copyBytes(this.#buffer.subarray(at, this.#length))
       this.#length -= at
       this.#offset += at
@@ -151,7 +146,7 @@ export class BackupReader {
   /** Call it when there are no more bytes. */
   finish(): void {
     if (this.#ended && this.#length === sumBytes) return
-    if (this.#ended) throw this.#damaged(0, 'something follows its end')
+    if (this.#ended) throw this.#damaged(0, 'unexpected data after its end')
     throw new StoreError(
       'CORRUPT',
       `read the backup: it ends early, after ${this.#offset + this.#length} bytes: it was cut off; use another one`,
@@ -159,7 +154,7 @@ export class BackupReader {
   }
 
   #append(bytes: Uint8Array): void {
-    if (this.#ended && bytes.length > 0) throw this.#damaged(0, 'something follows its end')
+    if (this.#ended && bytes.length > 0) throw this.#damaged(0, 'unexpected data after its end')
     const length = this.#length + bytes.length
     if (length > this.#buffer.length) {
       const grown = new Uint8Array(Math.max(length, 2 * this.#length))
@@ -170,18 +165,18 @@ export class BackupReader {
     this.#length = length
   }
 
-  /** Where the frame whose sum before it is at `at` ends; undefined when it is not whole yet. */
+  /** End of the frame whose previous checksum is at `at`; undefined if the frame is incomplete. */
   #frameEnd(at: number): number | undefined {
     const bodyAt = at + sumBytes + headBytes
     if (this.#length < bodyAt) return undefined
     const length = getU32(this.#buffer, at + sumBytes + 1)
-    if (length > bodyBytesMax) throw this.#damaged(at, 'a length is impossible')
+    if (length > bodyBytesMax) throw this.#damaged(at, 'invalid frame length')
     const end = bodyAt + length + sumBytes
     return this.#length < end ? undefined : end
   }
 
   #part(at: number, end: number): BackupPart {
-    if (this.#ended) throw this.#damaged(at, 'something follows its end')
+    if (this.#ended) throw this.#damaged(at, 'unexpected data after its end')
     const sum = new Uint8Array(sumBytes)
     this.#sumInto(this.#buffer.subarray(at, end - sumBytes), sum, 0)
     if (!equalBytes(sum, this.#buffer.subarray(end - sumBytes, end)))
@@ -204,7 +199,7 @@ export class BackupReader {
     if (format !== formatVersion) {
       throw new StoreError(
         'INCOMPATIBLE_VERSION',
-        `read the backup: it is of format ${format}, this program knows ${formatVersion}: use the program that made it, or a newer one`,
+        `read the backup: it has format ${format}, but this binary supports ${formatVersion}: use the version that created it, or a newer one`,
       )
     }
     this.#head = true

@@ -1,9 +1,9 @@
 /**
- * The commands of the metadata state machine: what a Raft entry of type `command` holds, and what apply answers.
+ * Commands and replies of the metadata state machine.
  *
- * Every command carries `nowMs`, the leader's clock when it proposed; apply clamps it and reads no other clock.
- * No command touches more than about 4,096 records. A new kind or a new field of a kind is a new tag, gated by the
- * cluster version (docs/RULES.md, rule 15); a tag never changes meaning.
+ * Every command carries `nowMs`, the leader's clock at proposal. Apply clamps it and reads no other clock. No command
+ * touches more than about 4,096 records. A new kind or field needs a new tag, gated by the cluster version
+ * (docs/RULES.md, rule 15). A tag never changes meaning.
  */
 
 import {
@@ -28,7 +28,7 @@ import { hexId, root, serviceLevel, userMetadata } from './records.ts'
 /** A replica as a storage node acknowledged it. */
 const ack = struct({ disk: uint, generation: uint })
 
-/** A chunk as a writer commits it: the disks that acknowledged, and those that were asked and have not answered. */
+/** A chunk in a commit. `acks`: disks that acknowledged it. `copying`: disks that have not replied yet. */
 const committedChunk = struct({ id: uint, length: uint, root, acks: list(ack), copying: list(uint) })
 export type CommittedChunk = TypeOf<typeof committedChunk>
 
@@ -61,16 +61,16 @@ export const operation = union({
 })
 export type Operation = TypeOf<typeof operation>
 
-/** What a controller learned of one replica. Each is dropped by apply unless `generation` is the disk's current one. */
+/** A controller's report about one replica. Apply ignores it unless `generation` is the disk's current one. */
 const replicaChange = struct({
   chunk: uint,
   disk: uint,
   generation: uint,
   /**
-   * `copied`: a repair copy (or late straggler) is verified and fsynced there: becomes current. `repaired` (since cluster
-   * version 2): the same of a repair copy, which is to be read again if an incident made it necessary.
-   * `missing`: the node looked and does not have it. `corrupt`: the node read it and it is not intact.
-   * `copy-failed`: the deadline of a `copying` replica passed and the node does not have it: the entry is dropped.
+   * `copied`: a repair copy or slow write is verified and fsynced, and becomes current.
+   * `repaired` (cluster version 2): the same for a repair copy, which is verified again if an incident caused it.
+   * `missing`: the node does not have the replica. `corrupt`: the replica failed its checksum.
+   * `copy-failed`: a `copying` replica is absent after its deadline, and is dropped.
    */
   change: oneOf(['copied', 'missing', 'corrupt', 'copy-failed', 'repaired'] as const),
   finding: text,
@@ -156,43 +156,43 @@ export const command = union({
   setMode: { tag: 22, body: struct({ ...now, node: text, mode: oneOf(modeStates) }) },
 
   // Cluster version 2.
-  /** Raises the cluster version; never lowers it. The only command that is proposed below the version it needs. */
+  /** Raises the cluster version. The only command that is proposed before the version it needs is active. */
   raiseVersion: { tag: 23, body: struct({ ...now, version: uint }) },
-  /** `bucket` empty: the cluster. 0: no bound. */
+  /** An empty `bucket` means the cluster. 0 means no limit. */
   setQuota: { tag: 24, body: struct({ ...now, bucket: text, bytesMax: uint, objectsMax: uint }) },
   openSession: { tag: 25, body: struct({ ...now, session: hexId, ttlMs: uint }) },
   keepSession: { tag: 26, body: struct({ ...now, session: hexId }) },
   closeSession: { tag: 27, body: struct({ ...now, session: hexId }) },
-  /** Forgets sessions whose time is over by the committed time; names a bounded number of them. */
+  /** Removes those of the listed sessions that have expired by committed time. */
   expireSessions: { tag: 28, body: struct({ ...now, sessions: list(hexId) }) },
-  /** Another command (encoded, never one of this kind), carried out once for its session and sequence (rule 14). */
+  /** Wraps another encoded command, applied once per session and sequence (rule 14). Cannot be nested. */
   inSession: { tag: 29, body: struct({ ...now, session: hexId, sequence: uint, lowest: uint, body: bytes }) },
   /** First command after `meta recover`: the new incarnation, with physical deletes held (rule 2). */
   recovered: { tag: 30, body: struct({ ...now, incarnation: uint }) },
-  /** Ids below `above` are never handed out again: a disk of an earlier life holds some of them. */
+  /** Never allocate ids below `above`: a disk holds some of them from before a recovery or restore. */
   reserveChunkIds: { tag: 31, body: struct({ ...now, above: uint }) },
   resumeDeletes: { tag: 32, body: struct({ ...now }) },
-  /** Expires a lease whose time is over by the committed time; one that was renewed meanwhile stays open. */
+  /** Expires a lease that is due by committed time. A lease renewed in the meantime stays open. */
   lapseLease: { tag: 33, body: struct({ ...now, id: uint }) },
-  /** The leader counts the copies of a staged upload anew. */
+  /** The leader starts recounting the replicas of a staged upload. */
   beginRecount: { tag: 35, body: struct({ ...now, manifest: hexId }) },
-  /** It has: in the count of that number, while the cluster had so many losses. */
+  /** The result of recount number `counts`, made while the cluster's loss counter was `losses`. */
   recountUpload: { tag: 34, body: struct({ ...now, manifest: hexId, losses: uint, counts: uint, durable: uint }) },
-  /** Lists of one or none: what is not named stays as it is. */
+  /** Each list is an optional value. An empty one leaves the setting unchanged. */
   setRepair: { tag: 40, body: struct({ ...now, preset: list(oneOf(repairPresets)), rateMax: list(uint) }) },
   pauseRepair: { tag: 41, body: struct({ ...now, forMs: uint, all: bool }) },
   /** Ends a pause and the storm brake. */
   resumeRepair: { tag: 42, body: struct({ ...now }) },
   setBalance: { tag: 55, body: struct({ ...now, tolerance: uint }) },
-  /** The node is expected to be away until then. `stopped`: it said so itself, and its next registration ends it. */
+  /** Maintenance until `untilMs`. `stopped`: begun by the node's clean shutdown, and ended by its next registration. */
   maintain: { tag: 50, body: struct({ ...now, node: text, untilMs: uint, stopped: bool }) },
-  /** Ends the maintenance that was to end then; one that was prolonged meanwhile goes on. */
+  /** Ends the maintenance due at `untilMs`. Ignored if it was extended in the meantime. */
   endMaintenance: { tag: 54, body: struct({ ...now, node: text, untilMs: uint }) },
-  /** The node, or one disk of it that is not live, is gone for good. `disk` 0: the node with all its disks. */
+  /** Permanently removes a disk that is not live, or the node and all its disks if `disk` is 0. */
   remove: { tag: 51, body: struct({ ...now, node: text, disk: uint }) },
-  /** Drops what is listed on a removed disk and counts for nothing: the chunks have enough other copies, or no use. */
+  /** Drops a removed disk's replicas of chunks that have enough other replicas or are unreferenced. */
   forgetReplicas: { tag: 52, body: struct({ ...now, disk: uint, chunks: list(uint) }) },
-  /** Nothing is listed on the removed disk any more. */
+  /** Deletes the record of a removed disk that has no replicas left. */
   forgetDisk: { tag: 53, body: struct({ ...now, disk: uint }) },
   /** Failures are recorded from now on. */
   trackIncidents: { tag: 60, body: struct({ ...now }) },
@@ -214,7 +214,7 @@ export const command = union({
       decisions: list(text),
     }),
   },
-  /** How an open incident goes on. Times that are 0 and empty lists leave what is there. */
+  /** Updates an open incident. Zero times and empty lists leave their fields unchanged. */
   noteIncident: {
     tag: 62,
     body: struct({
@@ -231,16 +231,16 @@ export const command = union({
       close: bool,
     }),
   },
-  /** Repaired copies were read again; one that is not intact, or not needed any more, is no longer waited for either. */
+  /** Results of post-repair verification. Incidents stop waiting for these replicas, whether intact or not. */
   copiesRead: { tag: 63, body: struct({ ...now, copies: list(struct({ chunk: uint, disk: uint, intact: bool })) }) },
-  /** How clients were served in the last minute, told while there are any. */
+  /** The service level of the last minute. Proposed only while clients are active. */
   noteService: { tag: 64, body: struct({ ...now, level: serviceLevel }) },
 })
 export type Command = TypeOf<typeof command>
 
 /**
- * Cluster version that a command needs (rule 15). Once the cluster was `recovered` no older program can read what the
- * recovery wrote, so what belongs to it needs no version any more.
+ * Cluster version that a command needs (rule 15). Older binaries cannot read a recovered cluster anyway, so the
+ * recovery commands need no version there.
  */
 export function versionOf(kind: Command['kind'], recovered: boolean): number {
   return versionTwo.has(kind) || (afterRecovery.has(kind) && !recovered) ? 2 : 1
@@ -305,7 +305,7 @@ export interface CommittedObject {
   readonly removed: boolean
 }
 
-/** What a command answers when it was carried out; `done` where there is nothing to tell. */
+/** The reply to a successful command. */
 export type Accepted =
   | { readonly ok: true; readonly kind: 'done' }
   | { readonly ok: true; readonly kind: 'bucket'; readonly name: string; readonly createdMs: number }
@@ -332,8 +332,8 @@ export type Accepted =
 export type Reply = Accepted | Refusal
 
 /**
- * What a change means for the controllers of the leader. Derived state only: a new leader finds all of it by scanning,
- * so losing an effect costs time, never safety.
+ * A change notification for the leader's controllers. A new leader rediscovers all of it by scanning, so a lost effect
+ * costs time but never safety.
  */
 export type Effect =
   | { readonly kind: 'chunk'; readonly chunk: ChunkId }

@@ -6,13 +6,14 @@
  * | --- | --- | --- |
  * | `A` | - | applied record: index, term, clock, digest, counters |
  * | `C` | - | cluster record |
+ * | `L` | - | number of disk losses |
  * | `b` | bucket name | bucket |
  * | `o` | bucket number u32, object key | object |
  * | `m` | manifest id (16) | manifest |
  * | `p` | manifest id (16), page u32 | chunks of the page |
  * | `c` | chunk u64 | chunk |
  * | `d` | disk u32, chunk u64 | the chunk's replicas: a disk's death is one range scan that yields copies left |
- * | `s` | class u8, chunk u64 | since when: chunks that are short or surplus whatever disks are up |
+ * | `s` | class u8, chunk u64 | since when the chunk is under- or over-replicated, ignoring disk health |
  * | `g` | time ms u64, chunk u64 | - : unreferenced since |
  * | `t` | time ms u64, manifest id (16) | next page to drop: deleted or aborted manifests, since when |
  * | `n` | node id | node |
@@ -20,16 +21,16 @@
  * | `i` | disk id (16) | disk number |
  * | `l` | lease u64 | writer lease |
  * | `u` | lease u64, manifest id (16) | - : uploads staged under the lease and not yet committed |
- * | `w` | commit id (16) | what a commit answered, kept a while so that a repeated one answers the same |
+ * | `w` | commit id (16) | commit reply, kept for a while to answer retries |
  * | `q` | sequence u64 | commit id: the order in which `w` entries are forgotten |
  * | `x` | slot u32 | corruption finding, a ring |
  * | `e` | session id (16) | client session |
- * | `r` | session id (16), sequence u64 | what a call of the session answered |
- * | `R` | - | what operators said of repair: pace, pause |
+ * | `r` | session id (16), sequence u64 | reply to a session call |
+ * | `R` | - | operator settings for repair: rate, pause |
  * | `H` | - | which incidents are kept and open |
  * | `I` | incident u64 | incident |
- * | `v` | chunk u64, disk u32 | a repaired copy that is to be read again, with the incidents it belongs to |
- * | `S` | - | how clients were served last |
+ * | `v` | chunk u64, disk u32 | a repaired replica that awaits verification, and its incidents |
+ * | `S` | - | latest service level |
  */
 
 import { allocateBytes, getU32, getU64, putHex, putU32, putU64, toHex, utf8 } from '../../../base/bytes.ts'
@@ -38,7 +39,7 @@ import type { ChunkId, DiskNumber, LeaseId, NodeId } from '../../../model/ids.ts
 
 const idLength = 16
 
-/** A key of the prefix and `length` bytes to fill in after it. */
+/** Allocates a key with the prefix and `length` more bytes. */
 function start(prefix: string, length: number): Uint8Array {
   const key = allocateBytes(1 + length)
   key[0] = prefix.charCodeAt(0)

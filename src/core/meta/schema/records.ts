@@ -1,8 +1,8 @@
 /**
- * The values of the metadata state (keys in keys.ts). Encoded with base/schema; every replica encodes the same bytes.
+ * The values of the metadata state (keys.ts has the keys). Every member encodes the same bytes.
  *
- * What is not stored on purpose: whether a replica counts *now*. That follows from its stored state and from its disk's
- * `live`, `reconciled` and `generation`, so that a node's death or return is one small entry and not one write per chunk.
+ * Whether a replica is currently valid is deliberately not stored. It follows from the replica's state and its disk's
+ * `live`, `reconciled` and `generation`. So a node's failure or return is one small entry, not a write per chunk.
  */
 
 import {
@@ -54,13 +54,13 @@ const firstCluster = struct({
   clusterId: hexId,
   /** Rises with `meta recover` and `restore`. */
   incarnation: uint,
-  /** Version of commands and formats in force. */
+  /** Active version of commands and formats. */
   version: uint,
   /** Next chunk id to lease; starts at 1 << 16, so that small numbers are never ids. */
   nextChunk: uint,
   nextDisk: uint,
   nextBucket: uint,
-  /** Buckets there are; bounded, so that their list fits one message. */
+  /** Number of buckets. Limited, so that their list fits in one message. */
   buckets: uint,
 })
 /** Since cluster version 2. A quota of 0 is none. */
@@ -73,8 +73,8 @@ const laterCluster = struct({
 export const clusterRecord = extended(firstCluster, laterCluster, { bytesMax: 0, objectsMax: 0, deletesHeld: false })
 export type ClusterRecord = TypeOf<typeof clusterRecord>
 /**
- * Since cluster version 2: how often a disk that counted ceased to, with all its copies (core/meta/objects/losses.ts). Not in the cluster's record, which a program of
- * before has to read to say that it is too old.
+ * Since cluster version 2: the number of disk losses (../objects/losses.ts). Kept out of the cluster record, which an
+ * older binary must be able to decode to report that it is too old.
  */
 export const lossesRecord = struct({ count: uint })
 
@@ -93,8 +93,8 @@ export type BucketRecord = TypeOf<typeof bucketRecord>
 const pairs = list(struct({ name: text, value: text }))
 
 /**
- * The user's own metadata, as it is encoded. It passes through the state unread, so it is decoded for readers alone: the
- * text of a whole kilobyte would be made, and made bytes again, on every member for every put.
+ * User metadata, kept encoded and decoded only for readers. Otherwise every member would decode and re-encode up to a
+ * kilobyte of text for every put.
  */
 export class UserMetadata {
   readonly encoded: Uint8Array
@@ -115,7 +115,7 @@ export function userMetadataOf(named: readonly { readonly name: string; readonly
   return decode(userMetadata, encode(pairs, named))
 }
 
-/** The bytes of a list of pairs. Decoded as a view: their lengths are checked, their text when it is asked for. */
+/** An encoded list of pairs. Reading returns a view and checks only the lengths; `pairs()` checks the text. */
 export const userMetadata: Schema<UserMetadata> = {
   write: (writer, { encoded }) => writer.raw(encoded),
   read: (reader) => {
@@ -150,7 +150,7 @@ const manifestStates = ['staging', 'committed', 'dropping'] as const
 
 const firstManifest = struct({
   state: oneOf(manifestStates),
-  /** Objects that name it. */
+  /** Number of objects that reference it. */
   references: uint,
   pages: uint,
   chunks: uint,
@@ -159,12 +159,12 @@ const firstManifest = struct({
   lease: uint,
   /** When it went to the trash; 0 before. Part of its trash key. */
   trashedMs: uint,
-  /** Least number of counted copies at commit over the chunks. */
+  /** Lowest number of valid replicas among its chunks, at commit. */
   durable: uint,
 })
-/** Since cluster version 2, of a staged one: length of every chunk but the last; 0: they differ, or there is one page only. */
+/** Since cluster version 2, if staged: length of every chunk but the last. 0 if they differ or were not staged. */
 const laterManifest = struct({ chunkBytes: uint })
-/** Of one that is staging: the cluster's `losses` since when `durable` holds, and how often a count of its copies began (core/meta/objects/losses.ts). */
+/** While staging: the loss counter at which `durable` holds, and the recounts begun (../objects/losses.ts). */
 const countedManifest = extended(laterManifest, struct({ losses: uint, counts: uint }), { losses: 0, counts: 0 })
 export const manifestRecord = extended(firstManifest, countedManifest, { chunkBytes: 0, losses: 0, counts: 0 })
 export type ManifestRecord = TypeOf<typeof manifestRecord>
@@ -183,9 +183,9 @@ export type ReplicaRecord = TypeOf<typeof replicaRecord>
 const chunkFields = {
   length: uint,
   root,
-  /** Copies wanted. */
+  /** Replication factor. */
   copies: uint,
-  /** Places in manifests that name it, staging ones included. */
+  /** References from manifests, including staging ones. */
   references: uint,
   pinned: bool,
   /** The commit that brought it. */
@@ -198,7 +198,7 @@ const chunkFields = {
 }
 export const chunkRecord = struct(chunkFields)
 export type ChunkRecord = TypeOf<typeof chunkRecord>
-/** The same bytes, of which no text is made: for who reads millions of them. */
+/** The same record with `commitId` left as bytes, for scans over millions of chunks. */
 export const rawChunkRecord = struct({ ...chunkFields, commitId: fixed(16) })
 
 /** Value of a disk -> chunk entry: enough to know the copies left without reading the chunk. */
@@ -220,9 +220,9 @@ const firstNode = struct({
   sinceMs: uint,
   disks: list(uint),
 })
-/** Since cluster version 2, for the mode `maintenance`: when it ends, and whether the node's own orderly stop began it. */
+/** Since cluster version 2: when maintenance ends, and whether the node's clean shutdown began it. */
 const laterNode = struct({ maintenanceUntilMs: uint, stopped: bool })
-/** It was being drained when the maintenance began, and is so again when that is over. Left out where it is not so. */
+/** The node was draining before the maintenance, and resumes afterwards. Omitted when false. */
 const drainedNode = extended(laterNode, struct({ resumesDrain: bool }), { resumesDrain: false })
 export const nodeRecord = extended(firstNode, drainedNode, {
   maintenanceUntilMs: 0,
@@ -235,15 +235,15 @@ const firstDisk = struct({
   id: hexId,
   node: text,
   generation: uint,
-  /** Registered and not declared down or failed: acknowledgements of this generation count. */
+  /** Registered, and neither down nor failed. Acknowledgements of this generation are valid. */
   live: bool,
-  /** The report of this generation is reconciled: replicas on it count and are named to readers. */
+  /** This generation's report is reconciled. The disk's replicas are valid and offered to readers. */
   reconciled: bool,
   state: oneOf(diskStates),
   capacityBytes: uint,
   usedBytes: uint,
 })
-/** Since cluster version 2: it is gone for good, and is forgotten when nothing is known to lie on it alone. */
+/** Since cluster version 2: permanently removed. The record is deleted once no chunk depends on the disk. */
 const laterDisk = struct({ removed: bool })
 export const diskRecord = extended(firstDisk, laterDisk, { removed: false })
 export type DiskRecord = TypeOf<typeof diskRecord>
@@ -259,7 +259,7 @@ export const leaseRecord = struct({
 })
 export type LeaseRecord = TypeOf<typeof leaseRecord>
 
-/** What one operation of a commit did; with the repeated command's names it makes the same answer again. */
+/** The result of one operation. A repeated commit supplies the bucket and key to rebuild the reply. */
 export const outcomeObject = struct({
   size: uint,
   etag: fixed(8),
@@ -272,7 +272,7 @@ export const outcomeObject = struct({
 
 export const outcomeRecord = struct({
   durable: uint,
-  /** CRC-32C of what makes it the same commit: kinds, names, sizes and tags. */
+  /** CRC-32C of the operations' kinds, names, sizes and etags. */
   fingerprint: uint,
   objects: list(outcomeObject),
 })
@@ -293,27 +293,29 @@ export type FindingRecord = TypeOf<typeof findingRecord>
 
 export const sessionRecord = struct({
   ttlMs: uint,
-  /** Each call puts it off. The leader proposes the expiry after it; a session lives until it is forgotten. */
+  /**
+   * Extended by each call. After this time the leader proposes the expiry; until that applies, the session is valid.
+   */
   expiresMs: uint,
-  /** Calls below were answered, and their replies are forgotten. The largest number there is: the session was closed. */
+  /** Calls below this were answered and their replies dropped. MAX_SAFE_INTEGER marks a closed session. */
   lowest: uint,
   /** Calls whose replies are kept, rising; at most `sessionCallsMax`. */
   kept: list(uint),
 })
 export type SessionRecord = TypeOf<typeof sessionRecord>
 
-/** What operators said of repair. Written by commands of cluster version 2; without it everything is as `repairDefault`. */
+/** Operator settings for repair, since cluster version 2. If absent, `repairDefault` applies. */
 export const repairRecord = struct({
   preset: oneOf(repairPresets),
   /** Bytes per second in the whole cluster; 0: no cap. */
   rateMax: uint,
   /** Repair is paused until then. */
   pausedUntilMs: uint,
-  /** The pause holds last copies, too. */
+  /** The pause also applies to chunks with only one replica left. */
   pausedAll: bool,
-  /** When somebody said to go on: what went down before is no storm any more. */
+  /** When repair was last resumed. Earlier failures no longer count towards a storm. */
   resumedMs: uint,
-  /** Percent that a disk may be fuller than all together before chunks are moved off it; 0: nothing is moved. */
+  /** Percent by which a disk may exceed the cluster's average usage before rebalancing. 0 disables rebalancing. */
   balanceTolerance: uint,
 })
 export type RepairRecord = TypeOf<typeof repairRecord>
@@ -326,18 +328,18 @@ export const repairDefault: RepairRecord = {
   balanceTolerance: 0,
 }
 
-/** Which incidents there are. Written since cluster version 2, like all below. */
+/** The index of incidents. Like all records below, written since cluster version 2. */
 export const incidentsRecord = struct({
   /** Failures are recorded since then. */
   sinceMs: uint,
-  /** Below it only open ones are kept; and the next one's id. */
+  /** Below `from`, only open incidents are kept. `next` is the next id. */
   from: uint,
   next: uint,
   open: list(uint),
 })
 export type IncidentsRecord = TypeOf<typeof incidentsRecord>
 
-/** What clients met over a time, over all nodes. */
+/** The service that clients received over a period, across all nodes. */
 export const serviceLevel = struct({
   /** Calls in 1,000 seconds. */
   rate: uint,
@@ -350,7 +352,7 @@ export const serviceLevel = struct({
 })
 export type ServiceLevel = TypeOf<typeof serviceLevel>
 
-/** How clients were served in the minute before `atMs`: what a leader knows that comes after one that fell silent. */
+/** The service level in the minute before `atMs`. A new leader uses it as the baseline after a leader failure. */
 export const serviceRecord = struct({ atMs: uint, level: serviceLevel })
 export type ServiceRecord = TypeOf<typeof serviceRecord>
 
@@ -375,7 +377,7 @@ export const incidentRecord = struct({
   chunksRepaired: uint,
   bytesRepaired: uint,
   chunksVerified: uint,
-  /** Repaired copies that are still to be read again. */
+  /** Repaired replicas that await verification. */
   unverified: uint,
   chunksLost: uint,
   outageMs: uint,
@@ -386,5 +388,5 @@ export const incidentRecord = struct({
 })
 export type IncidentRecord = TypeOf<typeof incidentRecord>
 
-/** A repaired copy that is to be read again before its incidents are over. */
+/** A repaired replica that must be verified before its incidents can close. */
 export const unverifiedRecord = struct({ incidents: list(uint) })

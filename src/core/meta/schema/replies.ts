@@ -1,8 +1,7 @@
 /**
- * Replies as client sessions keep them. A reply that names objects keeps what the repeated command cannot tell, so its
- * size is bounded by the number of operations and not by the length of their names.
- *
- * Of a refusal only the code is kept: replicas of two programs that word it differently hold the same bytes (docs/RULES.md, rule 15).
+ * Replies as stored by client sessions. Object names are omitted, because the repeated command supplies them, so a
+ * reply's size depends only on its number of operations. A refusal stores only its code, so that binaries which word it
+ * differently store the same bytes (docs/RULES.md, rule 15).
  */
 
 import { assert } from '../../../base/assert.ts'
@@ -21,7 +20,7 @@ const answer = union({
   bucket: { tag: 2, body: struct({ name: text, createdMs: uint }) },
   lease: { tag: 3, body: struct({ id: uint, count: uint, expiresMs: uint }) },
   committed: { tag: 4, body: struct({ durable: uint, objects: list(outcomeObject) }) },
-  /** Only read: states from before 0.2.0 was released have the text, too. */
+  /** Read only: states written before the 0.2.0 release also contain the message. */
   refusedInWords: { tag: 5, body: struct({ code, message: text }) },
   refused: { tag: 6, body: struct({ code }) },
 })
@@ -48,7 +47,6 @@ export function isSessionCommand(command: Command): command is SessionCommand {
   return sessionKinds.some((kind) => kind === command.kind)
 }
 
-/** What a call of a session asked for and what it was answered. */
 const keptReply = struct({ asked: oneOf(sessionKinds), answer })
 
 export function encodeReply(asked: SessionCommand, reply: Reply): Uint8Array {
@@ -61,7 +59,7 @@ function kept(reply: Reply): TypeOf<typeof answer> {
   return reply
 }
 
-/** The reply that `asked` got when it was carried out, a refusal in other words. CONFLICT when another call had its number. */
+/** Rebuilds the stored reply, with a generic message for a refusal. CONFLICT if another call used this number. */
 export function decodeReply(stored: Uint8Array, asked: SessionCommand): Reply {
   const known = decode(keptReply, stored)
   const { answer: reply } = known
@@ -81,11 +79,11 @@ export function decodeReply(stored: Uint8Array, asked: SessionCommand): Reply {
 
 function refusedBefore(asked: SessionCommand, why: ErrorCode): Reply {
   const { meaning } = errorTable[why]
-  const message = `${wordsOf(asked)} was refused before (${meaning}): look how things are now, and ask anew`
+  const message = `${wordsOf(asked)} was refused before (${meaning}): check the current state and send a new request`
   return { ok: false, code: why, message }
 }
 
-/** What a call asks for, as who made it knows it. Which of several operations was refused is not kept. */
+/** Describes a call for an error message. Which of several operations was refused is not stored. */
 function wordsOf(asked: SessionCommand): string {
   if (asked.kind === 'createBucket' || asked.kind === 'deleteBucket') return `${asked.kind} ${quote(asked.name)}`
   const operations = asked.kind === 'commit' ? asked.operations : []

@@ -1,12 +1,10 @@
 /**
- * The log as the core sees it: terms of all indexes, a window of the newest entries in memory, the configurations, and
- * the cursors.
+ * The core's view of the log: the term of every index, a cache of the newest entries, configurations and cursors.
  *
- * Invariants (asserted): base <= applied <= applying <= min(commit, durable) <= lastIndex; commit and applied never go
- * back; nothing at or below commit is truncated; entries that are not durable or not committed stay in memory.
- * A configuration is in force from the moment its entry is in the log, and falls with it when the entry is truncated.
- * Durability is by append task: each run of entries remembers the task that wrote it last, so that the late completion
- * of an older task never vouches for newer content at the same index.
+ * Invariants (asserted): base <= applied <= applying <= min(commit, durable) <= lastIndex. Commit and applied never
+ * decrease. Committed entries are never truncated. Entries stay in memory until durable and committed. A configuration
+ * is active as soon as its entry is appended, and is rolled back if that is truncated. Each run of entries records the
+ * append task that wrote it, so an older task's completion never marks newer content durable.
  */
 
 import { assert } from '../../../base/assert.ts'
@@ -26,7 +24,7 @@ export class RaftLog {
   /** The newest entries, ending at `lastIndex`. */
   readonly #window: EntryWindow
   #durable: number
-  /** Entries above `durable` that a task took, in order; what is behind them is unsaved. */
+  /** Entries above `durable` that are being written, in order. Later entries are unsaved. */
   #writing: Writing[] = []
   /** First index that no append task has taken yet. */
   #unsaved: number
@@ -80,26 +78,25 @@ export class RaftLog {
   get applying(): number {
     return this.#applying
   }
-  /** The configuration in force: the newest one in the log, committed or not. */
+  /** The active configuration: the newest in the log, committed or not. */
   get config(): ConfigAt {
     const newest = this.#configs.at(-1)
     assert(newest !== undefined, 'a log has a configuration')
     return newest
   }
 
-  /** The configuration in force at `index`. */
   configAt(index: number): ConfigAt {
     const found = this.#configs.findLast((item) => item.index <= index) ?? this.#configs[0]
     assert(found !== undefined, 'a log has a configuration')
     return found
   }
 
-  /** The configurations of entries and snapshots up to `index`, in order; not the one that a log begins with. */
+  /** The configurations up to `index`, in order, without the initial one at index 0. */
   configsUpTo(index: number): readonly ConfigAt[] {
     return this.#configs.filter((item) => item.index > 0 && item.index <= index)
   }
 
-  /** The configuration in force at `index` and all later ones, in order. */
+  /** The configuration active at `index` and all later ones, in order. */
   configsFrom(index: number): readonly ConfigAt[] {
     const at = this.#configs.findLastIndex((item) => item.index <= index)
     return this.#configs.slice(Math.max(0, at))
@@ -115,8 +112,8 @@ export class RaftLog {
   }
 
   /**
-   * True when another entry is committed here at `index`. Of what is compacted only the last term is known, which is enough: entries
-   * are replaced by those of a later one.
+   * True if a different entry is committed at `index`. For compacted entries, comparing with the base term is enough,
+   * because a replacement always has a later term.
    */
   contradicts(index: number, term: number): boolean {
     if (index > this.#commit) return false
@@ -124,7 +121,7 @@ export class RaftLog {
     return own === undefined ? term > this.#terms.baseTerm : own !== term
   }
 
-  /** Vote rule: true when a log that ends at (term, index) has everything that ours may have committed. */
+  /** Raft's election restriction: true if a log that ends at (lastTerm, lastIndex) is at least as up to date. */
   isUpToDate(lastIndex: number, lastTerm: number): boolean {
     return lastTerm > this.lastTerm || (lastTerm === this.lastTerm && lastIndex >= this.lastIndex)
   }
@@ -134,17 +131,13 @@ export class RaftLog {
     return this.#terms.lastAtMost(index, term)
   }
 
-  /** Appends one entry, which follows the last one. */
   append(entry: Entry): void {
     this.#terms.push(entry.index, entry.term)
     this.#window.push(entry)
     if (entry.type === 'config') this.#configs.push({ index: entry.index, config: decodeConfig(entry.payload) })
   }
 
-  /**
-   * Takes entries that follow a matching previous entry. What is already there is skipped; a conflict removes
-   * everything from it on (never at or below commit); the rest is appended.
-   */
+  /** Merges entries that follow a matching entry: skips duplicates, truncates at a conflict, appends the rest. */
   merge(entries: readonly Entry[]): void {
     let position = 0
     for (; position < entries.length; position++) {
@@ -207,7 +200,7 @@ export class RaftLog {
     return true
   }
 
-  /** The next group to apply: committed and durable here, bounded; undefined when one is under way or none is there. */
+  /** The next batch of committed, durable entries to apply. Undefined if one is in flight or none is ready. */
   takeApply(bytesMax: number, entriesMax: number): { first: number; last: number } | undefined {
     const end = Math.min(this.#commit, this.#durable)
     if (this.#applying !== this.#applied || this.#applied >= end) return undefined
@@ -233,7 +226,7 @@ export class RaftLog {
     return this.#window.slice(first, last)
   }
 
-  /** Bytes of what is in memory of `first..last`. */
+  /** Total size of the cached entries in `first..last`. */
   bytesOf(first: number, last: number): number {
     return this.#window.bytesOf(first, last)
   }
@@ -248,8 +241,8 @@ export class RaftLog {
   }
 
   /**
-   * Nobody who answers needs entries up to `index` any more: what is applied of them leaves memory. Most entries are gone
-   * milliseconds after they came, before the garbage collector has copied them; who comes back later is served from disk.
+   * Drops applied entries up to `index` from memory, once no responsive member needs them. Most are then freed within
+   * milliseconds, before the garbage collector copies them. A member that returns later is served from disk.
    */
   release(index: number): void {
     this.#window.dropTo(Math.min(index, this.#applied))
@@ -265,8 +258,8 @@ export class RaftLog {
   }
 
   /**
-   * The state machine was replaced by a snapshot and the log store was reset to match: everything up to the mark is
-   * applied. Whether the suffix stays is what `keepsSuffix` says, to the log store too.
+   * Call after a snapshot replaced the state machine and the log store was reset to match. `keepsSuffix` decides
+   * whether later entries stay, both here and in the log store.
    */
   restore(mark: SnapshotMark): void {
     assert(mark.index > this.#commit, 'a snapshot behind commit is not installed')

@@ -1,8 +1,7 @@
 /**
- * The term of every index of the log, as runs: a log has far fewer terms than entries, so this is small and the term
- * of any index after the base is known without reading entries.
+ * The term of every log index, run-length encoded, so that term lookups never read entries.
  *
- * Invariants: runs are sorted by first index and by term; terms never decrease; the last run ends at `lastIndex`.
+ * Invariants: runs are sorted by first index and by term, and the last run ends at `lastIndex`.
  */
 
 import { assert } from '../../../base/assert.ts'
@@ -66,7 +65,6 @@ export class TermRuns {
     return low - 1
   }
 
-  /** Records that `index` (the next one) has `term`. */
   push(index: number, term: number): void {
     assert(index === this.#last + 1, 'entries are appended in order')
     const newest = this.#runs.at(-1)

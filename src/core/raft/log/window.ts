@@ -1,9 +1,8 @@
 /**
- * The newest entries of the log, in memory: what is being written, replicated and applied; it may be none.
+ * In-memory cache of the newest log entries. Entries are constantly dropped from the front, and shifting an array each
+ * time would be too slow. So the front is an offset, and the array is compacted when half of it is empty.
  *
- * Why not a plain array: entries leave at the front all the time, and moving everything that stays would cost more than
- * the entries. The front is a position instead, and the array is cut when half of it is empty.
- * Invariants: entries are contiguous and end at `last`; `bytes` is their sum.
+ * Invariants: entries are contiguous and end at `last`. `#bytes` is their total size.
  */
 
 import { type Entry, entryBytes } from '../types.ts'
@@ -27,7 +26,6 @@ export class EntryWindow {
     this.#bytesMax = bytesMax
   }
 
-  /** Index of the first entry that is here. */
   get first(): number {
     return this.#first
   }
@@ -68,7 +66,7 @@ export class EntryWindow {
     this.#first = last + 1
   }
 
-  /** Forgets the oldest entries up to `index` while there are more bytes than the bound. */
+  /** Drops the oldest entries, up to `index`, while the cache is over its byte limit. */
   evict(index: number): void {
     if (this.#bytes <= this.#bytesMax) return
     while (this.#bytes > this.#bytesMax && this.#first <= index && this.#head < this.#slots.length) this.#shift()
@@ -88,7 +86,7 @@ export class EntryWindow {
     this.#head = 0
   }
 
-  /** Entries `first..last` when all of them are here. */
+  /** Entries `first..last`, if all are cached. */
   slice(first: number, last: number): readonly Entry[] | undefined {
     if (first > last) return []
     if (first < this.#first || last > this.last) return undefined
@@ -96,13 +94,13 @@ export class EntryWindow {
     return this.#slots.slice(from, from + last - first + 1) as Entry[]
   }
 
-  /** Entries that are not here are taken as small: who reads them bounds what it reads. */
+  /** Uncached entries count as 0 bytes. The read from the log store applies its own limit. */
   #sizeAt(index: number): number {
     const entry = this.at(index)
     return entry === undefined ? 0 : entryBytes(entry)
   }
 
-  /** Bytes of what is here of `first..last`. */
+  /** Total size of the cached entries in `first..last`. */
   bytesOf(first: number, last: number): number {
     let total = 0
     for (let i = Math.max(first, this.#first); i <= last; i++) total += this.#sizeAt(i)

@@ -1,10 +1,9 @@
 /**
- * Configurations as values: which roles decide, and what configuration a change leads to.
+ * Plans membership changes, one member at a time. Voters and witnesses change through a joint configuration. Learners
+ * and addresses change directly, because they affect no quorum.
  *
- * Voters and witnesses change through a joint configuration, in which the old and the new majority must both agree;
- * learners and addresses change at once, because they decide nothing. One change alters one member.
- * Invariants: there is always a voter; a witness stands beside two voters (beside one only while a dead one is being
- * replaced); `leaveJoint(plan)` is what was asked for.
+ * Invariants: there is always a voter. A witness accompanies two voters, or one while a dead voter is replaced.
+ * `leaveJoint(plan)` is the requested configuration.
  */
 
 import { isAddress } from '../../../model/address.ts'
@@ -12,15 +11,15 @@ import type { NodeId } from '../../../model/ids.ts'
 import { hasQuorum, type VoterGroups, voterGroups } from './quorum.ts'
 import type { ClusterConfig, Member, MemberChange, MemberRole } from '../types.ts'
 
-/** A configuration, looked up often: computed once when it comes into force. */
+/** Lookup tables for a configuration, computed once when it becomes active. */
 export class Roster {
   /** One list of voters for each majority that must agree. */
   readonly groups: VoterGroups
-  /** Members that may lead: they vote, and hold everything. Sorted by id. */
+  /** Members that vote, hold full entries and may lead. Sorted by id. */
   readonly full: readonly NodeId[]
   /** Members that vote and hold receipts. Sorted by id. */
   readonly witnesses: readonly NodeId[]
-  /** Everybody, and everybody who takes part in some majority. Sorted by id. */
+  /** All members, and all that count in some majority. Sorted by id. */
   readonly ids: readonly NodeId[]
   readonly voters: readonly NodeId[]
   readonly #roles: ReadonlyMap<NodeId, MemberRole>
@@ -34,7 +33,7 @@ export class Roster {
     this.voters = config.members.filter(({ role }) => role !== 'learner').map(({ id }) => id)
   }
 
-  /** Undefined for a stranger. */
+  /** Undefined for a non-member. */
   roleOf(id: NodeId): MemberRole | undefined {
     return this.#roles.get(id)
   }
@@ -51,7 +50,7 @@ export function isWitness(role: MemberRole | undefined): boolean {
 
 /** What a plan depends on beyond the configuration. */
 export interface ChangeFacts {
-  /** Why `id` is not ready to decide with the others, undefined when it is. */
+  /** Why `id` is not ready to be a voter; undefined if it is. */
   lag(id: NodeId): string | undefined
   /** True when `id` has not been heard of for an election timeout. */
   silent(id: NodeId): boolean
@@ -60,14 +59,14 @@ export interface ChangeFacts {
 /** The configuration to append for a change, or why there is none. */
 export type Plan = { readonly config: ClusterConfig } | { readonly why: string }
 
-/** `config` is not joint. Refuses what would leave the cluster without a majority that answers. */
+/** `config` must not be joint. Refuses a change that would leave no responsive majority. */
 export function planChange(config: ClusterConfig, change: MemberChange, facts: ChangeFacts): Plan {
   const plan = planAny(config, change, facts)
   if ('why' in plan) return plan
   const groups = voterGroups(plan.config)
   if (hasQuorum(groups, (id) => !facts.silent(id))) return plan
   const silent = groups.flat().filter((id, at, all) => facts.silent(id) && all.indexOf(id) === at)
-  return { why: `no majority would answer after it, because ${silent.join(', ')} is silent` }
+  return { why: `no majority would remain after the change, because of no response from ${silent.join(', ')}` }
 }
 
 function planAny(config: ClusterConfig, change: MemberChange, facts: ChangeFacts): Plan {
@@ -95,7 +94,7 @@ function planAdd(config: ClusterConfig, member: Member): Plan {
   const witness = config.members.find((other) => other.role === 'witness')
   if (witness !== undefined) return { why: `${witness.id} is the witness already` }
   const voters = votersOf(config).length
-  if (voters !== 2) return { why: `a witness stands beside exactly two voters, and there are ${voters}` }
+  if (voters !== 2) return { why: `a witness needs exactly two voters, and there are ${voters}` }
   return { config: { members, outgoing: decidersOf(config) } }
 }
 
@@ -104,7 +103,7 @@ function planPromote(config: ClusterConfig, member: Member, facts: ChangeFacts):
   if (role !== 'learner') return { why: `${id} is a ${role}, only a learner is promoted` }
   const witness = config.members.find((other) => other.role === 'witness')
   if (witness !== undefined && votersOf(config).length >= 2) {
-    return { why: `a witness stands beside two voters: remove the witness ${witness.id} first` }
+    return { why: `a cluster with a witness can have only two voters: remove the witness ${witness.id} first` }
   }
   const lag = facts.lag(id)
   if (lag !== undefined) return { why: `${id} is not ready to be a voter: ${lag}` }
@@ -134,7 +133,7 @@ function votersOf(config: ClusterConfig): NodeId[] {
   return config.members.filter(({ role }) => role === 'voter').map(({ id }) => id)
 }
 
-/** Voters and witnesses: the majority that decides alone outside a change. */
+/** The voters and witnesses, which form the quorum outside a joint change. */
 function decidersOf(config: ClusterConfig): NodeId[] {
   return config.members.filter(({ role }) => role === 'voter' || role === 'witness').map(({ id }) => id)
 }

@@ -1,8 +1,6 @@
 /**
- * Counting majorities: the committed index and the outcome of a vote. `groups` holds one list of voters for each
- * majority that must agree: one today, two during a joint change.
- *
- * Invariant: every decision needs a majority of every group, so two decisions always share a voter.
+ * Quorum arithmetic. `groups` holds one list of voters, or two during a joint change. Every decision needs a majority
+ * of every group, so any two decisions share a voter.
  */
 
 import type { NodeId } from '../../../model/ids.ts'
@@ -38,7 +36,6 @@ export function hasQuorum(groups: VoterGroups, holds: (id: NodeId) => boolean): 
   return groups.every((voters) => voters.length > 0 && voters.filter(holds).length >= majorityOf(voters.length))
 }
 
-/** What the votes so far decide. */
 export function voteOutcome(groups: VoterGroups, votes: ReadonlyMap<NodeId, boolean>): 'won' | 'lost' | 'pending' {
   if (hasQuorum(groups, (id) => votes.get(id) === true)) return 'won'
   return hasQuorum(groups, (id) => votes.get(id) !== false) ? 'pending' : 'lost'

@@ -1,13 +1,11 @@
 /**
- * A leader's changes of the membership.
+ * The leader's side of membership changes.
  *
- * One change at a time, and none before an entry of this term is committed: otherwise two leaders could each change
- * what the other does not know. A change of voters appends the joint configuration, and when that is committed the
- * final one; a leader that finds a joint configuration in its log does the same after its own first commit. A
- * configuration is in force from its append on.
- * A leader that is not part of the final configuration works on until that is committed, then hands over and steps
- * down. Whoever left is still sent the entries up to the one that removed it, so that it learns of it; for a bounded
- * time.
+ * Changes run one at a time, and only after an entry of this term is committed. Otherwise two leaders could make
+ * conflicting changes. A voter change appends the joint configuration and, once that commits, the final one. A new
+ * leader completes a joint configuration that it finds in its log. A removed leader serves until the final
+ * configuration commits, then transfers leadership. For a limited time, a removed member is still sent the entries up
+ * to its removal, so that it learns of it.
  */
 
 import type { NodeId } from '../../../model/ids.ts'
@@ -20,9 +18,9 @@ import type { ChangeResult, ClusterConfig, Entry, MemberChange } from '../types.
 
 /** A learner is promoted when it lacks at most this many of the committed entries. */
 const promotionLag = 1024
-/** Election timeouts for which a member that left is told so. */
+/** Election timeouts for which the leader tries to notify a removed member. */
 const departureTimeouts = 4
-/** Answers of a member that left to messages that said all: the first may be to an earlier one. */
+/** Replies needed from a removed member after notifying it. The first may answer an earlier message. */
 const toldEnough = 2
 
 export function change(state: RaftState, wanted: MemberChange): ChangeResult {
@@ -56,7 +54,7 @@ function appendConfig(state: RaftState, config: ClusterConfig): Entry {
   return entry
 }
 
-/** Commit has moved: goes on with the change that is under way. */
+/** Continues the current membership change after the commit index advanced. */
 export function settleConfig(state: RaftState): void {
   const { log } = state
   const { index, config } = log.config
@@ -65,14 +63,14 @@ export function settleConfig(state: RaftState): void {
   else if (!state.isVoter) stepAside(state)
 }
 
-/** This leader was removed, and that is committed. */
+/** Transfers leadership or steps down, once this leader's removal is committed. */
 function stepAside(state: RaftState): void {
   if (state.transferee !== '') return
   const successor = bestSuccessor(state)
   if (successor === undefined || !transferTo(state, successor)) state.becomeFollower(state.term, '')
 }
 
-/** A leader that is no voter and could not hand over leaves its post. True when it did. */
+/** Steps down a removed leader whose transfer failed. True if it stepped down. */
 export function tickRemoved(state: RaftState): boolean {
   const { log } = state
   const settled = log.config.index <= log.commit && state.firstOwnIndex <= log.commit
@@ -81,7 +79,7 @@ export function tickRemoved(state: RaftState): boolean {
   return true
 }
 
-/** Forgets those who left when they know it, or after a while. */
+/** Stops tracking removed members after `departureTimeouts`. */
 export function tickDepartures(state: RaftState): void {
   const { commit } = state.log
   for (const [id, progress] of state.progress) {
@@ -91,7 +89,7 @@ export function tickDepartures(state: RaftState): void {
   }
 }
 
-/** A message that tells a member that left of its removal was sent, or such a member answered. */
+/** Tracks the notification of a removed member. Called for each heartbeat sent and each reply (`answered`). */
 export function noteTold(state: RaftState, id: NodeId, progress: Progress, answered: boolean): void {
   if (progress.departing === 0) return
   const knows = Math.min(progress.match, state.log.commit) >= progress.departing

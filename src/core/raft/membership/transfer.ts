@@ -1,15 +1,15 @@
 /**
- * Handing leadership over: proposals stop, the successor gets everything, then it is told to start an election at once.
+ * Leadership transfer: proposals stop, the successor catches up, and TimeoutNow makes it campaign at once.
  *
- * Invariants: only a voter is handed to; the attempt ends after an election timeout, whatever happened; the successor
- * is named the last entry, and does nothing unless it has it. Once tried, this term has no lease any more (core/raft/lease.ts).
+ * Invariants: the successor is a voter, and campaigns only if it has the leader's last entry. An attempt ends after one
+ * election timeout, and disables the lease for the rest of the term (../lease.ts).
  */
 
 import type { NodeId } from '../../../model/ids.ts'
 import { hasQuorum } from './quorum.ts'
 import type { RaftState } from '../state.ts'
 
-/** Election timeouts for which a leader's disk may take nothing: longer than one that is only busy needs. */
+/** Election timeouts after which a leader's disk counts as hung rather than busy. */
 const stuckTimeouts = 8
 
 /** Starts handing leadership to `to`; false when that is not possible. */
@@ -22,7 +22,7 @@ export function transferTo(state: RaftState, to: NodeId): boolean {
   return true
 }
 
-/** Tells the successor to start an election, once it has everything. Repeated when it answers: the message may be lost. */
+/** Sends TimeoutNow once the successor has caught up. Repeated on each reply, because the message may be lost. */
 export function handOver(state: RaftState): void {
   const { id: from, log, term, transferee: to } = state
   const { lastIndex, lastTerm } = log
@@ -30,7 +30,7 @@ export function handOver(state: RaftState): void {
   state.emit({ kind: 'timeoutNow', from, to, term, lastIndex, lastTerm }, false)
 }
 
-/** The voter that needs the least to take over, among those that answer; undefined when there is none. */
+/** The responsive voter with the highest match index, if any. */
 export function bestSuccessor(state: RaftState): NodeId | undefined {
   let best: NodeId | undefined
   let match = -1
@@ -50,8 +50,8 @@ export function tickTransfer(state: RaftState): void {
 }
 
 /**
- * A leader whose disk does not answer still speaks to everybody, and commits with the others; but it answers nobody, because it
- * applies only what is on its own disk. When another member writes, and there is a majority without this one, that one leads.
+ * Transfers leadership away from a hung disk, if another member is ahead and a majority remains without this node. Such
+ * a leader still commits through the others, but cannot reply to clients: it applies only locally durable entries.
  */
 export function tickDisk(state: RaftState): void {
   const { log, progress, electionTicks } = state

@@ -1,26 +1,26 @@
 /**
- * The witness rule (docs/RULES.md, rule 8): two full members and a witness stay available when either full member is
- * lost, and what was acknowledged is not lost with it.
+ * The witness rule (docs/RULES.md, rule 8): two full members and a witness survive the loss of either full member
+ * without losing acknowledged entries.
  *
- * The leader sends an entry to the witness only when it has it on its own disk and another full member has it too, so the witness
- * is never ahead of either, and its vote always helps the one that is left. When no other full member has kept up for an election
- * timeout, the leader is alone: it notes that with a `solo` entry, sends to the witness what is on its own disk and commits with
- * it. From then on the witness is ahead of the silent member and does not elect it, so an entry that was acknowledged by the pair
- * is never replaced; and never ahead of the leader, which it must be able to elect again. A leader that hears neither of them is
- * not alone but cut off: it could still speak to the witness, and put it ahead of the member that the witness has to elect. That
- * ends when the member has caught up with all that the witness was sent, the `solo` entry included: it is committed then, so that
- * a member that is slow again and again does not make the log grow by such entries alone. Invariants: no entry is sent to a
- * witness that is not on the leader's disk; without `solo`, none that no other full member has acknowledged.
+ * Normally the witness receives an entry only after both full members have it, so it can vote for either. If the other
+ * full member lags for an election timeout, the leader goes solo: it appends a `solo` entry and commits with the
+ * witness alone. The witness is then ahead of the lagging member and will not elect it, which protects those entries. A
+ * leader that hears neither peer must not go solo: its messages might still arrive, and put the witness ahead of the
+ * member it has to elect. Solo mode ends when the member has everything sent to the witness, including the `solo`
+ * entry. That entry is then committed, so a repeatedly slow member cannot fill the log with them.
+ *
+ * Invariants: the witness receives only entries on the leader's disk, so it can always re-elect the leader. Outside
+ * solo mode, another full member has acknowledged them too.
  */
 
 import { emptyBytes } from '../../../base/bytes.ts'
 import type { Progress } from '../replication/progress.ts'
 import type { RaftState } from '../state.ts'
 
-/** A member this close behind is waited for, so that the witness does not run ahead of it for ever. */
+/** In solo mode the leader waits for a member this close, so that the witness does not stay ahead forever. */
 const nearEntries = 1024
 
-/** The other members that hold everything. */
+/** The other full members. */
 function partners(state: RaftState): Progress[] {
   const out: Progress[] = []
   for (const id of state.roster.full) {
@@ -49,12 +49,12 @@ function isLate(state: RaftState, other: Progress): boolean {
   return other.silence >= state.electionTicks || state.pairWait >= state.electionTicks
 }
 
-/** True when a witness answered while the silent member, silent for an election timeout by now, did not. */
+/** True if a witness replied within half an election timeout, that is, after the full member went silent. */
 function hearsWitness(state: RaftState): boolean {
   return [...state.progress.values()].some(({ witness, silence }) => witness && silence * 2 < state.electionTicks)
 }
 
-/** Looks whether this leader became alone, or is not any more. Called when it is elected and at each tick. */
+/** Enters or leaves solo mode. Called on election and at each tick. */
 export function considerSolo(state: RaftState, ticks: number): void {
   if (state.roster.witnesses.length === 0) {
     state.solo = false

@@ -1,22 +1,17 @@
 /**
- * What a leader knows of one member's log, and how it sends to it.
+ * The leader's replication state for one member. `probe`: one message at a time until the logs match. `replicate`:
+ * pipelined, within a window of messages and bytes. `snapshot`: only heartbeats until the transfer ends.
  *
- * `probe`: one message at a time until the logs meet. `replicate`: pipelined, up to a window in messages and bytes.
- * `snapshot`: nothing but heartbeats until the snapshot is reported.
- * Invariants: 0 <= match < next; the window is empty outside `replicate`; match never goes back within a session.
- *
- * A member that lost the end of its log (its last write was damaged, and looked like a torn one when it started again) refuses what
- * follows what it had acknowledged. Its answers of before say nothing any more: it is followed anew, as another session.
+ * Invariants: 0 <= match < next. The window is empty outside `replicate`. Match never decreases within a session. A
+ * member can lose acknowledged entries if its last write was damaged and looked torn at restart. It then rejects an
+ * append at `match`, and the leader starts a new session that voids its earlier replies.
  */
 
 import { assert } from '../../../base/assert.ts'
 
-/**
- * Sessions begin with the index of a configuration entry; each loss adds this, which is above every index: recoveries of the metadata
- * take indexes far ahead, and all together not that far.
- */
+/** A session id is a configuration's index plus this step per loss. It exceeds every index, even with id gaps. */
 const lossStep = 2 ** 48
-/** Then they begin again. All sessions are safe integers. */
+/** The loss count wraps here, so that session ids stay safe integers. */
 const lossesMax = 31
 
 interface InFlight {
@@ -25,7 +20,7 @@ interface InFlight {
 }
 
 export class Progress {
-  /** Replication session: replies that carry another one belong to an earlier life of this member and are ignored. */
+  /** Replication session. Replies that carry another one are stale and ignored. */
   session: number
   readonly #windowMessages: number
   readonly #windowBytes: number
@@ -36,15 +31,15 @@ export class Progress {
   paused = false
   /** Entries are being read from the log store for this member. */
   fetching = false
-  /** Heard of since the last quorum check. */
+  /** The member replied since the last quorum check. */
   active = false
-  /** Ticks since it was heard of. */
+  /** Ticks since its last reply. */
   silence = 0
-  /** Last entry that was ever sent to it or that it has: what is under way may still arrive, whatever `next` says. */
+  /** Highest index ever sent or acknowledged. Messages in flight may still arrive after `next` is reset. */
   furthest = 0
-  /** It gets receipts, and entries only when a member that holds everything has them (core/raft/membership/witness.ts). */
+  /** A witness receives only receipts (../membership/witness.ts). */
   witness = false
-  /** Index of the configuration entry that removed it, 0 for a member; and what was done to tell it (departures.ts). */
+  /** Index of the entry that removed the member, or 0, and its notification state (../membership/reconfigure.ts). */
   departing = 0
   departingTicks = 0
   told = 0
@@ -58,13 +53,11 @@ export class Progress {
     this.#windowBytes = windowBytes
   }
 
-  /** It answered. */
   heard(): void {
     this.active = true
     this.silence = 0
   }
 
-  /** True when entries may be sent now. */
   get maySend(): boolean {
     if (this.fetching) return false
     if (this.state === 'probe') return !this.paused
@@ -89,7 +82,7 @@ export class Progress {
     this.paused = true
   }
 
-  /** The member has everything up to `index` on disk. Returns true when that is news. */
+  /** The member has everything up to `index` on disk. True if `match` advanced. */
   acknowledged(index: number): boolean {
     let released = 0
     for (const item of this.#inFlight) {
@@ -129,20 +122,18 @@ export class Progress {
     this.state = 'snapshot'
   }
 
-  /** Something sent may be lost: start over from what is known. */
+  /** Messages in flight may be lost, so resend from `match`. */
   restart(): void {
     if (this.state === 'replicate') this.becomeProbe(this.match + 1)
     else if (this.state === 'probe') this.paused = false
     this.fetching = false
   }
 
-  /**
-   * The member refused entries after `rejected`; the logs may meet at `candidate`. Returns false for a stale refusal.
-   */
+  /** The member rejected entries after `rejected`; the logs may match at `candidate`. False if that is stale. */
   refused(rejected: number, candidate: number): boolean {
     if (this.state === 'replicate') {
       if (rejected < this.match) return false
-      // At `match` itself it is a late one, or the member lost what it had: the next answer tells.
+      // A rejection at `match` is either stale or means lost entries. The next probe tells which.
       this.becomeProbe(Math.min(candidate, rejected - 1) + 1)
       return true
     }
@@ -153,7 +144,7 @@ export class Progress {
     return true
   }
 
-  /** For a refusal that was late after all this costs one more question. */
+  /** Starts a new session. If the rejection was merely stale, this costs one extra probe. */
   #followAnew(): void {
     const losses = Math.floor(this.session / lossStep)
     this.session = (this.session % lossStep) + ((losses % lossesMax) + 1) * lossStep

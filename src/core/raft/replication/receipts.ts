@@ -1,7 +1,7 @@
 /**
- * What a witness holds in place of an entry: its type, the length of its payload and the checksum of it. Index and term
- * stay, so a witness votes and counts like everybody, and what a member says it holds can be compared with what was
- * committed (docs/RULES.md, rule 8). Entries that steer Raft itself are held whole.
+ * A witness stores a receipt instead of each command: its type, payload length and checksum (docs/RULES.md, rule 8).
+ * Index and term are kept, so the witness votes normally and its log can be compared with the committed one. Raft's own
+ * entries are stored in full.
  */
 
 import { crc32c } from '../../../base/crc32c.ts'

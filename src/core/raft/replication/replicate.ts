@@ -1,9 +1,8 @@
 /**
- * A leader's sending: entries to whoever has not got them, within the window of each, and to a witness only what a full
- * member has (core/raft/membership/witness.ts) and as receipts.
+ * Sends log entries from the leader to the other members. Witnesses get receipts (../membership/witness.ts).
  *
- * Invariants: what is sent is contiguous and follows a known term; a window bounds what is under way to each member in
- * messages and bytes; a member whose next entry is compacted away is offered a snapshot, once it has answered.
+ * Invariants: entries sent are contiguous and follow a known term. A per-member window limits the messages and bytes in
+ * flight. A member whose next entry was compacted is offered a snapshot once it responds.
  */
 
 import { assert } from '../../../base/assert.ts'
@@ -17,7 +16,6 @@ import { witnessEnd } from '../membership/witness.ts'
 /** Entries in one append message, whatever their size. */
 const messageEntriesMax = 1024
 
-/** Sends what may be sent to everybody. */
 export function replicate(state: RaftState): void {
   for (const [to, progress] of state.progress) {
     const end = endFor(state, progress)
@@ -50,7 +48,7 @@ function sendAppend(state: RaftState, to: NodeId, progress: Progress, end: numbe
   const entries = log.cached(progress.next, last)
   if (entries === undefined) {
     progress.fetching = true
-    // A window at once: who is far behind a busy leader would never catch up by one message for each read of the log.
+    // Fetch a whole window. At one message per read, a lagging member would never catch up with a busy leader.
     const bytes = progress.state === 'replicate' ? limits.windowBytes : limits.messageBytes
     state.fetches.push({ to, first: progress.next, last, bytes })
     return false
@@ -59,14 +57,14 @@ function sendAppend(state: RaftState, to: NodeId, progress: Progress, end: numbe
   return true
 }
 
-/** A member has answered, so it can be reached: what was sent to it may be lost, and this finds out. */
+/** Called when a member answers a heartbeat. Probes whether earlier appends were lost. */
 export function probeAgain(state: RaftState, to: NodeId, progress: Progress): void {
   if (progress.state === 'snapshot' || progress.fetching) return
   progress.paused = false
   const end = endFor(state, progress)
   if (progress.match >= end) return
   const prevIndex = progress.next - 1
-  // At the end of what was sent: it is refused when something before it is missing.
+  // An empty append after the last entry sent is rejected if anything before it is missing.
   if (progress.state === 'replicate' && state.log.term(prevIndex) !== undefined) {
     emitAppend(state, to, progress, prevIndex, [])
   } else sendAppend(state, to, progress, end)
@@ -94,7 +92,7 @@ function emitAppend(
   progress.sent(prevIndex + entries.length, bytes)
 }
 
-/** Entries that were asked for with a fetch task have been read. A witness may have less than when they were asked for. */
+/** Sends the result of a fetch task. A witness's limit may have dropped since the fetch began. */
 export function fetched(state: RaftState, to: NodeId, read: readonly Entry[]): void {
   const progress = state.progress.get(to)
   if (progress === undefined || !progress.fetching) return
@@ -116,7 +114,7 @@ export function fetched(state: RaftState, to: NodeId, read: readonly Entry[]): v
   }
 }
 
-/** The first of `entries` that goes into a later message than the one that begins with `from`. */
+/** End position (exclusive) of the message that starts at `from`. */
 function messageEnd(entries: readonly Entry[], from: number, bytesMax: number): number {
   let next = from + 1
   let bytes = entryBytes(entries[from] as Entry)

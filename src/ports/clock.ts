@@ -1,7 +1,4 @@
-/**
- * Time. Promises only that monotonic time never goes back and that a timer never fires early.
- * Does not promise: that timers fire on time (a process may be paused), nor anything about wall clocks.
- */
+/** Time. Monotonic time never goes back, and timers never fire early. They may fire late, as in a paused process. */
 
 export interface Timer {
   cancel(): void
@@ -15,8 +12,8 @@ export interface Clock {
   /** Calls `handler` once, not before `delayMs` have passed. */
   after(delayMs: number, handler: () => void): Timer
   /**
-   * Calls `handler` once, when what has arrived by now was handled and before more is waited for: so that one answer is
-   * made of many questions. Where it is missing there is no such moment, and a microtask does.
+   * Calls `handler` once, after pending input was handled and before the event loop waits again, so that replies can be
+   * batched. If absent, callers use a microtask.
    */
   turn?(handler: () => void): void
 }

@@ -1,12 +1,10 @@
 /**
- * One command of the operator's, run over and over.
- *
- * Not promised: that it ends. A run that takes longer than it may is killed and told as such; while it is still there, no further
- * one is started.
+ * An operator's command that is run repeatedly. A run that times out is killed and reported as such. No new run starts
+ * while its process still exists.
  */
 
 export interface CommandEnd {
-  /** Undefined when it was killed for its time, or did not start. */
+  /** Undefined if the command timed out or did not start. */
   readonly exitCode: number | undefined
   /** The last line that it wrote, or why there is no exit code. */
   readonly line: string
@@ -15,6 +13,6 @@ export interface CommandEnd {
 export interface Command {
   /** Never rejects. */
   run(limitMs: number): Promise<CommandEnd>
-  /** Kills what runs. */
+  /** Kills the running command. */
   stop(): void
 }

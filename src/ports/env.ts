@@ -1,6 +1,4 @@
-/**
- * The world as one bundle: what a service gets to touch it with. A service cannot tell the drivers from the simulator.
- */
+/** The ports that a service uses. A service cannot tell the real drivers from the simulator. */
 
 import type { Clock } from './clock.ts'
 import type { Entropy } from './entropy.ts'
@@ -17,6 +15,6 @@ export interface Env {
   readonly net: NetClient
   readonly log: Log
   readonly metrics: Metrics
-  /** Only where somebody records traces. */
+  /** Present only when traces are recorded. */
   readonly tracer?: Tracer | undefined
 }

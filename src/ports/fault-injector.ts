@@ -1,14 +1,12 @@
 /**
- * Hands on the machines of a cluster: what a drill may do to its nodes on purpose.
- *
- * `act` resolves when it is done: a killed process is gone, a started one is ready for work. Not promised: that every kind of
- * hands can do everything. What is not in `abilities` is never asked for.
+ * Injects faults into a cluster's nodes for drills. `act` resolves when the action has taken effect: a killed process
+ * is gone, a started one is ready. Callers request only the actions in `abilities`.
  */
 
 /**
- * What can be done to a node, and how it is undone. `kill` (SIGKILL) and `stop` (in order) by `start`; `pause` (SIGSTOP) by
- * `resume`; `cut` (its network) by `heal`; `fill` (its disks have no room) by `empty`; `slow` (its disks) by `quicken`.
- * `corrupt` flips bits of replicas on its disks, and only the store undoes that.
+ * Faults and what undoes them: `kill` (SIGKILL) and `stop` (clean) by `start`; `pause` (SIGSTOP) by `resume`; `cut`
+ * (network) by `heal`; `fill` (disks) by `empty`; `slow` (disks) by `quicken`. `corrupt` flips bits in replicas, which
+ * only repair undoes.
  */
 export const handActions = [
   'kill',
@@ -35,10 +33,10 @@ export interface Damage {
 
 export interface Hands {
   readonly abilities: ReadonlySet<HandAction>
-  /** Does it to all `nodes` at once, or as near to it as can be. */
+  /** Acts on all `nodes` as simultaneously as possible. */
   act(action: Exclude<HandAction, 'corrupt'>, nodes: readonly string[]): Promise<void>
   /** Flips a bit of each piece of content that a disk of the node holds. */
   corrupt(node: string, pieces: readonly Uint8Array[]): Promise<Damage>
-  /** Processor time of each node's process so far, in milliseconds. Never rejects: nodes that do not answer are left out. */
+  /** CPU time of each node's process, in milliseconds. Never rejects: nodes that do not answer are left out. */
   cpuMs(): Promise<ReadonlyMap<string, number>>
 }

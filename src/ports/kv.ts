@@ -18,7 +18,7 @@ export interface KvRange {
   readonly lt?: Uint8Array
   readonly reverse?: boolean
   readonly limit?: number
-  /** Entries to make in one turn of the event loop, where a driver makes many at once; fewer cost a little more each. */
+  /** Entries to produce per event-loop iteration, if the driver batches. Smaller batches cost slightly more. */
   readonly atOnce?: number
 }
 
@@ -36,7 +36,7 @@ export interface KvSnapshot {
 
 export interface Kv {
   get(key: Uint8Array): Promise<Uint8Array | undefined>
-  /** Blocks for the time of a cached read, seldom a disk read: for apply, which must be synchronous. */
+  /** For apply, which must be synchronous. Blocks for a cached read, and rarely for a disk read. */
   getSync(key: Uint8Array): Uint8Array | undefined
   batch(operations: readonly KvOperation[], options: { readonly sync: boolean }): Promise<void>
   /** Entries of a consistent view taken when the iteration starts. */
@@ -48,53 +48,55 @@ export interface Kv {
 }
 
 export interface KvCheckOptions {
-  /** All that is in them, also of a store so large that it takes minutes. */
+  /** Check all files completely, even if that takes minutes. */
   readonly whole?: boolean
-  /** Does each read of a file: who watches the disk sees that it goes on, however much there is to read. */
+  /** Wraps each file read, so that the disk monitor sees progress during a long check. */
   readonly io?: <T>(read: () => Promise<T>) => Promise<T>
 }
 
-/** What it took to make a damaged store one that opens. */
+/** The result of repairing a damaged store. */
 export interface KvMended {
-  /** What was given up, a line for each file. */
+  /** What was discarded, one line per file. */
   readonly lost: readonly string[]
-  /** Where the store is kept as it was. */
+  /** Where the unrepaired store is kept. */
   readonly copy: string | undefined
-  /** The newest values of the first keys may be among what was given up. */
+  /** The newest values of the first keys may be among the discarded data. */
   readonly firstLost: boolean
 }
 
 /** Opens stores by name below one directory. */
 export interface KvFactory {
   /**
-   * Throws LOCKED when another process has it, CORRUPT when it does not open. Syncs the directory of the stores: names that
-   * were made, moved or removed in it before, also by a process that was killed, are durable when it resolves.
+   * Throws LOCKED if another process has the store, CORRUPT if it does not open. Syncs the parent directory, which
+   * makes earlier creates, renames and removals durable, including those of a killed process.
    */
   open(name: string): Promise<Kv>
-  /** What may be stores. Absent where they have no names of their own. */
+  /** Names that may be stores. Absent if stores have no names. */
   list?(): Promise<string[]>
-  /** Removes a closed store and everything in it: the next open finds it empty, or, after a crash in between, as it was. */
+  /** Removes a closed store. After a crash during the call, the store is either empty or unchanged. */
   destroy(name: string): Promise<void>
   /**
-   * Gives a closed store the name of another closed one, which is removed; false, and nothing is changed, when there is none. After a
-   * crash it has one of the names. Absent where stores have no names of their own.
+   * Replaces closed store `to` with closed store `from`. Returns false and changes nothing if `from` does not exist.
+   * After a crash the store has one of the two names. Absent if stores have no names.
    */
   rename?(from: string, to: string): Promise<boolean>
   /**
-   * Looks through the files of a closed store without changing them: one line that says what is damaged, or undefined.
-   * Absent where opening tells it all. A store that another process has open may look damaged.
+   * Checks a closed store's files without changing them and describes any damage in one line. A store that another
+   * process has open may look damaged. Absent if opening detects all damage.
    */
   check?(name: string, options?: KvCheckOptions): Promise<string | undefined>
   /**
-   * Looks through the files of a store, closed or open, one at a time: a line that says what changed on disk, or undefined. What a
-   * crash may leave is sound, if each write was synced before the next began. Absent where reads are checked.
+   * Scans the files of an open or closed store for corruption, yielding a finding or undefined per file. Crash
+   * leftovers pass if each write was synced before the next began. Absent if reads are verified.
    */
   rot?(name: string, isOpen: boolean): AsyncIterable<string | undefined>
   /**
-   * Makes a closed store that is damaged one that opens, without what cannot be read, and keeps it as it was beside it. What was lost may
-   * have an older value again. `dry` only looks. Throws CORRUPT when that cannot be done.
+   * Repairs a closed store by dropping unreadable data, and keeps the original beside it. Affected keys may revert to
+   * older values. `dry` changes nothing. Throws CORRUPT if repair is impossible.
    */
   mend?(name: string, dry: boolean): Promise<KvMended>
-  /** Throws LOCKED when another process has the store open. Does not open it, which damage may make deadly. */
+  /**
+   * Throws LOCKED if another process has the store open. Does not open it, since a damaged store may crash the process.
+   */
   probeLock?(name: string): Promise<void>
 }

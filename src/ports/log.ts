@@ -1,6 +1,6 @@
 /**
- * Structured events. `error` means a person must look; `warn` something was wrong and was dealt with; `info` a state
- * change an operator wants in a timeline; `debug` the rest. An event is a short lower-case phrase; facts are fields.
+ * Structured events. Levels: `error` needs an operator, `warn` is a problem that was handled, `info` is a state change
+ * for a timeline, `debug` is the rest. An event is a short lower-case phrase; facts go in fields.
  */
 export type LogFields = Readonly<Record<string, string | number | boolean | undefined>>
 

@@ -16,11 +16,11 @@ export interface Sample {
 }
 
 export interface Metrics {
-  /** Adds to a counter; by 1 unless said otherwise. */
+  /** Adds to a counter; by 1 by default. */
   count(name: MetricOf<'counter'>, by?: number, labels?: Labels): void
   gauge(name: MetricOf<'gauge'>, value: number, labels?: Labels): void
-  /** To be looked up once and observed often, in seconds. */
+  /** Look it up once and reuse it. Values are in seconds. */
   histogram(name: MetricOf<'histogram'>, labels?: Labels): Histogram
-  /** The same with these labels on everything. Counters that have no others begin at 0, so that a first rise is seen. */
+  /** Adds `labels` to every metric. Counters with no other labels start at 0, so their first increase is visible. */
   with(labels: Labels): Metrics
 }

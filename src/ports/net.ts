@@ -1,11 +1,10 @@
 /**
  * Calls between processes: gRPC in production, encoded bytes over a faulty virtual network in the simulator.
  *
- * Promises: what arrives is what was sent (TCP and gRPC check it in transit; the data path adds its own sums end to
- * end); one stream keeps its order. Does not promise: that anything arrives, that it arrives once (callers retry), or
- * that a failure tells whether the other side acted.
- * Errors are StoreErrors: UNAVAILABLE when the peer cannot be reached or the connection broke, TIMEOUT at the deadline,
- * CANCELLED by the signal, else what the other side threw.
+ * Messages arrive unchanged (TCP and gRPC check them; the data path adds end-to-end checksums) and in order per stream.
+ * They may be lost, or duplicated by retries, and a failure does not show whether the peer acted.
+ * Errors are StoreErrors: UNAVAILABLE for an unreachable peer or broken connection, TIMEOUT at the deadline, CANCELLED
+ * by the signal, or whatever the peer threw.
  */
 
 import type { StoreError } from '../model/errors.ts'
@@ -16,7 +15,7 @@ export interface BulkData {
   readonly bytes: Uint8Array
 }
 
-/** Tells the messages that only carry bulk bytes from the others, so that a driver may send the bytes as they lie. */
+/** Identifies messages that carry only bulk bytes, so that a driver can send the bytes without copying. */
 export interface BulkCodec<In, Out = In> {
   /** What the message carries; undefined when it is another kind of message. */
   split(message: Out): BulkData | undefined
@@ -37,16 +36,16 @@ export interface Method<RequestIn, ReplyIn, RequestOut = RequestIn, ReplyOut = R
   encodeReply(value: ReplyOut): Uint8Array
   decodeReply(bytes: Uint8Array): ReplyIn
   /**
-   * Of a stream that carries bulk. Its data messages have no boundaries: they may arrive cut into smaller ones. Their bytes
-   * are sent as they lie: they must not change before the message is out. Those that a server's handler is given are valid
-   * until it returns; those that a client is given are its own, to keep or to give back to `pieceMemory`.
+   * Set for streams with bulk data. Data messages may arrive split into smaller ones. Their bytes are not copied and
+   * must not change until sent. Bytes passed to a server handler are valid until it returns. A client owns the bytes it
+   * receives, and may return them to `pieceMemory`.
    */
   readonly bulk?: {
     readonly request: BulkCodec<RequestIn, RequestOut>
     readonly reply: BulkCodec<ReplyIn, ReplyOut>
     /**
-     * Whether a request belongs to bytes for the server, and not to some that are wanted from there; undefined: it may be of either.
-     * A driver may take the two by different connections; then they keep their order only among themselves.
+     * True if the request belongs to an upload, false for a download, undefined for either. A driver may use a separate
+     * connection for each direction, and then keeps order only within one.
      */
     brings?(request: RequestOut): boolean | undefined
   }
@@ -57,24 +56,24 @@ export interface CallOptions {
   readonly signal?: AbortSignal | undefined
 }
 
-/** How far a stream is, in bytes. */
+/** Byte counters of a stream. */
 export interface Traffic {
-  /** Came in so far, those of a message that is not whole yet too, where the driver can tell. */
+  /** Includes incomplete messages, if the driver can tell. */
   readonly receivedBytes: number
-  /** Wait here to be sent. */
+  /** Waiting locally to be sent. */
   readonly queuedBytes: number
-  /** Were given to `send` so far. */
+  /** Passed to `send` so far. */
   readonly sentBytes?: number
-  /** Of these, what the peer said that it has, about once a second; undefined where it does not say. */
+  /** Acknowledged by the peer, about once a second; undefined if the peer does not acknowledge. */
   readonly takenBytes?: number | undefined
 }
 
 /** One end of a bidirectional stream. Handlers are set synchronously after it is obtained. */
 export interface Duplex<Out, In> {
   /**
-   * Queues a message. False when the send buffer is over its mark: stop until `onDrain`. Ignored once closed. `sent` is called
-   * when the memory of the message is not read any more; where the stream breaks, or the driver cannot tell, never. Throws what
-   * the method's encoding throws: nothing was sent then, and the stream goes on.
+   * Queues a message; ignored once closed. Returns false if the send buffer is full: wait for `onDrain`. `sent` is
+   * called when the message's memory can be reused, and never if the stream breaks or the driver cannot tell. If
+   * encoding throws, nothing was sent and the stream stays usable.
    */
   send(message: Out, sent?: () => void): boolean
   /** No more messages from this side. */
@@ -89,7 +88,7 @@ export interface Duplex<Out, In> {
   onDrain(handler: () => void): void
   /** The peer sent its last message (half close). */
   onEnd(handler: () => void): void
-  /** Called once, when the stream is over both ways; without an error when both sides ended in order. */
+  /** Called once, when both directions are closed. There is no error if both sides ended cleanly. */
   onClose(handler: (error: StoreError | undefined) => void): void
 }
 
@@ -111,7 +110,7 @@ export interface NetClient {
 export interface CallContext {
   /** Aborts when the caller went away or the deadline passed. */
   readonly signal: AbortSignal
-  /** Who calls, for logs. */
+  /** The caller's address, for logs. */
   readonly peer: string
 }
 

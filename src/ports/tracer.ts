@@ -1,9 +1,7 @@
 /**
- * Spans: what one process did for one operation, from when to when, as part of a trace that goes through all of them
- * (docs/operating/traces.md).
- *
- * Does not promise that anybody records them. When nobody does there is no tracer, or no span: then nothing of it goes on the
- * wire. A span that is recorded may still be lost on its way to whoever collects them.
+ * Distributed tracing (docs/operating/traces.md). A span is one process's part of an operation.
+ * When tracing is off there is no tracer or no span, and nothing is sent. Recorded spans may be lost before they reach
+ * the collector.
  */
 
 export type SpanAttributes = Readonly<Record<string, string | number>>
@@ -12,17 +10,16 @@ export interface Span {
   /** What requests carry, so that the next process continues the trace; its layout is in storage.proto. */
   readonly context: Uint8Array
   set(attributes: SpanAttributes): void
-  /** Notes that something happened now. */
   event(name: string): void
-  /** A span of its own below this one, which may have ended. Undefined when nobody records it. */
+  /** Starts a child span, even if this span has ended. Undefined if not recorded. */
   child(name: string): Span | undefined
-  /** The first call counts. With a failure the span is marked as failed. */
+  /** Only the first call counts. */
   end(failure?: { readonly code: string; readonly message: string }): void
 }
 
 export interface Tracer {
-  /** The span of an operation that this process begins, below the one that its caller is in. Undefined when nobody records it. */
+  /** Starts the span of a local operation, under the caller's current span. Undefined if not recorded. */
   begin(name: string): Span | undefined
-  /** The span of a call of `method` that came with `context`. Undefined when nobody records it, or when the context is none. */
+  /** Starts the span of an incoming call. Undefined if not recorded, or if `context` is invalid. */
   serve(method: string, context: Uint8Array): Span | undefined
 }

@@ -1,8 +1,6 @@
 /**
- * What a face that speaks to browsers is asked, and what it answers: HTTP without its server.
- *
- * A request comes whole, its body bounded by the server. Not promised: who sent it. Whoever answers has to look at `headers`
- * before it believes that this was its own page.
+ * HTTP requests and responses for browser front ends, independent of the server. A request arrives complete, with its
+ * body size limited by the server. It is not authenticated: the handler must check `headers` for its own origin.
  */
 
 export interface WebRequest {
@@ -24,16 +22,15 @@ export interface WebPage {
 
 /** One reader of a feed. */
 export interface FeedReader {
-  /** False when the reader takes nothing now: the event is dropped, so each has to say all that is needed. */
+  /** False if the reader is not keeping up. The event is then dropped, so each event must be self-contained. */
   send(event: string, json: string): boolean
-  /** Ends the feed. */
   end(): void
 }
 
-/** Server-sent events, for as long as the reader is there. */
+/** Server-sent events. */
 export interface WebFeed {
   readonly headers: Readonly<Record<string, string>>
-  /** Called once; returns what to do when the reader is gone. */
+  /** Called once. Returns the cleanup to run when the reader disconnects. */
   readonly open: (reader: FeedReader) => () => void
 }
 

@@ -1,10 +1,12 @@
 /**
- * The disks of one node and what meta has said of them: number, generation, and when meta last answered.
+ * The disks of one node, with the number and generation that meta granted each, and the time of last contact with meta.
  *
- * Invariants: an acknowledgement carries the number and generation that were granted, never made up ones; without a grant
- * or without meta contact for `metaSilenceMs` nothing new is stored (it may have been fenced meanwhile), while reads of
- * immutable chunks go on; a failed disk never comes back within the life of the process. What waits for one disk holds
- * nothing that another one needs: reads are bounded for each.
+ * Invariants:
+ * - An acknowledgement carries only a granted number and generation.
+ * - Without a grant, or after `metaSilenceMs` without contact, nothing new is stored: the disk may have been fenced.
+ *   Reads continue, because chunks are immutable.
+ * - A failed disk stays failed until the process ends.
+ * - Read limits are per disk, so a hung disk cannot block the others.
  */
 
 import { Semaphore } from '../base/async/semaphore.ts'
@@ -19,26 +21,25 @@ import type { ChunkReader, DiskEngine } from './types.ts'
 
 /** Pieces read from one disk at once, for all streams. */
 const readsMax = 16
-/** The same for short reads, which so never wait for those that hold their turn while there is no room to send. */
+/** Short reads have their own limit, so they never wait behind long reads that are waiting for send budget. */
 const shortReadsMax = 32
-/** Chunks looked up on one disk at once. More than clients can wait for: those of a disk that hangs stay when nobody does. */
+/** Concurrent lookups per disk. Generous, because lookups on a hung disk outlive their clients. */
 const lookupsMax = 8192
 
-/** One disk of this node. */
 export interface DiskSlot {
   readonly engine: DiskEngine
   /** Given by meta; undefined before the first registration of this process. */
   number: DiskNumber | undefined
   generation: Generation
   failed: boolean
-  /** Set when meta does not take it as a new disk: why. It is none of the node's then. */
+  /** Why meta refused it as a new disk. A refused disk is not reported as one of the node's disks. */
   refused: string | undefined
   readonly reads: Semaphore
   readonly shortReads: Semaphore
   readonly lookups: Bound
-  /** What is being deleted, by whatever leader's order: no copy of it counts before that has ended. */
+  /** Deletes in progress, from any leader. These chunks are not copied here until the delete ends. */
   readonly deleting: Set<ReadonlySet<ChunkId>>
-  /** Whether puts get room in its arena. */
+  /** Detects a stuck arena. */
   readonly room: RoomWatch
 }
 
@@ -49,22 +50,19 @@ export interface DiskFault {
   readonly reason: string
 }
 
-/** The machine that the node runs on. */
 export interface Machine {
   readonly id: string
   /** Filesystem ids by disk path. A disk that opens late is added then. */
   readonly filesystems: ReadonlyMap<string, string>
 }
 
-/** What came of opening directories. */
 export interface OpenedDisks {
-  /** One for each directory whose disk is known, those that did not open too. */
+  /** One per directory whose disk is identified, even if it did not open. */
   readonly engines: readonly DiskEngine[]
   /** The directories whose disk is not known. */
   readonly faults: readonly DiskFault[]
 }
 
-/** A chunk on its way out, and the disk that it comes from. */
 export interface OpenRead {
   readonly reader: ChunkReader
   readonly slot: DiskSlot
@@ -77,7 +75,7 @@ export interface DiskGrant {
 }
 
 export class Disks {
-  /** Directories that are still being opened: what they hold is not known. */
+  /** Number of directories still being opened. Their content is unknown. */
   opening = 0
   readonly #slots: DiskSlot[] = []
   readonly #clock: Clock
@@ -101,7 +99,7 @@ export class Disks {
     return this.#slots
   }
 
-  /** One more disk, behind the others: meta knows them by their order until it registers the node again. */
+  /** Appends a disk. Order matters: meta identifies disks by position until the node registers again. */
   add(engine: DiskEngine): DiskSlot {
     const slot: DiskSlot = {
       engine,
@@ -125,12 +123,12 @@ export class Disks {
     return slot
   }
 
-  /** Those that meta is told of, in the order of every report. */
+  /** The disks reported to meta, in report order. */
   get told(): readonly DiskSlot[] {
     return this.slots.filter((slot) => slot.refused === undefined)
   }
 
-  /** Leaves a disk alone from now on: its directory is to be what it was before. */
+  /** Closes a disk that meta refused and stops using its directory. */
   refuse(slot: DiskSlot, reason: string): void {
     slot.refused = reason
     slot.failed = true
@@ -147,7 +145,7 @@ export class Disks {
     }
   }
 
-  /** Meta answered something that was sent at `sentMs` of the monotonic clock. */
+  /** Records that meta answered a message sent at monotonic time `sentMs`. */
   contact(sentMs: number): void {
     if (this.#contactMs === undefined || sentMs > this.#contactMs) this.#contactMs = sentMs
   }
@@ -158,7 +156,7 @@ export class Disks {
     this.ids.stop()
   }
 
-  /** True while writes are taken. */
+  /** True if meta answered within `metaSilenceMs`. */
   fresh(): boolean {
     return this.#contactMs !== undefined && this.#clock.monotonicMs() - this.#contactMs <= this.#metaSilenceMs
   }
@@ -169,7 +167,7 @@ export class Disks {
     this.checkContact()
   }
 
-  /** Throws UNAVAILABLE unless meta has been heard of lately. */
+  /** Throws UNAVAILABLE unless meta answered recently. */
   checkContact(): void {
     if (this.#contactMs === undefined) {
       throw new StoreError('UNAVAILABLE', 'store a chunk: this node is not registered yet; use another one', {
@@ -183,19 +181,17 @@ export class Disks {
     }
   }
 
-  /** State of a disk for reports. */
   stateOf(slot: DiskSlot): DiskState {
     return slot.failed ? 'failed' : slot.engine.status().state
   }
 
-  /** True when no disk is left that serves anything. */
   get allFailed(): boolean {
     return this.slots.every((slot) => slot.failed)
   }
 
   /**
-   * Why the process is to end, if so: LevelDB has one thread for the background work of all indexes, so a disk that hangs in it holds up
-   * those of the others, which would fail one after the other. A new process goes on without that disk.
+   * The error to exit with, if a hung disk may be blocking others. LevelDB has one background thread for all indexes,
+   * so a disk that hangs it makes the others fail one by one. A new process continues without that disk.
    */
   get heldUp(): StoreError | undefined {
     const hanging = this.#slots.filter(({ engine }) => engine.hungIn !== undefined)
@@ -203,16 +199,15 @@ export class Disks {
     const paths = hanging.map(({ engine }) => engine.path).join(', ')
     return new StoreError(
       'DISK_FAILED',
-      `disks ${paths} do not answer, and one may hold up the rest: start the node again`,
+      `disks ${paths} are not responding, and one may be blocking the others: restart the node`,
     )
   }
 
-  /** The disk with this number, or undefined. */
   find(number: DiskNumber): DiskSlot | undefined {
     return this.slots.find((slot) => slot.number === number)
   }
 
-  /** The disk a new chunk goes to; 0: the one with most room, one that is suspect only when there is no other. */
+  /** The disk for a new chunk. Number 0 picks the one with most free space, and a suspect one only as a last resort. */
   forPut(number: DiskNumber): DiskSlot {
     if (number !== 0) {
       const slot = this.find(number)
@@ -230,15 +225,15 @@ export class Disks {
       best = slot
       bestFree = freeBytes
     }
-    if (best === undefined) throw new StoreError('DISK_FAILED', 'store a chunk: no disk of this node takes chunks')
+    if (best === undefined) throw new StoreError('DISK_FAILED', 'store a chunk: this node has no writable disk')
     return best
   }
 
   /**
-   * Opens a chunk on disk `number` (0: whichever has it). All that may have it are asked at once, so that one that hangs
-   * keeps nobody from the others. NOT_FOUND when none has. Until meta has said which number a disk has, it may be that one:
-   * after a power cut readers are there before a leader is, and "not held" from every node would mean that data is lost. For
-   * the same reason it is UNAVAILABLE that may be on a disk which is not open yet. `damaged`: as of the engine.
+   * Opens a chunk on disk `number` (0: any). All candidates are asked in parallel, so a hung disk blocks nobody. A disk
+   * with no number yet is a candidate: after a power cut, readers arrive before a leader exists, and NOT_FOUND from
+   * every node would mean data loss. For the same reason, the error is UNAVAILABLE if the chunk may be on a disk that
+   * is still opening. `damaged`: see DiskEngine.openRead.
    */
   async openRead(number: DiskNumber, id: ChunkId, offset: number, length: number, damaged = false): Promise<OpenRead> {
     if (id === 0) throw new StoreError('INVALID_ARGUMENT', 'read a chunk: 0 is not a chunk id')

@@ -1,8 +1,6 @@
 /**
- * The storage node: serves chunks of its disks to clients and other nodes, and stays attached to the meta leader.
- *
- * No metadata decision is taken here. Bounds: streams of the node, disk reads at once, and what storage/rpc/limits.ts counts over all
- * clients; what is above them is answered OVERLOADED.
+ * The storage node. Serves chunks to clients and other nodes, and stays attached to the meta leader. It makes no
+ * metadata decisions. Load above its limits (streams, disk reads, rpc/limits.ts) is refused with OVERLOADED.
  */
 
 import { onAbort } from '../base/async/on-abort.ts'
@@ -28,9 +26,9 @@ import { scrubSamples } from './heartbeat/scrub-report.ts'
 import { finishPut, planPut, type PutDoneOut, type PutPlan, tryBeginPut, waitForRoom } from './rpc/put.ts'
 import type { ChunkReader, ChunkWriter, DiskEngine } from './types.ts'
 
-/** Chunk streams at once: as many as there may be connections. */
+/** Concurrent chunk streams: one per possible connection. */
 const streamsMax = 4096
-/** Of these only nodes that pull copies get the last ones: however many clients there are, repair finds its sources open. */
+/** Streams reserved for repair, so that clients cannot starve it. */
 const pullStreamsMax = 256
 
 export interface StorageNodeConfig {
@@ -43,12 +41,12 @@ export interface StorageNodeConfig {
   readonly metaSilenceMs: number
   /** Directories that could not be opened, for meta to know. */
   readonly faults?: readonly DiskFault[]
-  /** Directories that are still being opened: what comes of each joins the rest. Never reject. */
+  /** Directories still being opened. Their disks are added when ready. The promises never reject. */
   readonly late?: readonly Promise<OpenedDisks>[]
   readonly machine?: Machine
-  /** An empty directory is a new disk, also while a disk of this node is missing. */
+  /** Treat an empty directory as a new disk, even while one of the node's disks is missing. */
   readonly acceptsEmpty?: boolean
-  /** The operator's own word on the health of the machine. */
+  /** The operator's health command. */
   readonly check?: HealthCheckOptions | undefined
   /** Processor time of this process so far, in microseconds. */
   readonly cpuUs?: () => number
@@ -59,11 +57,11 @@ export interface StorageNode {
   bind(server: NetServer): void
   /** Attaches to meta. `addresses` replaces the advertised ones when the port was not known before. */
   start(addresses?: readonly string[]): void
-  /** Says goodbye, refuses new puts, closes the disks in order. */
+  /** Notifies meta, refuses new puts and closes the disks cleanly. */
   stop(): Promise<void>
   /** True while the node takes reads and writes. */
   ready(): boolean
-  /** Why it does not, in a few words; undefined while it does. */
+  /** Why the node is not ready; undefined if it is. */
   notReady(): string | undefined
   /** The state of its disks as gauges, from memory. */
   samples(): readonly Sample[]
@@ -86,7 +84,7 @@ async function readWhole(reader: ChunkReader): Promise<holdfast.v1.GetChunkReply
   return { begin: { length, root, blockSums, offset, bytes }, data: concatBytes(pieces) }
 }
 
-/** What `work` gives, while the caller waits for it. A disk that hangs keeps the work, and not the caller's place. */
+/** Awaits `work` until `signal` aborts, so that a cancelled request frees its slot even if the disk hangs. */
 function whileWanted<T>(signal: AbortSignal, work: Promise<T>): Promise<T> {
   return new Promise((resolve, reject) => {
     const giveUp = (): void => reject(new StoreError('CANCELLED', 'the caller went away, or its deadline passed'))
@@ -138,12 +136,12 @@ class StorageNodeService implements StorageNode {
       this.#attach.changed()
       return
     }
-    // Meta is not told that the last one failed: it is held up, and sound.
+    // Do not report the latest failure to meta: that disk is only blocked, not broken.
     this.#attach.stop()
     this.#onFatal(why)
   }
 
-  /** What came of a directory that took long to open. */
+  /** Adds the result of a directory that was slow to open. */
   #join({ engines, faults }: OpenedDisks): void {
     this.#disks.opening--
     if (this.#stopped) {
@@ -190,7 +188,7 @@ class StorageNodeService implements StorageNode {
     )
   }
 
-  /** One call among the operations of the node. */
+  /** Runs a call within the node's operation limit, and traces it. */
   async #counted<T>(
     method: { readonly path: string },
     traced: Traced | null | undefined,
@@ -233,7 +231,7 @@ class StorageNodeService implements StorageNode {
     }
   }
 
-  /** Its bytes are here already, and count as waiting until there is room for them. */
+  /** The data has already arrived, so it counts as waiting bytes until the arena has space. */
   async #writerFor(plan: PutPlan, signal: AbortSignal): Promise<ChunkWriter> {
     const ready = tryBeginPut(this.#disks, plan)
     if (ready !== undefined) return ready
@@ -254,7 +252,7 @@ class StorageNodeService implements StorageNode {
     const { reader, slot } = await this.#disks.openRead(disk, id, offset, length, request.damaged)
     const { sending } = this.#admission
     try {
-      // The turn at the disk comes first: who waits for one that hangs holds no room that others need.
+      // Take the disk slot first, so that a request waiting for a hung disk holds no send budget.
       const isShort = isShortRead(reader.bytes)
       const release = await (isShort ? slot.shortReads : slot.reads).acquire(1, signal)
       const room = Math.min(limits.unaryChunkBytesMax, reader.bytes)
@@ -314,7 +312,7 @@ class StorageNodeService implements StorageNode {
   notReady(): string | undefined {
     if (this.#stopped) return 'stopping'
     if (this.#attach === undefined) return 'starting'
-    if (this.#disks.allFailed) return 'every disk of it has failed'
+    if (this.#disks.allFailed) return 'all disks have failed'
     return this.#attach.attached ? undefined : 'no contact with meta'
   }
 
@@ -341,8 +339,8 @@ class StorageNodeService implements StorageNode {
 }
 
 /**
- * A storage node over open disks. `onFatal` is called when it can never attach (WRONG_CLUSTER, INCOMPATIBLE_VERSION), or when one disk
- * holds up the others (DISK_FAILED): the process shall end with that error.
+ * Creates a storage node over open disks. `onFatal` must end the process. It is called if the node can never attach
+ * (WRONG_CLUSTER, INCOMPATIBLE_VERSION) or if one disk blocks the others (DISK_FAILED).
  */
 export function createStorageNode(
   env: Env,

@@ -1,6 +1,6 @@
 /**
- * The seam inside a storage node: the disk engine below (extent log + index), the service above (streams, admission,
- * orders from meta). The engine knows no node, no meta and no network.
+ * The interface between a storage node's service (streams, admission, commands from meta) and its disk engine (extent
+ * log and index). The engine knows nothing of nodes, meta or the network.
  */
 
 import type { IoKind } from '../core/health/disk.ts'
@@ -20,9 +20,9 @@ export interface PutRequest {
   readonly blockSums?: Uint8Array
   /** 8 bytes; present exactly when blockSums is. */
   readonly root?: Uint8Array
-  /** Replace what is held under this id even if it is corrupt (repair). */
+  /** Overwrite the existing replica, even a corrupt one (repair). */
   readonly replace?: boolean
-  /** No client waits for it (repair): it is written in one piece when it is here, which costs the disk least. */
+  /** No client is waiting (repair), so the chunk is written in one piece, which is cheapest for the disk. */
   readonly unhurried?: boolean
 }
 
@@ -31,20 +31,19 @@ export interface PutResult {
   readonly blockSums: Uint8Array
 }
 
-/** One chunk on its way in. Owns a slot of the arena until commit or abort settles. */
+/** Writes one chunk. Owns an arena slot until commit or abort settles. */
 export interface ChunkWriter {
   /** Copies the next bytes in and hashes full blocks. Throws INVALID_ARGUMENT when more come than `length`. */
   write(bytes: Uint8Array): void
   /**
-   * Checks the sums against the bytes, appends to the log, fdatasyncs (shared by all that wait), indexes; resolves then.
-   * Rejects: CORRUPT (sums do not match what came; nothing stored), CONFLICT (held with another root), NO_SPACE,
-   * DISK_FAILED. An id held with the same root resolves without writing again.
+   * Verifies the checksums, appends to the log, fdatasyncs (group commit) and updates the index. An id already stored
+   * with the same root is not written again. Rejects with CORRUPT (checksum mismatch, nothing stored), CONFLICT (stored
+   * with another root), NO_SPACE or DISK_FAILED.
    */
   commit(): Promise<PutResult>
   abort(): void
 }
 
-/** One chunk on its way out. */
 export interface ChunkReader {
   readonly length: number
   readonly root: Uint8Array
@@ -54,28 +53,28 @@ export interface ChunkReader {
   /** Bytes that `next` will give in all. */
   readonly bytes: number
   /**
-   * The next piece, block-aligned except at the end; undefined after the last. Its memory may be given back to `pieceMemory`.
-   * The arguments are looked at when all that was read has been given. `room`: bytes that may be read and held at once, in
-   * whole frames, one when it is left out. `unhurried`: no client waits for the first of them. A piece is a frame at most, or a whole chunk.
+   * Returns the next piece: at most a frame, or a whole chunk, block-aligned except at the end. Undefined after the
+   * last. Its memory may be returned to `pieceMemory`. The arguments apply when a new read starts: `room` is the bytes
+   * that may be buffered, in whole frames (default one), and `unhurried` means that no client is waiting.
    */
   next(room?: number, unhurried?: boolean): Promise<Uint8Array | undefined>
   /** Must be called; lets the extent be recycled. */
   close(): void
 }
 
-/** How quick the disk was in the last 20 seconds: nine in ten took at most so long; 0 when there were none. */
+/** 90th percentile latencies over the last 20 seconds; 0 without samples. */
 export interface DiskSpeed {
   readonly syncMs: number
   readonly readMs: number
-  /** I/O errors within the window that health looks at. */
+  /** I/O errors within the health window. */
   readonly errors: number
 }
 
 export interface DiskStatus {
   readonly state: DiskState
-  /** Why it is in this state, one line. While it is ok: why it has no room although bytes are free, mostly empty. */
+  /** One line that explains the state. If ok: usually empty, or why writes are refused despite free bytes. */
   readonly reason: string
-  /** Its index is damaged, and a restart of the node makes it anew from the log. */
+  /** The index is damaged, and a restart rebuilds it from the log. */
   readonly restartMends: boolean
   readonly speed: DiskSpeed
   /** Of the filesystem. */
@@ -85,11 +84,11 @@ export interface DiskStatus {
   readonly freeForNewBytes: number
   /** Bytes of the log that hold chunks, those in quarantine included. */
   readonly liveBytes: number
-  /** Bytes of deleted chunks in extents that are in use: compaction gives them back, unless a part of the extent is in quarantine. */
+  /** Bytes of deleted chunks in used extents. Compaction reclaims them, unless the extent has quarantined bytes. */
   readonly reclaimableBytes: number
   readonly chunks: number
   readonly chunkIdMax: number
-  /** Times, since the start, that the disk was found to lack chunks it cannot name, or had some back from quarantine. */
+  /** How often since the start the disk lost unidentified chunks, or restored chunks from quarantine. */
   readonly unnamedLosses: number
 }
 
@@ -97,7 +96,7 @@ export interface DiskEngine {
   /** 32 hex digits, from the identity file. */
   readonly id: string
   readonly path: string
-  /** True when the last stop closed the disk in order. */
+  /** True if the last shutdown was clean. */
   readonly clean: boolean
   /** Cluster the disk belongs to; undefined until `adopt`. */
   readonly clusterId: string | undefined
@@ -106,42 +105,42 @@ export interface DiskEngine {
   /** Highest incarnation of the cluster that the disk was adopted under; from 1. */
   readonly clusterIncarnation: number
   /**
-   * Writes cluster and node to the identity of a new disk, and a higher incarnation to that of any, durably. Throws
-   * WRONG_CLUSTER when it has another cluster or node. A disk that knows its cluster and has no space for it turns read-only.
+   * Durably records the cluster and node in a new disk's identity, or a higher incarnation in any disk's. Throws
+   * WRONG_CLUSTER if the disk has another owner. An already adopted disk with no space for the write turns read-only.
    */
   adopt(clusterId: string, nodeId: string, incarnation?: number): Promise<void>
-  /** The I/O that the disk failed for, because it did not return; undefined when it did not fail so. */
+  /** The kind of I/O whose hang failed the disk, if any. */
   readonly hungIn?: IoKind | undefined
   status(): DiskStatus
-  /** Waits for room in the arena (bounded; OVERLOADED when too many wait). NO_SPACE below the reserve. */
+  /** Waits for arena space. Rejects with OVERLOADED if too many wait, and NO_SPACE below the reserve. */
   beginPut(request: PutRequest, signal: AbortSignal): Promise<ChunkWriter>
-  /** The same at once, or undefined when something has to be waited for. Throws what `beginPut` rejects with. */
+  /** Synchronous `beginPut`. Returns undefined if it would have to wait. */
   tryBeginPut(request: PutRequest): ChunkWriter | undefined
   /**
-   * `length` 0: to the end. NOT_FOUND when not held or quarantined; INVALID_ARGUMENT for a range outside. `damaged`: what is in
-   * quarantine will do, and is read as far as it is intact.
+   * `length` 0 reads to the end. Rejects with NOT_FOUND if absent or quarantined, INVALID_ARGUMENT for a bad range.
+   * `damaged` also allows reading the intact blocks of a quarantined replica.
    */
   openRead(id: ChunkId, offset: number, length: number, damaged?: boolean): Promise<ChunkReader>
   /**
-   * Reads from the disk and checks every block. A corrupt chunk is quarantined (kept, no longer served) and told to
-   * `onCorrupt`. With `root`: `missing` when other content is held under the id, which is left as it is.
+   * Reads the chunk from disk and checks every block. A corrupt chunk is quarantined (kept but not served) and reported
+   * to `onCorrupt`. If the id has a different `root`, the result is `missing` and the chunk is left alone.
    */
   verify(id: ChunkId, root?: Uint8Array): Promise<'intact' | 'corrupt' | 'missing'>
-  /** Those of `ids` that are not held (or are quarantined). With `roots`, empty for any: or held with another root. */
+  /** The ids that are absent, quarantined, or stored with a root other than in `roots` (empty: any root). */
   missing(ids: readonly ChunkId[], roots?: readonly Uint8Array[]): Promise<ChunkId[]>
-  /** Those of `ids` of which bytes are in quarantine, also when a later copy took their place. */
+  /** The ids with quarantined bytes, even if a newer replica replaced them. */
   quarantined(ids: readonly ChunkId[]): Promise<ChunkId[]>
   /** Held ids from `from` up to `to`, exclusive; every held id below `until` is listed. */
   list(from: ChunkId, to: ChunkId, limit: number): Promise<{ ids: ChunkId[]; until: ChunkId }>
-  /** Durable when it resolves. Unknown ids are fine. Gives those that stay, because the index cannot be read for them. */
+  /** Durable when it resolves. Ignores unknown ids. Returns the ids kept because their index entry is unreadable. */
   delete(ids: readonly ChunkId[]): Promise<readonly ChunkId[]>
   scrub(): ScrubStatus
-  /** Begins a pass now, as fast as is allowed; one that is under way begins again. Ends a pause. */
+  /** Starts or restarts a pass at the maximum rate. Ends a pause. */
   startScrub(): void
   /** No scrub until `resumeScrub`, for a day at most. */
   pauseScrub(): void
   resumeScrub(): void
-  /** The scrub looks at this chunk before anything else. */
+  /** Makes the scrub check this chunk first. */
   suspect(id: ChunkId): void
   /** Called when a replica was found corrupt, with one line that says what. */
   onCorrupt(handler: (id: ChunkId, finding: string) => void): void
@@ -149,6 +148,6 @@ export interface DiskEngine {
   onFailed(handler: (reason: Error) => void): void
   /** Called after each change of the state that `status` gives. */
   onHealth(handler: () => void): void
-  /** Clean stop: waits for what runs, checkpoints, writes the closing watermark. */
+  /** Clean shutdown: waits for running work, writes the closing watermark and a checkpoint. */
   close(): Promise<void>
 }

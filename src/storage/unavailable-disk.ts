@@ -1,7 +1,6 @@
 /**
- * A disk of this node that could not be opened, in the place of its engine: it is reported as failed and does nothing.
- *
- * Only for disks whose identity was read: meta knows them by it, and their replicas are lost at once instead of away.
+ * Stands in for the engine of a disk that could not be opened but whose identity was read. Reporting it as failed lets
+ * meta treat its replicas as lost at once, not as temporarily unavailable.
  */
 
 import type { IoKind } from '../core/health/disk.ts'
@@ -35,7 +34,6 @@ const noScrub: ScrubStatus = {
   notes: [],
 }
 
-/** An engine that is failed from the start. */
 export function lostDisk({ reason, ...identity }: LostDisk): DiskEngine {
   const failure = new StoreError('DISK_FAILED', `disk ${identity.path} failed: ${reason}; replace the disk`)
   const refuse = (): Promise<never> => Promise.reject(failure)

@@ -1,5 +1,5 @@
 /**
- * The header of an extent file: its first sector, and once more its last, so that one bad sector does not hide 256 MiB.
+ * The header of an extent file: stored in the first and the last sector, so one bad sector cannot hide 256 MiB.
  *
  * | at | bytes | field |
  * | --- | --- | --- |
@@ -13,7 +13,7 @@
  * | 64 | 8 | XXH64 over the 64 bytes before |
  *
  * Integers are big-endian. The header is durable before the first group of the extent is written. A file whose header
- * names another sequence number than its name is an extent that was being recycled when the process ended: free space.
+ * and name have different sequence numbers was being recycled when the process ended, and is free.
  */
 
 import { equalBytes, getU32, getU64, isSafeU64, putU32, putU64, utf8 } from '../../base/bytes.ts'
@@ -60,7 +60,7 @@ export function decodeExtentHeader(sector: Uint8Array, sum: Sum): ExtentHeader |
   }
 }
 
-/** The version of a header that is whole and newer than this program knows; undefined for anything else. */
+/** The version of an intact header that is newer than this binary supports; otherwise undefined. */
 export function newerExtentVersion(sector: Uint8Array, sum: Sum): number | undefined {
   if (sector.length < checkedBytes + 8 || !equalBytes(sector.subarray(0, 8), magic)) return undefined
   const found = getU32(sector, 8)

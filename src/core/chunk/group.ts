@@ -1,5 +1,5 @@
 /**
- * Groups: what one write puts in the log. A group starts on a sector, has one header and the frames of its records, is
+ * A group is one write to the log. A group starts on a sector, has one header and the frames of its records, is
  * padded to whole sectors, and is followed by the payload of its only record when that is large.
  *
  * | at | bytes | field |
@@ -18,9 +18,9 @@
  * | 88 | 8 | checksum: XXH64 over the extent's nonce and the 88 bytes before |
  * | 96 | | frames |
  *
- * The nonce keeps records of an earlier use of the file, and user payloads that look like records, from being believed;
- * the chain and the salt keep the rest of a tail that was cut off at a crash from being believed after what replaced it, and
- * so does the end of the extent before when the log went on in another extent without writing over that rest.
+ * The nonce invalidates records from an earlier use of the file, and user payloads that look like records.
+ * The chain and the salt invalidate the remains of a torn tail that was partly overwritten. The end of the previous
+ * extent does the same when the log moved to a new extent without overwriting those remains.
  */
 
 import { equalBytes, getU32, getU64, isSafeU64, putU32, putU64 } from '../../base/bytes.ts'
@@ -34,7 +34,7 @@ const checkedBytes = 88
 
 /** Bytes of a group's header; the first frame follows. */
 export const groupHeaderBytes = 96
-/** Most bytes that the padded head (header and frames) of one group may have. */
+/** Size limit of a group's padded head (header and frames). */
 export const groupHeadBytesMax: number = 1024 * 1024
 
 export interface GroupHeader {
@@ -46,7 +46,7 @@ export interface GroupHeader {
   readonly framesBytes: number
   readonly frameCount: number
   readonly payloadBytes: number
-  /** Where the log ended in the extent before this one; extent 0 when that is not known any more. */
+  /** Where the log ended in the previous extent; extent 0 if unknown. */
   readonly before: Position
 }
 
@@ -59,17 +59,15 @@ export function headBytes(framesBytes: number): number {
   return alignUp(groupHeaderBytes + framesBytes)
 }
 
-/** Bytes of the whole group. */
 export function groupBytes(header: GroupHeader): number {
   return headBytes(header.framesBytes) + header.payloadBytes
 }
 
-/** The place after the group. */
 export function groupEnd(header: GroupHeader): Position {
   return { extent: header.extent, offset: header.offset + groupBytes(header) }
 }
 
-/** Writes the header at the start of `out` and gives its checksum. */
+/** Writes the header at the start of `out` and returns its checksum. */
 export function encodeGroupHeader(header: GroupHeader, nonce: Uint8Array, out: Uint8Array, sum: Sum): Uint8Array {
   putU32(out, 0, magic)
   putU32(out, 4, version)
@@ -89,7 +87,7 @@ export function encodeGroupHeader(header: GroupHeader, nonce: Uint8Array, out: U
   return checksum
 }
 
-/** The header at the start of `from`, if it is one that was written for this place in this use of the extent. */
+/** Decodes the header at the start of `from`, if it was written for position `at` in this use of the extent. */
 export function decodeGroupHeader(from: Uint8Array, at: Position, nonce: Uint8Array, sum: Sum): FoundGroup | undefined {
   if (from.length < groupHeaderBytes || getU32(from, 0) !== magic || getU32(from, 4) !== version) return undefined
   const checksum = sumOf(sum, [nonce, from.subarray(0, checkedBytes)])
@@ -111,7 +109,6 @@ export function decodeGroupHeader(from: Uint8Array, at: Position, nonce: Uint8Ar
   return fits && header.extent === at.extent && header.offset === at.offset ? header : undefined
 }
 
-/** What seeds the checksums of a group's frames. */
 export function frameSeed(nonce: Uint8Array, groupChecksum: Uint8Array): readonly Uint8Array[] {
   return [nonce, groupChecksum]
 }
@@ -122,8 +119,8 @@ export interface PlacedFrame extends Frame {
 }
 
 /**
- * The frames of a group in order; `whole` is false when one of them is damaged. Of that one not even the length is believed: the next
- * one is looked for from there on. It is known by its checksum, which nobody can make who does not know the nonce.
+ * Returns a group's frames in order; `whole` is false if one is damaged. A damaged frame's length is not trusted, so
+ * the next frame is searched for byte by byte. Its checksum identifies it and cannot be forged without the nonce.
  */
 export function readFrames(
   head: Uint8Array,

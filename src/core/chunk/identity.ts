@@ -1,8 +1,7 @@
 /**
- * The identity file of a disk: whose it is. One line of JSON, because people look at it; `check` is XXH64 over the other
- * values joined by spaces, so that a damaged file is not taken for another identity.
- *
- * `format` is read before anything else: a newer one is refused without looking at the rest.
+ * A disk's identity file: one line of JSON, so that operators can read it. `check` is XXH64 over the other values
+ * joined by spaces, so a damaged file cannot pass as another identity. `format` is read first, and a newer one is
+ * refused.
  */
 
 import { fromUtf8, toHex, utf8 } from '../../base/bytes.ts'
@@ -17,7 +16,7 @@ export interface DiskIdentity {
   /** Both are undefined until the disk is adopted. */
   readonly clusterId: string | undefined
   readonly nodeId: string | undefined
-  /** Highest incarnation of the cluster that gave it orders (docs/RULES.md, rule 2); 1 until one is higher. */
+  /** Highest cluster incarnation that the disk took commands from, from 1 (docs/RULES.md, rule 2). */
   readonly clusterIncarnation: number
 }
 
@@ -26,7 +25,7 @@ export type IdentityFinding =
   | { readonly kind: 'newer'; readonly format: number }
   | { readonly kind: 'damaged' }
 
-/** A disk that never saw a recovery has the file that it always had. */
+/** Omits the incarnation until the first recovery, so that the file keeps its original format. */
 function laterFields({ clusterIncarnation }: DiskIdentity): { readonly clusterIncarnation?: number } {
   return clusterIncarnation > 1 ? { clusterIncarnation } : {}
 }

@@ -1,9 +1,9 @@
 /**
- * Values of a disk's index. LevelDB does not check what it reads, so each value carries its own checksum: XXH64 over the
- * key and the body, in the last 8 bytes. A value under the wrong key does not pass. A chunk record is a u32 length, the
- * sealed record of that length, and the bytes of a small chunk: damage to those leaves the way to the log's copy open.
+ * Values of a disk's index. LevelDB does not verify reads, so each value ends in an 8-byte XXH64 over its key and body.
+ * A chunk record is a u32 length, the checksummed record of that length, and then the bytes of a small chunk. If only
+ * those bytes are damaged, the record still locates the log's copy.
  *
- * `decode*` are total: damaged bytes give undefined, and the caller decides whether that is corruption.
+ * The decoders return undefined for damaged input. The caller decides whether that is corruption.
  */
 
 import { concatBytes, emptyBytes, equalBytes, getU32, putU32 } from '../../base/bytes.ts'
@@ -31,7 +31,7 @@ const chunkSchema = struct({
   location: locationSchema,
 })
 export interface ChunkRecord extends Omit<TypeOf<typeof chunkSchema>, 'version'> {
-  /** The chunk's bytes when it is small. Not covered by the record's checksum: the block sums say whether they are intact. */
+  /** The bytes of a small chunk. Covered by the block checksums, not by the record's checksum. */
   readonly inline: Uint8Array | undefined
 }
 
@@ -49,7 +49,7 @@ const checkpointSchema = struct({
   /** Checksum of the header of the last group before the position. */
   chain: fixed(8),
   chunks: uint,
-  /** True while the engine is stopped in order; false from its start on. */
+  /** True only after a clean shutdown. */
   clean: bool,
 })
 /** Everything in the log before (extent, offset) is in the index, durably. */
@@ -114,7 +114,7 @@ export function decodeExtentRecord(sequence: number, value: Uint8Array, sum: Sum
   return unseal(extentSchema, indexKeys.extent(sequence), value, sum)?.liveBytes
 }
 
-/** Written with the changes of a batch: all of the log before this place was synced, whatever is found there at the next start. */
+/** Written with each batch: the log was synced up to this position, whatever the next start finds there. */
 export function indexedChange({ extent, offset }: Position, sum: Sum): IndexChange {
   const key = indexKeys.indexed()
   return { type: 'put', key, value: seal(indexedSchema, key, { version, extent, offset }, sum) }
@@ -137,12 +137,11 @@ export type IndexChange =
   | { readonly type: 'put'; readonly key: Uint8Array; readonly value: Uint8Array }
   | { readonly type: 'del'; readonly key: Uint8Array }
 
-/** What is freed when the place `location` of a chunk goes out of use. */
 export function freedBy(location: Location, held: boolean): Freed {
   return { extent: location.extent, payload: location.payload, span: location.span, held }
 }
 
-/** What keeps quarantined bytes known; the chunk's own record is another matter. */
+/** Records quarantined bytes. Does not touch the chunk's own record. */
 export function quarantineChange({ id, location, finding }: QuarantineLogRecord, sum: Sum): IndexChange {
   const key = indexKeys.quarantine(id, location.extent, location.payload)
   return { type: 'put', key, value: seal(quarantineSchema, key, { version, location, finding }, sum) }
@@ -170,7 +169,7 @@ export function indexChanges(
   const value = encodeChunkRecord(record.id, { length, lease, root, blockSums, location, inline }, sum)
   const changes: IndexChange[] = [{ type: 'put', key: indexKeys.chunk(record.id), value }]
   for (const { extent, payload, span, held } of record.frees) {
-    // Without a span it only goes on hiding what was there.
+    // An entry with no span frees nothing: it only keeps shadowing an older copy.
     if (!held && span > 0) changes.push({ type: 'del', key: indexKeys.quarantine(record.id, extent, payload) })
   }
   return changes

@@ -1,19 +1,18 @@
 /**
- * How fast background work on a disk may go: a token bucket in bytes whose rate gives way to clients. Pure: time is an
- * argument.
+ * Rate limit for a disk's background work: a token bucket in bytes that yields to clients.
  *
- * Idle: the whole rate. Clients at work: a quarter of it. Clients that wait clearly longer than they are used to: a
- * sixteenth. A disk that is short of space gets the whole rate whatever clients do, because they need the space.
- * Invariant: over any time t no more than burst + rate * t bytes are let through.
+ * An idle disk gets the full rate, a busy one a quarter, and one with clearly raised client latency a sixteenth. A disk
+ * that is low on space always gets the full rate, because clients need the space.
+ * Invariant: in any time t, at most burst + rate * t bytes pass.
  */
 
-/** A disk without a client's operation for so long is idle. */
+/** A disk is idle after this long without a client operation. */
 const restMs = 1000
-/** Tokens that may gather, as time at the full rate. */
+/** Bucket size, as time at the full rate. */
 const burstMs = 250
 const busyPart = 1 / 4
 const slowPart = 1 / 16
-/** Clients are slowed down when their recent times are so many times the usual ones. */
+/** Clients count as slowed when their recent latency is this multiple of the usual one. */
 const slowFactor = 2
 
 export class Pace {
@@ -29,7 +28,7 @@ export class Pace {
     this.#rate = rate
     this.#tokens = this.#burst
     this.#filledMs = nowMs
-    // Clients come back right after a start.
+    // Assume a busy disk: clients reconnect right after a start.
     this.#clientMs = nowMs
   }
 
@@ -37,20 +36,20 @@ export class Pace {
     return (this.#rate * burstMs) / 1000
   }
 
-  /** A client's operation was begun or has ended. */
+  /** Records the start or end of a client operation. */
   client(nowMs: number): void {
     this.#clientMs = nowMs
   }
 
-  /** A client's write took so long. */
+  /** Records the latency of a client write. */
   took(ms: number): void {
     if (this.#usualMs === 0) this.#usualMs = ms
     this.#recentMs += (ms - this.#recentMs) / 8
-    // Quick to believe that the disk can be faster, slow to get used to its being slower.
+    // The baseline falls quickly and rises slowly.
     this.#usualMs += (ms - this.#usualMs) / (ms < this.#usualMs ? 16 : 512)
   }
 
-  /** Time since a client wanted something. */
+  /** Time since the last client operation. */
   quietMs(nowMs: number): number {
     return nowMs - this.#clientMs
   }
@@ -61,7 +60,7 @@ export class Pace {
     return this.#recentMs > this.#usualMs * slowFactor ? slowPart : busyPart
   }
 
-  /** Takes `bytes` and gives how long to wait before doing the work. The work may overdraw: the wait makes up for it. */
+  /** Takes `bytes` tokens and returns how long to wait before the work. The wait pays off any overdraft. */
   take(bytes: number, nowMs: number, pressed: boolean): number {
     const rate = this.#rate * this.part(nowMs, pressed)
     this.#tokens = Math.min(this.#burst, this.#tokens + ((nowMs - this.#filledMs) * rate) / 1000)

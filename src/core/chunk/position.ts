@@ -1,7 +1,6 @@
 /**
- * Places in the extent log. The log is one line of bytes cut into extents; a place is an extent's sequence number and a
- * byte offset in it. Sequence numbers only grow and name one use of an extent file, never the file: a recycled file gets
- * a new one, so a place of an older use never points into a newer one.
+ * Positions in the extent log: an extent's sequence number and a byte offset. A sequence number names one use of a
+ * file. A recycled file gets a higher number, so an old position never points into newer data.
  */
 
 /** A byte of the log. The end of a group is expressed in the extent that holds the group. */
@@ -33,7 +32,6 @@ export function isBefore(a: Position, b: Position): boolean {
   return comparePositions(a, b) < 0
 }
 
-/** The later of two places. */
 export function laterOf(a: Position, b: Position): Position {
   return isBefore(a, b) ? b : a
 }

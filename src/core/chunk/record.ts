@@ -1,12 +1,11 @@
 /**
- * Records of the extent log: every change of the index after a checkpoint is one of these, so that replay can repeat it.
+ * Records of the extent log. Every index change after a checkpoint is a record, so replay can repeat it. A record lists
+ * the locations that it frees, so live bytes per extent follow from the log alone, whichever unsynced index batches
+ * survive a crash.
  *
- * A record says what it frees (places that no longer hold anything of use), so that the accounting of live bytes per
- * extent follows from the log alone, whatever subset of the index's unsynced batches a crash left behind.
- *
- * A frame in a group: u32 body length, u32 inline payload length, 8 bytes checksum, body, inline payload. The checksum
- * is seeded with the extent's nonce and the checksum of the group's header, so a frame is believed only in the group it
- * was written for. It covers the two lengths and the body; a payload is covered by the block sums in the body.
+ * Frame layout: u32 body length, u32 inline payload length, 8-byte checksum, body, inline payload. The checksum covers
+ * both lengths and the body. It is seeded with the extent's nonce and the group header's checksum, so a frame is valid
+ * only in its own group. The block checksums in the body cover the payload.
  */
 
 import { equalBytes, getU32, putU32 } from '../../base/bytes.ts'
@@ -34,7 +33,7 @@ const freedSchema = struct({
   extent: uint,
   payload: uint,
   span: uint,
-  /** True when the place was served (counted as a chunk), false when it was quarantined. */
+  /** True if the location was served (counted as a chunk), false if it was quarantined. */
   held: bool,
 })
 export type Freed = TypeOf<typeof freedSchema>
@@ -59,19 +58,18 @@ export type PutRecord = Extract<LogRecord, { kind: 'put' }>
 
 export type QuarantineLogRecord = Extract<LogRecord, { kind: 'quarantine' }>
 
-/** The same quarantine once more, for a rebuild of the index only: group 0, where no group is, tells the two apart. */
+/** Repeats a quarantine record for index rebuilds only. Group offset 0, which no group has, marks the repeat. */
 export function quarantineAgain(record: QuarantineLogRecord): QuarantineLogRecord {
   return { ...record, location: { ...record.location, group: 0, record: 0 } }
 }
 
-/** True for a quarantine that an earlier record has put in force. */
 export function isSaidAgain(record: QuarantineLogRecord): boolean {
   return record.location.group === 0
 }
 
 /** Bytes of a frame before its body. */
 export const frameHeadBytes = 16
-/** Hardly a record is longer that is packed with others. */
+/** Almost no record that shares a group is longer. */
 const smallBodyMax = 4096
 
 export interface Frame {
@@ -84,7 +82,7 @@ export interface Frame {
   readonly inlineAt: number
 }
 
-/** The encoded body of a record, to know the frame's size before its place is known. */
+/** Encoded separately, because the frame's size is needed before its position is known. */
 export function encodeRecord(record: LogRecord): Uint8Array {
   return encode(recordSchema, record)
 }
@@ -93,7 +91,7 @@ export function frameBytes(body: Uint8Array, inlineLength: number): number {
   return frameHeadBytes + body.length + inlineLength
 }
 
-/** Writes a frame at `at`; `seed` is nonce then group checksum. Gives the offset after it. */
+/** Writes a frame at `at` and returns the offset after it. `seed` is the nonce, then the group checksum. */
 export function writeFrame(
   out: Uint8Array,
   at: number,
@@ -110,14 +108,14 @@ export function writeFrame(
   return at + frameBytes(body, inline.length)
 }
 
-/** Whether the lengths at `at` are those of a frame beside others: spares a search most of the checksums. */
+/** Cheap test for a plausible small frame at `at`. Saves most checksum computations in a search. */
 export function mayBeSmall(from: Uint8Array, at: number): boolean {
   if (at + frameHeadBytes > from.length) return false
   const bodyLength = getU32(from, at)
   return bodyLength > 0 && bodyLength <= smallBodyMax && getU32(from, at + 4) <= limits.inlineBytesMax
 }
 
-/** The frame at `at`, or undefined when what is there is not one written for this group. */
+/** The frame at `at`, or undefined if it is damaged or belongs to another group. */
 export function readFrame(from: Uint8Array, at: number, seed: readonly Uint8Array[], sum: Sum): Frame | undefined {
   if (at + frameHeadBytes > from.length) return undefined
   const bodyLength = getU32(from, at)

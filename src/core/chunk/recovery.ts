@@ -1,17 +1,17 @@
 /**
- * What of the log is believed after a stop (docs/RULES.md, rule 7). Pure: it is shown the headers of all groups that
- * check out, in log order, and says of each what to do with it.
+ * Decides which groups of the log are valid after a restart (docs/RULES.md, rule 7), given all intact group headers in
+ * log order.
  *
- * Below the watermark everything was acknowledged or could have been: every valid group counts, and a hole is damage that
- * is reported. From the watermark on, groups count only as an unbroken chain whose payloads check out, and the first one
- * that does not ends the log, even if valid groups follow: they were never acknowledged.
+ * Below the watermark, anything may have been acknowledged: every intact group is applied, and a gap is reported as
+ * damage. From the watermark on, groups must form an unbroken chain with intact payloads. The first one that does not
+ * ends the log. Intact groups after it were never acknowledged.
  */
 
 import { equalBytes } from '../../base/bytes.ts'
 import { type FoundGroup, groupEnd } from './group.ts'
 import { comparePositions, firstGroupOffset, isBefore, laterOf, type Position } from './position.ts'
 
-/** A hole below the watermark: its records are lost, what the index has of them stays. */
+/** A gap below the watermark. Its records are lost, but their index entries stay. */
 export interface Damage {
   readonly from: Position
   readonly to: Position
@@ -42,17 +42,17 @@ export class RecoveryWalk {
     this.#watermark = laterOf(start.watermark, start.from)
   }
 
-  /** Where the believed log ends so far: the place of the next group. Never before the watermark once `finish` ran. */
+  /** The current end of the valid log. Never before the watermark after `finish`. */
   get end(): Position {
     return this.#end
   }
 
-  /** Checksum of the last believed group; undefined when there is none. */
+  /** Checksum of the last accepted group, if any. */
   get chain(): Uint8Array | undefined {
     return this.#chain
   }
 
-  /** The verdict on the next valid group. A group to check is taken in by `accept` only. */
+  /** Judges the next intact group. After `check`, the caller must call `accept` to include it. */
   judge(group: FoundGroup): Verdict {
     if (isBefore(group, this.#watermark)) {
       if (!this.#follows(group)) this.#noteBefore(group)
@@ -68,18 +68,18 @@ export class RecoveryWalk {
     this.#chain = group.checksum
   }
 
-  /** No more groups below the watermark: if the log ends before it, what is missing is damage and is never written over. */
+  /** Call after the last group below the watermark. A gap up to the watermark is damage and is never overwritten. */
   finish(): void {
     if (!isBefore(this.#end, this.#watermark)) return
     this.#note(this.#watermark)
     this.#end = this.#watermark
   }
 
-  /** A group below the watermark does not follow what came before it. */
+  /** Records the gap before a group below the watermark that does not follow its predecessor. */
   #noteBefore(group: FoundGroup): void {
     if (!this.#rebuilding || group.extent === this.#end.extent) return this.#note(group)
-    // A rebuild meets extents whose predecessors were recycled. Certain are the end of an extent that is there, of which the
-    // group knows where the log left it, and the begin of its own.
+    // In a rebuild, earlier extents may have been recycled. Only two gaps are certain: the end of an existing extent up
+    // to `group.before`, and the start of the group's own extent.
     if (group.before.extent === this.#end.extent && isBefore(this.#end, group.before)) this.#note(group.before)
     const begin = { extent: group.extent, offset: firstGroupOffset }
     if (isBefore(begin, group)) this.damage.push({ from: begin, to: { extent: group.extent, offset: group.offset } })

@@ -1,11 +1,9 @@
 /**
- * How fast a disk is scrubbed, and how far behind it is: pure arithmetic over times that are arguments.
+ * Scrub pacing, and the scrub cursor.
  *
- * A pass reads everything that is of use on a disk once. Its rate follows from what is left of it and of its period. An
- * idle disk may run ahead; one with clients gets what the period needs and a bounded share of its time, so that clients
- * come first and a disk without free time falls behind, which shows as debt.
- *
- * The cursor says where a pass is. It is a hint: one that is lost or damaged only repeats work.
+ * A pass reads all live data of a disk once. Its rate follows from the bytes and time that remain. An idle disk may run
+ * ahead. A busy disk gets the rate that the period needs, within a limited share of its time, so an overloaded disk
+ * falls behind ("debt"). The cursor is a hint: losing it only repeats work.
  */
 
 import { bool, decode, encode, SchemaError, struct, type TypeOf, uint } from '../../base/schema.ts'
@@ -16,13 +14,12 @@ import { type Sum, sumBytes, sumOf } from './sums.ts'
 export interface ScrubTargets {
   /** A full pass shall take no longer than this. */
   readonly periodMs: number
-  /** An idle disk is read at least so fast. */
+  /** Minimum rate on an idle disk. */
   readonly rateMin: number
-  /** Never faster than this. */
   readonly rateMax: number
 }
 
-/** How a pass stands at a moment. Times are wall clock milliseconds. */
+/** Times are wall clock milliseconds. */
 export interface PassState {
   readonly startedMs: number
   readonly remainingBytes: number
@@ -30,17 +27,17 @@ export interface PassState {
 
 /** Part of the period that a pass is planned for: the rest is slack for busy hours and restarts. */
 const planned = 0.9
-/** A pass that is late is planned over this part of the period, so that it catches up without a jump to the cap. */
+/** An overdue pass is planned over this part of the period, so it catches up without jumping to the maximum rate. */
 const lateShare = 0.05
 /** How much faster than needed an idle disk is read. */
 const aheadFactor = 4
-/** After a read on a disk with clients, the disk is left alone for so many times as long as the read took. */
+/** On a busy disk, the pause after a read is this multiple of the read's duration. */
 const politeness = 3
 /** A debt below this part of the period is noise. */
 const debtShareMin = 0.01
-/** Passes in one period at most: a small disk rests in between. */
+/** Maximum passes per period. A small disk idles in between. */
 const passesPerPeriod = 7
-/** Time that has passed cannot be negative, whatever the wall clock did. */
+/** Never negative, even if the wall clock went back. */
 function since(fromMs: number, nowMs: number): number {
   return Math.max(0, nowMs - fromMs)
 }
@@ -51,7 +48,7 @@ export function neededRate({ startedMs, remainingBytes }: PassState, nowMs: numb
   return (remainingBytes * 1000) / leftMs
 }
 
-/** Bytes per second to read at now. `hurried`: a pass that somebody asked for. */
+/** Bytes per second to read at now. `hurried`: an operator started the pass. */
 export function scrubRate(targets: ScrubTargets, needed: number, load: { busy: boolean; hurried: boolean }): number {
   const { rateMin, rateMax } = targets
   if (load.hurried) return rateMax
@@ -65,10 +62,7 @@ export function pauseMs(bytes: number, tookMs: number, rate: number, busy: boole
   return Math.max(0, pacedMs, busy ? tookMs * politeness : 0)
 }
 
-/**
- * By how much the pass will be older than the period when it is done, at `rate` bytes per second. On target, and where a rate
- * is too rough to say otherwise, 0.
- */
+/** By how long the pass will overrun its period at `rate` bytes per second. 0 if on time or within the noise. */
 export function debtMs(pass: PassState, nowMs: number, rate: number, periodMs: number): number {
   const restMs = pass.remainingBytes === 0 ? 0 : (pass.remainingBytes * 1000) / Math.max(1, rate)
   const debt = since(pass.startedMs, nowMs) + restMs - periodMs
@@ -80,7 +74,7 @@ export function restMs(startedMs: number, nowMs: number, periodMs: number): numb
   return Math.max(0, periodMs / passesPerPeriod - since(startedMs, nowMs))
 }
 
-/** Bytes per second over about the last `spanMs`, of which the first pieces weigh in full. */
+/** Moving average of bytes per second over about `spanMs`. The first samples get full weight. */
 export class RateMeter {
   readonly #spanMs: number
   #rate = 0
@@ -101,14 +95,14 @@ export class RateMeter {
     this.#rate += ((bytes * 1000) / tookMs - this.#rate) * weight
   }
 
-  /** The figure is of no use any more: nothing was read for a reason of its own. */
+  /** Discards the average, after a deliberate break in reading. */
   reset(): void {
     this.#rate = 0
     this.#filledMs = 0
     this.#lastMs = undefined
   }
 
-  /** Bytes per second; undefined before anything can be said. */
+  /** Undefined before the second sample. */
   get rate(): number | undefined {
     return this.#filledMs === 0 ? undefined : this.#rate
   }
@@ -118,12 +112,11 @@ const cursorSchema = struct({
   version: uint,
   /** Number of the pass, from 1. */
   pass: uint,
-  /** When it began and when the one before it was done (0: none was), wall clock. */
+  /** Wall clock times of the start and of the last completed pass (0: none). */
   startedMs: uint,
   finishedMs: uint,
-  /** True while the pass is under way, false when it is done and the next one is due later. */
   running: bool,
-  /** Somebody asked for it: it runs as fast as is allowed. */
+  /** An operator started the pass, so it runs at the maximum rate. */
   hurried: bool,
   /** Every extent before this one was checked. */
   extent: uint,
@@ -136,7 +129,7 @@ export type ScrubCursor = Omit<TypeOf<typeof cursorSchema>, 'version'>
 
 const version = 1
 
-/** The value of the cursor's key: sealed like every value of the index. */
+/** Checksummed like every index value. */
 export function encodeScrubCursor(cursor: ScrubCursor, sum: Sum): Uint8Array {
   const body = encode(cursorSchema, { version, ...cursor })
   const out = new Uint8Array(body.length + sumBytes)

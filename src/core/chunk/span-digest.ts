@@ -1,6 +1,6 @@
 /**
- * Which ids a disk holds, in short: a count and a CRC for each span of ids. Node and leader make them of what each of them knows;
- * where they are equal, nobody has to list anything (proto/holdfast/v1/node.proto, DigestIds).
+ * Summarises the ids on a disk as a count and a CRC per span of ids. The node and the leader each compute digests, and
+ * ids are listed only for spans that differ (proto/holdfast/v1/node.proto, DigestIds).
  */
 
 import { crc32c } from '../../base/crc32c.ts'
@@ -13,13 +13,13 @@ export interface SpanDigest {
   readonly crc: number
 }
 
-/** Takes ids in rising order and gives the digests of their spans. */
+/** Takes ids in ascending order. */
 export class SpanDigester {
   readonly #id = new DataView(new ArrayBuffer(8))
   readonly #bytes = new Uint8Array(this.#id.buffer)
   #open: { readonly from: ChunkId; ids: number; crc: number } | undefined
 
-  /** The span before that of the id, when the id is the first one after it. */
+  /** Returns the previous span's digest if `id` starts a new span. */
   add(id: ChunkId): SpanDigest | undefined {
     const from = id - (id % leaseSpan)
     const ended = this.#open?.from === from ? undefined : this.#open

@@ -1,12 +1,10 @@
 /**
- * Checksums of chunks and of our own records (docs/formats/checksums.md), the same code for whoever writes a chunk, stores it
- * and reads it.
+ * Checksums of chunks and internal records (docs/formats/checksums.md), shared by clients and storage nodes. Core code
+ * may not import ports, so the hash function is an argument.
  *
- * A core may not import the hasher's port, so the function comes in as an argument: XXH64, seed 0, little-endian.
- * A chunk's identity is its root: XXH64 over its length (u64 little-endian) and the sums of its blocks in order. A
- * seeded sum is XXH64 over the seed's bytes followed by the content: what was written under another seed never matches.
- *
- * Invariant: a root commits to the length and to every block, so whoever trusts a root can check any block alone.
+ * A chunk's root identifies its content: XXH64 over its length (u64 little-endian) and its block checksums in order. A
+ * seeded checksum is XXH64 over the seed followed by the content, so it never matches under another seed.
+ * Invariant: a root covers the length and every block, so a trusted root lets a reader verify any single block.
  */
 
 import { assert } from '../../base/assert.ts'
@@ -19,7 +17,7 @@ export type Sum = (bytes: Uint8Array, out: Uint8Array, at: number) => void
 /** Length of a block's sum, a root or an etag in bytes. */
 export const sumBytes = 8
 
-/** The 8-byte sum of the parts as if they were one run of bytes. */
+/** The 8-byte checksum of the concatenated parts. */
 export function sumOf(sum: Sum, parts: readonly Uint8Array[]): Uint8Array {
   const out = new Uint8Array(sumBytes)
   const first = parts[0]
@@ -27,7 +25,6 @@ export function sumOf(sum: Sum, parts: readonly Uint8Array[]): Uint8Array {
   return out
 }
 
-/** Writes `value` as a little-endian u64. */
 export function putU64le(out: Uint8Array, at: number, value: number): void {
   assert(Number.isSafeInteger(value) && value >= 0, `u64 out of the safe range: ${value}`)
   let rest = value
@@ -45,13 +42,12 @@ export function chunkRoot(sum: Sum, length: number, blockSums: Uint8Array): Uint
   return sumOf(sum, [input])
 }
 
-/** True when the block sums belong to a chunk of `length` bytes with `root`: after this, they can be believed. */
+/** True if the block checksums belong to a chunk with this length and root, and can therefore be trusted. */
 export function sumsMatchRoot(sum: Sum, length: number, blockSums: Uint8Array, root: Uint8Array): boolean {
   if (blockSums.length !== blockCount(length) * sumBytes) return false
   return equalBytes(chunkRoot(sum, length, blockSums), root)
 }
 
-/** Sums of all blocks of `content`. */
 export function blockSumsOf(sum: Sum, content: Uint8Array): Uint8Array {
   const out = new Uint8Array(blockCount(content.length) * sumBytes)
   for (let block = 0; block * limits.blockBytes < content.length; block++) {
@@ -69,10 +65,7 @@ export function isIntact(
   return content.length === length && equalBytes(blockSumsOf(sum, content), blockSums)
 }
 
-/**
- * Checks `piece`, which starts at block `firstBlock` and ends with a whole block or the chunk's end. Gives the number of
- * the first block that does not match, or undefined.
- */
+/** The number of the first corrupt block in `piece`, which starts at `firstBlock` and ends at a block or chunk end. */
 export function firstBadBlock(
   sum: Sum,
   piece: Uint8Array,

@@ -1,54 +1,52 @@
 /**
- * Which extents the records of an extent hide older copies in. A rebuild of the index reads the whole log: if the extent
- * with a delete is recycled while one with the deleted chunk's record is still there, the chunk would come back.
+ * Tracks which extents hold tombstones (delete and quarantine records) that shadow data in other extents.
  *
- * The same goes for quarantines: bytes under quarantine must not be served, nor freed, after a rebuild.
- * So an extent that hides something in an extent still in use is looked through before it is recycled, and what it hides
- * is said again at the log's head. This keeps, without a scan, which extents need that. Bounded: an extent that hides too
- * much, or that was written before this start, counts as unknown and is looked through.
+ * An index rebuild reads the whole log. If the extent with a delete were recycled before the extent with the deleted
+ * chunk, the chunk would reappear. Likewise, a rebuild must neither serve nor free quarantined bytes. So an extent that
+ * shadows data in a used extent is scanned before recycling, and its tombstones are appended again. An extent that
+ * shadows too many others, or predates this start, is "unknown" and is always scanned.
  *
- * Records that only hide something (notes: deletes and quarantines) are of use for as long as the extent is that they are about. This
- * keeps how many bytes they are: whoever takes them for waste writes them again and again, on a disk at rest too.
+ * The size of needed tombstones is tracked too. If they counted as waste, even an idle disk would rewrite them forever.
  */
 
 import type { Freed, LogRecord } from './record.ts'
 
-/** Extents remembered for one extent; beyond that it is unknown. */
+/** Shadowed extents tracked per extent. With more, the extent becomes unknown. */
 const hiddenMax = 64
-/** Places carried on by one record. */
+/** Shadowed locations that one record carries forward. */
 const shadowsMax = 16
-/** Notes of which is remembered where they were written again. */
+/** Rewritten tombstones whose new extent is remembered. */
 const writtenMax = 65_536
 
 type Place = Pick<Freed, 'extent' | 'payload'>
 
-/** An extent that hides things in others than are known. */
+/** An extent whose shadowed extents are not known. */
 interface Vague {
-  /** Of its notes, as far as they were seen. */
+  /** Bytes of the tombstones seen so far. */
   readonly bytes: number
-  /** Extents that had gone by then. */
+  /** Count of recycled extents when it became unknown. */
   readonly since: number
 }
 
 const unseen: Vague = { bytes: 0, since: 0 }
 
 export class Tombstones {
-  /** For each extent the others that it hides something in, with the bytes of its notes about them. */
+  /** Per extent: tombstone bytes by shadowed extent. */
   readonly #hidden = new Map<number, Map<number, number>>()
   readonly #vague = new Map<number, Vague>()
   #gone = 0
 
-  /** The extent was written before this start. */
+  /** Marks the extent as unknown. */
   unknown(extent: number): void {
     const bytes = this.noteBytes(extent)
     this.#vague.set(extent, bytes === 0 ? unseen : { bytes, since: this.#gone })
     this.#hidden.delete(extent)
   }
 
-  /** A record of `bytes` in `extent` is in force. */
+  /** Accounts for an applied record of `bytes` in `extent`. */
   note(extent: number, record: LogRecord, bytes: number): void {
     const places = record.kind === 'quarantine' ? [record.location] : record.frees
-    // One that is about several extents counts once.
+    // A record that shadows several extents counts once.
     let left = record.kind === 'put' ? 0 : bytes
     for (const { extent: other } of places) {
       if (other === 0 || other === extent) continue
@@ -69,7 +67,7 @@ export class Tombstones {
     if (about.size > hiddenMax) this.unknown(extent)
   }
 
-  /** Bytes of the extent's notes that are of use. */
+  /** Bytes of the extent's tombstones that are still needed. */
   noteBytes(extent: number): number {
     let bytes = this.#vague.get(extent)?.bytes ?? 0
     for (const some of this.#hidden.get(extent)?.values() ?? []) bytes += some
@@ -77,9 +75,9 @@ export class Tombstones {
   }
 
   /**
-   * The file of `other` is free; `inUse` are left. Gives the extents with notes that are of no use any more. Where it is not known what
-   * they are about, that is supposed when as many extents have gone as there are: notes that are written again make fewer go, so that
-   * this comes to an end on a disk at rest.
+   * Records that `other` was recycled and `inUse` extents remain. Returns the extents whose tombstones became obsolete.
+   * For an unknown extent that is assumed after `inUse` recyclings. Rewritten tombstones reduce further recycling, so
+   * the process ends on an idle disk.
    */
   gone(other: number, inUse: number): number[] {
     this.#gone++
@@ -93,30 +91,28 @@ export class Tombstones {
     return changed
   }
 
-  /** True when the extent may be recycled as it is. */
+  /** True if the extent can be recycled without a scan. */
   settled(extent: number, inUse: (other: number) => boolean): boolean {
     if (this.#vague.has(extent)) return false
     for (const other of this.#hidden.get(extent)?.keys() ?? []) if (inUse(other)) return false
     return true
   }
 
-  /** The extent was looked through, or is gone: nothing depends on it. */
+  /** Call when the extent was scanned or is gone. */
   forget(extent: number): void {
     this.#hidden.delete(extent)
     this.#vague.delete(extent)
   }
 }
 
-/** What a note says, and of which place. */
 export function noteName(kind: 'delete' | 'quarantine', id: number, { extent, payload }: Place): string {
   return `${kind} ${id} ${extent} ${payload}`
 }
 
-/** Where notes were written again since the start: a crash leaves the same ones in several extents, and one of each is enough. */
+/** Where tombstones were rewritten since the start. A crash leaves duplicates in several extents; one is enough. */
 export class WrittenAgain {
   readonly #extents = new Map<string, number>()
 
-  /** The extent that has the note, as far as that is remembered. */
   extentOf(note: string): number | undefined {
     return this.#extents.get(note)
   }
@@ -132,7 +128,7 @@ export class WrittenAgain {
   }
 }
 
-/** The places of `frees` that a record at the log's head has to go on hiding. They free nothing a second time. */
+/** The locations in `frees` that a rewritten record must keep shadowing. Their span is 0, so nothing is freed twice. */
 export function shadowsOf(frees: readonly Freed[], from: number, inUse: (extent: number) => boolean): Freed[] {
   return frees
     .filter(({ extent }) => extent !== 0 && extent !== from && inUse(extent))

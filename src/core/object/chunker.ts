@@ -1,6 +1,4 @@
-/**
- * Sizes of an object's chunks: all of `chunkBytes`, the last one shorter, none empty.
- */
+/** Chunk sizes of an object: all are `chunkBytes`, except that the last may be shorter. None is empty. */
 
 import { assert } from '../../base/assert.ts'
 import { limits } from '../../model/limits.ts'

@@ -1,8 +1,6 @@
 /**
- * From a byte range of an object to the parts of its chunks.
- *
- * Ranges are inclusive at both ends, as users give them. A range that starts beyond the object is refused; one that ends
- * beyond it ends with it. Inside, spans are [start, end) so that an empty object has a span of no bytes.
+ * Maps a byte range of an object to slices of its chunks. User ranges are inclusive. One that starts past the end is
+ * refused, and one that ends past it is clamped. Internal spans are [start, end), so an empty object has an empty span.
  */
 
 import { StoreError } from '../../model/errors.ts'
@@ -25,7 +23,7 @@ export interface ChunkSlice {
 /** The span of an object of `size` bytes that `range` names; all of it without a range. Throws INVALID_ARGUMENT. */
 export function spanOfRange(size: number, range: ByteRange | undefined): Span {
   if (range === undefined) return { start: 0, end: size }
-  // Programs in JavaScript have no compiler: text would be taken apart by its characters.
+  // JavaScript callers may pass a string, which would be destructured into characters.
   if (!Array.isArray(range) || range.length !== 2) {
     throw new StoreError(
       'INVALID_ARGUMENT',
@@ -36,7 +34,7 @@ export function spanOfRange(size: number, range: ByteRange | undefined): Span {
   if (!Number.isSafeInteger(first) || !Number.isSafeInteger(last) || first < 0 || last < first) {
     throw new StoreError(
       'INVALID_ARGUMENT',
-      `range ${first}-${last} is not valid: give first and last byte, first at most last`,
+      `range ${first}-${last} is not valid: give two non-negative integers, with first <= last`,
     )
   }
   if (first >= size) {
@@ -48,7 +46,7 @@ export function spanOfRange(size: number, range: ByteRange | undefined): Span {
   return { start: first, end: Math.min(last + 1, size) }
 }
 
-/** What `span` covers of a chunk that lies at `offset` of the object and has `length` bytes; undefined for nothing. */
+/** The part of the chunk at `offset` that `span` covers, if any. */
 export function sliceOfChunk(span: Span, offset: number, length: number): ChunkSlice | undefined {
   const from = Math.max(span.start - offset, 0)
   const to = Math.min(span.end - offset, length)

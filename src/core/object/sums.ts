@@ -8,13 +8,12 @@ import { putU64le, type Sum, sumBytes } from '../chunk/sums.ts'
 
 export { type Sum as SumInto, sumBytes } from '../chunk/sums.ts'
 
-/** Gathers the roots of an object's chunks in order and gives its etag: 8 bytes a chunk, whatever the object's size. */
+/** Computes an object's etag from its chunk roots, in order. Uses 8 bytes of memory per chunk. */
 export class EtagBuilder {
   #bytes = new Uint8Array(8 * sumBytes)
   #length = sumBytes
   #size = 0
 
-  /** Adds the next chunk. */
   add(length: number, root: Uint8Array): void {
     assert(root.length === sumBytes, 'root has 8 bytes')
     if (this.#length + sumBytes > this.#bytes.length) {

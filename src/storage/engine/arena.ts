@@ -1,11 +1,10 @@
 /**
- * Memory for chunks on their way in: aligned regions, cut into slots of whole sectors as chunks come.
+ * Aligned memory for incoming chunks, allocated in slots of whole sectors.
  *
- * Bounded by its size (I9): who finds no room waits in line, first come first served, and a line that is too long
- * is answered with OVERLOADED. First fit from the low end keeps the touched memory small when little is in flight.
- * A slot is held for as long as its client takes to send. A few clients on slow lines can so hold all of it with large chunks: small
- * ones have a region that is theirs alone.
- * Invariants: slots never overlap; free runs are sorted, apart and not empty; a slot is released once.
+ * Its size is fixed (I9). Puts wait first come, first served, and get OVERLOADED if the queue is full. First-fit
+ * allocation keeps resident memory small under light load. A slot is held while its client sends, so a few slow clients
+ * could fill the arena with large chunks; small chunks therefore have a region of their own.
+ * Invariants: slots never overlap; free runs are sorted, non-adjacent and non-empty; a slot is released once.
  */
 
 import { assert } from '../../base/assert.ts'
@@ -13,11 +12,10 @@ import { abortErrorFor, WaitQueue } from '../../base/async/wait-queue.ts'
 import { alignUp, sectorBytes } from '../../core/chunk/position.ts'
 import { StoreError } from '../../model/errors.ts'
 
-/** Longest line for memory. */
 const waitersMax = 4096
-/** Slots up to this are small: of a chunk of 64 KiB with its head. */
+/** Largest small slot: a 64 KiB chunk and its head. */
 const smallBytesMax = 64 * 1024 + sectorBytes
-/** The part of the memory that only they get. */
+/** Fraction of the arena reserved for small slots. */
 const smallPart = 1 / 16
 
 export interface Slot {
@@ -37,14 +35,14 @@ export class Arena {
 
   constructor(memory: Uint8Array) {
     const smallBytes = alignUp(memory.length * smallPart)
-    // Where there is so little, nothing large is taken.
+    // An arena this small takes no large chunks, so it needs no split.
     const isSplit = smallBytes >= smallBytesMax
     const end = isSplit ? memory.length - smallBytes : memory.length
     this.#common = new Region(memory.subarray(0, end))
     this.#small = isSplit ? new Region(memory.subarray(end)) : undefined
   }
 
-  /** A slot of at least `length` bytes. Rejects with OVERLOADED when the line is full, or when `signal` aborts. */
+  /** A slot of at least `length` bytes. Rejects with OVERLOADED if the queue is full, or when `signal` aborts. */
   take(length: number, signal: AbortSignal): Promise<Slot> {
     const small = this.#smallFor(length)
     if (small === undefined) return this.#common.take(length, signal)
@@ -62,7 +60,7 @@ export class Arena {
   }
 }
 
-/** Memory with one line of those who wait for it. */
+/** A memory range with its own wait queue. */
 class Region {
   readonly #memory: Uint8Array
   #free: Run[]

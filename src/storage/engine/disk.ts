@@ -1,12 +1,11 @@
 /**
- * The disk engine: chunks of one directory, kept in an extent log with a LevelDB index beside it (docs/ARCHITECTURE.md, "The disk").
+ * The disk engine: stores one directory's chunks in an extent log with a LevelDB index (docs/design/disk.md).
  *
- * What it promises: a put that resolved is fdatasynced; what is read was checked against its sums; a replica that is not
- * intact is kept, no longer served, and reported once; a delete that resolved stays deleted; after a crash everything
- * acknowledged is there. What it does not: that a put that failed left nothing behind (meta's chunk report removes it).
+ * Guarantees: a resolved put is fdatasynced and survives a crash; reads are verified against checksums; a corrupt
+ * replica is kept, no longer served, and reported once; a resolved delete stays deleted. A failed put may leave a stray
+ * replica, which meta removes after a chunk report.
  *
- * A change of an id holds the id's lock from the look-up to the end of the append, so each record in the log says exactly
- * what it frees.
+ * A change holds the id's lock from lookup to the end of the append, so each log record states exactly what it frees.
  */
 
 import { equalBytes } from '../../base/bytes.ts'
@@ -42,12 +41,12 @@ import type { DiskDeps, DiskGate, DiskOptions } from './types.ts'
 import { Work } from './work.ts'
 
 const arenaBytesDefault = 64 * 1024 * 1024
-/** Reads of extents that run at once: they share the process's I/O threads with the log's writes. */
+/** Concurrent extent reads. They share the process's I/O threads with log writes. */
 const readsMax = 8
-/** Of these, those that chunks of several pieces may take for all but their first one. */
+/** How many of those may be bulk reads (all but the first piece of a chunk). */
 const bulkReadsMax = 6
 const probeMsDefault = 10_000
-/** A disk that clients used so lately is busy. */
+/** A disk is busy for this long after a client operation. */
 const busyMs = 1000
 /** Ids deleted by one batch of log records. */
 const deleteBatch = 1024
@@ -117,33 +116,33 @@ export class Disk implements DiskEngine {
     const { reserveBytes, probeMs: everyMs = probeMsDefault } = options
     const onRun = (): void => {
       parts.table.retryRefused()
-      // Others may have taken the room that was there when something changed last.
+      // Other programs may have used up free space since the last change.
       this.#compactor.look()
     }
     this.#probe = new Probe({ ...shared, diskId, table: parts.table, everyMs, reserveBytes, onRun })
     this.#countRead(0)
   }
 
-  /** At the start: looks through the index for places that are not there. */
+  /** At startup: scans the index for chunks in missing or truncated extents. */
   sweepAll(): Promise<void> {
     return this.#replicas.sweepAll()
   }
 
-  /** At the start: what was found before and is still out of service is told again. */
+  /** At startup: reports again the replicas that are still quarantined. */
   recall(): Promise<void> {
     return this.#replicas.recall()
   }
 
-  /** At the end of the start: background work. */
+  /** Starts background work. */
   async begin(): Promise<void> {
-    // Not waited for: it takes a moment on a busy disk. Each probe looks after it again.
+    // Not awaited, because it is slow on a busy disk. Every probe repeats it.
     this.#work.run(() => tendBallast(this.#deps.extents, this.#options.reserveBytes)).catch(() => undefined)
     await this.#scrubber.start()
     this.#replicas.secondLooks.all()
     this.#compactor.look()
   }
 
-  /** Clients use the disk: background work stands back. */
+  /** Records client activity, which throttles background work. */
   #used(): void {
     this.#usedMs = this.#deps.clock.monotonicMs()
     this.#compactor.client()
@@ -173,13 +172,13 @@ export class Disk implements DiskEngine {
         if (isStoreError(error) && error.code === 'WRONG_CLUSTER') throw error
         const doing = 'writing its identity'
         if (ioErrorClass(error) === 'other') throw this.#gate.stop('writing', error)
-        // Nothing may be ordered under an incarnation that is not on disk. Reads need none, and may be of last copies.
+        // No command may run under an incarnation that is not on disk. Reads stay allowed: these may be last replicas.
         if (this.clusterId === undefined || !this.#gate.turnReadOnly(doing, error)) throw this.#gate.fail(doing, error)
       }
     })
   }
 
-  /** Meta has registered the disk with `rebuilt`; a rebuild that has become due since stays due. */
+  /** Clears the rebuild marker after meta registered the disk, unless another rebuild has become due. */
   async #rebuildTold(): Promise<void> {
     const { files } = this.#deps
     await this.#parts.guard.marks.run(async () => {
@@ -231,7 +230,7 @@ export class Disk implements DiskEngine {
     return undefined
   }
 
-  /** Bytes of the arena that a put needs. Throws when it cannot be stored here, whatever is free. */
+  /** Arena bytes that a put needs. Throws if this disk can never store it. */
   #slotFor(request: PutRequest): number {
     this.#gate.checkWritable()
     this.#used()
@@ -285,7 +284,7 @@ export class Disk implements DiskEngine {
           this.#countRead(record.inline.length)
           return new InlineReader(record, record.inline)
         }
-        // The log has the bytes too: what it says decides.
+        // Fall back to the log's copy.
         this.#deps.log.warn('a small chunk is damaged in the index', {
           disk: this.path,
           chunk: formatChunkId(id),
@@ -294,7 +293,7 @@ export class Disk implements DiskEngine {
       if (kept === undefined && this.#recent.isCold(id, range.end - range.start)) {
         return new ExtentReader(id, record, range, held, this.#readingCold)
       }
-      // That bytes in quarantine are bad is no news.
+      // Corruption in quarantined bytes is not reported again.
       const reading = kept === undefined ? this.#reading : { ...this.#reading, onBad: () => Promise.resolve() }
       return new ExtentReader(id, record, range, held, reading)
     } catch (error) {
@@ -361,7 +360,7 @@ export class Disk implements DiskEngine {
     return kept
   }
 
-  /** Gives the ids that the index cannot be read for: one bad place must not keep the space of all others. */
+  /** Returns the ids whose index entries are unreadable, so that one bad sector does not block the other deletes. */
   #deleteBatch(ids: readonly ChunkId[]): Promise<ChunkId[]> {
     return this.#locks.run(ids, async () => {
       const { index, log } = this.#parts
@@ -388,8 +387,8 @@ export class Disk implements DiskEngine {
           appends.push(append)
         }
       } finally {
-        // An id whose record is still on its way must not be unlocked because another one's append or look-up failed: whoever
-        // came next would free its place once more, and with it the extent of chunks that are of use.
+        // Keep the locks until all appends settle, even after a failure. Otherwise the next holder could free the same
+        // location twice, and with it an extent that has live chunks.
         await Promise.allSettled(appends)
       }
       await Promise.all(appends)
@@ -462,7 +461,7 @@ export class Disk implements DiskEngine {
     await this.#parts.guard.marked
     await index.close()
     if (this.#gate.refusal === undefined) await closedInOrder(this.#deps.files).catch(() => undefined)
-    // Who waited for its turn meanwhile is told that the disk is closed.
+    // Queued reads now find that the disk is closed.
     release()
   }
 }

@@ -1,8 +1,6 @@
 /**
- * One change at a time per chunk id: what a log record frees depends on what the index holds for the id, so the look-up,
- * the append and the index change of one id must not mix with another's.
- *
- * Who needs several ids takes them in ascending order, so nobody waits in a circle.
+ * Per-chunk locks. What a log record frees depends on the index entry, so the lookup, append and index update of one id
+ * must not interleave with another change of it. Several ids are locked in ascending order to avoid deadlock.
  */
 
 import { PassingMap } from '../../base/churn-map.ts'
@@ -16,7 +14,7 @@ interface Entry {
 export class KeyedLocks {
   readonly #entries = new PassingMap<number, Entry>()
 
-  /** Runs `work` while nobody else works on any of `ids` (distinct, ascending). */
+  /** Runs `work` with all `ids` (distinct, ascending) locked. */
   async run<T>(ids: readonly number[], work: () => Promise<T>): Promise<T> {
     const releases: (() => void)[] = []
     try {

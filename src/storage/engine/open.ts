@@ -1,9 +1,9 @@
 /**
- * Opens a disk: identity, lock, index, replay, first checkpoint, and the engine over them.
+ * Opens a disk: identity, lock, index, replay, first checkpoint, engine.
  *
- * Order matters: the identity is checked before anything is opened for writing; the index's lock is taken before anything
- * is written; everything beyond the believed end of the log is made unreadable before the first append; and a synced
- * checkpoint that says "not stopped in order" is down before that too.
+ * Order matters. The identity is checked before anything is opened for writing, and the index lock is taken before any
+ * write. Before the first append, everything past the valid end of the log is invalidated and a checkpoint marked "not
+ * clean" is synced.
  */
 
 import { fromHex } from '../../base/bytes.ts'
@@ -36,19 +36,19 @@ import { Space } from './space/filesystem-space.ts'
 import { type DiskDeps, DiskGate, type DiskOptions } from './types.ts'
 
 const idleMsDefault = 1000
-/** A disk that can be read now and then only is given up after so many tries, with so long between them. */
+/** Attempts, and the delay between them, to open a disk with intermittent read errors. */
 const triesMax = 3
 const againMs = 1000
-/** Numbers that a rebuild leaves free: the last files of the log may be missing and come back, and nothing says how many. */
+/** Sequence numbers that a rebuild skips: an unknown number of the log's last files may be missing and reappear. */
 const missingMax = 1000
 
-/** Bytes of a file that were given back; what the filesystem rounds is none. */
+/** Punched bytes of a file, ignoring filesystem rounding. */
 async function holesIn({ extents }: DiskDeps, number: number): Promise<number> {
   const bytes = (await extents.holesOf?.(number)) ?? 0
   return bytes < sectorBytes ? 0 : bytes
 }
 
-/** Tells the table which files hold records and which are free. Gives those that replay has to look at. */
+/** Registers each file with the table as used or free. Returns the extents to replay. */
 async function sortExtents(
   deps: DiskDeps,
   table: ExtentTable,
@@ -64,7 +64,7 @@ async function sortExtents(
   for (const number of numbers) {
     const use = state.live.has(number) ? 'log' : await useOf(deps.extents, number, sum, diskId)
     if (use === 'foreign') {
-      // Somebody may miss it. No extent of ours gets its number.
+      // Another disk may need the file. Its number is never reused here.
       deps.log.error('an extent file of another disk is left alone', { extent: number })
       continue
     }
@@ -78,7 +78,7 @@ async function sortExtents(
     else {
       const isLog = await hasGroups(deps.extents, number, sum).catch(() => undefined)
       if (isLog === true) throw new StoreError('CORRUPT', cameBack(number))
-      // What cannot be read now may be of use, and is left alone.
+      // An unreadable file may hold live data, so it is left alone.
       if (isLog === false) await table.discard(number)
     }
     if (number >= from) toReplay.push(number)
@@ -87,18 +87,18 @@ async function sortExtents(
 }
 
 /**
- * Extents beyond the end of the log are free. They get new numbers at once, which their headers do not name: nothing in
- * them is believed any more, whatever happens before they are written again.
+ * Frees the extents past the end of the log. They are renumbered at once, so their headers no longer match and their
+ * content stays invalid even after a crash.
  */
 async function freeBeyond(table: ExtentTable, end: number, numbers: readonly number[]): Promise<void> {
   table.reserveSequence(end)
-  // The last one first: what begins an extent is taken for synced when the one before is gone, and the power may fail in between.
+  // Last one first, in case power fails: an extent's first group counts as synced once the previous extent is gone.
   for (const number of numbers.toReversed()) if (number > end) await table.discard(number)
 }
 
 /**
- * Opens or creates the disk. See openDisk for what it throws. Gives what is wrong with the index when that showed only in use: it is
- * to be made anew then, by a second call that is told so, with a gate of its own, for the damage may have closed this one.
+ * Opens or creates the disk; throws like `openDisk`. If index damage shows during opening, returns its description. The
+ * caller then retries with `distrust` and a new gate, because the damage may have failed this one.
  */
 async function assembleDisk(
   deps: DiskDeps,
@@ -116,7 +116,7 @@ async function assembleDisk(
   const asked = options.rebuildIndex === true ? 'it was asked for' : undefined
   const state = await loadIndex(deps, path, sum, used, distrust ?? asked)
   try {
-    // On a full disk there is one less, maybe.
+    // List again: on a full disk, opening the index may have removed a free extent.
     const numbers = (await deps.extents.list()).sort((a, b) => a - b)
     return await assembleWithIndex(deps, options, gate, sum, { found, numbers, state })
   } catch (error) {
@@ -151,7 +151,7 @@ async function assembleWithIndex(
   try {
     return await assembleOver(deps, options, gate, sum, { numbers, state, table, space, payloadMax, identity, diskId })
   } catch (error) {
-    // Whoever tries again opens the files anew.
+    // A retry opens the files again.
     await table.close()
     throw error
   }
@@ -192,14 +192,14 @@ async function assembleOver(
   await reads.lookAgain(table, deps.clock)
   await freeBeyond(table, replayed.end.extent, extents)
   await dropTail({ table, index, ledger, sum }, replayed, deps.extents.arena(sectorBytes))
-  // Records are missing that later ones free: what the log says of the books does not add up any more.
+  // Later records free records that are lost, so the log's accounting is wrong. Recount from the index.
   if (replayed.damage.length > 0 || lost.size > 0) ledger.recount(await index.recount())
 
   const checkpointer = new Checkpointer({ index, ledger, table, gate, clock: deps.clock }, replayed.end, replayed.chain)
   const begun = { index, ledger, table, checkpointer }
   const { idMax, active } = await beginBooks(deps, begun, numbers, replayed.end.extent, rebuilt).catch(
     (error: unknown) => {
-      // Else it would save into an index that is closed, or made anew meanwhile.
+      // Otherwise it could save into a closed or rebuilt index.
       checkpointer.stop()
       throw error
     },
@@ -222,10 +222,10 @@ async function assembleOver(
     replayed.end,
     replayed.chain,
   )
-  // Of what was written last before a crash only the index knows that it counts, and a rebuild has to. After a rebuild it begins the next
-  // extent, so that its number is not given out again by a start that comes before anything is written.
+  // After a crash only the index knows that the last writes are valid, so write a watermark for future rebuilds. After
+  // a rebuild, that write also starts the next extent, so that a restart cannot reuse its number.
   if (!stopped && numbers.length > 0) log.oweMark()
-  // A file that is gone from the middle of the log breaks its chain, which is damage.
+  // A file missing from the middle of the log breaks the chain, which shows as damage.
   const suspicious = lost.size > 0 || replayed.damage.length > 0
   const clean = stopped || (checkpoint === undefined && !rebuilt)
   const books = { index, ledger, table, checkpointer, log, space, idMax, guard: state.guard }
@@ -233,8 +233,8 @@ async function assembleOver(
 }
 
 /**
- * True when the log has groups behind a place that a checkpoint calls its end. Then that is an earlier checkpoint, and the
- * index lost a later one: LevelDB drops records of its own log that do not check out.
+ * True if the log has groups past the checkpoint's end position. The index then lost a later checkpoint: LevelDB
+ * silently drops corrupt records of its own log.
  */
 async function goesOn(table: ExtentTable, from: Position, extents: readonly number[], sum: Sum): Promise<boolean> {
   const sector = new Uint8Array(sectorBytes)
@@ -248,7 +248,7 @@ async function goesOn(table: ExtentTable, from: Position, extents: readonly numb
       if ((await held.file.read(sector, offset)) < sectorBytes) continue
       if (decodeGroupHeader(sector, { extent, offset }, nonce, sum) !== undefined) return true
     } catch (error) {
-      // It cannot be told: what comes behind it is looked at.
+      // Unknown, so replay to be safe.
       if (isUnreadable(error)) return true
       throw error
     } finally {
@@ -260,20 +260,20 @@ async function goesOn(table: ExtentTable, from: Position, extents: readonly numb
 
 type Books = Pick<DiskParts, 'index' | 'ledger' | 'table' | 'checkpointer'>
 
-/** The first checkpoint of this start, and what rests on it. */
+/** Sets up space accounting, saves the first checkpoint and picks the active extent. */
 async function beginBooks(deps: DiskDeps, books: Books, numbers: readonly number[], end: number, rebuilt: boolean) {
   await openBooks(deps, books, numbers, end)
   await books.checkpointer.save(false)
   if (rebuilt) await rebuildDone(deps)
   const idMax = await books.index.highest()
   await books.table.trim()
-  // The file that came next may be missing. It says where the log left this one: if it came back, nothing behind that would count.
+  // After a rebuild, start a new extent. If a missing successor file came back, it would invalidate later appends here.
   const active = rebuilt && books.table.hasRoom ? undefined : await activeExtent(books.table, end)
   if (active === undefined) await sealExtent(deps, books, end)
   return { idMax, active }
 }
 
-/** Enters the extents that the log has left, and looks which of them are empty. */
+/** Registers the sealed extents and finds the empty ones. */
 async function openBooks(deps: DiskDeps, books: Books, numbers: readonly number[], end: number): Promise<void> {
   const { index, ledger, table } = books
   ledger.setPinned(await index.quarantinedBytes())
@@ -282,7 +282,7 @@ async function openBooks(deps: DiskDeps, books: Books, numbers: readonly number[
   for (const extent of ledger.extents())
     if (extent < end && !files.has(extent) && ledger.liveBytes(extent) === 0) ledger.recycled(extent)
   for (const number of table.sequences(0, end - 1)) await sealExtent(deps, books, number)
-  // The log goes on in this one, and of what it notes there only the records since the last checkpoint were seen.
+  // For the active extent, only tombstones since the last checkpoint were seen.
   ledger.tombstones.unknown(end)
 }
 
@@ -295,7 +295,7 @@ async function sealExtent(deps: DiskDeps, { ledger, table, checkpointer }: Books
   checkpointer.emptied(number)
 }
 
-/** The extent that the log goes on in; undefined when it is missing, cut off, or its header is damaged: a new one is begun. */
+/** The extent to append to; undefined if it is missing, truncated or has a damaged header. */
 async function activeExtent(table: ExtentTable, sequence: number) {
   const held = await table.hold(sequence)
   if (held?.header !== undefined && held.header.size <= held.file.size) return held
@@ -303,7 +303,7 @@ async function activeExtent(table: ExtentTable, sequence: number) {
   return undefined
 }
 
-/** The disk's world with every I/O watched, and the gate that hears of it. */
+/** Wraps the disk's ports so that all I/O is monitored and reported to a new gate. */
 function watched(world: DiskDeps, options: DiskOptions): { deps: DiskDeps; gate: DiskGate } {
   const { clock, metrics, log } = world
   const times = options.health ?? diskHealthTimes
@@ -317,10 +317,7 @@ function watched(world: DiskDeps, options: DiskOptions): { deps: DiskDeps; gate:
   return { deps, gate }
 }
 
-/**
- * The disk in parts; when its index turns out damaged on the way, once more with the index made from the log, and again after errors of
- * reading that may pass.
- */
+/** Assembles the disk. Retries once with an index rebuild if the index is damaged, and after transient read errors. */
 async function assembled(world: DiskDeps, options: DiskOptions, sum: Sum) {
   let distrust: string | undefined
   for (let tries = 1; ; tries++) {
@@ -339,8 +336,8 @@ async function assembled(world: DiskDeps, options: DiskOptions, sum: Sum) {
 }
 
 /**
- * Opens the disk in a directory, or makes a new one in an empty directory.
- * Rejects: LOCKED, INCOMPATIBLE_VERSION, CORRUPT (identity), NO_SPACE, IO; each says in one line what to do.
+ * Opens the disk in a directory, or creates one in an empty directory. Rejects with LOCKED, INCOMPATIBLE_VERSION,
+ * CORRUPT (identity), NO_SPACE or IO.
  */
 export async function openDisk(world: DiskDeps, options: DiskOptions): Promise<DiskEngine> {
   const sum: Sum = (bytes, out, at) => world.hasher.sumInto(bytes, out, at)
@@ -364,7 +361,7 @@ export async function openDisk(world: DiskDeps, options: DiskOptions): Promise<D
     })
   }
   parts.guard.onDamage = (error) => {
-    // Past the gate, which is about to close.
+    // Bypasses the gate, which is about to fail the disk.
     parts.guard.marked = parts.guard.marks.run(() => wantRebuild(world.files, error.message)).catch(() => undefined)
     return gate.fail('reading its index', error)
   }
@@ -375,7 +372,7 @@ export async function openDisk(world: DiskDeps, options: DiskOptions): Promise<D
     for (const suspect of replayed.suspects) await disk.verify(suspect)
     await disk.begin()
   } catch (error) {
-    // Whoever tries again must not find the lock taken.
+    // Release the lock for a retry.
     await disk.close().catch(() => undefined)
     throw error
   }

@@ -17,7 +17,6 @@ import type { Space } from './space/filesystem-space.ts'
 import type { DiskDeps, DiskGate } from './types.ts'
 import type { Work } from './work.ts'
 
-/** A disk that is ready to serve, in parts. */
 export interface DiskParts {
   readonly identity: DiskIdentity
   readonly index: ChunkIndex
@@ -28,19 +27,19 @@ export interface DiskParts {
   readonly space: Space
   /** Highest id that is held, 0 when none is. */
   readonly idMax: ChunkId
-  /** Where the index's reads say that LevelDB calls them corrupt. */
+  /** Reports index reads that LevelDB finds corrupt. */
   readonly guard: IndexGuard
   readonly clean: boolean
   /** The index was rebuilt from the log, now or since meta last registered the disk. */
   readonly rebuilt: boolean
   readonly replayed: ReplayResult
-  /** Extents whose files are gone or were cut off while nobody looked. */
+  /** Extents found missing or truncated at startup. */
   readonly lost: LostExtents
-  /** True when the index may name places that are not there: it has to be looked through. */
+  /** True if the index may refer to missing data and must be scanned. */
   readonly suspicious: boolean
 }
 
-/** A disk that is open, as those see it who look after what it holds. */
+/** What the replica, scrub and compaction code needs of an open disk. */
 export interface OpenDisk {
   /** The directory, for messages. */
   readonly path: string
@@ -48,7 +47,6 @@ export interface OpenDisk {
   readonly parts: DiskParts
   readonly gate: DiskGate
   readonly sum: Sum
-  /** Of chunks that are being changed. */
   readonly locks: KeyedLocks
   readonly arena: Arena
   readonly work: Work

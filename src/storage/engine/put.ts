@@ -1,9 +1,9 @@
 /**
- * One chunk on its way in: frames are copied straight into an aligned slot, hashed block by block as they come, and the
- * slot is what goes to disk. No other copy is made of a large chunk.
+ * Receives one chunk. Frames are copied into an aligned arena slot and hashed block by block. The slot is written to
+ * disk, so a large chunk is copied only once.
  *
- * Invariants: the slot is given back when nothing writes from it any more; bytes that do not match their sums are never
- * stored; what was promised to the filesystem's reserve is given back with the slot.
+ * Invariants: bytes that do not match their checksums are never stored. The slot and the reserved disk space are
+ * released together, once no write uses the slot.
  */
 
 import { equalBytes, emptyBytes } from '../../base/bytes.ts'
@@ -44,9 +44,9 @@ export interface StoreParts {
   readonly sum: Sum
   /** Stores the checked chunk; see ChunkWriter.commit for what it rejects with. */
   store(request: PutRequest, result: PutResult, item: Omit<LogItem, 'record'>): Promise<void>
-  /** Begins to write a large chunk on its way in; undefined while the disk has other things to do. */
+  /** Starts writing a large chunk while it is still arriving; undefined if the log is busy. */
   early(slot: Uint8Array): EarlyWrites | undefined
-  /** The writer is done with its memory and its share of the reserve. */
+  /** Called when the writer has released its slot, to release its reserved disk space. */
   settled(): void
 }
 
@@ -62,7 +62,7 @@ export class SlotWriter implements ChunkWriter {
   #state: 'open' | 'committing' | 'done' = 'open'
 
   constructor(request: PutRequest, slot: Slot, parts: StoreParts) {
-    // The sums are views on a received frame: they outlive it here.
+    // Copy the checksums: they are views on a receive buffer.
     const { blockSums, root } = request
     this.#request = {
       ...request,
@@ -82,10 +82,10 @@ export class SlotWriter implements ChunkWriter {
     if (this.#received + bytes.length > length) {
       throw new StoreError(
         'INVALID_ARGUMENT',
-        `put chunk ${formatChunkId(id)}: more than the announced ${length} bytes came`,
+        `put chunk ${formatChunkId(id)}: received more than the announced ${length} bytes`,
       )
     }
-    // Each block is hashed right after it was copied, while the processor has it at hand.
+    // Hash each block right after copying, while it is in the CPU cache.
     for (let at = 0; at < bytes.length; ) {
       const end = Math.min(this.#hashed + limits.blockBytes, length)
       const piece = bytes.subarray(at, at + end - this.#received)
@@ -107,7 +107,7 @@ export class SlotWriter implements ChunkWriter {
 
   async commit(): Promise<PutResult> {
     if (this.#state !== 'open')
-      throw new StoreError('INVALID_ARGUMENT', 'put: the chunk was committed or given up before')
+      throw new StoreError('INVALID_ARGUMENT', 'put: the chunk was already committed or aborted')
     this.#state = 'committing'
     try {
       const result = this.#check()
@@ -129,7 +129,7 @@ export class SlotWriter implements ChunkWriter {
       this.#parts.settled()
     }
     this.#early?.stop()
-    // The disk still takes from the slot what was begun.
+    // Early writes may still be reading from the slot.
     if (this.#early?.ended === false) this.#early.settled().then(free, free)
     else free()
   }
@@ -144,7 +144,7 @@ export class SlotWriter implements ChunkWriter {
   #check(): PutResult {
     const { id, length, blockSums, root } = this.#request
     if (this.#received !== length) {
-      const message = `put chunk ${formatChunkId(id)}: ${this.#received} of ${length} bytes came; send the rest before the end`
+      const message = `put chunk ${formatChunkId(id)}: received ${this.#received} of ${length} bytes; send all bytes before committing`
       throw new StoreError('INVALID_ARGUMENT', message)
     }
     const found = chunkRoot(this.#parts.sum, length, this.#blockSums)
@@ -152,7 +152,7 @@ export class SlotWriter implements ChunkWriter {
     if (!matches || !equalBytes(root ?? found, found)) {
       const block = this.#firstDifference(blockSums ?? emptyBytes)
       const what = matches ? 'the root' : `block ${block}`
-      const message = `put chunk ${formatChunkId(id)}: what came does not match its checksum (${what}); nothing was stored, send it again`
+      const message = `put chunk ${formatChunkId(id)}: the received data does not match its checksum (${what}); nothing was stored, send it again`
       throw new StoreError('CORRUPT', message)
     }
     return { root: found, blockSums: this.#blockSums }

@@ -1,20 +1,17 @@
 /**
- * One chunk on its way out, in pieces, of which as many are read at once as the caller has room for.
+ * Reads one chunk in pieces, as many at once as the caller's budget allows.
  *
- * Much of a chunk that nobody has asked for lately is read past the page cache: a repair or a pass over all objects then pushes nothing out of it,
- * and pays neither for its pages nor for the copy out of them. All of such a chunk is one piece, which costs disk and processor least. Not so on a slow
- * disk, where others would wait long behind it, nor for a client on an idle one, whose first bytes would come much later. What is wrong with a whole chunk
- * is found out by reading it again in frames, so that the good ones before a bad one are given.
+ * - A large read of a chunk not requested recently (a cold read) bypasses the page cache. Repair and full scans then
+ *   evict nothing, and save the pages and a copy.
+ * - A cold chunk is read in one piece, which is cheapest. Exceptions: on a slow disk others would wait too long, and on
+ *   an idle disk a client's first bytes would come much later. A bad whole read is repeated in frames, so that the
+ *   frames before the bad one are delivered.
+ * - Repair reads a slow disk frame by frame, so that all copies progress and none times out.
+ * - Frames are read out of order to avoid kernel readahead (up to 8 MiB) into the next chunk, which is most likely read
+ *   from another node. In-order reads cost 2.4 disk bytes per wanted byte and took a third longer.
  *
- * A repair gets one frame after the other from a slow disk: all copies under way then move on, and none is given up for its silence.
- *
- * Other pieces have limits.frameBytes, and are not read in order. A system that sees a file read in order reads ahead in it, up to 8 MiB on some machines; behind a
- * chunk lies another one, which was most likely asked of another node. Reads in order were measured to cost 2.4 bytes from the
- * disk for each that was wanted, and to take a third longer.
- *
- * Every block is checked against the sums before it is given. A piece that does not match ends the read with CORRUPT, and
- * `onBad` has dealt with the replica by then. The reader holds its extent until it is closed, so that the bytes under it
- * are not recycled.
+ * Every block is verified. A mismatch calls `onBad` and then fails with CORRUPT. The reader holds its extent until
+ * closed, which prevents recycling.
  */
 
 import type { Semaphore } from '../../base/async/semaphore.ts'
@@ -45,33 +42,32 @@ export function blockRange(id: ChunkId, size: number, offset: number, length: nu
   }
 }
 
-/** Reads from this size on go past the page cache when they are the first of their chunk. */
+/** Minimum size of a cold read. */
 const coldBytesMin = 1024 * 1024
-/** Of such chunks at least so many are remembered, and at most twice as many: more than a page cache holds. */
+/** Recently read chunks are remembered, between this many and twice as many: more than a page cache holds. */
 const rememberedMin = 32_768
 
-/** Read in one piece. Less is not: memory for a piece is a power of two, and a huge page more. */
+/** Size of a one-piece read. Smaller reads use frames: a piece's memory is a power of two plus a huge page. */
 const wholeBytes = limits.chunkBytesDefault
-/** A disk is slow that takes longer for so many bytes: others would wait behind them, and a client would have another disk read them too. */
+/** A disk is slow if `wholeBytes` takes longer. Others would queue behind such a read, and a client would hedge. */
 const wholeMsMax = 400
 
-/** Tells the first large read of a chunk from those that show it to be in demand. */
+/** Distinguishes the first large read of a chunk from repeated ones. */
 export class RecentReads {
   #newer = new Set<ChunkId>()
   #older = new Set<ChunkId>()
   #isQuick = false
 
-  /** True when the last read that came from the disk for certain was, or the last one at all where none does. */
+  /** True if the last direct read was fast, or the last read of any kind where direct reads are unsupported. */
   get isQuick(): boolean {
     return this.#isQuick
   }
 
-  /** Such a read took so long. */
   took(bytes: number, ms: number): void {
     if (bytes >= limits.frameBytes) this.#isQuick = ms <= (wholeMsMax * bytes) / wholeBytes
   }
 
-  /** Notes a read of so many bytes. True when it is to go past the page cache. */
+  /** Records a read. Returns true if it should bypass the page cache. */
   isCold(id: ChunkId, bytes: number): boolean {
     if (bytes < coldBytesMin || this.#newer.has(id)) return false
     const isKnown = this.#older.has(id)
@@ -86,17 +82,17 @@ export interface ReadParts {
   readonly gate: DiskGate
   readonly clock: Clock
   readonly recent: RecentReads
-  /** Bounds reads that run at once, so that they do not keep the log's writes waiting. */
+  /** Limits concurrent reads, so that they do not delay log writes. */
   readonly permits: Semaphore
-  /** The same for all but the first frame of a chunk: a short read does not wait behind long ones. A whole chunk takes two. */
+  /** Limits reads after a chunk's first frame, so that short reads do not queue. A whole chunk takes two. */
   readonly bulk: Semaphore
-  /** Memory that may hold anything. */
+  /** Uninitialised memory. */
   readonly scratch: (bytes: number) => Uint8Array
-  /** The same for reads past the page cache; undefined: none are made. */
+  /** The same for direct reads; undefined disables them. */
   readonly directScratch?: ((bytes: number) => Uint8Array) | undefined
-  /** Intact bytes came from the disk. */
+  /** Reports verified bytes read from disk. */
   onRead(bytes: number): void
-  /** Deals with a replica that is not intact; resolves when it is no longer served. */
+  /** Handles a corrupt replica. Resolves when it is no longer served. */
   onBad(id: ChunkId, record: ChunkRecord, finding: string): Promise<unknown>
 }
 
@@ -162,7 +158,7 @@ export class ExtentReader implements ChunkReader {
     return this.#pieces.shift() ?? Promise.resolve(undefined)
   }
 
-  /** Starts the reads of the next `room` bytes: the first frame, then the others from the last one on. */
+  /** Starts reading the next `room` bytes: the first frame, then the rest in reverse order. */
   #start(room: number): void {
     if (this.#closed) return
     const first = this.#at
@@ -172,14 +168,14 @@ export class ExtentReader implements ChunkReader {
     for (let piece = count - 1; piece > 0; piece--) {
       const from = first + piece * limits.frameBytes
       const read = this.#read(from, Math.min(from + limits.frameBytes, this.#end), true)
-      // It may fail with nobody waiting for it yet; who waits then sees the failure all the same.
+      // Avoids an unhandled rejection. A later `await` still sees the failure.
       read.catch(() => undefined)
       this.#pieces[piece] = read
     }
     this.#at = Math.min(first + count * limits.frameBytes, this.#end)
   }
 
-  /** Undefined: more than a frame, and not all of it is intact. */
+  /** Returns undefined if a whole-chunk read is not intact. */
   async #read(from: number, to: number, isBulk: boolean): Promise<Uint8Array | undefined> {
     this.#reading++
     const { clock, recent, directScratch } = this.#parts
@@ -189,7 +185,8 @@ export class ExtentReader implements ChunkReader {
     try {
       // Its file may be closed by now.
       this.#parts.gate.check()
-      if (this.#closed) throw new StoreError('CANCELLED', `read chunk ${formatChunkId(this.#id)}: nobody waits for it`)
+      if (this.#closed)
+        throw new StoreError('CANCELLED', `read chunk ${formatChunkId(this.#id)}: the reader was closed`)
       const { file } = this.#held
       const { payload } = this.#record.location
       const sectors = file.readDirect === undefined ? undefined : directScratch?.(alignUp(to - from))
@@ -204,7 +201,7 @@ export class ExtentReader implements ChunkReader {
         finding = this.#unreadable(from, error)
       }
       if (sectors !== undefined || file.readDirect === undefined) recent.took(to - from, clock.monotonicMs() - askedMs)
-      // Not within `try`: what fails here says nothing about the disk.
+      // Outside the `try`: an error here is not a disk error.
       finding ??= this.#mismatch(into, from)
       if (finding === undefined) {
         this.#parts.onRead(into.length)
@@ -226,9 +223,9 @@ export class ExtentReader implements ChunkReader {
     return bad === undefined ? undefined : `block ${bad} does not match its checksum`
   }
 
-  /** What the error says about the replica. Throws when it says nothing. */
+  /** Describes a read error as a finding. Throws if the error is not the replica's fault. */
   #unreadable(from: number, error: unknown): string {
-    // The process lacked something: that says nothing about what is on the disk.
+    // The process ran out of descriptors or memory.
     if (ioErrorClass(error) === 'other') {
       const message = `read chunk ${formatChunkId(this.#id)}: ${String(error)}; raise the limits of this process, or use another replica`
       throw new StoreError('OVERLOADED', message, { cause: error, details: { retryAfterMs: 1000 } })
@@ -244,7 +241,7 @@ export class ExtentReader implements ChunkReader {
   }
 }
 
-/** A small chunk out of the index: one piece, checked before the reader is made. */
+/** Reads a small chunk from the index, in one piece. The caller has verified it. */
 export class InlineReader implements ChunkReader {
   readonly length: number
   readonly root: Uint8Array

@@ -1,9 +1,9 @@
 /**
- * The replicas of a disk: finding one, holding its extent, checking it, and taking one that is not intact out of service.
+ * Finds, verifies, heals and quarantines the replicas of a disk.
  *
- * Invariants: what `find` gives is held, so its bytes are not recycled until it is released; a replica that is not intact
- * is kept, no longer served, and reported once; a place in an extent that is gone means "moved, look up again" unless the
- * file is gone too.
+ * Invariants: `find` holds the extent, so it is not recycled until released. A corrupt replica is kept, no longer
+ * served, and reported once. A location in a retired extent means "moved, look up again", unless the file is missing
+ * too.
  */
 
 import { equalBytes } from '../../base/bytes.ts'
@@ -26,25 +26,24 @@ import type { DiskDeps, DiskGate } from './types.ts'
 import { Verifier, verifyBufferBytes } from './scrub/verify.ts'
 import type { Work } from './work.ts'
 
-/** Findings kept until somebody listens; what is more shows in the full report that follows every start of a node. */
+/** Findings buffered until a handler is set. Further ones show in the full report after every node start. */
 const findingsMax = 1024
 
-/** Healed chunks that are named; all are counted. */
+/** Healed chunks listed in the status. All are counted. */
 const healedNotesMax = 8
 
-/** With a root: whether it is that content. A damaged record shows in a verification, which reports it. */
+/** True if the chunk is stored, with `root` if given. A damaged record counts as stored; verification reports it. */
 export function holds(known: Held, root: Uint8Array | undefined): boolean {
   return known.kind === 'held' && root !== undefined && root.length > 0
     ? isRoot(known.record, root)
     : known.kind !== 'none'
 }
 
-/** True when the chunk has this root, or none is asked for. */
 function isRoot(record: ChunkRecord, root: Uint8Array | undefined): boolean {
   return root === undefined || root.length === 0 || equalBytes(record.root, root)
 }
 
-/** What the system said, without what others have put around it. */
+/** The underlying system error's message. */
 function wordsOf(error: unknown): string {
   const first = error instanceof Error && error.cause instanceof Error ? error.cause : error
   return first instanceof Error ? first.message : String(first)
@@ -66,7 +65,7 @@ export class Replicas {
   readonly verifier: Verifier
   readonly damaged: DamagedRecords
   readonly secondLooks: SecondLooks
-  /** Called when a reader or somebody's order met a replica that is not intact: what is near it is suspect. */
+  /** Called with the extent of a corrupt replica, whose neighbours are now suspect. */
   onSuspect: ((extent: number) => void) | undefined
   #looking = 0
   #found = 0
@@ -74,7 +73,7 @@ export class Replicas {
   readonly #healedNotes: string[] = []
   #corruptHandler: ((id: ChunkId, finding: string) => void) | undefined
   #findings: [ChunkId, string][] = []
-  /** Extents whose loss was met while running; each is looked through once. */
+  /** Extents found lost at run time. The index is scanned once for each. */
   readonly #swept = new Set<number>()
 
   constructor(disk: OpenDisk) {
@@ -93,12 +92,12 @@ export class Replicas {
     this.secondLooks = new SecondLooks(disk)
   }
 
-  /** Replicas out of service for what was found here, since the start or kept since before. */
+  /** Replicas found corrupt, including those still quarantined from before the start. */
   get found(): number {
     return this.#found
   }
 
-  /** Small chunks of which one of the two copies was bad, and chunks whose index record was, that were written again. */
+  /** Chunks rewritten because their index record, or one of a small chunk's two copies, was bad. */
   get healed(): number {
     return this.#healed
   }
@@ -112,7 +111,7 @@ export class Replicas {
     return record.inline !== undefined && isIntact(this.#sum, record.inline, record)
   }
 
-  /** The chunk's record with its extent held; `fresh`: as the index has it, whatever is remembered. A place in an extent that is gone means "moved": looked up again. */
+  /** Returns the chunk's record and holds its extent. Retries if the chunk moved. `fresh` bypasses the cache. */
   async find(id: ChunkId, fresh = false): Promise<Stored> {
     this.#looking++
     try {
@@ -122,14 +121,14 @@ export class Replicas {
     }
   }
 
-  /** The same at once, for a chunk whose record is remembered and whose file is open. */
+  /** Synchronous `find`, if the record is cached and the file is open. */
   tryFind(id: ChunkId): Stored | undefined {
     const record = this.#parts.index.recall(id)
     const held = record === undefined ? undefined : this.#parts.table.tryHold(record.location.extent)
     return record === undefined || held === undefined ? undefined : { record, held }
   }
 
-  /** True while somebody may know a place whose extent it does not hold yet. */
+  /** True while a lookup may have a location whose extent it does not hold yet. */
   get isLooking(): boolean {
     return this.#looking > 0
   }
@@ -158,21 +157,23 @@ export class Replicas {
     )
   }
 
-  /** The extent of a chunk, held; undefined when it moved. A file that is gone or does not open takes the chunk out of service: CORRUPT. */
+  /**
+   * Holds the chunk's extent; undefined if it moved. A missing or unopenable file quarantines it and throws CORRUPT.
+   */
   async #hold(id: ChunkId, record: ChunkRecord): Promise<HeldExtent | undefined> {
     const { extent } = record.location
     const { table } = this.#parts
     let finding = `its extent ${extent} is missing`
     try {
       const held = await table.hold(extent)
-      // Not known and without a file: gone, not recycled under another number.
+      // An unknown extent with no file was either recycled or lost. The index decides which.
       if (held !== undefined || table.has(extent)) return held
       if ((await this.#deps.extents.sizeOf(extent)) !== undefined) return undefined
       const known = await this.#parts.index.get(id)
       if (known.kind !== 'held' || known.record.location.extent !== extent) return undefined
     } catch (error) {
       const isThere = (await this.#deps.extents.sizeOf(extent)) !== undefined
-      // Only what lasts says something about the copy: not what the process lacks, nor a disk that is closed meanwhile.
+      // Resource shortages and a closing disk say nothing about the replica.
       if (isThere && (!isUnreadable(error) || this.#gate.closing)) throw error
       if (isThere) finding = `its extent ${extent} cannot be opened: ${wordsOf(error)}`
     }
@@ -182,20 +183,20 @@ export class Replicas {
     throw this.#outOfReach(id, finding)
   }
 
-  /** Files are gone: that is a finding only while the directory is the disk's (unmounted, unplugged: nothing is lost yet). */
+  /** Fails the disk if its identity file is gone too: it was unmounted or unplugged, and its data may be intact. */
   async #checkThere(): Promise<void> {
     const identity = await readIdentity(this.#deps.files, this.#path, this.#sum)
     if (identity === undefined) throw this.#gate.fail('looking for its identity file', 'it is gone')
   }
 
-  /** A small chunk that the index has intact is appended again instead of being given up. False: it is not so. */
+  /** Appends a small chunk again from its intact copy in the index. False if that is not possible. */
   async #rescue(id: ChunkId, record: ChunkRecord, finding: string): Promise<boolean> {
     return this.#gate.refusal === undefined && (await this.healLog(id, record, finding))
   }
 
   /**
-   * A replica is not intact. When its file is gone or was cut off, the others in it are looked for too. False: the chunk is no longer
-   * where `record` has it, and may be intact.
+   * Quarantines a corrupt replica, and all others in its file if that is missing or truncated. Returns false if the
+   * chunk has moved, and so may be intact.
    */
   async bad(id: ChunkId, record: ChunkRecord, finding: string): Promise<boolean> {
     this.onSuspect?.(record.location.extent)
@@ -219,7 +220,7 @@ export class Replicas {
         return undefined
       })
       held?.release()
-      // One that does not open is there: the scrub looks at what it holds, chunk by chunk.
+      // A file that exists but does not open is left to the scrub, which checks it chunk by chunk.
       if (held === undefined || size >= (held.header?.size ?? held.file.size)) return
     }
     if (this.#swept.has(extent)) return
@@ -229,7 +230,7 @@ export class Replicas {
     await this.#sweep(lost, ({ location, length }) => lostAt(lost, location, length))
   }
 
-  /** At the start: looks through the index for places that are not there. */
+  /** At startup: scans the index for chunks in missing or truncated extents. */
   async sweepAll(): Promise<void> {
     const { lost, table } = this.#parts
     await this.#sweep(lost, ({ location, length }) =>
@@ -237,14 +238,14 @@ export class Replicas {
     )
   }
 
-  /** Takes every chunk with a finding out of service and reports it. */
+  /** Heals or quarantines every chunk for which `findingOf` reports a problem. */
   async #sweep(lost: LostExtents, findingOf: (record: ChunkRecord) => string | undefined): Promise<void> {
     const count = await walkLost(
       this.#parts.index,
       findingOf,
       async (id, record, finding) => {
         const kept = await this.#rescue(id, record, finding).catch((error: unknown) => {
-          // Left as it is: whoever reads it tries again.
+          // Leave it: the next read tries again.
           if (isStoreError(error) && error.code === 'NO_SPACE') return true
           throw error
         })
@@ -270,7 +271,7 @@ export class Replicas {
     const stored = await this.find(id, true).catch((error: unknown) => {
       const failure = asStoreError(error, 'verify')
       if (failure.code === 'NOT_FOUND') return 'missing'
-      // Its extent is gone or its index record damaged: it was reported on the way.
+      // The extent is gone or the index record is damaged. `find` has reported it.
       if (failure.code === 'CORRUPT') return 'corrupt'
       throw failure
     })
@@ -292,7 +293,7 @@ export class Replicas {
     }
   }
 
-  /** True while the chunk is where `record` has it; only while its lock is held does it stay so. */
+  /** The current record, if the chunk is still at that location. Stable only under the chunk's lock. */
   async #isAt(id: ChunkId, { location }: ChunkRecord): Promise<ChunkRecord | undefined> {
     const known = await this.#parts.index.get(id, true)
     if (known.kind !== 'held') return undefined
@@ -301,8 +302,8 @@ export class Replicas {
   }
 
   /**
-   * A small chunk whose copy in the log is intact: when the one in the index is not, it is written again from `content`.
-   * Not through the log, which has nothing new to say; lost in a crash, it is only found again.
+   * Rewrites a small chunk's corrupt copy in the index from `content`, the log's intact copy. The change is not logged:
+   * if a crash loses it, the corruption is simply found again.
    */
   async healIndex(id: ChunkId, record: ChunkRecord, content: () => Promise<Uint8Array | undefined>): Promise<void> {
     if (record.length > limits.inlineBytesMax || this.inlineIntact(record) || this.#gate.state === 'read-only') return
@@ -318,8 +319,8 @@ export class Replicas {
   }
 
   /**
-   * A small chunk whose copy in the index is intact and the one in the log is not: it is appended again. False: it is not so.
-   * Where the disk takes no writes it stays as it is, and is served from the index.
+   * Appends a small chunk again from the index, because its log copy is corrupt. False if the index copy is corrupt
+   * too. A read-only disk leaves the chunk as it is and serves it from the index.
    */
   async healLog(id: ChunkId, record: ChunkRecord, finding: string): Promise<boolean> {
     if (!this.inlineIntact(record)) return false
@@ -331,7 +332,7 @@ export class Replicas {
       const { length, lease, root, blockSums, location } = now
       const frees = [freedBy(location, true)]
       const healed = { kind: 'put', id, length, lease, root, blockSums, frees } as const
-      // Nothing else may be left of it: it may use a part of the reserve.
+      // This may be the last good copy, so it may use part of the reserve.
       await this.#parts.log.append({ record: healed, inline, move: true })
       this.#noteHealed(id, finding)
       return true
@@ -349,7 +350,7 @@ export class Replicas {
     })
   }
 
-  /** At the start: what was taken out of service before and has not come back is told again; meta may not have heard it. */
+  /** At startup: reports again the replicas that are still quarantined, in case meta missed them. */
   async recall(): Promise<void> {
     for (const { id, finding } of await this.#parts.index.quarantines(findingsMax)) {
       if (finding === undefined || (await this.#parts.index.has(id))) continue
@@ -358,12 +359,12 @@ export class Replicas {
     }
   }
 
-  /** Takes the replica out of service, keeps its bytes, reports it. False, and nothing happens, when it was moved or replaced meanwhile. */
+  /** Stops serving the replica, keeps its bytes and reports it. Returns false if it was moved or replaced meanwhile. */
   quarantine(id: ChunkId, record: ChunkRecord, finding: string): Promise<boolean> {
     return this.#locks.run([id], async () => {
       if ((await this.#isAt(id, record)) === undefined) return false
-      // A disk that is read-only or full to the last byte cannot note it: every reader finds it anew, and meta is told, which is
-      // what heals it.
+      // A read-only or full disk cannot log this. Every read then finds it again, and the report to meta leads to
+      // repair.
       if (this.#gate.refusal === undefined || this.#gate.failure !== undefined) {
         const note = { kind: 'quarantine', id, location: record.location, finding } as const
         await this.#parts.log.append({ record: note }).catch((error: unknown) => {

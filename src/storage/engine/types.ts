@@ -1,9 +1,8 @@
 /**
- * What the parts of the engine are given, and how they hear that the disk is finished.
+ * The engine's dependencies and options, and the gate that tracks whether the disk is in service.
  *
- * The gate is the one place that knows whether the disk serves: its state and why, and whether it is closing. A failed
- * disk stays failed: an fsync that failed is never believed and never tried again; a read-only one serves reads and takes
- * no more writes (docs/ARCHITECTURE.md, "The disk"; the rules are in src/core/health/disk.ts).
+ * A failed disk stays failed: a failed fsync is never retried. A read-only disk serves reads and refuses writes. The
+ * health rules are in src/core/health/disk.ts; see also docs/design/disk.md.
  */
 
 import type { PassingSet } from '../../base/churn-map.ts'
@@ -29,7 +28,7 @@ import type { Log } from '../../ports/log.ts'
 import type { Metrics } from '../../ports/metrics.ts'
 import type { ReplayResult } from './recovery/replay.ts'
 
-/** The world of one disk: everything is of its directory. */
+/** The ports of one disk, scoped to its directory. */
 export interface DiskDeps {
   readonly files: Files
   readonly extents: ExtentFiles
@@ -39,51 +38,49 @@ export interface DiskDeps {
   readonly entropy: Entropy
   readonly log: Log
   readonly metrics: Metrics
-  /** Has an entry for each I/O that has not returned, given up or not: the process cannot exit in order before they do. */
+  /** I/Os that have not returned, including abandoned ones. The process cannot exit cleanly until they do. */
   readonly underWay?: Pick<PassingSet<object>, 'add' | 'delete'>
 }
 
-/** When and how fast the space of deleted chunks is given back. */
 export interface CompactionOptions {
-  /** An extent is compacted when less of it than this is of use; more is taken on when space gets short. */
+  /** An extent is compacted below this live ratio. The threshold rises when space is low. */
   readonly liveRatio: number
   readonly bytesPerSecond: number
-  /** A disk that no client uses for so long is tidied to within a tenth of its live bytes. */
+  /** After this long without clients, the disk is compacted until waste is under a tenth of live bytes. */
   readonly idleMs: number
-  /** Payloads of deleted chunks from this size on are given back where they lie; 256 KiB by default. */
+  /** Smallest deleted payload that is released by hole punching; 256 KiB by default. */
   readonly punchBytes?: number
-  /** A disk with less room gets no chunks; that of the largest chunk by default. */
+  /** A disk with less free space gets no new chunks; the maximum chunk size by default. */
   readonly roomBytes?: number
 }
 
 export interface DiskOptions {
   /** The directory, for messages. */
   readonly path: string
-  /** The node that opens it: a disk of another node is refused. Left out by tools that only look. */
+  /** The opening node. Another node's disk is refused. Inspection tools omit it. */
   readonly nodeId?: string
   /** Size of a new extent file; smaller ones are made when the disk is nearly full. */
   readonly extentBytes: number
   /** New chunks are refused when less than this would be left on the filesystem. */
   readonly reserveBytes: number
-  /** Make the index anew from the log, whatever state it is in: for tools. */
+  /** For tools: rebuild the index from the log, whatever its state. */
   readonly rebuildIndex?: boolean
-  /** Told what the start found in the log: for tools. */
+  /** For tools: receives the result of replay. */
   readonly onReplayed?: (found: Pick<ReplayResult, 'groups' | 'damage' | 'suspects'>) => void
-  /** Memory for chunks on their way in; 64 MiB by default. */
+  /** Memory for incoming chunks; 64 MiB by default. */
   readonly arenaBytes?: number
-  /** When and how fast deleted space is given back; the defaults of the configuration when left out. */
   readonly compaction?: CompactionOptions
-  /** How everything is read and verified over and over; not `on`, or left out: only when somebody starts a pass. */
+  /** If omitted or not `on`, passes run only on request. */
   readonly scrub?: ScrubTargets & { readonly on: boolean }
   /** Quiet time after which the closing watermark is written; 1 s by default. */
   readonly idleMs?: number
-  /** Bytes of a large chunk that are written at once while it comes in; 1 MiB by default. */
+  /** Size of the early writes of a large chunk that is still arriving; 1 MiB by default. */
   readonly earlyBytes?: number
   /** Time between two probes; 10 s by default. */
   readonly probeMs?: number
-  /** When an I/O is slow, and when it is given up; see diskHealthTimes. */
+  /** Thresholds for slow and hung I/O; see diskHealthTimes. */
   readonly health?: DiskHealthTimes
-  /** I/Os of this disk under way at once, so that a hung one leaves others their threads; no bound by default. */
+  /** Limit on concurrent I/Os, so that a hung disk cannot take all I/O threads; none by default. */
   readonly ioAtOnce?: number
 }
 
@@ -97,23 +94,22 @@ export class Hang extends Error {
   }
 }
 
-/** What the gate tells time by and counts with. Without them the disk has no health but failed or not. */
+/** Without these, the gate tracks only whether the disk has failed. */
 export interface GateWorld {
   readonly clock: Clock
   readonly metrics: Metrics
   readonly times?: DiskHealthTimes
 }
 
-/** Whether the disk serves. */
 export class DiskGate {
   readonly #path: string
   readonly #world: GateWorld | undefined
   readonly #health: DiskHealth
   readonly #times: Readonly<Record<IoKind, Histogram>> | undefined
   readonly #failMs: number
-  /** What the disk failed for because it did not return; undefined when it did not fail so. */
+  /** The kind of I/O whose hang failed the disk, if any. */
   hungIn: IoKind | undefined
-  /** It failed by its index alone: what that lost is in the log, and a restart brings it back. */
+  /** Only the index failed, so a restart recovers the disk from the log. */
   mendable = false
   #state: DiskState = 'ok'
   #reason = ''
@@ -139,7 +135,7 @@ export class DiskGate {
     }
   }
 
-  /** Set when the disk failed: it is not touched any more. */
+  /** Set once the disk has failed. No further I/O is started. */
   get failure(): StoreError | undefined {
     return this.#failure
   }
@@ -180,7 +176,6 @@ export class DiskGate {
     return new StoreError('SHUTTING_DOWN', `disk ${this.#path} is closing: use another replica`)
   }
 
-  /** Throws the obstacle, if there is one. */
   check(): void {
     const { obstacle } = this
     if (obstacle !== undefined) throw obstacle
@@ -192,7 +187,7 @@ export class DiskGate {
     this.check()
   }
 
-  /** An I/O came back after `ms`; with `patience` it may take so many times longer than others. */
+  /** Records a completed I/O. `patience` multiplies its latency thresholds. */
   ioDone(kind: IoKind, ms: number, patience = 1): void {
     const nowMs = this.#nowMs()
     this.#times?.[kind].observe(ms / 1000)
@@ -200,7 +195,7 @@ export class DiskGate {
     this.look(undefined, nowMs)
   }
 
-  /** An I/O failed. `place` tells one spot of the disk from another. */
+  /** Records a failed I/O. `place` identifies the location on disk. */
   ioError(kind: IoKind, error: unknown, place = ''): void {
     const found = ioErrorClass(error)
     this.#world?.metrics.count('holdfast_disk_errors_total', 1, { kind, error: found })
@@ -208,7 +203,7 @@ export class DiskGate {
     this.look(error)
   }
 
-  /** An I/O in flight has been waiting for so long; true when it is to be given up. */
+  /** Records that an I/O has been pending for `ms`. Returns true if it must be abandoned. */
   ioWaiting(kind: IoKind, ms: number): boolean {
     const over = ms >= this.#failMs
     if (over && this.#failure === undefined) this.hungIn = kind
@@ -217,7 +212,7 @@ export class DiskGate {
     return over
   }
 
-  /** Takes over what the rules say now, and tells whoever wants to know. */
+  /** Re-evaluates the health rules and notifies handlers of a state change. */
   look(cause?: unknown, nowMs: number = this.#nowMs()): void {
     const { state, reason } = this.#health.verdict(nowMs)
     if (state === this.#state) {
@@ -227,11 +222,11 @@ export class DiskGate {
     this.#state = state
     this.#reason = reason
     if (state === 'read-only') {
-      const message = `disk ${this.#path} is read-only (${reason}): what it holds is served; write elsewhere`
+      const message = `disk ${this.#path} is read-only (${reason}): reads still work; write to another disk`
       this.#refusal = new StoreError('DISK_FAILED', message, { cause })
     }
     if (state === 'failed') {
-      // Only the index is called corrupt here: what it lost is in the log.
+      // Only the index causes CORRUPT here, and the log can restore it.
       this.mendable = isStoreError(cause) && cause.code === 'CORRUPT'
       const advice = this.mendable
         ? 'restart the node, which rebuilds the index from the log'
@@ -245,7 +240,7 @@ export class DiskGate {
     for (const handler of this.#healthHandlers) handler(state, reason)
   }
 
-  /** Where all that is wrong is a filesystem without space or writes, the disk serves what it holds. False: it is not so. */
+  /** Turns the disk read-only if `cause` is a full or read-only filesystem. Otherwise returns false. */
   turnReadOnly(doing: string, cause: unknown): boolean {
     const found = ioErrorClass(cause)
     if (found !== 'full' && found !== 'read-only') return false
@@ -254,13 +249,13 @@ export class DiskGate {
     return true
   }
 
-  /** The disk takes no changes any more, for `reason`; what it holds is served. */
+  /** Turns the disk read-only. */
   refuseWrites(reason: string): void {
     this.#health.refuseWrites(reason)
     this.look()
   }
 
-  /** The disk is finished. The first cause counts; every later call gives the same error. */
+  /** Fails the disk. The first cause wins, and later calls return the same error. */
   fail(doing: string, cause: unknown): StoreError {
     this.#health.fail(`${doing}: ${wordsOf(cause)}`)
     this.look(cause)
@@ -268,8 +263,8 @@ export class DiskGate {
   }
 
   /**
-   * Something could not be written: gives what whoever waits for it is to be told. The disk is failed by it, unless it only
-   * turned read-only, or the process lacked something and `doing` can be tried again by others.
+   * Handles a write error and returns the error for the waiting callers. It fails the disk, unless the disk only turned
+   * read-only, or the process ran out of resources in a step that can be retried.
    */
   stop(doing: 'writing' | 'syncing' | 'writing the index' | 'saving the index', cause: unknown): StoreError {
     if (this.#failure !== undefined) return this.#failure
@@ -296,7 +291,7 @@ export class DiskGate {
 
 function wordsOf(error: unknown): string {
   let at = error
-  // Who opened the store says to restore it; the index is made anew, so only what LevelDB found is told.
+  // Use LevelDB's own message. The wrapper's advice to restore does not apply to an index, which is rebuilt.
   if (isStoreError(error) && error.code === 'CORRUPT')
     while (at instanceof Error && at.cause instanceof Error) at = at.cause
   return at instanceof Error ? at.message : String(at)

@@ -1,8 +1,6 @@
 /**
- * What runs on a disk and must be done before the disk is closed: changes, verifications, background work.
- *
- * Invariant: after `quiet` resolved, nothing that went through `run` touches the disk any more (the gate was closed first,
- * so nothing new begins).
+ * Tracks the tasks that must finish before a disk closes: changes, verifications and background work.
+ * Invariant: once the gate is closing and `quiet` has resolved, no task started through `run` touches the disk.
  */
 
 import type { DiskGate } from './types.ts'

@@ -1,16 +1,15 @@
 /**
- * One Chunks stream: many puts and gets of one client, multiplexed by request number.
+ * Serves one Chunks stream: many puts and gets of one client, multiplexed by request number.
  *
- * What is bounded, and how: operations of the stream (`streamOperationsMax`) and of the node, OVERLOADED above it; bytes of puts
- * by the engine's arena; bytes that came for puts still waiting for room by the `Admission` that all streams of the node share;
- * what is read for gets: see stream-gets.ts.
+ * Limits: operations per stream and per node (OVERLOADED above them), put bytes by the engine's arena, and bytes of
+ * waiting puts by the node's `Admission`. For gets, see stream-gets.ts.
  *
- * Why waiting puts do not simply pause the stream: the bytes that would complete admitted puts, and so free the arena,
- * may be behind the pause. The stream is paused only while no admitted put of it is incomplete, and not for a disk that
- * gives nobody room: what waits for that one is refused, so that cancels and whatever other disks have to do get through.
+ * A waiting put cannot simply pause the stream, because the bytes that would complete admitted puts and free the arena
+ * may be behind the pause. So the stream pauses only while no admitted put is incomplete. Puts for a stuck disk are
+ * refused instead, so that cancels and requests for other disks get through.
  *
- * Invariants: each operation is answered at most once, and nothing is sent for it after that; when the stream is over,
- * every writer is aborted and every reader closed; a put that gets no bytes ends, and so does a stream without progress.
+ * Invariants: each operation is answered at most once, and nothing is sent for it afterwards. Closing the stream aborts
+ * every writer and closes every reader. Stalled puts and stalled streams time out.
  */
 
 import { PassingMap } from '../../base/churn-map.ts'
@@ -43,12 +42,12 @@ import type { ChunkWriter } from '../types.ts'
 type ChunkRequest = holdfast.v1.ChunkRequest
 type ChunkReplyOut = holdfast.v1.ChunkReply.$Properties
 
-/** A stream with open operations and no progress for this long is broken: it would hold extents. */
+/** A stream with open operations is closed after this long without progress, because it pins extents. */
 const stallMs = 60_000
-/** A put that holds memory of the arena and gets no byte for this long is given up: others wait for that memory. */
+/** An admitted put is aborted after this long without data, because others need its arena memory. */
 const putStallMs = 10_000
 const watchMs = 5000
-/** What a frame takes that is kept, beside its bytes: there may be no more than one in each, or none. */
+/** Memory overhead of a buffered frame. Counted because frames may be tiny or empty. */
 const frameCostBytes = 256
 
 export interface ChunkStreamDeps {
@@ -56,7 +55,7 @@ export interface ChunkStreamDeps {
   readonly clock: Clock
   /** Shared by all streams of the node. */
   readonly admission: Admission
-  /** The node has this stream left for another node that repairs, and none for clients. */
+  /** The stream uses a slot reserved for repair, so client requests are refused. */
   readonly onlyPulls: boolean
   /** Counts bytes of puts in flight for heartbeats. */
   readonly inflight: (deltaBytes: number) => void
@@ -81,7 +80,7 @@ class ChunkStream {
   #progressMs: number
   #watch: Timer | undefined
   #roomWatch: Timer | undefined
-  /** Refusals that the client has not taken. */
+  /** Error replies that the client has not read yet. */
   #refusals = 0
 
   constructor(stream: Duplex<ChunkReplyOut, ChunkRequest>, deps: ChunkStreamDeps) {
@@ -120,7 +119,7 @@ class ChunkStream {
       const stalled = this.#operations.size > 0 && nowMs - this.#progressMs >= stallMs
       const deaf = this.#gets.isDeaf(nowMs)
       if (stalled || deaf) {
-        const what = stalled ? 'no progress on open operations' : 'what was asked for is not read, and others wait'
+        const what = stalled ? 'no progress on open operations' : 'the client stopped reading while others wait'
         this.#stream.destroy(new StoreError('TIMEOUT', `chunk stream: ${what}; open a new one`))
         this.#release()
         return
@@ -138,7 +137,7 @@ class ChunkStream {
         request,
         new StoreError(
           'TIMEOUT',
-          `store chunk ${formatChunkId(operation.plan.request.id)}: no byte came for ${putStallMs} ms`,
+          `store chunk ${formatChunkId(operation.plan.request.id)}: no data received for ${putStallMs} ms`,
         ),
       )
     }
@@ -157,7 +156,7 @@ class ChunkStream {
     else if (message.putBegin)
       this.#begin(request, 'putChunk', message.putBegin, (span) => this.#putBegin(request, message.putBegin, span))
     else if (message.get) this.#begin(request, 'getChunk', message.get, (span) => this.#get(request, message.get, span))
-    // A put that is being written is written all the same, and nobody is told.
+    // A put that is already committing completes without a reply.
     else if (message.cancel) this.#finish(request)
     else throw new StoreError('INVALID_ARGUMENT', 'chunk stream: a message without a body')
   }
@@ -214,7 +213,7 @@ class ChunkStream {
     for (const resume of wake) resume()
   }
 
-  /** Ends an operation; `error` is told to the client. */
+  /** Ends an operation and sends `error`, if any, to the client. */
   #finish(request: number, error?: unknown): void {
     const operation = this.#operations.get(request)
     if (operation === undefined) return
@@ -303,7 +302,7 @@ class ChunkStream {
     try {
       this.#open(request, put)
     } catch (error) {
-      writer?.abort() // its memory is the disk's, and nobody else would give it back
+      writer?.abort() // nothing else would release its arena slot
       throw error
     }
     this.#deps.inflight(plan.request.length)
@@ -324,7 +323,7 @@ class ChunkStream {
     )
   }
 
-  /** While puts wait for room: refuses those of disks where nobody gets any. */
+  /** Periodically refuses waiting puts whose disk's arena is stuck. */
   #watchRoom(): void {
     this.#roomWatch ??= this.#deps.clock.after(roomWatchMs, () => {
       this.#roomWatch = undefined
@@ -373,7 +372,7 @@ class ChunkStream {
       if (put.received > put.plan.request.length) {
         throw new StoreError(
           'INVALID_ARGUMENT',
-          `store chunk ${formatChunkId(put.plan.request.id)}: more bytes came than its length`,
+          `store chunk ${formatChunkId(put.plan.request.id)}: received more bytes than its declared length`,
         )
       }
       if (put.writer === undefined) this.#early(put, bytes)
@@ -391,7 +390,7 @@ class ChunkStream {
   #early(put: Put, bytes: Uint8Array): void {
     const takenBytes = bytes.length + frameCostBytes
     if (!this.#deps.admission.waitingBytes.take(takenBytes)) throw noRoom(put.plan)
-    put.early.push(bytes.slice()) // the bytes are ours until this returns
+    put.early.push(bytes.slice()) // `bytes` is valid only during this call
     put.earlyBytes += takenBytes
   }
 
@@ -422,7 +421,7 @@ class ChunkStream {
     )
   }
 
-  /** Pauses while puts wait for room and none that is admitted still needs bytes, and for who reads no refusals. */
+  /** Pauses while puts wait and no admitted put needs bytes, or while the client leaves too many errors unread. */
   #flow(): void {
     if (this.#over) return
     const stop = (this.#waitingPuts > 0 && this.#incompletePuts === 0) || this.#refusals > limits.streamOperationsMax
@@ -440,7 +439,6 @@ class ChunkStream {
   }
 }
 
-/** Serves one Chunks stream until it closes. */
 export function serveChunkStream(stream: Duplex<ChunkReplyOut, ChunkRequest>, deps: ChunkStreamDeps): void {
   new ChunkStream(stream, deps)
 }

@@ -1,9 +1,7 @@
 /**
- * How long clients wait at this node: for the acknowledgement of a chunk whose bytes are all there, and for the first bytes
- * of a read. Neither depends on how much they send or ask for, so the figures of one hour compare with those of the next.
- * Copies that other nodes pull are not clients.
- *
- * What fails here or is slow is logged with the number that the client gave its operation, a few lines a second at most.
+ * Measures client latency at this node: from a put's last byte to its acknowledgement, and from a get to its first
+ * bytes. Neither depends on request size, so figures are comparable over time. Repair reads are excluded.
+ * Failed and slow operations are logged with the client's trace number, at most a few lines per second.
  */
 
 import type { Histogram } from '../../base/histogram.ts'
@@ -51,8 +49,8 @@ export class ClientLoad {
   }
 
   /**
-   * A call failed; what the caller did wrong is no failure of the service. Nor are bytes that do not match their checksum when
-   * they arrive: most often those of a late copy, out of memory that the caller has used for something else since.
+   * Records a failed call. Caller errors do not count as service failures. Nor do checksum mismatches on put: they
+   * usually come from a slow extra replica write whose buffer the caller has already reused.
    */
   failed({ code, message }: StoreError, { method, trace, chunk }: Subject): void {
     this.#metrics.count('holdfast_chunk_failures_total', 1, { code })
@@ -60,7 +58,7 @@ export class ClientLoad {
     this.#troubles.info('chunk operation failed', { ...facts(trace, chunk), code, reason: message })
   }
 
-  /** What was noted since the last call. */
+  /** Returns and resets the totals. */
   take(): holdfast.v1.ClientLoad.$Properties {
     const { puts, putMs, putBytes, gets, getMs, getBytes, failures } = this.#sums
     Object.assign(this.#sums, { puts: 0, putMs: 0, putBytes: 0, gets: 0, getMs: 0, getBytes: 0, failures: 0 })

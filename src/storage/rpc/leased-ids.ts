@@ -1,9 +1,9 @@
 /**
- * The chunk ids that were given out in writer leases, as far as the meta leader has told: a client may store no other.
+ * Tracks which chunk ids the meta leader has leased to writers. Clients may store no others.
  *
- * Why: a disk that reports an id which was never given out shows that the metadata is older than the disk, and then nothing is deleted in
- * the whole cluster (docs/RULES.md, rule 2). A lease may be newer than what the leader said last, so the first put of it waits until the
- * leader has answered what was asked after the put came. A leader of an older program says nothing of ids: then all are taken.
+ * A disk that reports a never-leased id suggests that the metadata is older than the disk, which stops all deletion in
+ * the cluster (docs/RULES.md, rule 2). A lease may be newer than the leader's last message, so its first put waits for
+ * the answer to a heartbeat sent after the put arrived. Older leaders report no ids; then all ids are accepted.
  */
 
 import { FirstDue } from '../../base/async/first-due.ts'
@@ -12,13 +12,12 @@ import { StoreError } from '../../model/errors.ts'
 import { type ChunkId, formatChunkId } from '../../model/ids.ts'
 import type { Clock } from '../../ports/clock.ts'
 
-/** Time that a put waits for the leader's answer: without one there may be another leader, which other nodes know. */
+/** How long a put waits for the leader. Other nodes may know a newer leader, so the client should try them. */
 const answerMs = 2000
 
 interface Waiter {
   readonly id: ChunkId
   readonly sinceMs: number
-  /** With why the id is not taken, or nothing. */
   readonly end: (refusal?: StoreError) => void
 }
 
@@ -30,7 +29,7 @@ export class GivenIds {
   #end = Number.POSITIVE_INFINITY
   #asking = false
 
-  /** `ask`: has the leader tell at once, when there is one. */
+  /** `ask` sends a heartbeat at once, if there is a leader. */
   constructor(clock: Clock, ask: () => void) {
     this.#clock = clock
     this.#ask = ask
@@ -41,7 +40,7 @@ export class GivenIds {
     return id < this.#end
   }
 
-  /** Resolves when the id is known to be given out. Rejects with FENCED when it is not, and UNAVAILABLE when nobody says. */
+  /** Resolves once the id is known to be leased. Rejects with FENCED if it is not, UNAVAILABLE without an answer. */
   check(id: ChunkId, signal: AbortSignal): Promise<void> {
     if (this.has(id)) return Promise.resolve()
     return new Promise((resolve, reject) => {
@@ -62,7 +61,7 @@ export class GivenIds {
     })
   }
 
-  /** The leader answered what was sent at `sentMs` of the monotonic clock: no id from `end` on was given out; 0: it does not say. */
+  /** Takes the leader's answer to a message sent at `sentMs`: no id from `end` on is leased. 0 means unknown. */
   told(end: ChunkId, sentMs: number): void {
     this.#end = end === 0 ? Number.POSITIVE_INFINITY : end
     this.#asking = false
@@ -73,7 +72,6 @@ export class GivenIds {
     if (this.#waiting.size > 0) this.#askOnce()
   }
 
-  /** The node stops: nobody waits on. */
   stop(): void {
     this.#due.stop()
     const why = 'store a chunk: this node is stopping; use another one'
@@ -86,7 +84,7 @@ export class GivenIds {
     this.#ask()
   }
 
-  /** Gives when the next one is due. */
+  /** Rejects expired waiters and returns the next deadline. */
   #giveUp(nowMs: number): number {
     let nextMs = Number.POSITIVE_INFINITY
     for (const { id, sinceMs, end } of this.#waiting) {
@@ -103,6 +101,6 @@ function neverGiven(id: ChunkId): StoreError {
 }
 
 function unanswered(id: ChunkId): StoreError {
-  const why = 'meta does not say whether its writer lease was granted; use another node'
+  const why = 'meta did not confirm its writer lease in time; use another node'
   return new StoreError('UNAVAILABLE', `store chunk ${formatChunkId(id)}: ${why}`, { outcome: 'definite' })
 }

@@ -1,6 +1,6 @@
 /**
- * What a node takes on at once, over all its clients together: operations, bytes that wait for room in an arena, bytes on
- * their way out. What is above is refused with OVERLOADED, or waits with who asked for it.
+ * Node-wide limits on operations, bytes waiting for an arena, and bytes being sent. Requests above a limit wait or are
+ * refused with OVERLOADED.
  */
 
 import { WaitQueue } from '../../base/async/wait-queue.ts'
@@ -9,17 +9,17 @@ import { limits } from '../../model/limits.ts'
 
 /** Puts and gets of all clients; each costs a few hundred bytes to a few KiB beside its content. */
 const operationsMax = 8192
-/** Bytes that came for puts which still wait for room in an arena. */
+/** Received bytes of puts that are waiting for arena space. */
 const waitingBytesMax = 32 * 1024 * 1024
-/** Bytes read for clients that have not taken them yet: what thousands of them can make a node hold by not reading. */
+/** Bytes read from disk that clients have not consumed. Caps the memory that stalled readers can pin. */
 const sendingBytesMax = 128 * 1024 * 1024
-/** Beside them, for short reads alone. */
+/** Additional send budget for short reads only. */
 const shortRoomBytes = 8 * 1024 * 1024
-/** Nobody got room on a disk for so long: to wait on would hold up whatever else the client asks of this node. */
+/** An arena that admitted no put for this long is stuck. Further waiting would block the client's other requests. */
 const stuckMs = 2000
-/** Chunks of which so much came lately are on their way: their room will be free soon. */
+/** Receiving this many bytes for admitted puts counts as progress: their slots will be free soon. */
 const movingBytes = 1024 * 1024
-/** A lack that nobody met for so long is over. */
+/** A shortage ends if no put has hit it for this long. */
 const forgetMs = 5000
 
 /** A count with an upper bound. */
@@ -34,7 +34,6 @@ export class Bound {
     return this.#left
   }
 
-  /** False when there is not so much left. */
   take(amount: number): boolean {
     if (amount > this.#left) return false
     this.#left -= amount
@@ -46,26 +45,26 @@ export class Bound {
   }
 }
 
-/** True for a read of a block, or of as much across two: it waits behind no long one. */
+/** True for a read of at most two blocks. Short reads never wait behind long ones. */
 export function isShortRead(bytes: number): boolean {
   return bytes <= 2 * limits.blockBytes
 }
 
 /**
- * A bound on bytes that one waits for, first come first served. Short reads come before the others and have some room that those do not
- * get. Whoever gives up still gets its turn, and gives it back.
+ * A first-come, first-served budget of bytes being sent. Short reads go first and have a reserve of their own. Waits
+ * cannot be cancelled: a cancelled request still gets its bytes and must return them.
  */
 export class SendRoom {
   readonly #bound = new Bound(sendingBytesMax + shortRoomBytes)
   readonly #short = new WaitQueue((bytes) => this.#tryTake(bytes, 0))
   readonly #long = new WaitQueue((bytes) => this.#tryTake(bytes, shortRoomBytes))
 
-  /** False when half of it is taken: then nobody should take more than he needs to get on. */
+  /** False once half the budget is taken. Callers should then take only the minimum. */
   get isPlenty(): boolean {
     return this.#bound.left >= sendingBytesMax / 2 + shortRoomBytes
   }
 
-  /** True while somebody waits: who holds room and does nothing with it is in the way. */
+  /** True while a request waits for budget. */
   get isCrowded(): boolean {
     return this.#short.length + this.#long.length > 0
   }
@@ -87,13 +86,13 @@ export class SendRoom {
   }
 }
 
-/** Tells a disk whose arena nobody gets room in from one that is only busy. */
+/** Distinguishes a stuck arena from a busy one. */
 export class RoomWatch {
   #sinceMs = Number.NEGATIVE_INFINITY
   #lackedMs = Number.NEGATIVE_INFINITY
   #movedBytes = 0
 
-  /** Bytes came for a chunk that has room. It is the disk that is stuck when none do, and not who sends or reads them. */
+  /** Records bytes received for an admitted put. While they flow, the disk is not stuck. */
   moved(bytes: number): void {
     this.#movedBytes += bytes
     if (this.#movedBytes < movingBytes) return
@@ -101,42 +100,39 @@ export class RoomWatch {
     this.given()
   }
 
-  /** Somebody finds no room, or still has none. True when to wait for it is of no use now. */
+  /** Records that a put found no space. Returns true if the arena is stuck. */
   lacks(nowMs: number): boolean {
     if (nowMs - this.#lackedMs > forgetMs) this.#sinceMs = nowMs
     this.#lackedMs = nowMs
     return nowMs - this.#sinceMs >= stuckMs
   }
 
-  /** Somebody got room, or was told at once that there is none on the disk itself. */
+  /** Records that a put was admitted, or was refused at once for another reason. */
   given(): void {
     this.#lackedMs = Number.NEGATIVE_INFINITY
   }
 }
 
-/** The bounds of one node. */
 export class Admission {
   readonly operations = new Bound(operationsMax)
   readonly waitingBytes = new Bound(waitingBytesMax)
   readonly sending = new SendRoom()
 
-  /** True while who holds room or operations and does nothing with them is in the way. */
+  /** True while budget or operation slots are scarce, so that stalled clients harm others. */
   get isCrowded(): boolean {
     return this.sending.isCrowded || this.operations.left < operationsMax / 8
   }
 
   /** Counts one operation, until `operations.giveBack(1)`. Throws OVERLOADED. */
   begin(): void {
-    if (!this.operations.take(1)) throw overloaded(`this node works on ${operationsMax} operations already`)
+    if (!this.operations.take(1)) throw overloaded(`this node is at its limit of ${operationsMax} operations`)
   }
 }
 
-/** The refusal of what does not fit; the client tries again a little later, or elsewhere. */
 export function overloaded(why: string, retryAfterMs = 100): StoreError {
   return new StoreError('OVERLOADED', `${why}: try again later, or another node`, { details: { retryAfterMs } })
 }
 
-/** The refusal of a whole Chunks stream. */
 export function noMoreStreams(code: 'OVERLOADED' | 'SHUTTING_DOWN'): StoreError {
-  return new StoreError(code, 'chunk stream: this node takes no more streams now; use another one')
+  return new StoreError(code, 'chunk stream: this node is not accepting more streams; use another one')
 }

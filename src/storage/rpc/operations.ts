@@ -9,7 +9,7 @@ import type { ChunkReader, ChunkWriter } from '../types.ts'
 /** The unary procedure that does the same. */
 export type ChunkMethod = 'putChunk' | 'getChunk'
 
-/** What the first message of both has. */
+/** Fields common to the first message of a put and a get. */
 export type Begin = Pick<holdfast.v1.Get, 'id' | 'trace' | 'traceContext'>
 
 export interface Put {
@@ -17,17 +17,17 @@ export interface Put {
   readonly plan: PutPlan
   /** Number of the client's operation. */
   readonly trace: number
-  /** While somebody records the client's operation. */
+  /** Set if the operation is traced. */
   readonly span: Span | undefined
-  /** Ends the wait for room; undefined when there was none. */
+  /** Cancels the wait for arena space; undefined if the put did not wait. */
   readonly abort: AbortController | undefined
-  /** When the put last got a byte, or its memory. */
+  /** When the put last received data or was admitted. */
   progressMs: number
   received: number
   writer: ChunkWriter | undefined
   /** Frames that came before admission, in order. */
   early: Uint8Array[]
-  /** What they take. */
+  /** Memory charged for `early`. */
   earlyBytes: number
   committing: boolean
 }
@@ -38,14 +38,14 @@ export interface Get {
   readonly span: Span | undefined
   readonly askedMs: number
   reader: ChunkReader | undefined
-  /** Taken of the node's room for bytes on their way out, and not used by a piece yet. */
+  /** Send budget taken but not yet used by a piece. */
   room: number
   over: boolean
 }
 
 export type Operation = Put | Get
 
-/** What failed, for the log: a part of which operation of the client, and of which chunk. */
+/** Identifies a failed operation in the log. */
 export interface Subject {
   readonly method: ChunkMethod
   readonly trace: number

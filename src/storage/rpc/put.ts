@@ -1,8 +1,7 @@
 /**
- * One chunk on its way in, whatever it came by (stream or unary): checks of the message, admission, the acknowledgement.
- *
- * Invariant: a PutDone is made only after the engine's commit resolved, with the disk's generation of that moment, and
- * only while the node is in contact with meta.
+ * The steps common to streamed and unary puts: validation, admission and acknowledgement.
+ * Invariant: a PutDone is sent only after the engine's commit, with the disk's generation at that moment, and only
+ * while the node is in contact with meta.
  */
 
 import { onAbort } from '../../base/async/on-abort.ts'
@@ -16,11 +15,10 @@ import { overloaded } from './limits.ts'
 import type { Disks, DiskSlot } from '../disks.ts'
 import type { ChunkWriter, PutRequest } from '../types.ts'
 
-/** Puts that wait for room are looked after so often. */
+/** Interval at which waiting puts check for a stuck arena. */
 export const roomWatchMs = 500
 
 type PutBegin = holdfast.v1.PutBegin
-/** PutDone as it is sent. */
 export type PutDoneOut = holdfast.v1.PutDone.$Properties
 
 export interface PutPlan {
@@ -31,8 +29,8 @@ export interface PutPlan {
 }
 
 /**
- * An id that somebody made up is not taken: meta would hold all deletes for the disk that has it, or not let the disk in again
- * (docs/RULES.md, rule 2). Whether there is such a lease is looked at when the put begins.
+ * Refuses an id outside its lease. An invented id would make meta hold all deletes for the disk, or refuse the disk
+ * (docs/RULES.md, rule 2). `beginPut` checks that the lease exists.
  */
 function checkLeased(id: ChunkId, lease: LeaseId): void {
   if (id >= lease && id < lease + leaseSpan) return
@@ -65,20 +63,17 @@ export function planPut(disks: Disks, begin: PutBegin): PutPlan {
 }
 
 export function noRoom({ slot, request }: PutPlan): StoreError {
-  return overloaded(`store chunk ${formatChunkId(request.id)}: disk ${slot.number} has no room in memory for it`, 200)
+  return overloaded(`store chunk ${formatChunkId(request.id)}: disk ${slot.number} has no free write buffer`, 200)
 }
 
-/** The writer, or undefined when something has to be waited for. */
+/** Returns undefined if the put has to wait. */
 export function tryBeginPut(disks: Disks, { slot, request }: PutPlan): ChunkWriter | undefined {
   const writer = disks.ids.has(request.id) ? slot.engine.tryBeginPut(request) : undefined
   if (writer !== undefined) slot.room.given()
   return writer
 }
 
-/**
- * Waits until the id is known to be given out, then for room in the memory of the disk. Who is refused for the id or by a disk that is full
- * waits for no memory.
- */
+/** Waits until the id is known to be leased, then for arena space. An unleased id or a full disk fails first. */
 export async function beginPut(disks: Disks, { slot, request }: PutPlan, signal: AbortSignal): Promise<ChunkWriter> {
   try {
     await disks.ids.check(request.id, signal)
@@ -89,10 +84,7 @@ export async function beginPut(disks: Disks, { slot, request }: PutPlan, signal:
   }
 }
 
-/**
- * Room for the chunk in the memory of its disk, waited for as long as anybody gets some there. Rejects with OVERLOADED when nobody does,
- * with CANCELLED when the caller is gone.
- */
+/** Waits for arena space. Rejects with OVERLOADED if the arena is stuck, CANCELLED if the caller is gone. */
 export function waitForRoom(disks: Disks, plan: PutPlan, clock: Clock, caller: AbortSignal): Promise<ChunkWriter> {
   const { room } = plan.slot
   return new Promise((resolve, reject) => {
@@ -130,7 +122,7 @@ export function waitForRoom(disks: Disks, plan: PutPlan, clock: Clock, caller: A
 /** Makes the chunk durable and gives the acknowledgement. */
 export async function finishPut(disks: Disks, plan: PutPlan, writer: ChunkWriter): Promise<PutDoneOut> {
   const result = await writer.commit()
-  // Contact may have been lost while it was written: then the disk may be fenced by now, and nobody must count on it.
+  // If contact was lost during the write, the disk may be fenced by now and the replica must not count.
   disks.checkContact()
   if (plan.slot.failed) throw new StoreError('DISK_FAILED', 'store a chunk: its disk failed meanwhile; use another one')
   return {

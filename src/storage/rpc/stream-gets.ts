@@ -1,11 +1,10 @@
 /**
- * The gets of one Chunks stream: which deliver, what is read for them, and what the client has not taken yet.
+ * Schedules and sends the gets of one Chunks stream.
  *
- * Bounded by the room for bytes on their way out that all streams of the node share: more of a chunk is read only when the
- * stream takes more, one of few read slots of the disk is free, and there is room for it. Gets of one disk never wait for
- * those of another: it may hang. Nor do short ones wait for long ones, whose clients may read nothing.
- *
- * Invariant: the room that was taken is given back as the client takes the bytes, as the get ends, or with the stream.
+ * More of a chunk is read only when the stream is writable, the disk has a free read slot, and the node's send budget
+ * allows it. Gets never wait for those of another disk, which may hang. Short gets never wait for long ones, whose
+ * clients may have stopped reading.
+ * Invariant: budget is returned when the client consumes the bytes, the get ends, or the stream closes.
  */
 
 import { asStoreError, type StoreError } from '../../model/errors.ts'
@@ -21,15 +20,15 @@ import type { Disks, DiskSlot } from '../disks.ts'
 import type { Get } from './operations.ts'
 import type { ChunkReader } from '../types.ts'
 
-/** Gets of one stream and disk that deliver at once, long ones and short ones each; the rest wait in order. */
+/** Active gets per stream and disk, counted separately for long and short ones. The rest queue in order. */
 const activeMax = 4
-/** Short ones while the node has plenty of room: what is asked together is then looked up and answered together. */
+/** The limit for short gets while budget is plentiful, so that a batch of them is answered together. */
 const shortActiveMax = 32
-/** Bytes of a chunk that are read at once while the node has plenty of room for them; else piece by piece. */
+/** Bytes read at once while budget is plentiful; otherwise one frame at a time. */
 const readBytesMax = limits.chunkBytesDefault
-/** A client that takes nothing for so long is cut off when others need the room that its bytes take, or its operations. */
+/** A client that reads nothing for this long is disconnected if others need its budget or operation slots. */
 const deafMs = 5000
-/** Room that an answer takes at least: its messages and what waits for them to leave are memory too. */
+/** Minimum budget per reply, to cover message overhead. */
 const roomMin = 4096
 
 /** What gets need of their stream. */
@@ -38,11 +37,11 @@ export interface GetsHost {
   readonly admission: Admission
   readonly clients: ClientLoad
   readonly clock: Clock
-  /** Resolves when the stream takes more; undefined when it does now. */
+  /** Resolves when the stream is writable; undefined if it already is. */
   writable(): Promise<void> | undefined
   /** `sent` is called when the client's system has the bytes. */
   send(reply: holdfast.v1.ChunkReply.$Properties, sent?: () => void): void
-  /** The stream gets on; gives the time. */
+  /** Records progress and returns the current time. */
   progress(): number
   /** The get is over, answered or with `error` for the client. */
   finish(request: number, error?: unknown): void
@@ -52,10 +51,10 @@ export interface GetsHost {
 export class StreamGets {
   readonly #host: GetsHost
   readonly #queued: { readonly request: number; readonly get: Get }[] = []
-  /** Gets that deliver, by the disk that was asked for. */
+  /** Active gets by requested disk. */
   readonly #long = new Map<DiskNumber, number>()
   readonly #short = new Map<DiskNumber, number>()
-  /** Bytes on their way out, and when the client last took some. */
+  /** Bytes being sent, and when the client last consumed some. */
   #sendingBytes = 0
   #takenMs = 0
   #released = false
@@ -64,18 +63,16 @@ export class StreamGets {
     this.#host = host
   }
 
-  /** Takes up a get that is open. */
   start(request: number, get: Get): void {
     this.#queued.push({ request, get })
     this.#startQueued()
   }
 
-  /** True when the client takes nothing of what it asked for, and others need what it holds. */
+  /** True if the client has stopped reading and others need its resources. */
   isDeaf(nowMs: number): boolean {
     return this.#sendingBytes > 0 && nowMs - this.#takenMs >= deafMs && this.#host.admission.isCrowded
   }
 
-  /** The stream is over. */
   release(): void {
     this.#released = true
     this.#queued.length = 0
@@ -156,7 +153,7 @@ export class StreamGets {
       const piece = await this.#nextPiece(get, reader, slot, left)
       if (piece === undefined || get.over) return
       const nowMs = this.#host.progress()
-      // Before anything is sent, which may end the stream.
+      // Account before sending, because a send may close the stream.
       const room = piece.length === left ? get.room : piece.length
       get.room -= room
       if (this.#sendingBytes === 0) this.#takenMs = nowMs
@@ -173,7 +170,7 @@ export class StreamGets {
     }
   }
 
-  /** Sends a piece of several frames as the stream takes them. Its memory is in use until the last one that was sent is taken. */
+  /** Sends a piece frame by frame. Its memory is released after the last frame has left. */
   async #sendFrames(request: number, get: Get, piece: Uint8Array, room: number): Promise<void> {
     let users = 1
     const leave = (): void => {
@@ -198,8 +195,8 @@ export class StreamGets {
   }
 
   /**
-   * The next piece, for which room was taken (`get.room`); undefined when the get ended before it was read. The turn at the disk comes first:
-   * who waits for a disk that hangs holds no room that others need.
+   * Takes send budget (`get.room`) and reads the next piece; undefined if the get ended first. The disk slot is taken
+   * before the budget, so that a get waiting for a hung disk holds none.
    */
   async #nextPiece(get: Get, reader: ChunkReader, slot: DiskSlot, left: number): Promise<Uint8Array | undefined> {
     const isShort = isShortRead(reader.bytes)
@@ -219,7 +216,7 @@ export class StreamGets {
     }
   }
 
-  /** The client took a piece that had `room`, or all of it that it gets. */
+  /** Releases a sent piece's memory and budget. */
   #taken(piece: Uint8Array, room: number): void {
     pieceMemory.giveBack(piece)
     if (this.#released) return

@@ -1,7 +1,6 @@
 /**
- * What the page looks up when somebody asks for it: buckets, objects and where their chunks are, incidents.
- *
- * Every answer is bounded, whatever the cluster holds: lists come in pages, and of an object with many chunks a part is shown.
+ * The console's on-demand lookups: buckets, objects, chunk locations and incidents. Every response has a size limit:
+ * lists and the chunks of an object are paged.
  */
 
 import { StoreError } from '../model/errors.ts'
@@ -13,20 +12,19 @@ const bucketsMax = 1000
 const entriesMax = 200
 const chunksMax = 100
 
-/** What it asks the cluster. */
 export type BrowsedStore = Pick<Store, 'buckets' | 'list' | 'stat' | 'chunks' | 'admin'>
 
 function needed(query: URLSearchParams, name: string): string {
   const value = query.get(name) ?? ''
-  if (value === '') throw new StoreError('INVALID_ARGUMENT', `the request names no ${name}`)
+  if (value === '') throw new StoreError('INVALID_ARGUMENT', `the request has no ${name} parameter`)
   return value
 }
 
-/** A number from 0 on; 0 when it is not there. */
+/** Parses a non-negative integer parameter. Default 0. */
 export function counted(query: URLSearchParams, name: string): number {
   const text = query.get(name) ?? '0'
   if (/^\d{1,15}$/.test(text)) return Number(text)
-  throw new StoreError('INVALID_ARGUMENT', `${name} ${quote(text)} is no number`)
+  throw new StoreError('INVALID_ARGUMENT', `${name} ${quote(text)} is not a number`)
 }
 
 async function buckets(store: BrowsedStore, _query: URLSearchParams, limits: CallLimits): Promise<BucketsPage> {

@@ -1,8 +1,8 @@
 /**
- * The console: a page for the browser that shows how a cluster is, live, and the small JSON API behind it.
+ * The console server: a live web page for a cluster, and the JSON API behind it.
  *
- * Reads only, but for drills, which touch a cluster of their own. Every answer forbids foreign content, frames and guessing of
- * types; names of objects travel as JSON and are shown as text.
+ * It is read-only except for drills, which use their own cluster. Every response forbids third-party content, framing
+ * and MIME sniffing. Object names travel as JSON and are rendered as text.
  */
 
 import { renderHtml } from '../drills/report.ts'
@@ -17,10 +17,10 @@ import { checkCaller } from './guard.ts'
 import type { Refusal } from './protocol.ts'
 import { Watcher } from './watcher.ts'
 
-/** Pages that may be open at once. */
+/** Maximum number of open pages. */
 const feedsMax = 64
 const everyMsDefault = 1000
-/** Look-ups that may wait for the cluster at once, and each of them at most. */
+/** Maximum concurrent lookups, and the timeout of each. */
 const lookupsMax = 16
 const lookupMs = 10_000
 
@@ -35,7 +35,6 @@ const safeHeaders = {
 
 const jsonBodyMax = 1024
 
-/** A file of the page. */
 export interface PageFile {
   readonly type: string
   readonly body: Uint8Array
@@ -45,11 +44,11 @@ export interface ConsoleOptions {
   readonly store: BrowsedStore
   /** By path, `/` for the page itself. */
   readonly files: ReadonlyMap<string, PageFile>
-  /** Names of this machine that browsers may use, beside addresses and localhost. */
+  /** Host names that browsers may use, in addition to IP addresses and localhost. */
   readonly names: ReadonlySet<string>
-  /** Without them the page offers no drills. */
+  /** If undefined, the page offers no drills. */
   readonly drills?: DrillRunner | undefined
-  /** From one look at the cluster to the next while a page is open. Default one second. */
+  /** The polling interval while a page is open. Default 1 s. */
   readonly everyMs?: number | undefined
 }
 
@@ -62,7 +61,7 @@ function refusal(error: StoreError): WebPage {
   return json(body, httpStatusOf(error))
 }
 
-/** 4xx: the request; 503: the cluster, try again. */
+/** 4xx means a bad request. 503 means that the cluster is unavailable and a retry may succeed. */
 function httpStatusOf({ code }: StoreError): number {
   if (code === 'NOT_FOUND') return 404
   if (code === 'CONDITION_FAILED') return 403
@@ -77,7 +76,7 @@ function scenarioOf(body: Uint8Array): string {
     const { scenario } = JSON.parse(new TextDecoder().decode(body)) as { scenario: unknown }
     if (typeof scenario === 'string') return scenario
   } catch {
-    // is said below
+    // Reported below.
   }
   throw new StoreError('INVALID_ARGUMENT', 'the request names no scenario')
 }
@@ -96,14 +95,14 @@ export class Console {
     this.#desk = options.drills === undefined ? undefined : new DrillDesk(options.drills)
   }
 
-  /** Follows the cluster until `close`. Never rejects. */
+  /** Polls the cluster until `close`. Never rejects. */
   run(): Promise<void> {
     return this.#watcher.run()
   }
 
-  /** Resolves when nothing of a drill is left either. */
+  /** Resolves when any running drill has been cleaned up. */
   async close(): Promise<void> {
-    this.#closed.abort(new StoreError('SHUTTING_DOWN', 'the console ends'))
+    this.#closed.abort(new StoreError('SHUTTING_DOWN', 'the console is shutting down'))
     this.#watcher.close()
     await this.#desk?.close()
   }
@@ -136,7 +135,7 @@ export class Console {
   #drill({ method, path, query, body }: WebRequest): WebAnswer {
     const desk = this.#desk
     if (desk === undefined) {
-      throw new StoreError('NOT_FOUND', 'drills are started only where the console is served to its own machine alone')
+      throw new StoreError('NOT_FOUND', 'drills are available only when the console listens on a loopback address')
     }
     if (method === 'POST' && path === '/api/drill') desk.start(scenarioOf(body))
     else if (method === 'POST' && path === '/api/drill/stop') desk.stop()
@@ -146,10 +145,10 @@ export class Console {
   }
 
   #drillReport(path: string, report: DrillReport | undefined): WebPage {
-    if (report === undefined) throw new StoreError('NOT_FOUND', 'there is no report of a drill')
+    if (report === undefined) throw new StoreError('NOT_FOUND', 'there is no drill report')
     if (path === '/api/drill/report') return json(report)
     if (path !== '/api/drill/report.html') throw new StoreError('NOT_FOUND', `there is no ${quote(path)}`)
-    // To be kept: the policy of this page would not let it look as it should.
+    // Sent as a download, because the console's content security policy would block the report's inline styles.
     const name = `drill-${report.scenario.name}.html`
     const headers = {
       'content-type': 'text/html; charset=utf-8',
@@ -160,7 +159,7 @@ export class Console {
 
   async #look<T>(ask: (limits: CallLimits) => Promise<T>): Promise<T> {
     if (this.#lookups >= lookupsMax)
-      throw new StoreError('OVERLOADED', 'the console has too much to look up: try again')
+      throw new StoreError('OVERLOADED', 'the console has too many pending requests: try again')
     this.#lookups++
     try {
       return await ask({ signal: this.#closed.signal, timeoutMs: lookupMs })

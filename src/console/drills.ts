@@ -1,8 +1,6 @@
 /**
- * Drills that are started from the page: one at a time, on a cluster that the runner makes for it, and told from its first step on to
- * everybody who looks, also to those who come later.
- *
- * What is kept is bounded: of a drill that takes very long the first steps and slices are forgotten.
+ * Runs drills started from the page, one at a time, each on a temporary cluster. It keeps their events, so that a page
+ * opened later sees the whole drill. Memory is bounded: a very long drill drops its oldest steps and slices.
  */
 
 import { Ring } from '../base/ring.ts'
@@ -21,7 +19,7 @@ interface Drill {
   readonly stop: AbortController
   readonly steps: Ring<{ readonly atMs: number; readonly text: string }>
   readonly slices: Ring<LoadSlice>
-  /** Slices that came, forgotten ones too. */
+  /** Total slices received, including dropped ones. */
   sliceCount: number
   readonly points: TimelinePoint[]
   t0Ms: number | null
@@ -47,7 +45,10 @@ export class DrillDesk {
   /** Throws ALREADY_EXISTS while another drill runs, NOT_FOUND for an unknown scenario. */
   start(scenario: string): void {
     if (this.#running !== undefined) {
-      throw new StoreError('ALREADY_EXISTS', `the drill ${this.#running.scenario} is running: one at a time`)
+      throw new StoreError(
+        'ALREADY_EXISTS',
+        `the drill ${this.#running.scenario} is still running: only one drill can run at a time`,
+      )
     }
     if (!this.#runner.scenarios.some(({ name }) => name === scenario)) {
       throw new StoreError('NOT_FOUND', 'there is no such drill')
@@ -70,18 +71,18 @@ export class DrillDesk {
     this.#ended = this.#run(drill)
   }
 
-  /** Ends the drill that runs; its cluster is removed. */
+  /** Cancels the running drill, which removes its cluster. */
   stop(): void {
     this.#running?.stop.abort(new StoreError('CANCELLED', 'it was stopped from the console'))
   }
 
-  /** Resolves when nothing of a drill is left. */
+  /** Resolves when the drill has been cleaned up. */
   async close(): Promise<void> {
     this.stop()
     await this.#ended
   }
 
-  /** `from`: slices that the asker has. */
+  /** `from` is the number of slices that the client already has. */
   view(from: number): DrillView {
     return { scenarios: this.#runner.scenarios, drill: this.#drill === undefined ? null : viewOf(this.#drill, from) }
   }

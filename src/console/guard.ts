@@ -1,12 +1,11 @@
 /**
- * Who may speak to the console: a browser that shows its own page, and programs on purpose. Nobody logs in, so a page of somebody
- * else that the same browser shows must neither read nor act.
+ * Request checks for the console. There is no login, so another site open in the same browser must be unable to read or
+ * act. The console's own page and non-browser clients are allowed.
  *
- * - DNS rebinding: a foreign name that resolves to this machine arrives in `Host`. Addresses and `localhost` cannot be rebound
- * and are taken;
- *   other names only when they were allowed.
- * - Requests across sites: browsers name the page that asks in `Origin` and `Sec-Fetch-Site`; only our own page and links to the
- *   page itself are taken. What changes something has to come as JSON besides, which no form can send.
+ * - DNS rebinding: a foreign name that resolves to this machine appears in `Host`. IP addresses and `localhost` cannot
+ *   be rebound and are accepted. Other names must be allowed explicitly.
+ * - Cross-site requests: browsers identify the requesting page in `Origin` and `Sec-Fetch-Site`. Only the console's
+ *   page and links to it are accepted. Mutating requests must also be JSON, which an HTML form cannot send.
  */
 
 import { isIP } from 'node:net'
@@ -14,13 +13,13 @@ import { StoreError } from '../model/errors.ts'
 import { quote } from '../model/names.ts'
 import type { WebRequest } from '../ports/web.ts'
 
-/** `localhost:80` and `[::1]:80` without the port and brackets. */
+/** Strips the port and IPv6 brackets from a `Host` header. */
 function nameOf(host: string): string {
   const match = /^(?:\[([0-9a-f:.]+)\]|([^:[\]]+))(?::\d{1,5})?$/i.exec(host)
   return (match?.[1] ?? match?.[2] ?? '').toLowerCase()
 }
 
-/** Throws CONDITION_FAILED for a request that is not taken. `names`: hosts that were allowed beside addresses and localhost. */
+/** Throws CONDITION_FAILED for a rejected request. `names` lists the explicitly allowed host names. */
 export function checkCaller({ method, path, headers }: WebRequest, names: ReadonlySet<string>): void {
   const host = headers['host'] ?? ''
   const name = nameOf(host)
@@ -29,14 +28,14 @@ export function checkCaller({ method, path, headers }: WebRequest, names: Readon
   }
   const { origin } = headers
   if (origin !== undefined && origin !== `http://${host}` && origin !== `https://${host}`) {
-    throw refused(`a page of ${quote(origin)} may not ask the console`)
+    throw refused(`requests from origin ${quote(origin)} are not allowed`)
   }
   const site = headers['sec-fetch-site']
   const foreign = site === 'cross-site' || site === 'same-site'
   const opened = method === 'GET' && headers['sec-fetch-mode'] === 'navigate' && !path.startsWith('/api/')
-  if (foreign && !opened) throw refused('another site may not ask the console')
+  if (foreign && !opened) throw refused('cross-site requests are not allowed')
   if (method !== 'GET' && !/^application\/json\b/i.test(headers['content-type'] ?? '')) {
-    throw refused('what changes something is asked for as application/json')
+    throw refused('requests other than GET must have content type application/json')
   }
 }
 

@@ -1,7 +1,6 @@
 /**
- * What the console's server and its page tell each other, as JSON. Times are milliseconds since 1970 UTC by the server's clock.
- *
- * Names in it are whatever somebody called an object, a bucket or a zone: text to show, never markup.
+ * The JSON protocol between the console server and its page. Times are milliseconds since 1970 UTC on the server's
+ * clock. Names of objects, buckets and zones are user input: render them as text, never as markup.
  */
 
 import type { DrillPhase, LoadSlice, ScenarioSummary, TimelinePoint } from '../drills/types.ts'
@@ -9,41 +8,41 @@ import type { ClusterStatus, ServiceStatus, StatusMeta } from '../sdk/api/admin-
 import type { BucketEntry, ChunkEntry, ListEntry, ObjectDetails } from '../sdk/api/types.ts'
 
 /**
- * `starting`: nothing was heard yet; `live`: a leader answers; `no-quorum`: meta nodes answer and none leads; `unreachable`: no
- * meta node answers.
+ * `starting`: no response yet. `live`: a leader answers. `no-quorum`: meta nodes answer but have no leader.
+ * `unreachable`: no meta node answers, or their leader does not.
  */
 export type Contact = 'starting' | 'live' | 'no-quorum' | 'unreachable'
 
-/** Event `state`: everything that is known now. Sent whole each time, so that one that is missed does not matter. */
+/** The `state` event. It always carries the full state, so a missed event does not matter. */
 export interface LiveState {
   readonly nowMs: number
   readonly contact: Contact
-  /** Since when contact is as it is. */
+  /** When `contact` last changed. */
   readonly sinceMs: number
-  /** Why there is no leader, one line; empty when there is one. */
+  /** One line on why there is no leader. Empty if there is one. */
   readonly reason: string
-  /** What each meta node said for itself while there is no leader. */
+  /** The result of probing each meta node while there is no leader. */
   readonly survey: readonly StatusMeta[]
-  /** The last status that a leader gave; null when there was none yet. */
+  /** The last status from a leader, or null if there was none yet. */
   readonly status: ClusterStatus | null
-  /** When it was given. */
+  /** When `status` was received. */
   readonly statusMs: number
   /** The free space of the cluster as of `status`, in words. */
   readonly space: string
   readonly point: HistoryPoint
 }
 
-/** One moment of the charts. Null: not known then. */
+/** One sample for the charts. Null means unknown. */
 export interface HistoryPoint {
   readonly atMs: number
-  /** Chunks without all their copies. */
+  /** Under-replicated chunks, including lost ones. */
   readonly short: number | null
   /** Bytes per second that repair copies. */
   readonly repair: number | null
   readonly service: ServiceStatus | null
 }
 
-/** Event `history`, the first of a feed: points in order, for the charts. */
+/** The `history` event, which opens a feed: the chart samples, oldest first. */
 export type History = readonly HistoryPoint[]
 
 export interface BucketsPage {
@@ -55,26 +54,26 @@ export interface BucketsPage {
 /** Objects and prefixes up to the next "/". */
 export interface ObjectsPage {
   readonly entries: readonly ListEntry[]
-  /** There are further ones after the last of these. */
+  /** True if more entries follow. */
   readonly more: boolean
 }
 
 export interface ObjectPage {
   readonly object: Omit<ObjectDetails, 'chunks'>
   /**
-   * Some of them, in order, the first being number `from`. `repaired`: the chunk lists a lost or corrupt replica, and has all its
-   * copies again without it.
+   * One page of chunks, starting at index `from`. `repaired` means that the chunk lists a lost or corrupt replica but
+   * is fully replicated without it.
    */
   readonly chunks: readonly (ChunkEntry & { readonly repaired: boolean })[]
   readonly from: number
   readonly total: number
 }
 
-/** The drill that runs, or the last one, and those that can be started. */
+/** The available scenarios, and the running or most recent drill. */
 export interface DrillView {
   readonly scenarios: readonly ScenarioSummary[]
   readonly drill: {
-    /** Rises with every drill. */
+    /** Increases with every drill. */
     readonly number: number
     readonly scenario: string
     readonly startedMs: number
@@ -83,10 +82,10 @@ export interface DrillView {
     /** Moment of the failure, once it has happened. */
     readonly t0Ms: number | null
     readonly points: readonly TimelinePoint[]
-    /** Number of the first of `slices`, which are those that the asker lacks. */
+    /** The index of the first of `slices`, which holds only those that the client lacks. */
     readonly slicesFrom: number
     readonly slices: readonly LoadSlice[]
-    /** `done`: there is a report, whether it passed or not. `failed`: it could not be carried out, or was stopped. */
+    /** `done`: there is a report, passed or not. `failed`: the drill could not run, or was stopped. */
     readonly state: 'running' | 'done' | 'failed'
     readonly error: string | null
   } | null

@@ -1,8 +1,6 @@
 /**
- * Follows one cluster for everybody who looks: one call at a time, however many pages are open, and the last fifteen minutes for
- * the charts.
- *
- * Invariant: trouble of the cluster is a state that is told, never an end of the watch. What was known last stays, with its time.
+ * Polls the cluster status for all open pages, one call at a time, and keeps 15 minutes of history for the charts.
+ * Invariant: a cluster failure is published as a state and never stops the polling. The last status is kept.
  */
 
 import { Ring } from '../base/ring.ts'
@@ -12,18 +10,17 @@ import { describeLeaderless } from '../cli/admin/leaderless.ts'
 import { showSpace } from '../cli/admin/space.ts'
 import type { Contact, History, HistoryPoint, LiveState } from './protocol.ts'
 
-/** From one look to the next while nobody watches. */
+/** The polling interval while no page is open. */
 const unwatchedMs = 5000
-/** A status that takes long is asked for less often: the leader has other work. */
+/** The pause after a status call is at least this multiple of its duration, to limit the load on the leader. */
 const restPerCall = 9
-/** What a page is sent in a second at most: the state of a thousand nodes comes every few seconds. */
+/** Limits the data rate to a page. The state of a thousand nodes is then sent every few seconds. */
 const bytesPerMs = 256
 const statusMs = 2500
 const surveyMs = 1500
-/** Fifteen minutes, when somebody watches all the time. */
+/** Fifteen minutes at one sample per second. */
 const pointsMax = 900
 
-/** What it asks the cluster. */
 export type WatchedAdmin = Pick<Admin, 'status' | 'survey'>
 
 interface Seen {
@@ -44,7 +41,7 @@ export class Watcher {
   #sent = 0
   #wake: () => void = () => undefined
 
-  /** `everyMs`: from one look to the next while somebody watches. */
+  /** `everyMs` is the polling interval while a page is open. */
   constructor(admin: WatchedAdmin, everyMs: number) {
     this.#admin = admin
     this.#everyMs = everyMs
@@ -70,7 +67,7 @@ export class Watcher {
     return this.#history.items()
   }
 
-  /** Calls back with every new state as JSON; returns how to stop that. */
+  /** Calls `listener` with every new state as JSON. Returns a function that unsubscribes. */
   watch(listener: (json: string) => void): () => void {
     this.#listeners.add(listener)
     if (this.#listeners.size === 1) this.#wake()
@@ -79,7 +76,7 @@ export class Watcher {
     }
   }
 
-  /** Looks until `close`. Never rejects. */
+  /** Polls until `close`. Never rejects. */
   async run(): Promise<void> {
     const { signal } = this.#stopped
     let lastMs = 0
@@ -88,7 +85,8 @@ export class Watcher {
       const seen = await this.#look(signal)
       if (signal.aborted) return
       this.#tell(seen)
-      // One that was slow alone waited for a leader, or in vain: that was no work for anybody, and the next is wanted soon.
+      // Back off only after two slow calls in a row. A single slow or failed call was waiting for a leader, not loading
+      // it.
       const tookMs = seen.contact === 'live' ? performance.now() - startMs : 0
       await this.#pause(Math.min(tookMs, lastMs))
       lastMs = tookMs
@@ -144,7 +142,7 @@ export class Watcher {
     for (const listener of this.#listeners) listener(json)
   }
 
-  /** Until the next look is due, the first one begins to watch, or the end. */
+  /** Waits until the next poll is due, the first listener subscribes, or the watcher closes. */
   async #pause(tookMs: number): Promise<void> {
     const dueMs = this.#listeners.size > 0 ? this.#everyMs : unwatchedMs
     await new Promise<void>((resolve) => {

@@ -1,7 +1,6 @@
 /**
- * The latency of a drill over time as a picture: an SVG with T0 to T4 marked, and a line of blocks for plain text.
- *
- * Both have a logarithmic scale, because what clients wait during a failure is a hundred times what they waited before.
+ * Plots a drill's latency over time with T0 to T4 marked, as SVG or as a text sparkline. The scale is logarithmic,
+ * because latency during a failure can be a hundred times the baseline.
  */
 
 import type { LoadSeries, TimelinePoint } from './types.ts'
@@ -25,7 +24,7 @@ interface Column {
   readonly failed: number
 }
 
-/** Neighbouring slices joined until there are at most `most` columns. */
+/** Merges adjacent slices into at most `most` columns. */
 function columnsOf({ fromMs, sliceMs, done, failed, meanMs, maxMs }: LoadSeries, most: number): Column[] {
   const joined = Math.max(1, Math.ceil(done.length / most))
   const columns: Column[] = []
@@ -39,7 +38,7 @@ function columnsOf({ fromMs, sliceMs, done, failed, meanMs, maxMs }: LoadSeries,
       failures += failed[i] ?? 0
     }
     const longest = Math.max(...maxMs.slice(at, at + joined))
-    // Nobody asked for anything.
+    // No requests in this interval.
     if (count === 0 && longest === 0) continue
     columns.push({
       atMs: fromMs + at * sliceMs,
@@ -55,14 +54,14 @@ function ceilingOf(columns: readonly Column[]): number {
   return 10 ** Math.ceil(Math.log10(Math.max(100, ...columns.map(({ maxMs }) => maxMs))))
 }
 
-/** Part of the way from the least to the most that is shown. */
+/** The position of `ms` on the logarithmic scale, from 0 to 1. */
 function heightOf(ms: number, mostMs: number): number {
   return Math.log(Math.max(leastMs, ms) / leastMs) / Math.log(mostMs / leastMs)
 }
 
 const short = (value: number): string => String(Math.round(value * 10) / 10)
 
-/** Each label in the first row where it has room. */
+/** Places each label in the first row where it fits. */
 function marksOf(timeline: readonly TimelinePoint[], x: (ms: number) => number): string {
   const ends: number[] = []
   const marks = timeline.flatMap(({ name, atMs }) => {
@@ -80,7 +79,7 @@ function marksOf(timeline: readonly TimelinePoint[], x: (ms: number) => number):
   return marks.join('')
 }
 
-/** An SVG element; its colours are those of the classes that the page around it has. */
+/** Returns an SVG element. The enclosing page styles it through CSS classes. */
 export function latencyChart(series: LoadSeries, timeline: readonly TimelinePoint[]): string {
   const columns = columnsOf(series, columnsMax)
   const mostMs = ceilingOf(columns)
@@ -105,14 +104,14 @@ export function latencyChart(series: LoadSeries, timeline: readonly TimelinePoin
   for (const { atMs, failed } of columns) {
     if (failed > 0) parts.push(`<circle class="failed" cx="${short(x(atMs))}" cy="${height - bottom}" r="3"/>`)
   }
-  const title = 'How long clients waited, over time: the mean and the longest wait'
+  const title = 'Mean and maximum client latency over time'
   return `<svg viewBox="0 0 ${width} ${height}" role="img" aria-label="${title}">${parts.join('')}${marksOf(timeline, x)}</svg>`
 }
 
 const blocks = '▁▂▃▄▅▆▇█'
 const textColumns = 96
 
-/** Two lines: the mean waits as blocks from the shortest to the longest, and below them the numbers of T0 to T4. */
+/** Returns two lines: a sparkline of the mean latency, and below it the digits of T0 to T4. */
 export function latencyLine(series: LoadSeries, timeline: readonly TimelinePoint[]): string {
   const columns = columnsOf(series, textColumns)
   const waits = columns.map(({ meanMs }) => Math.log(Math.max(leastMs, meanMs)))

@@ -1,9 +1,9 @@
 /**
- * Content that a number stands for: what a drill has stored is known to the last byte without being kept, and without a
- * checksum that two contents might share.
+ * Derives object content from a seed. A drill can thus verify every byte without keeping the data or trusting a
+ * checksum.
  */
 
-/** `length` bytes that follow from `seed`: xorshift, so that nothing repeats and nothing compresses. */
+/** Uses xorshift, so the bytes neither repeat nor compress. */
 export function contentOf(seed: number, length: number): Uint8Array {
   const words = new Uint32Array(Math.ceil(length / 4))
   let at = Math.imul(seed, 2_654_435_761) >>> 0 || 1

@@ -1,6 +1,4 @@
-/**
- * Processor time of the nodes while a drill runs, looked at every second, so that the use over any time of it can be told.
- */
+/** Samples the nodes' CPU time every second during a drill, so that usage over any interval can be computed. */
 
 import type { Clock, Timer } from '../ports/clock.ts'
 import type { Hands } from '../ports/fault-injector.ts'
@@ -25,7 +23,7 @@ export class CpuWatch {
     this.#hands = hands
   }
 
-  /** Looks until `stop`. */
+  /** Samples until `stop`. */
   async run(): Promise<void> {
     while (!this.#stopped) {
       const atMs = this.#clock.monotonicMs()
@@ -45,8 +43,8 @@ export class CpuWatch {
   }
 
   /**
-   * Mean over the nodes that ran all the time, as a share of a core; undefined when that is not known. A busy machine answers
-   * late: then it is that of a little longer.
+   * Mean CPU usage, as a fraction of a core, of the nodes that ran throughout the interval. Undefined if unknown. On a
+   * busy machine samples are delayed, and the measured interval is slightly longer.
    */
   share(fromMs: number, toMs: number): number | undefined {
     const first = this.#looks.findLast(({ atMs }) => atMs <= fromMs) ?? this.#looks[0]
@@ -57,7 +55,7 @@ export class CpuWatch {
     const used: number[] = []
     for (const [node, cpuMs] of last.cpuMs) {
       const before = first.cpuMs.get(node)
-      // A process that was started in between counts from zero.
+      // A restarted process counts from zero again.
       if (before !== undefined && cpuMs >= before) used.push(cpuMs - before)
     }
     if (used.length === 0) return undefined

@@ -1,13 +1,13 @@
 /**
- * The clients of a drill: they put, get, overwrite and delete objects of their own bucket while things break, and know of every
- * acknowledged byte what it must be.
+ * The client workload of a drill. It puts, gets, overwrites and deletes objects in its own bucket, and knows the
+ * expected content of every acknowledged write.
  *
- * Each lane works on keys of its own, so that what a read must give is known exactly; all lanes read the objects that were
- * stored before the drill and never change. A lane begins an operation at most every `everyMs`: what is asked of the cluster
- * is the same before and after the failure, and the machine is not filled with load.
+ * Each worker has its own keys, so the result of every read is known exactly. All workers also read a set of immutable
+ * objects stored before the drill. A worker starts at most one operation every `everyMs`, so the offered load is the
+ * same before and after the failure and does not saturate the machine.
  *
- * Invariants: memory is bounded by the number of keys, because contents follow from numbers; a key whose write has an unknown
- * end is never written again, and may hold what it held before or what was being written.
+ * Invariants: memory is bounded by the number of keys, because content derives from seeds. A key whose write has an
+ * unknown outcome is never written again, and may hold either the old or the new content.
  */
 
 import { equalBytes } from '../base/bytes.ts'
@@ -23,31 +23,30 @@ import { type LoadSlice, sliceMs } from './types.ts'
 const lanes = 8
 const everyMs = 80
 const keysOfLane = 32
-/** Objects that are there from the beginning, large enough to lie in the log of a disk and nowhere else. */
+/** The immutable objects. They are large enough to be stored only in a disk's extent log. */
 const keptCount = 48
 const keptBytes = 192 * 1024
-/** Bytes that are found nowhere else, away from where any header lies. */
+/** The byte range that identifies a replica on disk. It is unique and far from any header. */
 const pieceAt = 100_000
 const pieceBytes = 32
 const leastBytes = 1024
 const mostBytes = 128 * 1024
-/** An operation that has not ended after so long is a failure. */
 const operationMs = 90_000
-/** After a failure: a store that refuses at once would be asked without a pause. */
+/** Delay after a failure, so that a store that fails fast is not called in a tight loop. */
 const restMs = 100
 const readersAtEnd = 8
-/** Findings and keys of unknown state that are kept: a drill with more of them has failed anyway. */
+/** Maximum findings and keys of unknown state to keep. A drill with more has failed anyway. */
 const listedMax = 1000
 const errorsMax = 5
-/** Times that a bucket is emptied which is not empty then. */
+/** Maximum attempts to empty and delete the bucket. */
 const looksMax = 5
 
-/** What an object must be; undefined: it must not be there. */
+/** The expected content of an object. Undefined means that it must not exist. */
 type Held = { readonly seed: number; readonly length: number } | undefined
 
 interface Key {
   readonly name: string
-  /** More than one when a write has an unknown end. */
+  /** The acceptable contents. More than one after a write with an unknown outcome. */
   readonly may: readonly Held[]
 }
 
@@ -77,9 +76,9 @@ export class Load {
   readonly #keys = new Map<string, Key>()
   readonly #unsure: Key[] = []
   readonly #lost: string[] = []
-  /** When what each lane waits for was begun. */
+  /** The start time of each worker's pending operation. */
   readonly #waiting = new Map<number, number>()
-  /** What the first operations failed with; times on the monotonic clock. */
+  /** The first errors, with times on the monotonic clock. */
   readonly errors: { readonly atMs: number; readonly text: string }[] = []
   readonly counts = { puts: 0, gets: 0, deletes: 0, failed: 0, acknowledgedBytes: 0 }
   #contents = 0
@@ -95,7 +94,7 @@ export class Load {
     this.series = new Series(this.#startMs)
   }
 
-  /** Stores the objects that stay. */
+  /** Creates the bucket and stores the immutable objects. */
   async prepare(): Promise<void> {
     const { store, bucket, signal } = this.#parts
     await store.buckets.create(bucket, { signal })
@@ -109,7 +108,6 @@ export class Load {
     this.#kept.sort((a, b) => (a.name < b.name ? -1 : 1))
   }
 
-  /** Begins, until `stop`. */
   start(): void {
     this.#closedSlices = Math.floor((this.#parts.clock.monotonicMs() - this.#startMs) / sliceMs)
     this.#tick()
@@ -118,7 +116,7 @@ export class Load {
     this.#work.catch(() => undefined)
   }
 
-  /** Resolves when all that was under way has ended. Rejects with what no drill can go on after: a bug, or an abort. */
+  /** Resolves when all pending operations have ended. Rejects after a bug or an abort. */
   async stop(): Promise<void> {
     this.#stopped = true
     try {
@@ -128,7 +126,7 @@ export class Load {
     }
   }
 
-  /** Objects that stay and have a replica on this node: the chunk of each, and a piece of it to find it by on a disk. */
+  /** Finds immutable objects with a replica on `node`. Returns each chunk id and bytes that locate it on disk. */
   async heldBy(node: string, count: number): Promise<{ readonly chunk: string; readonly piece: Uint8Array }[]> {
     const { store, bucket, signal } = this.#parts
     const pieces: { chunk: string; piece: Uint8Array }[] = []
@@ -181,7 +179,7 @@ export class Load {
     }
   }
 
-  /** One operation that suits the key that was drawn; false when it failed. */
+  /** Runs a random operation on a random key. Returns false if it failed. */
   async #operation(lane: number, use: number, random: Prng): Promise<boolean> {
     if (random.chance(0.25)) return this.#get(this.#kept[random.below(this.#kept.length)] as Key)
     const slot = `lane-${lane}/${random.below(keysOfLane)}`
@@ -230,7 +228,7 @@ export class Load {
     if (this.#lost.length < listedMax) this.#lost.push(finding)
   }
 
-  /** Notes a failure; passes on what is no answer of the store: a bug, or the end of the drill. */
+  /** Records a store error. Rethrows after an abort, or if the error is a bug. */
   #failed(error: unknown, doing: string): StoreError {
     if (!isStoreError(error) || this.#parts.signal.aborted) throw asStoreError(error, 'the load of the drill')
     const text = `${doing}: ${error.code}: ${error.message}`
@@ -238,7 +236,7 @@ export class Load {
     return error
   }
 
-  /** Reads a key; says what is wrong with it. */
+  /** Reads a key and describes any mismatch. */
   async #check({ name, may }: Key): Promise<string | undefined> {
     const { store, bucket, signal } = this.#parts
     let bytes: Uint8Array | undefined
@@ -252,15 +250,15 @@ export class Load {
         if (held === bytes) return undefined
       } else if (bytes.length === held.length && equalBytes(bytes, contentOf(held.seed, held.length))) return undefined
     }
-    if (bytes === undefined) return `${name} was acknowledged and is not there`
+    if (bytes === undefined) return `${name} was acknowledged but is missing`
     return may.includes(undefined)
-      ? `${name} was deleted and is there`
-      : `${name} has other bytes than were acknowledged`
+      ? `${name} was deleted but still exists`
+      : `${name} differs from the acknowledged content`
   }
 
   /**
-   * Deletes the bucket and what is in it. Not under the signal of the drill: an interrupted one leaves nothing either. What was under
-   * way then may still be carried out meanwhile: a delete is no news, and after a put it is looked again.
+   * Deletes the bucket and its objects. Ignores the drill's signal, so that an interrupted drill also cleans up.
+   * Operations in flight at the interrupt may still apply: a late delete is harmless, and a late put causes a retry.
    */
   async remove(): Promise<void> {
     for (let looks = 1; ; looks++) {
@@ -269,7 +267,7 @@ export class Load {
         return
       } catch (error) {
         if (!isStoreError(error)) throw error
-        // It was interrupted before there was a bucket.
+        // The drill was interrupted before it created the bucket.
         if (error.code === 'NOT_FOUND') return
         if (error.code !== 'CONDITION_FAILED' || looks === looksMax) throw error
       }
@@ -289,7 +287,7 @@ export class Load {
     await store.buckets.delete(bucket, limits)
   }
 
-  /** Reads everything again. */
+  /** Reads back and checks every key. */
   async verify(): Promise<Verified> {
     const found = { objects: 0, bytes: 0, deleted: 0 }
     await inParallel([...this.#kept, ...this.#keys.values(), ...this.#unsure], async (key) => {

@@ -1,17 +1,14 @@
-/**
- * The report of a drill for people: Markdown for a repository, HTML for a browser (one file, light and dark), and the words both
- * share with the command line. As JSON it is what `DrillReport` says.
- */
+/** Renders a `DrillReport` as Markdown or self-contained HTML. The CLI and the console share the text helpers. */
 
 import type { CheckVerdict } from '../model/states.ts'
 import { latencyChart, latencyLine } from './chart.ts'
 import type { DrillCheck, DrillReport, TimelinePoint } from './types.ts'
 
-/** "2026-12-21 14:05:09", in UTC. The formatter takes long to make, and most commands load this file for nothing. */
+/** "2026-12-21 14:05:09", in UTC. The formatter is slow to create, so it is not created when the module loads. */
 const clock = (wallMs: number): string =>
   new Intl.DateTimeFormat('sv-SE', { dateStyle: 'short', timeStyle: 'medium', timeZone: 'UTC' }).format(wallMs)
 
-/** `0`, `+350 ms`, `+12.3 s`; `-` for what did not come. */
+/** `0`, `+350 ms`, `+12.3 s`, or `-` for a point that was not reached. */
 export function showSince({ atMs }: Pick<TimelinePoint, 'atMs'>): string {
   if (atMs === null) return '-'
   if (atMs === 0) return '0'
@@ -44,7 +41,7 @@ const verdicts: Readonly<Record<CheckVerdict, string>> = {
   'not-measured': 'not measured',
 }
 
-/** Figure, before, after, tolerance, verdict. */
+/** Columns: metric, before, after, tolerance, verdict. */
 export function checkRows(checks: readonly DrillCheck[]): string[][] {
   return checks.map(({ name, before, after, tolerance, verdict }) => {
     const show = units[name]
@@ -54,33 +51,30 @@ export function checkRows(checks: readonly DrillCheck[]): string[][] {
   })
 }
 
-/** Point, time since T0, what happened. */
+/** Columns: point, time since T0, description. */
 export function timelineRows(timeline: readonly TimelinePoint[]): string[][] {
   return timeline.map((point) => [point.name, showSince(point), point.what])
 }
 
-/** What clients did and what became of it, a sentence each. */
+/** One sentence on the workload and one on the verification. */
 export function loadLines({ load, verified }: DrillReport): string[] {
   const { puts, gets, deletes, failed, acknowledgedBytes, longestGapMs } = load
   const mib = (bytes: number): string => `${(bytes / 1024 / 1024).toFixed(1)} MiB`
   const gap =
-    longestGapMs === 0
-      ? 'there was always an answer'
-      : `the longest time without an answer was ${showSpan(longestGapMs)}`
+    longestGapMs === 0 ? 'service was never interrupted' : `the longest interruption was ${showSpan(longestGapMs)}`
   const lost = verified.lost.length
   return [
     `Clients made ${puts} puts (${mib(acknowledgedBytes)}), ${gets} gets and ${deletes} deletes; ${failed} failed, and ${gap}.`,
-    `Read again and compared byte for byte: ${verified.objects} objects, ${mib(verified.bytes)}; ${verified.deleted} deleted ones are gone. ${lost === 0 ? 'Nothing was lost.' : `${lost} ARE NOT AS THEY WERE ACKNOWLEDGED.`}`,
+    `Read back and verified byte for byte: ${verified.objects} objects, ${mib(verified.bytes)}; ${verified.deleted} deleted objects stayed deleted. ${lost === 0 ? 'Nothing was lost.' : `${lost} OBJECTS DO NOT MATCH WHAT WAS ACKNOWLEDGED.`}`,
   ]
 }
 
-/** As a sentence. */
 function aboutOf({ scenario: { about } }: DrillReport): string {
   return `${about.slice(0, 1).toUpperCase()}${about.slice(1)}.`
 }
 
 export function verdictOf({ passed, failures }: DrillReport): string {
-  return passed ? 'passed: nothing was lost and every tolerance held' : `NOT passed: ${failures.join('; ')}`
+  return passed ? 'passed: nothing was lost and all metrics are within tolerance' : `NOT passed: ${failures.join('; ')}`
 }
 
 function markdownTable(header: readonly string[], rows: readonly (readonly string[])[]): string {
@@ -89,7 +83,7 @@ function markdownTable(header: readonly string[], rows: readonly (readonly strin
   return [line(header), line(header.map(() => '---')), ...rows.map(line)].join('\n')
 }
 
-/** Rows of what was done and seen, the cluster's own decisions among them. */
+/** The event log: the drill's steps, client errors and the cluster's decisions, in time order. */
 function storyRows({ steps, incidents, load, t0Ms }: DrillReport): string[][] {
   const decisions = incidents.flatMap(({ id, decisions: all }) =>
     all.map(({ atMs, text }) => ({ atMs: atMs - t0Ms, text: `incident ${id}: ${text}` })),
@@ -99,7 +93,6 @@ function storyRows({ steps, incidents, load, t0Ms }: DrillReport): string[][] {
   return story.sort((a, b) => a.atMs - b.atMs).map((one) => [showSince(one), one.text])
 }
 
-/** As text for a repository. */
 export function renderMarkdown(report: DrillReport): string {
   const { scenario, t0Ms, timeline, checks, series, cluster, load, verified } = report
   const settings = cluster.settings.length === 0 ? '' : ` (${cluster.settings.join('; ')})`
@@ -110,7 +103,7 @@ export function renderMarkdown(report: DrillReport): string {
     `${clock(t0Ms)} UTC, ${cluster.about}${settings}, seed ${load.seed}.`,
     markdownTable(['', 'since T0', ''], timelineRows(timeline)),
     markdownTable(['service', 'before', 'after', 'tolerance', ''], checkRows(checks)),
-    'How long clients waited over time (the mean, logarithmic), with T0 to T4 below:',
+    'Mean client latency over time (log scale), with T0 to T4 below:',
     `\`\`\`text\n${latencyLine(series, timeline)}\n\`\`\``,
     loadLines(report).join('\n'),
   ]
@@ -140,7 +133,6 @@ svg{width:100%;min-width:40rem;height:auto;font:11px system-ui,sans-serif}.grid{
 .mark{stroke:var(--mark);stroke-dasharray:3 3}.name{fill:var(--mark);font-weight:600}polyline{fill:none;stroke-linejoin:round}.mean{stroke:var(--mean);stroke-width:1.8}.max{stroke:var(--max);stroke-width:1.2}.failed{fill:var(--bad)}
 @media (max-width:40rem){body{font-size:14px}th,td{padding-right:.5rem}td:nth-child(2):nth-last-child(4){white-space:normal}}`
 
-/** As one page that needs nothing else. */
 export function renderHtml(report: DrillReport): string {
   const { scenario, passed, t0Ms, timeline, checks, series, cluster, load, verified } = report
   const title = `Drill: ${scenario.title}`
@@ -152,14 +144,14 @@ export function renderHtml(report: DrillReport): string {
 <body><h1>${escaped(title)}</h1>
 <p class="verdict${passed ? '' : ' bad'}">${escaped(verdictOf(report))}</p>
 <p>${escaped(aboutOf(report))}</p><p class="soft">${escaped(where)}</p>
-<h2>How long clients waited</h2><div class="wide">${latencyChart(series, timeline)}</div>
-<p class="soft">Thick line: the mean of all calls. Thin line: the longest wait. Dots: calls that failed.</p>
+<h2>Latency</h2><div class="wide">${latencyChart(series, timeline)}</div>
+<p class="soft">Thick line: mean latency. Thin line: maximum latency. Dots: failed calls.</p>
 <h2>Timeline</h2>${htmlTable(['', 'since T0', ''], timelineRows(timeline))}
 <h2>Service before and after</h2>${htmlTable(['', 'before', 'after', 'tolerance', ''], checkRows(checks))}
 <h2>Data</h2>${loadLines(report)
     .map((line) => `<p>${escaped(line)}</p>`)
     .join('')}${lost}
-<h2>What was done, and what the cluster decided</h2>${htmlTable([], storyRows(report))}
+<h2>Event log</h2>${htmlTable([], storyRows(report))}
 </body></html>
 `
 }

@@ -1,8 +1,8 @@
 /**
- * One drill from beginning to end: load, baseline, failure, recovery, every acknowledged byte read again, report.
+ * Runs one drill: workload, baseline, failure, recovery, verification of every acknowledged byte, report.
  *
- * Nothing is touched before the check of the blast radius has passed, unless the cluster was made for the drill. Whatever was
- * done to nodes of a cluster that lives on is undone, also when the drill is interrupted or fails.
+ * Unless the cluster is disposable, no fault is injected before the blast-radius check passes, and every fault is
+ * undone afterwards, even if the drill is interrupted or fails.
  */
 
 import { compareService, type ServiceTolerances, tolerancesDefault, waitLimitUs } from '../core/health/service.ts'
@@ -36,21 +36,21 @@ export interface DrillWorld {
   /** For the report, for example "a local cluster made for the drill". */
   readonly about: string
   readonly settings: readonly string[]
-  /** It was made for this drill: nobody else's data is there, and nothing has to be put back. */
+  /** True if the cluster was created for this drill. It holds no other data and needs no clean-up. */
   readonly disposable: boolean
 }
 
 const measureDefaultMs = 10_000
 const warmDefaultMs = 5000
 const patienceDefaultMs = 60_000
-/** Clients have been served as before for so long: the failure is over for them. */
+/** Latency must stay normal for this long before clients count as recovered. */
 const steadyMs = 3000
 const lookMs = 500
 const readyMaxMs = 60_000
-/** A failure of something else is believed when it is seen so often in a row. */
+/** Consecutive polls that must show an unrelated failure before the drill aborts. */
 const realLooks = 2
 
-/** A time on the monotonic clock. */
+/** An interval on the monotonic clock. */
 interface Span {
   readonly fromMs: number
   readonly toMs: number
@@ -63,7 +63,7 @@ interface Findings {
   readonly incidents: readonly Incident[]
 }
 
-/** A new cluster takes a moment until all its nodes have reported. Rejects with TIMEOUT when it is not whole after a minute. */
+/** Waits until all nodes of a new cluster have reported and it is healthy. Rejects with TIMEOUT after a minute. */
 export async function untilWhole(
   { clock, store }: Pick<DrillWorld, 'clock' | 'store'>,
   signal: AbortSignal,
@@ -83,7 +83,7 @@ class Drill {
   readonly #scenario: Scenario
   readonly #request: DrillRequest
   readonly #emit: (event: DrillEvent) => void
-  /** Aborted by whoever started the drill, and by a failure that is not its own. */
+  /** Aborted by the caller, or by a failure that the drill did not cause. */
   readonly #signal: AbortSignal
   readonly #real = new AbortController()
   readonly #tolerances: ServiceTolerances
@@ -93,7 +93,7 @@ class Drill {
   readonly #failures: string[] = []
   readonly #seed: number
   #hit: Hit = { storage: [], meta: [] }
-  /** What could not be undone. */
+  /** Describes what the clean-up could not undo. */
   leftBehind: string | undefined
 
   constructor(
@@ -150,7 +150,7 @@ class Drill {
     try {
       const baseline = await this.#measured()
       stage.incidentsBefore = await this.#untilQuiet()
-      // Another meta node may lead by now.
+      // The leader may have changed since the check.
       const hit = this.#scenario.aim(await this.#world.store.admin.status({ signal: this.#signal }), this.#seed)
       this.#hit = hit
       this.#phase('failure')
@@ -171,25 +171,25 @@ class Drill {
     return this.#report(before, stage, found)
   }
 
-  /** Ends the drill, and so undoes what it did, when something else fails in a cluster that people use. */
+  /** Aborts the drill, which undoes its faults, if an unrelated node of a live cluster fails. */
   async #giveWay(done: AbortSignal): Promise<void> {
     const { clock, store } = this.#world
     for (let seen = 0; ; ) {
       await sleep(clock, 2 * lookMs, done)
-      // Without a leader nobody can say, and the next one will.
+      // Without a leader there is no status. A later poll reaches the new leader.
       const status = await store.admin.status({ signal: done }).catch(() => undefined)
       const other = status === undefined ? undefined : otherFailure(status, this.#hit)
       seen = other === undefined ? 0 : seen + 1
       if (seen < realLooks) continue
-      const why = `${other} while the drill went on: it was ended, and what it did is undone`
+      const why = `${other} during the drill: the drill was aborted and its faults are undone`
       this.#real.abort(new StoreError('CONDITION_FAILED', why))
       return
     }
   }
 
   /**
-   * An incident that is open would take in the failure that is to come, and its times with it. Resolves with the newest one that is over:
-   * what comes after it belongs to the drill.
+   * Waits for open incidents to close, because an open one would absorb the injected failure and its times. Returns the
+   * id of the newest closed incident. Later ones belong to the drill.
    */
   async #untilQuiet(): Promise<number> {
     const { clock, store } = this.#world
@@ -217,7 +217,7 @@ class Drill {
     return { fromMs, toMs: clock.monotonicMs() }
   }
 
-  /** A cluster that does not recover is a finding, not the end of the drill: what is there is still verified. */
+  /** A recovery timeout fails the drill but does not end it: the data is still verified. */
   async #play(play: () => Promise<void>): Promise<void> {
     try {
       await play()
@@ -228,14 +228,14 @@ class Drill {
   }
 
   #limitMs(baseline: Span): number {
-    // Seconds differ without any failure: the slowest one before it is what a single second is compared with.
+    // Latency varies even without a failure, so each second is compared with the slowest second of the baseline.
     const slowestMs = this.#load.series.slowestSecondMs(baseline.fromMs, baseline.toMs)
     return waitLimitUs({ waitUs: slowestMs * 1000 }, this.#tolerances) / 1000
   }
 
   /**
-   * Resolves with the time to compare, when clients are served as before and the cluster has closed its records, or when
-   * patience is over.
+   * Waits until service is back to normal and the incidents are closed, or until `patienceMs` has passed. Returns the
+   * interval to compare with the baseline.
    */
   async #recovered(stage: Stage, baseline: Span): Promise<Span> {
     const { clock } = this.#world
@@ -251,18 +251,18 @@ class Drill {
       if (span.fromMs < beganMs) continue
       if (isSteady && this.#holds(baseline, span) && (await this.#closed(stage))) return span
       if (span.fromMs < beganMs + patienceMs) continue
-      stage.point('T4', null, `clients still wait longer than ${Math.round(limitMs)} ms`)
+      stage.point('T4', null, `client latency is still above ${Math.round(limitMs)} ms`)
       return span
     }
   }
 
-  /** True once clients have been served as before for a while after the repair: what comes later is not the failure's doing. */
+  /** True once latency has been normal for `steadyMs` after the repair. Later spikes are not caused by the failure. */
   #steady(stage: Stage, beganMs: number, toMs: number, limitMs: number): boolean {
     if (stage.pointOf('T4') !== undefined) return true
     const slowMs = this.#load.series.lastSlowMs(stage.t0MonotonicMs, toMs, limitMs)
     if (toMs - Math.max(beganMs, slowMs ?? 0) < steadyMs) return false
-    if (slowMs === undefined) stage.point('T4', 0, 'clients never waited noticeably longer than before')
-    else stage.point('T4', slowMs - stage.t0MonotonicMs, 'clients wait no longer than before')
+    if (slowMs === undefined) stage.point('T4', 0, 'client latency never rose noticeably')
+    else stage.point('T4', slowMs - stage.t0MonotonicMs, 'client latency back to normal')
     return true
   }
 
@@ -304,35 +304,35 @@ class Drill {
     })
   }
 
-  /** With their decisions. */
+  /** Fetches the drill's incidents with their decisions. */
   async #incidents(stage: Stage): Promise<Incident[]> {
     const { admin } = this.#world.store
     const listed = stage.incidents(await admin.status({ signal: this.#signal }))
     return Promise.all(listed.reverse().map(({ id }) => admin.incidents.get(id, { signal: this.#signal })))
   }
 
-  /** Not under the drill's signal: who interrupts a drill wants the nodes back all the same. */
+  /** Ignores the drill's signal: nodes must be restored after an interrupt too. */
   async #cleanUp(stage: Stage): Promise<void> {
     this.#phase('clean-up')
-    // Twice: the Ctrl-C that ends a drill may end the command that was to undo something, too.
+    // Try twice, because the Ctrl-C that ends a drill may also kill the command that undoes a fault.
     await this.#undo(stage, () => stage.restore().catch(() => stage.restore()))
     await this.#undo(stage, () => this.#load.remove())
     if (this.#signal.aborted) return
     await this.#undo(stage, async () => {
       await stage.back().catch((error: unknown) => {
-        // Nothing is left to be done, and who interrupts does not wait.
+        // Everything is undone. After an interrupt, do not wait for the cluster to become healthy.
         if (!this.#signal.aborted) throw error
       })
     })
   }
 
-  /** What cannot be undone keeps nothing else from it. */
+  /** Records a failed clean-up step, so that the remaining steps still run. */
   async #undo(stage: Stage, work: () => Promise<void>): Promise<void> {
     try {
       await work()
     } catch (error) {
       const left = stage.left.length === 0 ? '' : ` (${stage.left.join(', ')})`
-      const failure = `not everything was put back${left}: ${asStoreError(error, 'clean up').message}`
+      const failure = `clean-up is incomplete${left}: ${asStoreError(error, 'clean up').message}`
       stage.step(failure)
       this.#failures.push(failure)
       this.leftBehind ??= failure
@@ -348,7 +348,7 @@ class Drill {
     const { series, counts } = this.#load
     const checks = this.#checks(baseline, recovery)
     const failures = [...this.#failures]
-    if (verified.lost.length > 0) failures.push(`${verified.lost.length} objects are not as they were acknowledged`)
+    if (verified.lost.length > 0) failures.push(`${verified.lost.length} objects do not match what was acknowledged`)
     for (const check of checks) if (check.verdict === 'failed') failures.push(`${check.name} is out of tolerance`)
     const zones = new Set(nodes.map(({ zone }) => zone)).size
     const size = `${meta.length} meta and ${nodes.length} storage nodes in ${zones} zone${zones === 1 ? '' : 's'}`
@@ -362,7 +362,7 @@ class Drill {
           stage.pointOf(point) ?? {
             name: point,
             atMs: null,
-            what: point === 'T2' ? 'nothing to repair' : 'it did not come',
+            what: point === 'T2' ? 'nothing to repair' : 'not reached',
           },
       ),
       steps: stage.steps.map(({ atMs, text }) => ({ atMs: atMs - stage.t0Ms, text })),
@@ -384,8 +384,8 @@ class Drill {
 }
 
 /**
- * Whom the scenario would hit. Rejects with CONDITION_FAILED when the hands cannot do it, or when it could cost anybody data or
- * service; touches nothing.
+ * Returns the nodes that the scenario would target, and changes nothing. Rejects with CONDITION_FAILED if the fault
+ * injector lacks a required action, or if the drill could cause data loss or an outage.
  */
 export async function checkDrill(
   { store, hands, about, disposable }: DrillWorld,
@@ -395,7 +395,7 @@ export async function checkDrill(
 ): Promise<Hit> {
   const missing = needs.filter((action) => !hands.abilities.has(action))
   if (missing.length > 0) {
-    const message = `${name} is refused: nobody can ${missing.join(' or ')} a node of ${about}: leave out --live and --compose to run it on a cluster of its own`
+    const message = `${name} is refused: there is no way to ${missing.join(' or ')} a node of ${about}: omit --live and --compose to run it on a temporary cluster`
     throw new StoreError('CONDITION_FAILED', message)
   }
   const status = await store.admin.status({ signal })
@@ -405,10 +405,7 @@ export async function checkDrill(
   throw new StoreError('CONDITION_FAILED', `${name} is refused, nothing was touched: ${danger}`)
 }
 
-/**
- * Runs a scenario. Resolves with the report also when the drill did not pass. Rejects as `checkDrill` does, and with CANCELLED after
- * an abort.
- */
+/** Resolves with the report even if the drill failed. Rejects like `checkDrill`, or with CANCELLED after an abort. */
 export async function runDrill(
   world: DrillWorld,
   scenario: Scenario,
@@ -421,7 +418,7 @@ export async function runDrill(
     return await drill.run()
   } catch (error) {
     const failure = asStoreError(error, `the drill ${scenario.name}`)
-    // Who interrupted it says that everything is cleaned up.
+    // Report an incomplete clean-up. Otherwise the caller would say that everything was cleaned up.
     if (drill.leftBehind !== undefined) throw new StoreError(failure.code, drill.leftBehind, { cause: failure })
     throw failure
   }

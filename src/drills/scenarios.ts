@@ -1,8 +1,6 @@
 /**
- * The failures that can be rehearsed. Each says whom it hits, and plays from the failure to the moment when everything is whole
- * again, or as whole as it can be while the failure lasts.
- *
- * Whom a scenario hits depends on the seed, so that regular rehearsals go through the nodes.
+ * The drill scenarios. Each selects its target nodes, injects a failure, and waits until the cluster has recovered as
+ * far as the failure allows. Targets depend on the seed, so that regular drills rotate through the nodes.
  */
 
 import { StoreError } from '../model/errors.ts'
@@ -12,17 +10,17 @@ import type { Hit } from './state.ts'
 import type { ScenarioSummary } from './types.ts'
 
 export interface Scenario extends ScenarioSummary {
-  /** The cluster records an incident for it. */
+  /** True if the cluster records an incident for this failure. */
   readonly recorded: boolean
-  /** Throws CONDITION_FAILED when there is nothing to hit. */
+  /** Selects the targets. Throws CONDITION_FAILED if the cluster has none. */
   readonly aim: (status: ClusterStatus, seed: number) => Hit
   readonly play: (stage: Stage, hit: Hit) => Promise<void>
 }
 
 const corruptReplicas = 5
-/** Bad replicas that no reader has met after so long are looked for. */
+/** If reads have not found all corrupt replicas after this long, the drill runs a deep fsck. */
 const readersMs = 10_000
-/** A failure that is not repaired lasts so long. */
+/** The duration of a failure that the cluster does not repair. */
 const lastMs = 5000
 
 function pick<T>(from: readonly T[], seed: number, what: string): T {
@@ -48,19 +46,22 @@ function oneZone(status: ClusterStatus, seed: number): Hit {
   const nodes = storageOf(status)
   const zones = [...new Set(nodes.map(({ zone }) => zone))].sort()
   if (zones.length < 2)
-    throw new StoreError('CONDITION_FAILED', 'all storage nodes are in one zone: losing it is losing all')
+    throw new StoreError(
+      'CONDITION_FAILED',
+      'all storage nodes are in one zone: losing it would stop the whole cluster',
+    )
   const zone = pick(zones, seed, 'zone')
   return { storage: nodes.filter((node) => node.zone === zone).map(({ id }) => id), meta: [] }
 }
 
-/** The meta leader last, so that leadership moves once. */
+/** The meta leader comes last, so that leadership moves only once. */
 function everybody(status: ClusterStatus): Hit {
   const last = leader(status)
   const others = status.meta.filter(({ id }) => id !== last).map(({ id }) => id)
   return { storage: storageOf(status).map(({ id }) => id), meta: [...others, last] }
 }
 
-/** The node is gone for good, as far as the cluster can tell. */
+/** To the cluster, the node appears permanently lost. */
 function loseNode(action: 'kill' | 'pause' | 'cut'): Scenario['play'] {
   return async (stage, { storage }) => {
     await stage.act(action, storage)
@@ -89,7 +90,7 @@ async function corrupt(stage: Stage, { storage: [node = ''] }: Hit): Promise<voi
   found.catch(() => undefined)
   const late = stage.hold(readersMs).then(() => 'late' as const)
   if ((await Promise.race([found, late])) === 'late') {
-    stage.step('readers have not met all of them: "fsck --deep" reads every copy')
+    stage.step('reads have not found all of them: running "fsck --deep" to read every replica')
     await stage.store.admin.fsck({ deep: true, signal: stage.signal })
   }
   await found
@@ -105,7 +106,7 @@ async function fill(stage: Stage, { storage }: Hit): Promise<void> {
     ),
   )
   await stage.hold(lastMs)
-  stage.point('T3', null, 'no chunk lost a copy: new ones go to other disks')
+  stage.point('T3', null, 'no replica was lost: new chunks go to other disks')
 }
 
 async function slow(stage: Stage, { storage }: Hit): Promise<void> {
@@ -114,7 +115,7 @@ async function slow(stage: Stage, { storage }: Hit): Promise<void> {
     nodes.every(({ id, disks }) => !storage.includes(id) || disks.every(({ state }) => state !== 'ok')),
   )
   await stage.hold(lastMs)
-  stage.point('T3', null, 'no chunk lost a copy: new ones go to other disks')
+  stage.point('T3', null, 'no replica was lost: new chunks go to other disks')
 }
 
 async function restartAll(stage: Stage, { storage, meta }: Hit): Promise<void> {
@@ -138,8 +139,7 @@ export const scenarios: readonly Scenario[] = [
   {
     name: 'kill-storage-node',
     title: 'Kill a storage node',
-    about:
-      'SIGKILL of a storage node that stays away: clients go on, its chunks are copied from the others and read again',
+    about: 'SIGKILL of a storage node that stays down: clients continue, and its chunks are re-replicated and verified',
     needs: ['kill', 'start'],
     recorded: true,
     aim: oneStorage,
@@ -148,7 +148,7 @@ export const scenarios: readonly Scenario[] = [
   {
     name: 'kill-meta-leader',
     title: 'Kill the meta leader',
-    about: 'SIGKILL of the meta node that leads: another one is elected, and every call goes on there',
+    about: 'SIGKILL of the meta leader: a new leader is elected, and all calls fail over to it',
     needs: ['kill', 'start'],
     recorded: true,
     aim: (status) => ({ storage: [], meta: [leader(status)] }),
@@ -161,7 +161,7 @@ export const scenarios: readonly Scenario[] = [
     name: 'pause-node',
     title: 'Pause a storage node',
     about:
-      'SIGSTOP of a storage node: its connections stay open and nothing answers, until it is given up and replaced',
+      'SIGSTOP of a storage node: its connections stay open but it does not respond; it is marked down and its chunks are re-replicated',
     needs: ['pause', 'resume'],
     recorded: true,
     aim: oneStorage,
@@ -169,8 +169,8 @@ export const scenarios: readonly Scenario[] = [
   },
   {
     name: 'partition-node',
-    title: 'Cut a storage node off',
-    about: 'nothing passes between a storage node and anybody else, either way, while its process goes on',
+    title: 'Partition a storage node',
+    about: 'all network traffic to and from a storage node is dropped while its process keeps running',
     needs: ['cut', 'heal'],
     recorded: true,
     aim: oneStorage,
@@ -179,8 +179,7 @@ export const scenarios: readonly Scenario[] = [
   {
     name: 'lose-zone',
     title: 'Lose a zone',
-    about:
-      'SIGKILL of all storage nodes of a zone at once: clients go on with the others, and it comes back after a while',
+    about: 'SIGKILL of all storage nodes of a zone at once: clients use the other zones until the nodes restart',
     needs: ['kill', 'start'],
     recorded: true,
     aim: oneZone,
@@ -189,7 +188,7 @@ export const scenarios: readonly Scenario[] = [
   {
     name: 'corrupt-replicas',
     title: 'Corrupt replicas',
-    about: `a flipped bit in ${corruptReplicas} replicas on one disk: no reader gets a wrong byte, and each is found and replaced`,
+    about: `a flipped bit in ${corruptReplicas} replicas on one disk: reads never return corrupt data, and each replica is detected and replaced`,
     needs: ['corrupt'],
     recorded: true,
     aim: oneStorage,
@@ -198,8 +197,7 @@ export const scenarios: readonly Scenario[] = [
   {
     name: 'fill-disk',
     title: 'Fill a disk',
-    about:
-      'the disks of a storage node have no room any more: it refuses new chunks, which go elsewhere, and serves what it has',
+    about: 'the disks of a storage node run out of space: new chunks go to other nodes, and it keeps serving reads',
     needs: ['fill', 'empty'],
     recorded: false,
     aim: oneStorage,
@@ -209,7 +207,7 @@ export const scenarios: readonly Scenario[] = [
     name: 'slow-disk',
     title: 'Slow a disk',
     about:
-      'every read and write of a disk takes seconds: clients wait for others, and the disk is named and gets nothing new',
+      'every read and write of a disk takes seconds: clients use other replicas, and the disk is flagged and gets no new chunks',
     needs: ['slow', 'quicken'],
     recorded: false,
     aim: oneStorage,
@@ -218,8 +216,7 @@ export const scenarios: readonly Scenario[] = [
   {
     name: 'rolling-restart',
     title: 'Restart every node, one by one',
-    about:
-      'what an upgrade does: each node stops in order and starts again when all others are up, the meta leader last',
+    about: 'as in a rolling upgrade: each node restarts gracefully while all others are up, the meta leader last',
     needs: ['stop', 'start'],
     recorded: false,
     aim: (status) => ({ ...everybody(status), oneByOne: true }),
@@ -227,8 +224,8 @@ export const scenarios: readonly Scenario[] = [
   },
   {
     name: 'power-cut',
-    title: 'Cut the power of everything',
-    about: 'SIGKILL of every process at the same moment, then a start: everything that was acknowledged is there',
+    title: 'Cut power to the whole cluster',
+    about: 'SIGKILL of every process at the same moment, then a restart: every acknowledged write survives',
     needs: ['kill', 'start'],
     recorded: true,
     aim: everybody,

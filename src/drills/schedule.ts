@@ -1,14 +1,14 @@
 /**
- * How a drill is rehearsed regularly: a line for cron and a timer for systemd, both once a week at an hour when people are there
- * to see what comes of it.
+ * Renders a cron line and a systemd timer that run a drill weekly, during working hours so that someone sees the
+ * result.
  */
 
-/** Words as a shell takes them, also a `%`, which is the end of a line to cron. */
+/** Quotes words for a shell. `%` is also quoted, because cron treats it as a newline. */
 export function quoted(words: readonly string[]): string {
   return words.map((word) => (/^[\w@+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`)).join(' ')
 }
 
-/** `words`: the command and its arguments; `directory`: where it runs. */
+/** `words` is the command with its arguments. `directory` is its working directory. */
 export function renderSchedule(scenario: string, words: readonly string[], directory: string): string {
   const command = quoted(words)
   const unit = `holdfast-drill-${scenario}`

@@ -1,8 +1,6 @@
 /**
- * How long operations took, slice by slice, and what follows from it: how clients were served in a time, and until when they
- * were served worse than before.
- *
- * Memory grows by four numbers a slice and not with the operations. Pure: time is an argument, in milliseconds on any clock.
+ * Operation latencies aggregated in time slices, with queries for the service level and the end of a slowdown.
+ * Memory grows by four numbers per slice, not per operation. Pure: times are arguments, in milliseconds on any clock.
  */
 
 import type { ServiceLevel } from '../core/meta/schema/records.ts'
@@ -31,7 +29,7 @@ export class Series {
     return this.#slices[index] as Slice
   }
 
-  /** An operation ended. */
+  /** Records a completed operation. */
   add(startMs: number, endMs: number, ok: boolean): void {
     const slice = this.#at(endMs)
     if (ok) {
@@ -41,7 +39,7 @@ export class Series {
     slice.maxMs = Math.max(slice.maxMs, endMs - startMs)
   }
 
-  /** Slice number `index` is over; somebody has been waiting since `waitingSinceMs`. */
+  /** Closes slice `index`. `waitingSinceMs` is the start of the oldest pending operation. */
   close(index: number, waitingSinceMs: number | undefined): LoadSlice {
     const atMs = this.#startMs + index * sliceMs
     const slice = this.#at(atMs)
@@ -57,7 +55,7 @@ export class Series {
     return this.#slices.slice(this.#indexOf(fromMs), this.#indexOf(toMs))
   }
 
-  /** Over whole slices; undefined when nobody asked for anything. */
+  /** The service level over whole slices. Undefined if there were no requests. */
   level(fromMs: number, toMs: number): Omit<ServiceLevel, 'cpu'> | undefined {
     const slices = this.#between(fromMs, toMs)
     const all = sumOf(slices)
@@ -70,7 +68,7 @@ export class Series {
     }
   }
 
-  /** Mean of the slowest second. */
+  /** The mean latency of the slowest second. */
   slowestSecondMs(fromMs: number, toMs: number): number {
     const slices = this.#between(fromMs, toMs)
     let slowest = 0
@@ -81,8 +79,8 @@ export class Series {
   }
 
   /**
-   * When the last wait ended that made clients wait longer than `limitMs` on the mean of a second, or made nobody get anything
-   * in that second; undefined when there was none.
+   * The end of the last slow operation in the last slow second, or undefined. A second is slow if its mean latency
+   * exceeds `limitMs`, or if nothing succeeded in it and an operation waited longer than `limitMs`.
    */
   lastSlowMs(fromMs: number, toMs: number, limitMs: number): number | undefined {
     const slices = this.#between(fromMs, toMs)
@@ -97,7 +95,7 @@ export class Series {
     return undefined
   }
 
-  /** Longest time without an operation that ended well, to the slice. */
+  /** The longest time without a successful operation, in whole slices. */
   longestGapMs(fromMs: number, toMs: number): number {
     let longest = 0
     let gap = 0
@@ -108,7 +106,7 @@ export class Series {
     return longest * sliceMs
   }
 
-  /** With times since `zeroMs`. */
+  /** Exports the slices with times relative to `zeroMs`. */
   columns(fromMs: number, toMs: number, zeroMs: number): LoadSeries {
     const slices = this.#between(fromMs, toMs)
     const tenth = (value: number): number => Math.round(value * 10) / 10

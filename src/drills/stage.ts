@@ -1,10 +1,8 @@
 /**
- * Where a scenario is played: it does things to nodes by their hands, waits for what the cluster makes of it, and keeps the
- * timeline.
+ * The context in which a scenario runs. It injects faults, waits for the cluster to react, and records the timeline.
  *
- * T1 to T3 are those of the incident that the cluster records. Where none belongs to the failure, T1 is the first sign of
- * trouble in the status and T3 the first status without any. Whatever was done to a node is remembered until it is undone, so
- * that `restore` leaves no node behind, however the drill ends.
+ * T1 to T3 come from the cluster's incident. If the failure causes no incident, T1 is the first unhealthy status and T3
+ * the first healthy one. Every fault is tracked until it is undone, so `restore` always covers all nodes.
  */
 
 import { isStoreError, StoreError } from '../model/errors.ts'
@@ -20,14 +18,14 @@ import { troubleOf } from './state.ts'
 import type { DrillEvent, TimelineName, TimelinePoint } from './types.ts'
 
 const askEveryMs = 100
-/** A status that takes longer is no answer. */
+/** The timeout of a status call. */
 const askMs = 1000
-/** A cluster that is not whole after so long has not recovered. */
+/** A cluster that is not healthy after this long has failed to recover. */
 const recoverMaxMs = 300_000
 
 type Act = Exclude<HandAction, 'corrupt'>
 
-/** What undoes what was done to a node. */
+/** The action that undoes each fault. */
 const remedies: Partial<Readonly<Record<Act, Act>>> = {
   kill: 'start',
   stop: 'start',
@@ -39,16 +37,16 @@ const remedies: Partial<Readonly<Record<Act, Act>>> = {
 
 const words: Readonly<Record<Act, string>> = {
   kill: 'killed',
-  stop: 'stopped in order:',
-  start: 'started again:',
+  stop: 'gracefully stopped',
+  start: 'restarted',
   pause: 'paused',
-  resume: 'let go on:',
-  cut: 'cut off from everybody:',
-  heal: 'reachable again:',
-  fill: 'made the disks full of',
-  empty: 'room again on the disks of',
-  slow: 'made the disks slow of',
-  quicken: 'as quick as before: the disks of',
+  resume: 'resumed',
+  cut: 'partitioned',
+  heal: 'reconnected',
+  fill: 'filled the disks of',
+  empty: 'freed the disks of',
+  slow: 'slowed the disks of',
+  quicken: 'restored the disk speed of',
 }
 
 export interface StageParts {
@@ -58,9 +56,9 @@ export interface StageParts {
   readonly load: Load
   readonly emit: (event: DrillEvent) => void
   readonly signal: AbortSignal
-  /** The cluster records an incident for this failure. */
+  /** True if the cluster records an incident for this failure. */
   readonly recorded: boolean
-  /** Meta nodes are hit: a status that gets no answer is a sign of it. Otherwise it says that the machine is busy. */
+  /** True if meta nodes are targeted, so a status timeout indicates the failure. Otherwise it means a busy machine. */
   readonly silenceTells: boolean
 }
 
@@ -69,10 +67,10 @@ export class Stage {
   readonly #points = new Map<TimelineName, TimelinePoint>()
   readonly #left = new Map<string, Act>()
   readonly #hit = new Set<string>()
-  /** The newest incident before the failure. */
+  /** The id of the newest incident before the failure. */
   incidentsBefore = 0
   readonly steps: { readonly atMs: number; readonly text: string }[] = []
-  /** Of the failure: wall clock and monotonic. */
+  /** The time of the failure, on the wall clock and on the monotonic clock. */
   t0Ms = 0
   t0MonotonicMs = 0
   #over = false
@@ -110,7 +108,7 @@ export class Stage {
     return this.#points.get(name)
   }
 
-  /** This is T0. */
+  /** Records T0. */
   #fail(what: string, atMs: number): void {
     const { clock } = this.#parts
     this.t0Ms = atMs
@@ -119,22 +117,22 @@ export class Stage {
     if (!this.#parts.recorded) this.#watchSigns().catch(() => undefined)
   }
 
-  /** Looks for the first sign of trouble, whatever else is waited for meanwhile. */
+  /** Polls in the background for the first unhealthy status, which is T1. */
   async #watchSigns(): Promise<void> {
     const { clock, signal, silenceTells } = this.#parts
     while (!this.#points.has('T1') && !this.#over) {
       const askedMs = clock.wallMs()
       const status = await this.#ask()
       const trouble = status === undefined ? undefined : troubleOf(status)
-      if (trouble !== undefined) this.point('T1', askedMs - this.t0Ms, `in the status: ${trouble}`)
+      if (trouble !== undefined) this.point('T1', askedMs - this.t0Ms, `status reports: ${trouble}`)
       else if (status === undefined && silenceTells) {
-        this.point('T1', askedMs - this.t0Ms, 'the status got no answer')
+        this.point('T1', askedMs - this.t0Ms, 'the status request timed out')
       }
       await sleep(clock, askEveryMs, signal)
     }
   }
 
-  /** Undefined: no meta node answers in time. */
+  /** Returns undefined if no meta node answers in time. */
   async #ask(): Promise<ClusterStatus | undefined> {
     const { store, signal } = this.#parts
     return store.admin.status({ signal, timeoutMs: askMs }).catch((error: unknown) => {
@@ -143,7 +141,7 @@ export class Stage {
     })
   }
 
-  /** The scenario has been played. */
+  /** Marks the scenario as finished. */
   end(): void {
     this.#over = true
   }
@@ -159,7 +157,7 @@ export class Stage {
     this.step(text)
   }
 
-  /** Damages what the disks of the node hold of these pieces; resolves to how many there were. */
+  /** Corrupts the replicas on `node` that contain `pieces`. Returns how many were found. */
   async corrupt(node: string, pieces: readonly Uint8Array[]): Promise<number> {
     this.#hit.add(node)
     const { count, atMs } = await this.#parts.hands.corrupt(node, pieces)
@@ -169,12 +167,11 @@ export class Stage {
     return count
   }
 
-  /** Nodes that are not as they were. */
+  /** Nodes with a fault that is not yet undone. */
   get left(): readonly string[] {
     return [...this.#left.keys()]
   }
 
-  /** Undoes what was done to nodes. */
   async restore(): Promise<void> {
     for (const remedy of new Set(this.#left.values())) {
       const nodes = [...this.#left].flatMap(([node, its]) => (its === remedy ? [node] : []))
@@ -186,7 +183,7 @@ export class Stage {
     await sleep(this.#parts.clock, ms, this.#parts.signal)
   }
 
-  /** Resolves with the first status that passes. Rejects with TIMEOUT when none does for minutes. */
+  /** Polls until a status satisfies `passes`. Rejects with TIMEOUT after `recoverMaxMs`. */
   async until(what: string, passes: (status: ClusterStatus) => boolean): Promise<ClusterStatus> {
     const { clock, signal } = this.#parts
     const endMs = clock.monotonicMs() + recoverMaxMs
@@ -194,24 +191,24 @@ export class Stage {
       const status = await this.#ask()
       if (status !== undefined && passes(status)) return status
       if (clock.monotonicMs() > endMs) {
-        const trouble = status === undefined ? 'no meta node leads' : troubleOf(status)
+        const trouble = status === undefined ? 'there is no meta leader' : troubleOf(status)
         throw new StoreError('TIMEOUT', `${what}: not within ${recoverMaxMs / 1000} s${trouble ? `; ${trouble}` : ''}`)
       }
       await sleep(clock, askEveryMs, signal)
     }
   }
 
-  /** Those that were recorded since the failure. */
+  /** The incidents recorded since the failure. */
   incidents(status: ClusterStatus): Incident[] {
     return status.incidents.filter(({ id }) => id > this.incidentsBefore)
   }
 
-  /** Resolves when the cluster has noticed. */
+  /** Waits until the cluster opens an incident. */
   async noticed(kind: IncidentKind): Promise<void> {
     await this.until(`an incident "${kind}" is recorded`, (status) => this.#follow(status, kind).length > 0)
   }
 
-  /** Resolves when what the failure made necessary is done and verified, by the cluster's own record. */
+  /** Waits until the cluster's incidents show that all repairs are done and verified. */
   async healed(kind: IncidentKind): Promise<void> {
     await this.until('everything is repaired and verified', (status) => {
       const incidents = this.#follow(status, kind)
@@ -219,7 +216,7 @@ export class Stage {
     })
   }
 
-  /** Other things may fail meanwhile. */
+  /** Excludes the incidents of unrelated failures. */
   #isOurs({ kind, subject }: Incident): boolean {
     return kind === 'zone' || kind === 'cluster' || this.#hit.has(subject.replace(/\/.*$/, ''))
   }
@@ -234,40 +231,40 @@ export class Stage {
     if (incidents.every(isVerified)) {
       const verified = incidents.map(({ verifiedMs }) => verifiedMs ?? 0)
       const repaired = incidents.reduce((sum, { chunksRepaired }) => sum + chunksRepaired, 0)
-      if (decided.length === 0) this.point('T2', null, 'no copy had to be made')
+      if (decided.length === 0) this.point('T2', null, 'no repair was needed')
       this.point('T3', Math.max(...verified) - this.t0Ms, verifiedWords(kind, repaired))
     }
     return incidents
   }
 
-  /** Resolves when the status has nothing to say against the cluster. */
+  /** Waits until the cluster is healthy. */
   async back(): Promise<void> {
-    await this.until('everything is whole again', (status) => troubleOf(status) === undefined)
+    await this.until('the cluster is healthy again', (status) => troubleOf(status) === undefined)
   }
 
-  /** The same, and that is T3. */
+  /** Waits until the cluster is healthy, and records T3. */
   async whole(): Promise<void> {
     await this.back()
-    this.point('T3', this.#parts.clock.wallMs() - this.t0Ms, 'every node is up and every chunk has all its copies')
+    this.point('T3', this.#parts.clock.wallMs() - this.t0Ms, 'every node is up and every chunk is fully replicated')
   }
 }
 
-/** Copies that were repaired after it was verified are read again too. */
+/** Replicas repaired after `verifiedMs` must be verified too. */
 function isVerified({ verifiedMs, chunksUnverified }: Incident): boolean {
   return verifiedMs !== null && chunksUnverified === 0
 }
 
 const decidedWords: Readonly<Record<IncidentKind, string>> = {
-  node: 'the first repair copy was ordered',
-  disk: 'the first repair copy was ordered',
-  zone: 'the first repair copy was ordered',
-  corruption: 'the first repair copy was ordered',
+  node: 'first repair started',
+  disk: 'first repair started',
+  zone: 'first repair started',
+  corruption: 'first repair started',
   'meta-leader': 'another meta node was elected',
-  cluster: 'the first repair copy was ordered',
+  cluster: 'first repair started',
 }
 
 function verifiedWords(kind: IncidentKind, repaired: number): string {
-  if (kind === 'meta-leader') return 'metadata is written again'
-  const copies = repaired === 1 ? '1 repaired copy was' : `${repaired} repaired copies were`
-  return `every chunk has all its copies, ${copies} read again`
+  if (kind === 'meta-leader') return 'metadata writes resumed'
+  const copies = repaired === 1 ? '1 repaired replica was' : `${repaired} repaired replicas were`
+  return `every chunk is fully replicated, ${copies} verified`
 }

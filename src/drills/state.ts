@@ -1,52 +1,51 @@
 /**
- * What the status of a cluster means to a drill: whether everything is whole, and whether a failure may be made at all.
- *
- * The check of the blast radius errs on the safe side: a drill that is refused costs nothing.
+ * Decides from the cluster status whether the cluster is healthy and whether a fault is safe to inject. The
+ * blast-radius check is conservative, because refusing a drill costs nothing.
  */
 
 import type { ClusterStatus } from '../sdk/api/admin-types.ts'
 import { isAttached } from '../sdk/admin/attached.ts'
 
-/** Whom a failure hits, by id. */
+/** The ids of the nodes that a failure targets. */
 export interface Hit {
   readonly storage: readonly string[]
   readonly meta: readonly string[]
-  /** Never two of them at a time. */
+  /** True if only one target is down at a time. */
   readonly oneByOne?: boolean
 }
 
-/** Copies that a put needs on disk at once: a majority of the usual three. */
+/** A put needs a majority of the default three replicas. */
 const nodesForPuts = 2
 
-/** The first thing that is not as it should be; undefined when everything is whole. */
+/** Describes the first problem found. Undefined if the cluster is healthy. */
 export function troubleOf({ chunks, meta, nodes }: ClusterStatus): string | undefined {
-  if (chunks.lost > 0) return `${chunks.lost} chunks have no copy now`
-  if (chunks.full < chunks.total) return `${chunks.total - chunks.full} chunks are short of copies`
+  if (chunks.lost > 0) return `${chunks.lost} chunks have no available replica`
+  if (chunks.full < chunks.total) return `${chunks.total - chunks.full} chunks are under-replicated`
   for (const node of nodes) {
     const { id, health, mode, disks } = node
     if (mode === 'decommissioned') continue
     if (health !== 'up') return `storage node ${id} is ${health}`
     if (mode !== 'active') return `storage node ${id} is in mode ${mode}`
-    if (!isAttached(node)) return `storage node ${id} has yet to come to the leader`
+    if (!isAttached(node)) return `storage node ${id} has not connected to the leader yet`
     for (const { number, state, reason, reconciled, freeForNewBytes } of disks) {
       if (state !== 'ok') return `disk ${number} of ${id} is ${state}${reason === '' ? '' : `: ${reason}`}`
-      if (!reconciled) return `disk ${number} of ${id} is not compared with the metadata yet`
-      if (freeForNewBytes === 0) return `disk ${number} of ${id} takes nothing new: it is full`
+      if (!reconciled) return `disk ${number} of ${id} is not reconciled yet`
+      if (freeForNewBytes === 0) return `disk ${number} of ${id} is full`
     }
   }
   const away = meta.find(({ reachable }) => !reachable)
   return away === undefined ? undefined : `meta node ${away.id} is not reachable`
 }
 
-/** A node that is down and that the drill has not hit; undefined when there is none. */
+/** Describes a down node that the drill did not target, if any. */
 export function otherFailure({ nodes, meta }: ClusterStatus, hit: Hit): string | undefined {
   const node = nodes.find(({ id, health, mode }) => health === 'down' && mode === 'active' && !hit.storage.includes(id))
   if (node !== undefined) return `storage node ${node.id} went down`
   const away = meta.find(({ id, reachable }) => !reachable && !hit.meta.includes(id))
-  return away === undefined ? undefined : `meta node ${away.id} went away`
+  return away === undefined ? undefined : `meta node ${away.id} became unreachable`
 }
 
-/** Why hitting these nodes could cost others their data or their service; undefined when it cannot. */
+/** Explains why targeting these nodes could cause data loss or an outage. Undefined if it is safe. */
 export function dangerOf(status: ClusterStatus, hit: Hit): string | undefined {
   const open = status.incidents.find((incident) => incident.open)
   if (open !== undefined) return `incident ${open.id} (${open.kind} ${open.subject}) is open`
@@ -58,14 +57,14 @@ export function dangerOf(status: ClusterStatus, hit: Hit): string | undefined {
   const metaHit = hit.meta.slice(0, most)
   const several = (count: number): string => `${count} storage node${count === 1 ? '' : 's'}`
   if (storageHit.length > canLose) {
-    return `it takes ${several(storageHit.length)} away, and no more than ${canLose} may be lost without losing data`
+    return `it takes ${several(storageHit.length)} down, but only ${canLose} can fail without data loss`
   }
   const left = nodes.filter(({ id, mode }) => mode === 'active' && !storageHit.includes(id)).length
   if (storageHit.length > 0 && left < nodesForPuts) return `${several(left)} would be left, too few to store anything`
   const voters = meta.filter(({ role }) => role !== 'learner')
   const voting = voters.filter(({ id }) => !metaHit.includes(id)).length
   if (metaHit.length > 0 && voting * 2 <= voters.length) {
-    return `${voting} of ${voters.length} meta nodes would be left, which is no majority`
+    return `${voting} of ${voters.length} meta nodes would be left, which is not a majority`
   }
   return undefined
 }

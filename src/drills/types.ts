@@ -1,8 +1,8 @@
 /**
- * Drills: failures made on purpose, under a real client load, and what is told of them: live as events, afterwards as a report.
+ * The requests, live events and reports of drills. A drill injects a failure under a real client workload.
  *
- * Times of events are milliseconds since 1970 UTC; those inside a report are milliseconds since T0, the moment of the
- * failure, and negative before it. Everything here is plain data that survives JSON.
+ * Event times are milliseconds since 1970 UTC. Times in a report are milliseconds since T0, the moment of the failure,
+ * and negative before it. All events and reports are JSON-serializable.
  */
 
 import type { ServiceTolerances } from '../core/health/service.ts'
@@ -10,43 +10,45 @@ import type { HandAction } from '../ports/fault-injector.ts'
 import type { CheckVerdict, ServiceFigure } from '../model/states.ts'
 import type { Incident } from '../sdk/api/incident-types.ts'
 
-/** In this order; `clean-up` undoes what the failure left, when the cluster lives on. */
+/** In execution order. `clean-up` undoes the faults, and runs only on a cluster that is not disposable. */
 export const drillPhases = ['start', 'warm-up', 'baseline', 'failure', 'recovery', 'verification', 'clean-up'] as const
 export type DrillPhase = (typeof drillPhases)[number]
 
 /** What `drill ls` shows of a scenario. */
 export interface ScenarioSummary {
-  /** As it is given on the command line, for example `kill-storage-node`. */
+  /** The name on the command line, for example `kill-storage-node`. */
   readonly name: string
   readonly title: string
-  /** What is done, and what a healthy cluster makes of it. */
+  /** Describes the fault and the expected reaction of the cluster. */
   readonly about: string
   readonly needs: readonly HandAction[]
 }
 
 export interface DrillRequest {
   readonly scenario: string
-  /** Decides what the clients do. Default 1. */
+  /** Seeds the workload and the choice of targets. Default 1. */
   readonly seed?: number | undefined
-  /** What may change from before the failure to after it. Differences of a few milliseconds are noise and always pass. */
+  /**
+   * Allowed change from before the failure to after it. Differences of a few milliseconds are noise and always pass.
+   */
   readonly tolerances?: Partial<ServiceTolerances> | undefined
   /** How long the cluster is measured before the failure, and again after the recovery. Default 10 s. */
   readonly measureMs?: number | undefined
-  /** Before that, so that programs are compiled and caches filled. Default 5 s. */
+  /** Warm-up before the baseline, for JIT compilation and caches. Default 5 s. */
   readonly warmMs?: number | undefined
-  /** After the recovery, clients may need so long until they are served as before. Default 60 s. */
+  /** How long to wait after the repair for service to return to normal. Default 60 s. */
   readonly patienceMs?: number | undefined
 }
 
 /** A slice of the load, `sliceMs` long. */
 export interface LoadSlice {
   readonly atMs: number
-  /** Operations that ended in it, and those that failed. */
+  /** Operations that succeeded and that failed in this slice. */
   readonly done: number
   readonly failed: number
-  /** Mean time of those that ended; 0 when none did. */
+  /** Mean latency of the successful operations, or 0 if there were none. */
   readonly meanMs: number
-  /** The longest that anyone had waited, those who still wait too. */
+  /** Maximum latency, including operations still pending. */
   readonly maxMs: number
 }
 
@@ -55,28 +57,25 @@ export const sliceMs = 100
 export const timelineNames = ['T0', 'T1', 'T2', 'T3', 'T4'] as const
 export type TimelineName = (typeof timelineNames)[number]
 
-/** One point of the timeline. */
 export interface TimelinePoint {
   readonly name: TimelineName
-  /** Since T0; null: it was not needed, or did not come. */
+  /** Since T0. Null if the step was not needed or not reached. */
   readonly atMs: number | null
-  /** What happened then, and who says so. */
   readonly what: string
 }
 
 export type DrillEvent =
   | { readonly kind: 'phase'; readonly atMs: number; readonly phase: DrillPhase }
-  /** Something was done or seen, one line. */
+  /** One line that describes an action or observation. */
   | { readonly kind: 'step'; readonly atMs: number; readonly text: string }
-  /** A point of the timeline is known; `atMs` of the point is since T0, that of the event is when it happened. */
+  /** A timeline point. `point.atMs` is relative to T0; the event's `atMs` is the wall-clock time. */
   | { readonly kind: 'point'; readonly atMs: number; readonly point: TimelinePoint }
-  /** A slice of the load is over. */
   | { readonly kind: 'load'; readonly atMs: number; readonly slice: LoadSlice }
   | { readonly kind: 'report'; readonly atMs: number; readonly report: DrillReport }
 
 export interface DrillCheck {
   readonly name: ServiceFigure
-  /** `response-time` in milliseconds, `throughput` in operations per second, `error-rate` and `cpu` as shares of one. */
+  /** Units: ms for `response-time`, operations per second for `throughput`, fractions for `error-rate` and `cpu`. */
   readonly before: number
   readonly after: number
   /** As in `ServiceTolerances`. */
@@ -84,7 +83,7 @@ export interface DrillCheck {
   readonly verdict: CheckVerdict
 }
 
-/** The latency of the load over time, a column for each figure of `LoadSlice`; the first slice begins `fromMs` after T0. */
+/** The slices as one array per field of `LoadSlice`. The first slice starts `fromMs` after T0. */
 export interface LoadSeries {
   readonly fromMs: number
   readonly sliceMs: number
@@ -96,15 +95,15 @@ export interface LoadSeries {
 
 export interface DrillReport {
   readonly scenario: ScenarioSummary
-  /** Nothing was lost and every tolerance held. */
+  /** True if nothing was lost and all metrics are within tolerance. */
   readonly passed: boolean
-  /** Why it did not pass, a line each. */
+  /** One line per reason why the drill failed. */
   readonly failures: readonly string[]
   /** Moment of the failure, milliseconds since 1970 UTC. */
   readonly t0Ms: number
   /** T0 to T4, always all five. */
   readonly timeline: readonly TimelinePoint[]
-  /** What was done and seen, in order. */
+  /** Actions and observations, in order. */
   readonly steps: readonly { readonly atMs: number; readonly text: string }[]
   readonly checks: readonly DrillCheck[]
   readonly load: {
@@ -113,23 +112,23 @@ export interface DrillReport {
     readonly gets: number
     readonly deletes: number
     readonly failed: number
-    /** What the first of them failed with, since T0. */
+    /** The first errors, with times since T0. */
     readonly errors: readonly { readonly atMs: number; readonly text: string }[]
     readonly acknowledgedBytes: number
-    /** Longest time without any operation that ended well. */
+    /** The longest time without a successful operation. */
     readonly longestGapMs: number
   }
-  /** Every object that was acknowledged, read again and compared byte for byte. */
+  /** The result of reading back every acknowledged object and comparing it byte for byte. */
   readonly verified: {
     readonly objects: number
     readonly bytes: number
-    /** Deleted ones that are still gone. */
+    /** Deleted objects confirmed absent. */
     readonly deleted: number
-    /** Not there, other bytes, or back from the dead. */
+    /** Objects that are missing, differ, or reappeared after a delete. */
     readonly lost: readonly string[]
   }
   readonly series: LoadSeries
-  /** Incidents that the cluster recorded because of it, with their decisions. */
+  /** The incidents that the drill caused, with their decisions. */
   readonly incidents: readonly Incident[]
   readonly cluster: {
     /** For example "local, 3 meta and 4 storage nodes in 2 zones". */
@@ -139,13 +138,12 @@ export interface DrillReport {
   }
 }
 
-/** Runs drills; what a face is given, so that it need not know how a cluster is made. */
+/** Lets a front end run drills without knowing how to create a cluster. */
 export interface DrillRunner {
   readonly scenarios: readonly ScenarioSummary[]
   /**
-   * Makes a cluster of its own, runs the scenario, removes the cluster. A drill that did not pass resolves like one that did.
-   * Rejects with NOT_FOUND for an unknown scenario, CONDITION_FAILED when it is refused, CANCELLED after an abort, everything
-   * cleaned up.
+   * Creates a temporary cluster, runs the scenario and removes the cluster. Resolves even if the drill failed. Rejects,
+   * after cleaning up, with NOT_FOUND (unknown scenario), CONDITION_FAILED (refused) or CANCELLED (aborted).
    */
   run(request: DrillRequest, watch: (event: DrillEvent) => void, signal?: AbortSignal): Promise<DrillReport>
 }

@@ -1,7 +1,4 @@
-/**
- * Questions to the console's server: an answer, or one sentence that says why there is none. What failed because the cluster does
- * not answer now is asked again by itself.
- */
+/** Requests to the console server. `useQuery` retries a request that failed because the cluster is unavailable. */
 
 import { useEffect, useState } from 'preact/hooks'
 import type { Refusal } from '../console/protocol.ts'
@@ -14,7 +11,7 @@ export interface Asked<T> {
 }
 
 export class AskError extends Error {
-  /** It may work later. */
+  /** True if a retry may succeed. */
   readonly passing: boolean
 
   constructor(message: string, passing: boolean) {
@@ -27,11 +24,11 @@ async function answerOf<T>(response: Response): Promise<T> {
   const body: unknown = await response.json().catch(() => undefined)
   if (response.ok) return body as T
   const message = (body as Refusal | undefined)?.error.message
-  throw new AskError(message ?? `the console answered with ${response.status}`, response.status >= 500)
+  throw new AskError(message ?? `the console server returned HTTP ${response.status}`, response.status >= 500)
 }
 
 function unreachable(): never {
-  throw new AskError('the console does not answer', true)
+  throw new AskError('the console server is unreachable', true)
 }
 
 export async function ask<T>(path: string, signal?: AbortSignal): Promise<T> {
@@ -39,14 +36,13 @@ export async function ask<T>(path: string, signal?: AbortSignal): Promise<T> {
   return answerOf<T>(response)
 }
 
-/** Asks for something to be done. */
 export async function order<T>(path: string, body: unknown): Promise<T> {
   const headers = { 'content-type': 'application/json' }
   const response = await fetch(path, { method: 'POST', headers, body: JSON.stringify(body) }).catch(unreachable)
   return answerOf<T>(response)
 }
 
-/** What `path` answers; asked anew when it or `version` changes. The answer before stays until the new one is there. */
+/** Fetches `path`, again whenever it or `version` changes. The last result for the path stays visible meanwhile. */
 export function useAsked<T>(path: string, version: string | number = 0): Asked<T> {
   const [asked, setAsked] = useState<Asked<T> & { readonly path?: string }>({})
   useEffect(() => {

@@ -1,6 +1,6 @@
 #!/bin/sh
-# Checks and bundles the console's page (src/web) into dist/src/web: one page, one script, one style sheet, nothing from outside.
-# Does nothing when no source changed since. Without the bundler the rest of the build is not held up: `holdfast console` says what is missing.
+# Type-checks and bundles src/web into dist/src/web: one page, one script and one style sheet, with no external assets.
+# Skips if no source changed. A missing bundler does not fail the build: `holdfast console` reports the missing page.
 set -eu
 out=dist/src/web
 sources='src/web src/console/protocol.ts src/cli/format.ts src/model src/sdk src/drills package.json'
@@ -12,7 +12,7 @@ fi
 tsc -p src/web
 mkdir -p "$out"
 cp src/web/index.html "$out/"
-# What is bundled keeps its licences.
+# Keep the licences of the bundled packages.
 cat node_modules/preact/LICENSE node_modules/uplot/LICENSE >"$out/licences.txt"
 esbuild src/web/console.tsx src/web/console.css --bundle --minify --format=esm --target=es2022 --jsx=automatic --jsx-import-source=preact \
   --legal-comments=eof --log-level=warning --outdir="$out"

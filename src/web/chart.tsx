@@ -1,8 +1,6 @@
 /**
- * Lines over time (uPlot), in the colours of the page, with the newest figures in words beside their names.
- *
- * All charts with the same `sync` share the line that follows the pointer. Colours come from the style sheet and follow a change
- * between light and dark.
+ * A time-series chart (uPlot) whose legend shows the latest values. Charts with the same `sync` key share a cursor.
+ * Colours come from the style sheet and follow the light or dark theme.
  */
 
 import type { VNode } from 'preact'
@@ -11,7 +9,7 @@ import uPlot from 'uplot'
 
 export interface Line {
   readonly name: string
-  /** Of a custom property of the style sheet. */
+  /** The name of a CSS custom property. */
   readonly colour: string
   readonly dashed?: boolean
   readonly filled?: boolean
@@ -28,22 +26,22 @@ interface ChartProps {
   readonly timesMs: readonly number[]
   readonly lines: readonly Line[]
   readonly show: (value: number) => string
-  /** What the values are; the scale has round steps of it. */
+  /** Makes the y axis use round steps of this unit. */
   readonly unit?: 'bytes'
-  /** Default linear. A logarithmic one begins at 1. */
+  /** Default: linear. A logarithmic scale starts at 1. */
   readonly scale?: 'log'
-  /** The scale reaches at least so far up. */
+  /** The y axis extends at least to this value. */
   readonly least: number
   readonly marks?: readonly Mark[]
   readonly sync?: string
-  /** Below the chart stand the seconds since then. Default: hours and minutes of the day. */
+  /** Labels the x axis in seconds since this time. Default: time of day. */
   readonly sinceMs?: number
-  /** Least time from left to right. */
+  /** Minimum time span of the x axis. */
   readonly spanMs?: number
 }
 
 const height = 132
-/** Steps of the scale for bytes: 1, 2, 4 ... 512 of each unit. */
+/** Axis steps for bytes: 1, 2, 4 ... 512 of each unit. */
 const byteSteps = Array.from({ length: 50 }, (_, power) => 2 ** power)
 const minutes = [1, 2, 5, 10].map((count) => count * 60_000)
 const seconds = [1, 2, 5, 10, 20, 30, 60, 120].map((count) => count * 1000)
@@ -54,7 +52,7 @@ function clock(ms: number): string {
   return new Date(ms).toLocaleTimeString('en-GB', { hour: '2-digit', minute: '2-digit' })
 }
 
-/** Round times between two moments. */
+/** Multiples of `stepMs` from `originMs` within the range. */
 function timesBetween(fromMs: number, toMs: number, stepMs: number, originMs: number): number[] {
   const first = Math.ceil((fromMs - originMs) / stepMs)
   const last = Math.floor((toMs - originMs) / stepMs)
@@ -65,7 +63,7 @@ function colourOf(element: Element, name: string): string {
   return getComputedStyle(element).getPropertyValue(`--${name}`).trim()
 }
 
-/** The chart's own parts of the options; what it shows is asked of `props` each time. */
+/** Builds the uPlot options. Callbacks read `props()` on every draw, so they see the current data. */
 function optionsOf(box: HTMLElement, width: number, props: () => ChartProps): uPlot.Options {
   const { lines, show, sync, unit, scale } = props()
   const ink = colourOf(box, 'muted')
@@ -150,7 +148,7 @@ function drawMarks(plot: uPlot, marks: readonly Mark[], ink: string): void {
     ctx.moveTo(x, bbox.top)
     ctx.lineTo(x, bbox.top + bbox.height)
     ctx.stroke()
-    // Where marks are close together the first one is named.
+    // If labels would overlap, only the first is drawn.
     const width = ctx.measureText(text).width + 4 * ratio
     const from = x + width > bbox.left + bbox.width ? x - width : x + 4 * ratio
     if (from < writtenTo) continue

@@ -1,6 +1,4 @@
-/**
- * The cluster's named findings, each with what it means and what to do about it: the words of `holdfast doctor`.
- */
+/** The cluster's health codes, each with the same advice that `holdfast doctor` prints. */
 
 import type { VNode } from 'preact'
 import type { LiveState } from '../console/protocol.ts'
@@ -12,14 +10,14 @@ type Codes = NonNullable<LiveState['status']>['codes']
 const tones: Readonly<Record<string, Tone>> = { critical: 'bad', notice: 'none' }
 
 const parts = [
-  ['meaning', 'It means'],
+  ['meaning', 'Meaning'],
   ['check', 'Check'],
-  ['act', 'Act'],
+  ['act', 'Action'],
   ['verify', 'Verify'],
   ['undo', 'Undo'],
 ] as const
 
-/** Text in which commands stand between backquotes. */
+/** Renders text between backquotes as code. */
 function withCommands(text: string): (VNode | string)[] {
   return text.split('`').map((part, at) => (at % 2 === 1 ? <code key={at}>{part}</code> : part))
 }

@@ -1,8 +1,4 @@
-/**
- * The console's page: what the cluster is like now, kept up to date by the server.
- *
- * The frame around the views: where one can go, whether the server still speaks, and the verdict for those who listen.
- */
+/** The entry point of the console page: navigation, connection state, and the verdict as a screen-reader status. */
 
 import { render, type VNode } from 'preact'
 import { useEffect, useRef } from 'preact/hooks'
@@ -47,7 +43,7 @@ function Page(): VNode {
     document.title = `${word} · Holdfast`
   }, [word])
   useEffect(() => {
-    // Whoever followed a link goes on reading at the new heading, not at the link that is gone.
+    // After navigation, move the focus to the new heading, because the link that had it is gone.
     if (shown.current !== route) main.current?.querySelector('h1')?.focus()
     shown.current = route
   }, [route])
@@ -69,7 +65,7 @@ function Page(): VNode {
           ))}
         </nav>
         <p class="now" role="status">
-          <Sign tone={connected ? tone : 'bad'} /> {connected ? word : 'Console does not answer'}
+          <Sign tone={connected ? tone : 'bad'} /> {connected ? word : 'Console disconnected'}
         </p>
       </header>
       <main ref={main} id="content" tabIndex={-1} class={connected ? undefined : 'past'}>

@@ -1,6 +1,4 @@
-/**
- * Rehearsals: choose a failure, watch what it does to clients and how the cluster heals, and read the report.
- */
+/** The Drills view: start a failure drill, watch client latency and recovery, and read the report. */
 
 import type { VNode } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
@@ -14,7 +12,7 @@ import { Panel, Sign, showSpan, Table, type Tone, Trouble } from './labels.tsx'
 
 type Drill = NonNullable<DrillView['drill']>
 
-/** How often a drill that runs is looked at, and whether one was started elsewhere. */
+/** Polling intervals while a drill runs, and while idle (another page may start one). */
 const runningMs = 500
 const idleMs = 3000
 
@@ -22,17 +20,17 @@ const phases: readonly (readonly [DrillPhase, string])[] = [
   ['start', 'Start a cluster'],
   ['warm-up', 'Warm up'],
   ['baseline', 'Measure'],
-  ['failure', 'Break it'],
+  ['failure', 'Inject failure'],
   ['recovery', 'Recover'],
   ['verification', 'Verify every byte'],
 ]
 
 const points: readonly (readonly [TimelineName, string])[] = [
-  ['T0', 'the failure'],
+  ['T0', 'failure'],
   ['T1', 'detected'],
-  ['T2', 'repair began'],
-  ['T3', 'all copies back and verified'],
-  ['T4', 'clients served as before'],
+  ['T2', 'repair started'],
+  ['T3', 'replicas restored and verified'],
+  ['T4', 'latency back to normal'],
 ]
 
 interface Followed {
@@ -41,7 +39,7 @@ interface Followed {
   readonly error?: string
 }
 
-/** The drill with all its slices, of which each answer has only the new ones. */
+/** Polls the drill and accumulates its load slices. Each response carries only the new ones. */
 function useDrill(): Followed & { readonly refresh: () => void } {
   const [followed, setFollowed] = useState<Followed>({ slices: [] })
   const [round, setRound] = useState(0)
@@ -97,10 +95,10 @@ function Phases({ drill }: { readonly drill: Drill }): VNode {
   )
 }
 
-/** Single slices jump about too much to be read. */
+/** Single slices are too noisy to plot. */
 const joinedMs = 500
 
-/** Slices of half a second, the mean over all calls in each. */
+/** Merges slices into 500 ms buckets, with the mean weighted by calls. */
 function joined(slices: readonly LoadSlice[]): readonly LoadSlice[] {
   const all: LoadSlice[] = []
   for (const slice of slices) {
@@ -127,10 +125,10 @@ function Waits({ drill, slices }: { readonly drill: Drill; readonly slices: read
   const marks = drill.points.flatMap(({ name, atMs }) => (atMs === null ? [] : [{ atMs: fromMs + atMs, text: name }]))
   return (
     <Chart
-      title="How long clients wait"
+      title="Latency"
       timesMs={slices.map(({ atMs }) => atMs)}
       lines={[
-        { name: 'longest', colour: 'two', dashed: true, values: slices.map(({ maxMs }) => (maxMs > 0 ? maxMs : null)) },
+        { name: 'max', colour: 'two', dashed: true, values: slices.map(({ maxMs }) => (maxMs > 0 ? maxMs : null)) },
         { name: 'mean', colour: 'one', values: slices.map(({ done, meanMs }) => (done > 0 ? meanMs : null)) },
       ]}
       show={showSpan}
@@ -146,7 +144,7 @@ function Waits({ drill, slices }: { readonly drill: Drill; readonly slices: read
 function stepsOf(drill: Drill): readonly Step[] {
   return points.map(([name, what]) => {
     const point = drill.points.find((one) => one.name === name)
-    // What is done about it depends on the failure: the drill says it in its own words.
+    // T2 and T3 depend on the scenario, so the drill supplies their text.
     const said = name === 'T2' || name === 'T3' ? point?.what : undefined
     return {
       name,
@@ -159,7 +157,7 @@ function stepsOf(drill: Drill): readonly Step[] {
 function Report({ number }: { readonly number: number }): VNode {
   const { value, error } = useAsked<DrillReport>('/api/drill/report', number)
   if (value === undefined)
-    return error === undefined ? <p class="note">Reading the report.</p> : <Trouble error={error} />
+    return error === undefined ? <p class="note">Loading the report.</p> : <Trouble error={error} />
   const rows = checkRows(value.checks).map(([name = '', before, after, tolerance, verdict]) => ({
     key: name,
     cells: [
@@ -257,8 +255,8 @@ export function Drills(): VNode {
     <>
       <h1 tabIndex={-1}>Drills</h1>
       <p class="lead">
-        A drill starts a small cluster of its own on this machine, breaks it on purpose while clients write and read,
-        and checks every byte afterwards. The cluster that this page shows is not touched.
+        A drill starts a small temporary cluster on this machine, injects a failure while clients write and read, and
+        then verifies every byte. Your own cluster is not affected.
       </p>
       {trouble !== undefined && <Trouble error={trouble} />}
       <div class="panels">
@@ -271,7 +269,7 @@ export function Drills(): VNode {
           />
         )}
         {scenarios.length > 0 && (
-          <Panel title="What can be rehearsed" note="takes about a minute" wide>
+          <Panel title="Scenarios" note="each takes about a minute" wide>
             <ul class="scenarios">
               {scenarios.map(({ name, title, about }) => (
                 <li key={name}>

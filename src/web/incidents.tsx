@@ -1,6 +1,4 @@
-/**
- * Failures and how they went: a list, and for one of them its timeline from the last good sign to clients that are served as before.
- */
+/** The Incidents view: the list of incidents, and the timeline of one from T0 (last seen healthy) to T4 (recovered). */
 
 import type { VNode } from 'preact'
 import { plural, showBytes, showTime } from '../cli/format.ts'
@@ -19,19 +17,19 @@ export interface Step {
 function stepsOf(incident: Incident): readonly Step[] {
   const isElection = incident.kind === 'meta-leader'
   return [
-    { name: 'T0', what: 'last good sign', atMs: incident.lastGoodMs },
+    { name: 'T0', what: 'last seen healthy', atMs: incident.lastGoodMs },
     { name: 'T1', what: 'detected', atMs: incident.detectedMs },
-    { name: 'T2', what: isElection ? 'another one elected' : 'repair began', atMs: incident.decidedMs },
+    { name: 'T2', what: isElection ? 'new leader elected' : 'repair started', atMs: incident.decidedMs },
     {
       name: 'T3',
-      what: isElection ? 'writes were committed again' : 'all copies back and verified',
+      what: isElection ? 'writes resumed' : 'replicas restored and verified',
       atMs: incident.verifiedMs,
     },
-    { name: 'T4', what: 'clients served as before', atMs: incident.steadyMs },
+    { name: 'T4', what: 'latency back to normal', atMs: incident.steadyMs },
   ]
 }
 
-/** Steps in order, each with the time since the first. */
+/** Shows each step with its time since the first. */
 export function Timeline({ steps, open }: { readonly steps: readonly Step[]; readonly open: boolean }): VNode {
   const [first] = steps
   const next = steps.findIndex(({ atMs }) => atMs === null)
@@ -105,7 +103,7 @@ export function IncidentTable({ incidents, nowMs }: IncidentTableProps): VNode {
       showCount(incident.chunksLost),
     ],
   }))
-  const head = ['What failed', 'State', 'When', 'Detected after#', 'Whole after#', 'Repaired#', 'Lost#']
+  const head = ['What failed', 'State', 'When', 'Detected after#', 'Recovered after#', 'Repaired#', 'Lost#']
   return <Table label="Incidents" head={head} rows={rows} />
 }
 
@@ -119,9 +117,9 @@ function Summary({ page }: { readonly page: IncidentsPage }): VNode {
   const { windowMs, opened, open, availability, meanDetectMs, meanRecoverMs } = page.summary
   const facts = [
     ['Incidents', `${opened}, ${open} open`],
-    ['Clients could be served', showAvailability(availability)],
-    ['Detected after', opened === 0 ? '–' : showSpan(meanDetectMs)],
-    ['Whole after', opened === 0 ? '–' : showSpan(meanRecoverMs)],
+    ['Availability', showAvailability(availability)],
+    ['Mean time to detect', opened === 0 ? '–' : showSpan(meanDetectMs)],
+    ['Mean time to recover', opened === 0 ? '–' : showSpan(meanRecoverMs)],
   ]
   return (
     <Panel title={`Last ${showSpan(windowMs)}`} wide>
@@ -137,7 +135,7 @@ function Summary({ page }: { readonly page: IncidentsPage }): VNode {
   )
 }
 
-/** Changes when an incident does, so that what is shown of them is asked anew. */
+/** A value that changes whenever an incident does. It triggers a refetch. */
 function versionOf(state: LiveState | undefined): string {
   return JSON.stringify(
     (state?.status?.incidents ?? []).map(({ id, closedMs, verifiedMs, chunksVerified }) => [
@@ -160,7 +158,7 @@ export function Incidents({ state }: { readonly state: LiveState | undefined }):
           <Summary page={value} />
           <Panel title="Newest first" wide>
             {value.incidents.length === 0 ? (
-              <p>Nothing has failed.</p>
+              <p>No incidents.</p>
             ) : (
               <IncidentTable incidents={value.incidents} nowMs={state?.nowMs ?? Date.now()} />
             )}
@@ -184,12 +182,12 @@ const verdictTones: Readonly<Record<ServiceCheck['verdict'], Tone>> = {
   'not-measured': 'none',
 }
 
-/** The service before and after, each figure against its tolerance. */
+/** Service levels before and after an incident, with a verdict for each. */
 export function Checks({ checks }: { readonly checks: readonly ServiceCheck[] }): VNode {
   const rows = checks.map(({ name, before, after, verdict }) => {
     const [title, show] = figures[name]
     const measured = verdict !== 'not-measured'
-    const word = measured ? verdict : 'no clients then'
+    const word = measured ? verdict : 'no client traffic'
     return {
       key: name,
       cells: [
@@ -221,7 +219,7 @@ function IncidentDetails({ incident }: { readonly incident: Incident }): VNode {
   const ofChunks = [
     ['At risk', `${plural(chunksAtRisk, 'chunk')}, about ${showBytes(bytesAtRisk)}`],
     ['Repaired', `${showCount(chunksRepaired)}, ${showBytes(bytesRepaired)}`],
-    ['Read again', `${showCount(incident.chunksVerified)}, ${showCount(incident.chunksUnverified)} to go`],
+    ['Verified', `${showCount(incident.chunksVerified)}, ${showCount(incident.chunksUnverified)} pending`],
     ['Lost', plural(incident.chunksLost, 'chunk')],
   ]
   const facts = [
@@ -248,13 +246,13 @@ function IncidentDetails({ incident }: { readonly incident: Incident }): VNode {
         </dl>
       </Panel>
       {incident.checks.length > 0 && (
-        <Panel title="Clients, before and after">
+        <Panel title="Service before and after">
           <Checks checks={incident.checks} />
         </Panel>
       )}
       {decisions.length > 0 && (
-        <Panel title="What was decided">
-          <Table label="Decisions" head={['After#', 'What, and why']} rows={decisions} />
+        <Panel title="Decisions">
+          <Table label="Decisions" head={['After#', 'Decision and reason']} rows={decisions} />
         </Panel>
       )}
     </div>

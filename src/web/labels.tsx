@@ -1,11 +1,9 @@
-/**
- * Small parts that every view uses: the sign for how something is, times as people say them, and tables that fit a phone.
- */
+/** Components and formatters shared by all views: status icons, times, panels and responsive tables. */
 
 import type { ComponentChildren, VNode } from 'preact'
 import { showSeconds } from '../cli/format.ts'
 
-/** `busy` is neither good nor bad: something goes on. */
+/** `busy` means that an operation is in progress. */
 export type Tone = 'good' | 'warn' | 'bad' | 'busy' | 'none'
 
 const signs: Readonly<Record<Tone, string>> = {
@@ -16,7 +14,7 @@ const signs: Readonly<Record<Tone, string>> = {
   none: 'M4 8h8',
 }
 
-/** A sign that tells by its shape, too. The words beside it say the same, so it is hidden from those who listen. */
+/** A status icon, distinct in shape as well as colour. Hidden from screen readers: the adjacent text repeats it. */
 export function Sign({ tone }: { readonly tone: Tone }): VNode {
   return (
     <svg class={`sign ${tone}`} viewBox="0 0 16 16" aria-hidden="true">
@@ -55,7 +53,6 @@ interface PanelProps {
   readonly children: ComponentChildren
 }
 
-/** A part of a view with its heading. */
 export function Panel({ title, note, wide, children }: PanelProps): VNode {
   return (
     <section class={wide === true ? 'panel wide' : 'panel'} aria-label={title}>
@@ -70,12 +67,12 @@ export function Panel({ title, note, wide, children }: PanelProps): VNode {
 
 interface TableProps {
   readonly label: string
-  /** A name that ends in "#" is that of a column of numbers. */
+  /** Column names. A trailing "#" marks a numeric column. */
   readonly head: readonly string[]
   readonly rows: readonly { readonly key: string | number; readonly cells: readonly ComponentChildren[] }[]
 }
 
-/** A table; on a narrow screen each row stands as a block, with the names of its columns. */
+/** On a narrow screen each row becomes a block that repeats the column names. */
 export function Table({ label, head, rows }: TableProps): VNode {
   const names = head.map((name) => name.replace(/#$/, ''))
   const kind = (at: number): string | undefined => (head[at]?.endsWith('#') === true ? 'number' : undefined)
@@ -105,7 +102,6 @@ export function Table({ label, head, rows }: TableProps): VNode {
   )
 }
 
-/** Why something is not shown. */
 export function Trouble({ error }: { readonly error: string }): VNode {
   return (
     <p class="trouble" role="alert">
@@ -119,8 +115,8 @@ interface PendingProps {
   readonly error: string | undefined
 }
 
-/** What is to be said until an answer is there, and when none comes. */
+/** Shows a loading note until the value arrives, or the error. */
 export function Pending({ value, error }: PendingProps): VNode | null {
   if (error !== undefined) return <Trouble error={error} />
-  return value === undefined ? <p class="note">Asking the cluster.</p> : null
+  return value === undefined ? <p class="note">Loading.</p> : null
 }

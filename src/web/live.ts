@@ -1,25 +1,22 @@
 /**
- * The page's side of the feed: the newest state, the points of the charts, and whether the server itself still speaks.
- *
- * The browser opens a feed that broke again by itself; one that it gave up is opened anew here.
+ * The client of the server's event stream: the latest state, the chart history and the connection state.
+ * EventSource reconnects after most errors. If it closes permanently, this module opens a new one.
  */
 
 import { useEffect, useState } from 'preact/hooks'
 import type { History, HistoryPoint, LiveState } from '../console/protocol.ts'
 
 const againMs = 2000
-/** The server speaks every second; when it has not for so long, it or the way to it is gone. */
+/** The server normally sends every second. After this much silence the connection counts as lost. */
 const silentMs = 8000
 const chartMs = 15 * 60_000
 
 export interface Live {
   readonly state: LiveState | undefined
   readonly points: readonly HistoryPoint[]
-  /** False while nothing comes from the server. */
   readonly connected: boolean
 }
 
-/** Follows the server while the page is open. */
 export function useLive(): Live {
   const [live, setLive] = useState<Live>({ state: undefined, points: [], connected: true })
   useEffect(() => {

@@ -1,7 +1,6 @@
 /**
- * The cluster as it stands: meta nodes, and storage nodes by zone, each with its disks and how full they are.
- *
- * In a large cluster nodes in trouble come first, and those that are well are counted when there are too many to look at.
+ * The cluster map: meta nodes, and storage nodes by zone with their disk usage. In a large cluster, unhealthy nodes
+ * come first and the rest are only counted.
  */
 
 import type { VNode } from 'preact'
@@ -14,7 +13,7 @@ type Node = Status['nodes'][number]
 type Disk = Node['disks'][number]
 type Meta = Status['meta'][number]
 
-/** Nodes that one page shows, and of each zone at least. */
+/** Maximum nodes on the page, and minimum nodes shown per zone. */
 const nodesMax = 60
 const zoneNodesMin = 4
 const fullShare = 0.85
@@ -33,13 +32,13 @@ function DiskLine({ disk, up }: { readonly disk: Disk; readonly up: boolean }): 
   const share = !known ? 0 : Math.min(1, usedBytes / capacityBytes)
   const text = known
     ? `${showShare(share)} of ${showBytes(capacityBytes)}${disk.sharedWith > 0 ? ', shared' : ''}`
-    : 'use not known'
+    : 'usage unknown'
   const isFull = known && (share > fullShare || freeForNewBytes === 0)
   const note =
     state === 'ok'
       ? reconciled || !up
         ? ''
-        : 'came back, its copies are being compared'
+        : 'back online, reconciling replicas'
       : `${state}${reason === '' ? '' : `: ${reason}`}`
   return (
     <li title={id}>
@@ -70,7 +69,7 @@ function StorageNode({ node }: { readonly node: Node }): VNode {
       <p>
         <Sign tone={tone} />
         <strong>{id}</strong> <span>{state}</span>
-        {health !== 'up' && <span class="silent">silent for {showSpan(silentMs)}</span>}
+        {health !== 'up' && <span class="silent">no heartbeat for {showSpan(silentMs)}</span>}
         <span class="address">{address}</span>
       </p>
       {reason !== '' && <p class="why">{reason}</p>}
@@ -94,7 +93,7 @@ const order: readonly Tone[] = ['bad', 'warn', 'busy', 'good', 'none']
 interface ZoneProps {
   readonly name: string
   readonly nodes: readonly Node[]
-  /** Nodes to show. */
+  /** Maximum nodes to show. */
   readonly most: number
 }
 
@@ -117,7 +116,7 @@ function Zone({ name, nodes, most }: ZoneProps): VNode {
         ))}
       </ul>
       {left > 0 && (
-        <p class="note">and {plural(left, 'further node')} in no worse state: “holdfast node ls” lists all</p>
+        <p class="note">and {plural(left, 'more node')}, none in a worse state: “holdfast node ls” lists all</p>
       )}
     </section>
   )
@@ -129,7 +128,7 @@ export function MetaNodes({ meta }: { readonly meta: readonly Meta[] }): VNode {
       {meta.map(({ id, address, role, reachable, lowSpace }) => (
         <li key={address}>
           <Sign tone={!reachable ? 'bad' : lowSpace ? 'warn' : 'good'} />
-          <strong>{id}</strong> <span>{reachable ? role : 'does not answer'}</span>
+          <strong>{id}</strong> <span>{reachable ? role : 'unreachable'}</span>
           {lowSpace && <span class="why">its disk is almost full</span>}
           {id !== address && <span class="address">{address}</span>}
         </li>

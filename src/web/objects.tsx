@@ -1,6 +1,4 @@
-/**
- * What is stored: buckets, objects by prefix, and for one object where each copy of each chunk lies, with its checksum.
- */
+/** The Objects view: buckets, objects by prefix, and the chunks, checksums and replica locations of one object. */
 
 import type { VNode } from 'preact'
 import { useState } from 'preact/hooks'
@@ -15,7 +13,6 @@ function query(path: string, parameters: Readonly<Record<string, string>>): stri
   return `${path}?${new URLSearchParams(parameters)}`
 }
 
-/** The way from the buckets to here; the last part is where we are. */
 function Way({ bucket, at }: { readonly bucket: string; readonly at: string }): VNode {
   const parts = at.split(/(?<=\/)/).filter((part) => part !== '')
   const steps = [
@@ -24,7 +21,7 @@ function Way({ bucket, at }: { readonly bucket: string; readonly at: string }): 
     ...parts.map((part, i) => ({ name: part, link: linkTo('objects', bucket, parts.slice(0, i + 1).join('')) })),
   ]
   return (
-    <nav class="way" aria-label="Where this is">
+    <nav class="way" aria-label="Breadcrumbs">
       <ol>
         {steps.map(({ name, link }, i) => (
           <li key={link}>
@@ -61,13 +58,13 @@ function Buckets(): VNode {
         <Panel title="Buckets" note={showCount(value.total)} wide>
           {rows.length === 0 ? (
             <p>
-              There is no bucket yet. Make one: <code>holdfast mb photos</code>
+              There are no buckets yet. Create one: <code>holdfast mb photos</code>
             </p>
           ) : (
-            <Table label="Buckets" head={['Name', 'Objects#', 'Bytes#', 'Made (UTC)']} rows={rows} />
+            <Table label="Buckets" head={['Name', 'Objects#', 'Bytes#', 'Created (UTC)']} rows={rows} />
           )}
           {value.total > value.buckets.length && (
-            <p class="note">The first {showCount(value.buckets.length)} of them.</p>
+            <p class="note">Showing the first {showCount(value.buckets.length)}.</p>
           )}
         </Panel>
       )}
@@ -89,7 +86,7 @@ function rowOf(entry: ListEntry, prefix: string): { key: string; cells: (VNode |
 }
 
 function Listing({ bucket, prefix }: { readonly bucket: string; readonly prefix: string }): VNode {
-  /** Where each page begins; the last one is shown. */
+  /** The start key of each page visited. The last one is the current page. */
   const [starts, setStarts] = useState<readonly string[]>([''])
   const after = starts.at(-1) ?? ''
   const { value, error } = useAsked<ObjectsPage>(query('/api/objects', { bucket, prefix, after }))
@@ -106,7 +103,7 @@ function Listing({ bucket, prefix }: { readonly bucket: string; readonly prefix:
           ) : (
             <Table
               label="Objects"
-              head={['Name', 'Size#', 'Changed (UTC)']}
+              head={['Name', 'Size#', 'Modified (UTC)']}
               rows={value.entries.map((entry) => rowOf(entry, prefix))}
             />
           )}
@@ -116,7 +113,7 @@ function Listing({ bucket, prefix }: { readonly bucket: string; readonly prefix:
                 Back
               </button>
               <button type="button" disabled={!value.more} onClick={() => setStarts([...starts, last])}>
-                Further
+                Next
               </button>
             </p>
           )}
@@ -132,11 +129,11 @@ function replicaTone(state: string): Tone {
   return state === 'copying' || state === 'deleting' ? 'busy' : 'bad'
 }
 
-/** What the leader says of one chunk, when somebody asks. */
+/** The leader's explanation of a chunk's state, fetched on demand. */
 function Why({ id }: { readonly id: string }): VNode {
   const { value, error } = useAsked<ChunkExplained>(query('/api/chunk', { id }))
   if (error !== undefined) return <Trouble error={error} />
-  return <p class="note">{value?.summary ?? 'asking'}</p>
+  return <p class="note">{value?.summary ?? 'loading'}</p>
 }
 
 function Chunk({ chunk, number }: { readonly chunk: ObjectPage['chunks'][number]; readonly number: number }): VNode {
@@ -171,7 +168,7 @@ function Chunk({ chunk, number }: { readonly chunk: ObjectPage['chunks'][number]
 interface ObjectViewProps {
   readonly bucket: string
   readonly name: string
-  /** The object is looked up again when this changes. */
+  /** The object is refetched when this changes. */
   readonly version: string
 }
 
@@ -197,7 +194,7 @@ function ObjectDetails({ page, turn }: { readonly page: ObjectPage; readonly tur
     ['Size', `${showBytes(object.size)} (${showCount(object.size)})`],
     ['Etag', object.etag],
     ['Version', String(object.version)],
-    ['Changed', `${showTime(object.modifiedMs)} UTC`],
+    ['Modified', `${showTime(object.modifiedMs)} UTC`],
     ['Type', object.contentType],
     ...Object.entries(object.metadata),
   ]
@@ -216,8 +213,8 @@ function ObjectDetails({ page, turn }: { readonly page: ObjectPage; readonly tur
           ))}
         </dl>
       </Panel>
-      <Panel title="Where its chunks are" note={note} wide>
-        {total === 0 && <p>It is empty: there is no chunk.</p>}
+      <Panel title="Chunks and replicas" note={note} wide>
+        {total === 0 && <p>The object is empty and has no chunks.</p>}
         <ol class="chunks">
           {chunks.map((chunk, at) => (
             <Chunk key={`${from + at} ${chunk.id}`} chunk={chunk} number={from + at + 1} />
@@ -229,7 +226,7 @@ function ObjectDetails({ page, turn }: { readonly page: ObjectPage; readonly tur
               Back
             </button>
             <button type="button" disabled={end >= total} onClick={() => turn(end)}>
-              Further
+              Next
             </button>
           </p>
         )}

@@ -1,6 +1,4 @@
-/**
- * The first view: is the data safe, what is being done about it, and how are clients served. In this order.
- */
+/** The Overview view. It shows data safety first, then repair, then client performance. */
 
 import type { VNode } from 'preact'
 import { plural, showBytes } from '../cli/format.ts'
@@ -23,7 +21,7 @@ const verdicts: Readonly<Record<string, readonly [Tone, string]>> = {
 }
 
 const contacts: Readonly<Record<Exclude<LiveState['contact'], 'live'>, readonly [Tone, string]>> = {
-  starting: ['busy', 'Asking the cluster'],
+  starting: ['busy', 'Connecting'],
   'no-quorum': ['bad', 'No leader'],
   unreachable: ['bad', 'No answer'],
 }
@@ -32,10 +30,10 @@ function asSentence(text: string): string {
   return text === '' ? '' : `${text.charAt(0).toUpperCase()}${text.slice(1)}.`
 }
 
-/** `degraded: 3 chunks short` without the verdict, which stands before it. */
+/** The status summary without its leading verdict, which the heading already shows. */
 function sentenceOf({ verdict, summary, chunks }: Status): string {
   if (verdict === 'healthy') {
-    return chunks.total === 0 ? 'Nothing is stored yet.' : 'Every chunk has all its copies.'
+    return chunks.total === 0 ? 'Nothing is stored yet.' : 'Every chunk is fully replicated.'
   }
   const rest = summary.startsWith(verdict) ? summary.slice(verdict.length).replace(/^[:;\s]+/, '') : summary
   return asSentence(rest)
@@ -43,7 +41,7 @@ function sentenceOf({ verdict, summary, chunks }: Status): string {
 
 function troubleOf({ contact, reason }: LiveState): string {
   if (contact === 'no-quorum') {
-    return 'Meta nodes answer and none leads: nothing can be written, and new reads wait. A majority of them has to be up.'
+    return 'The meta nodes have no leader: writes and new reads are blocked. A majority of the meta nodes must be up.'
   }
   return contact === 'unreachable' ? asSentence(reason) : ''
 }
@@ -76,7 +74,7 @@ function Facts({ status }: { readonly status: Status }): VNode {
   )
 }
 
-/** A meta node that does not lead tells its address only; its name is known from before. */
+/** A probe of a non-leader yields only its address, so take its id from the last status. */
 function named(survey: LiveState['survey'], status: Status | null): LiveState['survey'] {
   return survey.map((node) => ({
     ...node,
@@ -103,8 +101,8 @@ function Verdict({ state }: { readonly state: LiveState }): VNode {
       {!isLive && contact !== 'starting' && (
         <>
           <p>
-            No word from a leader {silentMs < 1000 ? 'now' : `for ${showSpan(silentMs)}`}. This page goes on by itself
-            {status === null ? '.' : '; what is below is as it was then.'}
+            No response from a leader {silentMs < 1000 ? 'now' : `for ${showSpan(silentMs)}`}. This page keeps retrying
+            {status === null ? '.' : '; the last known state is shown below.'}
           </p>
           <MetaNodes meta={named(survey, status)} />
         </>
@@ -117,10 +115,10 @@ function Verdict({ state }: { readonly state: LiveState }): VNode {
 function Redundancy({ chunks }: Pick<Status, 'chunks'>): VNode {
   const { total, full, lastCopy, lost } = chunks
   const parts = [
-    { name: 'without a copy', kind: 'lost', count: lost },
-    { name: 'one copy left', kind: 'last', count: lastCopy },
-    { name: 'short, more than one left', kind: 'short', count: Math.max(0, total - full - lastCopy - lost) },
-    { name: 'all copies', kind: 'full', count: full },
+    { name: 'lost', kind: 'lost', count: lost },
+    { name: 'with one replica left', kind: 'last', count: lastCopy },
+    { name: 'under-replicated', kind: 'short', count: Math.max(0, total - full - lastCopy - lost) },
+    { name: 'healthy', kind: 'full', count: full },
   ]
   return (
     <Panel title="Redundancy" note={`${showCount(total)} ${total === 1 ? 'chunk' : 'chunks'}`}>
@@ -140,15 +138,15 @@ function Redundancy({ chunks }: Pick<Status, 'chunks'>): VNode {
 }
 
 const parkTexts: Readonly<Record<string, string>> = {
-  'source-busy': 'until a node can give more copies',
-  'target-busy': 'until a node can take more copies',
-  budget: 'so that clients are not slowed down',
-  'source-away': 'for a node that has a good copy',
-  'no-target': 'for a further node: none may hold another copy',
-  'no-space': 'for room: the nodes that could take them are full',
+  'source-busy': 'for a busy source node',
+  'target-busy': 'for a busy target node',
+  budget: 'for the repair rate limit',
+  'source-away': 'for a node with a valid replica to return',
+  'no-target': 'for a new node: no existing node is eligible',
+  'no-space': 'for free space: all eligible nodes are full',
   'no-better-zone': 'for a disk in another zone',
-  'being-deleted': 'until an older copy is deleted there',
-  'list-full': 'for one of as many copies as there may be to go first',
+  'being-deleted': 'for an old replica on the target to be deleted',
+  'list-full': 'for a replica to be deleted: the chunk has the maximum number',
 }
 
 function listed(counts: Readonly<Record<string, number>>): string {
@@ -162,8 +160,8 @@ function Repair({ repair }: Pick<Status, 'repair'>): VNode {
   const { queue, running, parked, bytesPerSecond, etaSeconds, repaired, repairedBytes } = repair
   const waiting = Object.values(queue).reduce((sum, count) => sum + count, 0)
   const isIdle = waiting + running === 0
-  const progress = etaSeconds === null ? (running > 0 ? 'under way' : 'waits') : `${showSpan(etaSeconds * 1000)} to go`
-  const note = isIdle ? 'nothing to do' : progress
+  const progress = etaSeconds === null ? (running > 0 ? 'running' : 'waiting') : `${showSpan(etaSeconds * 1000)} to go`
+  const note = isIdle ? 'idle' : progress
   return (
     <Panel title="Repair" note={note}>
       <p class="figures">
@@ -182,12 +180,12 @@ function Repair({ repair }: Pick<Status, 'repair'>): VNode {
         ([reason, count]) =>
           count > 0 && (
             <p key={reason} class="note">
-              {showCount(count)} wait {parkTexts[reason] ?? reason}.
+              {showCount(count)} waiting {parkTexts[reason] ?? reason}.
             </p>
           ),
       )}
       <p class="note">
-        {showCount(repaired)} copies made ({showBytes(repairedBytes)}) since this leader took office.
+        {showCount(repaired)} replicas repaired ({showBytes(repairedBytes)}) since the last leader election.
       </p>
     </Panel>
   )
@@ -215,7 +213,7 @@ function Charts({
     perSecond === 0 ? null : meanWaitMs
   const shared = { timesMs, marks, sync: 'overview' }
   return (
-    <Panel title="Last minutes" wide>
+    <Panel title="Recent activity" wide>
       <div class="charts">
         <Chart
           {...shared}
@@ -230,7 +228,7 @@ function Charts({
         />
         <Chart
           {...shared}
-          title="Clients wait"
+          title="Latency"
           show={milliseconds}
           least={10}
           lines={[
@@ -240,7 +238,7 @@ function Charts({
         />
         <Chart
           {...shared}
-          title="Without all copies"
+          title="Under-replicated"
           show={(value) => showCount(Math.round(value))}
           least={10}
           lines={[{ name: 'chunks', colour: 'warn', filled: true, values: points.map(({ short }) => short) }]}
@@ -265,7 +263,7 @@ export function Overview({ live }: { readonly live: Live }): VNode {
           <Charts points={points} marks={marks} />
           <ClusterMap status={status} space={state.space} />
           {status.incidents.length > 0 && (
-            <Panel title="Incidents" note={<a href={linkTo('incidents')}>all of them</a>} wide>
+            <Panel title="Incidents" note={<a href={linkTo('incidents')}>view all</a>} wide>
               <IncidentTable incidents={status.incidents} nowMs={nowMs} />
             </Panel>
           )}

@@ -1,7 +1,6 @@
 /**
- * Which part of the page is shown, kept in the address behind "#", so that links, reloads and the way back work.
- *
- * Parts are separated by "/", each encoded, so that any name of an object fits.
+ * Keeps the current view in the URL fragment, so that links, reloads and the back button work. Segments are URL-encoded
+ * and separated by "/", so any object name fits.
  */
 
 import { useEffect, useState } from 'preact/hooks'

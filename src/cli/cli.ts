@@ -1,7 +1,6 @@
 /**
- * The command line: parses, runs one command and gives its exit code.
- *
- * The composition root adds what a face may not know (node commands, drivers) through `Surroundings` and `extend`.
+ * The command line: parses the arguments, runs one command and returns its exit code.
+ * src/main supplies what this layer may not import (node commands, drivers) through `Surroundings` and `extend`.
  */
 
 import { Command, CommanderError } from 'commander'
@@ -43,12 +42,12 @@ const healthCommands = ['status', 'doctor', 'node', 'incident', 'repair', 'scrub
 /** These run a node, whose stderr is a JSON log. They log their warnings themselves. */
 const nodeCommands = ['meta ', 'witness ', 'storage ']
 
-/** The command that a command line names, as far as its words name one. */
+/** The deepest command that the arguments name. */
 interface Named {
   readonly command: Command
-  /** Its words with a space after each: `repair pause `; empty for the program itself. */
+  /** The command path with a space after each word, such as `repair pause `. Empty for the root command. */
   readonly words: string
-  /** The first word that names no command where one has to stand. */
+  /** The first word that should be a subcommand but is not. */
   readonly unknown: string | undefined
 }
 
@@ -80,8 +79,8 @@ function usageError(error: CommanderError, { words }: Named): StoreError {
 }
 
 /**
- * Throws USAGE when help is asked for a command that does not exist. The parser would print the help of the command above
- * it and succeed, and a script would take that for a yes.
+ * Throws USAGE if help is requested for an unknown command. The parser would print the parent's help and exit with 0,
+ * and a script would conclude that the command exists.
  */
 function checkHelpTarget(args: readonly string[], { command, words, unknown }: Named): void {
   const end = args.indexOf('--')
@@ -105,10 +104,10 @@ function surroundingsFor(args: readonly string[], surroundings: Surroundings): S
 
 function createProgram(surroundings: Surroundings, options: CliOptions): Command {
   const program = new Command('holdfast')
-    .description('a replicated object store: stores with copies, verifies what it reads, repairs what it loses')
+    .description('a replicated object store that verifies every read and repairs itself')
     .version(options.version, '--version', 'print the version')
     .showSuggestionAfterError(true)
-    // What follows a command's name is that command's own, also two levels down ("meta recover --data").
+    // Options after a command's name belong to that command, also for subcommands ("meta recover --data").
     .enablePositionalOptions()
     .exitOverride()
     .configureOutput({
@@ -118,7 +117,7 @@ function createProgram(surroundings: Surroundings, options: CliOptions): Command
       writeErr: (text) => {
         surroundings.stderr.write(text)
       },
-      // One line by our own rules is printed instead.
+      // `reportError` prints the error instead, as one line.
       outputError: () => undefined,
     })
   addObjectCommands(program, surroundings)

@@ -1,8 +1,8 @@
 /**
- * What every command runs in: the options all commands share, the store, Ctrl-C, output and the ways to fail.
+ * The context of every command: common options, the store, Ctrl-C, output and error reporting.
  *
- * Invariants: stdout carries the result and nothing else; with --json that is one JSON document. An error is one line on
- * stderr, `holdfast: ...`, and the exit code of the error table. The store is closed however a command ends.
+ * Invariants: stdout carries only the result, which with --json is one JSON document. An error is one line on stderr,
+ * `holdfast: ...`, with the exit code from the error table. The store is always closed when a command ends.
  */
 
 import type { Command } from 'commander'
@@ -16,7 +16,7 @@ import type { CallLimits, Store } from '../sdk/api/types.ts'
 import { plural } from './format.ts'
 import { Progress, type Terminal } from './progress.ts'
 
-/** The outside of the command line; tests put their own in. */
+/** The command line's I/O dependencies. Tests substitute their own. */
 export interface Surroundings {
   /** Opens the store that --meta, --profile, the environment or --dir name. */
   connect(options: {
@@ -32,15 +32,14 @@ export interface Surroundings {
   readonly stdout: Terminal
   readonly stderr: Terminal
   readonly stdin: AsyncIterable<Uint8Array | string>
-  /** Resolves when everything given to stdout was taken. */
+  /** Resolves when stdout has accepted all the bytes. */
   writeOut(bytes: Uint8Array): Promise<void>
-  /** Last warnings and errors of the nodes whose logs are on this machine, oldest first; empty when there are none. */
+  /** Recent warnings and errors of the nodes whose logs are on this machine, oldest first. */
   recentLogs(dir: string | undefined): readonly LogLine[]
-  /** Calls back on Ctrl-C and SIGTERM with the exit code that stands for it; returns how to stop listening. */
+  /** Calls `handler` on SIGINT and SIGTERM with the matching exit code. Returns a function that unsubscribes. */
   onInterrupt(handler: (exitCode: number) => void): () => void
 }
 
-/** A line of a node's log. */
 export interface LogLine {
   readonly timeMs: number
   readonly node: string
@@ -57,20 +56,20 @@ export interface CommonOptions {
   readonly verbose?: boolean
 }
 
-/** What a command's body gets. */
+/** The context passed to a command's body. */
 export interface Run {
   readonly store: Store
   readonly json: boolean
   readonly surroundings: Surroundings
-  /** Signal of Ctrl-C and --timeout, for every call of the SDK. */
+  /** Aborts on Ctrl-C and --timeout. Pass it to every SDK call. */
   readonly limits: CallLimits & { readonly signal: AbortSignal }
   print(text: string): void
-  /** The result: `value` as JSON with --json, else `text`. */
+  /** Prints `value` as JSON with --json, otherwise `text`. */
   result(value: unknown, text: string): void
   progress(label: string, totalBytes: number | undefined): Progress
 }
 
-/** Thrown to end with a code and without a message of its own. */
+/** Thrown to exit with a code and no error message. */
 export class ExitWith extends Error {
   readonly exitCode: number
 
@@ -84,20 +83,18 @@ export function environmentOf(surroundings: Surroundings): Environment {
   return surroundings.environment ?? process.env
 }
 
-/** Prints a warning on stderr. The command goes on. */
 export function warn({ stderr }: Pick<Surroundings, 'stderr'>, message: string): void {
   stderr.write(`holdfast: warning: ${message}\n`)
 }
 
-/** Adds the options that every command has. */
 export function withCommon(command: Command): Command {
   return command
     .option('--json', 'print one JSON document on stdout')
-    .option('--timeout <time>', 'most time for the whole command, for example 500ms, 30s or 5m')
+    .option('--timeout <time>', 'overall timeout, for example 500ms, 30s or 5m')
     .option('--meta <host:port,...>', 'meta nodes (default: HOLDFAST_META, then cluster.json under --dir)')
     .option('--profile <name>', 'cluster saved with "holdfast profile add" (default: HOLDFAST_PROFILE)')
     .option('--dir <dir>', 'directory of a cluster that "holdfast up" runs (default: ./.holdfast)')
-    .option('--verbose', 'show what caused an error')
+    .option('--verbose', 'show the causes of an error')
 }
 
 /** Longest time that a timer can wait. */
@@ -113,12 +110,12 @@ export function parseTime(text: string, option: string, maxMs: number = timerMax
   }
   if (!(value >= 1 && value <= maxMs)) {
     const most = Math.floor(maxMs / 86_400_000)
-    throw new StoreError('USAGE', `${option} ${quote(text)} is out of bounds: use 1ms to ${most}d`)
+    throw new StoreError('USAGE', `${option} ${quote(text)} is out of range: use 1ms to ${most}d`)
   }
   return value
 }
 
-/** `bucket/key` in its parts; the key may be empty. Throws INVALID_ARGUMENT. */
+/** Splits `bucket/key`. The key may be empty. Throws INVALID_ARGUMENT. */
 export function parseTarget(text: string): { bucket: string; key: string } {
   const at = text.indexOf('/')
   const bucket = at < 0 ? text : text.slice(0, at)
@@ -126,7 +123,7 @@ export function parseTarget(text: string): { bucket: string; key: string } {
   return { bucket, key: at < 0 ? '' : text.slice(at + 1) }
 }
 
-/** The same, with a key that is needed. Throws USAGE. */
+/** Like `parseTarget`, but the key is required. Throws USAGE. */
 export function parseObject(text: string): { bucket: string; key: string } {
   const place = parseTarget(text)
   if (place.key === '') {
@@ -139,8 +136,8 @@ export function parseObject(text: string): { bucket: string; key: string } {
 }
 
 /**
- * Runs one command's body with a store. Most commands make few calls and end: a session in the cluster would cost them two
- * more. One that works for long asks for `sessions`, as programs have them.
+ * Runs a command's body with a connected store. Client sessions are off by default: they cost two extra calls, and most
+ * commands make only a few. Long-running commands set `sessions`.
  */
 export async function runWithStore(
   surroundings: Surroundings,
@@ -167,7 +164,7 @@ export async function runWithStore(
           controller.abort(
             new StoreError(
               'TIMEOUT',
-              `not done within --timeout ${options.timeout}: allow more time or look at "holdfast status"`,
+              `not done within --timeout ${options.timeout}: allow more time or check "holdfast status"`,
             ),
           )
         }, timeoutMs)
@@ -195,7 +192,7 @@ function withoutOtherLogs(surroundings: Surroundings, { profile, dir }: CommonOp
   return (name ?? '') === '' ? surroundings : { ...surroundings, recentLogs: () => [] }
 }
 
-/** Warns when --replicas asks for more copies than `store` has storage nodes. A node holds at most one copy of a chunk. */
+/** Warns if --replicas exceeds the number of storage nodes. A node holds at most one replica of a chunk. */
 export async function warnOfTooFewNodes(run: Run, store: Store, replicas: string | undefined): Promise<void> {
   const wanted = Number(replicas)
   if (!(wanted > 1 && wanted <= limits.replicasMax)) return
@@ -205,7 +202,7 @@ export async function warnOfTooFewNodes(run: Run, store: Store, replicas: string
   if (nodes === undefined || nodes >= wanted) return
   warn(
     run.surroundings,
-    `--replicas ${wanted} cannot be met: the cluster has ${plural(nodes, 'storage node')}, and each holds one copy. The data stays under-replicated until nodes are added`,
+    `--replicas ${wanted} cannot be met: the cluster has ${plural(nodes, 'storage node')}, and each holds one replica. Writes fail if that is too few for --write; otherwise the data stays under-replicated until nodes are added`,
   )
 }
 
@@ -224,7 +221,7 @@ function createRun(surroundings: Surroundings, store: Store, json: boolean, sign
   }
 }
 
-/** Adds the closest bucket to a NOT_FOUND of a bucket that does not exist. Anything else is passed on as it is. */
+/** Adds the closest bucket name to the NOT_FOUND error of a missing bucket. Rethrows other errors unchanged. */
 export async function suggestBucket<T>(run: Run, bucket: string, work: () => Promise<T>): Promise<T> {
   try {
     return await work()
@@ -248,7 +245,7 @@ async function hasBelow(run: Run, bucket: string, prefix: string): Promise<boole
   return first.done !== true
 }
 
-/** Says of an object that does not exist that others lie below its name, as in a directory, and what to do then. */
+/** If a missing key is the prefix of other objects, like a directory, says so in the error and appends `advice`. */
 export async function suggestBelow<T>(
   run: Run,
   { bucket, key }: { readonly bucket: string; readonly key: string },
@@ -260,9 +257,13 @@ export async function suggestBelow<T>(
   } catch (error) {
     if (!isStoreError(error) || error.code !== 'NOT_FOUND') throw error
     if (!(await hasBelow(run, bucket, `${key}/`).catch(() => false))) throw error
-    throw new StoreError('NOT_FOUND', `${quote(`${bucket}/${key}`)} is no object, but others are below it: ${advice}`, {
-      cause: error,
-    })
+    throw new StoreError(
+      'NOT_FOUND',
+      `${quote(`${bucket}/${key}`)} is not an object, but a prefix of other objects: ${advice}`,
+      {
+        cause: error,
+      },
+    )
   }
 }
 
@@ -270,7 +271,7 @@ function oneLine(text: string): string {
   return text.replace(/\s*[\r\n]+\s*/g, ' ').trim()
 }
 
-/** The line for stderr, with the cause chain below it when asked for. */
+/** Formats an error for stderr. With `verbose`, the chain of causes follows. */
 export function describeError(error: StoreError, verbose: boolean): string {
   const { suggestion } = error.details
   const hint =
@@ -290,7 +291,7 @@ export function describeError(error: StoreError, verbose: boolean): string {
   return lines.join('\n')
 }
 
-/** Prints an error and gives its exit code. */
+/** Prints an error and returns its exit code. */
 export function reportError(surroundings: Pick<Surroundings, 'stderr'>, error: unknown, verbose: boolean): number {
   if (error instanceof ExitWith) return error.exitCode
   const failure = asStoreError(error, 'internal error')

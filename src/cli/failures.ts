@@ -1,16 +1,16 @@
 /**
- * Failures of single files and objects while many are transferred: each is said and counted, and does not stop the others.
- * Trouble that would meet the next one too (a full disk, a cluster that does not answer) is thrown, and ends the command.
+ * Reports and counts per-file failures in a bulk transfer without stopping it. An error that would also hit the next
+ * file (a full disk, an unreachable cluster) is thrown and ends the command.
  */
 
 import { asStoreError, type ErrorCode, type StoreError } from '../model/errors.ts'
 import { quote } from '../model/names.ts'
 import { showName } from './format.ts'
 
-/** Failures that are told one by one. */
+/** Maximum number of failures that are reported individually. */
 const toldMax = 50
 
-/** What concerns one file or object alone. */
+/** Errors that affect only one file or object. */
 const ownTrouble: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'INVALID_ARGUMENT',
   'NOT_FOUND',
@@ -25,16 +25,16 @@ export class Failures {
   readonly #doing: string
   readonly #tell: (text: string) => void
   count = 0
-  /** The whole command ends with its code. */
+  /** The first failure, which determines the exit code. */
   first: StoreError | undefined
 
-  /** `doing`: the command, as "sync". */
+  /** `doing` is the command's name, such as "sync". */
   constructor(doing: string, tell: (text: string) => void) {
     this.#doing = doing
     this.#tell = tell
   }
 
-  /** `name` failed with `error`. Throws what is not its trouble alone, and what comes of `signal`. */
+  /** Records a failure of `name`. Rethrows if the error is not specific to that file or `signal` has aborted. */
   add(name: string, error: unknown, signal: AbortSignal): void {
     const failure = asStoreError(error, `${this.#doing} ${quote(name)}`)
     if (signal.aborted || !ownTrouble.has(failure.code)) throw failure

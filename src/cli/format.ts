@@ -1,6 +1,4 @@
-/**
- * Numbers and tables for people.
- */
+/** Human-readable numbers and tables. */
 
 const byteUnits = ['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB'] as const
 
@@ -33,7 +31,12 @@ export function plural(count: number, noun: string): string {
   return `${count} ${noun}${count === 1 ? '' : 's'}`
 }
 
-/** Control characters would let a name rewrite the terminal: they are shown escaped. */
+/** A suffix for the result of a transfer, if some of the data would not survive the loss of one zone. */
+export function showSingleZone({ zones }: { readonly zones?: number }): string {
+  return zones === 1 ? ' (in 1 zone)' : ''
+}
+
+/** Escapes control characters, which would let a name manipulate the terminal. */
 export function showName(name: string): string {
   return name.replace(
     /[\p{Cc}\p{Cf}\u2028\u2029]/gu,
@@ -48,10 +51,7 @@ export function measureTablesWith(measure: (text: string) => number): void {
   widthOf = measure
 }
 
-/**
- * Rows in aligned columns, two spaces apart. Columns named in `right` are aligned to the right. Control characters are
- * shown escaped.
- */
+/** Aligns rows in columns, two spaces apart. Right-aligns the columns named in `right`. Escapes control characters. */
 export function table(
   header: readonly string[],
   rows: readonly (readonly string[])[],

@@ -1,6 +1,4 @@
-/**
- * One progress line on a terminal, for anything that takes more than a second. Nothing is drawn when stderr is piped.
- */
+/** A progress line for operations that take more than a second. Drawn only if stderr is a terminal. */
 
 import { showBytes, showSeconds } from './format.ts'
 
@@ -9,7 +7,6 @@ const redrawMs = 100
 const barWidth = 24
 export const columnsDefault = 80
 
-/** The part of a terminal that is drawn on. */
 export interface Terminal {
   readonly isTTY?: boolean
   readonly columns?: number
@@ -36,12 +33,11 @@ export class Progress {
     this.#startMs = now()
   }
 
-  /** More is to do than was known. */
+  /** Increases the total. */
   grow(bytes: number): void {
     this.#totalBytes = (this.#totalBytes ?? 0) + bytes
   }
 
-  /** `bytes` more are done. */
   add(bytes: number, note = this.#note): void {
     this.#bytes += bytes
     this.#note = note
@@ -54,12 +50,11 @@ export class Progress {
     if (nowMs - this.#startMs < quietMs || nowMs - this.#drawnMs < redrawMs) return
     this.#drawnMs = nowMs
     this.#drawn = true
-    // A pty that was never told its size reports 0.
+    // A pty whose size was never set reports 0.
     const columns = this.#terminal.columns || columnsDefault
     this.#terminal.write(`\r\x1b[2K${this.line(nowMs).slice(0, columns - 1)}`)
   }
 
-  /** The line as of now. */
   line(nowMs: number): string {
     const seconds = Math.max(0.001, (nowMs - this.#startMs) / 1000)
     const rate = this.#bytes / seconds

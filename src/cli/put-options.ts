@@ -1,6 +1,4 @@
-/**
- * The options that say how an object is stored, shared by every command that stores one.
- */
+/** Options shared by all commands that store objects. */
 
 import type { Command } from 'commander'
 import { StoreError } from '../model/errors.ts'
@@ -18,7 +16,7 @@ export interface PutFlags extends CommonOptions {
   readonly metadata?: readonly string[]
 }
 
-/** The flags of a put as options of the SDK. Throws USAGE. */
+/** Converts the flags to SDK options. Throws USAGE. */
 export function putOptions(flags: PutFlags): PutOptions {
   const { replicas, write } = flags
   if (replicas !== undefined && !/^[1-8]$/.test(replicas)) {
@@ -45,10 +43,13 @@ export function putOptions(flags: PutFlags): PutOptions {
 
 export function withPutOptions(command: Command): Command {
   return command
-    .option('--replicas <n>', 'copies of each chunk, 1 to 8 (default: 3)')
-    .option('--write <concern>', 'acknowledge when all, quorum or one copy is on disk (default: quorum)')
+    .option('--replicas <n>', 'replicas of each chunk, 1 to 8 (default: 3)')
+    .option(
+      '--write <concern>',
+      'replicas that must be on disk before a write succeeds: all, quorum or one (default: quorum)',
+    )
     .option('--if-absent', 'only when the target object does not exist')
     .option('--if-match <etag>', 'only when the target object has this etag or version')
     .option('--type <mime>', 'content type')
-    .option('--metadata <name=value...>', 'metadata of your own; give it last: every word after it is taken for more')
+    .option('--metadata <name=value...>', 'user metadata; give it last, because it consumes all following arguments')
 }

@@ -1,6 +1,4 @@
-/**
- * Byte ranges as users write them.
- */
+/** Parses the --range option. */
 
 import { StoreError } from '../model/errors.ts'
 import { quote } from '../model/names.ts'

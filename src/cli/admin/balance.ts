@@ -1,6 +1,4 @@
-/**
- * `balance`: how full disks are beside each other, what would move, and the switch for it.
- */
+/** `balance`: shows disk utilization and the planned moves, and turns the balancer on or off. */
 
 import type { Command } from 'commander'
 import { StoreError } from '../../model/errors.ts'
@@ -24,12 +22,12 @@ function showBalance(
     capacityBytes === 0 ? '-' : percent(usedBytes / capacityBytes),
     toMoveBytes === 0 ? '-' : showBytes(toMoveBytes),
   ])
-  const off = `off: "holdfast balance on${planned === undefined ? '' : ` --tolerance ${planned}`}" moves what is listed`
-  const on = `on: disks may be ${tolerance} % fuller than all together`
-  const work = `${plural(moving, 'chunk')} on the move, ${showBytes(leftBytes)} left, ${showBytes(movedBytes)} moved`
+  const off = `off: "holdfast balance on${planned === undefined ? '' : ` --tolerance ${planned}`}" starts the moves listed below`
+  const on = `on: disks may be ${tolerance} % above the cluster's utilization`
+  const work = `${plural(moving, 'chunk')} moving, ${showBytes(leftBytes)} left, ${showBytes(movedBytes)} moved`
   return [
     `balance ${tolerance === null ? off : `${on}; ${work}`}`,
-    `${percent(share)} of all disks is in use; ${total === 0 ? 'nothing is to move' : `${showBytes(total)} to move`}`,
+    `${percent(share)} of the total capacity is used; ${total === 0 ? 'nothing to move' : `${showBytes(total)} to move`}`,
     '',
     table(['NODE', 'DISK', 'IN USE', 'TO MOVE'], rows, ['DISK']),
   ].join('\n')
@@ -41,13 +39,12 @@ function parseTolerance(text: string): number {
   throw new StoreError('USAGE', `--tolerance ${quote(text)} is not a percentage: write 1 to 50`)
 }
 
-/** Adds `balance`. */
 export function addBalanceCommands(program: Command, surroundings: Surroundings): void {
   const balance = program.command('balance').description('move chunks from fuller disks to emptier ones')
   withCommon(balance.command('plan'))
     .alias('status')
-    .description('how full the disks are beside each other, what would move, and what moves now')
-    .option('--tolerance <percent>', 'what would move by this one (default: the one that is set, else 5)')
+    .description('show disk utilization, planned moves and moves in progress')
+    .option('--tolerance <percent>', 'plan with this tolerance (default: the configured one, else 5)')
     .action((flags: CommonOptions & { tolerance?: string }) =>
       runWithStore(surroundings, flags, async (run) => {
         const tolerance = flags.tolerance === undefined ? undefined : parseTolerance(flags.tolerance)
@@ -56,8 +53,8 @@ export function addBalanceCommands(program: Command, surroundings: Surroundings)
       }),
     )
   withCommon(balance.command('on'))
-    .description('move chunks until no disk is much fuller than all together, now and later on')
-    .option('--tolerance <percent>', 'what counts as much', '5')
+    .description('turn the balancer on: keep every disk close to the utilization of the cluster')
+    .option('--tolerance <percent>', 'how far a disk may exceed the utilization of the cluster', '5')
     .addHelpText('after', examples('holdfast balance plan', 'holdfast balance on --tolerance 10'))
     .action((flags: CommonOptions & { tolerance: string }) =>
       runWithStore(surroundings, flags, async (run) => {
@@ -66,7 +63,7 @@ export function addBalanceCommands(program: Command, surroundings: Surroundings)
       }),
     )
   withCommon(balance.command('off'))
-    .description('move nothing more; what is half-way is taken back')
+    .description('turn the balancer off and roll back unfinished moves')
     .action((flags: CommonOptions) =>
       runWithStore(surroundings, flags, async (run) => {
         const status = await run.store.admin.balance.set(null, run.limits)

@@ -1,7 +1,4 @@
-/**
- * `quota`, `upgrade`, `deletes`: what operators decide about the whole cluster. What cannot be taken back is shown first
- * and refused without --yes.
- */
+/** `quota`, `upgrade`, `deletes`: cluster-wide settings. An irreversible change is previewed and needs --yes. */
 
 import type { Command } from 'commander'
 import { bareSizeWarning, parseBytes } from '../../config/units.ts'
@@ -21,13 +18,10 @@ export function parseSize(text: string, option: string): number {
   return value
 }
 
-/**
- * `value` as a bound, of which 0 means none to the cluster. Throws USAGE for a 0 that was not written as "none": who writes it
- * wants to let nothing through, and would let everything.
- */
+/** Rejects a literal 0 with USAGE. The user means "allow nothing", but the cluster reads 0 as "no limit". */
 function boundOf(value: number, text: string, option: string): number {
   if (value > 0 || text === 'none') return value
-  throw new StoreError('USAGE', `${option} ${quote(text)} would allow nothing: use 1 or more, or none for no bound`)
+  throw new StoreError('USAGE', `${option} ${quote(text)} would allow nothing: use 1 or more, or none for no limit`)
 }
 
 function parseCount(text: string, option: string): number {
@@ -47,7 +41,7 @@ function showQuotas(quotas: readonly QuotaEntry[]): string {
     String(objects),
     objectsMax === 0 ? '-' : String(objectsMax),
   ])
-  return table(['BUCKET', 'BYTES', 'AT MOST', 'OBJECTS', 'AT MOST'], rows, ['BYTES', 'AT MOST', 'OBJECTS'])
+  return table(['BUCKET', 'BYTES', 'LIMIT', 'OBJECTS', 'LIMIT'], rows, ['BYTES', 'LIMIT', 'OBJECTS'])
 }
 
 interface QuotaFlags extends CommonOptions {
@@ -61,7 +55,7 @@ async function setQuota(run: Run, named: string | undefined, flags: QuotaFlags):
     throw new StoreError('USAGE', 'a quota is for a bucket or for the cluster: name a bucket or give --cluster')
   }
   if (flags.bytes === undefined && flags.objects === undefined) {
-    throw new StoreError('USAGE', 'no bound is given: give --bytes SIZE, --objects N, or both ("none" removes one)')
+    throw new StoreError('USAGE', 'no limit was given: give --bytes SIZE, --objects N, or both ("none" removes one)')
   }
   const bytes =
     flags.bytes === undefined ? undefined : boundOf(parseSize(flags.bytes, '--bytes'), flags.bytes, '--bytes')
@@ -73,7 +67,7 @@ async function setQuota(run: Run, named: string | undefined, flags: QuotaFlags):
   const bounds = { bytesMax: bytes ?? before?.bytesMax, objectsMax: objects ?? before?.objectsMax }
   await run.store.admin.quotas.set(bucket, bounds, run.limits)
   const after = await findQuota(run, bucket)
-  run.result(after ?? { bucket, ...bounds }, after === undefined ? 'no bound is left' : showQuotas([after]))
+  run.result(after ?? { bucket, ...bounds }, after === undefined ? 'no quota is set' : showQuotas([after]))
 }
 
 async function findQuota(run: Run, bucket: string | null): Promise<QuotaEntry | undefined> {
@@ -81,9 +75,9 @@ async function findQuota(run: Run, bucket: string | null): Promise<QuotaEntry | 
 }
 
 function addQuota(program: Command, surroundings: Surroundings): void {
-  const quota = program.command('quota').description('bounds on what a bucket or the cluster holds')
+  const quota = program.command('quota').description('limit the bytes and objects in a bucket or the cluster')
   withCommon(quota.command('ls'))
-    .description('list quotas and what counts against them (one copy of each object)')
+    .description('list quotas and their usage (logical size, before replication)')
     .action((flags: CommonOptions) =>
       runWithStore(surroundings, flags, async (run) => {
         const quotas = await run.store.admin.quotas.list(run.limits)
@@ -91,10 +85,10 @@ function addQuota(program: Command, surroundings: Surroundings): void {
       }),
     )
   withCommon(quota.command('set [bucket]'))
-    .description('bound a bucket, or with --cluster everything together; what is not named stays as it is')
+    .description('set the quota of a bucket or the cluster; limits that you omit are unchanged')
     .option('--cluster', 'the whole cluster instead of a bucket')
-    .option('--bytes <size>', 'most bytes, for example 10GiB; "none": no bound')
-    .option('--objects <n>', 'most objects; "none": no bound')
+    .option('--bytes <size>', 'maximum size, for example 10GiB, or "none" for no limit')
+    .option('--objects <n>', 'maximum number of objects, or "none" for no limit')
     .addHelpText(
       'after',
       examples(
@@ -107,30 +101,29 @@ function addQuota(program: Command, surroundings: Surroundings): void {
     )
 }
 
-/** What may be done about the version, in a sentence. */
 function adviseVersion({ version, possible, nodes }: VersionStatus): string {
   if (possible > version) {
-    return `every node supports version ${possible}: "holdfast upgrade --yes" puts it in force. There is no way back: programs that support less do not start any more.`
+    return `every node supports version ${possible}: "holdfast upgrade --yes" activates it. This cannot be undone: binaries that do not support it will no longer start.`
   }
   const unheard = nodes.filter((node) => node.versionMax === 0).map((node) => node.id)
   if (unheard.length > 0)
-    return `what ${unheard.join(', ')} supports is not known: start what does not run and ask again`
-  return 'it is the highest that every node supports: nothing to do'
+    return `the supported version of ${unheard.join(', ')} is unknown: start any stopped nodes and try again`
+  return 'it is the highest version that every node supports: nothing to do'
 }
 
 function showVersions(status: VersionStatus): string {
   const rows = status.nodes.map(({ id, kind, versionMax }) => [id, kind, versionMax === 0 ? '?' : String(versionMax)])
   const nodes = table(['NODE', 'KIND', 'SUPPORTS'], rows, ['SUPPORTS'])
-  return `version ${status.version} is in force; ${adviseVersion(status)}\n\n${nodes}`
+  return `version ${status.version} is active; ${adviseVersion(status)}\n\n${nodes}`
 }
 
 function addUpgrade(program: Command, surroundings: Surroundings): void {
   withCommon(program.command('upgrade'))
-    .description('show which version of commands and formats is in force; with --yes put the highest possible in force')
-    .option('--yes', 'raise it; there is no way back')
+    .description('show the active cluster version; with --yes, activate the highest that all nodes support')
+    .option('--yes', 'raise the cluster version; this cannot be undone')
     .addHelpText(
       'after',
-      examples('holdfast upgrade         # after every node runs the new program', 'holdfast upgrade --yes'),
+      examples('holdfast upgrade         # after every node runs the new binary', 'holdfast upgrade --yes'),
     )
     .action((flags: CommonOptions & { yes?: boolean }) =>
       runWithStore(surroundings, flags, async (run) => {
@@ -151,30 +144,28 @@ function addUpgrade(program: Command, surroundings: Surroundings): void {
     )
 }
 
-/** Disks that one line names. */
+/** Maximum number of disks named in one line. */
 const awaitedMax = 8
 
 function showDeletes({ held, incarnation, unknownReplicas, awaited }: DeletesStatus): string {
-  if (!held) return 'deletes go on as usual'
+  if (!held) return 'deletes are running normally'
   const unknown = plural(unknownReplicas, 'replica')
-  const known = `deletes are held since the metadata was recovered (incarnation ${incarnation}): ${unknown} on disks that the metadata does not know`
+  const known = `deletes are held since the metadata was recovered (incarnation ${incarnation}): ${unknown} on disk that the metadata does not reference`
   if (awaited.length === 0) return known
   const named = awaited
     .slice(0, awaitedMax)
-    .map(({ node, disk, attached }) => `disk ${disk} of ${node} (${attached ? 'reports' : 'away'})`)
+    .map(({ node, disk, attached }) => `disk ${disk} of ${node} (${attached ? 'reporting' : 'unavailable'})`)
   const more = awaited.length > awaitedMax ? ` and ${awaited.length - awaitedMax} more` : ''
-  return `${known}, as far as reports came in; still to report: ${named.join(', ')}${more}`
+  return `${known}, counted so far; waiting for reports from: ${named.join(', ')}${more}`
 }
 
-/** What has to be done before deletes can go on. */
 function adviceOf({ awaited }: DeletesStatus, giveUp: boolean): string {
   if (awaited.length > 0 && !giveUp) {
     return 'start the nodes of those disks and wait until they have reported, or, if they will never return, give --give-up'
   }
-  return 'when you need nothing of them, give --yes and they are deleted for good'
+  return 'if you do not need these replicas, give --yes to delete them permanently'
 }
 
-/** The same, and which disks hold what is held back. */
 function listDeletes(status: DeletesStatus): string {
   if (status.disks.length === 0) return showDeletes(status)
   const rows = status.disks.map(({ node, disk, replicas, lowest, highest }) => [
@@ -191,9 +182,9 @@ function listDeletes(status: DeletesStatus): string {
 function addDeletes(program: Command, surroundings: Surroundings): void {
   const deletes = program
     .command('deletes')
-    .description('physical deletes, which are held after "meta recover" and "restore"')
+    .description('inspect or resume replica deletion, which is held after "meta recover" and "restore"')
   withCommon(deletes.command('status'))
-    .description('say whether deletes are held, and what they hold back on which disk')
+    .description('show whether deletes are held, and the unreferenced replicas on each disk')
     .action((flags: CommonOptions) =>
       runWithStore(surroundings, flags, async (run) => {
         const status = await run.store.admin.deletes.status(run.limits)
@@ -201,9 +192,9 @@ function addDeletes(program: Command, surroundings: Surroundings): void {
       }),
     )
   withCommon(deletes.command('resume'))
-    .description('let deletes go on; what the metadata does not know is then deleted for good')
-    .option('--yes', 'do it')
-    .option('--give-up', 'go on without disks that have not reported: they will never return')
+    .description('resume deletes; replicas that the metadata does not reference are permanently deleted')
+    .option('--yes', 'confirm the deletion')
+    .option('--give-up', 'do not wait for disks that have not reported; use only if they will never return')
     .addHelpText('after', examples('holdfast deletes status', 'holdfast deletes resume --yes'))
     .action((flags: CommonOptions & { yes?: boolean; giveUp?: boolean }) =>
       runWithStore(surroundings, flags, async (run) => {
@@ -218,7 +209,6 @@ function addDeletes(program: Command, surroundings: Surroundings): void {
     )
 }
 
-/** Adds `quota`, `upgrade` and `deletes`. */
 export function addOperateCommands(program: Command, surroundings: Surroundings): void {
   addQuota(program, surroundings)
   addUpgrade(program, surroundings)

@@ -1,4 +1,4 @@
-/** The write test of `doctor`. It says that writing works only after chunks were written and read back. */
+/** The write test of `doctor`. It reports success only after chunks were written and read back. */
 
 import { asStoreError } from '../../model/errors.ts'
 import { copiesDefault, majority } from '../../model/limits.ts'
@@ -25,13 +25,13 @@ function conclusion({ codes }: ClusterStatus, passed: number, failed: number): s
     const outcome = passed < majority(copiesDefault) ? 'writing fails' : 'writing is impaired'
     return `${outcome}: the write test failed on ${plural(failed, 'node')} and passed on ${passed}`
   }
-  if (passed === 0) return 'writing was not tested: no disk takes new chunks'
+  if (passed === 0) return 'writing was not tested: no disk accepts new chunks'
   if (passed >= copiesDefault) return `writing works: ${tested}`
   const limit =
     passed < majority(copiesDefault)
       ? 'only with "--replicas 1" or "--write one"'
-      : `with fewer than ${copiesDefault} copies`
-  return `writing works ${limit}: ${tested}; "--write all" is refused for ${copiesDefault} copies`
+      : `with fewer than ${copiesDefault} replicas`
+  return `writing works ${limit}: ${tested}; "--write all" is refused for ${copiesDefault} replicas`
 }
 
 export async function testWriting(run: Run, status: ClusterStatus): Promise<WriteReport> {

@@ -1,7 +1,6 @@
 /**
- * `doctor`: a guided diagnosis for somebody who has never seen a cluster that is ill: scope, logs, impact, advice.
- *
- * It writes only test chunks, which the cluster deletes again. What to do about each finding is the table of src/model/health-codes.ts.
+ * `doctor`: a guided diagnosis for operators new to Holdfast, in four parts: scope, logs, impact and advice.
+ * It writes only test chunks, which the cluster deletes. The advice comes from src/model/health-codes.ts.
  */
 
 import type { Command } from 'commander'
@@ -26,7 +25,7 @@ interface Finding {
   readonly code: string
   readonly severity: string
   readonly summary: string
-  /** Null for a code that only newer programs know. */
+  /** Null for a health code that only newer versions know. */
   readonly advice: HealthAdvice | null
 }
 
@@ -46,22 +45,22 @@ const readMs = 3000
 
 function scopeOf(status: ClusterStatus): string[] {
   const { meta } = status
-  // One that was removed is listed for what it held, and nobody waits for it.
+  // A removed node stays listed because of the replicas it held. It is not expected to be up.
   const nodes = status.nodes.filter(({ mode }) => mode !== 'decommissioned')
   const silent = meta.filter(({ reachable }) => !reachable).map(({ id }) => id)
   const leader = meta.find(({ role }) => role === 'leader')
   if (silent.length === meta.length && isLeaderless(status)) return [`${status.summary} (asked ${silent.join(', ')})`]
-  const leads = leader === undefined ? 'none leads' : `${leader.id} leads`
+  const leads = leader === undefined ? 'no leader' : `${leader.id} is the leader`
   const missing = silent.length === 0 ? '' : `; no answer from ${silent.join(', ')}`
-  const scope = [`meta nodes: ${meta.length - silent.length} of ${meta.length} answer, ${leads}${missing}`]
-  if (isLeaderless(status)) return [...scope, 'storage nodes: not known until a leader answers']
+  const scope = [`meta nodes: ${meta.length - silent.length} of ${meta.length} reachable, ${leads}${missing}`]
+  if (isLeaderless(status)) return [...scope, 'storage nodes: unknown until a leader answers']
   const away = nodes.filter(({ health }) => health !== 'up')
   const named = away.map(({ id, zone, health }) => `${id} in zone ${zone} is ${health}`).join(', ')
   scope.push(`storage nodes: ${nodes.length - away.length} of ${nodes.length} up${named === '' ? '' : `; ${named}`}`)
   for (const zone of new Set(away.map((node) => node.zone))) {
     const inZone = nodes.filter((node) => node.zone === zone)
     if (inZone.length > 1 && inZone.every(({ health }) => health !== 'up')) {
-      scope.push(`all of zone ${zone} is away: look at what its machines share (power, switch, rack)`)
+      scope.push(`all of zone ${zone} is unavailable: check what its machines share (power, switch, rack)`)
     }
   }
   const disks = nodes.flatMap((node) =>
@@ -69,19 +68,17 @@ function scopeOf(status: ClusterStatus): string[] {
   )
   for (const { node, disk } of disks) scope.push(`disk ${disk.number} of ${node.id} is ${disk.state}: ${disk.reason}`)
   for (const { id, kind, subject, open, cause, lastGoodMs } of status.incidents) {
-    if (open) scope.push(`incident ${id} is open since ${showTime(lastGoodMs)} UTC: ${kind} ${subject}: ${cause}`)
+    if (open) scope.push(`incident ${id} has been open since ${showTime(lastGoodMs)} UTC: ${kind} ${subject}: ${cause}`)
   }
   return scope
 }
 
-/** What clients notice; the read is a real one. */
+/** Describes the impact on clients. Performs a real metadata read. */
 async function impactOf(run: Run, status: ClusterStatus, writes: WriteReport): Promise<string[]> {
-  if (status.verdict === 'no answer') return ['this machine can neither write nor read; other clients may be served']
+  if (status.verdict === 'no answer')
+    return ['this machine can neither write nor read; other clients may be unaffected']
   if (isLeaderless(status)) {
-    return [
-      'nothing can be written, and nothing new can be read; reads that are under way go on',
-      'no data is lost by this',
-    ]
+    return ['writes and new reads fail; reads in progress continue', 'this does not cause data loss']
   }
   const { chunks, repair } = status
   const startedMs = performance.now()
@@ -91,12 +88,12 @@ async function impactOf(run: Run, status: ClusterStatus, writes: WriteReport): P
   )
   const impact = [reading, ...writes.impact]
   if (chunks.lost > 0)
-    impact.push(`${plural(chunks.lost, 'chunk')} cannot be read now: "holdfast fsck" names the objects`)
+    impact.push(`${plural(chunks.lost, 'chunk')} cannot be read now: "holdfast fsck" lists the affected objects`)
   const eta = showEta(repair.etaSeconds, chunks.degraded).map((text) => `, about ${text}`)
   const short = chunks.degraded - chunks.lost
-  if (chunks.degraded === 0) impact.push('every chunk has all its copies')
-  else if (short > 0) impact.push(`${plural(short, 'chunk')} short of copies${eta.join('')}`)
-  impact.push(`may fail now: ${showSpare(status)}`)
+  if (chunks.degraded === 0) impact.push('every chunk is fully replicated')
+  else if (short > 0) impact.push(`${plural(short, 'chunk')} under-replicated${eta.join('')}`)
+  impact.push(`can lose: ${showSpare(status)}`)
   return impact
 }
 
@@ -104,7 +101,7 @@ function withAdvice({ code, severity, summary }: ClusterStatus['codes'][number])
   return { code, severity, summary, advice: adviceOf(code) ?? null }
 }
 
-/** `dir` null: the cluster is somewhere else, and what logs are here are of another one. */
+/** `dir` is null for a remote cluster: any logs on this machine belong to a different cluster. */
 async function diagnose(run: Run, dir: string | null | undefined): Promise<Diagnosis> {
   const status = await statusWithin(run, screenMs)
   const rank = (severity: string): number => (severity === 'critical' ? 0 : 1)
@@ -136,15 +133,15 @@ function show({ verdict, scope, logs, impact, advice, notices }: Diagnosis): str
     ...scope.map((line) => `   ${line}`),
     ...notices.map(({ code, summary }) => `   notice ${code}: ${summary}`),
   ]
-  lines.push('', '2. Logs: what the nodes complained of last')
+  lines.push('', '2. Logs: recent warnings and errors')
   for (const { timeMs, node, level, text } of logs) {
     lines.push(`   ${showTime(timeMs).slice(11)}  ${node}  ${level}  ${showName(text).slice(0, 160)}`)
   }
   if (logs.length === 0) {
     lines.push(
       advice.length === 0
-        ? '   nothing to look for'
-        : '   none are on this machine: on the machines of the nodes named above, look for "level":"warn" and "error"',
+        ? '   nothing to check'
+        : '   no logs on this machine: search the logs of the nodes named above for "level":"warn" and "error"',
     )
   }
   lines.push('', '3. Impact: what clients notice', ...impact.map((line) => `   ${line}`), '', '4. Advice')
@@ -152,7 +149,7 @@ function show({ verdict, scope, logs, impact, advice, notices }: Diagnosis): str
   for (const [at, { code, summary, advice: known }] of advice.entries()) {
     if (at > 0) lines.push('')
     lines.push(`   ${code}: ${summary}`)
-    if (known === null) lines.push('   this program does not know it: use the version that the cluster runs')
+    if (known === null) lines.push('   this binary does not know the code: use the version that the cluster runs')
     else {
       const { meaning, check, act, verify, undo, page } = known
       const steps = { means: meaning, check, do: act, verify, undo, more: `docs/operating/${page}` }
@@ -162,10 +159,9 @@ function show({ verdict, scope, logs, impact, advice, notices }: Diagnosis): str
   return lines.join('\n')
 }
 
-/** Adds `doctor`. */
 export function addDoctorCommand(program: Command, surroundings: Surroundings): void {
   withCommon(program.command('doctor'))
-    .description('a guided diagnosis: what is affected, what the logs say, what clients notice, what to do')
+    .description('diagnose problems: affected nodes, recent log errors, client impact and next steps')
     .action((flags: CommonOptions) =>
       runWithStore(surroundings, flags, async (run) => {
         const diagnosis = await diagnose(run, flags.meta === undefined ? flags.dir : null)

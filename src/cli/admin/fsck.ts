@@ -1,6 +1,4 @@
-/**
- * `fsck`: every object and every chunk, with a verdict and an exit code that scripts can act on.
- */
+/** `fsck`: checks every object and chunk. Prints a verdict and sets an exit code for scripts. */
 
 import type { Command } from 'commander'
 import { errorTable } from '../../model/errors.ts'
@@ -9,14 +7,14 @@ import type { BadCopy, Fsck } from '../../sdk/api/maintenance-types.ts'
 import { type CommonOptions, ExitWith, type Run, runWithStore, type Surroundings, withCommon } from '../context.ts'
 import { examples, plural, showBytes, showName, showTime, table } from '../format.ts'
 
-/** Rows of a table; --json has all of them. */
+/** Maximum rows per table. --json prints all rows. */
 const rowsMax = 50
 
 const verdicts: Readonly<Record<Fsck['verdict'], string>> = {
-  whole: 'whole: every chunk has all its copies',
-  degraded: 'degraded: chunks are short of copies, and none is lost',
-  corrupt: 'corrupt: bad copies were found and are being replaced; nothing is lost',
-  lost: 'lost: some bytes have no copy now',
+  whole: 'healthy: every chunk is fully replicated',
+  degraded: 'degraded: some chunks are under-replicated; nothing is lost',
+  corrupt: 'corrupt: bad replicas were found and are being replaced; nothing is lost',
+  lost: 'lost: some data has no available replica',
 }
 
 function shown<T>(all: readonly T[], noun: string, row: (one: T) => string[], columns: readonly string[]): string[] {
@@ -36,14 +34,14 @@ export function showFsck(found: Fsck): string {
   const lines = [
     found.verdict === 'lost' ? `${verdicts.lost}: ${lostAdvice(lost, ruined)}` : verdicts[found.verdict],
     '',
-    `${plural(objects, 'object')}, ${plural(chunks, 'chunk')} (${showBytes(bytes)}): ${short} short of copies, ${lost} without any`,
+    `${plural(objects, 'object')}, ${plural(chunks, 'chunk')} (${showBytes(bytes)}): ${short} under-replicated, ${lost} lost`,
   ]
   if (copiesRead + copiesUnread > 0) {
     const unread =
       copiesUnread === 0
         ? ''
         : `; ${copiesUnread} NOT READ, because their nodes did not answer or could not read them now: run it again`
-    lines.push(`${plural(copiesRead, 'copy').replace(/copys$/, 'copies')} read and compared${unread}`)
+    lines.push(`${plural(copiesRead, 'replica')} read and verified${unread}`)
   }
   lines.push(
     ...shown(
@@ -55,13 +53,13 @@ export function showFsck(found: Fsck): string {
         sinceMs === null ? '?' : showTime(sinceMs),
         chunkCount === 1 ? first : `${first} and ${chunkCount - 1} more`,
       ],
-      ['OBJECT', 'BYTES WITHOUT A COPY', 'SINCE (UTC)', 'CHUNK'],
+      ['OBJECT', 'LOST BYTES', 'SINCE (UTC)', 'CHUNK'],
     ),
     ...shown(
       found.badCopies,
       'replica',
       ({ chunk, node, disk, kind, objects }) => [chunk, node, String(disk), kind, showObjects(objects)],
-      ['CHUNK', 'NODE', 'DISK', 'BAD COPY', 'OBJECT'],
+      ['CHUNK', 'NODE', 'DISK', 'PROBLEM', 'OBJECT'],
     ),
   )
   return lines.join('\n')
@@ -69,7 +67,7 @@ export function showFsck(found: Fsck): string {
 
 async function check(run: Run, deep: boolean): Promise<void> {
   const { bytes } = await run.store.admin.status(run.limits)
-  const progress = run.progress(deep ? 'read every copy' : 'check', bytes)
+  const progress = run.progress(deep ? 'verify replicas' : 'check', bytes)
   let found: Fsck
   try {
     found = await run.store.admin.fsck({ ...run.limits, deep, onProgress: (more) => progress.add(more) })
@@ -78,15 +76,14 @@ async function check(run: Run, deep: boolean): Promise<void> {
   }
   run.result(found, showFsck(found))
   if (found.verdict === 'lost' || found.verdict === 'corrupt') throw new ExitWith(errorTable.DATA_LOST.exit)
-  // What a script was promised, every copy read, did not happen: nobody may take it for a success.
+  // --deep promises to read every replica, so a script must not mistake a partial check for success.
   if (found.copiesUnread > 0) throw new ExitWith(errorTable.UNAVAILABLE.exit)
 }
 
-/** Adds `fsck`. */
 export function addFsckCommand(program: Command, surroundings: Surroundings): void {
   withCommon(program.command('fsck'))
-    .description('check every object and every chunk; ends with 6 when something is lost or corrupt')
-    .option('--deep', 'have the nodes read every copy and compare it with its checksums; ends with 5 when one did not')
+    .description('check every object and every chunk; exits with 6 if data is lost or corrupt')
+    .option('--deep', 'read every replica and verify its checksums; exits with 5 if one could not be read')
     .addHelpText('after', examples('holdfast fsck', 'holdfast fsck --deep --json'))
     .action((flags: CommonOptions & { deep?: boolean }) =>
       runWithStore(surroundings, flags, (run) => check(run, flags.deep === true)),

@@ -1,6 +1,4 @@
-/**
- * `incident`: every failure with its timeline, and how well the cluster came through them.
- */
+/** `incident`: lists failures with their timelines and the cluster's availability. */
 
 import type { Command } from 'commander'
 import { StoreError } from '../../model/errors.ts'
@@ -12,7 +10,7 @@ import { examples, plural, showBytes, showSeconds, showTime, table } from '../fo
 /** Ten years. */
 const windowMaxMs = 3650 * 86_400_000
 
-/** Seconds with a decimal while it says something. */
+/** Shows tenths of a second below 10 s. */
 function showSpan(ms: number): string {
   return ms < 10_000 ? `${(ms / 1000).toFixed(1)}s` : showSeconds(ms / 1000)
 }
@@ -37,7 +35,7 @@ function showSummary(summary: IncidentSummary): string {
   return `${plural(opened, 'incident')} ${over}, ${open} open; ${showAvailability(summary)}; ${means}`
 }
 
-/** One line each; also what `status` shows. */
+/** One line per incident. Also used by `status`. */
 export function showIncidents(incidents: readonly Incident[]): string {
   const rows = incidents.map((incident) => [
     String(incident.id),
@@ -49,7 +47,7 @@ export function showIncidents(incidents: readonly Incident[]): string {
     String(incident.chunksRepaired),
     String(incident.chunksLost),
   ])
-  const header = ['INCIDENT', 'DETECTED (UTC)', 'WHAT', 'STATE', 'DETECTION', 'RECOVERY', 'REPAIRED', 'LOST']
+  const header = ['INCIDENT', 'DETECTED (UTC)', 'FAILURE', 'STATE', 'DETECTION', 'RECOVERY', 'REPAIRED', 'LOST']
   return table(header, rows, ['INCIDENT', 'REPAIRED', 'LOST'])
 }
 
@@ -78,29 +76,32 @@ export function showIncident(incident: Incident): string {
   const at = (ms: number | null): string =>
     ms === null ? (open ? 'not yet' : 'not needed') : `+${since(incident, ms)}`
   const repairs = [
-    ['T2', at(incident.decidedMs), 'first repair ordered'],
-    ['', at(incident.wholeMs), 'every chunk had all copies that there are nodes for'],
-    ['T3', at(incident.verifiedMs), 'repaired copies read again and intact'],
+    ['T2', at(incident.decidedMs), 'first repair started'],
+    ['', at(incident.wholeMs), 'all chunks replicated as far as the available nodes allow'],
+    ['T3', at(incident.verifiedMs), 'repaired replicas verified'],
   ]
   const election = [
     ['T2', at(incident.decidedMs), 'another meta node was elected'],
-    ['T3', at(incident.verifiedMs), 'writes were committed again'],
+    ['T3', at(incident.verifiedMs), 'writes resumed'],
   ]
   const times = [
-    ['T0', new Date(incident.lastGoodMs).toISOString().slice(0, 23).replace('T', ' '), 'last good sign (UTC)'],
+    ['T0', new Date(incident.lastGoodMs).toISOString().slice(0, 23).replace('T', ' '), 'last seen healthy (UTC)'],
     ['T1', at(incident.detectedMs), 'detected'],
     ...(kind === 'meta-leader' ? election : repairs),
     [
       'T4',
       incident.steadyMs === null && !open ? 'not measured' : at(incident.steadyMs),
-      'clients wait no longer than before',
+      'client latency back to normal',
     ],
   ]
-  const repaired = `${plural(incident.chunksRepaired, 'copy').replace('copys', 'copies')}, ${showBytes(incident.bytesRepaired)}`
+  const repaired = `${plural(incident.chunksRepaired, 'replica')}, ${showBytes(incident.bytesRepaired)}`
   const ofChunks = [
     ['at risk', `${plural(chunksAtRisk, 'chunk')}, about ${showBytes(bytesAtRisk)}`],
-    ['repaired', `${repaired}; ${incident.chunksVerified} read again, ${incident.chunksUnverified} still to be`],
-    ['lost', `${plural(chunksLost, 'chunk')}${chunksLost > 0 ? ' without a copy' : ''}`],
+    [
+      'repaired',
+      `${repaired}; ${incident.chunksVerified} verified, ${incident.chunksUnverified} awaiting verification`,
+    ],
+    ['lost', `${plural(chunksLost, 'chunk')}${chunksLost > 0 ? ' without a replica' : ''}`],
   ]
   const facts = [
     ...(kind === 'meta-leader' ? [] : ofChunks),
@@ -110,17 +111,18 @@ export function showIncident(incident: Incident): string {
   parts.push('', table([], facts))
   if (incident.checks.length > 0) parts.push('', showChecks(incident.checks))
   const rows = incident.decisions.map(({ atMs, text }) => [`+${since(incident, atMs)}`, text])
-  if (rows.length > 0) parts.push('', table(['DECIDED', ''], rows))
+  if (rows.length > 0) parts.push('', table(['DECISIONS', ''], rows))
   return parts.join('\n')
 }
 
-/** Adds `incident`. */
 export function addIncidentCommands(program: Command, surroundings: Surroundings): void {
-  const incident = program.command('incident').description('failures with their timelines, T0 to T4')
+  const incident = program
+    .command('incident')
+    .description('list failures and show their timelines, from failure (T0) to recovery (T4)')
   withCommon(incident.command('ls'))
-    .description('list failures, newest first, and how available the cluster was')
-    .option('--window <time>', 'what the figures are over, by default 30d')
-    .option('--before <id>', 'only older ones')
+    .description('list failures, newest first, and the availability of the cluster')
+    .option('--window <time>', 'period that the statistics cover (default: 30d)')
+    .option('--before <id>', 'list only incidents older than this one')
     .addHelpText('after', examples('holdfast incident ls --window 24h'))
     .action((flags: CommonOptions & { window?: string; before?: string }) =>
       runWithStore(surroundings, flags, async (run) => {
@@ -131,7 +133,7 @@ export function addIncidentCommands(program: Command, surroundings: Surroundings
       }),
     )
   withCommon(incident.command('show <id>'))
-    .description('show the timeline of one failure, what was decided, and the service before and after')
+    .description('show the timeline of one failure, the decisions taken, and service levels before and after')
     .action((id: string, flags: CommonOptions) =>
       runWithStore(surroundings, flags, async (run) => {
         const shown = await run.store.admin.incidents.get(parseId(id), run.limits)
@@ -142,5 +144,5 @@ export function addIncidentCommands(program: Command, surroundings: Surroundings
 
 function parseId(text: string): number {
   if (/^[1-9]\d{0,14}$/.test(text)) return Number(text)
-  throw new StoreError('USAGE', `${quote(text)} is no number of an incident: "holdfast incident ls" lists them`)
+  throw new StoreError('USAGE', `${quote(text)} is not an incident number: "holdfast incident ls" lists them`)
 }

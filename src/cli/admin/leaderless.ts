@@ -1,4 +1,4 @@
-/** What `status`, `doctor` and the console may say when no leader answered. Silence does not prove that the quorum is lost. */
+/** The verdict of `status`, `doctor` and the console when no leader answered. Silence does not prove quorum loss. */
 
 import type { MetaSurvey } from '../../sdk/api/admin-types.ts'
 import { plural } from '../format.ts'
@@ -21,7 +21,7 @@ export function describeLeaderless({ meta, namedLeader }: MetaSurvey, waitedMs: 
   }
   const advice =
     2 * answering > meta.length
-      ? 'they elect one within seconds if they reach each other'
+      ? 'they elect one within seconds if they can reach each other'
       : 'a majority must be up and reach each other'
-  return { verdict: 'no quorum', summary: `${answers} and none leads: ${advice}` }
+  return { verdict: 'no quorum', summary: `${answers} but there is no leader: ${advice}` }
 }

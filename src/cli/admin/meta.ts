@@ -1,7 +1,6 @@
 /**
- * `meta ls|add|remove|transfer`: who keeps the metadata. A change that leaves no node to spare is refused without --yes.
- *
- * The composition root adds to the same command what a face may not know: to run a node, and to recover one's data.
+ * `meta ls|add|remove|transfer`: Raft membership. A change that leaves no failure tolerance needs --yes.
+ * src/main adds the subcommands that need more than the SDK: running a node and recovering its data.
  */
 
 import type { Command } from 'commander'
@@ -13,7 +12,6 @@ import type { StatusMeta } from '../../sdk/api/admin-types.ts'
 import { type CommonOptions, type Run, runWithStore, type Surroundings, withCommon } from '../context.ts'
 import { examples, plural, table } from '../format.ts'
 
-/** The meta nodes as a table. */
 export function showMeta(nodes: readonly StatusMeta[]): string {
   const rows = nodes.map((node) => [
     node.id,
@@ -29,7 +27,7 @@ export function showMeta(nodes: readonly StatusMeta[]): string {
   return table(header, rows, ['TERM', 'APPLIED', 'SUPPORTS'])
 }
 
-/** `m4=10.0.0.4:7400` in its parts; the SDK checks both. Throws USAGE. */
+/** Splits `m4=10.0.0.4:7400`. The SDK validates both parts. Throws USAGE. */
 function parseMember(text: string): { id: string; address: string } {
   const at = text.indexOf('=')
   if (at < 1) throw new StoreError('USAGE', `${quote(text)} is not ID=HOST:PORT: write for example m4=10.0.0.4:7400`)
@@ -39,24 +37,26 @@ function parseMember(text: string): { id: string; address: string } {
 function catchingUp(id: string, members: readonly StatusMeta[]): string {
   const has = members.find((member) => member.id === id)?.applied ?? 0
   const wanted = Math.max(0, ...members.map((member) => member.applied))
-  return `${id} is a learner and catches up: entry ${has} of ${wanted}`
+  return `${id} is a learner and is catching up: entry ${has} of ${wanted}`
 }
 
 async function addMember(run: Run, text: string): Promise<void> {
   const { id, address } = parseMember(text)
   const known = (await run.store.admin.meta.ls(run.limits)).find((member) => member.id === id)
-  const done = known === undefined || known.role === 'learner' ? 'added' : 'nothing to do, it is a member already:'
+  const done = known === undefined || known.role === 'learner' ? 'added' : 'nothing to do, already a member:'
   let waiting = ''
   for (;;) {
     let added
     try {
       added = await run.store.admin.meta.add(id, address, run.limits)
     } catch (error) {
-      // Of a request that was on its way nobody knows how far it came.
+      // A request that was in flight may or may not have taken effect.
       const mayBeLearner = isStoreError(error) && error.outcome === 'unknown'
       if (!run.limits.signal.aborted || (waiting === '' && !mayBeLearner)) throw error
       const state = waiting || `no answer in time, ${id} may be a learner already`
-      throw new StoreError('TIMEOUT', `${state}: it goes on by itself, look at "holdfast meta ls"`, { cause: error })
+      throw new StoreError('TIMEOUT', `${state}: the change continues in the background, check "holdfast meta ls"`, {
+        cause: error,
+      })
     }
     if (!added.catchingUp) {
       const { members } = added
@@ -68,25 +68,23 @@ async function addMember(run: Run, text: string): Promise<void> {
   }
 }
 
-/** What the removal of a member leaves. */
+/** The membership that would remain after a removal. */
 export interface RemovePlan {
   readonly member: StatusMeta
-  /** Nodes that vote afterwards. */
   readonly voters: readonly string[]
-  /** Those of them that do not answer now. */
+  /** Remaining voters that are unreachable now. */
   readonly silent: readonly string[]
-  /** How many of them have to be up. */
+  /** Quorum size after the removal. */
   readonly needed: number
-  /** How many of those that answer now may then fail; below 0: no majority is left. */
+  /** Number of reachable voters that could then fail. Negative if no majority would remain. */
   readonly spare: number
 }
 
-/** Throws NOT_FOUND when no member is called `id`. */
 export function planRemove(members: readonly StatusMeta[], id: string): RemovePlan {
   const member = members.find((one) => one.id === id)
   if (member === undefined) {
     const ids = members.map((one) => one.id).join(', ')
-    throw new StoreError('NOT_FOUND', `${quote(id)} is no meta node of this cluster: it has ${ids}`)
+    throw new StoreError('NOT_FOUND', `${quote(id)} is not a meta node of this cluster: it has ${ids}`)
   }
   const voters = members.filter((one) => one.id !== id && one.role !== 'learner')
   const silent = voters.filter((one) => !one.reachable)
@@ -102,9 +100,9 @@ export function planRemove(members: readonly StatusMeta[], id: string): RemovePl
 
 function showPlan({ member, voters, silent, needed, spare }: RemovePlan): string {
   const left = `${voters.join(', ')} ${voters.length === 1 ? 'remains' : 'remain'}`
-  const now = silent.length > 0 ? `, ${silent.join(', ')} ${silent.length === 1 ? 'does' : 'do'} not answer now` : ''
+  const now = silent.length > 0 ? `, ${silent.join(', ')} ${silent.length === 1 ? 'is' : 'are'} unreachable` : ''
   const may =
-    spare > 0 ? `${plural(spare, 'node')} may fail` : spare === 0 ? 'none may fail' : 'nothing can be decided any more'
+    spare > 0 ? `${plural(spare, 'node')} may fail` : spare === 0 ? 'none may fail' : 'the quorum would be lost'
   return `remove ${member.id} (${member.role}, ${member.address}): ${left}, ${needed} must be up${now}: ${may}`
 }
 
@@ -118,13 +116,12 @@ async function removeMember(run: Run, id: string, yes: boolean): Promise<void> {
   const { voters, needed, spare } = plan
   run.result(
     { removed: id, voters, needed, spare, members },
-    `${text}\nremoved ${id}: its process ends, and its directory is refused from now on\n\n${showMeta(members)}`,
+    `${text}\nremoved ${id}: its process exits, and its data directory cannot be used again\n\n${showMeta(members)}`,
   )
 }
 
-/** Adds `meta` with what is done to a running cluster. */
 export function addMetaCommands(program: Command, surroundings: Surroundings): void {
-  const meta = program.command('meta').description('meta nodes: list, add, remove, hand leadership over')
+  const meta = program.command('meta').description('meta nodes: list, add, remove, transfer leadership')
   withCommon(meta.command('ls'))
     .description('list the meta nodes as the leader sees them')
     .action((flags: CommonOptions) =>
@@ -134,7 +131,7 @@ export function addMetaCommands(program: Command, surroundings: Surroundings): v
       }),
     )
   withCommon(meta.command('add <id=host:port>'))
-    .description('add a node that runs with an empty directory; ends when it has caught up and counts')
+    .description('add a node that was started with an empty directory, and wait until it is a voter')
     .addHelpText(
       'after',
       examples(
@@ -144,22 +141,22 @@ export function addMetaCommands(program: Command, surroundings: Surroundings): v
     )
     .action((text: string, flags: CommonOptions) => runWithStore(surroundings, flags, (run) => addMember(run, text)))
   withCommon(meta.command('remove <id>'))
-    .description('remove a node; refused without --yes when those that remain could not lose one more')
-    .option('--yes', 'do it even then')
+    .description('remove a node; needs --yes if the remaining nodes could not tolerate a failure')
+    .option('--yes', 'remove the node even if no failure tolerance remains')
     .addHelpText(
       'after',
-      examples('holdfast meta remove m4', 'holdfast meta remove m3 --yes   # of three: two are left'),
+      examples('holdfast meta remove m4', 'holdfast meta remove m3 --yes   # from three nodes to two'),
     )
     .action((id: string, flags: CommonOptions & { yes?: boolean }) =>
       runWithStore(surroundings, flags, (run) => removeMember(run, id, flags.yes === true)),
     )
   withCommon(meta.command('transfer [id]'))
-    .description('hand leadership to a node, or to the one that has most')
+    .description('transfer leadership to a node (default: the most up-to-date one)')
     .addHelpText('after', examples('holdfast meta transfer m2', 'holdfast meta transfer'))
     .action((id: string | undefined, flags: CommonOptions) =>
       runWithStore(surroundings, flags, async (run) => {
         const done = await run.store.admin.meta.transfer(id, run.limits)
-        run.result(done, `${done.leader} leads; ${done.tookMs} ms without a leader`)
+        run.result(done, `${done.leader} is the leader; ${done.tookMs} ms without a leader`)
       }),
     )
 }

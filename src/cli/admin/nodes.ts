@@ -1,6 +1,5 @@
 /**
- * `node`: storage nodes, and what people decide about them. What would take chunks below their floor is shown and
- * refused without --yes.
+ * `node`: admin actions on storage nodes. An action that would leave chunks below their minimum replicas needs --yes.
  */
 
 import type { Command } from 'commander'
@@ -13,22 +12,22 @@ import type { ClusterStatus, StatusDisk, StatusNode } from '../../sdk/api/admin-
 import { type CommonOptions, parseTime, type Run, runWithStore, type Surroundings, withCommon } from '../context.ts'
 import { examples, plural, showBytes, showSeconds, table } from '../format.ts'
 
-/** The cluster takes no longer maintenance. */
+/** The longest maintenance period that the cluster accepts. */
 const maintenanceMaxMs = 168 * 3_600_000
 const maintenanceDefaultMs = 30 * 60_000
 
-/** What is wrong with a disk, short; the reason is with its code. Undefined when nothing is. */
+/** A short note on an unhealthy disk, or undefined. The health code carries the full reason. */
 function noteOf(disk: StatusDisk): string | undefined {
   if (disk.state !== 'ok') return `disk ${disk.number} ${disk.state}`
   return isFull(disk) ? `disk ${disk.number} full` : undefined
 }
 
-/** Less than one chunk of the largest size is not placed there any more. */
+/** Placement skips a disk that has no space for one chunk of the maximum size. */
 function isFull({ heard, capacityBytes, freeForNewBytes }: StatusDisk): boolean {
   return heard && capacityBytes > 0 && freeForNewBytes < limits.chunkBytesMax
 }
 
-const notKnown = 'not known'
+const notKnown = 'unknown'
 
 /** An older leader does not report stored bytes. */
 function showStored(disks: readonly StatusDisk[]): string {
@@ -41,17 +40,16 @@ function showFilesystem({ filesystem, sharedWith }: StatusDisk): string {
   return sharedWith === 0 ? filesystem : `${filesystem}, shared with ${plural(sharedWith, 'other disk')}`
 }
 
-/** The nodes as a table. */
 export function showNodes(nodes: ClusterStatus['nodes'], drained: ReadonlySet<string> = new Set()): string {
   const rows = nodes.map((node) => {
-    // One that failed, or was replaced, stays listed until it is removed. It holds nothing that can be read.
+    // A failed or replaced disk stays listed until it is removed, but holds nothing readable.
     const disks = node.disks.filter(({ state }) => state !== 'failed')
-    // A new leader has heard nothing of a node that was down before.
+    // A new leader has no heartbeat from a node that was already down.
     const isHeard = disks.length === 0 || disks.some(({ heard }) => heard)
     const { usedBytes: used, capacityBytes: capacity } = sumSpace(disks)
     const chunks = disks.reduce((sum, disk) => sum + disk.chunks, 0)
     const bad = node.disks.flatMap((disk) => noteOf(disk) ?? [])
-    const closed = node.faults.map(({ path }) => `${path} does not open`)
+    const closed = node.faults.map(({ path }) => `${path} cannot be opened`)
     const pending = node.health === 'up' && disks.some((disk) => !disk.reconciled) ? ['reconciling'] : []
     const isDrained =
       drained.has(node.id) ||
@@ -81,41 +79,41 @@ export function showNodes(nodes: ClusterStatus['nodes'], drained: ReadonlySet<st
   return table(columns, rows, ['CHUNKS', 'STORED'])
 }
 
-/** What is left without the node, in a sentence. */
+/** Describes in one sentence the impact of losing the node. */
 export function showImpact(impact: NodeImpact): string {
   const { chunks, lost, lastCopy, belowFloor, fewerZones, examples: some } = impact
   const puts = impact.putsRefused === '' ? '' : `; ${showRefused(impact)}`
   const left = [
-    lost > 0 ? `${plural(lost, 'chunk')} without any copy` : '',
-    lastCopy > 0 ? `${plural(lastCopy, 'chunk')} with one copy left` : '',
-    belowFloor > lost + lastCopy ? `${plural(belowFloor - lost - lastCopy, 'chunk')} below the floor of copies` : '',
+    lost > 0 ? `${plural(lost, 'chunk')} with no replica` : '',
+    lastCopy > 0 ? `${plural(lastCopy, 'chunk')} with one replica left` : '',
+    belowFloor > lost + lastCopy ? `${plural(belowFloor - lost - lastCopy, 'chunk')} below minimum replicas` : '',
     fewerZones > 0 ? showFewerZones(impact) : '',
   ].filter((part) => part !== '')
-  if (chunks === 0 && left.length === 0) return `it holds no copy that is needed${puts}`
-  const held = chunks === 0 ? 'it holds no copy now' : `it holds copies of ${plural(chunks, 'chunk')}`
-  const worst = left.length === 0 ? 'each keeps a majority of its copies' : left.join(', ')
-  // The worst come first; those behind them only lack a copy.
+  if (chunks === 0 && left.length === 0) return `it holds no needed replicas${puts}`
+  const held = chunks === 0 ? 'it holds no replicas now' : `it holds replicas of ${plural(chunks, 'chunk')}`
+  const worst = left.length === 0 ? 'each keeps a majority of its replicas' : left.join(', ')
+  // The examples are sorted worst first. The remaining ones are merely under-replicated.
   const meant = some.slice(0, Math.max(belowFloor, lost + lastCopy) + fewerZones)
   const named = left.length === 0 ? '' : ` (${meant.slice(0, 3).join(', ')}${meant.length > 3 ? ', ...' : ''})`
   return `${held}; without it: ${worst}${named}${puts}`
 }
 
 function showFewerZones({ fewerZones }: NodeImpact): string {
-  return `${plural(fewerZones, 'chunk')} in fewer zones than --min-zones asks for`
+  return `${plural(fewerZones, 'chunk')} in fewer zones than --min-zones requires`
 }
 
 function showRefused({ putsRefused }: NodeImpact): string {
   return `new objects would be refused: ${putsRefused}`
 }
 
-/** What only a failed disk has may still be had from there. */
+/** A node is not drained while a chunk exists only on its failed disk: the chunk may still be recoverable. */
 function isDrained({ chunks, lost }: NodeImpact): boolean {
   return chunks === 0 && lost === 0
 }
 
 /**
- * Nodes that hold nothing which is needed. What lies on their disks does not say it: bytes that came too late for a put stay there
- * until their writer's lease is over.
+ * Returns the draining nodes that hold no needed replica. Chunk counts cannot show this, because data that arrived too
+ * late for a put stays on disk until the writer's lease expires.
  */
 async function drainedOf(run: Run, nodes: ClusterStatus['nodes']): Promise<ReadonlySet<string>> {
   const drained = new Set<string>()
@@ -130,7 +128,7 @@ async function findNode(run: Run, id: string): Promise<StatusNode> {
   const node = nodes.find((one) => one.id === id)
   if (node !== undefined) return node
   const known = nodes.map((one) => one.id).join(', ') || 'none'
-  throw new StoreError('NOT_FOUND', `${quote(id)} is no storage node of this cluster: it has ${known}`)
+  throw new StoreError('NOT_FOUND', `${quote(id)} is not a storage node of this cluster: it has ${known}`)
 }
 
 async function showNode(run: Run, id: string): Promise<void> {
@@ -150,7 +148,7 @@ async function showNode(run: Run, id: string): Promise<void> {
   const columns = [
     'DISK',
     'STATE',
-    'COUNTS',
+    'RECONCILED',
     'CHUNKS',
     'STORED',
     'FILESYSTEM USED',
@@ -179,19 +177,19 @@ type Direction = 'maintenance' | 'activate' | 'drain' | 'remove'
 
 const outcomes: Readonly<Record<Exclude<Direction, 'remove'>, string>> = {
   maintenance:
-    'is in maintenance: it gets nothing new, and its absence is not repaired while a majority of the copies is up; ends by itself after',
+    'is in maintenance: it receives no new chunks, and its chunks are not re-replicated while a majority of their replicas is up; maintenance ends after',
   activate: 'is active',
-  drain: 'is draining: "holdfast node ls" says when it is drained and can be removed',
+  drain: 'is draining: "holdfast node ls" shows when it is drained and can be removed',
 }
 
-/** What becomes of what a node, or a disk of it, held that is removed. */
+/** Describes what happens to the chunks of a removed node or disk. */
 function removed(id: string, disk: number | undefined, { lost }: NodeImpact): string {
   const what =
-    disk === undefined ? `node ${id} is removed, and its process is refused` : `disk ${disk} of node ${id} is removed`
-  if (lost === 0) return `${what}: what it held is copied from the other nodes`
-  const back = disk === undefined ? `"holdfast node activate ${id}" takes it back` : 'it is put back'
-  const given = `${plural(lost, 'chunk')} that had no other copy cannot be read unless ${back}`
-  return `${what}: ${given}; what else it held is copied from the other nodes`
+    disk === undefined ? `node ${id} is removed, and can no longer register` : `disk ${disk} of node ${id} is removed`
+  if (lost === 0) return `${what}: its chunks are re-replicated from the other nodes`
+  const back = disk === undefined ? `"holdfast node activate ${id}" restores the node` : 'the disk is reinstalled'
+  const given = `${plural(lost, 'chunk')} that had no other replica cannot be read unless ${back}`
+  return `${what}: ${given}; its other chunks are re-replicated from the other nodes`
 }
 
 async function direct(run: Run, direction: Direction, id: string, flags: NodeFlags): Promise<void> {
@@ -202,7 +200,7 @@ async function direct(run: Run, direction: Direction, id: string, flags: NodeFla
   const forMs = direction === 'maintenance' ? givenMs : undefined
   const directed: NodeDirected = await nodes[direction](id, { ...run.limits, force, disk, forMs })
   if (!directed.done) {
-    // A script decides by the same plan that a person reads in the error.
+    // With --json, scripts get the same impact report that the error describes.
     if (run.json) run.result({ node: id, ...directed }, '')
     const { nodes: all } = await run.store.admin.status(run.limits)
     throw refusal(direction, id, directed.impact, all)
@@ -222,13 +220,13 @@ function refusal(direction: Direction, id: string, impact: NodeImpact, nodes: Cl
   return new StoreError('CONDITION_FAILED', `not done: ${direction} ${id}: ${why}`)
 }
 
-/** What a drain would leave undone, or do harm with. */
+/** Explains why a drain would be incomplete or harmful. */
 function whyNotDrained(id: string, impact: NodeImpact, nodes: ClusterStatus['nodes']): string {
   const { stuck, moveBytes, roomBytes, fewerZones, putsRefused } = impact
   const reasons = [
     stuck > 0 ? `${plural(stuck, 'chunk')} would stay, ${whyStuck(id, nodes)}` : '',
     roomBytes < moveBytes
-      ? `${showBytes(moveBytes)} would have to move, and the other nodes have room for ${showBytes(roomBytes)} of it: make room, add a node`
+      ? `${showBytes(moveBytes)} would have to move, and the other nodes have space for ${showBytes(roomBytes)} of it: free up space, add a node`
       : '',
     fewerZones > 0 ? `it would leave ${showFewerZones(impact)}: add a node in another zone` : '',
     putsRefused === '' ? '' : showRefused(impact),
@@ -236,15 +234,13 @@ function whyNotDrained(id: string, impact: NodeImpact, nodes: ClusterStatus['nod
   return reasons.filter((reason) => reason !== '').join('; ')
 }
 
-/** Why chunks cannot leave the node, and what to do. */
 function whyStuck(id: string, nodes: ClusterStatus['nodes']): string {
   const full = nodes.filter((node) => node.id !== id && node.health === 'up' && node.disks.some(isFull))
-  const copies = 'because of 8 copies, the most there may be'
-  if (full.length === 0) return `for want of another node or ${copies}: add a node`
-  return `for want of another node with room (full: ${full.map((node) => node.id).join(', ')}) or ${copies}: make room, add a node`
+  const copies = 'they have the maximum of 8 replicas'
+  if (full.length === 0) return `because no other node is available or ${copies}: add a node`
+  return `because no other node has space (full: ${full.map((node) => node.id).join(', ')}) or ${copies}: free up space, add a node`
 }
 
-/** Adds `node`. */
 export function addNodeCommands(program: Command, surroundings: Surroundings): void {
   const node = program.command('node').description('storage nodes: list, maintain, drain, remove')
   withCommon(node.command('ls'))
@@ -257,12 +253,12 @@ export function addNodeCommands(program: Command, surroundings: Surroundings): v
       }),
     )
   withCommon(node.command('show <id>'))
-    .description('one node with its disks, and what would be left without it')
+    .description('show a node, its disks, and the impact of losing it')
     .action((id: string, flags: CommonOptions) => runWithStore(surroundings, flags, (run) => showNode(run, id)))
   const add = (direction: Direction, description: string, ...lines: readonly string[]): Command => {
     const command = withCommon(node.command(`${direction} <id>`)).description(description)
     if (direction !== 'activate')
-      command.option('--yes', 'do it even if chunks fall below their floor, or puts are refused')
+      command.option('--yes', 'proceed even if chunks fall below their minimum replicas or puts would be refused')
     return command
       .addHelpText('after', examples(...lines))
       .action((id: string, flags: NodeFlags) =>
@@ -271,14 +267,14 @@ export function addNodeCommands(program: Command, surroundings: Surroundings): v
   }
   add(
     'maintenance',
-    'the node will be away for a while: its copies are not made elsewhere meanwhile',
+    'put a node in maintenance: its chunks are not re-replicated while it is down',
     'holdfast node maintenance s1 --for 30m',
-  ).option('--for <time>', 'ends by itself after this (default: 30m, at most 168h)')
-  add('activate', 'end maintenance or draining, or take a removed node back', 'holdfast node activate s1')
-  add('drain', 'move every copy to other nodes; it serves on meanwhile', 'holdfast node drain s1')
+  ).option('--for <time>', 'end maintenance automatically after this time (default: 30m, at most 168h)')
+  add('activate', 'end maintenance or draining, or restore a removed node', 'holdfast node activate s1')
+  add('drain', 'move all replicas to other nodes; the node keeps serving reads', 'holdfast node drain s1')
   add(
     'remove',
-    'the node, or one disk of it, is gone for good',
+    'permanently remove a node or disk',
     'holdfast node remove s1            # after it was drained, or died',
     'holdfast node remove s1 --disk 4   # a disk that was replaced',
   ).option('--disk <number>', 'only this disk, which must not be in use')

@@ -1,6 +1,4 @@
-/**
- * `scrub`: how far everything on the disks is read and verified, what was found, and passes out of turn.
- */
+/** `scrub`: shows scrub progress and findings, and starts, pauses or resumes a pass. */
 
 import type { Command } from 'commander'
 import { ExitWith, type CommonOptions, type Run, runWithStore, type Surroundings, withCommon } from '../context.ts'
@@ -17,17 +15,27 @@ function showDebt(seconds: number): string {
   return seconds === 0 ? 'none' : showSeconds(seconds)
 }
 
-/** The line of `status`. */
+/** When the least recently scrubbed disk finished its last pass. */
+function showLastScrub(disks: readonly DiskScrub[]): string {
+  const times = disks.map(({ finishedMs }) => finishedMs).filter((ms) => ms > 0)
+  if (times.length === 0) return 'never'
+  const never = disks.length - times.length
+  return `${showTime(Math.min(...times))} UTC${never > 0 ? ` (never on ${plural(never, 'disk')})` : ''}`
+}
+
+/** The one-line summary, also shown by `status`. */
 export function showScrubLine(scrub: ScrubSummary): string {
   const { disks, scannedBytes, totalBytes, bytesPerSecond, debtSeconds, found, open } = scrub
-  if (disks.length === 0) return 'no disk reports'
+  if (disks.length === 0) return 'no disk has reported'
   const count = (state: DiskScrub['state']): number => disks.filter((disk) => disk.state === state).length
   const idle = [...(['off', 'paused'] as const)].flatMap((state) =>
     count(state) > 0 ? [`${state} on ${plural(count(state), 'disk')}`] : [],
   )
   const speed = bytesPerSecond > 0 ? `, ${showBytes(bytesPerSecond)}/s` : ''
-  const parts = [`${showProgress(scannedBytes, totalBytes)}${speed}`, `debt ${showDebt(debtSeconds)}`, ...idle]
-  return `${parts.join(', ')}; ${plural(found, 'finding')}, ${open} open`
+  const progress = scannedBytes < totalBytes ? [`current pass ${showProgress(scannedBytes, totalBytes)}${speed}`] : []
+  const overdue = debtSeconds > 0 ? [`overdue by ${showSeconds(debtSeconds)}`] : []
+  const findings = `${plural(found, 'finding')}, ${open} open`
+  return [`last scrub: ${showLastScrub(disks)}`, ...progress, ...overdue, ...idle, findings].join('; ')
 }
 
 function showDisk(disk: DiskScrub): string[] {
@@ -54,15 +62,15 @@ function showFinding({ foundMs, chunk, node, disk, state, source, finding }: Scr
 
 export function showScrub(scrub: ScrubDetails): string {
   const { disks, findings, found } = scrub
-  const parts = [`scrub: ${showScrubLine(scrub)}`, '']
-  const columns = ['NODE', 'DISK', 'STATE', 'PASS', 'DONE', 'RATE', 'DEBT', 'BEGAN (UTC)', 'LAST DONE (UTC)']
+  const parts = [showScrubLine(scrub), '']
+  const columns = ['NODE', 'DISK', 'STATE', 'PASS', 'DONE', 'RATE', 'OVERDUE', 'STARTED (UTC)', 'LAST FINISHED (UTC)']
   parts.push(table([...columns, 'FINDINGS', 'READS'], disks.map(showDisk), ['DISK', 'PASS', 'FINDINGS']))
   const notes = disks.flatMap((disk) => disk.notes.map((note) => `! ${disk.node}, disk ${disk.disk}: ${note}`))
   if (notes.length > 0) parts.push('', ...notes)
   if (disks.some((disk) => !disk.direct)) {
     parts.push(
       '',
-      '"page cache": the filesystem gives no reads past it, damage on the disk may hide behind cached pages',
+      '"page cache": the filesystem does not support direct I/O, so cached pages may hide corruption on disk',
     )
   }
   if (findings.length > 0) {
@@ -73,10 +81,12 @@ export function showScrub(scrub: ScrubDetails): string {
   return parts.join('\n')
 }
 
-const done = { start: 'a pass begins', pause: 'paused for 24 hours at most', resume: 'goes on' } as const
+const done = { start: 'started', pause: 'paused for up to 24 hours', resume: 'resumed' } as const
 
 function showDirected(action: keyof typeof done, { disks, refused }: ScrubDirected): string {
-  return [`scrub of ${plural(disks, 'disk')}: ${done[action]}`, ...refused.map((line) => `! not on ${line}`)].join('\n')
+  return [`scrub of ${plural(disks, 'disk')}: ${done[action]}`, ...refused.map((line) => `! failed on ${line}`)].join(
+    '\n',
+  )
 }
 
 interface NodeFlags extends CommonOptions {
@@ -89,12 +99,11 @@ async function direct(run: Run, action: keyof typeof done, node: string | undefi
   if (directed.refused.length > 0) throw new ExitWith(errorTable.UNAVAILABLE.exit)
 }
 
-/** Adds `scrub`. */
 export function addScrubCommands(program: Command, surroundings: Surroundings): void {
-  const scrub = program.command('scrub').description('read and verify everything that is stored')
+  const scrub = program.command('scrub').description('read and verify all stored data')
   withCommon(scrub.command('status'))
-    .description('show progress, rate, debt and findings')
-    .addHelpText('after', '\nDebt: by how much a full pass will be older than --scrub-period when it is done.')
+    .description('show progress, rate and findings')
+    .addHelpText('after', '\nOVERDUE: how far past --scrub-period the current pass is expected to finish.')
     .action((flags: CommonOptions) =>
       runWithStore(surroundings, flags, async (run) => {
         const status = await run.store.admin.scrub.status(run.limits)
@@ -102,9 +111,9 @@ export function addScrubCommands(program: Command, surroundings: Surroundings): 
       }),
     )
   const texts = {
-    start: 'begin a full pass now, as fast as --scrub-rate-max of the nodes allows',
-    pause: 'stop reading, for 24 hours at most',
-    resume: 'go on after a pause',
+    start: 'start a full pass now, at up to the --scrub-rate-max of each node',
+    pause: 'pause scrubbing for up to 24 hours',
+    resume: 'resume scrubbing after a pause',
   } as const
   for (const action of ['start', 'pause', 'resume'] as const) {
     withCommon(scrub.command(action))

@@ -1,4 +1,4 @@
-/** The space of the whole cluster in one line, for `status` and the console. */
+/** The cluster's capacity in one line, for `status` and the console. */
 
 import { sumSpace } from '../../model/space.ts'
 import type { StatusNode } from '../../sdk/api/admin-types.ts'
@@ -9,7 +9,7 @@ export function showSpace(nodes: readonly StatusNode[]): string {
   const disks = nodes
     .filter(({ health }) => health !== 'down')
     .flatMap((node) => node.disks.filter(({ heard, state }) => heard && state !== 'failed'))
-  if (disks.length === 0) return 'not known'
+  if (disks.length === 0) return 'unknown'
   const { filesystems, capacityBytes, freeForNewBytes } = sumSpace(disks)
   // Older nodes do not name their filesystems, so those may be counted more than once.
   const isExact = disks.length === 1 || disks.every(({ filesystem }) => filesystem !== '')

@@ -1,6 +1,4 @@
-/**
- * `status`: the state of the cluster on one screen, verdict first.
- */
+/** `status`: the state of the cluster on one screen, verdict first. */
 
 import type { Command } from 'commander'
 import { asStoreError, errorTable, StoreError } from '../../model/errors.ts'
@@ -28,12 +26,12 @@ import { showSpace } from './space.ts'
 
 const watchMs = 1000
 const rowsDefault = 24
-/** A screen is due within this time, leader or not. */
+/** `status` prints within this time, with or without a leader. */
 export const screenMs = 5000
 const leaderShare = 0.6
 const surveyShare = 0.3
 
-/** True when no leader answered, so that only `meta` of the status is known. */
+/** True if no leader answered. Only the `meta` field of the status is then valid. */
 export function isLeaderless({ codes }: Pick<ClusterStatus, 'codes'>): boolean {
   return codes.some(({ code }) => code === 'NO_QUORUM')
 }
@@ -49,7 +47,7 @@ function showCounts(counts: Readonly<Record<string, number>>): string {
     .join(', ')
 }
 
-/** What can be said without a leader: who of the meta nodes answers. Everything else is zero, not known. */
+/** The status without a leader: only the reachability of the meta nodes. All other fields are zero, meaning unknown. */
 function withoutLeader(survey: MetaSurvey, waitedMs: number): ClusterStatus {
   const { meta } = survey
   const { verdict, summary } = describeLeaderless(survey, waitedMs)
@@ -85,11 +83,11 @@ function withoutLeader(survey: MetaSurvey, waitedMs: number): ClusterStatus {
 
 function showWithoutLeader(status: ClusterStatus): string {
   const rows = status.meta.map((node) => [node.address, node.reachable ? 'yes' : 'NO'])
-  const unknown = 'Nodes, chunks and repair are not known until a leader answers.'
+  const unknown = 'Nodes, chunks and repair are unknown until a leader answers.'
   return `${status.verdict}: ${status.summary}\n\n${table(['META', 'REACHABLE'], rows)}\n\n${unknown}`
 }
 
-/** The state within `allowedMs`; of the meta nodes alone when none leads. */
+/** Fetches the status within `allowedMs`. Falls back to probing the meta nodes if no leader answers. */
 export async function statusWithin(run: Run, allowedMs: number): Promise<ClusterStatus> {
   const startMs = performance.now()
   try {
@@ -104,7 +102,7 @@ export async function statusWithin(run: Run, allowedMs: number): Promise<Cluster
   }
 }
 
-/** What may fail now, any of it, without loss of data or of the metadata service. */
+/** Describes how many nodes can fail now without loss of data or of the metadata service. */
 export function showSpare({ canLose, chunks, meta, nodes }: ClusterStatus): string {
   const storage =
     chunks.total === 0 || (nodes.length > 0 && canLose >= nodes.length)
@@ -115,7 +113,6 @@ export function showSpare({ canLose, chunks, meta, nodes }: ClusterStatus): stri
   return `${storage}; ${spare > 0 ? `any ${spare}` : 'no'} meta node${spare > 1 ? 's' : ''}`
 }
 
-/** The whole screen. */
 export function showStatus(status: ClusterStatus): string {
   if (isLeaderless(status)) return showWithoutLeader(status)
   const { chunks, repair } = status
@@ -133,7 +130,7 @@ export function showStatus(status: ClusterStatus): string {
   parts.push('')
   const waiting = sumOf(repair.queue)
   const working = `${repair.running} running, ${waiting} waiting${waiting > 0 ? ` (${showCounts(repair.queue)})` : ''}`
-  const parked = sumOf(repair.parked) > 0 ? `, parked: ${showCounts(repair.parked)}` : ''
+  const parked = sumOf(repair.parked) > 0 ? `, blocked: ${showCounts(repair.parked)}` : ''
   const speed = repair.bytesPerSecond > 0 ? `, ${showBytes(repair.bytesPerSecond)}/s` : ''
   const eta = showEta(repair.etaSeconds, chunks.degraded).map((text) => `, ${text}`)
   const lastCopies = showLastCopies(String(chunks.lastCopy), chunks.lastCopyBytes, chunks.lastCopyBytesExact)
@@ -146,10 +143,10 @@ export function showStatus(status: ClusterStatus): string {
         ['space', showSpace(status.nodes)],
         [
           'chunks',
-          `${chunks.total}: ${chunks.full} full, ${chunks.degraded - chunks.lost} short of copies (${lastCopies}), ${chunks.lost} lost${chunks.lost >= lostCountedMax ? ', and maybe all others: "holdfast fsck" counts them' : ''}`,
+          `${chunks.total}: ${chunks.full} healthy, ${chunks.degraded - chunks.lost} under-replicated${chunks.lastCopy > 0 ? ` (${lastCopies})` : ''}, ${chunks.lost} lost${chunks.lost >= lostCountedMax ? ', possibly more: "holdfast fsck" counts them' : ''}`,
         ],
         ['can lose', showSpare(status)],
-        ['scrub', status.scrub === null ? 'not known' : showScrubLine(status.scrub)],
+        ['scrub', status.scrub === null ? 'unknown' : showScrubLine(status.scrub)],
         [
           'repair',
           `${working}${parked}${speed}${eta.join('')}; ${repair.repaired} repaired (${showBytes(repair.repairedBytes)})`,
@@ -160,7 +157,7 @@ export function showStatus(status: ClusterStatus): string {
   parts.push('', showMeta(status.meta))
   parts.push('', status.nodes.length === 0 ? 'no storage node has registered' : showNodes(status.nodes))
   if (status.incidents.length > 0) {
-    parts.push('', showIncidents(status.incidents), '"holdfast incident show ID" tells the whole story')
+    parts.push('', showIncidents(status.incidents), '"holdfast incident show ID" shows the details')
   }
   if (status.corruptions.length > 0) {
     const rows = status.corruptions.map((one) => [
@@ -175,7 +172,7 @@ export function showStatus(status: ClusterStatus): string {
   return parts.join('\n')
 }
 
-/** What of `text` fits on a terminal: it begins with the verdict, which must not scroll away when there are many nodes. */
+/** Truncates `text` to fit the terminal, so that the verdict at the top does not scroll away in a large cluster. */
 export function fitScreen(text: string, rows: number, columns: number): string {
   const lines = text.split('\n')
   let free = rows
@@ -187,10 +184,10 @@ export function fitScreen(text: string, rows: number, columns: number): string {
   )
 }
 
-/** A new picture on a terminal; one after the other where there is none. */
+/** Redraws the screen on a terminal. Otherwise appends to the output. */
 function draw({ print, surroundings: { stdout } }: Run, text: string): void {
   const { isTTY = false, rows = rowsDefault, columns = columnsDefault } = stdout
-  if (isTTY) print(`\x1b[2J\x1b[H${fitScreen(text, rows - 3, columns)}\n\n(Ctrl-C ends)`)
+  if (isTTY) print(`\x1b[2J\x1b[H${fitScreen(text, rows - 3, columns)}\n\n(Ctrl-C to quit)`)
   else print(`${text}\n`)
 }
 
@@ -217,11 +214,10 @@ async function watch(run: Run): Promise<void> {
   }
 }
 
-/** Adds `status`. */
 export function addStatusCommands(program: Command, surroundings: Surroundings): void {
   withCommon(program.command('status'))
-    .description('the state of the cluster on one screen, verdict first')
-    .option('--watch', 'show it again every second')
+    .description('show the health of the cluster on one screen')
+    .option('--watch', 'refresh every second')
     .action((flags: CommonOptions & { watch?: boolean }) =>
       runWithStore(surroundings, flags, async (run) => {
         if (flags.watch === true) {

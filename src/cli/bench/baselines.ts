@@ -1,6 +1,6 @@
 /**
- * The floors of this machine, measured in the same run as Holdfast: what a small Node program reaches with the bare disk
- * and with bare TCP. Ratios to these travel between machines; the absolute figures do not.
+ * Hardware baselines, measured in the same run as Holdfast: what a minimal Node program achieves with the raw disk and
+ * raw TCP. Ratios to the baselines are comparable between machines; absolute figures are not.
  */
 
 import { open, unlink, writeFile } from 'node:fs/promises'
@@ -22,8 +22,8 @@ function rateOf(bytes: number, seconds: number, cpu: NodeJS.CpuUsage): Rate {
 }
 
 /**
- * Appends `bytes` in writes of `blockBytes` to `files` growing files at once, each write followed by fdatasync. The files are
- * gone when it ends, also when `signal` ends it.
+ * Appends `bytes` in total to `files` files concurrently, with an fdatasync after each write of `blockBytes`. Removes
+ * the files afterwards, even if aborted.
  */
 export async function appendFloor(
   directory: string,
@@ -36,7 +36,7 @@ export async function appendFloor(
   const each = Math.floor(bytes / files / block.length)
   const startCpu = process.cpuUsage()
   const start = process.hrtime.bigint()
-  // All are awaited: the process may end upon the first failure, before the others have removed their files.
+  // Await all writers. Otherwise the process could exit on the first failure, before the others remove their files.
   const ended = await Promise.allSettled(
     Array.from({ length: files }, async (_, index) => {
       const path = join(directory, `floor-${process.pid}-${index}`)
@@ -98,10 +98,7 @@ export async function tcpFloor(bytes: number): Promise<Rate> {
   return rateOf(bytes, seconds, process.cpuUsage(startCpu))
 }
 
-/**
- * Makes this machine forget the file contents that it holds in memory, so that what is read next comes from disk (Linux, as
- * root; rejects otherwise). What is not on disk yet stays.
- */
+/** Drops the clean pages of the page cache, so that the next reads come from disk. Rejects unless root on Linux. */
 export async function dropPageCache(): Promise<void> {
   await writeFile('/proc/sys/vm/drop_caches', '1')
 }

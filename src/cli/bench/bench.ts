@@ -1,9 +1,9 @@
 /**
- * `bench put|get|small`: how fast the cluster is for one client, beside what the client's machine could do at best.
+ * `bench put|get|small`: measures the cluster's performance for one client, next to the client machine's baselines.
  *
- * The client must not be what is measured: payloads are cut from random bytes made beforehand, nothing is compared or kept.
- * Objects go into a bucket of their own, and are deleted afterwards unless --keep says that a later `bench get` reads them. In a
- * bucket that is in use nothing else is touched.
+ * To keep client overhead low, payloads are slices of pre-generated random bytes, and nothing is compared or kept.
+ * Objects go into a dedicated bucket by default and are deleted afterwards unless --keep is given. Other objects in an
+ * existing bucket are not touched.
  */
 
 import { randomBytes } from 'node:crypto'
@@ -13,7 +13,16 @@ import { isStoreError, StoreError } from '../../model/errors.ts'
 import { copiesDefault, limits } from '../../model/limits.ts'
 import { quote } from '../../model/names.ts'
 import { addBenchMeta } from './meta.ts'
-import { deleteBelow, keysBelow, type LoopFlags, parseLoop, short, whole } from './shared.ts'
+import {
+  deleteBelow,
+  keysBelow,
+  type LoopFlags,
+  parseLoop,
+  short,
+  wantsBaselines,
+  whole,
+  withBaselineOptions,
+} from './shared.ts'
 import { closedLoop, type LoopFigures, type LoopPlan } from './closed-loop.ts'
 import { type CommonOptions, type Run, runWithStore, type Surroundings, withCommon } from '../context.ts'
 import { appendFloor, dropPageCache, type Rate, tcpFloor } from './baselines.ts'
@@ -21,11 +30,11 @@ import { examples, showBytes, table } from '../format.ts'
 import { putOptions } from '../put-options.ts'
 import { parseSize } from '../admin/cluster.ts'
 
-/** Payloads are windows into random bytes that much longer than they, so that neighbours differ. */
+/** Payloads are windows into a random buffer that is this much longer, so that consecutive payloads differ. */
 const payloadSlack = 64 * 1024
 const bucketDefault = 'holdfast-bench'
 const floorMiB = { large: 512, small: 8 }
-/** Each write of a floor waits for a sync however small it is: 8 MiB of single bytes would take hours. */
+/** Every baseline write waits for a sync, so 8 MiB of single bytes would take hours. */
 const floorWritesMax = 2048
 
 type Work = 'put' | 'get'
@@ -38,10 +47,9 @@ interface BenchFlags extends CommonOptions, LoopFlags {
   readonly keep?: boolean
   readonly chunks?: boolean
   readonly cold?: boolean
-  readonly floors?: boolean
 }
 
-/** The bytes that are put lie in memory. */
+/** The payload is held in memory. */
 const sizeMax = 1024 ** 3
 
 interface Plan extends LoopPlan {
@@ -61,15 +69,15 @@ function planOf(flags: BenchFlags): Plan {
   const { bucket, chunks = false, cold = false } = flags
   if (chunks && bytes > limits.chunkBytesDefault) {
     const most = showBytes(limits.chunkBytesDefault)
-    throw new StoreError('USAGE', `--chunks reads objects of one chunk: use a --size of ${most} at most`)
+    throw new StoreError('USAGE', `--chunks reads single-chunk objects: use a --size of ${most} at most`)
   }
   return { ...parseLoop(flags), bytes, bucket, write, replicas, chunks, cold }
 }
 
-/** One for each combination of what --size, --parallel and --write list. Reads are the same whatever wrote the objects. */
+/** One plan per combination of --size, --parallel and --write. Read-only runs use only the first --write value. */
 function plansOf(flags: BenchFlags, works: readonly Work[]): Plan[] {
   const writes = (flags.write ?? 'all').split(',')
-  // A typo is refused also in those that gets leave out.
+  // Validate every value, including those that a read-only run ignores.
   for (const write of writes) putOptions({ write })
   if (!works.includes('put')) writes.length = 1
   const plans: Plan[] = []
@@ -81,7 +89,7 @@ function plansOf(flags: BenchFlags, works: readonly Work[]): Plan[] {
   return plans
 }
 
-/** False when it was there. */
+/** Returns false if the bucket already existed. */
 async function makeBucket(run: Run, bucket: string): Promise<boolean> {
   try {
     await run.store.buckets.create(bucket, run.limits)
@@ -92,7 +100,7 @@ async function makeBucket(run: Run, bucket: string): Promise<boolean> {
   }
 }
 
-/** Objects of a size sort together, in the order in which one run put them, under a name that nobody else's have. */
+/** A prefix reserved for benchmarks, one per object size. The keys of one run sort in write order. */
 export function prefixOf({ bytes }: Pick<Plan, 'bytes'>): string {
   return `holdfast-bench/${bytes}/`
 }
@@ -122,7 +130,7 @@ async function chunksOf(run: Run, plan: Plan, keys: readonly string[]): Promise<
   return ids
 }
 
-/** Reads each object (or chunk) that is there; again from the first one unless reads are to be cold. */
+/** Reads the existing objects or chunks in a loop, or each at most once with --cold. */
 async function measureGet(run: Run, plan: Plan): Promise<LoopFigures> {
   const { store } = run
   let keys = await keysBelow(store, plan.bucket, prefixOf(plan), run.limits)
@@ -137,7 +145,7 @@ async function measureGet(run: Run, plan: Plan): Promise<LoopFigures> {
       return
     }
     const object = await store.get(plan.bucket, name, run.limits)
-    // Bytes are verified by the SDK and dropped.
+    // The SDK verifies the bytes, which are then discarded.
     for await (const _ of object.stream({ lend: true }));
   }
   const again = (some: readonly string[]) => async (number: number) => {
@@ -145,7 +153,7 @@ async function measureGet(run: Run, plan: Plan): Promise<LoopFigures> {
     return true
   }
   if (!plan.cold) return closedLoop(plan, again(names))
-  // Nodes remember what was read: the objects of the warming up would not be cold.
+  // Nodes remember what they served, so the warm-up objects are excluded from the cold reads.
   const warm = names.splice(0, Math.floor(names.length / 4))
   if (warm.length > 0) await closedLoop({ ...plan, seconds: plan.warmSeconds, warmSeconds: 0 }, again(warm))
   await dropPageCache().catch((error: unknown) => {
@@ -161,7 +169,7 @@ async function measureGet(run: Run, plan: Plan): Promise<LoopFigures> {
   })
 }
 
-/** Deletes what benches left in the bucket, and the bucket when it is theirs and empty; also when the run was broken off. */
+/** Deletes the benchmark objects, and the bucket if it is ours and empty. Also runs after an interrupt. */
 async function clean({ store }: Run, bucket: string, prefixes: ReadonlySet<string>, isOurs: boolean): Promise<void> {
   for (const prefix of prefixes) await deleteBelow(store, bucket, prefix)
   if (!isOurs) return
@@ -170,10 +178,10 @@ async function clean({ store }: Run, bucket: string, prefixes: ReadonlySet<strin
   })
 }
 
-/** For objects of one size. */
+/** The baselines for one object size. */
 interface Floors {
   readonly disk: Rate
-  /** Of the bytes that are put: as many copies of each are written, to a file each. */
+  /** The rate of user bytes when each replica is written to its own file. */
   readonly copies: Rate
   readonly tcp: Rate
 }
@@ -196,7 +204,7 @@ async function diskFloors(plan: Plan, signal: AbortSignal): Promise<Omit<Floors,
   return { disk, copies: perCopies(written, copies) }
 }
 
-/** The rate of what is put, of which so many copies are `written`. */
+/** Converts the raw rate `written` to a rate of user bytes, given `copies` replicas. */
 export function perCopies({ megabytesPerSecond, cpuSecondsPerGigabyte }: Rate, copies: number): Rate {
   return { megabytesPerSecond: megabytesPerSecond / copies, cpuSecondsPerGigabyte: cpuSecondsPerGigabyte * copies }
 }
@@ -205,13 +213,13 @@ export interface Outcome extends LoopFigures {
   readonly work: Work
   readonly size: number
   readonly inFlight: number
-  /** Of puts. */
+  /** Set only for puts. */
   readonly write?: Plan['write']
 }
 
 type FloorsBySize = ReadonlyMap<number, Floors>
 
-/** Ratio to what has to be done at least: for a put all copies on disk, for a get the bytes through one connection. */
+/** The ratio to the baseline: all replicas on disk for a put, one TCP connection for a get. */
 function ofFloor({ work, size, megabytesPerSecond }: Outcome, floors: FloorsBySize): number | undefined {
   const floor = floors.get(size)?.[work === 'put' ? 'copies' : 'tcp']
   return floor === undefined ? undefined : megabytesPerSecond / floor.megabytesPerSecond
@@ -225,10 +233,10 @@ function floorRows(floors: FloorsBySize): string[][] {
   for (const [size, { disk, copies }] of floors) {
     const of = floors.size === 1 ? '' : `${showBytes(size)}, `
     rows.push(row(`${of}one file, each write synced`, disk))
-    rows.push(row(`${of}every copy in a file, the floor of a put`, copies))
+    rows.push(row(`${of}one file per replica (put baseline)`, copies))
   }
   const [first] = floors.values()
-  if (first !== undefined) rows.push(row('one TCP connection to itself, the floor of a get', first.tcp))
+  if (first !== undefined) rows.push(row('one loopback TCP connection (get baseline)', first.tcp))
   return rows
 }
 
@@ -237,12 +245,12 @@ export function showFigures(outcomes: readonly Outcome[], floors: FloorsBySize):
     const { work, size, inFlight, write, megabytesPerSecond, perSecond, p50Ms, p99Ms, cpuSeconds } = one
     const concern = write === undefined ? '' : `, write ${write}`
     const name = `${work} ${showBytes(size)}, ${inFlight} in flight${concern}`
-    if (one.operations === 0) return [`${name}: none ended, use a longer --time`, '', '', '', '', '', '']
+    if (one.operations === 0) return [`${name}: no operation completed, use a longer --time`, '', '', '', '', '', '']
     const rate = [short(megabytesPerSecond), whole(perSecond), short(p50Ms), short(p99Ms)]
     const cpu = short(cpuSeconds / ((one.operations * size) / 1e9))
     return [name, ...rate, cpu, ofFloor(one, floors)?.toFixed(2) ?? '']
   })
-  const header = ['WORK', 'MB/S', 'PER S', 'P50 MS', 'P99 MS', 'CLIENT CPU S/GB', 'OF FLOOR']
+  const header = ['WORK', 'MB/S', 'PER S', 'P50 MS', 'P99 MS', 'CLIENT CPU S/GB', 'VS BASELINE']
   return table(header, [...rows, ...floorRows(floors)], header.slice(1))
 }
 
@@ -260,7 +268,7 @@ async function bench(run: Run, flags: BenchFlags, works: readonly Work[]): Promi
         outcomes.push({ work, size, inFlight, ...(work === 'put' ? { write } : {}), ...figures })
       }
     }
-    if (flags.floors !== false) floors = await measureFloors(plans, run.limits.signal)
+    if (wantsBaselines(flags)) floors = await measureFloors(plans, run.limits.signal)
   } finally {
     if (flags.keep !== true) await clean(run, bucket, new Set(plans.map(prefixOf)), isOurs)
   }
@@ -269,52 +277,54 @@ async function bench(run: Run, flags: BenchFlags, works: readonly Work[]): Promi
 }
 
 function withBench(command: Command, size: string, parallel: string): Command {
-  return withCommon(command)
+  return withBaselineOptions(withCommon(command))
     .option('--size <size,...>', 'size of each object; each combination of several values is measured', size)
     .option('--parallel <n,...>', 'operations in flight', parallel)
-    .option('--time <time>', 'how long each measurement takes, after at most 3s of warming up', '5s')
-    .option('--write <concern,...>', 'acknowledge when all, quorum or one copy is on disk (default: all)')
-    .option('--replicas <n>', 'copies, 1 to 8 (default: 3)')
+    .option('--time <time>', 'duration of each measurement, after a warm-up of up to 3s', '5s')
+    .option(
+      '--write <concern,...>',
+      'replicas that must be on disk before a write succeeds: all, quorum or one (default: all)',
+    )
+    .option('--replicas <n>', 'replicas, 1 to 8 (default: 3)')
     .option('--bucket <name>', 'bucket for the objects, which are deleted afterwards', bucketDefault)
-    .option('--keep', 'leave the objects for a later "bench get" of the same size')
-    .option('--no-floors', 'leave out what this machine could do at best')
+    .option('--keep', 'keep the objects for a later "bench get" of the same size')
 }
 
 const coldHelp = `
 --cold warms up with a quarter of the objects, drops the page cache of this
-machine, and then reads each of the others at most once. It leaves alone the page
-cache of other machines and what nodes hold in their own memory. A storage node
-reads 1 MiB or more of a chunk past the page cache (O_DIRECT) only the first
-time: what it remembers from an earlier run comes off the disk too, but through
-the page cache, as smaller reads always do.`
+machine, and then reads each remaining object at most once. It does not drop the
+page cache of other machines, or the nodes' own caches. A storage node uses
+O_DIRECT only for its first read of 1 MiB or more of a chunk. Smaller reads, and
+chunks that it served in an earlier run, come from disk through the page cache.`
 
 function withReads(command: Command): Command {
   return command
-    .option('--chunks', 'read single chunks by id and not objects by name')
+    .option('--chunks', 'read single chunks by id instead of objects by name')
     .option('--cold', 'drop the page cache of this machine and read each object once (needs root; see below)')
     .addHelpText('after', coldHelp)
 }
 
-/** Adds the commands that measure. */
 export function addBenchCommands(program: Command, surroundings: Surroundings): void {
-  const group = program.command('bench').description('measure the cluster from here, beside the limits of this machine')
+  const group = program
+    .command('bench')
+    .description('benchmark the cluster, and compare with the disk and TCP baselines of this machine')
   const measure =
     (works: readonly Work[]) =>
     (flags: BenchFlags): Promise<void> =>
       runWithStore(surroundings, flags, (run) => bench(run, flags, works), { sessions: true })
   withBench(group.command('put'), '4MiB', '16')
-    .description('store objects as fast as the cluster takes them')
+    .description('measure write throughput and latency')
     .addHelpText(
       'after',
       examples('holdfast bench put', 'holdfast bench put --size 4MiB,64KiB --parallel 1,16 --write all,quorum'),
     )
     .action(measure(['put']))
   withReads(withBench(group.command('get'), '4MiB', '16'))
-    .description('read objects as fast as the cluster gives them')
+    .description('measure read throughput and latency')
     .addHelpText('after', examples('holdfast bench get', 'holdfast bench get --cold --parallel 1'))
     .action(measure(['get']))
   withReads(withBench(group.command('small'), '4KiB', '64'))
-    .description('store small objects, then read them')
+    .description('measure writes and then reads of small objects')
     .addHelpText('after', examples('holdfast bench small', 'holdfast bench small --size 1KiB --parallel 256'))
     .action(measure(['put', 'get']))
   addBenchMeta(group, surroundings)

@@ -1,19 +1,17 @@
 /**
- * A closed loop: so many operations under way at any time, each followed by the next. What `holdfast bench` and the benches
- * of this repository measure with, so that their figures mean the same.
+ * A closed-loop load generator with a fixed number of operations in flight. `holdfast bench` and the repository's
+ * benchmarks share it, so their figures are comparable.
  *
- * What counts is what ends between the end of the warming up and the deadline; operations under way at the deadline are
- * awaited and not counted, as those under way at the beginning are counted though they began before. Memory does not grow
- * with the number of operations: latencies are kept as counts by class, 2 % wide.
+ * An operation is counted if it completes between the end of the warm-up and the deadline, whenever it started.
+ * Operations in flight at the deadline are awaited but not counted. Memory is constant: latencies go into a histogram
+ * with 2 % wide buckets.
  */
 
 import { Histogram } from '../../base/histogram.ts'
 
 export interface LoopPlan {
-  /** Operations under way at any time. */
   readonly inFlight: number
   readonly seconds: number
-  /** Time before anything counts. */
   readonly warmSeconds: number
   /** Bytes that one operation moves. */
   readonly bytes: number
@@ -27,9 +25,9 @@ export interface LoopFigures {
   readonly p50Ms: number
   readonly p99Ms: number
   readonly maxMs: number
-  /** CPU seconds of this process, in the time that counts. */
+  /** CPU seconds of this process during the measurement. */
   readonly cpuSeconds: number
-  /** The time that counts, in milliseconds since 1970, for those who watch other processes meanwhile. */
+  /** The measurement interval in milliseconds since 1970, for callers that monitor other processes. */
   readonly fromMs: number
   readonly untilMs: number
 }
@@ -51,7 +49,7 @@ function cpuSecondsNow(): number {
   return (user + system) / 1e6
 }
 
-/** What is counted since the warming up ended. */
+/** The statistics since the end of the warm-up. */
 class Count {
   readonly startMs = performance.now()
   readonly fromMs = Date.now()
@@ -88,8 +86,8 @@ class Count {
 }
 
 /**
- * Runs `operation` with rising numbers until the time is over, or until one answers `false`: there is nothing left to do.
- * Rejects with the first failure, when all that was under way has ended.
+ * Calls `operation` with increasing numbers until the deadline, or until it returns false (no work left). Rejects with
+ * the first failure, after all pending operations have ended.
  */
 export async function closedLoop(
   plan: LoopPlan,

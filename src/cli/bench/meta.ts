@@ -1,16 +1,15 @@
 /**
- * `bench meta`: how many metadata operations the cluster does for one client, beside the small synced writes that the client's disk
- * does.
+ * `bench meta`: measures metadata operations per second for one client, next to the client disk's rate of small synced
+ * writes.
  *
- * A commit stores an object without chunks that carries user metadata, a stat reads one, linearizably: no storage node has a part
- * in it. Each run has a bucket of its own, in which a few names are overwritten in turn, so that the cluster holds no more however
- * long it takes.
+ * A commit stores an empty object with user metadata, and a stat reads one linearizably. No storage node is involved.
+ * Each run overwrites a fixed set of keys in its own bucket, so the stored data does not grow with the duration.
  */
 
 import { randomBytes } from 'node:crypto'
 import { tmpdir } from 'node:os'
 import type { Command } from 'commander'
-import { type LoopFlags, deleteBelow, parseLoop, short, whole } from './shared.ts'
+import { deleteBelow, type LoopFlags, parseLoop, short, wantsBaselines, whole, withBaselineOptions } from './shared.ts'
 import { closedLoop, type LoopFigures, type LoopPlan } from './closed-loop.ts'
 import { type CommonOptions, type Run, runWithStore, type Surroundings, withCommon } from '../context.ts'
 import { appendFloor } from './baselines.ts'
@@ -18,12 +17,10 @@ import { examples, showBytes, table } from '../format.ts'
 
 const metadataBytes = 1024
 const names = 1024
-/** So many appends take seconds on a slow disk and are enough on a quick one. */
+/** Takes seconds on a slow disk, and is a large enough sample on a fast one. */
 const floorAppends = 2048
 
-interface MetaFlags extends CommonOptions, LoopFlags {
-  readonly floors?: boolean
-}
+type MetaFlags = CommonOptions & LoopFlags
 
 export interface MetaOutcome extends LoopFigures {
   readonly work: 'commit' | 'stat'
@@ -31,7 +28,7 @@ export interface MetaOutcome extends LoopFigures {
 }
 
 export interface MetaFloors {
-  /** Writes of as many bytes as a commit carries, to one file, each synced before the next. */
+  /** Sequential synced appends to one file, each the size of a commit's metadata. */
   readonly appends: { readonly perSecond: number; readonly cpuSeconds: number; readonly operations: number }
 }
 
@@ -66,7 +63,7 @@ async function measureFloors(signal: AbortSignal): Promise<MetaFloors> {
   return { appends: { perSecond, cpuSeconds: (cpuSecondsPerGigabyte * bytes) / 1e9, operations: floorAppends } }
 }
 
-/** Only of commits: reads need no disk. */
+/** Only commits have a baseline, because reads do not use the disk. */
 function ofFloor({ work, perSecond }: MetaOutcome, floors: MetaFloors | undefined): number | undefined {
   return work === 'commit' && floors !== undefined ? perSecond / floors.appends.perSecond : undefined
 }
@@ -85,7 +82,7 @@ export function showMeta(outcomes: readonly MetaOutcome[], floors: MetaFloors | 
     const what = `this machine: ${showBytes(metadataBytes)} appended and synced, one at a time`
     rows.push([what, whole(appends.perSecond), '', '', cpu(appends), ''])
   }
-  const header = ['WORK', 'PER S', 'P50 MS', 'P99 MS', 'CLIENT CPU US', 'OF FLOOR']
+  const header = ['WORK', 'PER S', 'P50 MS', 'P99 MS', 'CLIENT CPU US', 'VS BASELINE']
   return table(header, rows, header.slice(1))
 }
 
@@ -100,18 +97,16 @@ async function benchMeta(run: Run, flags: MetaFlags): Promise<void> {
     await deleteBelow(run.store, bucket, '')
     await run.store.buckets.delete(bucket)
   }
-  const floors = flags.floors === false ? undefined : await measureFloors(run.limits.signal)
+  const floors = wantsBaselines(flags) ? await measureFloors(run.limits.signal) : undefined
   const runs = outcomes.map((one) => ({ ...one, ofFloor: ofFloor(one, floors) }))
   run.result({ runs, floors }, showMeta(outcomes, floors))
 }
 
-/** Adds `meta` to `bench`. */
 export function addBenchMeta(group: Command, surroundings: Surroundings): void {
-  withCommon(group.command('meta'))
-    .description('commit and read metadata alone: objects without bytes, in a bucket made for it')
+  withBaselineOptions(withCommon(group.command('meta')))
+    .description('measure metadata commits and reads, using empty objects in a temporary bucket')
     .option('--parallel <n>', 'operations in flight', '64')
-    .option('--time <time>', 'how long each measurement takes, after at most 3s of warming up', '5s')
-    .option('--no-floors', 'leave out what this machine could do at best')
+    .option('--time <time>', 'duration of each measurement, after a warm-up of up to 3s', '5s')
     .addHelpText('after', examples('holdfast bench meta', 'holdfast bench meta --parallel 1'))
     .action((flags: MetaFlags) => runWithStore(surroundings, flags, (run) => benchMeta(run, flags), { sessions: true }))
 }

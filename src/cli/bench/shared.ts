@@ -1,8 +1,6 @@
-/**
- * What the benches of the command line have in common: how many operations for how long, the bucket for their objects, and how
- * figures are written.
- */
+/** Helpers shared by the `bench` commands: options, listing and deleting benchmark objects, and number formats. */
 
+import type { Command } from 'commander'
 import { StoreError } from '../../model/errors.ts'
 import { quote } from '../../model/names.ts'
 import type { CallLimits, CommitOperation, Store } from '../../sdk/api/types.ts'
@@ -11,16 +9,30 @@ import { parseTime } from '../context.ts'
 
 const inFlightMax = 1024
 const secondsMax = 24 * 3600
-/** The client's code is compiled while it runs: before it counts, it works so long, or as long as it counts if that is less. */
+/**
+ * The warm-up lets the JIT compile the client. It lasts this long, or as long as the measurement if that is shorter.
+ */
 const warmSecondsMax = 3
-/** Names are held in memory: no more of them at once. */
+/** Maximum number of keys held in memory. */
 const keysMax = 200_000
-/** Operations of one commit that deletes. */
+/** Deletes per commit. */
 const deletesAtOnce = 128
 
 export interface LoopFlags {
   readonly parallel: string
   readonly time: string
+  readonly baselines?: boolean
+  readonly floors?: boolean
+}
+
+export function withBaselineOptions(command: Command): Command {
+  return command
+    .option('--no-baselines', 'skip the baseline measurements of this machine')
+    .option('--no-floors', 'same as --no-baselines')
+}
+
+export function wantsBaselines({ baselines, floors }: LoopFlags): boolean {
+  return baselines !== false && floors !== false
 }
 
 /** Throws USAGE. */
@@ -43,7 +55,7 @@ export async function keysBelow(store: Store, bucket: string, prefix: string, li
   return keys
 }
 
-/** Also when the run was broken off: not under its signal. */
+/** Takes no abort signal, so that it also runs after an interrupt. */
 export async function deleteBelow(store: Store, bucket: string, prefix: string): Promise<void> {
   const next = (): Promise<string[]> => keysBelow(store, bucket, prefix)
   for (let keys = await next(); keys.length > 0; keys = await next()) {

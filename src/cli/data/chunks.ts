@@ -1,6 +1,4 @@
-/**
- * `chunk put|get|stat|rm`: the chunk level, for systems that keep their own manifests.
- */
+/** `chunk put|get|stat|why|rm`: chunk-level access, for systems that keep their own manifests. */
 
 import type { Command } from 'commander'
 import { StoreError } from '../../model/errors.ts'
@@ -48,13 +46,15 @@ async function readChunkFile(run: Run, source: string): Promise<Uint8Array> {
   return buffer.subarray(0, length)
 }
 
-/** Adds the commands on chunks. */
 export function addChunkCommands(program: Command, surroundings: Surroundings): void {
   const chunk = program.command('chunk').description('store and read single chunks of at most 8 MiB by id')
   withCommon(chunk.command('put <source>'))
     .description('store a file (or - for stdin) as one chunk; prints its id')
-    .option('--replicas <n>', 'copies, 1 to 8 (default: 3)')
-    .option('--write <concern>', 'acknowledge when all, quorum or one copy is on disk (default: quorum)')
+    .option('--replicas <n>', 'replicas, 1 to 8 (default: 3)')
+    .option(
+      '--write <concern>',
+      'replicas that must be on disk before a write succeeds: all, quorum or one (default: quorum)',
+    )
     .option('--dry-run', dryRunHelp)
     .action((source: string, flags: PutFlags & ChunkFlags) =>
       runWithStore(surroundings, flags, async (run) => {
@@ -83,7 +83,7 @@ export function addChunkCommands(program: Command, surroundings: Surroundings): 
       }),
     )
   withCommon(chunk.command('stat <id>'))
-    .description('show a chunk and where its copies are')
+    .description('show a chunk and the locations of its replicas')
     .action((id: string, flags: CommonOptions) =>
       runWithStore(surroundings, flags, async (run) => {
         const found = await run.store.chunks.stat(id, run.limits)
@@ -91,7 +91,7 @@ export function addChunkCommands(program: Command, surroundings: Surroundings): 
           ['chunk', found.id],
           ['size', showBytes(found.size)],
           ['root', found.root],
-          ['copies wanted', String(found.copies)],
+          ['target replicas', String(found.copies)],
           ['references', String(found.references)],
           ['pinned', found.pinned ? 'yes' : 'no'],
         ]
@@ -100,7 +100,7 @@ export function addChunkCommands(program: Command, surroundings: Surroundings): 
       }),
     )
   withCommon(chunk.command('why <id>'))
-    .description('show what the copies of a chunk are worth and what is done about them')
+    .description('explain the state of each replica of a chunk, and any pending repair')
     .action((id: string, flags: CommonOptions) =>
       runWithStore(surroundings, flags, async (run) => {
         const found = await run.store.chunks.why(id, run.limits)
@@ -108,7 +108,7 @@ export function addChunkCommands(program: Command, surroundings: Surroundings): 
       }),
     )
   withCommon(chunk.command('rm <id>'))
-    .description('drop the pin of a chunk; its space comes back later')
+    .description('unpin a chunk; its space is reclaimed later')
     .option('--dry-run', dryRunHelp)
     .action((id: string, flags: ChunkFlags) =>
       runWithStore(surroundings, flags, async (run) => {

@@ -8,7 +8,7 @@ import type { Command } from 'commander'
 import { StoreError } from '../../model/errors.ts'
 import { type Run, type Surroundings, withCommon } from '../context.ts'
 import { fileError } from './local/files.ts'
-import { examples, plural, showBytes } from '../format.ts'
+import { examples, plural, showBytes, showSingleZone } from '../format.ts'
 import { type PutFlags, putOptions, withPutOptions } from '../put-options.ts'
 import { checkedRange } from '../ranges.ts'
 import { type Entry, fileEntry, listTree, nothingBelow } from './transfer/entries.ts'
@@ -103,7 +103,7 @@ function report(run: Run, { verb, sources, target, flags }: Request, { totals, g
   const preposition = { put: 'in', get: 'into', cp: 'to', mv: 'to' }[verb]
   run.result(
     { bucket: remote?.bucket, ...where, files, bytes, ...guarantee, ...removed, skipped, failed, dryRun },
-    `${dryRun ? 'would have ' : ''}${done} ${plural(files, 'file')}, ${showBytes(bytes)}, ${preposition} ${showPath(place)}`,
+    `${dryRun ? 'would have ' : ''}${done} ${plural(files, 'file')}, ${showBytes(bytes)}, ${preposition} ${showPath(place)}${showSingleZone(guarantee)}`,
   )
   if (failure === undefined) return
   const noun = source?.kind === 'remote' ? 'object' : 'file'
@@ -210,14 +210,7 @@ async function checkRequest({ sources, target, flags }: Request, source: Place):
   ) {
     throw usage('--if-absent, --if-match, --replicas and --write apply only when the destination is in a bucket')
   }
-  if (!isRecursive && sources.length === 1) {
-    if (target.kind === 'remote' && !target.text.includes('/')) {
-      throw usage(
-        `${quotePath(target.text)} names no object: write ${target.text}/NAME, or ${target.text}/ to keep the name`,
-      )
-    }
-    return
-  }
+  if (!isRecursive && sources.length === 1) return
   if (target.text === '-') throw usage('only one object can be written to stdout: use "holdfast cat" for several')
   if (sources.length === 1) return
   if (!(await isDirectory(target))) {
@@ -240,6 +233,10 @@ async function copy(surroundings: Surroundings, request: Request): Promise<void>
   const isFile =
     source.kind === 'local' && flags.rules === undefined && (await fileEntry('', source.text)).kind === 'file'
   const isSingle = sources.length === 1 && (flags.recursive !== true || isFile)
+  if (isSingle && target.kind === 'remote' && target.key === '' && !target.text.endsWith('/')) {
+    const advice = `write ${target.text}/NAME, or ${target.text}/ to keep the name`
+    throw usage(`${quotePath(target.text)} names no object: ${advice}`)
+  }
   await runWithPlaces(surroundings, flags, [source, target], false, (run, stores) => {
     if (stores.isWithin && (flags.replicas ?? flags.write) !== undefined) {
       throw usage('--replicas and --write do not apply within a cluster: the copy shares the chunks of its source')
@@ -298,11 +295,10 @@ A local path begins with "/", "./" or "../". Without -r, a name that has no "/" 
 bucket/name, or holdfast://host:port/bucket/name in another cluster. A destination that ends with "/" is a directory.
 `
 
-/** Adds `put`, `get`, `cp` and `mv`. */
 export function addCopyCommands(program: Command, surroundings: Surroundings): void {
   addPutAndGet(program, surroundings)
   const descriptions = {
-    cp: 'copy between files and objects; within a cluster by reference, so no byte moves',
+    cp: 'copy between files and objects; within a cluster, the copy shares the chunks of its source',
     mv: 'move between files and objects; the source is removed when its copy is durable',
   }
   for (const verb of ['cp', 'mv'] as const) {

@@ -1,6 +1,4 @@
-/**
- * `ls`, `stat`, `rm`, `mb` and `rb`. The commands that copy and search are in data/.
- */
+/** `ls`, `stat`, `rm`, `mb` and `rb`. */
 
 import type { Command } from 'commander'
 import { isStoreError, StoreError } from '../../model/errors.ts'
@@ -163,7 +161,7 @@ async function makeBucket(run: Run, bucket: string, { dryRun }: ChangeFlags): Pr
   }
   checkBucketName(bucket)
   if ((await run.store.buckets.list(run.limits)).some(({ name }) => name === bucket)) {
-    throw new StoreError('ALREADY_EXISTS', `bucket ${bucket} exists already`)
+    throw new StoreError('ALREADY_EXISTS', `bucket ${bucket} already exists`)
   }
   run.result({ name: bucket, dryRun }, `would make bucket ${bucket}`)
 }
@@ -183,12 +181,11 @@ async function removeBucket(run: Run, bucket: string, { dryRun }: ChangeFlags): 
   else run.result({ bucket, removed: true }, `removed bucket ${bucket}`)
 }
 
-/** Adds the commands on objects and buckets. */
 export function addObjectCommands(program: Command, surroundings: Surroundings): void {
   addCopyCommands(program, surroundings)
   withFilter(withCommon(program.command('ls [target]')))
     .description('list buckets, or the objects of bucket[/prefix]')
-    .option('-r, --recursive', 'list everything below instead of folding at "/"')
+    .option('-r, --recursive', 'list all objects under the prefix, without grouping by "/"')
     .action((target: string | undefined, flags: ListFlags) =>
       runWithStore(surroundings, flags, async (run) => {
         if (flags.recursive !== true) refuseFilter(flags)
@@ -199,12 +196,12 @@ export function addObjectCommands(program: Command, surroundings: Surroundings):
     )
   addQueryCommands(program, surroundings)
   withCommon(program.command('stat <target>'))
-    .description('show one object, its chunks and where their copies are')
+    .description('show one object, its chunks and the locations of their replicas')
     .action((target: string, flags: CommonOptions) => runWithStore(surroundings, flags, (run) => statOne(run, target)))
   withFilter(withCommon(program.command('rm <target>')))
     .description('remove one object; -r: everything below bucket/prefix')
     .option('-r, --recursive', 'remove a whole prefix')
-    .option('--yes', 'with -r: also everything in a bucket')
+    .option('--yes', 'with -r: confirm the removal of everything in a bucket')
     .option('--if-match <etag>', 'only when the object has this etag or version')
     .option('--dry-run', dryRunHelp)
     .action((target: string, flags: RemoveFlags) =>

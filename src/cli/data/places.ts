@@ -37,7 +37,7 @@ export interface RemotePlace {
   readonly bucket: string
   /** As the user wrote it: it may be empty or end with "/". */
   readonly key: string
-  /** The command would also have taken a local path here. */
+  /** True if the command also accepts a local path here. */
   readonly mayBeLocal?: boolean
   /** The key as a directory: empty, or with one "/" at its end. */
   readonly prefix: string
@@ -69,7 +69,7 @@ export function remotePlace(text: string): RemotePlace {
   return { kind: 'remote', text, meta, bucket, key, prefix: directory === '' ? '' : `${directory}/` }
 }
 
-/** The end of a message about `text` as a bucket, if it also names something local, or a new file in a local directory. */
+/** A hint to append to a bucket error, if `text` also names a local path or a new file in a local directory. */
 export function localHint(text: string): string {
   const isLocal = existsSync(encodeName(text)) || (text.includes('/') && existsSync(encodeName(dirname(text))))
   return isLocal ? `; for the local file or directory, write ${showPath(`./${text}`)}` : ''
@@ -77,7 +77,12 @@ export function localHint(text: string): string {
 
 function withLocalHint(error: unknown, text: string): unknown {
   const hint = localHint(text)
-  return isStoreError(error) && hint !== '' ? new StoreError(error.code, error.message + hint, { cause: error }) : error
+  if (!isStoreError(error) || hint === '') return error
+  // An existing local path is the likelier intent, so its hint comes first.
+  const message = existsSync(encodeName(text))
+    ? `${quotePath(text)} is not treated as a local path${hint}; otherwise: ${error.message}`
+    : error.message + hint
+  return new StoreError(error.code, message, { cause: error })
 }
 
 export function hintIfMissing(error: unknown, { text, mayBeLocal }: RemotePlace): unknown {

@@ -144,7 +144,6 @@ async function find(run: Run, place: RemotePlace, flags: FindFlags): Promise<voi
     await run.surroundings.writeOut(Buffer.from(`${bucket}/${showName(key)}\n`))
 }
 
-/** Adds `cat`, `du` and `find`. */
 export function addQueryCommands(program: Command, surroundings: Surroundings): void {
   withCommon(program.command('cat <object...>'))
     .description('write objects to stdout, verified, one after the other')
@@ -177,9 +176,9 @@ export function addQueryCommands(program: Command, surroundings: Surroundings): 
     })
   withFilter(withCommon(program.command('find <target>')))
     .description('list the objects below bucket/prefix that meet all conditions')
-    .option('--name <glob>', 'the last part of the name matches')
-    .option('--larger <size>', 'more bytes than this, for example 10MiB')
-    .option('--smaller <size>', 'fewer bytes than this')
+    .option('--name <glob>', 'the last part of the name matches this pattern')
+    .option('--larger <size>', 'larger than this, for example 10MiB')
+    .option('--smaller <size>', 'smaller than this')
     .option('--older-than <time>', 'stored longer ago than this, for example 12h or 30d')
     .option('--newer-than <time>', 'stored more recently than this')
     .addHelpText('after', examples("holdfast find photos --name '*.jpg' --larger 10MiB --older-than 30d"))

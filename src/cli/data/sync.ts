@@ -1,6 +1,4 @@
-/**
- * `holdfast sync`: makes a directory or a prefix hold what another one holds. The work is done by cli/data/transfer/transfer.ts.
- */
+/** `holdfast sync`: makes a directory or prefix match another. transfer/transfer.ts does the work. */
 
 import { stat } from 'node:fs/promises'
 import { resolve } from 'node:path'
@@ -22,7 +20,7 @@ import {
 } from './places.ts'
 import { type Totals, Transfer } from './transfer/transfer.ts'
 import { fileError } from './local/files.ts'
-import { examples, plural, showBytes } from '../format.ts'
+import { examples, plural, showBytes, showSingleZone } from '../format.ts'
 import { type PutFlags, putOptions } from '../put-options.ts'
 
 interface SyncFlags extends Pick<PutFlags, keyof CommonOptions | 'replicas' | 'write'>, FilterFlags {
@@ -32,7 +30,7 @@ interface SyncFlags extends Pick<PutFlags, keyof CommonOptions | 'replicas' | 'w
 }
 
 function describe({ copied, copiedBytes, same, updated, extra, deleted, failed }: Totals): string {
-  const parts = [`copied: ${copied} (${showBytes(copiedBytes)})`, `the same: ${same}`]
+  const parts = [`copied: ${copied} (${showBytes(copiedBytes)})`, `unchanged: ${same}`]
   if (updated > 0) parts.push(`mode or time updated: ${updated}`)
   if (deleted > 0) parts.push(`deleted: ${deleted}`)
   if (extra > 0) parts.push(`only at the destination: ${extra}`)
@@ -95,7 +93,7 @@ async function syncPlaces(run: Run, stores: Stores, source: Place, target: Place
   }
   const inFull = (place: Place): string => (place.kind === 'local' ? resolve(place.text) : showPlace(place))
   const result = { source: inFull(source), target: inFull(target), dryRun, ...totals, ...transfer.guarantee }
-  run.result(result, `${dryRun ? 'would be ' : ''}${describe(totals)}`)
+  run.result(result, `${dryRun ? 'would be ' : ''}${describe(totals)}${showSingleZone(transfer.guarantee)}`)
   if (transfer.failure === undefined) return
   throw new StoreError(
     transfer.failure.code,
@@ -114,7 +112,7 @@ async function runSync(surroundings: Surroundings, from: string, to: string, fla
   if (flags.delete === true && flags.yes !== true && flags.dryRun !== true) {
     throw new StoreError(
       'CONDITION_FAILED',
-      'not done: --delete removes what only the destination has: look with --dry-run, then give --yes',
+      'not done: --delete removes what only the destination has: preview with --dry-run, then give --yes',
     )
   }
   await runWithPlaces(surroundings, flags, [source, target], true, (run, stores) =>
@@ -122,19 +120,21 @@ async function runSync(surroundings: Surroundings, from: string, to: string, fla
   )
 }
 
-/** Adds `sync`. */
 export function addSyncCommand(program: Command, surroundings: Surroundings): void {
   withFilter(withCommon(program.command('sync <source> <destination>')))
-    .description('make the destination hold what the source holds; run again, it goes on where it was')
+    .description('make the destination match the source; run it again to resume')
     .option('--delete', 'after all copies succeeded, remove what only the destination has; needs --yes')
-    .option('--yes', 'do it')
-    .option('--replicas <n>', 'copies of each chunk in a cluster, 1 to 8 (default: 3)')
-    .option('--write <concern>', 'acknowledge when all, quorum or one copy is on disk (default: quorum)')
-    .option('--dry-run', 'say what would be copied and deleted, and change nothing')
+    .option('--yes', 'confirm --delete')
+    .option('--replicas <n>', 'replicas of each chunk in a cluster, 1 to 8 (default: 3)')
+    .option(
+      '--write <concern>',
+      'replicas that must be on disk before a write succeeds: all, quorum or one (default: quorum)',
+    )
+    .option('--dry-run', 'show what would be copied and deleted, and change nothing')
     .addHelpText(
       'after',
       `
-A place is bucket/prefix, holdfast://host:port[,host:port]/bucket/prefix in another cluster, or a directory, which
+Each side is bucket/prefix, holdfast://host:port[,host:port]/bucket/prefix in another cluster, or a directory, which
 begins with "/" or ".".
 ${examples(
   'holdfast sync ./photos photos/2026',

@@ -91,7 +91,6 @@ export async function answerCompletion(
   surroundings.stdout.write(`${lines.join('\n')}\n`)
 }
 
-/** Adds `completion`. */
 export function addCompletionCommand(program: Command, surroundings: Surroundings): void {
   program
     .command('completion')

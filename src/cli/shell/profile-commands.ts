@@ -53,7 +53,6 @@ function use(profiles: Profiles, name: string | undefined, flags: ProfileFlags):
   return { value: { default: name ?? null }, text }
 }
 
-/** Adds `profile`. */
 export function addProfileCommands(program: Command, surroundings: Surroundings): void {
   const profiles = new Profiles(environmentOf(surroundings))
   const print = ({ json }: ProfileFlags, { value, text }: Result): void => {
@@ -75,7 +74,7 @@ export function addProfileCommands(program: Command, surroundings: Surroundings)
       .command(usage)
       .description(description)
       .option('--json', 'print one JSON document on stdout')
-      .option('--verbose', 'show what caused an error')
+      .option('--verbose', 'show the causes of an error')
   subcommand('add <name>', 'save the addresses of a cluster under a name')
     .option('--meta <host:port,...>', 'its meta nodes; the port defaults to 7400')
     .option('--replace', 'change a profile that exists')
@@ -88,12 +87,12 @@ export function addProfileCommands(program: Command, surroundings: Surroundings)
     },
   )
   subcommand('use [profile]', 'make a profile the default, for when nothing else names a cluster')
-    .option('--none', 'have no default profile')
+    .option('--none', 'clear the default profile')
     .action((name: string | undefined, flags: ProfileFlags) => {
       print(flags, use(profiles, name, flags))
       for (const variable of ['HOLDFAST_META', 'HOLDFAST_PROFILE']) {
         const isSet = (environmentOf(surroundings)[variable] ?? '') !== ''
-        if (isSet && name !== undefined) warn(surroundings, `${variable} is set and wins over the default profile`)
+        if (isSet && name !== undefined) warn(surroundings, `${variable} is set and overrides the default profile`)
       }
     })
 }

@@ -1,9 +1,9 @@
 /**
  * Local files as sources and targets.
  *
- * A source is read by position and checked at its end: a file that shrank, grew, was written to or was replaced while it
- * was read is an IO error, and since the put fails, nothing of it becomes visible. A target is written beside itself and
- * renamed when it is whole and flushed: no reader ever sees a half-written file, and none is left after a failure.
+ * A source is read by position and checked at the end. If it shrank, grew, was modified or was replaced meanwhile, the
+ * put fails with IO and stores nothing. A target is written to a temporary file and renamed once it is complete and
+ * flushed, so readers never see a partial file and a failure leaves none behind.
  */
 
 import { constants, open as openFd, type Stats } from 'node:fs'
@@ -23,17 +23,17 @@ const reasons: Readonly<Record<string, string>> = {
   ENOENT: 'there is no such file or directory',
   EACCES: 'permission denied',
   EPERM: 'operation not permitted',
-  EEXIST: 'there is a file of that name',
+  EEXIST: 'a file with that name exists',
   EISDIR: 'it is a directory',
   ENOTDIR: 'a part of the path is not a directory',
   ENOSPC: 'the disk is full: free some space',
   EDQUOT: 'the disk quota is used up: free some space',
   ENAMETOOLONG: 'the name is too long for this filesystem',
-  ELOOP: 'there are links that lead to each other',
+  ELOOP: 'too many levels of symbolic links',
   EROFS: 'the filesystem is read-only',
   EFBIG: 'the file is too large for this filesystem',
   EMFILE: 'too many files are open: raise the limit (ulimit -n)',
-  EPIPE: 'the reader went away',
+  EPIPE: 'the reader closed the pipe',
 }
 
 /** A failed file operation as a StoreError: NO_SPACE for a full disk, else IO. */
@@ -45,22 +45,21 @@ export function fileError(error: unknown, doing: string): StoreError {
   return new StoreError(kind, `${doing}: ${reason}`, { cause: error, outcome: 'definite' })
 }
 
-/** An opened source file. */
 export interface SourceFile {
   readonly path: string
-  /** Undefined for pipes, devices, and files that do not tell it. */
+  /** Undefined for pipes, devices, and files that do not report their size. */
   readonly size: number | undefined
   /** Empty for pipes and devices. */
   readonly attributes: Attributes
-  /** A fresh reading from the start; pipes can be read once. */
+  /** Reads from the start. A pipe can be read only once. */
   body(): FillSource
   close(): Promise<void>
 }
 
-/** True for a file that says it is empty and is not, as those of /proc do: it is known how much is in it when it was read. */
+/** True for a file that reports size 0 but has content, as in /proc. */
 async function hidesSize(handle: FileHandle, { size }: Stats): Promise<boolean> {
   if (size > 0 || (await handle.read(Buffer.alloc(1), 0, 1, 0)).bytesRead === 0) return false
-  return (await handle.stat()).size === 0 // else it has just been written to
+  return (await handle.stat()).size === 0 // otherwise it was just written to
 }
 
 /** Opens a file to be put. Throws IO. */
@@ -93,8 +92,8 @@ export async function openSource(path: string): Promise<SourceFile> {
 }
 
 /**
- * A pipe is read when there is something in it. A thread that waited for its writer would keep the process from ending: after a
- * Ctrl-C, after --timeout, after a put that failed.
+ * Opens a pipe in non-blocking mode. A thread blocked on the writer would keep the process alive after Ctrl-C,
+ * --timeout or a failed put.
  */
 async function openPipe(path: string): Promise<SourceFile> {
   const fd = await promisify(openFd)(encodeName(path), constants.O_RDONLY | constants.O_NONBLOCK)
@@ -119,7 +118,7 @@ async function openPipe(path: string): Promise<SourceFile> {
   return { path, size: undefined, attributes: {}, body: () => ({ fill }), close: async () => void pipe.destroy() }
 }
 
-/** What has no size: a device from where it is, a file from its start. */
+/** Reads a source of unknown size: a device from its current position, a file from its start. */
 function readToEnd(path: string, handle: FileHandle, isFile: boolean): FillSource {
   let at = 0
   return {
@@ -169,10 +168,10 @@ function readRegular(path: string, handle: FileHandle, first: Stats): FillSource
   }
 }
 
-/** How long a pipe without a reader is left alone before it is tried again. */
+/** The polling interval while a pipe has no reader. */
 const readerPollMs = 50
 
-/** Opens a pipe for writing when somebody reads it. */
+/** Opens a pipe for writing once it has a reader. */
 async function openForReader(path: string, signal: AbortSignal | undefined): Promise<number> {
   for (;;) {
     signal?.throwIfAborted()
@@ -185,19 +184,19 @@ async function openForReader(path: string, signal: AbortSignal | undefined): Pro
   }
 }
 
-/** No thread waits for the reader here either, neither until it opens the pipe nor until it takes more. */
+/** Non-blocking, like `openPipe`: no thread waits for the reader to open or drain the pipe. */
 async function writePipe(path: string, pieces: AsyncIterable<Uint8Array>, signal?: AbortSignal): Promise<void> {
   const pipe = new Socket({ fd: await openForReader(path, signal), readable: false, writable: true })
   const stop = (): void => void pipe.destroy()
-  pipe.on('error', stop) // the write that failed tells it
+  pipe.on('error', stop) // the failed write reports the error
   signal?.addEventListener('abort', stop, { once: true })
   try {
     for await (const piece of pieces) {
-      // One by one: the memory of a piece may be used again when the next one is asked for.
+      // Await each write, because the piece's buffer may be reused once the next piece is requested.
       await new Promise<void>((resolve, reject) => {
         pipe.write(piece, (error) => (error ? reject(error) : resolve()))
       })
-      signal?.throwIfAborted() // a write that was broken off does not say so
+      signal?.throwIfAborted() // an aborted write reports no error
     }
   } catch (error) {
     signal?.throwIfAborted()
@@ -228,24 +227,23 @@ export async function makeDirectory(path: string): Promise<void> {
   }
 }
 
-/** As many as Linux follows. */
+/** The same limit as in Linux. */
 const linksMax = 40
 
 /**
- * The file that `path` names through links, also one that is not there yet. Paths are only joined: what ".." is behind a link
- * to a directory is for the system to say.
+ * Resolves symbolic links, even if the final target does not exist. Paths are joined without normalizing, because only
+ * the kernel can resolve ".." after a link to a directory.
  */
 async function throughLinks(path: string): Promise<string> {
   let at = path
   for (let links = 0; links <= linksMax; links++) {
-    const to = await readlink(encodeName(at), 'buffer').then(decodeName, () => undefined) // it is no link, or nothing is there
+    const to = await readlink(encodeName(at), 'buffer').then(decodeName, () => undefined) // not a link, or missing
     if (to === undefined) return at
     at = isAbsolute(to) ? to : `${dirname(at)}${sep}${to}`
   }
   throw fileError({ code: 'ELOOP' }, `write ${quotePath(path)}`)
 }
 
-/** Writes to a device, which is there already. */
 async function writeDevice(path: string, pieces: AsyncIterable<Uint8Array>): Promise<void> {
   const handle = await open(encodeName(path), 'w')
   try {
@@ -256,8 +254,8 @@ async function writeDevice(path: string, pieces: AsyncIterable<Uint8Array>): Pro
 }
 
 /**
- * Writes `pieces` to the file that the user names as `path`: all of them or nothing. Links are followed, and stay. A device or a
- * pipe that is there already is written in place. Throws NO_SPACE, IO, or what `pieces` throws; no temporary file is left then.
+ * Writes `pieces` to `path` atomically. Links are followed and kept. An existing device or pipe is written in place.
+ * Throws NO_SPACE, IO, or the error of `pieces`, and then leaves no temporary file.
  */
 export async function writeTarget(
   path: string,
@@ -281,8 +279,8 @@ export async function writeTarget(
 }
 
 /**
- * Puts a file with `pieces` in the place of `path`, whole or not at all. A link there is replaced as a file is: in a tree it could
- * lead outside. Throws as `writeTarget` does.
+ * Replaces `path` atomically. A link is replaced rather than followed, because it could lead outside a tree. Throws
+ * like `writeTarget`.
  */
 export async function replaceFile(
   path: string,

@@ -92,7 +92,7 @@ async function inheritOwner(handle: FileHandle, old: Stats): Promise<number> {
   const isSame =
     (made.gid === old.gid || (await permitted(handle.chown(-1, old.gid)))) &&
     (made.uid === old.uid || (await permitted(handle.chown(old.uid, -1))))
-  // The right to run as one user must not become the right to run as another.
+  // Drop setuid and setgid if the owner differs: they would grant the rights of another user.
   return old.mode & (isSame ? 0o7777 : 0o777)
 }
 

@@ -1,5 +1,5 @@
 /**
- * Work on any number of names in bounded memory: a bounded number at once, and a list that overflows to disk.
+ * Helpers for processing any number of names in bounded memory: limited concurrency, and a list that spills to disk.
  */
 
 import { randomUUID } from 'node:crypto'

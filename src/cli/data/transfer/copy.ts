@@ -1,6 +1,4 @@
-/**
- * The steps that every transfer is made of: upload one file, read one object, copy one between clusters, remove one file.
- */
+/** The steps of a transfer: upload a file, read an object, copy an object between clusters, remove a file. */
 
 import { lstat, rmdir, unlink } from 'node:fs/promises'
 import { dirname } from 'node:path'

@@ -21,7 +21,7 @@ export interface FileItem {
   /** Relative to the source or destination, with "/" between the parts. */
   readonly name: string
   readonly path: string
-  /** Directories that the file's removal empties are removed up to, but without, this one. */
+  /** Removing the file also removes its empty parent directories, up to but excluding this one. */
   readonly root: string | undefined
   readonly size: number
   readonly attributes: Attributes
@@ -175,7 +175,7 @@ export function listTree(source: Place, store: Store, filter: Filter, signal: Ab
 
 export function nothingBelow(bucket: string, prefix: string, isFiltered: boolean): StoreError {
   const what = isFiltered ? 'nothing that --include and --exclude select' : 'nothing'
-  return new StoreError('NOT_FOUND', `${what} is stored below ${bucket}/${prefix}: look with "holdfast ls ${bucket}"`)
+  return new StoreError('NOT_FOUND', `${what} is stored below ${bucket}/${prefix}: check with "holdfast ls ${bucket}"`)
 }
 
 export interface Pair {

@@ -1,6 +1,4 @@
-/**
- * `put`, `get`, `cp` and `mv` of one file or object.
- */
+/** `put`, `get`, `cp` and `mv` of one file or object. */
 
 import { lstat, stat } from 'node:fs/promises'
 import { dirname } from 'node:path'
@@ -46,7 +44,7 @@ export async function putOne(single: Single, path: string, target: RemotePlace):
   const { run, stores, moves, dryRun } = single
   const { bucket, key } = objectAt(target)
   const options = { ...single.options, ...run.limits }
-  // Examined before it is read: a change after this moment keeps the file.
+  // Stat the file before reading it. If it changes after this point, `mv` does not remove it.
   const seen = moves && path !== '-' ? await fileEntry('', path) : undefined
   const file = path === '-' ? undefined : await openSource(path)
   const progress = run.progress(`put ${showPath(key)}`, file?.size)
@@ -67,7 +65,7 @@ export async function putOne(single: Single, path: string, target: RemotePlace):
     if (seen?.kind === 'file') await removeFile(path, seen.stamp)
     const { size, etag, version, chunks, durable, zones } = result
     const copies = durable === undefined ? '' : `, ${plural(chunks, 'chunk')} on at least ${plural(durable, 'disk')}`
-    const spread = zones === undefined ? '' : ` in ${plural(zones, 'zone')}`
+    const spread = zones === 1 ? ' in 1 zone' : ''
     run.result({ bucket, key, size, etag, version, chunks, durable, zones }, showStored(result) + copies + spread)
   } finally {
     progress.end()
@@ -120,7 +118,7 @@ export async function getOne(single: Single, source: RemotePlace, target: FileTa
     }
     if (isDerived) await makeDirectory(dirname(path))
     const { mode, modifiedMs } = attributesToRestore(object)
-    // A part of a file is as private as the file, but it is new content.
+    // A byte range keeps the file's mode, but not its modification time.
     const attributes = range === undefined ? { mode, modifiedMs } : { mode }
     await writeTarget(path, readObject(object, progress), { ...run.limits, attributes })
   } finally {

@@ -272,7 +272,7 @@ export class Transfer {
       if (verb === 'mv') this.#removeLater(removalOf(copied))
     }
     const { copied, same } = this.totals
-    this.#progress.add(0, verb === 'sync' ? `${copied} copied, ${same} the same` : plural(copied, 'file'))
+    this.#progress.add(0, verb === 'sync' ? `${copied} copied, ${same} unchanged` : plural(copied, 'file'))
   }
 
   async #hasSameContent(source: Item, target: Item, signal: AbortSignal): Promise<boolean> {
@@ -296,8 +296,9 @@ export class Transfer {
   }
 
   /**
-   * For two items with the same content. Metadata cannot be changed in place, so an object with other attributes must be
-   * stored again: the result is then what the new version keeps of the old one. It is undefined if nothing is left to do.
+   * Reconciles the attributes of two items with equal content. Object metadata is immutable, so an object with
+   * different attributes must be stored again. Returns the options to keep for that put, or undefined if none is
+   * needed.
    */
   async #matchAttributes(source: Item, target: Item, signal: AbortSignal): Promise<PutOptions | undefined> {
     const { from, to } = this.#job.stores

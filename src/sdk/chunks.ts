@@ -1,7 +1,6 @@
 /**
- * The chunk level, for systems that keep their own manifests: store bytes under an id, get them back verified.
- *
- * `put` commits a pin, so that the chunk is no orphan; `rm` drops it. Everything else is what objects do.
+ * The chunk-level API, for systems that keep their own manifests. `put` commits a pin so that the chunk is not
+ * collected as an orphan, and `rm` drops it. Writes and reads work as for objects.
  */
 
 import { pieceMemory, unwritten } from '../wire/byte-pool.ts'
@@ -26,10 +25,10 @@ import type { Call } from './call/trace.ts'
 import { startingOver } from './write/upload.ts'
 import type { CallLimits, ChunkDetails, ChunkExplained, ChunkPutOptions, Chunks, GetOptions } from './api/types.ts'
 
-/** For where 16,000 chunks are at least: to ask meta costs nearly as much as to read a small one. */
+/** Caches the locations of at least 16,000 chunks. Asking meta costs nearly as much as reading a small chunk. */
 const knownBytesMax = 32 * 1024 * 1024
 
-/** The id in `text`. Throws INVALID_ARGUMENT. */
+/** Parses a chunk id. Throws INVALID_ARGUMENT. */
 export function chunkIdOf(text: string): number {
   checkText(text, 'the chunk id')
   const id = parseChunkId(text)
@@ -93,11 +92,10 @@ async function storeChunk(
   }
 }
 
-/** The chunk calls of a Store. */
 export function createChunks(deps: ObjectDeps): Chunks {
   const { env, meta } = deps.upload
 
-  /** Where chunks were lately. A chunk never changes, so what is read there is right, whatever meta would say today. */
+  /** Recent chunk locations. Chunks are immutable, so a stale location cannot return wrong data. */
   const known = new Recent<number, LocatedChunk>(env.clock, () => locatedBytes, knownBytesMax)
 
   async function read(chunk: LocatedChunk, range: GetOptions['range'], { signal, trace }: Call): Promise<Uint8Array> {

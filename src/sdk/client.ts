@@ -1,10 +1,9 @@
 /**
- * The SDK's door: joins sessions, leases, placements and streams to a `Store` over any `Env`.
+ * The SDK's entry point: assembles sessions, leases, placements and streams into a `Store` over a real or simulated
+ * `Env`. A Store's calls share one writer lease, one stream per node, and one memory budget each for uploads and
+ * downloads.
  *
- * `connect` in src/main/index.ts gives it the real world, the simulator its own. One Store is one client: its uploads and
- * downloads share one writer lease, one stream per node and one bound on memory each.
- *
- * Invariant: after `close` nothing of the client runs, and its writer lease is given back or left to expire.
+ * Invariant: after `close` nothing of the client runs, and its writer lease is released or left to expire.
  */
 
 import { toHex } from '../base/bytes.ts'
@@ -38,11 +37,11 @@ import { testWrites } from './admin/write-test.ts'
 
 const MiB = 1024 * 1024
 /**
- * Chunks of uploads in flight. Beside it a client holds stragglers, frames on their way and garbage not yet collected:
- * with 48 MiB a 5 GiB put peaked at 318 MiB resident, with 24 MiB it stays below 200 at the same rate.
+ * Upload bytes in flight. Stragglers, frames and uncollected garbage come on top: with 48 MiB a 5 GiB put peaked at 318
+ * MiB resident, and with 24 MiB it stays below 200 MiB at the same rate.
  */
 const uploadBytesMax = 24 * MiB
-/** Sixteen chunks: gets beyond the budget go on in small parts. One read alone takes less (sdk/read/download.ts). */
+/** Sixteen chunks. Gets beyond the budget continue in small parts. A single read uses less (read/download.ts). */
 const downloadBytesMax = 64 * MiB
 const releaseMs = 1_000
 
@@ -51,20 +50,19 @@ export interface ClientOptions {
   readonly meta: readonly string[]
   /** How long failed calls are retried. Default 20 s. */
   readonly retryMs?: number | undefined
-  /** Size that objects are cut into, 64 KiB to 8 MiB. Default 4 MiB. */
+  /** Chunk size of new objects, 64 KiB to 8 MiB. Default 4 MiB. */
   readonly chunkBytes?: number | undefined
   /**
-   * Calls that change something happen exactly once, over lost answers and changes of the leader, for the price of a
-   * session that the cluster keeps for this client. Default true; false suits a client that makes a few calls and ends.
+   * Makes mutating calls execute exactly once, despite lost replies and leader changes. The cluster keeps a session for
+   * the client. Default true; false suits a client that makes a few calls and exits.
    */
   readonly sessions?: boolean | undefined
   /**
-   * Where reads of metadata go: with the other calls, which is to the leader once one of them needs it, or to any of the
-   * meta nodes that `meta` names. Both are linearizable; `any` spreads the work, and a follower asks the leader one
-   * question for each group of reads. Default leader.
+   * Where metadata reads go. `leader` (default) uses the same connection as other calls. `any` spreads them over the
+   * nodes in `meta`; a follower then makes one ReadIndex request per batch of reads. Both are linearizable.
    */
   readonly reads?: 'leader' | 'any' | undefined
-  /** Zone that the client is in, named as those of the nodes: replicas there are read first. Default: unknown. */
+  /** The client's zone. Replicas in it are read first. Default: unknown. */
   readonly zone?: string | undefined
 }
 
@@ -128,7 +126,7 @@ export function createClient(env: Env, options: ClientOptions): Store {
     get: objects.get.bind(objects),
     stat: objects.stat.bind(objects),
     delete: objects.delete.bind(objects),
-    // What bind gives has the last overload only.
+    // `bind` keeps only the last overload.
     list: objects.list.bind(objects) as Store['list'],
     copy: objects.copy.bind(objects),
     commit: objects.commit.bind(objects),
@@ -181,7 +179,7 @@ function createBuckets({ clock, entropy }: Env, traces: Traces, meta: MetaCaller
         await meta.call(
           'deleteBucket',
           { name },
-          // It is gone: an earlier attempt, or somebody else, removed it.
+          // An earlier attempt or another client already removed the bucket.
           { ...call, afterUnknown: (error) => (error.code === 'NOT_FOUND' ? new v1.Empty() : undefined) },
         )
       }),

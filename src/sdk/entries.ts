@@ -1,6 +1,4 @@
-/**
- * Decoded messages as the SDK's own words: checked, copied out, hex where users see hex.
- */
+/** Converts decoded protobuf messages to the SDK's public types: validated, copied, and with ids in hex. */
 
 import type { NodeImpact } from './api/maintenance-types.ts'
 import { toHex } from '../base/bytes.ts'
@@ -57,7 +55,7 @@ export function bucketOf(entry: holdfast.v1.BucketEntry): BucketEntry {
   return { name: entry.name, createdMs: entry.createdMs, objects: entry.objects, bytes: entry.bytes }
 }
 
-/** A chunk with its replicas; a replica on a disk that the answer does not describe shows its disk number as node. */
+/** A replica on a disk that the reply does not describe shows its disk number as the node. */
 export function chunkOf(ref: holdfast.v1.ChunkRef, targets: Targets): ChunkEntry {
   return {
     id: formatChunkId(ref.id),
@@ -106,7 +104,6 @@ function nodeOf(node: holdfast.v1.NodeStatus): ClusterStatus['nodes'][number] {
   }
 }
 
-/** Meta nodes as the leader sees them. */
 export function membersOf(members: readonly holdfast.v1.MetaStatus[]): StatusMeta[] {
   return members.map(({ id, addresses, role, reachable, term, applied, versionMax, lowSpace }) => ({
     id,

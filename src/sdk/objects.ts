@@ -1,6 +1,6 @@
 /**
- * Objects: put, get, stat, delete, copy, list and atomic commits. What changes objects ends in a commit (sdk/write/commits.ts); what reads
- * them opens one version, which stays as it is while its bytes come in (sdk/read/download.ts).
+ * Object operations. Mutations end in a commit (write/commits.ts). Reads open one immutable version and download it
+ * (read/download.ts).
  */
 
 import { Semaphore } from '../base/async/semaphore.ts'
@@ -49,9 +49,9 @@ export interface ObjectDeps {
   readonly download: DownloadDeps
 }
 
-/** Opens on their way, beside commits (sdk/write/commits.ts): meta takes 1,024 calls of a client at once. */
+/** Opens in flight. Together with commits they stay below meta's limit of 1,024 concurrent calls per client. */
 const opensMax = 384
-/** A thousand records off a busy disk; a node that is silent altogether is left much earlier. */
+/** Allows for reading 1,000 records from a busy disk. The keepalive detects a silent node much sooner. */
 const listMs = 15_000
 
 interface Place {
@@ -59,14 +59,14 @@ interface Place {
   readonly key: string
 }
 
-/** For messages: what may not be an object at all when a program has no types. */
+/** Validates a bucket and key. Untyped callers may pass something other than an object. */
 function placeOf(value: Place): Place {
   const place = (value ?? {}) as Place
   checkPlace(place.bucket, place.key)
   return place
 }
 
-/** Throws INVALID_ARGUMENT when `bytes` are no text, or longer than a string can be. */
+/** Throws INVALID_ARGUMENT when `bytes` are not UTF-8 or too long for a string. */
 export function textOf(bytes: Uint8Array, doing: string): string {
   let text: string | undefined
   try {
@@ -83,7 +83,7 @@ export class Objects {
   readonly #deps: ObjectDeps
   readonly #commits: Commits
   readonly #opens = new Semaphore(opensMax)
-  /** What was opened lately, by name: used again when meta says that it is still that version. */
+  /** Recently opened objects by name. An entry is reused when meta confirms its version. */
   readonly #opened: Recent<string, OpenedObject>
 
   constructor(deps: ObjectDeps) {
@@ -92,7 +92,7 @@ export class Objects {
     this.#opened = new Recent(deps.upload.env.clock, openedBytes)
   }
 
-  /** Runs one operation: its limits, its trace, and what it fails with. */
+  /** Runs one operation with its limits, trace and error mapping. */
   async #within<T>(
     callLimits: CallLimits,
     name: OperationName,
@@ -152,7 +152,7 @@ export class Objects {
     }
   }
 
-  /** The object as of now: from what was opened before when meta says that it is still that version. */
+  /** Opens the current version, from the cache if meta reports it unchanged. */
   async #openCached({ bucket, key }: Place, call: Call): Promise<OpenedObject> {
     checkPlace(bucket, key)
     const name = `${bucket}/${key}`
@@ -186,7 +186,7 @@ export class Objects {
       const { env, meta, streams, retryMs, budget } = this.#deps.download
       const begin = (): Reading => ({ env, meta, streams, retryMs, budget, trace: call.trace.part('read') })
       const bytes = (): Promise<Uint8Array> => downloadWhole(begin, manifest, span, options)
-      // Field by field: what V8 makes of a spread with more behind it is several times as slow to make.
+      // Field by field, because V8 is several times slower for a spread followed by more fields.
       const { size, etag, version, modifiedMs, contentType, chunks } = record
       return {
         bucket,
@@ -236,8 +236,7 @@ export class Objects {
         this.#deps.upload.meta.call('listObjects', request, { ...call, attemptMs: listMs }),
       )
       if (options.consistent === true && index !== 0 && page.index !== index) {
-        const why =
-          'the state that it began with is not kept any more, after a change of the meta leader or a long time'
+        const why = 'its snapshot expired or the meta leader changed'
         throw new StoreError('CHANGED', `list ${bucket}: ${why}: list again`)
       }
       for (const entry of page.entries) {
@@ -251,10 +250,10 @@ export class Objects {
   }
 }
 
-/** Who does not answer, or what disks lack, says more than that the time is over. */
+/** Errors that are more informative than the caller's timeout. */
 const telling: ReadonlySet<ErrorCode> = new Set(['UNAVAILABLE', 'NO_QUORUM', 'NO_PLACEMENT', 'NO_SPACE'])
 
-/** What a call fails with: the reason of its signal when that is why. */
+/** The error to report: the signal's reason if an abort caused the failure. */
 function failureOf(error: unknown, signal: AbortSignal, doing: string): StoreError {
   const failure = asStoreError(error, doing)
   if (!signal.aborted) return failure

@@ -1,8 +1,6 @@
 /**
- * What operators do from a program: status, membership of the metadata service, quotas, versions, held deletes.
- *
- * Changes of the membership take as long as a node needs to catch up; the call waits for it as far as the cluster does
- * and says when it is still going on.
+ * Implements `store.admin`. A membership change waits as long as the cluster does for the node to catch up, and reports
+ * if it is still in progress.
  */
 
 import { isNodeId } from '../../model/ids.ts'
@@ -22,13 +20,13 @@ import { within } from '../call/scope.ts'
 import { survey } from './probe-members.ts'
 import type { Admin, MetaAdmin, QuotaAdmin, RepairAdmin, ScrubAdmin } from '../api/admin-types.ts'
 
-/** The cluster answers a change of the membership within this time, caught up or not. */
+/** The cluster answers a membership change within this time, even if the node has not caught up. */
 const changeMs = 80_000
-/** A leader waits so long for its successor at most. */
+/** Covers the leader's wait for its successor. */
 const transferMs = 15_000
-/** A leader waits so long for the nodes at most. */
+/** Covers the leader's wait for storage nodes to accept an admin action. */
 const directMs = 15_000
-/** A leader looks at every chunk of a node within this time: about a second for each million. */
+/** Covers the leader's scan of a node's chunks, at about one second per million. */
 const impactMs = 60_000
 
 function checkNode(id: unknown): asserts id is string {
@@ -41,14 +39,14 @@ function checkNode(id: unknown): asserts id is string {
   }
 }
 
-/** What a node of version 1 answers a call that it does not know. */
+/** A version 1 node's reply to an unknown call. */
 const unknownCall = 'a session request without a known call'
 
 function isUnknownCall({ code, message }: StoreError): boolean {
   return code === 'INVALID_ARGUMENT' && message.startsWith(unknownCall)
 }
 
-/** Says of calls that an older program does not know what is the matter, once it is the leader that does not know them. */
+/** Reports INCOMPATIBLE_VERSION when the leader is too old to know a call. */
 function explained(meta: MetaCaller): MetaCaller {
   return {
     call: async (kind, request, options) => {
@@ -57,7 +55,7 @@ function explained(meta: MetaCaller): MetaCaller {
       } catch (error) {
         if (!isUnknownCall(asStoreError(error, kind))) throw error
       }
-      // An older follower does not name the leader to who asks what it does not know. Every program knows this call.
+      // An older follower does not redirect unknown calls. Find the leader with a call that every version knows.
       await meta.call('status', {}, { signal: options.signal })
       try {
         return await meta.call(kind, request, options)
@@ -66,7 +64,7 @@ function explained(meta: MetaCaller): MetaCaller {
         if (!isUnknownCall(failure)) throw failure
         throw new StoreError(
           'INCOMPATIBLE_VERSION',
-          `${kind}: the leader runs an older program that does not know this call: upgrade every meta node first`,
+          `${kind}: the leader runs an older version that does not know this call: upgrade every meta node first`,
           { cause: failure },
         )
       }
@@ -74,7 +72,7 @@ function explained(meta: MetaCaller): MetaCaller {
   }
 }
 
-/** The admin calls of a Store. `addresses`: the meta nodes that were named. */
+/** `addresses`: the meta nodes given to the client. */
 export function createAdmin(env: Env, caller: MetaCaller, addresses: readonly string[]): Omit<Admin, 'testWrites'> {
   const meta = explained(caller)
   const { clock } = env
@@ -213,7 +211,7 @@ function createRepair(env: Env, meta: MetaCaller): RepairAdmin {
         repairOf(await meta.call('resumeRepair', {}, { signal })),
       ),
     set: ({ preset, rateMax }, options = {}) =>
-      within(env.clock, options, 'set the pace of repair', async (signal) => {
+      within(env.clock, options, 'set the repair rate', async (signal) => {
         if (preset !== undefined && !repairPresets.includes(preset)) {
           throw new StoreError('INVALID_ARGUMENT', `preset ${quote(String(preset))}: use ${repairPresets.join(', ')}`)
         }
@@ -234,7 +232,7 @@ function createMetaAdmin(env: Env, meta: MetaCaller): MetaAdmin {
       within(env.clock, options, `add meta node ${id}`, async (signal) => {
         checkNode(id)
         checkAddress(address)
-        // Finds the leader by a quick call, so that the long one is not spent on a node that is not there.
+        // Find the leader with a quick call, so that the long timeout is not spent on a dead node.
         await members(signal)
         const reply = await meta.call('addMetaMember', { id, address }, { signal, attemptMs: changeMs })
         return { members: membersOf(reply.members), catchingUp: reply.catchingUp }
@@ -249,7 +247,7 @@ function createMetaAdmin(env: Env, meta: MetaCaller): MetaAdmin {
           {
             signal,
             attemptMs: changeMs,
-            // It is gone: an earlier attempt, or somebody else, removed it.
+            // An earlier attempt or another client already removed the node.
             afterUnknown: (error) => (error.code === 'NOT_FOUND' ? new v1.MetaMembersReply() : undefined),
           },
         )

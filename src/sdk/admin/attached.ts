@@ -1,13 +1,10 @@
-/**
- * When a storage node is there, for everybody who waits for one and asks the leader. A node that is asked itself says the same on
- * /readyz.
- */
+/** Readiness of a storage node as seen in the leader's status. The node's own /readyz reports the same. */
 
 import type { StatusNode } from '../api/admin-types.ts'
 
 /**
- * True when the leader of now has the node with it. Its health alone does not say so: a new leader believes what the metadata said
- * before, until it misses the node.
+ * True when the node has reported to the current leader. Health alone is not enough: a new leader shows the stored
+ * health until it notices that the node is missing.
  */
 export function isAttached({ health, disks }: Pick<StatusNode, 'health' | 'disks'>): boolean {
   return health === 'up' && disks.some(({ heard }) => heard)

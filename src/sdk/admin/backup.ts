@@ -1,10 +1,10 @@
 /**
- * `admin.backup`: reads a backup of the metadata from one meta node and hands its bytes on as they come, checked.
+ * `admin.backup`: streams a metadata backup from one meta node, verifying it on the way.
  *
- * Followers are asked before the leader, which has more to do. A node that stops in the middle ends the attempt; the next
- * node is asked from the beginning, because two nodes' images are not of the same moment.
+ * Followers are tried before the busier leader. If a node fails midway, the next one starts from the beginning, because
+ * two nodes' snapshots differ.
  *
- * Invariants: what the taker is given without an error is a whole, undamaged backup; at most a few messages wait here.
+ * Invariants: a stream that ends without an error is a complete, intact backup. At most a few messages are buffered.
  */
 
 import { type BackupHead, BackupReader } from '../../core/meta/schema/backup-format.ts'
@@ -20,16 +20,16 @@ import type { MetaCaller } from '../meta/calls.ts'
 import { abortReason, sleep } from '../call/scope.ts'
 
 const silenceMs = 30_000
-/** Messages that wait for the taker before the node is held up. */
+/** Messages buffered before the stream is paused. */
 const queuedMax = 4
-/** Times that all nodes are asked: a cluster that changes its leader answers soon. */
+/** Rounds over all nodes, enough to outlast a leader change. */
 const roundsMax = 3
 const roundMs = 1_000
 
-/** Takes the bytes of one backup. Called again, with another one from its beginning, when a node failed in the middle. */
+/** Consumes one backup. Called again with a new stream if a node fails midway. */
 export type BackupTaker = (bytes: AsyncIterable<Uint8Array>) => Promise<void>
 
-/** `seeds`: the addresses that the client was given. Rejects with what the taker throws, or when no node gives a whole backup. */
+/** `seeds`: the addresses given to the client. Rejects if `take` throws or no node delivers a complete backup. */
 export async function backup(
   env: Env,
   meta: MetaCaller,
@@ -48,7 +48,7 @@ export async function backup(
         return source.summary()
       } catch (error) {
         if (signal.aborted) throw abortReason(signal)
-        // The taker's own trouble (a full disk) would meet the next node too.
+        // A failure of the consumer, such as a full disk, would recur with the next node.
         if (source.failure === undefined) throw error
         failures.set(id, source.failure)
         env.log.warn('backup from a meta node failed', { node: id, reason: source.failure.message })
@@ -61,10 +61,10 @@ export async function backup(
   }
   const reasons = [...failures].map(([id, { message }]) => `${id}: ${message}`).join('; ')
   const code = [...failures.values()].at(-1)?.code ?? 'UNAVAILABLE'
-  throw new StoreError(code, `back up the metadata: no meta node gave a whole backup (${reasons}): try again`)
+  throw new StoreError(code, `back up the metadata: no meta node delivered a complete backup (${reasons}): try again`)
 }
 
-/** Addresses of the nodes that keep a state, those of the leader last. */
+/** Addresses of the reachable followers, then of the leader. */
 function inOrder(
   members: readonly holdfast.v1.MetaStatus[],
   near: ReadonlySet<string>,
@@ -73,7 +73,7 @@ function inOrder(
   return able.flatMap(({ id, addresses }) => preferHosts(addresses, near).map((address) => ({ id, address })))
 }
 
-/** One backup on its way from one node. */
+/** A backup stream from one node. */
 class Source {
   readonly #env: Env
   readonly #stream: Duplex<holdfast.v1.Empty.$Properties, holdfast.v1.BackupPiece>
@@ -84,7 +84,7 @@ class Source {
   #wake: () => void = () => {}
   #head: BackupHead | undefined
   #fileBytes = 0
-  /** Why the node did not give a whole backup; undefined while that is not so. */
+  /** Set when the node failed to deliver a complete backup. */
   failure: StoreError | undefined
 
   constructor(env: Env, address: string, clusterId: string, signal: AbortSignal) {
@@ -130,19 +130,22 @@ class Source {
     }
   }
 
-  /** Also when the bytes were never asked for. */
+  /** Call this even if `bytes` was never read. */
   close(): void {
     if (!this.#closed) this.#stream.destroy()
   }
 
   #take(head: BackupHead): void {
     if (head.clusterId !== this.#clusterId) {
-      throw new StoreError('WRONG_CLUSTER', `it is of cluster ${head.clusterId}: check the addresses of the meta nodes`)
+      throw new StoreError(
+        'WRONG_CLUSTER',
+        `the backup is from cluster ${head.clusterId}: check the addresses of the meta nodes`,
+      )
     }
     this.#head = head
   }
 
-  /** What is wrong with the bytes is the node's failure, not the taker's. */
+  /** Attributes invalid bytes to the node, not to the consumer. */
   #check(work: () => void): void {
     try {
       work()
@@ -165,7 +168,7 @@ class Source {
         if (this.failure !== undefined) throw this.failure
         if (this.#closed) return undefined
         timer ??= this.#env.clock.after(silenceMs, () => {
-          this.failure ??= new StoreError('TIMEOUT', `the node said nothing for ${silenceMs} ms`)
+          this.failure ??= new StoreError('TIMEOUT', `the node sent nothing for ${silenceMs} ms`)
           this.#wake()
         })
         await new Promise<void>((resolve) => {

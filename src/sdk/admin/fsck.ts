@@ -1,8 +1,6 @@
 /**
- * The check of everything: walks all chunks and then all objects page by page, and names what is wrong.
- *
- * Memory is bounded, whatever was lost: problems and the chunks that they name are kept up to a number, counts go on. Chunks
- * come first, so that what a deep check finds bad is already taken into account when objects are looked at.
+ * `admin.fsck`: scans all chunks and then all objects, page by page. Chunks come first so that the object scan reflects
+ * what a deep check found. Memory is bounded: the lists of problems are capped, but the counts are not.
  */
 
 import { type ChunkId, formatChunkId } from '../../model/ids.ts'
@@ -14,7 +12,7 @@ import { progressFailure } from '../call/progress.ts'
 import { withSignal } from '../call/scope.ts'
 
 const problemsMax = 10_000
-/** A page of copies is read within this time. */
+/** Timeout for verifying one page of replicas. */
 const deepMs = 120_000
 
 type Mutable<T> = { -readonly [K in keyof T]: T[K] }
@@ -66,7 +64,7 @@ export async function fsck(meta: MetaCaller, options: FsckOptions, signal: Abort
     for (const use of page.uses) users.add(use)
     place = page.next
   }
-  // The chunks were walked first: what was lost since is known by the objects.
+  // The object scan also finds chunks that were lost after the chunk scan.
   found.lost = Math.max(found.lost, ranges.chunks.size)
   const all = { ...found, badCopies, lostRanges: ranges.list, more: found.more || ranges.more || users.more }
   return { verdict: verdictOf(all), ...all }
@@ -78,18 +76,18 @@ function verdictOf({ lost, short, badCopies, lostRanges }: Omit<Fsck, 'verdict'>
   return short > 0 ? 'degraded' : 'whole'
 }
 
-/** The objects of the chunks that have bad copies, found while all objects are walked. */
+/** Collects the objects that reference chunks with bad replicas. */
 class Users {
   more = false
   readonly #objects = new Map<ChunkId, ChunkObject[]>()
   #count = 0
 
-  /** Chunks whose objects are looked for. */
+  /** Chunks whose objects to look up. */
   get named(): ChunkId[] {
     return [...this.#objects.keys()]
   }
 
-  /** The objects that have the chunk: filled as they are found. */
+  /** Returns the chunk's list of objects, which the object scan fills in later. */
   of(chunk: ChunkId): readonly ChunkObject[] {
     const known = this.#objects.get(chunk)
     if (known !== undefined) return known
@@ -102,7 +100,7 @@ class Users {
   add({ chunk, bucket, key, version }: holdfast.v1.ChunkUse): void {
     const objects = this.#objects.get(chunk)
     const last = objects?.at(-1)
-    // It may have the chunk in several places.
+    // An object may reference the chunk more than once.
     if (objects === undefined || (last?.bucket === bucket && last.key === key)) return
     if (this.#count >= problemsMax) {
       this.more = true
@@ -117,13 +115,13 @@ interface OpenRange extends Mutable<Omit<LostRange, 'chunks'>> {
   readonly chunks: string[]
 }
 
-/** Damaged chunks that lie side by side in an object are one range. */
+/** Merges adjacent damaged chunks of an object into ranges. */
 class Ranges {
   readonly list: OpenRange[] = []
-  /** Different ones, as many as are kept. */
+  /** Distinct damaged chunks, up to `problemsMax`. */
   readonly chunks = new Set<ChunkId>()
   more = false
-  /** Chunks named beyond the first of each range, over all of them: a range may have any number. */
+  /** Chunks listed beyond the first of each range, in total. Capped because a range can be arbitrarily long. */
   #furtherChunks = 0
 
   add({ bucket, key, version, offset, length, sinceMs, chunk }: holdfast.v1.ObjectDamage): void {

@@ -1,6 +1,4 @@
-/**
- * `store.admin.incidents`: failures and their timelines as the leader keeps them.
- */
+/** Implements `store.admin.incidents`. */
 
 import { StoreError } from '../../model/errors.ts'
 import { checkVerdicts, incidentKinds, serviceFigures } from '../../model/states.ts'
@@ -18,7 +16,7 @@ function reached(timeMs: number): number | null {
   return timeMs === 0 ? null : timeMs
 }
 
-/** The wire's units are integers where they can be; people read milliseconds and shares. */
+/** Divisors from wire units to milliseconds and fractions. */
 const unitsOf: Readonly<Record<ServiceCheck['name'], number>> = {
   'response-time': 1000,
   throughput: 1,

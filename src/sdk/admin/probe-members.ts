@@ -1,10 +1,8 @@
 /**
- * Asks every meta node by itself, so that there is an answer when none leads.
+ * `admin.survey`: probes each meta node directly, so that there is a result even without a leader.
  *
- * A follower that is alive refuses the question (NOT_LEADER), and that is the proof of life; one that is gone or silent
- * gives nothing. Each node has a stream of its own here: the client's session follows the leader and may hang on one node.
- *
- * Invariant: takes no longer than its time limit, whatever the nodes do.
+ * A follower proves that it is alive by answering NOT_LEADER. Each probe uses its own stream, because the client's
+ * session follows the leader and may hang on one node. Invariant: the call never exceeds its timeout.
  */
 
 import { asStoreError } from '../../model/errors.ts'
@@ -17,7 +15,7 @@ import type { CallLimits } from '../api/types.ts'
 
 const surveyMs = 1_500
 
-/** What one node said; `status` when it leads. */
+/** One node's reply. `status` is set if it is the leader. */
 interface Answer {
   readonly meta: StatusMeta
   readonly status?: ClusterStatus
@@ -42,7 +40,7 @@ async function ask(env: Env, address: string, signal: AbortSignal): Promise<Answ
   }
 }
 
-/** Which of `addresses` answer, in their order. Throws CANCELLED when the caller gives up. */
+/** Reports which of `addresses` answer, in their order. */
 export async function survey(env: Env, addresses: readonly string[], callLimits: CallLimits): Promise<MetaSurvey> {
   const { signal, timeoutMs } = callLimits
   const scope = new Scope(env.clock, { signal, timeoutMs: timeoutMs ?? surveyMs }, 'survey')

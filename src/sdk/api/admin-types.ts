@@ -1,6 +1,4 @@
-/**
- * What operators hold in their hands: `store.admin`, the state of the cluster, and the settings that they may change.
- */
+/** Public types of `store.admin`: cluster status and the settings that operators can change. */
 
 import type { BalanceAdmin, Fsck, FsckOptions, NodesAdmin } from './maintenance-types.ts'
 import type { Incident, IncidentsAdmin } from './incident-types.ts'
@@ -12,7 +10,7 @@ export interface StatusDisk {
   readonly id: string
   readonly number: number
   readonly state: DiskState
-  /** Why it is in this state, one line; empty when it is ok. */
+  /** Reason for the state, one line. Empty when the disk is ok. */
   readonly reason: string
   /** Size of its whole filesystem. */
   readonly capacityBytes: number
@@ -26,12 +24,15 @@ export interface StatusDisk {
   readonly sharedWith: number
   /** Bytes that new chunks may still take. */
   readonly freeForNewBytes: number
-  /** Nine in ten fdatasyncs of the last 20 seconds took at most so long; 0 when that is not known. */
+  /** p90 fdatasync latency over the last 20 seconds; 0 when unknown. */
   readonly syncMs: number
-  /** The same for reads. */
+  /** p90 read latency over the last 20 seconds; 0 when unknown. */
   readonly readMs: number
   readonly chunks: number
-  /** False until its node has told the leader of now how full it is: `chunks`, `usedBytes` and `freeForNewBytes` are not known then. */
+  /**
+   * False until the node has reported to the current leader. Until then `chunks`, `usedBytes` and `freeForNewBytes` are
+   * unknown.
+   */
   readonly heard: boolean
   readonly reconciled: boolean
 }
@@ -44,11 +45,11 @@ export interface StatusNode {
   readonly mode: Mode
   readonly silentMs: number
   readonly disks: readonly StatusDisk[]
-  /** Directories that it could not open as disks. */
+  /** Directories that the node could not open as disks. */
   readonly faults: readonly { readonly path: string; readonly reason: string }[]
-  /** What speaks against it though it may be up: its health command, or that it comes and goes. Empty when nothing does. */
+  /** Why the node is distrusted even if it is up: its health command fails, or it is flapping. Otherwise empty. */
   readonly reason: string
-  /** What the leader found wrong with the addresses that it advertises. Empty when it found nothing. */
+  /** Problem that the leader found with the node's advertised addresses. Empty when there is none. */
   readonly addressProblem: string
 }
 
@@ -59,33 +60,33 @@ export interface StatusMeta {
   readonly reachable: boolean
   readonly term: number
   readonly applied: number
-  /** Highest version of commands and formats that it supports; 0 when it was not heard of. */
+  /** Highest cluster version that the node supports; 0 when it has not reported. */
   readonly versionMax: number
-  /** Its filesystem has less free than its reserve. */
+  /** Free space on the node's filesystem is below its reserve. */
   readonly lowSpace: boolean
 }
 
-/** What each meta node said for itself. */
+/** The result of `admin.survey`, which probes each meta node directly. */
 export interface MetaSurvey {
-  /** Every address the client was given, in order. A node that does not lead shows its address as id and no term. */
+  /** One entry per address given to the client, in order. A non-leader has its address as id, and no term. */
   readonly meta: readonly StatusMeta[]
-  /** The state of the cluster, when one of them leads. */
+  /** The cluster status, if one of the nodes is the leader. */
   readonly status?: ClusterStatus
   /** The address of the leader that a follower named, when no leader answered. */
   readonly namedLeader?: string
 }
 
-/** The state of the cluster, verdict first. */
+/** The repair queue and its progress. */
 export interface RepairSummary {
   /** Items by class, the most urgent first. */
   readonly queue: Readonly<Record<string, number>>
   readonly running: number
-  /** Items that cannot be repaired now, by reason: docs/operating/repair.md lists them. */
+  /** Items that cannot be repaired now, by reason. docs/operating/repair.md lists the reasons. */
   readonly parked: Readonly<Record<string, number>>
   readonly bytesPerSecond: number
   /**
-   * To full redundancy, with the time that repair waits for nodes to return; where nothing is short of copies, until all are where they
-   * belong. Null when nothing is to do, or some chunks cannot be copied as things are.
+   * Estimated time to full redundancy, including repair delays. If nothing is under-replicated: time until all replicas
+   * are correctly placed. Null when repair is idle, or some chunks cannot be copied now.
    */
   readonly etaSeconds: number | null
   readonly repaired: number
@@ -96,31 +97,31 @@ export interface RepairSummary {
 export interface ClientCalls {
   readonly perSecond: number
   readonly bytesPerSecond: number
-  /** Until the acknowledgement of a chunk, or the first byte of a read; 0 without calls. */
+  /** Mean latency to a chunk's acknowledgement or a read's first byte; 0 without calls. */
   readonly meanWaitMs: number
 }
 
-/** What clients do at all storage nodes together, and how they are served. */
+/** Client load and latency across all storage nodes. */
 export interface ServiceStatus {
-  /** The figures are over so much time before now. */
+  /** Length of the measurement window, which ends now. */
   readonly windowMs: number
-  /** Chunks that are stored, each copy counted. */
+  /** Chunk writes, counted per replica. */
   readonly puts: ClientCalls
   readonly gets: ClientCalls
-  /** Share of the calls that failed for a reason of the nodes' own. */
+  /** Fraction of calls that failed with a server-side error. */
   readonly errorRate: number
-  /** Share of a core that the process of a storage node uses, mean over the nodes. */
+  /** Mean CPU use of a storage node process, in cores. */
   readonly cpu: number
 }
 
 export interface ClusterStatus {
   readonly verdict: string
-  /** One line for people. */
+  /** Human-readable summary, one line. */
   readonly summary: string
   readonly codes: readonly { readonly code: string; readonly severity: string; readonly summary: string }[]
   /** Findings that do not affect the verdict. */
   readonly notices: ClusterStatus['codes']
-  /** Nodes that may fail now, any of them, without loss of data. */
+  /** Number of arbitrary nodes that can fail now without data loss. */
   readonly canLose: number
   readonly clusterId: string
   readonly clusterVersion: number
@@ -131,10 +132,10 @@ export interface ClusterStatus {
   readonly chunks: {
     readonly total: number
     readonly full: number
-    /** All that are not full: those with one copy left and the lost ones, too. */
+    /** Chunks that are not `full` (healthy). Includes `lastCopy` and `lost`. */
     readonly degraded: number
     readonly lastCopy: number
-    /** Of the chunks with one copy left; at least so many unless `lastCopyBytesExact`. */
+    /** Bytes of the chunks with one replica left. A lower bound unless `lastCopyBytesExact`. */
     readonly lastCopyBytes: number
     readonly lastCopyBytesExact: boolean
     readonly lost: number
@@ -150,18 +151,18 @@ export interface ClusterStatus {
     readonly finding: string
     readonly repaired: boolean
   }[]
-  /** Null when the leader runs an older program, or none leads. */
+  /** Null when there is no leader, or it runs an older version. */
   readonly scrub: ScrubSummary | null
-  /** Open ones and the latest closed ones, newest first, without their decisions. */
+  /** Open and recently closed incidents, newest first, without their decisions. */
   readonly incidents: readonly Incident[]
-  /** Null when the leader runs an older program, or none leads. */
+  /** Null when there is no leader, or it runs an older version. */
   readonly service: ServiceStatus | null
 }
 
-/** What a change of the membership answers. */
+/** The result of adding a meta node. */
 export interface MetaAdded {
   readonly members: readonly StatusMeta[]
-  /** The node is still a learner: it goes on by itself and is made a voter when it has caught up. */
+  /** The node is still a learner. It is promoted to voter automatically when it has caught up. */
   readonly catchingUp: boolean
 }
 
@@ -170,39 +171,39 @@ export interface MetaAdmin {
   /** The members as the leader sees them. */
   ls(options?: CallLimits): Promise<StatusMeta[]>
   /**
-   * Adds the node that runs at `address`, `host:port`, with an empty directory. Resolves when it counts, or with
-   * `catchingUp` when it takes long; the same call again waits on. CONDITION_FAILED when the cluster cannot take it.
+   * Adds the node at `address` (`host:port`), whose data directory must be empty. Resolves when the node is a voter, or
+   * with `catchingUp` if that takes long: repeat the call to keep waiting. CONDITION_FAILED if the node cannot join.
    */
   add(id: string, address: string, options?: CallLimits): Promise<MetaAdded>
-  /** Removes a node. CONDITION_FAILED when those that remain could not lose one more, unless `force` is given. */
+  /** Removes a node. CONDITION_FAILED if the remaining nodes could not tolerate a failure, unless `force` is set. */
   remove(id: string, options?: CallLimits & { readonly force?: boolean | undefined }): Promise<StatusMeta[]>
-  /** Hands leadership to `to`, or to the node that has most. */
+  /** Transfers leadership to `to`, by default to the most up-to-date node. */
   transfer(
     to?: string,
     options?: CallLimits,
   ): Promise<{
     readonly leader: string
-    /** Time without a leader, as the old one saw it. */
+    /** Time without a leader, as measured by the old leader. */
     readonly tookMs: number
   }>
 }
 
-/** A bound on what a bucket or the cluster holds, and what counts against it. One copy of each object counts. */
+/** The quota and usage of a bucket or the cluster. Usage is logical: it excludes replication. */
 export interface QuotaEntry {
   /** Null for the whole cluster. */
   readonly bucket: string | null
-  /** 0: no bound. */
+  /** 0: no limit. */
   readonly bytesMax: number
-  /** 0: no bound. */
+  /** 0: no limit. */
   readonly objectsMax: number
   readonly bytes: number
   readonly objects: number
 }
 
 export interface QuotaAdmin {
-  /** The cluster first, then every bucket that has one, by name. */
+  /** The cluster's quota first, then every bucket with a quota, by name. */
   list(options?: CallLimits): Promise<QuotaEntry[]>
-  /** Sets both bounds of a bucket, or of the cluster when `bucket` is null; 0 or left out: no bound. */
+  /** Sets both limits of a bucket, or of the cluster when `bucket` is null. 0 or omitted: no limit. */
   set(
     bucket: string | null,
     bounds: { readonly bytesMax?: number | undefined; readonly objectsMax?: number | undefined },
@@ -210,16 +211,16 @@ export interface QuotaAdmin {
   ): Promise<void>
 }
 
-/** Versions of commands and formats. */
+/** The cluster version, which gates commands and formats. */
 export interface VersionStatus {
-  /** In force. */
+  /** The active version. */
   readonly version: number
-  /** Highest that every node supports; 0 when a node was not heard of. */
+  /** Highest version that every node supports; 0 when a node has not reported. */
   readonly possible: number
   readonly nodes: readonly {
     readonly id: string
     readonly kind: string
-    /** 0 when the leader has not heard of it. */
+    /** Highest version that the node supports; 0 when it has not reported to the leader. */
     readonly versionMax: number
   }[]
 }
@@ -227,18 +228,18 @@ export interface VersionStatus {
 export interface VersionAdmin {
   status(options?: CallLimits): Promise<VersionStatus>
   /**
-   * Raises the version in force, by default as far as every node supports. There is no way back: older programs do not
-   * start any more. CONDITION_FAILED while a node does not support it.
+   * Raises the cluster version, by default to the highest that every node supports. This is irreversible: older
+   * binaries no longer start. CONDITION_FAILED while a node does not support the version.
    */
   raise(version?: number, options?: CallLimits): Promise<VersionStatus>
 }
 
-/** Whether replicas may be deleted physically; held after the metadata was recovered. */
+/** Whether physical deletion of replicas is suspended (`held`), as it is after a metadata recovery. */
 export interface DeletesStatus {
   readonly held: boolean
-  /** Rises each time the metadata is recovered; 1 before. */
+  /** Starts at 1 and increases with each metadata recovery. */
   readonly incarnation: number
-  /** Replicas on disks that the metadata does not know and that would be deleted, as far as reports came in. */
+  /** Replicas reported so far that are unknown to the metadata. Resuming would delete them. */
   readonly unknownReplicas: number
   /** The disks that hold them. `lowest` and `highest` are chunk ids. */
   readonly disks: readonly {
@@ -249,13 +250,13 @@ export interface DeletesStatus {
     readonly highest: string
   }[]
   /**
-   * While deletes are held: disks that the metadata knows and that have not said yet what they hold. `attached`: their node is
-   * there, so that it only takes a while.
+   * While deletes are held: known disks that have not reported their replicas yet. `attached` means that the node is
+   * connected, so the report will arrive.
    */
   readonly awaited: readonly { readonly node: string; readonly disk: number; readonly attached: boolean }[]
 }
 
-/** What a backup is of, and how large it is. */
+/** The source and size of a backup. */
 export interface BackupSummary {
   readonly clusterId: string
   readonly incarnation: number
@@ -276,7 +277,7 @@ export interface BackupSummary {
 
 export interface DeletesAdmin {
   status(options?: CallLimits): Promise<DeletesStatus>
-  /** CONDITION_FAILED while disks are awaited, unless `giveUp` says that they will never return. */
+  /** Resumes deletes. CONDITION_FAILED while disks are `awaited`, unless `giveUp` declares them permanently lost. */
   resume(options?: CallLimits & { readonly giveUp?: boolean }): Promise<DeletesStatus>
 }
 
@@ -286,14 +287,14 @@ export interface DiskScrub extends ScrubStatus {
   readonly disk: number
 }
 
-/** The scrub of all disks that report. Sums are over the passes under way. */
+/** Scrub status of all reporting disks. Sums cover the running passes. */
 export interface ScrubSummary {
   readonly scannedBytes: number
   readonly totalBytes: number
   readonly bytesPerSecond: number
-  /** The largest of a disk. */
+  /** Largest scrub debt of any disk: the time by which its pass is expected to overrun the scrub period. */
   readonly debtSeconds: number
-  /** Corrupt replicas ever found, and those not repaired yet. */
+  /** Corrupt replicas ever found. `open` counts those not yet repaired. */
   readonly found: number
   readonly open: number
   readonly disks: readonly DiskScrub[]
@@ -305,35 +306,35 @@ export interface ScrubFinding {
   readonly disk: number
   readonly foundMs: number
   readonly finding: string
-  /** `deleted`: the chunk went, and the replica with it; or the replica went with its disk, and its chunk still lacks copies. */
+  /** `deleted`: the chunk was deleted, or the replica's disk was removed and the chunk is still under-replicated. */
   readonly state: 'quarantined' | 'repaired' | 'deleted'
-  /** Node that the verified copy came from; null when that is not known (any more). */
+  /** Source node of the repair; null when unknown. */
   readonly source: string | null
 }
 
 export interface ScrubDetails extends ScrubSummary {
-  /** The newest, newest first; `found` may be more. */
+  /** The latest findings, newest first. `found` may be larger. */
   readonly findings: readonly ScrubFinding[]
 }
 
-/** Answer to a direction of the scrub. */
+/** The result of a scrub admin action: start, pause or resume. */
 export interface ScrubDirected {
-  /** Disks that took it. */
+  /** Number of disks that accepted the action. */
   readonly disks: number
-  /** Disks that did not, with the reason. */
+  /** Refusals, each with its reason. */
   readonly refused: readonly string[]
 }
 
 export interface ScrubAdmin {
   status(options?: CallLimits): Promise<ScrubDetails>
-  /** Begins a full pass now, as fast as is allowed, on one node or on all. NOT_FOUND when the node is not attached. */
+  /** Starts a full pass now at the highest allowed rate, on one node or all. NOT_FOUND if the node is not connected. */
   start(node?: string, options?: CallLimits): Promise<ScrubDirected>
-  /** No scrub until `resume`, for 24 hours at most. */
+  /** Pauses the scrub until `resume`, for 24 hours at most. */
   pause(node?: string, options?: CallLimits): Promise<ScrubDirected>
   resume(node?: string, options?: CallLimits): Promise<ScrubDirected>
 }
 
-/** What repair does, what holds it back and how fast it may go. */
+/** Repair status: running copies, holds and rate limits. */
 export interface RepairDetails extends RepairSummary {
   readonly copies: readonly {
     readonly chunk: string
@@ -343,7 +344,7 @@ export interface RepairDetails extends RepairSummary {
     readonly runningMs: number
     readonly attempts: number
   }[]
-  /** Each holds its class `from` and what is less urgent, and ends by itself. */
+  /** Each hold suspends repair of class `from` and all less urgent classes, and expires automatically. */
   readonly holds: readonly {
     readonly hold: RepairHold
     readonly from: RepairClass
@@ -351,54 +352,53 @@ export interface RepairDetails extends RepairSummary {
     readonly reason: string
   }[]
   readonly preset: RepairPreset
-  /** Bytes per second in the whole cluster; null: no cap. */
+  /** Cluster-wide rate limit in bytes per second; null: no limit. */
   readonly rateMax: number | null
-  /** What is allowed now on the nodes that clients use; null: as fast as the nodes can. */
+  /** Current adaptive limit in bytes per second on the nodes that serve clients; null: no limit. */
   readonly budget: number | null
   readonly budgetReason: string
   readonly lastCopies: number
-  /** At least so many unless `lastCopyBytesExact`. */
+  /** A lower bound unless `lastCopyBytesExact`. */
   readonly lastCopyBytes: number
   readonly lastCopyBytesExact: boolean
   readonly lost: number
-  /** Of the lost ones, those that no disk has a good copy of any more: they do not come back. */
+  /** Unrecoverable chunks: the `lost` chunks of which no disk has an intact replica. */
   readonly ruined: number
   readonly short: number
-  /** By the mean size of chunks where they have more than one copy. */
+  /** Bytes of the `short` (under-replicated) chunks. Estimated from the mean chunk size, except for last replicas. */
   readonly shortBytes: number
-  /** Nodes that get time to come back before their copies are made elsewhere. A chunk that waits for two is counted with both. */
+  /** Down nodes whose repair is delayed in case they return. A chunk that waits for two nodes is counted with both. */
   readonly waits: readonly {
     readonly node: string
     readonly chunks: number
     readonly endsInMs: number
     readonly untilMs: number
   }[]
-  /** Of the short ones, those with fewer copies than a majority. */
+  /** Under-replicated chunks below their minimum replicas (a majority). */
   readonly belowFloor: number
   /** Ids of some of them. */
   readonly belowFloorExamples: readonly string[]
 }
 
-/** What a pause answers. */
+/** The result of `repair.pause`. */
 export interface RepairPaused extends RepairDetails {
-  /** False when nothing was changed: it needs `force`, and `belowFloor` counts the chunks that the pause would hold. */
+  /** False when the pause was refused and needs `force`. `belowFloor` then counts the chunks that it would affect. */
   readonly done: boolean
 }
 
-/** Repair. What is set here is kept by the cluster and outlives the leader. */
+/** Repair controls. The settings are replicated and survive leader changes. */
 export interface RepairAdmin {
   status(options?: CallLimits): Promise<RepairDetails>
   /**
-   * Holds repair for `forMs`, 24 hours at most and by default; it goes on by itself afterwards. Last copies are repaired all
-   * the same unless `all` is set. That, and any pause while it would keep chunks below their floor, is done with `force` only: the
-   * answer says which ones.
+   * Pauses repair for `forMs` (default and maximum: 24 hours). Chunks with one replica left are still repaired unless
+   * `all` is set. `force` is required with `all`, and when the pause would keep chunks below their minimum replicas.
    */
   pause(
     options?: CallLimits & { readonly forMs?: number; readonly all?: boolean; readonly force?: boolean },
   ): Promise<RepairPaused>
-  /** Ends a pause and the storm brake. */
+  /** Ends a pause, and the automatic hold after a mass failure (the storm brake). */
   resume(options?: CallLimits): Promise<RepairDetails>
-  /** `rateMax`: bytes per second in the whole cluster, null for no cap. What is not named stays as it is. */
+  /** `rateMax` is the cluster-wide limit in bytes per second, null for none. Omitted settings are unchanged. */
   set(
     settings: { readonly preset?: RepairPreset; readonly rateMax?: number | null },
     options?: CallLimits,
@@ -418,11 +418,11 @@ export interface DiskWriteTest {
 export interface Admin {
   /** Asks the leader. NO_QUORUM or UNAVAILABLE when there is none. */
   status(options?: CallLimits): Promise<ClusterStatus>
-  /** Asks every meta node by itself, within 1.5 s when no limit is given: answers without a leader, too. */
+  /** Probes each meta node directly, so it works without a leader. Default timeout: 1.5 s. */
   survey(options?: CallLimits): Promise<MetaSurvey>
   /**
-   * Writes a small chunk to every writable disk of the nodes that are up, and reads it back, over the connections that `put` and `get`
-   * use. The chunks are never committed, and the cluster deletes them. Takes 10 s at most when no limit is given.
+   * Writes a small chunk to every writable disk of the nodes that are up and reads it back, over the connections that
+   * `put` and `get` use. The chunks are never committed, so the cluster deletes them. Default timeout: 10 s.
    */
   testWrites(options?: CallLimits): Promise<readonly DiskWriteTest[]>
   readonly meta: MetaAdmin
@@ -435,10 +435,10 @@ export interface Admin {
   readonly balance: BalanceAdmin
   readonly incidents: IncidentsAdmin
   /**
-   * Gives `take` the bytes of a backup of the metadata, as of one moment, while the cluster serves. Should the meta node fail
-   * in the middle, `bytes` throws and `take` is called again with another one: keep only what came without an error.
+   * Streams a point-in-time metadata backup to `take` while the cluster stays online. If the meta node fails midway,
+   * `bytes` throws and `take` is called again with a new stream. Keep only a stream that ended without an error.
    */
   backup(take: (bytes: AsyncIterable<Uint8Array>) => Promise<void>, options?: CallLimits): Promise<BackupSummary>
-  /** Checks every chunk and every object; with `deep` the nodes read every copy. Takes as long as that takes. */
+  /** Checks every chunk and object. With `deep` the nodes also read every replica. There is no default timeout. */
   fsck(options?: FsckOptions): Promise<Fsck>
 }

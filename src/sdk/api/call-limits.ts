@@ -1,9 +1,9 @@
 /** The options that every SDK call accepts. */
 
-/** Limits of one call. */
+/** Cancellation and timeout of one call. */
 export interface CallLimits {
-  /** Gives the call up: it rejects with CANCELLED. */
+  /** Cancels the call, which rejects with CANCELLED. */
   readonly signal?: AbortSignal | undefined
-  /** Most time for the whole call, retries included: it rejects with TIMEOUT. Without it only stalls end a call. */
+  /** Overall timeout, including retries; the call rejects with TIMEOUT. By default only a stalled call times out.  */
   readonly timeoutMs?: number | undefined
 }

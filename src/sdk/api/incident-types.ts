@@ -1,7 +1,7 @@
 /**
- * What operators read of failures: the timeline of each, T0 to T4, and how the service did over a time.
+ * Public types for incidents: the timeline of each failure (T0 to T4) and availability over a window.
  *
- * Times are milliseconds since 1970 UTC by the clock of the meta leader; null: not yet, or it was not needed.
+ * Times are milliseconds since 1970 UTC by the meta leader's clock. Null means not reached yet, or not needed.
  */
 
 import type { CheckVerdict, IncidentKind, ServiceFigure } from '../../model/states.ts'
@@ -9,7 +9,7 @@ import type { CallLimits } from './call-limits.ts'
 
 export interface ServiceCheck {
   readonly name: ServiceFigure
-  /** `response-time` in milliseconds, `throughput` in operations per second, `error-rate` and `cpu` as shares of one. */
+  /** Units: `response-time` in ms, `throughput` in operations per second, `error-rate` and `cpu` as fractions. */
   readonly before: number
   readonly after: number
   readonly verdict: CheckVerdict
@@ -23,17 +23,17 @@ export interface Incident {
   readonly open: boolean
   /** Why it was opened, one line. */
   readonly cause: string
-  /** T0: the last good sign. */
+  /** T0: the subject was last known to be healthy. */
   readonly lastGoodMs: number
   /** T1: the failure was detected. */
   readonly detectedMs: number
-  /** T2: the first repair was ordered; null when none was needed. */
+  /** T2: the first repair was scheduled; null when none was needed. */
   readonly decidedMs: number | null
-  /** Every chunk had all its copies again. */
+  /** Every chunk was fully replicated again. */
   readonly wholeMs: number | null
-  /** T3: full redundancy, and every repaired copy was read again and is intact. */
+  /** T3: full redundancy, and every repaired replica was read back and verified. */
   readonly verifiedMs: number | null
-  /** T4: clients wait no longer than before. */
+  /** T4: client latency was back to its earlier level. */
   readonly steadyMs: number | null
   readonly closedMs: number | null
   readonly chunksAtRisk: number
@@ -41,11 +41,11 @@ export interface Incident {
   readonly chunksRepaired: number
   readonly bytesRepaired: number
   readonly chunksVerified: number
-  /** Repaired copies that are still to be read again. */
+  /** Repaired replicas that await verification. */
   readonly chunksUnverified: number
-  /** Chunks without any copy now, or when it was closed. */
+  /** Chunks with no available replica, now or when the incident was closed. */
   readonly chunksLost: number
-  /** Clients could not be served for so long because of it. */
+  /** Client-visible downtime caused by the incident. */
   readonly outageMs: number
   /** Oldest first; empty in lists. */
   readonly decisions: readonly { readonly atMs: number; readonly text: string }[]
@@ -53,7 +53,7 @@ export interface Incident {
 }
 
 export interface IncidentSummary {
-  /** What the figures are over; shorter than asked for when the cluster is younger. */
+  /** Length of the window; shorter than requested when the cluster is younger. */
   readonly windowMs: number
   readonly opened: number
   readonly open: number
@@ -71,16 +71,16 @@ export interface IncidentsPage {
 }
 
 export interface IncidentsOptions extends CallLimits {
-  /** Only those with a lower id. */
+  /** Lists only incidents with a lower id. */
   readonly before?: number
   /** Default 20, at most 256. */
   readonly limit?: number
-  /** Of the summary. Default 30 days. */
+  /** Window of the summary. Default 30 days. */
   readonly windowMs?: number
 }
 
 export interface IncidentsAdmin {
   list(options?: IncidentsOptions): Promise<IncidentsPage>
-  /** With its decisions. NOT_FOUND when there is no such incident, or it is so old that it was forgotten. */
+  /** Returns one incident with its decisions. NOT_FOUND if it does not exist or is no longer retained. */
   get(id: number, options?: CallLimits): Promise<Incident>
 }

@@ -1,67 +1,64 @@
-/**
- * What `store.admin.nodes`, `.balance` and `.fsck` take and give: the modes of storage nodes, what a change does to redundancy,
- * how full disks are beside each other, and what a check of everything found.
- */
+/** Public types of `store.admin.nodes` (node modes and their impact on redundancy), `.balance` and `.fsck`. */
 
 import type { CallLimits } from './call-limits.ts'
 
-/** What is left of chunks without one node or disk. Only copies that count now are counted. */
+/** The impact on redundancy of losing one node or disk. Only valid, available replicas are counted. */
 export interface NodeImpact {
-  /** Chunks with a copy on it; none of a disk that failed or is no longer there, whose chunks count below all the same. */
+  /** Chunks with a replica there. 0 for a failed or missing disk, whose chunks still appear in the counts below. */
   readonly chunks: number
-  /** Chunks that would have no copy left. */
+  /** Chunks that would have no replica left. */
   readonly lost: number
-  /** Chunks that would have one copy left and want more. */
+  /** Chunks that would have one replica left and need more. */
   readonly lastCopy: number
-  /** Chunks that would have fewer copies than their floor (a majority, or what `--min-copies` asks for), the two above included. */
+  /** Chunks that would fall below their minimum replicas (a majority, or `--min-copies`). Includes the two above. */
   readonly belowFloor: number
-  /** Further chunks that would stand in fewer zones than `--min-zones` asks for; of a drain, once it has ended. */
+  /** Additional chunks that would be in fewer zones than `--min-zones`. For a drain: after it has finished. */
   readonly fewerZones: number
-  /** Chunks that want more copies than there are other nodes to hold them, or 8, the most there may be: draining would not end. */
+  /** Chunks that would block a drain: they need more replicas than there are other nodes, or have the maximum of 8. */
   readonly stuck: number
-  /** Why ordinary puts would be refused that are not now; empty when they would not be. */
+  /** Why ordinary puts would start to be refused. Empty if they would not. */
   readonly putsRefused: string
-  /** Of a drain: bytes that are to go to other nodes, and how many of them find room there. */
+  /** For a drain: bytes to move to other nodes. `roomBytes` is how many of them fit there. */
   readonly moveBytes: number
   readonly roomBytes: number
-  /** Some of the chunks with the fewest copies left. */
+  /** Ids of some chunks with the fewest replicas left. */
   readonly examples: readonly string[]
 }
 
 export interface NodeDirected {
-  /** False when nothing was changed, because of what `impact` says: `force` does it all the same. */
+  /** False when the admin action was refused because of `impact`. `force` overrides the refusal. */
   readonly done: boolean
   readonly impact: NodeImpact
 }
 
 export interface ForceOptions extends CallLimits {
-  /** Do it even if chunks fall below their floor, puts are refused, or a drain cannot end. */
+  /** Proceeds even if chunks fall below their minimum replicas, puts would be refused, or a drain cannot finish. */
   readonly force?: boolean | undefined
 }
 
-/** Each rejects with NOT_FOUND for a node that is not registered. */
+/** Admin actions on storage nodes. Each rejects with NOT_FOUND for a node that is not registered. */
 export interface NodesAdmin {
-  /** What would be left without the node. */
+  /** Reports the impact of losing the node. Changes nothing. */
   impact(node: string, options?: CallLimits): Promise<NodeImpact>
   /**
-   * The node will be away: it gets nothing new, and its absence is not repaired while a majority of the copies is up. Ends by
-   * itself after `forMs`, 30 minutes unless told, 7 days at most.
+   * Announces downtime. The node gets no new chunks, and its chunks are not repaired while a majority of their replicas
+   * is up. Maintenance ends automatically after `forMs` (default 30 minutes, at most 7 days).
    */
   maintenance(node: string, options?: ForceOptions & { readonly forMs?: number | undefined }): Promise<NodeDirected>
-  /** Ends maintenance or draining, or takes a removed node back. */
+  /** Ends maintenance or draining, or readmits a removed node. */
   activate(node: string, options?: CallLimits): Promise<NodeDirected>
-  /** Moves every copy off the node, which serves on meanwhile. */
+  /** Moves every replica off the node, which keeps serving meanwhile. */
   drain(node: string, options?: ForceOptions): Promise<NodeDirected>
-  /** The node, or one disk of it that is not in use, is gone for good: it is forgotten once nothing lies on it alone. */
+  /** Permanently removes the node, or one disk that is not in use. Its record stays while it holds a last replica. */
   remove(node: string, options?: ForceOptions & { readonly disk?: number | undefined }): Promise<NodeDirected>
 }
 
 export interface BalanceStatus {
-  /** Percent that a disk may be fuller than all together before chunks are moved off it; null while nothing is moved. */
+  /** Percentage by which a disk's utilization may exceed the cluster's before rebalancing; null when that is off. */
   readonly tolerance: number | null
-  /** Part in use of all disks together, 0 to 1. */
+  /** Utilization of all disks together, 0 to 1. */
   readonly share: number
-  /** Chunks on the move. */
+  /** Chunks being moved. */
   readonly moving: number
   readonly movedBytes: number
   readonly leftBytes: number
@@ -70,48 +67,48 @@ export interface BalanceStatus {
     readonly node: string
     readonly capacityBytes: number
     readonly usedBytes: number
-    /** What would be moved off it under the tolerance, or under 5 percent while it is off. */
+    /** Bytes to move off the disk at the tolerance, or at 5 percent while rebalancing is off. */
     readonly toMoveBytes: number
   }[]
 }
 
 export interface BalanceAdmin {
-  /** `tolerance`: what would move by this one, in percent (1 to 50), and not by the one that is set. */
+  /** With `tolerance` (1 to 50 percent), previews the moves at that value instead of the configured one. */
   status(options?: CallLimits & { readonly tolerance?: number | undefined }): Promise<BalanceStatus>
-  /** Moves chunks from disks that are fuller by more than `tolerance` percent (1 to 50); null: no more. */
+  /** Rebalances disks whose utilization exceeds the cluster's by `tolerance` percent (1 to 50). Null turns it off. */
   set(tolerance: number | null, options?: CallLimits): Promise<BalanceStatus>
 }
 
 export interface FsckOptions extends CallLimits {
-  /** The nodes read every copy of every chunk and compare it with its checksums. */
+  /** The nodes read every replica and verify its checksums. */
   readonly deep?: boolean | undefined
-  /** Called as it goes on: so many bytes more are checked, one copy counted. When it throws or rejects the check is given up. */
+  /** Called with the logical bytes checked since the last call. Throwing or rejecting cancels the check. */
   readonly onProgress?: ((bytes: number) => unknown) | undefined
 }
 
-/** A range of an object that no node can give now. */
+/** A range of an object that has no available replica. */
 export interface LostRange {
   readonly bucket: string
   readonly key: string
   readonly version: number
   /** First and last byte. */
   readonly range: readonly [number, number]
-  /** When the last disk that had it went away, as far as is known; null when it is not. */
+  /** When the last disk with a replica became unavailable; null when unknown. */
   readonly sinceMs: number | null
-  /** How many chunks it has. */
+  /** Number of chunks in the range. */
   readonly chunkCount: number
-  /** The first of them, and as many others as there is room for: 10,000 over all ranges. */
+  /** Chunk ids: always the first, and more up to a total of 10,000 over all ranges. */
   readonly chunks: readonly string[]
 }
 
-/** A copy that was read and found bad, now or before; it is quarantined or noted as missing, and replaced. */
+/** A replica found corrupt or missing, by this check or earlier. It is quarantined or marked missing, and repaired. */
 export interface BadCopy {
   readonly chunk: string
   /** Empty when the leader is of an older version. */
   readonly node: string
   readonly disk: number
   readonly kind: 'corrupt' | 'missing'
-  /** What has the chunk; empty when nothing does any more or as yet. Known for the first 1,024 chunks: `more` says if others were left out. */
+  /** Objects that reference the chunk, if any. Filled in for the first 1,024 chunks; see `Fsck.more`. */
   readonly objects: readonly ChunkObject[]
 }
 
@@ -122,22 +119,22 @@ export interface ChunkObject {
 }
 
 export interface Fsck {
-  /** `lost`: bytes without a copy now. `corrupt`: bad copies, and nothing lost. `degraded`: chunks short of copies. */
+  /** `whole`: healthy. `degraded`: under-replicated. `corrupt`: bad replicas, nothing lost. `lost`: unreadable data. */
   readonly verdict: 'whole' | 'degraded' | 'corrupt' | 'lost'
   readonly objects: number
   readonly chunks: number
   readonly bytes: number
-  /** With a copy, and fewer than wanted. */
+  /** Under-replicated chunks that have at least one replica. */
   readonly short: number
-  /** Without a copy now; what was lost while the check ran, too. */
+  /** Chunks with no available replica, including those lost during the check. */
   readonly lost: number
-  /** Of the lost ones, those that no disk has a good copy of any more: they do not come back. */
+  /** Unrecoverable chunks: the `lost` chunks of which no disk has an intact replica. */
   readonly ruined: number
   /** Zero without `deep`. */
   readonly copiesRead: number
-  /** Copies whose node did not answer, or could not read them now: they were not checked. */
+  /** Replicas that were not checked because their node did not respond or could not read them. */
   readonly copiesUnread: number
-  /** At most 10,000, as of ranges; `more` says that some, chunks of a range or objects of a copy were left out. */
+  /** At most 10,000, like `lostRanges`. `more` is true when either list, or a list inside one, was truncated. */
   readonly badCopies: readonly BadCopy[]
   readonly lostRanges: readonly LostRange[]
   readonly more: boolean

@@ -1,8 +1,8 @@
 /**
- * The words users of the SDK program against: options, results and the `Store` itself (a contract with users).
+ * The SDK's public API: options, results and the `Store` itself.
  *
- * Invariants: every call takes an AbortSignal and a time limit; every failure is a StoreError; sizes are bytes, times are
- * milliseconds since 1970 UTC unless the name says otherwise.
+ * Every call accepts an AbortSignal and a timeout. Every failure is a StoreError. Sizes are bytes, and times are
+ * milliseconds since 1970 UTC, unless the name says otherwise.
  */
 
 import type { Admin } from './admin-types.ts'
@@ -14,13 +14,13 @@ export type { ByteRange } from '../../core/object/range.ts'
 export type { WriteConcern } from '../../model/states.ts'
 export type { CallLimits }
 
-/** A source that fills buffers it is given; the cheapest body, for it copies nothing. */
+/** A source that fills the SDK's buffers directly. It is the cheapest body, because nothing is copied. */
 export interface FillSource {
   /** Writes the next bytes to the start of `into`; resolves to their number, 0 at the end. */
   fill(into: Uint8Array): Promise<number>
 }
 
-/** What `getReader` of a web stream gives, as far as it is used here. */
+/** The part of a web stream's reader that the SDK uses. */
 export interface WebReader {
   read(): Promise<{ done: boolean; value?: Uint8Array | ArrayBuffer | undefined }>
   cancel(reason?: unknown): Promise<void>
@@ -41,17 +41,16 @@ export interface BlobLike {
 /** A body that is read once. Node's Readable is an AsyncIterable. */
 export type StreamBody = AsyncIterable<Uint8Array | string> | Iterable<Uint8Array | string> | WebStream | FillSource
 
-/** What a put reads from its start to its end. */
+/** Content that a put reads from start to end. */
 type Content = Uint8Array | string | BlobLike | StreamBody
 
 /**
- * A body to store. Bytes, text, blobs and functions can be read again, so a put that lost its lease starts over by
- * itself; streams are read once, and belong to the put from the call on: they are closed when it is over, also when it fails before it has
- * read anything.
+ * A body to store. Bytes, text, blobs and functions can be read again, so a put that loses its lease restarts
+ * automatically. A stream is read once. The put owns it and always closes it, even after failing before the first read.
  *
- * Bytes are sent from where they are: they must not be changed before the call settles. With `quorum` and `one` copies that are late
- * are still sent for up to two seconds after that; what changes meanwhile is refused by its checksum, and repair makes that copy anew.
- * Write with `all` where memory is used again at once.
+ * Byte arrays are not copied: do not modify them before the call settles. With `quorum` and `one`, slow replicas are
+ * still being sent for up to two seconds afterwards. Bytes modified in that time fail their checksum, and repair
+ * recreates the replica. Use `all` if you reuse the memory immediately.
  */
 export type Body = Content | (() => Content)
 
@@ -64,17 +63,19 @@ export interface Conditions {
 }
 
 export interface PutOptions extends CallLimits, Conditions {
-  /** Copies of each chunk, 1 to 8. Default 3. */
+  /** Replicas of each chunk, 1 to 8. Default 3. */
   readonly replicas?: number | undefined
-  /** When the write is acknowledged. Default quorum. */
+  /** Write concern: how many replicas must be durable before the put resolves. Default `quorum`. */
   readonly write?: WriteConcern | undefined
   /** MIME type. Default application/octet-stream. */
   readonly contentType?: string | undefined
-  /** The user's own metadata, at most 8 KiB. */
+  /** User metadata, at most 8 KiB. */
   readonly metadata?: Readonly<Record<string, string>> | undefined
-  /** Size when it is known: a body of another size is refused. */
+  /** Expected size, if known. A body of a different size is rejected. */
   readonly size?: number | undefined
-  /** Called with the bytes that are safely stored so far. When it throws, or rejects before all are, the put is given up. */
+  /**
+   * Called with the total bytes stored durably so far. Throwing, or rejecting before all are stored, cancels the put.
+   */
   readonly onProgress?: ((bytes: number) => unknown) | undefined
 }
 
@@ -90,7 +91,7 @@ export interface ObjectEntry {
   readonly size: number
   /** 16 hex digits, from the content. */
   readonly etag: string
-  /** Rises with every change of the key. */
+  /** Increases with every change of the key. */
   readonly version: number
   readonly modifiedMs: number
   readonly contentType: string
@@ -98,9 +99,9 @@ export interface ObjectEntry {
   readonly chunks: number
 }
 
-/** What a put or a copy answers. */
+/** The result of a put or a copy. */
 export interface PutResult extends ObjectEntry {
-  /** Least number of durable copies over the chunks; not there when no new chunk was stored. */
+  /** The fewest durable replicas of any of its chunks. Absent when no new chunk was stored. */
   readonly durable?: number
   /**
    * The fewest zones that held one of its chunks at the commit. With 1, a failure of that zone loses the object until repair
@@ -109,7 +110,7 @@ export interface PutResult extends ObjectEntry {
   readonly zones?: number
 }
 
-/** What identifies content: two objects with the same one have the same bytes. */
+/** Identifies content: two objects with the same tag have the same bytes. */
 export interface ContentTag {
   readonly size: number
   /** 16 hex digits. */
@@ -128,9 +129,9 @@ export interface ListOptions extends CallLimits {
   readonly prefix?: string | undefined
   /** Only keys after this one. */
   readonly after?: string | undefined
-  /** Folds keys into one prefix entry for all that are the same up to the next delimiter: "/", or any other text of at most 8 bytes. */
+  /** Groups keys that are equal up to the next delimiter into one prefix entry. Usually "/"; at most 8 bytes. */
   readonly delimiter?: string | undefined
-  /** The list ends with CHANGED when its rest would be of another moment than its beginning. */
+  /** Fails with CHANGED if the listing cannot continue from the snapshot that it started with. */
   readonly consistent?: boolean | undefined
 }
 
@@ -156,19 +157,19 @@ export interface ChunkEntry {
   /** 16 hex digits. */
   readonly id: string
   readonly size: number
-  /** 16 hex digits. */
+  /** Root checksum, 16 hex digits. */
   readonly root: string
   readonly replicas: readonly ReplicaEntry[]
 }
 
-/** An object with its metadata and the places of its chunks. */
+/** An object with its metadata and the locations of its chunks. */
 export interface ObjectDetails extends Omit<ObjectEntry, 'chunks'> {
   readonly metadata: Readonly<Record<string, string>>
   readonly chunks: readonly ChunkEntry[]
 }
 
 export interface ChunkDetails extends ChunkEntry {
-  /** Copies wanted. */
+  /** Replication factor. */
   readonly copies: number
   /** Objects that refer to it. */
   readonly references: number
@@ -177,16 +178,16 @@ export interface ChunkDetails extends ChunkEntry {
 
 export interface StreamOptions {
   /**
-   * Each piece is the reader's only until it asks for the next one: its memory is used again then. Saves most of what large reads
-   * cost the garbage collector; for readers that write pieces away before they go on.
+   * Reuses buffers: each piece is valid only until the reader asks for the next. This avoids most garbage collection in
+   * large reads. Use it when each piece is fully consumed before the next is requested.
    */
   readonly lend?: boolean | undefined
 }
 
-/** An opened object: its record, and its bytes, each verified before it is given out. */
+/** An opened object. Every byte is verified against its checksum before it is returned. */
 export interface StoredObject extends ObjectEntry {
   readonly metadata: Readonly<Record<string, string>>
-  /** Bytes that `stream` will give: the size, or the length of the range. */
+  /** Bytes that `stream` yields: the object's size, or the length of the range. */
   readonly length: number
   /** The bytes in order, read ahead in bounded memory. Leaving the loop stops the read. Can be called again. */
   stream(options?: StreamOptions): AsyncGenerator<Uint8Array, void, void>
@@ -222,10 +223,10 @@ export interface ChunkPutOptions extends CallLimits {
 export interface Chunks {
   /** Stores one chunk of 1 byte to 8 MiB, pinned until `rm`; resolves to its id. */
   put(bytes: Uint8Array, options?: ChunkPutOptions): Promise<string>
-  /** Its bytes, verified. Where it is comes from the last ten seconds: one that was just removed elsewhere may still be read. */
+  /** Reads and verifies the chunk. Locations are cached for 10 s, so a chunk just removed may still be readable. */
   get(id: string, options?: GetOptions): Promise<Uint8Array>
   stat(id: string, options?: CallLimits): Promise<ChunkDetails>
-  /** What its copies are worth, and what is done about it. Asks the leader. */
+  /** Asks the leader to explain the chunk's redundancy and repair state. */
   why(id: string, options?: CallLimits): Promise<ChunkExplained>
   /** Drops the pin. CONDITION_FAILED while objects refer to the chunk. */
   rm(id: string, options?: CallLimits): Promise<void>
@@ -233,25 +234,25 @@ export interface Chunks {
 
 export interface ChunkExplained extends Omit<ChunkDetails, 'replicas'> {
   readonly replicas: readonly (ReplicaEntry & {
-    /** It counts as a copy now. */
+    /** The replica is valid and available, so it counts towards redundancy. */
     readonly counts: boolean
     /** Why, in a few words. */
     readonly reason: string
   })[]
-  /** none, lost (no copy counts now), or the class that it is repaired in. */
+  /** `none`, `lost` (no available replica), or the chunk's repair class. */
   readonly need: 'none' | 'lost' | RepairClass
   readonly state: 'idle' | 'waiting' | 'ready' | 'running' | 'parked'
-  /** Why it is parked; null when it is not. */
+  /** Why its repair is blocked (parked); null when it is not. */
   readonly parked: ParkReason | null
-  /** One line for people. */
+  /** Human-readable summary, one line. */
   readonly summary: string
-  /** Chunks that are copied before it, about. */
+  /** Approximate number of chunks ahead of it in the repair queue. */
   readonly ahead: number
   readonly readyInMs: number
-  /** Failed copies since it became short, and what the last one failed with. */
+  /** Failed repair attempts since the chunk became under-replicated. */
   readonly attempts: number
   readonly lastError: string | null
-  /** Its repair is held, by a pause for example, until then at the latest; null when it is not. */
+  /** Latest end of a hold on its repair, such as a pause; null when there is none. */
   readonly heldUntilMs: number | null
 }
 
@@ -269,28 +270,28 @@ export interface Store {
   stat(bucket: string, key: string, options?: CallLimits): Promise<ObjectDetails>
   delete(bucket: string, key: string, options?: CallLimits & Pick<Conditions, 'ifMatch'>): Promise<void>
   /**
-   * The objects as they are when the first one is asked for, in byte order of their keys, whatever is put and deleted meanwhile. When
-   * another meta node takes over, after a pause of a minute and after ten minutes in all the rest is as it is then, unless
-   * `consistent` is asked for.
+   * Lists objects in byte order of their keys, from a snapshot taken when the first entry is requested. The snapshot is
+   * lost on a leader change, after one idle minute, or after ten minutes in total. The listing then continues from the
+   * current state, or fails with CHANGED if `consistent` is set.
    */
   list(bucket: string, options?: FlatListOptions): AsyncGenerator<FlatListEntry, void, void>
   list(bucket: string, options: ListOptions): AsyncGenerator<ListEntry, void, void>
-  /** Copies by reference: no byte moves. */
+  /** Copies by reference: no data is moved. */
   copy(
     from: { readonly bucket: string; readonly key: string },
     to: { readonly bucket: string; readonly key: string },
     options?: CallLimits & Conditions,
   ): Promise<PutResult>
-  /** What a put of these bytes by this client would answer as their etag; nothing is sent. */
+  /** Computes locally the size and etag that a put of `body` by this client would return. */
   contentTag(body: Body, options?: CallLimits): Promise<ContentTag>
   /**
-   * All operations or none; at most 128, no key twice, and 512 new chunks together (2 GiB). A result for each, in order; undefined for
-   * a delete.
+   * Applies up to 128 operations atomically, on distinct keys and with at most 512 new chunks (2 GiB) in total. Returns
+   * one result per operation, in order; undefined for a delete.
    */
   commit(operations: readonly CommitOperation[], options?: CallLimits): Promise<(PutResult | undefined)[]>
   readonly buckets: Buckets
   readonly chunks: Chunks
   readonly admin: Admin
-  /** Lets stragglers finish (2 s at most), gives the writer lease back and closes every connection. */
+  /** Waits up to 2 s for slow replica writes, releases the writer lease and closes every connection. */
   close(): Promise<void>
 }

@@ -1,10 +1,8 @@
 /**
- * A bound on bytes in memory, shared by everything one client does at once.
+ * A limit on bytes in memory, shared by a client's concurrent calls. Waiters are served FIFO, so that small chunks
+ * cannot starve a large one. A request above the whole budget runs alone.
  *
- * Waiters are served in order, so that a large chunk is not starved by small ones. A request above the whole budget
- * is let through alone: bounded and slow is better than never.
- *
- * Invariant: every `take` that resolved is followed by exactly one `release` of as many bytes.
+ * Invariant: every resolved `take` is followed by exactly one `release` of the same size.
  */
 
 import { assert } from '../../base/assert.ts'
@@ -26,7 +24,7 @@ export class ByteBudget {
     return true
   }
 
-  /** Takes at once when there is room and nobody waits. */
+  /** Succeeds only when the bytes fit and nobody is waiting. */
   tryTake(bytes: number): boolean {
     return this.#waiters.tryAcquire(bytes) === true
   }

@@ -1,7 +1,4 @@
-/**
- * Failures that arrive inside messages, as StoreErrors. A code that this program does not know (a newer node) is
- * INTERNAL with its name kept in the message: never trusted to be retryable.
- */
+/** Converts errors in replies to StoreErrors. An unknown code from a newer node becomes INTERNAL and is not retried. */
 
 import { type ErrorCode, isErrorCode, StoreError } from '../../model/errors.ts'
 import type { holdfast } from '../../wire/messages.ts'

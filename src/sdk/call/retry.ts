@@ -1,8 +1,6 @@
 /**
- * How long to wait before a retry: exponential with full jitter, and a budget over all calls of the client.
- *
- * The budget is a count of tokens: a retry costs one, a success gives a tenth back. When it is spent, retries go on at
- * the slowest pace only, so that many calls in flight never become a storm on a cluster that is just recovering.
+ * Retry delays: exponential backoff with full jitter, and a token budget shared by a client's calls. A retry costs one
+ * token and a success returns a tenth. Without tokens, retries use the longest delay, which prevents a retry storm.
  */
 
 import type { Entropy } from '../../ports/entropy.ts'
@@ -20,12 +18,13 @@ export class RetryPace {
     this.#entropy = entropy
   }
 
-  /** A call was answered. */
   succeeded(): void {
     this.#tokens = Math.min(tokensMax, this.#tokens + tokensPerSuccess)
   }
 
-  /** Wait before retry number `attempt` (from 1): `floorMs` when the other side asked for it, and then not all at once. */
+  /**
+   * Delay before retry number `attempt` (from 1). `floorMs` is the server's requested minimum; jitter is added to it.
+   */
   delayMs(attempt: number, floorMs = 0): number {
     const spent = this.#tokens < 1
     if (!spent) this.#tokens -= 1

@@ -1,8 +1,6 @@
 /**
- * The lifetime of one call: its cancellation, its deadline, and waiting inside it.
- *
- * A Scope is one AbortSignal made of the caller's signal and a deadline on the port's clock. Its reason is always a
- * StoreError (CANCELLED or TIMEOUT), so that whoever stops because of it can throw the reason as it is.
+ * Cancellation and deadlines of a call. A Scope combines the caller's signal and a timeout into one AbortSignal. Its
+ * reason is always a StoreError, so it can be thrown as is.
  *
  * Invariant: `close` must be called; it removes the timer and the listener on the caller's signal.
  */
@@ -12,10 +10,9 @@ import { asStoreError, isStoreError, StoreError } from '../../model/errors.ts'
 import type { Clock, Timer } from '../../ports/clock.ts'
 import type { CallLimits } from '../api/types.ts'
 
-/** When a signal aborts because its time is over, on the monotonic clock, where that is known. */
 const deadlines = new WeakMap<AbortSignal, number>()
 
-/** When the time of the signal is over, on the monotonic clock; infinite when it has no deadline, or nobody knows it. */
+/** The signal's deadline on the monotonic clock; infinite when there is none or it is unknown. */
 export function deadlineOf(signal: AbortSignal): number {
   return deadlines.get(signal) ?? Number.POSITIVE_INFINITY
 }
@@ -50,7 +47,6 @@ export class Scope {
     return this.#controller.signal
   }
 
-  /** Gives up everything that runs in this scope. */
   abort(reason: StoreError): void {
     this.#controller.abort(reason)
   }
@@ -67,7 +63,7 @@ function reasonOf(signal: AbortSignal | undefined, doing: string): StoreError {
   return new StoreError('CANCELLED', `${doing}: cancelled by the caller`, { cause: reason })
 }
 
-/** The StoreError an aborted signal stands for. */
+/** The abort reason as a StoreError. */
 export function abortReason(signal: AbortSignal, doing = 'call'): StoreError {
   return reasonOf(signal, doing)
 }
@@ -95,8 +91,8 @@ export function sleep(clock: Pick<Clock, 'after'>, delayMs: number, signal: Abor
 }
 
 /**
- * Settles like `work`, or rejects with the reason as soon as the signal aborts. `work` itself goes on. `obstacle`: what stands in its way
- * by then, which says more than that the time is over.
+ * Settles like `work`, or rejects as soon as the signal aborts. `work` keeps running. On a timeout, the error from
+ * `obstacle` is preferred because it is more informative.
  */
 export function withSignal<T>(
   work: Promise<T>,
@@ -126,14 +122,14 @@ export function withSignal<T>(
 /** The signal of all calls without limits. */
 const unlimited = new AbortController().signal
 
-/** What is wrong with limits that a program without types gave. */
+/** Validates limits from untyped callers. */
 function wrongLimits({ signal, timeoutMs }: CallLimits, doing: string): StoreError | undefined {
   const refuse = (what: string): StoreError => new StoreError('INVALID_ARGUMENT', `${doing}: ${what}`)
   if (
     signal !== undefined &&
     !(typeof signal?.addEventListener === 'function' && typeof signal.aborted === 'boolean')
   ) {
-    return refuse('the option signal is no AbortSignal: give the signal of an AbortController')
+    return refuse('the option signal is not an AbortSignal: give the signal of an AbortController')
   }
   if (timeoutMs !== undefined && (typeof timeoutMs !== 'number' || Number.isNaN(timeoutMs))) {
     return refuse(`the option timeoutMs is ${String(timeoutMs)}: give a number of milliseconds`)
@@ -150,13 +146,13 @@ export async function limited<T>(
 ): Promise<T> {
   const wrong = wrongLimits(limits, doing)
   if (wrong !== undefined) {
-    // Given up from the start it lets go of what it was given, like a stream.
+    // Run `work` with an aborted signal so that it releases its inputs, such as a stream.
     await work(AbortSignal.abort(wrong)).catch(() => undefined)
     throw wrong
   }
   const { signal = unlimited } = limits
   if (limits.timeoutMs === undefined && !signal.aborted) {
-    // Nothing is made for the call: a signal of its own costs more than a small call does.
+    // Skip the Scope: creating a signal costs more than a small call.
     try {
       return await work(signal)
     } catch (error) {
@@ -173,7 +169,7 @@ export async function limited<T>(
   }
 }
 
-/** Runs one call under the caller's limits; whatever it throws leaves as a StoreError. */
+/** Like `limited`, but converts every failure to a StoreError. */
 export async function within<T>(
   clock: Clock,
   limits: CallLimits,

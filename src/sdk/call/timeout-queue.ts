@@ -1,19 +1,17 @@
 /**
- * Notices what waits too long, with one timer for everything that has the same patience.
+ * Times out many items with one timer, because a timer per short read would cost more than the read.
  *
- * Why: a timer for each of thousands of short reads costs more than it watches over. With one patience for all, the one
- * that was watched first is due first, so the order of arrival is the order of the deadlines. What has arrived here and
- * was not looked at yet is no lapse: the timer lets it be handled first, and after a standstill of this process
- * (SIGSTOP, a laptop asleep) everything is given its time anew.
+ * All items share one timeout, so arrival order is deadline order. Pending input is handled before any item expires.
+ * After a process pause (SIGSTOP, suspend) every item's timeout restarts.
  *
- * Invariant: an item lapses once for each `watch`, and never after `forget`.
+ * Invariant: an item expires at most once per `watch`, and never after `forget`.
  */
 
 import { afterDetectingPause, afterPendingInput } from '../../base/async/pause-aware-clock.ts'
 import { PassingMap } from '../../base/churn-map.ts'
 import type { Clock, Timer } from '../../ports/clock.ts'
 
-/** A timer this late says that this process stood still. */
+/** A timer this late means that the process was paused. */
 const standstillMs = 100
 
 export class Lapses<T> {
@@ -30,7 +28,7 @@ export class Lapses<T> {
     this.#onLapse = onLapse
   }
 
-  /** Counts the item's time from now on. */
+  /** Starts or restarts the item's timeout. */
   watch(item: T): void {
     this.#sinceMs.delete(item)
     this.#sinceMs.set(item, this.#clock.monotonicMs())
@@ -64,7 +62,6 @@ export class Lapses<T> {
     if (oldestMs !== undefined) this.#arm(Math.max(0, patienceMs - (nowMs - oldestMs)))
   }
 
-  /** Forgets everything; nothing lapses any more. */
   close(): void {
     this.#sinceMs.clear()
     this.#timer?.cancel()

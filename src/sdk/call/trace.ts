@@ -1,8 +1,6 @@
 /**
- * What all requests of one operation have in common: a number, by which one failed put is found in the logs of all nodes that had
- * to do with it (docs/operating/logs.md), and the span of the operation when somebody records traces (docs/operating/traces.md).
- *
- * Why a number: it costs eight bytes in a request, and nodes only look at it when something went wrong or was slow.
+ * Tracing of client operations. Every request carries a trace id that finds the operation in the logs of all nodes, and
+ * the span context if traces are recorded. The id costs eight bytes, and nodes use it only for failed or slow requests.
  */
 
 import { emptyBytes } from '../../base/bytes.ts'
@@ -15,25 +13,23 @@ import type { Span } from '../../ports/tracer.ts'
 import { limited } from './scope.ts'
 import type { CallLimits } from '../api/types.ts'
 
-/** What requests carry of the operation that they are part of. */
 export interface Trace {
   readonly number: number
-  /** Of its span; empty when nobody records it. */
+  /** Span context; empty when traces are not recorded. */
   readonly context: Uint8Array
   /** Notes a failure that is retried. If the operation times out, its error names the last one. */
   noteFailure?(text: string): void
 }
 
-/** Of requests that are part of no operation. */
+/** For requests outside any operation. */
 export const noTrace: Trace = { number: 0, context: emptyBytes }
 
-/** One operation from its begin to its end. */
 export interface Call {
   readonly signal: AbortSignal
   readonly trace: OperationTrace
 }
 
-/** Operations as their spans name them: `holdfast put`. */
+/** Operation names as used in spans: `holdfast put`. */
 export type OperationName =
   | 'put'
   | 'get'
@@ -47,11 +43,9 @@ export type OperationName =
   | 'list buckets'
   | `chunk ${'put' | 'get' | 'stat' | 'why' | 'rm'}`
 
-/** What an operation is about. */
 export interface Subject {
   readonly bucket?: string
   readonly key?: string
-  /** Id of a chunk. */
   readonly chunk?: string
 }
 
@@ -60,13 +54,13 @@ function nameWith(name: OperationName, { bucket, key, chunk }: Subject): string 
   return chunk === undefined ? name : `${name} ${chunk}`
 }
 
-/** What follows an operation, until `over` or `failed` is called. */
+/** Traces an operation until `over` or `failed` is called. */
 export class OperationTrace implements Trace {
   readonly #log: Log
   readonly #span: Span | undefined
   readonly number: number
   readonly context: Uint8Array
-  /** The operation and what it is about, for messages. */
+  /** The operation and its subject, for messages. */
   readonly doing: string
   #lastFailure: string | undefined
 
@@ -79,7 +73,7 @@ export class OperationTrace implements Trace {
     span?.set({ 'holdfast.trace': formatTrace(number) })
   }
 
-  /** A part of the operation that may outlast it, with a span of its own. */
+  /** Starts a child span, which may outlive the operation. */
   part(name: 'read'): OperationTrace {
     return new OperationTrace(this.#log, this.number, this.doing, this.#span?.child(`holdfast ${name}`))
   }
@@ -88,12 +82,12 @@ export class OperationTrace implements Trace {
     this.#lastFailure = text
   }
 
-  /** It is done. Without effect after `failed`. */
+  /** Ends the span. No effect after `failed`. */
   over(): void {
     this.#span?.end()
   }
 
-  /** It failed; gives the error that says so, which names the operation. */
+  /** Ends the span, logs the failure and returns the error with the trace id attached. */
   failed(cause: unknown): StoreError {
     const error = asStoreError(cause, this.doing)
     this.#span?.end(error)
@@ -111,7 +105,7 @@ const numbers = 2 ** 20
 
 export class Traces {
   readonly #env: Pick<Env, 'entropy' | 'log' | 'tracer'>
-  /** Drawn for each client; tells it from others. */
+  /** Random prefix that distinguishes this client's trace ids. */
   #client: number | undefined
   #next = 0
 
@@ -128,7 +122,7 @@ export class Traces {
     return new OperationTrace(log, this.#client * numbers + this.#next, nameWith(name, subject), span)
   }
 
-  /** Runs one operation under the caller's limits; whatever it throws leaves as a StoreError that names it. */
+  /** Runs one operation under the caller's limits. Every failure becomes a StoreError with the trace id. */
   async within<T>(
     clock: Clock,
     limits: CallLimits,

@@ -1,8 +1,6 @@
 /**
- * Checks of what callers hand in, before anything is sent.
- *
- * Programs in JavaScript have no compiler that holds them to the types, so every shape is looked at here: a call that is
- * wrong in itself is INVALID_ARGUMENT with a definite outcome, never a failure halfway through.
+ * Validates arguments before anything is sent. JavaScript callers have no type checks, so shapes are checked too. An
+ * invalid call fails with INVALID_ARGUMENT and a definite outcome, never halfway through.
  */
 
 import { utf8 } from '../../base/bytes.ts'
@@ -27,7 +25,7 @@ function kindOf(value: unknown): string {
   return Array.isArray(value) ? 'a list' : value === undefined ? 'nothing' : `a value of type ${typeof value}`
 }
 
-/** Throws INVALID_ARGUMENT unless `value` is a string that can be sent as it is. */
+/** Throws INVALID_ARGUMENT unless `value` is a well-formed string. */
 export function checkText(value: unknown, what: string): asserts value is string {
   if (typeof value !== 'string') refuse(`${what} is ${kindOf(value)}: give a string`)
   if (!value.isWellFormed()) refuse(`${what} has half a surrogate pair: use valid Unicode`)
@@ -39,31 +37,28 @@ function checkRecord(value: unknown, what: string): asserts value is Record<stri
   }
 }
 
-/** Throws INVALID_ARGUMENT unless `bucket` can name a bucket. */
 export function checkBucket(bucket: unknown): asserts bucket is string {
   checkText(bucket, 'the bucket')
   checkBucketName(bucket)
 }
 
-/** Throws INVALID_ARGUMENT unless both can name an object. */
 export function checkPlace(bucket: unknown, key: unknown): void {
   checkBucket(bucket)
   checkText(key, 'the object name')
   checkKey(key)
 }
 
-/** Throws INVALID_ARGUMENT unless `address` is host:port. */
 export function checkAddress(address: unknown, what = 'the address'): asserts address is string {
   checkText(address, what)
   if (!isAddress(address)) refuse(`${what} ${JSON.stringify(address.slice(0, 80))} is not host:port`)
 }
 
-/** Throws INVALID_ARGUMENT unless `value` is a whole number that a bound can be. */
+/** Throws INVALID_ARGUMENT unless `value` is a non-negative safe integer. */
 export function checkBound(value: unknown, what: string): asserts value is number {
   if (!Number.isSafeInteger(value) || (value as number) < 0) refuse(`${what} ${String(value)} is not a whole number`)
 }
 
-/** Checks of what both objects and chunks are stored with. Throws INVALID_ARGUMENT. */
+/** Validates the write options shared by objects and chunks, and applies their defaults. */
 export function checkedWrite(options: Pick<PutOptions, 'replicas' | 'write'>): {
   copies: number
   concern: (typeof writeConcerns)[number]
@@ -92,7 +87,7 @@ function checkMetadata(metadata: unknown): void {
   }
 }
 
-/** Conditions as the wire wants them: a version is told from an etag by a leading "v". */
+/** Converts conditions to the wire format, where a leading "v" distinguishes a version from an etag. */
 export function conditionOf(conditions: Conditions): holdfast.v1.Condition.$Properties {
   const { ifAbsent, ifMatch } = conditions
   let match = ''
@@ -109,7 +104,7 @@ export function conditionOf(conditions: Conditions): holdfast.v1.Condition.$Prop
   return { ifAbsent: ifAbsent === true, ifMatch: match }
 }
 
-/** As the wire wants it. */
+/** Converts a delete or copy to the wire format. */
 export function removalOrCopyOf(
   operation: Exclude<CommitOperation, { put: unknown }>,
 ): holdfast.v1.ObjectOperation.$Properties {
@@ -153,17 +148,16 @@ function checkOperation(operation: CommitOperation, at: number): void {
   }
 }
 
-/** Of a pair of metadata in a request: itself, its name and its value. */
+/** A metadata pair counts as three request values: the entry, its name and its value. */
 const valuesPerPair = 3
 
-/** Throws INVALID_ARGUMENT unless every operation can be sent as it is. */
 export function checkOperations(operations: readonly CommitOperation[]): void {
   if (!Array.isArray(operations)) refuse(`the operations of a commit are ${kindOf(operations)}: give a list`)
   if (operations.length < 1 || operations.length > limits.commitObjectsMax) {
     refuse(`a commit holds 1 to ${limits.commitObjectsMax} operations, not ${operations.length}`)
   }
   operations.forEach(checkOperation)
-  // Found out here and not when the bodies are stored.
+  // Check now, instead of failing after the bodies are stored.
   const pairsMax = Math.floor(limits.requestValuesMax / valuesPerPair)
   const pairs = operations.reduce(
     (sum, one) => sum + ('put' in one ? Object.keys(one.put.metadata ?? {}).length : 0),

@@ -1,7 +1,4 @@
-/**
- * The shape of calls to the metadata service, and the way each kind goes: to the leader, inside the client's session, or
- * to any node.
- */
+/** The interface for calls to meta, and their routing: to the leader, through the client session, or to any node. */
 
 import type { StoreError } from '../../model/errors.ts'
 import type { holdfast } from '../../wire/messages.ts'
@@ -11,7 +8,7 @@ import type { Trace } from '../call/trace.ts'
 export type MetaRequestOf<K extends SessionCall> = NonNullable<holdfast.v1.MetaRequest.$Properties[K]>
 export type MetaReplyOf<K extends SessionCall> = NonNullable<holdfast.v1.MetaReply[K]>
 
-/** What makes a call happen once: its session, its number there, and the lowest number that still waits for an answer. */
+/** Makes a call exactly-once: its session, its sequence number, and the lowest sequence still unanswered. */
 export interface Ticket {
   readonly session: string
   readonly sequence: number
@@ -21,31 +18,29 @@ export interface Ticket {
 export interface MetaCallOptions<K extends SessionCall> {
   readonly signal: AbortSignal
   /**
-   * Called when the call is refused and an earlier attempt may have been carried out: the reply that the refusal stands
-   * for (a bucket that is gone was deleted), or undefined to throw it with an unknown outcome.
+   * Called when the call is rejected after an attempt with an unknown outcome. Returns the equivalent reply (NOT_FOUND
+   * after a delete means success), or undefined to throw the error with an unknown outcome.
    */
   readonly afterUnknown?: (error: StoreError) => MetaReplyOf<K> | undefined
-  /** Silence after which one attempt is given up, for calls that take longer than most. */
+  /** Timeout of one attempt, for unusually slow calls. */
   readonly attemptMs?: number
-  /** True for failures that no other attempt shall try to overcome. */
+  /** True for failures that must not be retried. */
   readonly final?: (error: StoreError) => boolean
-  /** Told after an attempt that failed and is repeated: what the call ends with unless a later one succeeds. */
+  /** Called before each retry, with the error that the call would end with now. */
   readonly failing?: ((error: StoreError) => void) | undefined
-  /** Of the operation that the call is part of. */
   readonly trace?: Trace | undefined
-  /** Asked for at every attempt: what it sends in place of the request, of which less may be wanted by then. */
+  /** Called for each attempt to get the current request, which may have shrunk. */
   readonly latest?: () => MetaRequestOf<K>
-  /** Asked for at every attempt of a call in a session. */
+  /** Called for each attempt of a call in a session. */
   readonly ticket?: () => Ticket
 }
 
-/** Whatever carries calls. */
 export interface MetaCaller {
-  /** Makes one call and gives its answer. Rejects with a StoreError. */
+  /** Rejects with a StoreError. */
   call<K extends SessionCall>(kind: K, request: MetaRequestOf<K>, options: MetaCallOptions<K>): Promise<MetaReplyOf<K>>
 }
 
-/** Calls that change something and have no commit id of their own that would make them happen once. */
+/** Mutating calls that need the client session to execute exactly once. */
 const onceKinds: ReadonlySet<SessionCall> = new Set<SessionCall>([
   'createBucket',
   'deleteBucket',
@@ -56,7 +51,7 @@ const onceKinds: ReadonlySet<SessionCall> = new Set<SessionCall>([
   'setQuota',
 ])
 
-/** Lists of objects are not among them: the node that gave the first page keeps the state that the others are of. */
+/** Excludes object listings, because their snapshot is kept by the node that served the first page. */
 const readKinds: ReadonlySet<SessionCall> = new Set<SessionCall>([
   'openObject',
   'manifestPage',
@@ -65,8 +60,8 @@ const readKinds: ReadonlySet<SessionCall> = new Set<SessionCall>([
 ])
 
 /**
- * True for commits that the state of a key can refuse. A commit id makes a commit happen once but keeps no refusals: in a
- * session a repeated one is told which it was.
+ * True for commits that a key's state can reject. A commit id deduplicates successes but does not record rejections, so
+ * these commits need a session.
  */
 function isRefusable(request: holdfast.v1.CommitRequest.$Properties): boolean {
   return (request.operations ?? []).some(
@@ -74,7 +69,7 @@ function isRefusable(request: holdfast.v1.CommitRequest.$Properties): boolean {
   )
 }
 
-/** Sends each call the way of its kind; what has no way of its own goes to the leader. */
+/** Routes each call by kind. The default is the leader. */
 export function routeCalls(ways: {
   readonly leader: MetaCaller
   readonly once?: MetaCaller | undefined

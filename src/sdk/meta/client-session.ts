@@ -1,14 +1,12 @@
 /**
- * The client's session: calls that change something and carry no commit id happen exactly once (docs/RULES.md, rule 14).
+ * The client session, which makes mutating calls execute exactly once (docs/RULES.md, rule 14).
  *
- * Opened before the first such call and kept alive while the client is idle. Every call gets a number; however often it is
- * repeated, at whichever leader, the cluster carries it out once and answers what it answered first. A session that has
- * expired carries nothing out: a call that cannot have happened under it goes on in a new one, any other fails with
- * SESSION_EXPIRED and an unknown outcome. A cluster that has no sessions (its version is 1) or no room for one more is
- * used without: then a call may happen twice, which each of them bears.
+ * It is opened on first use and kept alive while idle. Each call gets a sequence number, and any leader answers a retry
+ * with the original reply. An expired session executes nothing. A call that definitely did not execute moves to a new
+ * session; any other fails with SESSION_EXPIRED and an unknown outcome. If the cluster has no sessions (version 1) or
+ * its session table is full, calls go without one and may execute twice, which all of them tolerate.
  *
- * Invariants: a number is used once. At most as many calls as the cluster allows lie between the lowest one that waits
- * for its answer and the newest; more wait here.
+ * Invariants: a sequence number is used once. The window of unanswered calls stays within the cluster's limit.
  */
 
 import { onAbort } from '../../base/async/on-abort.ts'
@@ -20,20 +18,20 @@ import type { SessionCall } from '../../wire/methods.ts'
 import type { MetaCaller, MetaCallOptions, MetaReplyOf, MetaRequestOf } from './calls.ts'
 import { abortReason, Scope, withSignal } from '../call/scope.ts'
 
-/** A cluster that has no sessions is asked again after so long: its version may have been raised. */
+/** Retry interval for a cluster without sessions, whose version may be raised meanwhile. */
 const withoutMs = 5 * 60_000
-/** Wait before the session table is asked for room again. */
+/** Retry interval when the session table is full. */
 const fullMs = 30_000
-/** Calls in a row that find their session expired before they were sent: more is no accident. */
+/** Maximum attempts of a call that keeps finding its session expired. */
 const triesMax = 3
 
-/** Answers of a cluster that has no sessions: refused by its version, or not known to the program. */
+/** Errors from a cluster whose version or binary does not support sessions. */
 const withoutSessions: ReadonlySet<ErrorCode> = new Set<ErrorCode>(['INCOMPATIBLE_VERSION', 'INVALID_ARGUMENT'])
 
-/** The numbers of one session. */
+/** The sliding window of a session's sequence numbers. */
 export class CallWindow {
   readonly #max: number
-  /** In the order they were given, so that the first one is the lowest. */
+  /** Unanswered numbers in ascending order. */
   readonly #open = new Set<number>()
   readonly #queue = new Set<() => void>()
   #next = 1
@@ -42,13 +40,13 @@ export class CallWindow {
     this.#max = Math.max(1, max)
   }
 
-  /** The lowest number that waits for its answer, or the next one. */
+  /** The lowest unanswered number, or else the next one. */
   get lowest(): number {
     for (const sequence of this.#open) return sequence
     return this.#next
   }
 
-  /** The next number, when the window has room for it. */
+  /** Waits for space in the window and returns the next number. */
   async take(signal: AbortSignal): Promise<number> {
     while (this.#next - this.lowest >= this.#max) await this.#room(signal)
     const sequence = this.#next++
@@ -75,7 +73,7 @@ export class CallWindow {
     })
   }
 
-  /** The call was answered, or given up for good. */
+  /** The call was answered or abandoned. */
   settle(sequence: number): void {
     this.#open.delete(sequence)
     let room = this.#max - (this.#next - this.lowest)
@@ -90,11 +88,11 @@ interface Held {
   readonly id: string
   readonly ttlMs: number
   readonly calls: CallWindow
-  /** When the cluster last heard of it, at the latest. */
+  /** When the last answered call was sent. The cluster renewed the session no earlier than that. */
   heardMs: number
 }
 
-/** Of the call that a session is opened for. */
+/** Options of the call that opens a session. */
 type Waiting = Pick<MetaCallOptions<SessionCall>, 'signal' | 'failing'>
 
 export class ClientSession implements MetaCaller {
@@ -102,9 +100,9 @@ export class ClientSession implements MetaCaller {
   readonly #leader: MetaCaller
   readonly #lifetime: Scope
   #held: Held | undefined
-  /** A session that is being opened, and the signal of the call that does it. */
+  /** The session being opened, and the signal of the call that opens it. */
   #opening: { readonly held: Promise<Held | undefined>; readonly signal: AbortSignal } | undefined
-  /** Of the next session: an opening that is repeated opens one. */
+  /** Id of the next session. It is reused across attempts, so that only one session is opened. */
   #nextId: string | undefined
   #withoutUntilMs = Number.NEGATIVE_INFINITY
   #timer: Timer | undefined
@@ -145,7 +143,7 @@ export class ClientSession implements MetaCaller {
     }
   }
 
-  /** The session to call in; undefined when the cluster has none for us. */
+  /** Returns undefined when the cluster offers no session. */
   async #session({ signal, failing }: Waiting): Promise<Held | undefined> {
     for (;;) {
       if (this.#held !== undefined) return this.#held
@@ -161,7 +159,8 @@ export class ClientSession implements MetaCaller {
       try {
         await withSignal(opening.held, signal)
       } catch (error) {
-        // Whoever opens it may give up: then the next one tries. Any other failure is everybody's, or each would wait it out in turn.
+        // If the opener was cancelled, the next waiter tries. Other failures are shared, or each would time out in
+        // turn.
         if (signal.aborted || !opening.signal.aborted) throw error
       }
     }
@@ -193,7 +192,7 @@ export class ClientSession implements MetaCaller {
         this.#withoutUntilMs = nowMs + fullMs
         return undefined
       }
-      // Nothing of the call that wanted it was sent.
+      // The call that needed the session was never sent.
       throw withOutcome(failure, 'definite')
     }
   }
@@ -211,7 +210,7 @@ export class ClientSession implements MetaCaller {
     })
   }
 
-  /** Tells the cluster that the session is in use, when no call did so for a third of its life. */
+  /** Sends a keepalive when no call has renewed the session for a third of its TTL. */
   async #keep(held: Held): Promise<void> {
     if (this.#held !== held) return
     const askedMs = this.#env.clock.monotonicMs()
@@ -230,7 +229,7 @@ export class ClientSession implements MetaCaller {
     if (this.#held === held) this.#keepLater(held, delayMs)
   }
 
-  /** Gives the session back, waiting at most `waitMs` for the answer; what is lost of it expires by itself. */
+  /** Closes the session, waiting at most `waitMs`. If that fails, the session expires. */
   async close(waitMs: number): Promise<void> {
     const held = this.#held
     this.#held = undefined

@@ -1,19 +1,17 @@
 /**
- * Keeps one client on one cluster: a list of meta nodes that mixes two would read and write whichever answered first.
+ * Pins a client to one cluster. Otherwise a seed list that mixes two clusters would use whichever answered first.
  *
- * The first cluster id that any reply names is the client's for good; a node that names another one makes every call fail
- * with WRONG_CLUSTER. With several seeds each is asked once, before the first call is sent, so that a mixed list is found
- * before anything is changed. A seed that is not there refuses at once; one that is silent holds the first call up for
- * `patienceMs` and is refused when it answers later.
+ * The first cluster id in any reply is permanent. A reply with another id makes every call fail with WRONG_CLUSTER.
+ * With several seeds, each is probed before the first call, so that a mixed list is found before anything changes.
  *
- * Invariants: at most one question to each seed, none with a single seed; every question is over after `askMs`.
+ * Invariants: at most one probe per seed, and none with a single seed. Every probe ends within `askMs`.
  */
 
 import { StoreError } from '../../model/errors.ts'
 import type { Env } from '../../ports/env.ts'
 import { metaMethods } from '../../wire/methods.ts'
 
-/** The first call waits so long for the seeds. */
+/** How long the first call waits for silent seeds. A later reply is still checked. */
 const patienceMs = 500
 const askMs = 1_500
 
@@ -28,29 +26,29 @@ export class ClusterPin {
   #waiting: Promise<void> | undefined
   readonly #giveUp = new Set<() => void>()
 
-  /** `onForeign`: called once, when a node turns out to belong to another cluster, with the error for calls in progress. */
+  /** `onForeign` is called once, with the error for calls in progress, when a node belongs to another cluster. */
   constructor(env: Env, seeds: readonly string[], onForeign: (error: StoreError) => void) {
     this.#env = env
     this.#seeds = [...new Set(seeds)]
     this.#onForeign = onForeign
   }
 
-  /** Notes what a reply of the node at `address` said; '' (a node before its cluster is formed) says nothing. */
+  /** Records the cluster id of a reply. An empty id, from a cluster not yet formed, is ignored. */
   see(address: string, clusterId: string): void {
     if (clusterId === '' || this.#foreign !== undefined) return
     this.#pinned ??= { clusterId, address }
     if (this.#pinned.clusterId === clusterId) return
     this.#foreign = `meta node ${address} belongs to cluster ${clusterId}, but ${this.#pinned.address} belongs to ${this.#pinned.clusterId}: name nodes of one cluster`
-    // What was sent already may have been carried out, by the wrong cluster.
+    // Calls already sent may have been executed by the wrong cluster.
     this.#onForeign(new StoreError('WRONG_CLUSTER', this.#foreign, { outcome: 'unknown' }))
   }
 
-  /** Why nothing may be sent any more; undefined while all nodes are of one cluster. */
+  /** The error for all further calls; undefined while all nodes belong to one cluster. */
   refusal(): StoreError | undefined {
     return this.#foreign === undefined ? undefined : new StoreError('WRONG_CLUSTER', this.#foreign)
   }
 
-  /** Asks the seeds, the first time; what a call must wait for before it is sent, or undefined. Never rejects. */
+  /** Probes the seeds on first use. Returns a promise that calls must await, if any. Never rejects. */
   checked(): Promise<void> | undefined {
     if (!this.#asked) {
       this.#asked = true
@@ -59,7 +57,6 @@ export class ClusterPin {
     return this.#waiting
   }
 
-  /** Ends what is still being asked. */
   close(): void {
     for (const giveUp of this.#giveUp) giveUp()
   }
@@ -77,14 +74,14 @@ export class ClusterPin {
     this.#waiting = undefined
   }
 
-  /** Resolves when the node has answered, is not there, or was silent for too long. */
+  /** Resolves when the node answers, is unreachable or times out. */
   #ask(address: string): Promise<void> {
     return new Promise((resolve) => {
       const stream = this.#env.net.open(address, metaMethods.session)
       const finish = (): void => {
         if (!this.#giveUp.delete(finish)) return
         timer.cancel()
-        stream.destroy(new StoreError('CANCELLED', `meta node ${address} needs not be asked any more`))
+        stream.destroy(new StoreError('CANCELLED', `meta node ${address} no longer needs to be probed`))
         resolve()
       }
       const timer = this.#env.clock.after(askMs, finish)
@@ -95,7 +92,7 @@ export class ClusterPin {
       })
       stream.onEnd(finish)
       stream.onClose(finish)
-      // A request without a body: any node refuses it at once, leading or not, and its reply names the cluster.
+      // Any node rejects a request without a body immediately, and its reply has the cluster id.
       stream.send({ call: 1 })
     })
   }

@@ -1,12 +1,9 @@
 /**
- * Reads over all meta nodes instead of the leader alone: `connect({ reads: 'any' })`.
+ * Follower reads: `connect({ reads: 'any' })` spreads metadata reads over all meta nodes.
  *
- * They are as linearizable as the leader's: a follower asks it for the index that everything acknowledged is below, and
- * answers when it has applied that. Of two nodes at random the one with fewer calls in flight is asked, once. Whatever it
- * says against it (it knows no leader to ask, it is silent, it stops) the leader is asked instead, and the node is left
- * alone for a while.
- *
- * Invariant: one stream for each address at most, opened when it is first chosen.
+ * They stay linearizable, because a follower gets a read index from the leader and answers after applying it. Each read
+ * goes to the less busy of two random nodes. After a retryable failure it goes to the leader, and the node is avoided
+ * for a while. There is at most one stream per address, opened on first use.
  */
 
 import { asStoreError, type StoreError } from '../../model/errors.ts'
@@ -17,7 +14,7 @@ import { askLink, type Link } from './link.ts'
 import { type MetaClient, worthRetry } from './session.ts'
 import { abortReason } from '../call/scope.ts'
 
-/** A node that is slower than this costs more than the leader does. */
+/** Beyond this, asking the leader is faster. */
 const patienceMs = 1_000
 const restMs = 5_000
 

@@ -1,32 +1,32 @@
 /**
- * Tells a meta node that is slow from one that is gone: while calls wait and nothing comes, it is asked a question that any
- * live node answers at once, and when that stays unanswered too the node is given up. So a node whose process hangs costs a
- * write half a second and not the whole time of an attempt, and one that is merely busy is not left.
+ * Distinguishes a slow meta node from a dead one. While calls wait and nothing arrives, the client sends a ping that
+ * any live node answers at once. If that is unanswered too, the node is abandoned. A hung node thus costs a write half
+ * a second instead of a full attempt timeout, and a busy node is kept.
  *
- * Bytes of a message that is not whole yet are a sign of life, and what is still to be sent has its time: a large answer or a
- * large call on a slow line is not silence. Patience follows the connection: a far node answers late but it does answer. Our own
- * standstill (a pause of this process, a laptop asleep) is not taken for the node's. Invariant: nothing is called while no call
- * waits, nor after `stop`.
+ * Partial messages and a draining send queue count as activity, so large messages on a slow link are safe. The timeout
+ * scales with the first round trip. Pauses of this process are not counted.
+ *
+ * Invariant: no callback runs while no call waits, or after `stop`.
  */
 
 import { IdleTimer } from '../../base/async/idle-timer.ts'
 import type { Clock } from '../../ports/clock.ts'
 import type { Traffic } from '../../ports/net.ts'
 
-/** Silence before the question, and again before the end. */
+/** Minimum idle time before the ping, and again before the node is abandoned. */
 const patienceMinMs = 200
-/** The same for a node that never answered yet: connecting takes longer than answering. */
+/** The same before the node's first reply, because connecting takes longer. */
 const patienceNewMs = 1_000
-/** What waits to be sent is taken for a line that is busy, for as long as this rate would need. */
+/** Assumed minimum link rate. Queued bytes extend the timeout by their send time at this rate. */
 const lineBytesPerMs = 128
-/** A queue of this size that becomes shorter is a sign of life; a short one goes into the buffers of the system. */
+/** A shrinking send queue counts as activity only from this size. A smaller one just fills the kernel's buffers. */
 const queueMinBytes = 256 * 1024
-/** A timer this late says that this process stood still. */
+/** A timer this late means that the process was paused. */
 const standstillMs = 100
 
 interface WatchedLink {
   readonly isWaiting: () => boolean
-  /** Sends the question. `onSilent` is called if it gets no answer. */
+  /** Sends the ping. `onSilent` is called if it gets no answer. */
   readonly ask: () => void
   readonly onSilent: (silentMs: number) => void
   readonly traffic: () => Traffic
@@ -39,7 +39,7 @@ export class Pulse {
   readonly #timer: IdleTimer
   #answered = false
   #asked = false
-  /** What was seen at the last look. */
+  /** Traffic at the last poll. */
   #seen: Traffic = { receivedBytes: 0, queuedBytes: 0 }
 
   constructor(clock: Clock, link: WatchedLink) {
@@ -55,7 +55,7 @@ export class Pulse {
     })
   }
 
-  /** Something came. */
+  /** Called for every reply. */
   heard(): void {
     this.#timer.touch()
     this.#asked = false
@@ -65,7 +65,7 @@ export class Pulse {
     this.#timer.timeoutMs = Math.max(patienceMinMs, 2 * (this.#clock.monotonicMs() - this.#openedMs))
   }
 
-  /** The first call waits: counts from now on. */
+  /** Starts the timer when the first call begins to wait. */
   waits(): void {
     this.#asked = false
     this.#seen = this.#link.traffic()
@@ -87,7 +87,7 @@ export class Pulse {
     else this.#link.onSilent(idleMs)
   }
 
-  /** True if bytes moved since the last poll: the node is alive, although it has not answered the question yet. */
+  /** True if bytes moved since the last poll, which shows that the node is alive. */
   #poll(): boolean {
     const before = this.#seen
     this.#seen = this.#link.traffic()

@@ -1,8 +1,8 @@
 /**
- * One Session stream to one meta node: calls go out as they come and answers are matched by number. The node is told how long the
- * caller waits, where that is known, and when it has given up.
+ * One Session stream to one meta node. Calls are pipelined and replies are matched by id. Timeouts and cancellations
+ * are forwarded to the node.
  *
- * Invariants: every call settles, by its answer, its signal or the end of the stream; at most `callsMax` wait.
+ * Invariants: every call settles, by its reply, its signal or the end of the stream. At most `callsMax` are pending.
  */
 
 import { PauseAwareClock } from '../../base/async/pause-aware-clock.ts'
@@ -27,12 +27,11 @@ interface Waiting {
   readonly resolve: (reply: holdfast.v1.MetaReply) => void
   readonly reject: (error: StoreError) => void
   readonly stopListening: () => void
-  /** When the answer comes too late, on the running clock; infinite when it never does. */
+  /** Deadline on the pause-aware clock; infinite without a timeout. */
   readonly dueMs: number
   readonly timeoutMs: number
 }
 
-/** One stream to one address. */
 export class Link {
   readonly address: string
   readonly #stream: Duplex<holdfast.v1.MetaRequest.$Properties, holdfast.v1.MetaReply>
@@ -41,20 +40,17 @@ export class Link {
   readonly #clock: Clock
   readonly #running: PauseAwareClock
   readonly #pulse: Pulse
-  /** One timer for all calls that wait, for the first that is due. */
+  /** One timer for the earliest deadline of all pending calls. */
   readonly #due: FirstDue
   #nextCall = 1
   #closed: StoreError | undefined
   #retired = false
-  /** True once anything came back: the peer is there. */
+  /** True once the peer has sent any reply. */
   answered = false
-  /** It was given up because the peer said nothing any more. */
+  /** True when the keepalive closed the link. */
   silent = false
 
-  /**
-   * `running`: what the time of its calls is counted on. `onCluster`: called with the cluster id of each reply, before the reply is
-   * given to its call.
-   */
+  /** `running` measures call timeouts. `onCluster` gets each reply's cluster id before the reply is delivered. */
   constructor(
     env: Env,
     address: string,
@@ -66,7 +62,7 @@ export class Link {
     this.#clock = env.clock
     this.#running = running
     this.#due = new FirstDue(running, (nowMs) => this.#giveUpLate(nowMs))
-    // Any node refuses a request without a body at once; its number is nobody's.
+    // The ping is a request without a body, which any node rejects immediately.
     this.#pulse = new Pulse(env.clock, {
       isWaiting: () => this.#waiting.size > 0,
       ask: () => this.#stream.send({ call: this.#nextCall++ }),
@@ -88,7 +84,6 @@ export class Link {
     return this.#closed !== undefined
   }
 
-  /** Calls that wait for an answer. */
   get waiting(): number {
     return this.#waiting.size
   }
@@ -98,7 +93,7 @@ export class Link {
     this.#pulse.heard()
     this.#onCluster(reply.clusterId)
     const waiting = this.#take(reply.call)
-    if (waiting === undefined) return // given up before its answer came
+    if (waiting === undefined) return // cancelled or timed out
     if (reply.error !== null && reply.error !== undefined) waiting.reject(errorOfDetail(reply.error))
     else waiting.resolve(reply)
     this.#endWhenIdle()
@@ -116,7 +111,7 @@ export class Link {
     const waiting = this.#take(call)
     if (waiting === undefined) return
     waiting.reject(error)
-    // A node from before 0.2 refuses this: an answer to a call that is over.
+    // A node before 0.2 rejects this message. That reply is ignored, because the call is over.
     this.#stream.send({ call, cancel: true })
     this.#endWhenIdle()
   }
@@ -129,7 +124,7 @@ export class Link {
     for (const call of this.#waiting.keys()) this.#take(call)?.reject(error)
   }
 
-  /** Gives when the next one is late. */
+  /** Times out overdue calls and returns the next deadline. */
   #giveUpLate(nowMs: number): number {
     let nextMs = Number.POSITIVE_INFINITY
     for (const [call, { dueMs, timeoutMs }] of this.#waiting) {
@@ -139,7 +134,7 @@ export class Link {
     return nextMs
   }
 
-  /** Makes one call of `request`, which it numbers; rejects with TIMEOUT after `timeoutMs` without an answer. */
+  /** Assigns a call id to `request` and sends it. Rejects with TIMEOUT after `timeoutMs` without a reply. */
   call(
     request: holdfast.v1.MetaRequest.$Properties,
     signal: AbortSignal,
@@ -158,9 +153,9 @@ export class Link {
     if (leftMs < Number.POSITIVE_INFINITY) request.timeoutMs = Math.max(1, Math.ceil(leftMs))
     return new Promise((resolve, reject) => {
       request.call = call
-      // Throws when the request cannot be sent, before anything waits for an answer: the stream goes on.
+      // If this throws, nothing is registered yet and the stream stays usable.
       this.#stream.send(request)
-      // The reason may be the failure of something else, of which nothing was changed.
+      // The abort reason may be an unrelated definite failure, but this call's outcome is unknown.
       const stopListening = onAbort(signal, () => this.#giveUp(call, withOutcome(abortReason(signal), 'unknown')))
       this.#waiting.set(call, { resolve, reject, stopListening, dueMs, timeoutMs })
       if (this.#waiting.size === 1) this.#pulse.waits()
@@ -168,7 +163,7 @@ export class Link {
     })
   }
 
-  /** No new calls; ends the stream once those that wait are answered or given up. */
+  /** Closes the stream once the pending calls have settled. */
   retire(): void {
     this.#retired = true
     this.#endWhenIdle()
@@ -178,7 +173,7 @@ export class Link {
     if (this.#retired && this.#waiting.size === 0 && this.#closed === undefined) this.destroy()
   }
 
-  /** Breaks the stream; calls that wait fail with `reason`, by default CANCELLED. */
+  /** Closes the stream now. Pending calls fail with `reason`, by default CANCELLED. */
   destroy(reason?: StoreError): void {
     const error = reason ?? new StoreError('CANCELLED', `the session with meta node ${this.address} was closed`)
     this.#fail(error)
@@ -190,7 +185,7 @@ function ended(address: string): StoreError {
   return new StoreError('UNAVAILABLE', `meta node ${address} closed the session: try another one`)
 }
 
-/** One wrong address among right ones is only skipped: where there is no meta node (any more) the next one is asked. */
+/** Treats an address without a meta node as unavailable, so that the client tries the next one. */
 function elsewhere(error: StoreError): StoreError {
   if (error.code !== 'INCOMPATIBLE_VERSION') return error
   return new StoreError('UNAVAILABLE', error.message, { cause: error, outcome: 'definite' })
@@ -198,7 +193,7 @@ function elsewhere(error: StoreError): StoreError {
 
 function silent(address: string, silentMs: number): StoreError {
   const rounded = Math.round(silentMs)
-  return new StoreError('UNAVAILABLE', `meta node ${address} answered nothing for ${rounded} ms: another one is asked`)
+  return new StoreError('UNAVAILABLE', `meta node ${address} did not respond for ${rounded} ms: trying another one`)
 }
 
 function late(address: string, timeoutMs: number): StoreError {
@@ -218,7 +213,6 @@ export async function askLink<K extends SessionCall>(
     readonly timeoutMs: number
     readonly ticket?: Ticket | undefined
     readonly trace?: Trace | undefined
-    /** How long the caller has waited already; 0 at the first attempt. */
     readonly waitedMs?: number | undefined
   },
 ): Promise<MetaReplyOf<K>> {

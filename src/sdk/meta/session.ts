@@ -1,13 +1,12 @@
 /**
- * Calls to the metadata leader over one long-lived Session stream, pipelined and matched by id.
+ * Sends calls to the meta leader, with leader discovery and retries.
  *
- * Finds the leader by itself: NOT_LEADER names it, a broken or silent stream moves on to the next known address. A call
- * is retried by the error table: elsewhere, later, or not at all. A write whose outcome is unknown is repeated only
- * because it carries a commit id or a ticket of the client's session (or is harmless twice); `afterUnknown` settles the
- * one question left without a session, what a refusal means when an earlier attempt may have done the work. All nodes
- * must be of one cluster (cluster-pin.ts).
+ * NOT_LEADER redirects to the leader, and a broken or silent stream moves on to the next address. The error table
+ * decides whether and when to retry. Retrying a write with an unknown outcome is safe because it has a commit id or a
+ * session ticket, or is idempotent. Without a session, `afterUnknown` interprets a rejection that follows such an
+ * attempt.
  *
- * Invariant: every call settles: by its answer, its signal, or the retry time.
+ * Invariant: every call settles, by its reply, its signal or the retry timeout.
  */
 
 import { PauseAwareClock } from '../../base/async/pause-aware-clock.ts'
@@ -21,12 +20,12 @@ import { askLink, Link } from './link.ts'
 import { RetryPace } from '../call/retry.ts'
 import { abortReason, sleep, withSignal } from '../call/scope.ts'
 
-/** Free redirects in a row before redirects wait like any retry. */
+/** Redirects that are followed without backoff. */
 const redirectsFree = 3
 const learnedMax = 16
 /**
- * A node that fell silent is not asked again for so long while there are others: until they have elected another leader they
- * name the old one, and a new connection to a process that hangs is given up late. One that only paused is found again after it.
+ * How long a silent node is skipped. The others redirect to it until they elect a new leader, and a new connection to a
+ * hung process is slow to fail. A node that only paused is tried again afterwards.
  */
 const silentMs = 500
 
@@ -35,13 +34,15 @@ export interface MetaTimes {
   readonly retryMs: number
   /** The same while no meta node has ever answered this client. */
   readonly connectMs: number
-  /** Silence after which one attempt is given up and another node is asked. */
+  /** Timeout of one attempt, after which another node is tried. */
   readonly attemptMs: number
 }
 
 export const metaTimesDefault: MetaTimes = { retryMs: 20_000, connectMs: 5_000, attemptMs: 4_000 }
 
-/** Refusals that the log answers: in a session the first one's answer, so that nothing was changed by any attempt. */
+/**
+ * Rejections decided by the state machine. A session replays the first reply, so they prove that no attempt applied.
+ */
 const answeredOnce: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'NOT_FOUND',
   'ALREADY_EXISTS',
@@ -52,32 +53,31 @@ const answeredOnce: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'QUOTA_EXCEEDED',
 ])
 
-/** True for failures that another attempt may overcome, without the caller's help. */
+/** True for retryable failures. */
 export function worthRetry(code: ErrorCode): boolean {
   if (code === 'NO_SPACE' || code === 'NO_PLACEMENT' || code === 'CORRUPT' || code === 'DISK_FAILED') return false
   const { retry } = errorTable[code]
   return retry === 'now-elsewhere' || retry === 'after-delay'
 }
 
-/** The same failure of a call whose earlier attempt may have been carried out. */
 function asUnknown(error: StoreError): StoreError {
   return withOutcome(error, 'unknown')
 }
 
-/** What went wrong in a few words, without the method and address that a transport's error begins with. */
+/** The error message without the method and address that the transport prefixes. */
 function shortReason(error: StoreError): string {
   if (error.code === 'TIMEOUT') return 'no answer in time'
   return error.message.replace(/^\/\S+ at \S+: /, '')
 }
 
-/** What a call ends with that is not tried again. `unknown`: an earlier attempt may have been carried out. */
+/** The result of a call that is not retried. `unknown`: an earlier attempt may have been executed. */
 function settle<K extends SessionCall>(
   error: StoreError,
   unknown: boolean,
   options: MetaCallOptions<K>,
 ): MetaReplyOf<K> {
   if (options.ticket !== undefined) {
-    // A session that is gone carries nothing out, and one that is there answers every attempt like the first.
+    // An expired session executes nothing, and a live one answers every attempt like the first.
     const definite = error.code === 'SESSION_EXPIRED' ? !unknown : answeredOnce.has(error.code)
     if (definite) throw withOutcome(error, 'definite')
   }
@@ -89,10 +89,10 @@ function settle<K extends SessionCall>(
 
 export class MetaClient implements MetaCaller {
   readonly #env: Env
-  /** Counts how long calls are tried: a standstill of this process is no reason to give one up. */
+  /** Measures retry time, excluding pauses of this process. */
   readonly #running: PauseAwareClock
   readonly #seeds: readonly string[]
-  /** Hosts of the seeds: of several addresses of a leader, those on them are tried first. */
+  /** Hosts of the seeds. A leader's addresses on these hosts are tried first. */
   readonly #hosts: ReadonlySet<string>
   readonly #times: MetaTimes
   readonly #pace: RetryPace
@@ -101,10 +101,10 @@ export class MetaClient implements MetaCaller {
   #at = 0
   #link: Link | undefined
   #everAnswered = false
-  /** When a meta node last answered that it does not lead. */
+  /** When a meta node last answered NOT_LEADER or NO_QUORUM. */
   #refusedMs = Number.NEGATIVE_INFINITY
   #closed = false
-  /** The node that fell silent last, and until when it is left alone. */
+  /** The last node that went silent, and until when it is skipped. */
   #silent = { address: '', untilMs: 0 }
 
   /** `seeds`: addresses of meta nodes, at least one. */
@@ -129,7 +129,7 @@ export class MetaClient implements MetaCaller {
     const triedSinceMs = this.#running.monotonicMs()
     let unknown = false
     let redirects = 0
-    /** What went wrong last, by itself and not by the caller giving up. What this program lacks says more than nodes do meanwhile. */
+    /** The last failure other than cancellation. A local resource error takes precedence over later remote errors. */
     let last: StoreError | undefined
     const gaveUp = (): StoreError => this.#gaveUp(kind, options.signal, last, unknown, clock.monotonicMs() - startMs)
     await this.checked(options.signal)
@@ -149,7 +149,7 @@ export class MetaClient implements MetaCaller {
       if (answer.ok) return answer.reply
       const { error } = answer
       if (options.signal.aborted) {
-        // This attempt was on its way, whatever the ones before ended with.
+        // This attempt was in flight, regardless of how earlier ones ended.
         if (error.outcome === 'unknown') unknown = true
         throw gaveUp()
       }
@@ -175,7 +175,7 @@ export class MetaClient implements MetaCaller {
     waitedMs: number,
   ): Promise<{ ok: true; reply: MetaReplyOf<K> } | { ok: false; error: StoreError }> {
     const { attemptMs } = this.#times
-    // A node that never answered is given less time: most likely it is not there.
+    // A node that has never answered gets less time, because it is probably down.
     const timeoutMs = link.answered ? (options.attemptMs ?? attemptMs) : Math.max(options.attemptMs ?? 0, attemptMs / 2)
     try {
       const ticket = options.ticket?.()
@@ -193,18 +193,18 @@ export class MetaClient implements MetaCaller {
     }
   }
 
-  /** Resolves when the client knows which cluster it talks to, as far as the seeds tell. Rejects when the signal aborts. */
+  /** Waits for the probes of the seeds (cluster-pin.ts). Rejects when the signal aborts. */
   async checked(signal: AbortSignal): Promise<void> {
     const checked = this.#pin.checked()
     if (checked !== undefined) await withSignal(checked, signal)
   }
 
-  /** Why nothing may be sent any more; undefined while all nodes are of one cluster. */
+  /** The error for all further calls; undefined while all nodes belong to one cluster. */
   refusal(): StoreError | undefined {
     return this.#pin.refusal()
   }
 
-  /** Opens a stream of its own to one node, watched for its cluster like the client's. */
+  /** Opens a separate stream to one node. Its replies are checked against the pinned cluster. */
   openLink(address: string): Link {
     return new Link(this.#env, address, this.#running, (clusterId) => this.#pin.see(address, clusterId))
   }
@@ -216,7 +216,7 @@ export class MetaClient implements MetaCaller {
     return this.#link
   }
 
-  /** Leaves `link` for where `error` says the leader is, or for the next address. True when the error named one. */
+  /** Switches to the leader named in `error`, or else to the next address. True when the retry needs no backoff. */
   #moveOn(link: Link, error: StoreError): boolean {
     if (error.code === 'OVERLOADED') return false
     // Another call that shared the link may have moved on already.
@@ -240,7 +240,7 @@ export class MetaClient implements MetaCaller {
     return false
   }
 
-  /** The caller's time is over, or it cancelled: the error says what stood in the way, where anything did. */
+  /** The error for a cancelled or timed-out call. A timeout reports the last failure, if there was one. */
   #gaveUp(
     kind: string,
     signal: AbortSignal,

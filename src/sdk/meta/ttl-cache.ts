@@ -1,12 +1,11 @@
 /**
- * Answers of meta that are kept for a while, because what they say of immutable things holds for ever.
+ * A size-limited cache of meta replies about immutable data. Entries expire after `freshMs`, because replica locations
+ * and node health change.
  *
- * Where replicas are and how their nodes fare does change, so an answer is fresh for `freshMs` only.
+ * It keeps two generations instead of an LRU list, and drops the older one whole. A Map that keeps losing its first
+ * entries is slow to iterate and burdens the garbage collector (base/churn-map.ts).
  *
- * Why two maps and no list of who was used last: a Map that loses its first entries again and again is slow to find the first one
- * that is left, and keeps what it lost for the garbage collector (base/churn-map.ts). Here whole maps are let go.
- *
- * Invariant: what is kept is no larger than `bytesMax` by `sizeOf`; what was used in the last half of that is there.
+ * Invariant: the total by `sizeOf` is at most `bytesMax`, and the most recently used half is retained.
  */
 
 import type { Clock } from '../../ports/clock.ts'
@@ -22,7 +21,6 @@ interface Entry<T> {
   readonly bytes: number
 }
 
-/** Entries, and their bytes. */
 class Share<K, T> {
   readonly #entries = new Map<K, Entry<T>>()
   bytes = 0
@@ -48,7 +46,7 @@ export class Recent<K extends string | number, T> {
   readonly #clock: Clock
   readonly #sizeOf: (value: T) => number
   readonly #bytesMax: number
-  /** What came or was used since the older half was let go, and what was there then. No key is in both. */
+  /** Entries added or used since the last rotation, and those from before it. No key is in both. */
   #newer = new Share<K, T>()
   #older = new Share<K, T>()
 
@@ -58,7 +56,6 @@ export class Recent<K extends string | number, T> {
     this.#bytesMax = bytesMax
   }
 
-  /** Bytes held now, roughly. */
   get bytes(): number {
     return this.#newer.bytes + this.#older.bytes
   }

@@ -1,16 +1,13 @@
 /**
- * The read of a part of one chunk: which replica, when another one is asked, and when to give up.
+ * Reads a range of one chunk, with replica selection, hedging and failover.
  *
- * A replica that gives wrong bytes, none, or goes silent is left where it stopped: the next one goes on at the same offset,
- * and meta is told of the bad one. One that is late (no further half MiB in the time that most reads need) keeps its
- * chance while a second one is asked for what is missing: who completes the half MiB goes on alone. When a round
- * over all replicas failed, meta is asked where the chunk is now, and the round is repeated while there is hope (a
- * replica that may come back).
+ * If a replica returns wrong bytes, fails or goes silent, the next one continues at the same offset and meta is
+ * notified. If a replica is slow to deliver the next unit (512 KiB), a second one is asked too, and the first to
+ * complete the unit continues alone. When all replicas have failed, the read fetches fresh locations from meta and
+ * retries while a replica may still come back. Reads beyond a node's concurrency limit are queued.
  *
- * A node is asked for so many reads at once and no more: the others wait for their turn.
- *
- * Invariants: a byte is given out once, in order, and only after it was verified. At most two replicas are asked at once.
- * When the read is over, no replica reads for it any more.
+ * Invariants: each byte is delivered once, in order and verified. At most two replicas are read at once, and none after
+ * the read ends.
  */
 
 import { onAbort } from '../../base/async/on-abort.ts'
@@ -39,40 +36,38 @@ import { abortReason, sleep } from '../call/scope.ts'
 import type { Target } from '../transport/target.ts'
 import { noTrace, type Trace } from '../call/trace.ts'
 
-/** A replica that does not bring a read on for this long is left. Twice as long each time, for the line may be slow. */
+/** A replica without progress for this long is abandoned. The timeout doubles each time, in case the link is slow. */
 const patienceMinMs = 2_000
 const patienceMaxMs = 16_000
 /**
- * The same while its stream brings at least so much: then the line is slow, and to leave the replica would only fill the line
- * with bytes that nobody wants any more. A stream that has brought others so many times what this read waits for is quick enough:
- * then it is the disk.
+ * The timeout while the stream delivers at least `slowLineBytesPerMs`. The link is then the bottleneck, and failing
+ * over would only fill it with unwanted bytes. If the stream has delivered `othersMax` times the awaited bytes to other
+ * reads, the link is fast enough and the disk is slow.
  */
 const slowLineMs = 32_000
 const slowLineBytesPerMs = 16
 const othersMax = 16
 const lineLookMs = 1_000
-/** A read is brought on by so many bytes, or by its end: less in the same time is a trickle. */
+/** The unit of progress. Fewer bytes do not reset the timeout, unless they end the read. */
 const unitBytes = limits.frameBytes
 
 export interface ReadDeps {
   readonly env: Env
   readonly meta: MetaCaller
   readonly streams: ChunkStreams
-  /** Of the operation that reads. */
   readonly trace?: Trace
   /** How long a read waits for replicas that may come back. */
   readonly retryMs: number
 }
 
-/** What went wrong in a read. */
 interface Trouble {
-  /** Why each node did not give the chunk, the last reason of each. */
+  /** The latest failure of each node. */
   readonly reasons: Map<string, string>
-  /** What meta was told already. */
+  /** Failures already reported to meta. */
   readonly reported: Set<string>
 }
 
-/** What is read, and who gets it. */
+/** The range to read and its consumer. */
 interface Wanted {
   readonly chunk: LocatedChunk
   readonly from: number
@@ -96,7 +91,7 @@ export function readChunk(
   })
 }
 
-/** One replica that is asked. */
+/** A read from one replica. */
 class Lane implements GetReceiver {
   readonly #read: ChunkRead
   readonly #deps: ReadDeps
@@ -105,16 +100,16 @@ class Lane implements GetReceiver {
   readonly #check: BlockCheck
   readonly #get: { cancel(): void; readonly lineBytes: number }
   readonly #weight: number
-  /** Gives its place at the node to the next read. */
+  /** Releases its read slot at the node. */
   readonly #leavePlace: Release
   readonly target: Target
   readonly askedMs: number
-  /** Next byte of the chunk that it gives. */
+  /** Offset in the chunk of its next byte. */
   at: number
-  /** When the last whole unit came. */
+  /** When the last complete unit arrived. */
   unitMs: number
   #over = false
-  /** What had come by its stream at the last look and at the first one of the current unit, and whether that was a slow line. */
+  /** Bytes received on the stream at the last check and at the unit's first check, and whether the link was slow. */
   #line = { unitMs: -1, unitBytes: 0, atMs: 0, bytes: 0, isSlow: false }
 
   constructor(
@@ -172,7 +167,7 @@ class Lane implements GetReceiver {
     this.#read.failed(this, error)
   }
 
-  /** How long it may take for a unit. To be asked again and again while it is late. */
+  /** The current timeout for a unit. Call it repeatedly while the read is slow, because it samples the link. */
   patienceMs(nowMs: number, silentMs: number): number {
     const before = this.#line
     const passedMs = nowMs - before.atMs
@@ -189,7 +184,7 @@ class Lane implements GetReceiver {
     return this.#line.isSlow ? slowLineMs : silentMs
   }
 
-  /** Nobody waits for it any more. */
+  /** Cancels the read. */
   leave(): void {
     if (this.#over) return
     this.#over = true
@@ -200,7 +195,7 @@ class Lane implements GetReceiver {
   }
 }
 
-/** Asks a disk that is away for a byte, whose arrival tells that it is back. `mayProbe` gave the right to. */
+/** Reads one byte from an unavailable disk to detect its return. Call only after `mayProbe` returned true. */
 function probe(deps: ReadDeps, target: Target, id: number): void {
   const { choice } = deps.streams.pace
   const heard = (): void => {
@@ -232,21 +227,21 @@ class ChunkRead implements LateRead {
   readonly #resolve: () => void
   readonly #reject: (error: StoreError) => void
   readonly #stopListening: () => void
-  /** Made with the first failure: most reads have none. */
+  /** Created on the first failure, because most reads have none. */
   #trouble: Trouble | undefined
   #where: Whereabouts
   #tried: number[] = []
   #lanes: Lane[] = []
-  /** The lane that was started because another one was late. */
+  /** The hedged read, started because another one was slow. */
   #hedge: Lane | undefined
   #round = 1
   #hope = false
   #last: StoreError | undefined
   #patienceMs = patienceMinMs
-  /** Next byte to give out, and the one that the current unit began with. */
+  /** Offsets of the next byte to deliver and of the start of the current unit. */
   #at: number
   #unitAt: number
-  /** When the current unit began, and when the read last got on. */
+  /** When the current unit began, and when the read last made progress. */
   #unitMs: number
   #movedMs: number
   #over = false
@@ -287,7 +282,7 @@ class ChunkRead implements LateRead {
     return lane
   }
 
-  /** Asks the next replica, when its node has a place for one more read; when all were tried, the next round begins. */
+  /** Reads from `candidate` once its node has a free slot. Without a candidate, starts the next round. */
   #next(candidate: Candidate | undefined): void {
     const leavePlace = candidate && this.#pace.placesAt(candidate.target).tryAcquire()
     if (candidate !== undefined && leavePlace !== undefined) {
@@ -299,7 +294,7 @@ class ChunkRead implements LateRead {
     going.catch((error: unknown) => this.#end(asStoreError(error, 'read a chunk')))
   }
 
-  /** Waits for a place at the node, which is no time that a replica took. */
+  /** Waits for a read slot at the node. The wait does not count as replica latency. */
   async #queue(candidate: Candidate): Promise<void> {
     const { choice } = this.#pace
     const { target } = candidate
@@ -323,7 +318,7 @@ class ChunkRead implements LateRead {
     this.#pace.watch(this)
   }
 
-  /** Verified bytes came on one lane. Of two lanes the one that completes the unit goes on alone. */
+  /** Accepts verified bytes from one replica. Of two racing reads, the first to complete the unit continues alone. */
   take(lane: Lane, bytes: Uint8Array): void {
     lane.at += bytes.length
     const fresh = lane.at - this.#at
@@ -348,7 +343,7 @@ class ChunkRead implements LateRead {
     this.#lanes = [winner]
     for (const lane of others) {
       lane.leave()
-      // It was slower, and may be needed yet.
+      // The slower replica may still be needed.
       this.#tried = this.#tried.filter((disk) => disk !== lane.target.disk)
     }
   }
@@ -371,7 +366,7 @@ class ChunkRead implements LateRead {
     if (this.#lanes.length === 0) this.#next(this.#pickNext())
   }
 
-  /** Called while no further unit comes: once when that is unusual, and then again and again. */
+  /** Called when the next unit is overdue, and periodically until it arrives. */
   late(): void {
     if (this.#lanes.length === 0) return
     this.#pace.watchOn(this)
@@ -386,18 +381,18 @@ class ChunkRead implements LateRead {
     if (lane === undefined || !waiting.includes(lane) || this.#lanes.length > 1) return
     const other = this.#pickNext()
     if (other === undefined || !this.#pace.mayHedge(lane.target, nowMs - lane.unitMs, other)) return
-    // Hedges are few, and have room beside the places.
+    // Hedges are rare and have reserved capacity, so they take no slot.
     this.#hedge = this.#ask(other, () => undefined)
   }
 
   #leave(lane: Lane, waitedMs: number): void {
     this.#patienceMs = Math.min(patienceMaxMs, 2 * this.#patienceMs)
     lane.leave()
-    const text = `storage node ${lane.target.node} sent nothing of use for ${waitedMs} ms: another replica is used`
+    const text = `storage node ${lane.target.node} made no progress for ${waitedMs} ms: another replica is used`
     this.failed(lane, new StoreError('TIMEOUT', text))
   }
 
-  /** All replicas were tried: waits, asks where the chunk is now, and begins the next round. */
+  /** After all replicas failed: backs off, fetches fresh locations and starts the next round. */
   async #again(): Promise<void> {
     const { env, retryMs } = this.#deps
     const { chunk, signal } = this.#wanted

@@ -1,14 +1,12 @@
 /**
- * From a manifest to the verified bytes of an object, in order and in bounded memory.
+ * Streams an object's verified bytes from its manifest, in order and in bounded memory.
  *
- * Several chunks are read at once, ahead of the consumer: two at first, more with every chunk that it takes, as far as the
- * client's byte budget allows. The chunk that the consumer is at never waits for the budget, so that idle readers cannot
- * starve each other; without budget it is read in small parts, each asked for when the one before was taken. No node is
- * asked for bytes that have no room here, so a reader that stops holds up nobody else. Manifest pages are fetched one
- * ahead.
+ * Read-ahead starts at two chunks and grows as the consumer takes them, within the client's byte budget. The consumer's
+ * current chunk never waits for budget, so idle readers cannot starve others: without budget it is read in small parts.
+ * Only bytes that fit in memory are requested, so a stalled reader blocks nobody. Manifest pages are fetched one ahead.
  *
- * Invariants: memory is the budget plus `partBytes` for each open stream. A read that ends, by the consumer or by a failure,
- * ends everything it started; so does one whose limits run out while nobody asks for more, and one that is forgotten half read.
+ * Invariants: memory is the budget plus `partBytes` per open stream. A read cancels everything that it started when it
+ * ends, fails, times out while idle, or is garbage collected half read.
  */
 
 import { onAbort } from '../../base/async/on-abort.ts'
@@ -25,20 +23,19 @@ import { limited, Scope, throwIfAborted, withSignal } from '../call/scope.ts'
 import type { OperationTrace } from '../call/trace.ts'
 import type { CallLimits, ObjectEntry, StreamOptions } from '../api/types.ts'
 
-/** Chunks and bytes of one read that are on their way at once; chunks at its start. */
+/** Read-ahead limits of one read. */
 const aheadChunksMax = 16
 const aheadBytesMax = 24 * 1024 * 1024
 const aheadChunksFirst = 2
-/** What a read that gets no budget has on its way. A whole number of blocks. */
+/** Bytes in flight for a read without budget. A whole number of blocks. */
 const partBytes = 4 * limits.blockBytes
-/** Chunks that are read at once into memory that is there for all of them. */
+/** Concurrent chunk reads when downloading into one buffer. */
 const wholeLanes = 6
 
 export interface DownloadDeps extends ReadDeps {
   readonly budget: ByteBudget
 }
 
-/** One reading of an object's bytes. */
 export interface Reading extends DownloadDeps {
   readonly trace: OperationTrace
 }
@@ -47,32 +44,30 @@ export interface OpenedManifest {
   readonly manifest: string
   readonly pages: number
   readonly first: readonly LocatedChunk[]
-  /** Length of every chunk but the last; 0: not known, as from a program of before. */
+  /** Length of every chunk but the last; 0 when unknown, as from an older version. */
   readonly chunkBytes: number
 }
 
-/** An object as meta described it. */
 export interface OpenedObject {
   readonly record: ObjectEntry
   readonly metadata: Readonly<Record<string, string>>
   readonly manifest: OpenedManifest
 }
 
-/** Roughly what it takes in memory. */
+/** Approximate size in memory. */
 export function openedBytes({ metadata, manifest }: OpenedObject): number {
   let bytes = 512 + locatedBytes * manifest.first.length
   for (const [name, value] of Object.entries(metadata)) bytes += 2 * (name.length + value.length)
   return bytes
 }
 
-/** The chunks of a manifest page. */
 export function chunksOfPage(page: holdfast.v1.ManifestPageReply | null | undefined): LocatedChunk[] {
   if (page === null || page === undefined) return []
   const targets = targetsOf(page.disks)
   return page.chunks.map((chunk) => locate(chunk, targets))
 }
 
-/** The page that has byte `at` of the object, or one before it while only reading them tells. */
+/** The page that holds byte `at`, or page 0 if the chunk length is unknown. */
 function pageOf({ chunkBytes, pages }: OpenedManifest, at: number): number {
   return chunkBytes === 0 ? 0 : Math.min(pages - 1, Math.floor(at / (limits.pageChunksMax * chunkBytes)))
 }
@@ -95,19 +90,19 @@ async function fetchPage(
   }
 }
 
-/** The verified bytes of one slice on their way to the consumer. */
+/** Buffers the verified bytes of one slice for the consumer. */
 class Slice {
   readonly #pieces: Uint8Array[] = []
   readonly #budget: ByteBudget
-  /** Bytes of the budget still held: given back as pieces are taken. */
+  /** Budget still held. It is released as pieces are consumed. */
   #held: number
-  /** All that will come. */
+  /** Total length of the slice. */
   readonly bytes: number
   #done = false
   #error: StoreError | undefined
   #wake: (() => void) | undefined
 
-  /** `held` bytes of the budget go with it. */
+  /** Takes ownership of `held` bytes of the budget. */
   constructor(budget: ByteBudget, held: number, bytes: number) {
     this.#budget = budget
     this.#held = held
@@ -156,16 +151,16 @@ class Slice {
   }
 }
 
-/** What is taken from the manifest and not from the nodes yet. */
+/** A range of a chunk that is still to be read. */
 interface WantedSlice {
   readonly chunk: LocatedChunk
   readonly from: number
   readonly to: number
-  /** Where it begins in the object. */
+  /** Offset in the object. */
   readonly at: number
 }
 
-/** The slices of one read that are on their way, the one that the consumer is at first. */
+/** The slices in flight for one read, starting with the consumer's current one. */
 class ReadAhead {
   readonly #deps: DownloadDeps
   readonly #wanted: AsyncGenerator<WantedSlice, void, void>
@@ -173,7 +168,7 @@ class ReadAhead {
   readonly #slices: Slice[] = []
   #bytes = 0
   #chunks = aheadChunksFirst
-  /** The budget had no room for it yet. */
+  /** The next slice, which has not fitted the budget yet. */
   #waiting: WantedSlice | undefined
   #more = true
 
@@ -183,7 +178,7 @@ class ReadAhead {
     this.#signal = signal
   }
 
-  /** Starts what there is room for; gives the slice to consume, undefined at the end. */
+  /** Starts the reads that fit, and returns the slice to consume; undefined at the end. */
   async head(): Promise<Slice | undefined> {
     while (this.#more && this.#slices.length < this.#chunks) {
       this.#waiting ??= (await withSignal(this.#wanted.next(), this.#signal)).value ?? undefined
@@ -226,10 +221,10 @@ class ReadAhead {
   }
 }
 
-/** How a read is ended from outside of its generator, which does nothing by itself while it waits, or is forgotten. */
+/** Ends a read from outside its generator, which cannot clean up while it is suspended or abandoned. */
 class Exit {
   isLeft = false
-  /** Ends what the read has started, if it has. */
+  /** Cancels whatever the read has started. */
   end: () => void = () => undefined
 
   leave(): void {
@@ -238,10 +233,10 @@ class Exit {
   }
 }
 
-/** Reads that nobody holds any more, half read: the others of the client need their share of its budget. */
+/** Releases the budget of half-read streams that were garbage collected. */
 const forgotten = new FinalizationRegistry<Exit>((exit) => exit.leave())
 
-/** The bytes of `span` of an opened object. `begin` is called when the first of them is asked for. */
+/** Streams `span` of an opened object. `begin` is called when the first bytes are requested. */
 export function download(
   begin: () => Reading,
   opened: OpenedManifest,
@@ -253,7 +248,7 @@ export function download(
   const exit = new Exit()
   const bytes = downloadAhead(begin, opened, span, options, exit)
   forgotten.register(bytes, exit)
-  // A generator that waits for a node takes note of its end only after that.
+  // A generator that awaits a node would handle `return` and `throw` only afterwards, so cancel first.
   const end = bytes.return.bind(bytes)
   const fail = bytes.throw.bind(bytes)
   bytes.return = (value) => {
@@ -289,7 +284,7 @@ async function* downloadAhead(
   const scope = new Scope(deps.env.clock, options, 'get')
   const { signal } = scope
   const ahead = new ReadAhead(deps, slicesOf(deps, opened, span, signal), signal)
-  // At once, and not when the next piece is asked for.
+  // Release the budget immediately, not when the next piece is requested.
   onAbort(signal, () => ahead.close())
   let over = false
   exit.end = () => {
@@ -313,14 +308,14 @@ async function* downloadAhead(
     checkGiven(given, span)
     over = true
   } catch (error) {
-    // Who left knows that; a failure of its own (`throw`) is thrown as ever.
+    // Suppress only the abort that the consumer caused by leaving.
     if (!exit.isLeft || error !== signal.reason) throw deps.trace.failed(error)
   } finally {
     exit.end()
   }
 }
 
-/** What is no more than an open stream may hold without budget: there is nothing to read ahead, and nothing to make for it. */
+/** Fast path for at most `partBytes`, which needs no budget and no read-ahead. */
 async function downloadPart(deps: Reading, wanted: WantedSlice, callLimits: CallLimits): Promise<Uint8Array[]> {
   const pieces: Uint8Array[] = []
   const { chunk, from, to } = wanted
@@ -336,7 +331,7 @@ async function downloadPart(deps: Reading, wanted: WantedSlice, callLimits: Call
   }
 }
 
-/** Memory for so many bytes in one piece. Throws INVALID_ARGUMENT when there is none. */
+/** Allocates one buffer. Throws INVALID_ARGUMENT if that fails. */
 function roomFor(bytes: number): Uint8Array {
   try {
     return unwritten(bytes)
@@ -346,7 +341,7 @@ function roomFor(bytes: number): Uint8Array {
   }
 }
 
-/** The same in one piece: chunks are read side by side, each straight to its place. */
+/** Reads `span` into one buffer. Chunks are read concurrently, each directly to its offset. */
 export async function downloadWhole(
   begin: () => Reading,
   opened: OpenedManifest,
@@ -379,7 +374,7 @@ export async function downloadWhole(
   return out
 }
 
-/** Reads every slice of `span`, some at once. When one fails the others are given up. */
+/** Reads every slice of `span`, several at once. A failure cancels the others. */
 async function readAll(
   deps: Reading,
   opened: OpenedManifest,
@@ -411,14 +406,14 @@ function checkGiven(given: number, span: Span): void {
   throw new StoreError('CORRUPT', `get: the manifest holds ${given} bytes where ${promised} were promised`)
 }
 
-/** What `span` covers when that is within the first chunk, as of most small objects. */
+/** The single slice of a `span` that lies within the first chunk, as for most small objects. */
 function onlySlice(opened: OpenedManifest, span: Span): WantedSlice | undefined {
   const [chunk] = opened.first
   if (chunk === undefined || span.end > chunk.length || span.start >= span.end) return undefined
   return { chunk, from: span.start, to: span.end, at: span.start }
 }
 
-/** What `span` covers of each chunk, in order. A further page is asked for while the current one is used, if it is needed at all. */
+/** Yields the slices of `span` in order. Prefetches the next manifest page if it is needed. */
 async function* slicesOf(
   deps: Reading,
   opened: OpenedManifest,

@@ -1,6 +1,5 @@
 /**
- * What a read does about replicas that fail it: which failures are worth waiting out, where the chunk is now, what meta is
- * told of the bad one, and what the caller is told in the end.
+ * Handles replica failures in reads: classifies them, refreshes locations, reports to meta and builds the final error.
  */
 
 import { asStoreError, StoreError } from '../../model/errors.ts'
@@ -20,22 +19,21 @@ interface ReplicaDeps {
   readonly meta: MetaCaller
 }
 
-/** A chunk and where it may be. */
+/** A chunk and its candidate replicas. */
 export interface LocatedChunk extends KnownChunk {
   readonly candidates: readonly Candidate[]
 }
 
-/** What is known of the copies of a chunk. */
 export interface Whereabouts {
   readonly candidates: readonly Candidate[]
-  /** Meta said that no disk has a good copy any more. */
+  /** Meta reports the chunk as unrecoverable: no disk has an intact replica. */
   readonly isRuined?: boolean
 }
 
-/** Roughly what a located chunk takes in memory. */
+/** Approximate size of a located chunk in memory. */
 export const locatedBytes = 512
 
-/** A chunk of an answer from meta, with its replicas joined to their nodes; small fields copied out of the message. */
+/** Joins a chunk's replicas to their nodes. Copies the root so that it does not retain the message buffer. */
 export function locate(ref: holdfast.v1.ChunkRef, targets: Targets): LocatedChunk {
   const candidates: Candidate[] = []
   for (const { disk, state } of ref.replicas) {
@@ -45,7 +43,7 @@ export function locate(ref: holdfast.v1.ChunkRef, targets: Targets): LocatedChun
   return { id: ref.id, length: ref.length, root: new Uint8Array(ref.root), candidates }
 }
 
-/** True for failures of a replica that waiting may cure. */
+/** True for transient failures. */
 export function mayComeBack(error: StoreError): boolean {
   return (
     error.code === 'UNAVAILABLE' ||
@@ -55,19 +53,18 @@ export function mayComeBack(error: StoreError): boolean {
   )
 }
 
-/** True for failures that say something of the disk or its node, and not of this chunk or of the load. */
+/** True for failures of the disk or its node, as opposed to this chunk or overload. */
 export function isItsOwn(error: StoreError): boolean {
   return mayComeBack(error) && error.code !== 'OVERLOADED'
 }
 
-/** Most characters of one node's reason in a message. */
 const reasonChars = 120
 
 function told(reason: string | undefined): string {
   return reason === undefined ? '' : `: ${reason.slice(0, reasonChars)}`
 }
 
-/** The caller's time is over, or it cancelled: a timeout says what stood in the way, where anything did. */
+/** The error for a cancelled or timed-out read. A timeout lists each node's failure, if there was any. */
 export function gaveUp(chunk: KnownChunk, reasons: ReadonlyMap<string, string>, signal: AbortSignal): StoreError {
   const reason = abortReason(signal)
   if (reason.code !== 'TIMEOUT' || reasons.size === 0) return reason
@@ -90,7 +87,7 @@ export function lostError(
     candidates.map(({ target, state }) => `${target.node} ${state}${told(reasons.get(target.node))}`).join(', ') ||
     'none known'
   const id = formatChunkId(chunk.id)
-  // A replica that meta still counts and that does not answer is away; without one, the bytes are gone for now.
+  // An unresponsive current replica means unavailable. Without one, the data is lost for now.
   const away = hope && candidates.some(({ state }) => state === 'current')
   return new StoreError(
     away ? 'UNAVAILABLE' : 'DATA_LOST',
@@ -101,7 +98,7 @@ export function lostError(
   )
 }
 
-/** Asks meta for the replicas of today. CHANGED when the chunk is gone: its object was overwritten or deleted. */
+/** Fetches the current replicas from meta. CHANGED if the chunk is gone: its object was overwritten or deleted. */
 export async function whereNow(deps: ReplicaDeps, chunk: KnownChunk, signal: AbortSignal): Promise<Whereabouts> {
   try {
     const { chunk: ref, disks, ruined } = await deps.meta.call('statChunk', { id: chunk.id }, { signal })

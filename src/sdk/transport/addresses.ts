@@ -1,9 +1,7 @@
 /**
- * Which of a node's advertised addresses to try first.
- *
- * A node may advertise several, for example its name in a container network and a port published on 127.0.0.1. Trying
- * them strictly in order costs a client outside that network one name look-up that fails, which can take seconds. The
- * addresses that the client itself was given show which network it is in, so those with one of its hosts come first.
+ * Orders a node's advertised addresses, for example a container name and a port published on 127.0.0.1. Outside the
+ * container network, a failing name lookup can take seconds. So addresses on the same hosts as the client's seeds come
+ * first.
  */
 
 /** The host of `host:port`, brackets of an IPv6 address included. */

@@ -1,10 +1,8 @@
 /**
- * The check that no wrong byte passes: the frames of one read, verified block by block against the manifest's root.
+ * Verifies the frames of one read. The node's block checksums must hash to the manifest's root. Each 64 KiB block is
+ * then verified before any of it is delivered. Frames need not end on block boundaries, but aligned ones avoid a copy.
  *
- * First the node's block sums must hash to the root that the manifest names; after that each 64 KiB block is checked
- * against its sum before any of it is given out. Frames need not end on block boundaries; ours do, and cost no copy.
- *
- * Invariant: bytes come out in order, exactly those of [from, to) of the chunk, each of them verified.
+ * Invariant: exactly bytes [from, to) of the chunk are delivered, in order and verified.
  */
 
 import { equalBytes } from '../../base/bytes.ts'
@@ -13,7 +11,7 @@ import { StoreError } from '../../model/errors.ts'
 import { limits } from '../../model/limits.ts'
 import type { holdfast } from '../../wire/messages.ts'
 
-/** The chunk as the manifest names it. */
+/** A chunk as listed in the manifest. */
 export interface KnownChunk {
   readonly id: number
   readonly length: number
@@ -30,7 +28,7 @@ export class BlockCheck {
   /** Next byte of the chunk to check; block-aligned until the end. */
   #at = 0
   #end = 0
-  /** Next byte to give out. */
+  /** Next byte to deliver. */
   #wanted: number
   #carry: Uint8Array | undefined
 
@@ -47,7 +45,7 @@ export class BlockCheck {
     return new StoreError('CORRUPT', `chunk ${this.#chunk.id}: ${why}`)
   }
 
-  /** Checks what the node says it will send. Throws CORRUPT. */
+  /** Validates the node's GetBegin. Throws CORRUPT. */
   begin(begin: holdfast.v1.GetBegin): void {
     const { length, root } = this.#chunk
     if (this.#sums !== undefined) throw this.#refuse('the node began its answer twice')
@@ -65,7 +63,7 @@ export class BlockCheck {
     this.#end = begin.offset + begin.bytes
   }
 
-  /** Takes the next frame. Throws CORRUPT. True when all that was announced has come. */
+  /** Verifies the next frame. Throws CORRUPT. True when all announced bytes have arrived. */
   frame(bytes: Uint8Array): boolean {
     if (this.#sums === undefined) throw this.#refuse('bytes came before the announcement')
     let rest = bytes
@@ -98,7 +96,7 @@ export class BlockCheck {
     }
   }
 
-  /** Gives out the wanted part of verified bytes that start at `#at`. */
+  /** Delivers the requested part of verified bytes that start at `#at`. */
   #pass(verified: Uint8Array): void {
     const from = Math.max(this.#wanted - this.#at, 0)
     const to = Math.min(this.#to - this.#at, verified.length)

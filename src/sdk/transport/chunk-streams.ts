@@ -1,15 +1,13 @@
 /**
- * One long-lived Chunks stream per storage node, with many puts and gets in flight on it. One that nobody used for a minute is
- * closed and opened anew when it is needed: a node takes so many streams and no more, and most clients rest most of the time.
+ * One long-lived Chunks stream per storage node, multiplexing puts and gets. A stream that is idle for a minute is
+ * closed and reopened on demand, because nodes limit their streams and most clients are mostly idle.
  *
- * Puts wait in a line and are sent frame by frame while the stream takes them; the line is bounded by the callers' byte
- * budget. Gets are never paused: a caller asks only for bytes that it has room for, so one slow reader does not hold up
- * the others on the stream.
+ * Puts are queued (send-queue.ts). Gets are never paused: callers request only bytes that they have budget for, so a
+ * slow reader does not block the stream.
  *
- * Invariants: every operation settles once: by its answer, its signal, or the end of the stream. A stream that has work
- * and shows no sign of life for `stallMs` is broken with TIMEOUT; so ends a put that is not answered `answerMs` after its
- * last byte arrived, on a node that answers others (one of its disks hangs). Bytes that move are a sign of life: on a slow line a
- * chunk takes longer than a node may be silent. Without the lane no node says what has come: then it gets the time of a slow line.
+ * Invariants: every operation settles once, by its reply, its signal or the end of the stream. A busy stream without
+ * activity for `stallMs` fails with TIMEOUT. Moving bytes count as activity, because a chunk may take longer than that
+ * on a slow link. Only the lane protocol reports received bytes; over gRPC a slow link is assumed.
  */
 
 import { IdleTimer } from '../../base/async/idle-timer.ts'
@@ -32,7 +30,6 @@ export interface PutFields {
   readonly lease: number
   readonly blockSums: Uint8Array
   readonly root: Uint8Array
-  /** Of the operation that it is part of. */
   readonly trace: Trace
 }
 
@@ -42,7 +39,7 @@ export interface GetFields {
   /** Bytes from offset, at least 1. */
   readonly length: number
   readonly trace: Trace
-  /** What is good in a bad copy will do. */
+  /** Allows reading the intact blocks of a corrupt replica. */
   readonly damaged?: boolean
 }
 
@@ -51,13 +48,12 @@ export interface GetReceiver {
   begin(begin: holdfast.v1.GetBegin): void
   /** True when this was the last expected frame. The bytes are a view on the receive buffer. */
   piece(bytes: Uint8Array): boolean
-  /** Nothing more comes. Called at most once, never from within `get`, and not after the last frame or a cancel. */
+  /** Called at most once, never from within `get`, and not after the last frame or a cancel. */
   failed(error: StoreError): void
 }
 
-/** Told of one put: one of both, once, never from within `put` and not after a cancel. */
+/** Receives a put's result. One method is called once, never from within `put` and not after a cancel. */
 export interface PutReceiver {
-  /** It is durable there. */
   stored(done: holdfast.v1.PutDone): void
   failed(error: StoreError): void
 }
@@ -65,8 +61,8 @@ export interface PutReceiver {
 const stallMs = 3_000
 const idleMs = 60_000
 /**
- * What was sent is taken to arrive at this rate at least, where the node does not say what it has. One that hangs meanwhile is left
- * later, at the latest by the connection's own keepalive; copies that are late go to other disks long before (sdk/write/write-policy.ts).
+ * Assumed minimum link rate when the node does not report received bytes. It delays detecting a hung node, at most
+ * until the connection's keepalive fires. Slow replicas are replaced much sooner (write/write-policy.ts).
  */
 const lineBytesPerMs = 128
 
@@ -87,14 +83,14 @@ class NodeLink {
   #closed: StoreError | undefined
   readonly #silence: IdleTimer
   #receivedBytes = 0
-  /** Of what was sent, what must be there by now; and when that was looked at. */
+  /** Sent bytes that should have arrived, as of the last poll. */
   #arrivedBytes = 0
   #lookedMs = 0
   readonly #clock: Env['clock']
   readonly #idle: Lapses<NodeLink>
   answered = false
 
-  /** `idle` watches it while it has no operation. */
+  /** `idle` watches the link while it has no operations. */
   constructor(env: Env, address: string, idle: Lapses<NodeLink>) {
     this.address = address
     this.#clock = env.clock
@@ -131,7 +127,7 @@ class NodeLink {
     return this.#closed !== undefined
   }
 
-  /** All that came by it so far, parts of messages too where that can be told. */
+  /** Total bytes received, including partial messages if the transport reports them. */
   get receivedBytes(): number {
     return this.#stream.traffic().receivedBytes
   }
@@ -140,7 +136,7 @@ class NodeLink {
     this.answered = true
     this.#silence.touch()
     const operation = this.#operations.get(reply.request)
-    if (operation === undefined) return // given up before its answer came
+    if (operation === undefined) return // cancelled or timed out
     if (reply.putDone) this.#arrivedBytes = Math.max(this.#arrivedBytes, this.#puts.endOf(reply.request))
     try {
       if (reply.failure !== null && reply.failure !== undefined) operation.fail(errorOfFailure(reply.failure))
@@ -159,7 +155,7 @@ class NodeLink {
     for (const operation of this.#operations.values()) operation.fail(error)
   }
 
-  /** True when bytes came since the last look, if only those by which the node says what it has got, or may be on their way yet. */
+  /** True when any bytes arrived since the last poll, or sent bytes may still be in transit. */
   #moves(): boolean {
     const { receivedBytes, sentBytes = 0, takenBytes } = this.#stream.traffic()
     const nowMs = this.#clock.monotonicMs()
@@ -193,7 +189,7 @@ class NodeLink {
     return request
   }
 
-  /** A put went out and has no answer, while the node may well answer others. */
+  /** Times out an unanswered put. The node may still be answering others, for example if one disk hangs. */
   #late(request: number): void {
     const operation = this.#operations.get(request)
     const late = `storage node at ${this.address} did not answer a put for ${answerMs} ms: another one is used`
@@ -201,26 +197,25 @@ class NodeLink {
     operation?.fail(new StoreError('TIMEOUT', late))
   }
 
-  /** Sends a put when its turn comes; gives the number to cancel it by. */
+  /** Queues a put and returns its request id. */
   put(begin: PutAnnounced, bytes: Uint8Array, operation: Operation): number {
     const request = this.#begin(operation)
     this.#puts.push(request, begin, bytes)
     return request
   }
 
-  /** The node takes short chunks in one message with their announcement. */
+  /** Records that the node accepts small chunks inline in PutBegin. */
   joinPuts(): void {
     this.#puts.joins = true
   }
 
-  /** Sends a get; gives the number to cancel it by. Without a promise and a timer of its own: gets are small and many. */
+  /** Sends a get and returns its request id. Gets are small and frequent, so they have no promise or timer. */
   get(fields: holdfast.v1.Get.$Properties, operation: Operation): number {
     const request = this.#begin(operation)
     this.#stream.send({ request, get: fields })
     return request
   }
 
-  /** Forgets an operation that is over. */
   settle(request: number): void {
     if (!this.#operations.delete(request)) return
     this.#puts.over(request)
@@ -228,7 +223,7 @@ class NodeLink {
     this.#idle.watch(this)
   }
 
-  /** Gives an operation up; the node stops working for it. */
+  /** Cancels an operation, on the node too. */
   cancel(request: number): void {
     if (!this.#operations.has(request)) return
     this.settle(request)
@@ -242,7 +237,7 @@ class NodeLink {
   }
 }
 
-/** One operation, on whichever of its node's addresses can be reached. */
+/** One operation. It tries the node's addresses until one is reachable. */
 abstract class Asking implements Operation {
   readonly #streams: ChunkStreams
   readonly #target: Target
@@ -258,7 +253,7 @@ abstract class Asking implements Operation {
     this.#receiver = receiver
   }
 
-  /** Sends it on `link`; gives its number there. */
+  /** Sends the operation on `link` and returns its request id. */
   protected abstract send(link: NodeLink): number
 
   abstract onReply(reply: holdfast.v1.ChunkReply): void
@@ -278,7 +273,7 @@ abstract class Asking implements Operation {
     return this
   }
 
-  /** The answer is complete; gives the link that it came by. */
+  /** Marks the operation complete and returns its link. */
   protected answered(): NodeLink {
     const link = this.#link as NodeLink
     link.settle(this.#request)
@@ -295,7 +290,7 @@ abstract class Asking implements Operation {
     }
   }
 
-  /** What came so far by the stream that it goes on. */
+  /** Total bytes received on the operation's stream. */
   get lineBytes(): number {
     return this.#link?.receivedBytes ?? 0
   }
@@ -335,7 +330,7 @@ class Storing extends Asking {
 
   constructor(streams: ChunkStreams, target: Target, fields: PutFields, bytes: Uint8Array, receiver: PutReceiver) {
     super(streams, target, receiver)
-    // Field by field: what V8 makes of a spread with more behind it takes eight times as long to encode.
+    // Field by field: an object built from a spread plus more fields takes V8 eight times as long to encode.
     const { id, lease, blockSums, root, trace } = fields
     const { number, context } = trace
     const { length } = bytes
@@ -359,7 +354,6 @@ class Storing extends Asking {
 
 /** All streams of one client. */
 export class ChunkStreams {
-  /** How reads of these streams go. */
   readonly pace: ReadPace
   readonly #env: Env
   readonly #hosts: ReadonlySet<string>
@@ -369,10 +363,7 @@ export class ChunkStreams {
   readonly #choice = new Map<string, number>()
   #closed = false
 
-  /**
-   * `hosts`: hosts of the addresses that the client was given; such addresses of a node are tried first. `zone`: where the
-   * client is, if that is known.
-   */
+  /** `hosts`: hosts of the client's seeds, whose addresses are tried first. `zone`: the client's zone, if known. */
   constructor(env: Env, hosts: ReadonlySet<string> = new Set(), zone = '') {
     this.#env = env
     this.pace = new ReadPace(env, zone)
@@ -387,7 +378,7 @@ export class ChunkStreams {
     )
   }
 
-  /** The address of the node that is in use; empty when it has none. */
+  /** The node's current address; empty when it has none. */
   addressOf(target: Target): string {
     const { addresses } = target
     const at = (this.#choice.get(target.node) ?? 0) % Math.max(1, addresses.length)
@@ -395,7 +386,6 @@ export class ChunkStreams {
     return address ?? ''
   }
 
-  /** The stream to the address of the node that is in use. */
   linkOf(target: Target): NodeLink {
     if (this.#closed) throw new StoreError('CANCELLED', 'the connection was closed by the caller')
     const address = this.addressOf(target)
@@ -409,18 +399,18 @@ export class ChunkStreams {
     return link
   }
 
-  /** The address of `link` was never reached: the node's next one is used, unless another call moved on already. */
+  /** Switches to the node's next address after `link` failed to connect, unless another call already did. */
   unreachable(target: Target, link: NodeLink): void {
     if (this.addressOf(target) !== link.address) return
     this.#choice.set(target.node, (this.#choice.get(target.node) ?? 0) + 1)
   }
 
-  /** Stores one chunk on one disk; gives how to give it up. The bytes must not change before it is over. */
+  /** Stores one chunk on one disk. The bytes must not change until the put ends. */
   put(target: Target, fields: PutFields, bytes: Uint8Array, receiver: PutReceiver): { cancel(): void } {
     return new Storing(this, target, fields, bytes, receiver).start()
   }
 
-  /** Asks one disk for a part of one chunk; gives how to give it up. */
+  /** Reads a range of one chunk from one disk. */
   get(target: Target, fields: GetFields, receiver: GetReceiver): { cancel(): void; readonly lineBytes: number } {
     return new Reading(this, target, fields, receiver).start()
   }

@@ -1,12 +1,11 @@
 /**
- * When a second replica is asked for what a first one has not given yet, and how often that may happen.
+ * Hedged reads: when to ask a second replica, and how often.
  *
- * After the time that 95 of 100 recent reads of its kind needed a read counts as late. Kinds are told apart by size and by
- * distance, since a large or a far read is not late for being slower than a small or a near one. Hedges are a share of the
- * reads and a small burst; those that lose their race lower the share, so that a cluster that is slow as a whole, where
- * another replica is no better, is not made slower; one that says OVERLOADED gets none.
+ * A read is slow after the p95 latency of recent reads of similar size and distance. Hedges are limited to a share of
+ * all reads plus a small burst. Hedges that lose lower the share, so that a uniformly slow cluster is not slowed
+ * further. OVERLOADED suspends hedging.
  *
- * Invariant: hedges are never more than `shareMax` of the reads and `burst`.
+ * Invariant: hedges never exceed `shareMax` of the reads plus `burst`.
  */
 
 import { Histogram } from '../../base/histogram.ts'
@@ -14,20 +13,20 @@ import { Histogram } from '../../base/histogram.ts'
 const shareMax = 0.05
 const shareMin = 0.005
 const burst = 16
-/** Before anything was measured. */
+/** Threshold before the first measurement. */
 const startMs = 50
 const floorMs = 4
 const ceilingMs = 500
-/** Reads that the first figure comes from, and every later one. */
+/** Samples for the first estimate, and for each later one. */
 const firstWindow = 64
 const laterWindow = 512
-/** No hedges for this long after a node had too much to do. */
+/** No hedges for this long after a node was overloaded. */
 const overloadMs = 1_000
 
 /** 0.1 ms to 60 s, in steps of a fifth. */
 const boundsMs: readonly number[] = Array.from({ length: 74 }, (_, i) => 0.1 * 1.2 ** i)
 
-/** The time after which a read of one kind is late. */
+/** The latency after which a request of one kind counts as slow. */
 export class LateTime {
   #window = new Histogram(boundsMs)
   #size = firstWindow
@@ -40,7 +39,7 @@ export class LateTime {
   observe(tookMs: number): void {
     this.#window.observe(tookMs)
     if (this.#window.count < this.#size) return
-    // Where all reads take about the same, hardly slower is not late.
+    // With uniform latencies, a slightly slower read should not be hedged.
     const p95 = Math.max(this.#window.quantile(0.95) ?? 0, 2 * (this.#window.quantile(0.5) ?? 0))
     this.#lateMs = Math.min(ceilingMs, Math.max(floorMs, p95))
     this.#window = new Histogram(boundsMs)
@@ -53,19 +52,19 @@ export class HedgeBudget {
   #share = shareMax
   #overloadedMs = Number.NEGATIVE_INFINITY
 
-  /** A read began. */
+  /** Called when a read starts. */
   earn(): void {
     this.#tokens = Math.min(burst, this.#tokens + this.#share)
   }
 
-  /** Takes one hedge; false when there is none left or the cluster has too much to do. */
+  /** Takes one hedge. False when none is left or the cluster is overloaded. */
   take(nowMs: number): boolean {
     if (this.#tokens < 1 || nowMs - this.#overloadedMs < overloadMs) return false
     this.#tokens -= 1
     return true
   }
 
-  /** The hedge gave the bytes first, or did not. */
+  /** Records whether the hedge won its race. */
   settled(won: boolean): void {
     this.#share = won ? Math.min(shareMax, this.#share * 1.5) : Math.max(shareMin, this.#share * 0.9)
   }

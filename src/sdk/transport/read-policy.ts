@@ -1,8 +1,7 @@
 /**
- * What all reads of one client share to be quick: the choice of replicas, the times after which a read is late, the budget
- * of hedges, the places of reads under way, and the watch over them.
+ * A client's shared read policy: replica choice, slow-read thresholds, the hedge budget and per-node read slots.
  *
- * Invariant: a read that is watched is told once when it is late and then every `againMs`, until it is watched anew or
+ * Invariant: a watched read is notified when it becomes slow and then every `againMs`, until it is rewatched or
  * forgotten.
  */
 
@@ -15,16 +14,15 @@ import { type Candidate, ReplicaChoice } from './replica-choice.ts'
 import { RetryPace } from '../call/retry.ts'
 import type { Target } from './target.ts'
 
-/** Time between two looks at a read that is late. */
+/** Interval between checks of a slow read. */
 const againMs = 250
-/** Reads that a node is asked for because another one is late. */
+/** Operations per node that are reserved for hedges. */
 const hedgedMax = 64
-/** Other reads at once of one node, for which it has room beside as many puts as it gets. */
+/** Concurrent reads per node: its operation limit, less puts and hedges. */
 const nodeReadsMax = limits.streamOperationsMax - limits.streamPutsMax - hedgedMax
-/** Reads up to this size are of the small kind. */
 const smallBytes = 64 * 1024
 
-/** A read that can be told that it is late. */
+/** A read that is notified when it is slow. */
 export interface LateRead {
   readonly kind: number
   late(): void
@@ -39,15 +37,15 @@ interface Kind {
 export class ReadPace {
   readonly choice: ReplicaChoice
   readonly budget = new HedgeBudget()
-  /** One for all reads: when all replicas of many chunks are away, their reads do not come back all at once. */
+  /** Shared, so that many reads of unavailable chunks do not all retry at once. */
   readonly retries: RetryPace
-  /** By node, so that reads of one that hangs hold up nobody who reads elsewhere. */
+  /** Read slots by node, so that a hung node does not block reads from others. */
   readonly #places = new Map<string, Semaphore>()
   readonly #clock: Env['clock']
   readonly #kinds: readonly Kind[]
   readonly #late: Lapses<LateRead>
 
-  /** `zone`: where the client is; empty when that is unknown. */
+  /** `zone`: the client's zone; empty when unknown. */
   constructor(env: Pick<Env, 'clock' | 'entropy'>, zone: string) {
     this.#clock = env.clock
     this.choice = new ReplicaChoice(env, zone)
@@ -64,7 +62,6 @@ export class ReadPace {
     return this.#clock.monotonicMs()
   }
 
-  /** Places of the reads that ask this node. */
   placesAt({ node }: Target): Semaphore {
     const known = this.#places.get(node)
     if (known !== undefined) return known
@@ -82,13 +79,13 @@ export class ReadPace {
     return this.#kinds[read.kind] as Kind
   }
 
-  /** Expects the next unit of the read from now on. */
+  /** Starts the timer for the read's next unit. */
   watch(read: LateRead): void {
     this.#late.forget(read)
     this.#kind(read).watched.watch(read)
   }
 
-  /** The read is late already: tells it again after a while. */
+  /** Notifies an already slow read again after `againMs`. */
   watchOn(read: LateRead): void {
     this.#late.watch(read)
   }
@@ -98,15 +95,15 @@ export class ReadPace {
     this.#kind(read).watched.forget(read)
   }
 
-  /** A unit of the read came after `tookMs`. */
+  /** Records the latency of one unit. */
   observe(read: LateRead, tookMs: number): void {
     this.#kind(read).time.observe(tookMs)
     this.retries.succeeded()
   }
 
   /**
-   * True when `other` may be asked beside `target`, which is late by `lateMs`. That costs budget, unless it is known by
-   * then that this one disk is silent while others answer.
+   * True when a read that has waited `lateMs` for `target` may be hedged to `other`. That costs budget, unless `target`
+   * is known to be silent while other disks answer.
    */
   mayHedge(target: Target, lateMs: number, other: Candidate): boolean {
     if (!this.choice.isGood(other)) return false

@@ -1,38 +1,35 @@
 /**
- * Which replica a read asks, from what this client has seen of each disk and what meta says of its node.
+ * Chooses the replica to read, from this client's observations and the node health that meta reports.
  *
- * The load of a disk is its recent time for a unit of work times the work that this client has waiting there. Of two
- * replicas at random the less loaded one is asked (power of two choices): always taking the best would send every client
- * to the same disk at once. A time that was not renewed fades, so that a disk that was slow is tried again. Replicas in the
- * client's own zone are preferred until they are `farFactor` times as loaded. Small reads that begin together go to one disk where
- * they can: they leave in one write and are answered in one, which costs all sides a sixth less.
+ * A disk's load is its recent latency per unit of work times this client's outstanding work there. The less loaded of
+ * two random replicas wins (power of two choices), because always picking the best would send all clients to one disk.
+ * Latencies decay, so a slow disk is eventually retried. The client's own zone is preferred until it is `farFactor`
+ * times as loaded. Small reads that start together go to one disk if possible, which batches them and saves a sixth of
+ * the cost.
  *
- * A disk that fails reads, or goes silent while one waits, is away: it is asked after the others, and one read at a time
- * whose answer nobody waits for finds out when it is back.
- *
- * Invariant: what is kept is a few numbers for each disk that was ever read.
+ * A disk that fails or goes silent is marked unavailable (`away`) and tried last. One background probe at a time
+ * detects its return. Invariant: the state is a few numbers per disk ever read.
  */
 
 import type { Env } from '../../ports/env.ts'
 import type { Target } from './target.ts'
 
-/** One place a chunk may be read from. */
 export interface Candidate {
   readonly target: Target
   readonly state: string
 }
 
-/** Weight of the newest time in a disk's average. */
+/** Weight of the newest sample in a disk's moving average. */
 const newest = 0.2
-/** A time loses half of its distance to what is usual in this time. */
+/** Half-life of a disk's deviation from the average latency. */
 const fadeMs = 5_000
 const farFactor = 2
-/** Loads closer than this are alike: without it the disk that is quicker by a hair would get every read. */
+/** Loads within this ratio count as equal. Otherwise a marginally faster disk would get every read. */
 const clearly = 1.25
-/** Reads begin together when no more time lies between one and the next; so many units more may wait at their disk than at others. */
+/** Reads within `togetherMs` of each other share a disk, unless it has `togetherMax` more units queued than another. */
 const togetherMs = 0.2
 const togetherMax = 12
-/** Work is counted in reads, and a read of so many bytes counts twice. */
+/** A read counts as one unit of work, plus one per this many bytes. */
 const weightBytes = 256 * 1024
 const probeMinMs = 100
 const probeMaxMs = 5_000
@@ -41,11 +38,11 @@ interface Seen {
   /** Milliseconds for a unit of work. */
   costMs: number
   costAtMs: number
-  /** Units of work that wait for an answer. */
+  /** Outstanding units of work. */
   waiting: number
   heardMs: number
   away: boolean
-  /** A read is on its way that tells whether the disk is back. */
+  /** A probe is in flight. */
   probing: boolean
   probeAtMs: number
   failures: number
@@ -58,9 +55,9 @@ export function weightOf(bytes: number): number {
 
 /** Lower is better. */
 function rankOf({ target, state }: Candidate, away: boolean): number {
-  // It is kept when it turns out to be the last one.
+  // A replica pending deletion is kept if it turns out to be the last one.
   if (state === 'deleting') return 6
-  // Its node gives what is good of it, and looks at it again when somebody asks: what could not be read may be intact.
+  // The node serves its intact blocks and rechecks it on request, since the read error may have been transient.
   if (state === 'corrupt') return 5
   if (state !== 'current') return state === 'stale' || state === 'copying' ? 3 : 4
   if (away) return 2.5
@@ -71,14 +68,14 @@ export class ReplicaChoice {
   readonly #env: Pick<Env, 'clock' | 'entropy'>
   readonly #zone: string
   readonly #disks = new Map<number, Seen>()
-  /** What a unit of work takes on any disk. */
+  /** Average latency per unit of work across all disks. */
   #usualMs = 1
   #awayCount = 0
   #heardMs = Number.NEGATIVE_INFINITY
   /** Where the last read went, and when. */
   #last = { disk: -1, atMs: Number.NEGATIVE_INFINITY }
 
-  /** `zone`: where the client is; empty when that is unknown. */
+  /** `zone`: the client's zone; empty when unknown. */
   constructor(env: Pick<Env, 'clock' | 'entropy'>, zone = '') {
     this.#env = env
     this.#zone = zone
@@ -101,12 +98,12 @@ export class ReplicaChoice {
     return seen
   }
 
-  /** True for a replica outside the client's zone, where that is known. */
+  /** True for a replica outside the client's zone, if that is known. */
   isFar(target: Target): boolean {
     return this.#zone !== '' && target.zone !== this.#zone
   }
 
-  /** The disk's time for a unit of work, as far as that is still worth something. */
+  /** The disk's latency per unit of work, decayed towards the average. */
   #cost({ costMs, costAtMs }: Seen, nowMs: number): number {
     return this.#usualMs + (costMs - this.#usualMs) * 2 ** ((costAtMs - nowMs) / fadeMs)
   }
@@ -116,7 +113,7 @@ export class ReplicaChoice {
     return this.#cost(seen, nowMs) * (seen.waiting + 1) * (this.isFar(target) ? farFactor : 1)
   }
 
-  /** The replica to ask next, none of those on disks in `tried`; undefined when there is none left. */
+  /** The next replica to read, excluding the disks in `tried`; undefined when none is left. */
   pick(candidates: readonly Candidate[], tried: readonly number[]): Candidate | undefined {
     let lowest = Number.POSITIVE_INFINITY
     let best: Candidate[] = []
@@ -138,7 +135,7 @@ export class ReplicaChoice {
     return chosen
   }
 
-  /** The disk of the read before, if that began a moment ago and the disk is as quick as others and has no long queue. */
+  /** Reuses the previous read's disk if that read just started and the disk is neither slow nor backlogged. */
   #withLast(candidates: readonly Candidate[], nowMs: number): Candidate | undefined {
     if (nowMs - this.#last.atMs > togetherMs) return undefined
     const last = candidates.find(({ target }) => target.disk === this.#last.disk)
@@ -150,7 +147,7 @@ export class ReplicaChoice {
   }
 
   #lessLoaded(best: readonly Candidate[], firsts: readonly Candidate[], nowMs: number): Candidate {
-    // One draw gives both: the first, and one of those that are left.
+    // One random draw selects both candidates.
     const left = best.length - 1
     const draw = Math.floor(this.#env.entropy.unit() * firsts.length * left)
     const one = firsts[Math.floor(draw / left)] as Candidate
@@ -158,12 +155,12 @@ export class ReplicaChoice {
     return clearly * this.#load(other.target, nowMs) < this.#load(one.target, nowMs) ? other : one
   }
 
-  /** A read of so many units was sent; `over` follows. */
+  /** Records a sent read of `weight` units. `over` must follow. */
   asked(target: Target, weight: number): void {
     this.#seen(target).waiting += weight
   }
 
-  /** The read is over. `tookMs`: how long it took, or has taken when it was given up for being late. */
+  /** Records the end of a read. With `late`, it was abandoned and `tookMs` is a lower bound. */
   over(target: Target, weight: number, tookMs: number | undefined, late = false): void {
     const seen = this.#seen(target)
     seen.waiting = Math.max(0, seen.waiting - weight)
@@ -177,7 +174,7 @@ export class ReplicaChoice {
     if (!late) this.#usualMs += (costMs - this.#usualMs) * (newest / 4)
   }
 
-  /** The disk said something. */
+  /** Records a response from the disk. */
   heard(target: Target, nowMs: number): void {
     const seen = this.#seen(target)
     seen.heardMs = nowMs
@@ -203,18 +200,18 @@ export class ReplicaChoice {
     return rankOf(candidate, this.isAway(candidate.target)) < 2
   }
 
-  /** A read that was asked at `askedMs` is late: the disk is away when it has said nothing to anyone since. */
+  /** Marks the disk of a slow read unavailable if it has sent nothing since `askedMs`. */
   late(target: Target, askedMs: number): void {
     const seen = this.#seen(target)
     if (seen.heardMs < askedMs) this.#leave(seen)
   }
 
-  /** True when it is this disk that is silent and not the whole cluster, or this client's line to it. */
+  /** True when only this disk is silent, not the whole cluster or the client's network. */
   isAlone(target: Target, withinMs: number): boolean {
     return this.isAway(target) && this.#env.clock.monotonicMs() - this.#heardMs < withinMs
   }
 
-  /** The disk failed a read for a reason that is its own. */
+  /** Records a failure of the disk or its node. */
   failed(target: Target): void {
     const seen = this.#seen(target)
     this.#leave(seen)
@@ -222,7 +219,7 @@ export class ReplicaChoice {
     seen.failures = Math.min(seen.failures + 1, 16)
   }
 
-  /** Takes the right to find out whether the disk is back; false while somebody has it, or it is too early. */
+  /** Claims the probe of an unavailable disk. False while one is in flight or it is too early. */
   mayProbe(target: Target): boolean {
     const seen = this.#seen(target)
     if (!seen.away || seen.probing || this.#env.clock.monotonicMs() < seen.probeAtMs) return false
@@ -234,7 +231,7 @@ export class ReplicaChoice {
     this.#seen(target).probing = false
   }
 
-  /** A replica that is away and that nobody is asking; undefined when all are there. */
+  /** Claims the probe of an unavailable replica, if one is due. */
   toProbe(candidates: readonly Candidate[]): Target | undefined {
     if (this.#awayCount === 0) return undefined
     return candidates.find(({ target, state }) => state === 'current' && this.mayProbe(target))?.target

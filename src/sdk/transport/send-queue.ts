@@ -1,10 +1,10 @@
 /**
- * The puts of one stream: they go out one after the other, frame by frame, while the stream takes them.
+ * The send queue for one stream's puts. They are sent one after another, frame by frame, under flow control.
  *
- * Invariants: at most `putsMax` wait for their answer, the rest waits here, bounded by the callers' byte budget; a put that
- * is over sends nothing more; one that is not answered `answerMs` after its last byte went out is late, also on a node that
- * answers others (one of its disks hangs). Where the node says what it has got, the time runs from when that byte was there: a
- * slow line is no slow disk.
+ * Invariants: at most `limits.streamPutsMax` puts are in flight. The rest queue here, limited by the callers' byte
+ * budget. A finished put sends nothing more. A put times out `answerMs` after its last byte was sent, even if the node
+ * answers others. If the node reports received bytes, the time runs from arrival, so a slow link is not taken for a
+ * slow disk.
  */
 
 import { PassingMap } from '../../base/churn-map.ts'
@@ -16,7 +16,6 @@ import { Lapses } from '../call/timeout-queue.ts'
 
 export const answerMs = 6_000
 
-/** What announces the bytes of a put. */
 export type PutAnnounced = Required<
   Pick<
     holdfast.v1.PutBegin.$Properties,
@@ -30,7 +29,7 @@ interface Sending {
   readonly bytes: Uint8Array
   /** Next byte to send; -1 before the PutBegin. */
   at: number
-  /** Bytes that the stream had been given when the last one of it was. */
+  /** Stream offset after the put's last byte. */
   endBytes: number
 }
 
@@ -40,16 +39,13 @@ export class PutLine {
   readonly #open = new PassingMap<number, Place<Sending>>()
   readonly #sentBytes: () => number
   readonly #unanswered: Lapses<number>
-  /** Puts that were begun and are not over. */
+  /** Puts started and not finished. */
   #begun = 0
   #writable = true
-  /** The node takes a short chunk in one message with its announcement. */
+  /** The node accepts small chunks inline in PutBegin. */
   joins = false
 
-  /**
-   * `send` answers false when the stream is full until `drained`; `sentBytes`: what it was given so far; `late` is told the
-   * request.
-   */
+  /** `send` returns false when the stream is full, until `drained`. `late` is called for a put that times out. */
   constructor(
     clock: Clock,
     send: (message: holdfast.v1.ChunkRequest.$Properties) => boolean,
@@ -66,7 +62,7 @@ export class PutLine {
     this.#pump()
   }
 
-  /** The put was answered or given up. */
+  /** The put was answered or cancelled. */
   over(request: number): void {
     const place = this.#open.get(request)
     if (place === undefined) return
@@ -83,12 +79,12 @@ export class PutLine {
     this.#pump()
   }
 
-  /** Bytes that the stream had been given with the last one of this put; 0 before that. */
+  /** Stream offset after the put's last byte; 0 until that is sent. */
   endOf(request: number): number {
     return this.#open.get(request)?.item.endBytes ?? 0
   }
 
-  /** The node has got so many bytes of the stream: what is on its way yet cannot have been answered. */
+  /** The node has received `bytes` of the stream. Restarts the timeout of puts that are still in transit. */
   taken(bytes: number): void {
     for (const [request, { item }] of this.#open) {
       if (item.at < item.bytes.length) return
@@ -96,7 +92,6 @@ export class PutLine {
     }
   }
 
-  /** The stream is over. */
   close(): void {
     this.#writable = false
     this.#unanswered.close()
@@ -131,7 +126,7 @@ export class PutLine {
   }
 }
 
-/** The announcement with the whole chunk in it. Field by field, for the reason that chunk-streams.ts gives. */
+/** A PutBegin with the chunk inline. Built field by field for speed; see chunk-streams.ts. */
 function withData(begin: PutAnnounced, data: Uint8Array): holdfast.v1.PutBegin.$Properties {
   const { id, length, disk, lease, blockSums, root, trace, traceContext } = begin
   return { id, length, disk, lease, blockSums, root, data, trace, traceContext }

@@ -1,11 +1,9 @@
 /**
- * Any body as a sequence of chunks.
+ * Splits any body into chunks. In-memory bytes are sliced without copying. Other bodies are read into pooled buffers.
+ * The source is read only when the upload has budget, which provides back-pressure.
  *
- * Bytes in memory are cut without a copy; everything else is gathered into chunk buffers that are used again once their
- * chunk is stored. A source is asked for more only when the upload has room: that is the back-pressure.
- *
- * Invariants: a piece is given out once and its bytes are untouched until `recycle`. What a source fails with is told as the source's
- * failure (IO, with the file where it is known). A stream that a put was given is closed when the put is over, however that ends.
+ * Invariants: each piece is returned once and stays unmodified until `recycle`. A source failure is reported as IO,
+ * with the file name if known. A stream passed to a put is always closed when the put ends.
  */
 
 import { emptyBytes, utf8 } from '../../base/bytes.ts'
@@ -18,24 +16,24 @@ import type { BlobLike, Body, FillSource, StreamBody, WebStream } from '../api/t
 /** One chunk's worth of bytes. */
 export interface Piece {
   readonly bytes: Uint8Array
-  /** The buffer may be used for another chunk. Not called: it is left to the garbage collector. */
+  /** Returns the buffer to the pool. If this is never called, the buffer is garbage collected. */
   recycle(): void
 }
 
 export interface ChunkSource {
   /** The next chunk, full except for the last; undefined at the end. */
   next(): Promise<Piece | undefined>
-  /** Lets go of the underlying stream, also half read. */
+  /** Releases the underlying stream, even if it is partly read. */
   close(reason?: Error): Promise<void>
 }
 
 /**
- * Bytes left free before a buffer. Large memory begins 16 bytes behind a page, and the system copies half as fast to a place that
- * lies just so much behind that of its source in the page: what it has of a file begins with one. Buffers begin 64 bytes behind.
+ * Padding before each buffer. Large allocations start 16 bytes into a page, and the kernel copies page-aligned file
+ * data to that offset at half speed. With the padding, buffers start 64 bytes into a page.
  */
 const leadBytes = 48
 
-/** Buffers for chunks, used again: those of whole ones are kept here, smaller ones with the pieces that move through the process. */
+/** Pool of chunk buffers. Full-size buffers are kept here. Smaller ones come from the shared `pieceMemory` pool. */
 export class BufferPool {
   readonly #free: Uint8Array[] = []
   readonly #bytes: number
@@ -69,7 +67,6 @@ function isFill(body: object): body is FillSource {
   return 'fill' in body && typeof body.fill === 'function'
 }
 
-/** What of a stream of Node.js is used here. */
 interface NodeReadable {
   on(event: 'error', handler: () => void): unknown
   pause(): unknown
@@ -81,8 +78,8 @@ function isNodeReadable(body: object): body is NodeReadable {
 }
 
 /**
- * Keeps a stream of Node.js as it is until it is read, which may be after calls to meta. Meanwhile its data would be lost once somebody
- * listens to it, and its failure, with nobody listening, would end the process. Who reads the stream is told of the failure.
+ * Pauses a Node.js stream until it is read, which may be after calls to meta. Otherwise a data listener could drain it,
+ * or an unhandled error could end the process. The later read still reports the error.
  */
 export function holdBody(body: Body): void {
   if (typeof body !== 'object' || !isNodeReadable(body)) return
@@ -90,10 +87,10 @@ export function holdBody(body: Body): void {
   body.pause()
 }
 
-/** Streams that were opened. Read again they seem empty, and nothing would take the place of what is stored. */
+/** Streams already opened. A second read would look empty and replace the stored object with an empty one. */
 const opened = new WeakSet<object>()
 
-/** Lists and the like begin anew each time. */
+/** False for arrays and other iterables that restart on each iteration. */
 function isOneShot(stream: object): boolean {
   if (isWebStream(stream) || isNodeReadable(stream) || 'next' in stream) return true
   return !(Symbol.asyncIterator in stream || Symbol.iterator in stream)
@@ -118,17 +115,17 @@ async function letGo(stream: object): Promise<void> {
 }
 
 /**
- * Closes a stream that a put was given and never came to read, because it failed before: nobody else would, and its file or socket would stay
- * open. Does nothing for a body that was read, or that another put reads.
+ * Closes a stream that a failed put never started to read, so that its file or socket does not leak. Does nothing for a
+ * body that any put has opened.
  */
 export function closeUnread(body: unknown): void {
   if (typeof body !== 'object' || body === null || isBlob(body) || !isOneShot(body) || opened.has(body)) return
   holdBody(body as Body)
   opened.add(body)
-  letGo(body).catch(() => undefined) // the put has failed already, and says why
+  letGo(body).catch(() => undefined) // the put reports its own failure
 }
 
-/** True for what a put can read. Looks at the kind only and reads nothing. */
+/** True for a supported body type. Reads nothing. */
 export function isBody(body: unknown): body is Body {
   if (typeof body === 'string' || typeof body === 'function') return true
   if (typeof body !== 'object' || body === null) return false
@@ -141,19 +138,17 @@ export function isReplayable(body: Body): boolean {
   return isBlob(body)
 }
 
-/** True when the body waits for nobody: its bytes are all there. */
 export function isInMemory(body: Body): boolean {
   return typeof body === 'string' || body instanceof Uint8Array
 }
 
-/** Size of the body when it tells it. */
 export function sizeOfBody(body: Body): number | undefined {
   if (body instanceof Uint8Array) return body.length
   if (typeof body === 'object' && isBlob(body)) return body.size
   return undefined
 }
 
-/** By a reader of our own: it can be cancelled while it waits, which the stream's own iterator cannot. */
+/** Uses a reader because, unlike the stream's own iterator, it can be cancelled during a pending read. */
 function readWeb(stream: WebStream): AsyncIterator<unknown> {
   const reader = stream.getReader()
   return {
@@ -169,7 +164,6 @@ function readWeb(stream: WebStream): AsyncIterator<unknown> {
   }
 }
 
-/** Bytes in memory: views, no copies. */
 function cutBytes(bytes: Uint8Array, chunkBytes: number): ChunkSource {
   let at = 0
   return {
@@ -183,35 +177,35 @@ function cutBytes(bytes: Uint8Array, chunkBytes: number): ChunkSource {
   }
 }
 
-/** What the source failed with, which is no fault of ours; errors with a meaning (typed ones, an abort) pass as they are. */
+/** Wraps a source failure as IO. StoreErrors and aborts pass through. */
 function sourceError(error: unknown, stream: unknown): unknown {
   if (isStoreError(error) || (error instanceof Error && error.name === 'AbortError')) return error
   const reason = error instanceof Error ? error.message : String(error)
-  // Of a failed read Node does not say which file it was.
+  // Node's read errors do not name the file.
   const path: unknown = typeof stream === 'object' && stream !== null && 'path' in stream ? stream.path : undefined
   const what = typeof path === 'string' || path instanceof Uint8Array ? quote(String(path)) : 'the body'
   return new StoreError('IO', `put: read ${what}: ${reason}`, { cause: error, outcome: 'definite' })
 }
 
-/** Gives room for bytes that are there: for one of them at least. */
+/** Returns buffer space for up to `bytes` bytes, and for at least one. */
 type RoomFor = (bytes: number) => Uint8Array
 
-/** Reads what comes next into room that it asks for when there is something; resolves to the number of bytes, 0 at the end. */
+/** Reads the next bytes, requesting space only once data is available. Resolves to their count, 0 at the end. */
 type ReadInto = (roomFor: RoomFor) => Promise<number>
 
-/** A buffer that is too small for what comes is followed by one so many times as large: few bytes are moved twice. */
+/** Growth factor of a buffer. It is large so that few bytes are copied twice. */
 const growth = 8
 
 /**
- * One chunk while it comes. Its buffer grows with it unless a whole chunk is `expected`: most streams are far shorter, and thousands of
- * them are read at once.
+ * Accumulates one chunk. The buffer grows on demand unless a full chunk is `expected`, because most streams are much
+ * shorter than a chunk and thousands are read at once.
  */
 class Gathering {
   readonly #pool: BufferPool
   readonly #want: number
   readonly #expected: boolean
   #buffer = emptyBytes
-  /** Bytes that are free behind those that came. */
+  /** Free bytes after `length`. */
   #room = 0
   length = 0
 
@@ -235,7 +229,7 @@ class Gathering {
     return room
   }
 
-  /** So many bytes were written to the room. */
+  /** Records that `bytes` were written into the space from `roomFor`. */
   came(bytes: number): void {
     if (!(Number.isInteger(bytes) && bytes >= 0 && bytes <= this.#room)) throw wrongFill(bytes, this.#room)
     this.length += bytes
@@ -246,7 +240,7 @@ class Gathering {
     return this.length === this.#want
   }
 
-  /** The chunk; undefined when nothing came. */
+  /** The chunk; undefined when it is empty. */
   piece(): Piece | undefined {
     const recycle = (): void => this.#pool.give(this.#buffer)
     if (this.length > 0) return { bytes: this.#buffer.subarray(0, this.length), recycle }
@@ -255,7 +249,7 @@ class Gathering {
   }
 }
 
-/** Gathers what `read` gives into chunk buffers. `close` is told whether a `read` is still waiting. */
+/** Collects the output of `read` into chunk buffers. `close` is told whether a read is still pending. */
 function gather(
   read: ReadInto,
   close: (waiting: boolean) => Promise<void>,
@@ -273,7 +267,7 @@ function gather(
       const expected = size === undefined ? offset > 0 : !beyond
       const chunk = new Gathering(pool, nextChunkBytes(offset, size, chunkBytes), expected)
       const roomFor: RoomFor = (bytes) => chunk.roomFor(bytes)
-      // Of what comes beyond the announced size one byte is enough to refuse it.
+      // One byte beyond the declared size is enough to reject the body.
       while (!ended && !chunk.isFull && !(beyond && chunk.length > 0)) {
         waiting = true
         const got = await read(roomFor)
@@ -291,11 +285,11 @@ function gather(
 function wrongFill(got: unknown, most: number): StoreError {
   return new StoreError(
     'INVALID_ARGUMENT',
-    `put: fill of the body gave ${String(got)}: give the number of bytes that it wrote, 0 to ${most}`,
+    `put: fill of the body returned ${String(got)}: return the number of bytes that it wrote, 0 to ${most}`,
   )
 }
 
-/** The bytes of text. INVALID_ARGUMENT for half a surrogate pair, which has none: other text would be read back. */
+/** Encodes as UTF-8. Throws INVALID_ARGUMENT for a lone surrogate, which would read back as different text. */
 function bytesOfText(text: string): Uint8Array {
   if (text.isWellFormed()) return utf8(text)
   throw new StoreError(
@@ -304,7 +298,7 @@ function bytesOfText(text: string): Uint8Array {
   )
 }
 
-/** Bytes of pieces of a stream. A character may begin with the end of one piece of text and end with the next one. */
+/** Converts stream pieces to bytes. A surrogate pair may be split across two pieces of text. */
 class PieceReader {
   #half = ''
 
@@ -316,7 +310,7 @@ class PieceReader {
       this.#half = isCut ? text.slice(-1) : ''
       return bytesOfText(isCut ? text.slice(0, -1) : text)
     }
-    // What a FileHandle of Node.js 20 gives as its web stream.
+    // The web stream of a FileHandle in Node.js 20 yields ArrayBuffers.
     const bytes = piece instanceof ArrayBuffer ? new Uint8Array(piece) : piece
     if (!(bytes instanceof Uint8Array)) {
       throw new StoreError(
@@ -328,7 +322,7 @@ class PieceReader {
     return bytes
   }
 
-  /** No more text follows. */
+  /** Throws if the text ended with a lone surrogate. */
   end(): void {
     bytesOfText(this.#half)
   }
@@ -355,7 +349,7 @@ function readPieces(iterator: AsyncIterator<unknown> | Iterator<unknown>): ReadI
   }
 }
 
-/** What is read first of a source that does not say how much it has. */
+/** Size of the first read from a source of unknown size. */
 const firstFillBytes = 64 * 1024
 
 function readFill(source: FillSource): ReadInto {
@@ -367,11 +361,11 @@ function readFill(source: FillSource): ReadInto {
   }
 }
 
-/** Opens the body for one reading. Throws INVALID_ARGUMENT for what is no body, and IO when the caller's own code fails. */
+/** Opens the body for one pass. Throws INVALID_ARGUMENT for an invalid body, and IO if the caller's code fails. */
 export function openBody(body: Body, pool: BufferPool, chunkBytes: number, size: number | undefined): ChunkSource {
   let stream: unknown
   try {
-    // Of a function in JavaScript it may be anything.
+    // An untyped function may return anything.
     const content: unknown = typeof body === 'function' ? body() : body
     if (typeof content === 'string') return cutBytes(bytesOfText(content), chunkBytes)
     if (content instanceof Uint8Array) return cutBytes(content, chunkBytes)
@@ -404,14 +398,14 @@ function openStream(stream: StreamBody): OpenedStream {
   else if (Symbol.iterator in stream) iterator = stream[Symbol.iterator]()
   else if (isFill(stream)) return { read: readFill(stream), close: async () => undefined }
   else {
-    // What an asynchronous function gives: that it fails besides must not end the process.
+    // This may be the promise of an async function. Its rejection must not end the process.
     Promise.resolve<unknown>(stream).catch(() => undefined)
     throw new StoreError('INVALID_ARGUMENT', 'put: the body is not bytes, text, a stream or an iterable')
   }
   return {
     read: readPieces(iterator),
     close: async (waiting) => {
-      // An iterator lets go of its stream only after the piece that it waits for, which may never come.
+      // An iterator releases its stream only after the pending read, which may never finish.
       if (waiting && 'destroy' in stream && typeof stream.destroy === 'function') stream.destroy()
       await iterator.return?.(undefined)
     },

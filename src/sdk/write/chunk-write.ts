@@ -1,15 +1,15 @@
 /**
- * The write of one chunk to all its disks in parallel, until its write concern is met and beyond.
+ * Writes one chunk to all its target disks in parallel.
  *
- * A target that fails is replaced by another disk within the write, and so is one that is late against the others: it is
- * not waited for, and whichever copies are done first count. Once the concern is met the rest are stragglers: they get two
- * more seconds, then they are given up and named as `copying` in the commit, for meta to finish (docs/RULES.md, rule 10).
+ * A failed or slow target is replaced by another disk, and the first replicas to finish count. Once the write concern
+ * is met, the remaining writes (stragglers) get two more seconds. They are then abandoned and listed as `copying` in
+ * the commit, for meta to finish (docs/RULES.md, rule 10).
  *
- * The fastest copies are often those of one zone. So the write also waits for as many zones as `--min-zones` requires, and fails
- * without them. While two zones are up it waits for a second zone in any case, but continues without it when that zone fails.
+ * The fastest replicas are often in one zone, so the write also waits for `--min-zones` zones and fails without them.
+ * While two zones are up it always waits for a second zone, but continues if that zone fails.
  *
- * Invariants: a disk is counted once. An acknowledgement counts only for the disk and root that were asked for. After
- * `settled` no target holds on to the chunk's bytes, except a stream that may still be reading them (`tainted`).
+ * Invariants: a disk is counted once. An acknowledgement counts only for the requested disk and root. After `settled`
+ * nothing references the chunk's bytes, except a stream that may still be reading them (`tainted`).
  */
 
 import { onAbort } from '../../base/async/on-abort.ts'
@@ -26,13 +26,13 @@ import type { Target } from '../transport/target.ts'
 import type { Trace } from '../call/trace.ts'
 import type { LateWrite, WritePace } from './write-policy.ts'
 
-/** How long a write to all looks for another disk that no node is expected back with: with none for so long, the cluster lacks disks. */
+/** How long a write with concern `all` searches for a replacement disk when no node is expected back. */
 const allPatienceMs = 5_000
-/** Times that a target with too much to do is asked before another one is used. */
+/** Attempts on an overloaded target before it is replaced. */
 const overloadTries = 6
-/** When to put again what nodes had no room for, where they do not say. */
+/** Retry delay for an overloaded node that suggests none. */
 const busyMs = 1_000
-const fewZones = 'store a chunk: its copies stand in fewer zones than --min-zones asks for: bring nodes back'
+const fewZones = 'store a chunk: its replicas are in fewer zones than --min-zones requires: bring nodes back'
 
 export interface WriteDeps {
   readonly env: Env
@@ -49,7 +49,6 @@ export interface ChunkToWrite {
   readonly bytes: Uint8Array
   readonly root: Uint8Array
   readonly blockSums: Uint8Array
-  /** Of the operation that it is part of. */
   readonly trace: Trace
 }
 
@@ -58,27 +57,26 @@ export interface ChunkWriteOptions {
   readonly copies: number
   readonly concern: WriteConcern
   readonly signal: AbortSignal
-  /** Called when the write counts and copies are late: false gives them up, because their bytes have no room. */
+  /** Called when the concern is met and replicas are slow. False abandons them: the straggler budget is exhausted. */
   readonly keepStragglers?: () => boolean
 }
 
-/** A disk said that the chunk is durable on it. */
+/** A disk's acknowledgement that the chunk is durable. */
 export interface Ack {
   readonly target: Target
   readonly generation: number
 }
 
-/** One target that was asked and has not answered. */
+/** An unacknowledged write to one target. */
 interface Copy {
   readonly target: Target
   readonly askedMs: number
   tries: number
-  /** Another disk is asked in its place; its answer still counts when it comes first. */
+  /** A replacement was requested. This replica still counts if it finishes first. */
   isLate: boolean
   cancel: () => void
 }
 
-/** Acknowledgements that a chunk needs before its write counts. */
 export function neededAcks(concern: WriteConcern, copies: number): number {
   if (concern === 'all') return copies
   return concern === 'quorum' ? majority(copies) : 1
@@ -91,26 +89,25 @@ function isMisaddressed({ addressProblem = '' }: Target, { code }: StoreError): 
 
 export class ChunkWrite implements LateWrite {
   readonly length: number
-  /** Acknowledgements that the concern needs. */
+  /** Acknowledgements that the write concern requires. */
   readonly needed: number
   readonly #deps: WriteDeps
-  /** The chunk as a put names it. */
   readonly fields: PutFields
-  /** Let go of when settled: the write itself is kept for the manifest page. */
+  /** Dropped once settled, because the write itself is kept for the manifest page. */
   #bytes: Uint8Array
   readonly #options: Omit<ChunkWriteOptions, 'targets'>
   readonly #startMs: number
   readonly #acks: Ack[] = []
-  /** By disk; given up stragglers stay. */
+  /** By disk. Abandoned stragglers remain listed. */
   readonly #open = new Map<number, Copy>()
   readonly #failed = new Set<number>()
-  /** Disks that failed for a reason that may pass. A wrong address does not pass, so nobody waits for it. */
+  /** Disks whose failure may be transient. A wrong address is not, so the write does not wait for it. */
   readonly #mayRecover = new Set<number>()
   readonly #misaddressed = new Set<number>()
-  /** Nodes that were told of no writer lease with the id. */
+  /** Number of nodes that did not know the writer lease. */
   #unleased = 0
   #firstFailureMs: number | undefined
-  /** Looks for other disks that are under way. */
+  /** Searches for replacement disks in progress. */
   #searches = 0
   #isMet = false
   #isNamed = false
@@ -121,7 +118,7 @@ export class ChunkWrite implements LateWrite {
   #resolveSettled: () => void = () => undefined
   /** The concern is met; rejects when it cannot be. */
   readonly met: Promise<void>
-  /** Every target answered or was given up. Never rejects. */
+  /** Every target answered or was abandoned. Never rejects. */
   readonly settled: Promise<void>
   /** True when a target ended without an answer: its stream may still read the bytes. */
   tainted = false
@@ -139,7 +136,7 @@ export class ChunkWrite implements LateWrite {
       this.#resolveMet = resolve
       this.#rejectMet = reject
     })
-    this.met.catch(() => undefined) // whoever awaits it sees the failure; nobody may be waiting yet
+    this.met.catch(() => undefined) // may reject before anyone awaits it
     this.settled = new Promise((resolve) => {
       this.#resolveSettled = resolve
     })
@@ -153,11 +150,13 @@ export class ChunkWrite implements LateWrite {
     this.#look()
   }
 
-  /** The chunk as a commit names it, with what has answered by now. From then on late copies are meta's to replace. */
+  /**
+   * The chunk reference for a commit, with the acknowledgements so far. After this call, meta replaces slow replicas.
+   */
   ref(): holdfast.v1.ChunkRef.$Properties {
     this.#isNamed = true
     const missing = Math.max(0, this.#options.copies - this.#acks.length)
-    // The last ones that were asked stand in for those before them.
+    // The latest targets are the replacements for earlier ones.
     const copying = missing === 0 ? [] : [...this.#open.keys()].slice(-missing)
     return {
       id: this.fields.id,
@@ -168,7 +167,7 @@ export class ChunkWrite implements LateWrite {
     }
   }
 
-  /** True when copies on these disks meet the concern. */
+  /** True when these replicas meet the write concern. */
   suffices(copies: readonly { readonly target: Target }[]): boolean {
     return copies.length >= this.needed && this.#zonesLacking(copies) === 0
   }
@@ -197,14 +196,13 @@ export class ChunkWrite implements LateWrite {
     this.#deps.writes.straggles(this)
   }
 
-  /** What has acknowledged by now. */
   get acks(): readonly Ack[] {
     return this.#acks
   }
 
   /**
-   * A copy that was made after the write settled; it takes the place of an earlier acknowledgement of the disk, or else of one of those
-   * that are `lost`: a commit names at most `limits.replicasMax` disks.
+   * Adds a replica created after the write settled. It replaces an earlier acknowledgement of the same disk, or else a
+   * `lost` one, because a commit lists at most `limits.replicasMax` disks.
    */
   addCopy(target: Target, done: holdfast.v1.PutDone, lost: readonly Ack[]): void {
     const wrong = this.#mismatch(target, done)
@@ -240,7 +238,7 @@ export class ChunkWrite implements LateWrite {
   #mismatch(target: Target, done: holdfast.v1.PutDone): StoreError | undefined {
     const { id, root } = this.fields
     if (done.id === id && done.disk === target.disk && equalBytes(done.root, root)) return undefined
-    return new StoreError('INTERNAL', `storage node ${target.node} acknowledged another chunk than it was sent`)
+    return new StoreError('INTERNAL', `storage node ${target.node} acknowledged a different chunk from the one sent`)
   }
 
   #onStored(copy: Copy, done: holdfast.v1.PutDone): void {
@@ -262,14 +260,14 @@ export class ChunkWrite implements LateWrite {
     const { env, writes } = this.#deps
     this.tainted = true
     if (error.code === 'OVERLOADED' && tries < overloadTries) {
-      // It asks for patience, not for another node: the others are likely as busy.
+      // Retry the same node, because the others are probably just as busy.
       const delayMs = writes.againMs(tries, error.details.retryAfterMs ?? 50)
       const timer = env.clock.after(delayMs, () => this.#send(copy))
       copy.cancel = () => timer.cancel()
       return
     }
     this.#open.delete(target.disk)
-    // After a recovery of the metadata nobody may know of the lease: another one helps, and no other node.
+    // After a metadata recovery the lease may be unknown everywhere. A new lease fixes that; another node does not.
     const isUnleased = error.code === 'FENCED' && ++this.#unleased >= this.needed
     if (error.code === 'CONFLICT' || error.code === 'INVALID_ARGUMENT' || isUnleased) {
       this.#fail(error)
@@ -282,7 +280,7 @@ export class ChunkWrite implements LateWrite {
       this.#mayRecover.delete(target.disk)
     } else this.#mayRecover.add(target.disk)
     const { code, message } = error
-    // After the answer the caller may use its memory again: then the disk refuses what is no more the chunk.
+    // After the put returns, the caller may reuse its buffer. CORRUPT is then not the disk's fault.
     if (code !== 'CORRUPT' || !this.#isNamed) writes.avoid(target.disk)
     this.fields.trace.noteFailure?.(`${target.node} at ${this.#deps.streams.addressOf(target)}: ${message}`)
     env.log.debug('chunk target failed', { node: target.node, disk: target.disk, code, reason: message })
@@ -290,7 +288,7 @@ export class ChunkWrite implements LateWrite {
     this.#look()
   }
 
-  /** Settles when nothing is left to wait for. */
+  /** Settles when nothing is pending. */
   #look(): void {
     if (this.#over) return
     this.#checkMet()
@@ -304,7 +302,6 @@ export class ChunkWrite implements LateWrite {
     this.#settle()
   }
 
-  /** Nothing of the write goes on after this. */
   #settle(): void {
     if (this.#over) return
     this.#over = true
@@ -318,14 +315,14 @@ export class ChunkWrite implements LateWrite {
     this.#resolveSettled()
   }
 
-  /** The write cannot count; no effect once it does. */
+  /** Fails the write. Once the concern is met, only an abort has any effect. */
   #fail(error: StoreError): void {
     if (!this.#isMet) this.#rejectMet(error)
     else if (!this.#options.signal.aborted) return
     this.#settle()
   }
 
-  /** Copies are late against what is usual, and what other disks do. */
+  /** Called by the write policy when replicas take longer than usual. */
   late(): void {
     const { copies, keepStragglers } = this.#options
     this.#look()
@@ -346,14 +343,14 @@ export class ChunkWrite implements LateWrite {
     if (!this.#isMet) this.#deps.writes.watchOn(this)
   }
 
-  /** Ends what has not answered, once the concern is met. The disks are avoided for a while. */
+  /** Once the concern is met, cancels the unacknowledged writes and avoids their disks for a while. */
   giveUpStragglers(): void {
     if (!this.#isMet) return
     for (const disk of this.#open.keys()) this.#deps.writes.avoid(disk)
     this.#settle()
   }
 
-  /** Writes to another disk in place of one that failed for `reason`, or that is only late. */
+  /** Writes to another disk instead of `target`, which failed with `reason` or is merely slow. */
   #replace(target: Target, reason: StoreError | undefined): void {
     this.#searches++
     this.#find(target, reason)
@@ -365,7 +362,7 @@ export class ChunkWrite implements LateWrite {
       .catch((error: unknown) => this.#deps.env.log.error('chunk write bookkeeping failed', { reason: String(error) }))
   }
 
-  /** Copies that nobody is expected to make soon. */
+  /** Replicas still needed beyond those acknowledged or on schedule. */
   get #lacking(): number {
     const expected = [...this.#acks, ...[...this.#open.values()].filter(({ isLate }) => !isLate)]
     const hasRoom = this.#acks.length + this.#open.size < limits.replicasMax
@@ -379,17 +376,17 @@ export class ChunkWrite implements LateWrite {
     const sinceMs = concern === 'all' ? this.#firstFailureMs : this.#startMs
     for (let round = 1; !this.#over && this.#lacking > 0; round++) {
       const have = [...this.#acks.map((ack) => ack.target.disk), ...this.#open.keys()].sort((a, b) => a - b)
-      // After a first round without success, a disk that failed once is better than none; then also this one, whose node may have restarted.
+      // Round 2 allows disks that failed earlier. Later rounds also allow this one, whose node may have restarted.
       const exclude = round === 1 ? [...this.#failed] : round === 2 ? [target.disk] : []
       const { target: other, away } = await placements.replacement(have, [...exclude, ...this.#misaddressed], signal)
       if (this.#over) return
       if (other !== undefined) {
-        // Another search for this chunk may have been given the same disk meanwhile: then ask again.
+        // A concurrent search for this chunk may have got the same disk.
         if (this.#open.has(other.disk) || this.#acks.some((ack) => ack.target.disk === other.disk)) continue
         this.#ask(other)
         return
       }
-      // One that is late is better than none, and so are the others while they may do.
+      // Keep waiting if the target is only slow, or if the remaining targets can meet the concern.
       if (reason === undefined || this.#isMet || this.suffices([...this.#acks, ...this.#open.values()])) return
       const patienceMs = concern === 'all' && away < this.#lacking ? Math.min(allPatienceMs, retryMs) : retryMs
       const isHopeless = away === 0 && this.#mayRecover.size === 0 && this.#open.size === 0
@@ -418,7 +415,7 @@ export class ChunkWrite implements LateWrite {
       const { retryAfterMs = busyMs } = reason.details
       return new StoreError(
         'OVERLOADED',
-        `${stored}can take more now (${failed.node} has too much to do): put it again later, or fewer at once`,
+        `${stored}can take more now (${failed.node} is overloaded): retry later, or run fewer puts at once`,
         { cause: reason, details: { retryAfterMs } },
       )
     }

@@ -1,8 +1,6 @@
 /**
- * Commits: the bytes of their puts are stored as chunks first, and all operations become visible together by one request.
- *
- * It carries a random id, so that repeating it after a lost answer does not do it twice. Small puts that are ready together
- * share one (shared-commits.ts).
+ * Runs commits: stores the data of all puts as chunks, then makes all operations visible with one request. A random
+ * commit id makes retries idempotent. Small concurrent puts share a commit (shared-commits.ts).
  *
  * Invariant: a commit that fails with a definite outcome left nothing visible.
  */
@@ -32,18 +30,18 @@ import {
   uploadedNothing,
 } from './upload.ts'
 
-/** Commits on their way: meta takes 1,024 calls of a client at once, and there are others. */
+/** Commits in flight. Meta accepts 1,024 concurrent calls per client, and other calls need some of them. */
 const commitsMax = 512
 /**
- * When copies were lost during an upload, meta counts those of its pages again before the commit: it is given so long for a page, where
- * there are more than it counts in the time of any call.
+ * If replicas were lost during an upload, meta recounts its staged pages before the commit. Above `quickPages` pages
+ * the default attempt timeout is too short, so the commit gets `pageMs` per page.
  */
 const pageMs = 40
 const quickPages = 100
 
 type PutOperation = Extract<CommitOperation, { readonly put: unknown }>
 
-/** True for a put that has no byte to store. One of an announced size is looked at like any other. */
+/** True for a put with no data. A put with a declared size takes the normal path, which checks the size. */
 function isEmpty({ put: { body, size } }: PutOperation): boolean {
   return isInMemory(body) && (body as string | Uint8Array).length === 0 && size === undefined
 }
@@ -53,7 +51,7 @@ export class Commits {
   readonly #places = new Semaphore(commitsMax)
   readonly #shared: SharedCommits
   readonly #nothing: Uploaded
-  /** Commits that are worked on, from their first byte to their answer. */
+  /** Commits in progress, from their first byte to their reply. */
   #running = 0
   readonly #preflight: Preflight
 
@@ -64,7 +62,7 @@ export class Commits {
     this.#preflight = new Preflight(deps.meta, deps.chunkBytes)
   }
 
-  /** What each operation made, in their order; undefined for a delete. */
+  /** Returns one result per operation, in order; undefined for a delete. */
   async run(operations: readonly CommitOperation[], call: Call): Promise<(PutResult | undefined)[]> {
     try {
       return await this.#commitChecked(operations, call)
@@ -103,7 +101,7 @@ export class Commits {
     const lease = puts.every(isEmpty) ? undefined : await openLease(leases, ids, call.signal)
     const uploads = new Map<CommitOperation, Uploaded>()
     let committed = false
-    /** Nothing can be visible before a commit is sent, and nothing is after one that was refused. */
+    /** Definite before the commit is sent and after it is rejected: nothing is visible then. */
     let outcome: Outcome = 'definite'
     let failure: StoreError | undefined
     try {
@@ -141,7 +139,7 @@ export class Commits {
     } catch (error) {
       this.#preflight.failed(operations)
       failure = asStoreError(error, 'commit')
-      // Why the caller gave up, which may be the failure of something else, does not say what became of this.
+      // The abort reason may be an unrelated failure, so its outcome does not describe this commit.
       if (outcome === 'definite' || call.signal.aborted) failure = withOutcome(failure, outcome)
       throw failure
     } finally {
@@ -149,7 +147,7 @@ export class Commits {
     }
   }
 
-  /** After a commit late copies go on in the background, two seconds at most; the lease is theirs until then. */
+  /** After a commit, stragglers continue in the background for up to two seconds and keep the lease open. */
   async #endUploads(
     uploads: readonly Uploaded[],
     lease: LeaseUse,
@@ -208,7 +206,7 @@ export class Commits {
     )
   }
 
-  /** The put of a commit that nothing about its own name can refuse. Who records traces sees each commit by itself. */
+  /** Returns the put if this commit can be shared: a single small, unconditional put. Tracing disables sharing. */
   #sharablePut(operations: readonly CommitOperation[], upload: Uploaded): PutOperation | undefined {
     const [operation] = operations
     if (operations.length !== 1 || operation === undefined || !('put' in operation)) return undefined
@@ -218,12 +216,12 @@ export class Commits {
   }
 }
 
-/** Of an operation that may have any shape when a program has no types. */
+/** Untyped callers may pass an operation of any shape. */
 function bodyOf(operation: unknown): unknown {
   return (operation as { readonly put?: { readonly body?: unknown } | null } | null | undefined)?.put?.body
 }
 
-/** Whoever gives up while it waits for its turn has sent nothing. */
+/** A put that is cancelled while queued has sent nothing. */
 function neverBegun(error: unknown): never {
   throw withOutcome(asStoreError(error, 'commit'), 'definite')
 }
@@ -232,7 +230,7 @@ function sum(counts: readonly (number | undefined)[], unknown: number): number {
   return counts.reduce<number>((total, count = unknown) => total + count, 0)
 }
 
-/** The ids of one upload; a failure here is before anything was written. */
+/** Reserves the ids of one upload. A failure is definite, because nothing was written yet. */
 async function openLease(leases: Leases, ids: number, signal: AbortSignal): Promise<LeaseUse> {
   try {
     return await leases.open(signal, ids)

@@ -1,7 +1,4 @@
-/**
- * The etag of bytes that are not stored: what a put of them by this client would answer. So whoever keeps copies elsewhere can
- * tell what has changed without sending anything.
- */
+/** Computes locally the etag that a put would return, so that callers can detect changes without uploading. */
 
 import { toHex } from '../../base/bytes.ts'
 import { blockSumsOf, chunkRoot } from '../../core/chunk/sums.ts'
@@ -12,8 +9,8 @@ import type { Body, ContentTag } from '../api/types.ts'
 import type { UploadDeps } from './upload.ts'
 
 /**
- * Reads the whole body; holds one chunk, as an upload does beside the budget. It takes none of that, for it waits for its source: that may be
- * the other half of one that a put reads.
+ * Reads the whole body, holding one chunk at a time. It takes no upload budget, because its source may be one half of a
+ * tee whose other half a put is reading.
  */
 export async function contentTag(deps: UploadDeps, body: Body, signal: AbortSignal): Promise<ContentTag> {
   const { chunkBytes, env, pool } = deps

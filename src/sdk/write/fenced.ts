@@ -1,8 +1,6 @@
 /**
- * Pages and commits that are refused with FENCED: a disk that acknowledged was fenced meanwhile, and too few copies remain.
- *
- * Late copies may make up for it, else new ones are made from those that are left (recopy.ts), and the same page or commit is sent
- * again.
+ * Retries manifest pages and commits that fail with FENCED because a disk was fenced after acknowledging and too few
+ * replicas remain. Stragglers may make up the difference. Otherwise recopy.ts creates new replicas before the retry.
  */
 
 import { asStoreError, type StoreError } from '../../model/errors.ts'
@@ -10,13 +8,13 @@ import type { ChunkWrite } from './chunk-write.ts'
 import { type RecopyDeps, replaceLostCopies } from './recopy.ts'
 import { Scope, sleep, throwIfAborted, withSignal } from '../call/scope.ts'
 
-/** Times it is sent, each time with the acknowledgements that came in meanwhile. */
+/** Maximum attempts. Each includes the acknowledgements received since the last. */
 const fencedTries = 3
-/** The same while new copies are made: more disks may be lost meanwhile. */
+/** Maximum attempts while new replicas are being created, since more disks may be lost meanwhile. */
 const recopyTries = 6
 /**
- * New copies are made within this time, and so much more for each chunk: when every node was restarted during an upload, as in an
- * upgrade, that is two copies of up to 2 GiB.
+ * Timeout for creating new replicas: `fencedMs`, plus `fencedChunkMs` per chunk. If every node restarted during an
+ * upload, as in an upgrade, two replicas of up to 2 GiB are needed.
  */
 const fencedMs = 30_000
 const fencedChunkMs = 1_000
@@ -24,13 +22,13 @@ const fencedChunkMs = 1_000
 /** The chunks of a page or commit. */
 export interface Stored {
   readonly chunks: number
-  /** Resolves when no late copy is under way. */
+  /** Resolves when no straggler is in flight. */
   readonly settled: () => Promise<unknown>
-  /** Makes new copies where too few are left, as far as that can be done now; resolves to their number. */
+  /** Creates the missing replicas where possible, and resolves to their number. */
   readonly replace: (signal: AbortSignal) => Promise<number>
 }
 
-/** Chunks whose writes are known yet. */
+/** For chunks whose writes are still in memory. */
 export function storedBy(deps: RecopyDeps, writes: readonly ChunkWrite[]): Stored {
   return {
     chunks: writes.length,
@@ -39,7 +37,7 @@ export function storedBy(deps: RecopyDeps, writes: readonly ChunkWrite[]): Store
   }
 }
 
-/** Sends a page or commit of what is stored, again when it was refused for lost copies. Rejects like `commit` when that does not help. */
+/** Sends a page or commit, and retries it after replacing lost replicas. Otherwise rejects like `commit`. */
 export async function retryFenced<T>(
   deps: RecopyDeps,
   signal: AbortSignal,
@@ -65,7 +63,7 @@ export async function retryFenced<T>(
   }
 }
 
-/** Copies made within `limitMs`. */
+/** Resolves to the number of replicas created within `limitMs`. */
 async function recopy(
   deps: RecopyDeps,
   signal: AbortSignal,

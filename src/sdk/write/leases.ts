@@ -1,14 +1,13 @@
 /**
- * Writer leases of one client: the ranges its chunk ids come from.
+ * A client's writer leases: the ranges that its chunk ids come from.
  *
- * One lease serves the uploads of the client and is fetched ahead of need, so that none is on the path of a put. Each upload is
- * promised the ids of a manifest page at a time; where so many run that a lease cannot promise more, there is a second one. It is
- * renewed at a third of its life while it is used, and given back when it was idle for a life, after ten minutes of use, when an
- * upload under it failed (so that what it left behind is collected), and on close.
+ * Uploads share one lease, which is prefetched so that puts do not wait. Each upload reserves ids for one manifest page
+ * at a time. If a lease cannot cover more reservations, another is fetched. A lease in use is renewed after a third of
+ * its TTL. It is released when idle, after ten minutes of use, after a failed upload (so that the orphans are
+ * collected) and on close.
  *
- * Invariants: an id is handed out once, and who was promised one gets it. A lease is not released while an upload under it is
- * open. After a renewal is refused, or a whole life without one, no id is taken from the lease; whether a commit under it counts,
- * meta decides.
+ * Invariants: an id is handed out once, and reservations are honoured. A lease is not released while an upload uses it.
+ * No id is taken after a refused renewal or a full TTL without one. Meta decides whether a commit under it is valid.
  */
 
 import { asStoreError, StoreError } from '../../model/errors.ts'
@@ -22,8 +21,8 @@ const ttlMs = 60_000
 /** The next lease is fetched when fewer ids are left. */
 const aheadIds = 16_384
 /**
- * The same for one that is in use for so long. What was written under an open lease is not collected, for its writer may still name
- * it: the space of what a busy client deletes and overwrites would not come back before all ids of its lease are used.
+ * The next lease is also fetched at this age. Chunks under an open lease are never collected, because the writer may
+ * still commit them. Without this limit, a busy client's deletes would free no space until its ids ran out.
  */
 const ageMaxMs = 10 * 60_000
 
@@ -31,7 +30,7 @@ interface Held {
   readonly id: number
   next: number
   readonly end: number
-  /** Ids that its users may take yet before they look again. */
+  /** Ids reserved by uploads and not yet taken. */
   promised: number
   readonly grantedMs: number
   renewedMs: number
@@ -51,7 +50,7 @@ export interface LeaseUse {
   take(): number
   /** Call between two manifest pages: the next page may come from another lease. */
   turnPage(signal: AbortSignal): Promise<void>
-  /** `failed`: something may have been written and not committed. */
+  /** `failed`: uncommitted chunks may have been written. */
   close(failed: boolean): void
 }
 
@@ -62,7 +61,7 @@ export class Leases {
   readonly #lifetime: Scope
   readonly #releases = new Set<Promise<void>>()
   #fetching: Promise<void> | undefined
-  /** Why the lease that is being fetched is not there yet. */
+  /** Latest failure of the lease request in progress. */
   #obstacle: StoreError | undefined
 
   constructor(env: Env, meta: MetaCaller) {
@@ -71,7 +70,7 @@ export class Leases {
     this.#lifetime = new Scope(env.clock, {}, 'hold a writer lease')
   }
 
-  /** Opens the ids of one upload. It takes at most `ids` before it turns the page. */
+  /** Opens the ids of one upload, which takes at most `ids` before calling `turnPage`. */
   async open(signal: AbortSignal, ids: number = limits.pageChunksMax): Promise<LeaseUse> {
     let held = await this.#acquire(ids, signal)
     let promised = ids
@@ -85,9 +84,9 @@ export class Leases {
         return held.id
       },
       take: () => {
-        // What was written under it could not be committed: better to know now than after the last byte.
+        // Chunks under a lost lease cannot be committed, so fail now instead of after the last byte.
         if (held.lost) {
-          throw new StoreError('FENCED', 'the writer lease ran out before it was renewed: start the upload again', {
+          throw new StoreError('FENCED', 'the writer lease expired before it was renewed: start the upload again', {
             outcome: 'definite',
           })
         }
@@ -105,7 +104,7 @@ export class Leases {
       },
       turnPage: async (pageSignal) => {
         giveBack()
-        // Its own lease is as good as the next one until it is given back, and before cluster version 2 it has to stay there.
+        // Keep the current lease while it lasts. Before cluster version 2 an upload cannot change leases.
         if (this.#lasts(held, limits.pageChunksMax)) held.promised += limits.pageChunksMax
         else {
           held = await this.#acquire(limits.pageChunksMax, pageSignal)
@@ -124,7 +123,7 @@ export class Leases {
     }
   }
 
-  /** True while so many more ids can be promised. */
+  /** True while `ids` more ids can be reserved. */
   #lasts(held: Held, ids: number): boolean {
     return !held.lost && held.end - held.next - held.promised >= ids && this.#isAlive(held)
   }
@@ -133,13 +132,15 @@ export class Leases {
     return this.#env.clock.monotonicMs() - renewedMs < lifeMs
   }
 
-  /** True when new uploads are to go to the next lease as soon as there is one. */
+  /** True when new uploads should move to the next lease as soon as there is one. */
   #isNearItsEnd(held: Held): boolean {
     const ageMs = this.#env.clock.monotonicMs() - held.grantedMs
     return ageMs >= ageMaxMs || held.end - held.next < aheadIds || !this.#isAlive(held)
   }
 
-  /** The caller is a user of what it gets from the first moment on: the next lease may come before it goes on, and ends one without. */
+  /**
+   * Registers the caller as a user at once. Otherwise the next lease could arrive first and release this one as unused.
+   */
   async #acquire(ids: number, signal: AbortSignal): Promise<Held> {
     for (;;) {
       for (const held of this.#held) {
@@ -149,7 +150,7 @@ export class Leases {
         held.users++
         return held
       }
-      // Others that wait for it may be promised all of it first.
+      // Loop, because other waiters may reserve the whole new lease first.
       await withSignal(this.#fetch(), signal, () => this.#obstacle)
     }
   }
@@ -227,7 +228,7 @@ export class Leases {
     this.#releaseIfDone(held)
   }
 
-  /** True when the lease is (being) given back. */
+  /** True when the lease is released or being released. */
   #releaseIfDone(held: Held): boolean {
     if (!held.retired || held.users > 0) return false
     if (!this.#held.delete(held)) return true
@@ -243,7 +244,7 @@ export class Leases {
     return true
   }
 
-  /** Gives everything back, waiting at most `waitMs` for the answers. */
+  /** Releases all leases, waiting at most `waitMs` for the replies. */
   async close(waitMs: number): Promise<void> {
     for (const held of this.#held) {
       held.users = 0

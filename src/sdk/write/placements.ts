@@ -1,10 +1,10 @@
 /**
- * Where new chunks go, fetched from the leader ahead of need and in batches.
+ * Prefetches placements for new chunks from the leader, in batches.
  *
- * A placement is used once. It goes stale: after two seconds, or at once when it names a disk that just failed this client
- * or was silent to it (write-policy.ts), because the leader may need seconds to see what the client saw.
+ * A placement is used once. It expires after two seconds, or immediately if it includes a disk that this client is
+ * avoiding (write-policy.ts), because the leader may take seconds to notice the failure.
  *
- * Invariant: at most one batch is on its way per number of copies, and at most one batch waits.
+ * Invariant: per replication factor, at most one batch is in flight and at most one is cached.
  */
 
 import { StoreError } from '../../model/errors.ts'
@@ -22,43 +22,42 @@ const freshMs = 2_000
 /** How long the client believes that only one zone is up. Puts use a zone that has returned after this time at the latest. */
 const zonesFreshMs = 100
 /**
- * How long places are waited for that nobody expects: a cluster that just started has no disks for a moment. For nodes that the leader
- * expects back a put waits as long as for a leader.
+ * How long a put waits for placements when no node is expected back: a cluster that just started briefly has no disks.
+ * If the leader expects nodes back, the put waits for `retryMs`.
  */
 const patienceMs = 3_000
 const againMs = 200
 /** Replicas in this many zones survive the loss of one zone. */
 const survivingZones = 2
 
-/** What to do when nodes are up and full. */
 export const roomAdvice = 'add disks, remove objects or ask for fewer copies'
 
 export type TargetSet = readonly Target[]
 
 interface Offer {
   readonly sets: TargetSet[]
-  /** Nodes that lack nothing but room. */
+  /** Nodes that are up but full. */
   readonly full: number
-  /** Nodes that lack a place now and are expected to have one soon. */
+  /** Nodes that are unavailable now and expected back soon. */
   readonly away: number
-  /** Why the leader places nothing now; then there is one set, and it is empty. */
+  /** The leader's error, if it placed nothing. `sets` then has one empty set. */
   readonly refusal?: StoreError | undefined
 }
 
 interface Batch extends Offer {
   readonly fetchedMs: number
   readonly freshMs: number
-  /** There were too few disks or zones without those that are avoided. */
+  /** The batch may include avoided disks, because there were too few disks or zones without them. */
   readonly isLastResort: boolean
 }
 
-/** Finds what is needed to reach a disk of an answer. */
+/** Looks up the disks of a reply by number. */
 export type Targets = Pick<ReadonlyMap<number, Target>, 'get'>
 
-/** Among so many one is found sooner than a Map of them is made. */
+/** Up to this many disks, a linear search is faster than building a Map. */
 const fewDisks = 8
 
-/** The disks of an answer by their numbers. Their addresses are kept as they were read: there is nothing else in them. */
+/** Indexes the disks of a reply. The decoded messages serve as targets without being copied. */
 export function targetsOf(disks: readonly holdfast.v1.DiskAddress[]): Targets {
   if (disks.length <= fewDisks) return { get: (disk) => disks.find((one) => one.disk === disk) }
   return new Map(disks.map((one) => [one.disk, one]))
@@ -68,30 +67,30 @@ export function countZones(targets: readonly Pick<Target, 'zone'>[]): number {
   return new Set(targets.map(({ zone }) => zone)).size
 }
 
-/** Why a put finds no places. */
+/** Why a put gets no placement. */
 interface Shortage {
   readonly error: StoreError
-  /** It passes when the nodes are back that the leader expects. */
+  /** The shortage ends when the expected nodes are back. */
   readonly passes: boolean
 }
 
 export class Placements {
-  /** The floor of zones, as the leader said last. */
+  /** The cluster's `--min-zones`, as last reported by the leader. */
   minZones = 1
-  /** Zones that accept chunks, as the leader said last. 0 from a leader of version 0.2. */
+  /** Zones that accept chunks, as last reported by the leader. 0 from a leader of version 0.2. */
   #zonesUp = 0
   #zonesAway = 0
   readonly #env: Env
   readonly #meta: MetaCaller
   readonly #batches = new Map<number, Batch>()
   readonly #fetching = new Map<number, Promise<void>>()
-  /** Why places that were asked for last are not there yet. */
+  /** Latest failure of the placement request in progress. */
   #obstacle: StoreError | undefined
   readonly #writes: WritePace
   readonly #retryMs: number
   readonly #lifetime: Scope
 
-  /** `retryMs`: how long places are waited for that are expected. */
+  /** `retryMs`: how long to wait for nodes that are expected back. */
   constructor(env: Env, meta: MetaCaller, writes: WritePace, retryMs: number) {
     this.#env = env
     this.#meta = meta
@@ -111,7 +110,7 @@ export class Placements {
     if (ageMs > zonesFreshMs) this.#fetch(copies).catch(() => undefined) // the write asks again while it waits
   }
 
-  /** Places for one new chunk: `copies` disks, or fewer, at least `least`. NO_SPACE or NO_PLACEMENT when there are not so many. */
+  /** Returns `least` to `copies` disks for one new chunk. Throws NO_SPACE or NO_PLACEMENT if there are too few. */
   async take(copies: number, least: number, signal: AbortSignal): Promise<TargetSet> {
     const { clock } = this.#env
     const startMs = clock.monotonicMs()
@@ -131,7 +130,7 @@ export class Placements {
     }
   }
 
-  /** Of the batch that just gave `found` disks. */
+  /** Explains why the current batch offered only `found` disks. */
   #shortage(copies: number, least: number, found: number): Shortage {
     const { refusal, full = 0, away = 0 } = this.#batches.get(copies) ?? {}
     if (refusal !== undefined) return { error: refusal, passes: refusal.details.retryAfterMs !== undefined }
@@ -168,7 +167,7 @@ export class Placements {
   async #place(copies: number): Promise<void> {
     const avoided = this.#writes.avoided()
     let offer = await this.#ask(batchChunks, copies, avoided, [])
-    // Better a disk that was slow a moment ago than none.
+    // A recently slow disk is better than none.
     const isLastResort =
       avoided.length > 0 &&
       offer.sets.some((set) => set.length < copies || countZones(set) < Math.min(this.zonesWanted, copies))
@@ -193,14 +192,14 @@ export class Placements {
       return { sets, full: reply.full, away: reply.away }
     } catch (error) {
       if (!(error instanceof StoreError)) throw error
-      // Without room for one copy more, those that are under way may do; and nodes that are expected back may have some.
+      // NO_SPACE is not final if the writes in flight may suffice, or if nodes are expected back.
       const isOpen = exclude.length + have.length > 0 || error.details.retryAfterMs !== undefined
       if (error.code !== 'NO_PLACEMENT' && !(error.code === 'NO_SPACE' && isOpen)) throw error
       return { sets: [[]], full: 0, away: 0, refusal: error }
     }
   }
 
-  /** One more disk for a chunk that `have` disks hold or will hold, where one is left. `away`: nodes that are expected to have one soon. */
+  /** Finds one more disk for a chunk that is on the disks in `have`. `away` counts the nodes expected back soon. */
   async replacement(
     have: readonly number[],
     exclude: readonly number[],

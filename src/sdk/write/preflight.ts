@@ -1,9 +1,8 @@
 /**
- * Asks meta before bytes are sent whether their commit would be refused as things are: for a quota, a condition, or a bucket that is not
- * there.
+ * Asks meta before an upload whether its commit would fail on a quota, a condition or a missing bucket.
  *
- * The commit decides; this only spares the way of what is sent in vain. Small puts, which are one message to meta, do not ask while the
- * last answer for their bucket leaves room for them: it is forgotten when a commit fails.
+ * This only avoids wasted transfers; the commit still decides. Small puts skip the check while the last reply for their
+ * bucket leaves enough quota. That reply is discarded when a commit fails.
  */
 
 import { asStoreError } from '../../model/errors.ts'
@@ -14,7 +13,6 @@ import { conditionOf, removalOrCopyOf } from '../call/validate.ts'
 import type { Call } from '../call/trace.ts'
 import type { CommitOperation } from '../api/types.ts'
 
-/** Buckets that are remembered. */
 const bucketsMax = 1024
 
 type PutOperation = Extract<CommitOperation, { readonly put: unknown }>
@@ -22,7 +20,7 @@ type PutOperation = Extract<CommitOperation, { readonly put: unknown }>
 export class Preflight {
   readonly #meta: MetaCaller
   readonly #chunkBytes: number
-  /** Bytes that small puts may bring unasked, by bucket. */
+  /** Bytes that small puts may write without another check, by bucket. */
   readonly #left = new Map<string, number>()
 
   constructor(meta: MetaCaller, chunkBytes: number) {
@@ -31,8 +29,8 @@ export class Preflight {
   }
 
   /**
-   * Called before the first of `bytes` of a put is sent, and when there are more than it answered: how many the put may have. Rejects
-   * with what the commit of `operations`, of which it is one, would be refused for.
+   * Returns the size that the put may reach. Called before its first byte is sent, and again whenever `bytes` exceeds
+   * the last result. Rejects with the error that the commit of `operations` would get.
    */
   async admit(
     operation: PutOperation,
@@ -54,24 +52,23 @@ export class Preflight {
     return size + more
   }
 
-  /** The commit failed: what was known of its buckets may be why. */
+  /** Discards the cached quotas of a failed commit, because they may be stale. */
   failed(operations: readonly CommitOperation[]): void {
     for (const operation of operations) if ('put' in operation) this.#left.delete(operation.put.bucket)
   }
 
-  /** Bytes that the puts could have beyond their sizes. */
+  /** Returns the bytes by which the puts could grow before exceeding a quota. */
   async #ask(operations: holdfast.v1.ObjectOperation.$Properties[], call: Call): Promise<number> {
     try {
       return (await this.#meta.call('checkCommit', { operations }, call)).bytesLeft
     } catch (error) {
-      // A node of an older version does not know the question.
+      // An older node does not know this call.
       if (asStoreError(error, 'check a commit').code === 'INVALID_ARGUMENT') return Number.MAX_SAFE_INTEGER
       throw error
     }
   }
 }
 
-/** Size of the body as far as it is known before it is read. */
 function announced({ put }: PutOperation): number {
   return put.size ?? sizeOfBody(put.body) ?? 0
 }

@@ -1,10 +1,10 @@
 /**
- * How many puts one client works on at once. What waits for its turn has nothing made for it yet, and its stream is not read.
+ * Limits a client's concurrent puts. A queued put allocates nothing and its stream is not read.
  *
- * Streams have turns of their own, for they may wait for somebody else's put: for one of bytes in memory, which they do not hold up, or
- * for another stream. So one that has to wait for its source gives its place to the next, and goes on when there is something.
+ * Streams have their own slots, because a source may depend on another put. For the same reason, a put whose source is
+ * slow yields its slot and resumes when data arrives.
  *
- * Invariant: a put that waits for its turn waits for the work of this client and its cluster alone, never for a source.
+ * Invariant: a queued put waits only for this client and its cluster, never for another put's source.
  */
 
 import { type Release, Semaphore } from '../../base/async/semaphore.ts'
@@ -13,28 +13,28 @@ import { isInMemory } from './body.ts'
 import { Lapses } from '../call/timeout-queue.ts'
 import type { Body } from '../api/types.ts'
 
-/** Puts of bytes in memory that are worked on: a tenth of the memory that 10,000 would take. */
+/** Concurrent in-memory puts. They need a tenth of the memory that 10,000 would. */
 const inMemoryMax = 1024
-/** Puts of streams: each may hold a chunk before that has room among those on their way. */
+/** Concurrent stream puts. Each may hold one chunk outside the upload budget. */
 const streamsMax = 256
-/** Time that a source may take for a chunk before another put has its place. */
+/** Time that a source may take for a chunk before its put yields the slot. */
 const sourceMs = 100
 
-/** A put, or several that are committed together, while it is worked on. */
+/** The slot of a running put, or of several that are committed together. */
 export class PutTurn {
   readonly #places: Semaphore
   readonly #slow: Lapses<() => void> | undefined
   #release: Release | undefined
   #over = false
 
-  /** `slow`: for those that read a stream. */
+  /** `slow` is set for puts that read a stream. */
   constructor(places: Semaphore, release: Release | undefined, slow: Lapses<() => void> | undefined) {
     this.#places = places
     this.#release = release
     this.#slow = slow
   }
 
-  /** Settles like `chunk`, which a source was asked for. */
+  /** Awaits a read from the source, yielding the slot if the read is slow. */
   async sourced<T>(chunk: Promise<T>): Promise<T> {
     if (this.#slow === undefined) return chunk
     const leave = (): void => this.#leave()
@@ -43,7 +43,7 @@ export class PutTurn {
       return await chunk
     } finally {
       this.#slow.forget(leave)
-      // It does not wait again: what it has read is in memory.
+      // Do not queue again: the chunk is already in memory.
       if (!this.#over) this.#release ??= this.#places.overdraw()
     }
   }
@@ -72,10 +72,7 @@ export class PutTurns {
     )
   }
 
-  /**
-   * Resolves when it is the turn of a put of these bodies; call `end` when it is over. Rejects when the signal aborts. What has no body,
-   * like a delete, does not wait.
-   */
+  /** Waits for a slot; call `end` on it afterwards. Operations without a body, such as deletes, do not wait. */
   async begin(bodies: readonly Body[], signal: AbortSignal): Promise<PutTurn> {
     const inMemory = bodies.every(isInMemory)
     const places = inMemory ? this.#inMemory : this.#streams

@@ -1,13 +1,13 @@
 /**
- * New copies of chunks whose acknowledgements were lost before the commit.
+ * Replaces replicas whose acknowledgements became invalid before the commit.
  *
- * A disk that acknowledged a chunk may be fenced before the commit names it: its node died, or came back as another
- * generation. The bytes of the chunk are gone from the client by then and a stream cannot be read again, but the other
- * copies hold them: the chunk is read back from one of these, verified as every read is, and put on another disk under
- * the same id. The lease of the upload is still open, so that the new copy is no orphan.
+ * A disk may be fenced after acknowledging a chunk, because its node died or came back with a new generation. By then
+ * the client has dropped the bytes, and a stream cannot be reread. So the chunk is read back from another replica,
+ * verified, and written to a new disk under the same id. The upload's lease is still open, so the new replica is no
+ * orphan.
  *
- * Invariants: one chunk at a time is in memory, within the budget of uploads. An acknowledgement that is not known to be
- * lost stays: what counts is decided by meta alone, at the commit.
+ * Invariants: one chunk at a time is in memory, within the upload budget. An acknowledgement is kept unless it is known
+ * to be lost. Only meta decides, at the commit, which replicas are valid.
  */
 
 import { onAbort } from '../../base/async/on-abort.ts'
@@ -35,12 +35,12 @@ export interface RecopyDeps {
   readonly budget: ByteBudget
 }
 
-/** A read of a copy fails over within this time; longer waits are for the next round. */
+/** Retry limit for reading a chunk back. Longer waits are left to the next round. */
 const readMs = 3_000
 /** Disks that one chunk is tried on in one round. */
 const targetTries = 4
 
-/** The generation in force of each disk that may hold copies that count. */
+/** The current generation of each disk that is neither down nor failed. */
 function generationsOf(status: holdfast.v1.StatusReply): Map<number, number> {
   const out = new Map<number, number>()
   for (const { health, disks } of status.nodes) {
@@ -52,8 +52,8 @@ function generationsOf(status: holdfast.v1.StatusReply): Map<number, number> {
 }
 
 /**
- * Makes up for lost acknowledgements of `writes`, as far as their concern needs it. Resolves to the copies that were
- * made; what could not be done now is left for the next try. Rejects only with the signal's reason or when meta fails.
+ * Replaces as many lost replicas as the write concern needs, and resolves to their number. Failures are left for the
+ * next attempt. Rejects only with the signal's reason or when meta fails.
  */
 export async function replaceLostCopies(
   deps: RecopyDeps,
@@ -78,7 +78,7 @@ export async function replaceLostCopies(
   return made
 }
 
-/** Reads the chunk back and puts it on as many other disks as its concern lacks. */
+/** Reads the chunk back and writes it to other disks until its write concern is met. */
 async function recopy(
   deps: RecopyDeps,
   write: ChunkWrite,
@@ -88,7 +88,7 @@ async function recopy(
 ): Promise<number> {
   await deps.budget.take(write.length, signal)
   try {
-    // Disks that lost their say come last; they may still give the bytes.
+    // Fenced disks come last, but may still serve the bytes.
     const candidates = [
       ...kept.map(({ target }) => ({ target, state: 'current' })),
       ...lost.map(({ target }) => ({ target, state: 'stale' })),
@@ -146,7 +146,7 @@ function putOnce(
   })
 }
 
-/** The verified bytes of a chunk, from any copy that gives them soon. */
+/** Reads and verifies a chunk from any replica that responds in time. */
 export async function readBack(deps: RecopyDeps, chunk: LocatedChunk, signal: AbortSignal): Promise<Uint8Array> {
   const reading: ReadDeps = { ...deps, retryMs: readMs }
   const bytes = new Uint8Array(chunk.length)

@@ -1,15 +1,14 @@
 /**
- * One commit for the puts that are ready for theirs in the same moment.
+ * Group commit: puts that become ready in the same event-loop iteration share one commit.
  *
- * Why: a commit costs every meta node a log entry, a transaction and three of the nine records of a small object, besides its
- * request and its answer. Many puts in flight become ready in groups, because the storage nodes acknowledge in groups
- * (bench/README.md has what it saves). A put that is alone waits for nobody.
+ * A commit costs every meta node a log entry, a transaction and three of a small object's nine records. Concurrent puts
+ * become ready in groups, because storage nodes acknowledge in groups. A lone put does not wait for others.
  *
- * Invariants: a put ends as it would have ended alone. A commit happens whole or not at all, so what refuses a shared one has changed
- * nothing: each of its puts then goes alone and gets an answer of its own. Puts that a key's state could refuse (conditions)
- * do not come here. A name is in a shared commit once. What was given up is not sent any more: a commit whose answer was lost is
- * repeated under its id without it. The state keeps one answer for each id (core/meta/objects/outcomes.ts), so that of all that went under it one
- * is carried out, and the others are refused or answered.
+ * Invariants:
+ * - A put gets the result that it would have got alone. A rejected shared commit changes nothing, so each of its puts
+ *   is then committed separately. Conditional puts are never shared, and a key appears at most once.
+ * - A cancelled put is not resent: a retry uses the same commit id without it. Meta keeps one outcome per id
+ *   (core/meta/objects/outcomes.ts), so at most one variant of the request is applied.
  */
 
 import { onAbort } from '../../base/async/on-abort.ts'
@@ -25,7 +24,7 @@ import { abortReason, throwIfAborted, withSignal } from '../call/scope.ts'
 import type { Call } from '../call/trace.ts'
 import type { Uploaded } from './upload.ts'
 
-/** Puts in one commit: the leader applies them without a pause, which others wait for. */
+/** Puts per commit. The leader applies them without yielding, which delays other calls. */
 const sharedMax = 32
 
 /** A put whose chunks are stored. */
@@ -34,9 +33,9 @@ export interface ReadyPut {
   readonly key: string
   readonly upload: Uploaded
   readonly call: Call
-  /** As a commit names it, with the copies that have answered by now. */
+  /** The wire operation, with the acknowledgements received so far. */
   operation(): holdfast.v1.ObjectOperation.$Properties
-  /** It is on its way: from now on only an answer tells what became of it. */
+  /** Called when the request is sent. From then on the outcome is unknown until a reply arrives. */
   sent(): void
 }
 
@@ -48,7 +47,7 @@ type Answer = Pick<holdfast.v1.CommitReply, 'objects' | 'durable' | 'zones'>
 
 interface Waiting {
   readonly put: ReadyPut
-  /** Copies of its chunks that have answered: the answer tells the least of all, so only like goes with like. */
+  /** Acknowledged replicas. The reply reports only the minimum, so only puts with equal counts are grouped. */
   readonly copies: number
   readonly settle: (answer: Answer | undefined) => void
   readonly fail: (error: Error) => void
@@ -58,7 +57,7 @@ type CommitRequest = MetaRequestOf<'commit'>
 
 interface Shared {
   readonly commitId: string
-  /** What went under this id: the puts that were not given up when there was a place for it, then fewer and fewer of them. */
+  /** Every variant sent under this id. Each omits the puts cancelled since the previous one. */
   readonly sent: (readonly Waiting[])[]
 }
 
@@ -67,13 +66,13 @@ export class SharedCommits {
   readonly #places: Semaphore
   #waiting: Waiting[] = []
 
-  /** `places`: of the commits that may be on their way at once. */
+  /** `places` limits the commits in flight. */
   constructor(deps: SharedDeps, places: Semaphore) {
     this.#deps = deps
     this.#places = places
   }
 
-  /** The put's own part of the answer; undefined when it has to go alone: then nothing of it was changed. */
+  /** Resolves to the put's part of the reply, or to undefined if nothing changed and it must be committed alone. */
   commit(put: ReadyPut): Promise<Answer | undefined> {
     const answer = new Promise<Answer | undefined>((settle, fail) => {
       const copies = put.upload.named.reduce((least, { acks }) => Math.min(least, acks.length), Number.MAX_SAFE_INTEGER)
@@ -128,7 +127,7 @@ export class SharedCommits {
       await send()
     } catch (error) {
       const { outcome, code } = asStoreError(error, 'commit')
-      // When an earlier attempt may still be carried out, only the same commit can come after it.
+      // An earlier attempt may still be applied, so only the same commit id may follow it.
       if (outcome === 'definite' || code !== 'FENCED') throw error
       const chunks = (shared.sent.at(-1) ?? []).flatMap(({ put }) => put.upload.named)
       await retryFenced(this.#deps, signal, storedBy(this.#deps, chunks), send)
@@ -138,7 +137,7 @@ export class SharedCommits {
   async #sendOnce(shared: Shared, group: readonly Waiting[], signal: AbortSignal): Promise<void> {
     const { commitId, sent } = shared
     let request: CommitRequest | undefined
-    /** For each attempt: made again when more were given up. */
+    /** Called for each attempt. Rebuilds the request when more puts were cancelled. */
     const latest = (): CommitRequest => {
       const before = sent.at(-1)
       const going = (before ?? group).filter(({ put }) => !put.call.signal.aborted)
@@ -159,8 +158,8 @@ export class SharedCommits {
   }
 
   /**
-   * The last one was refused because its id is taken: one that went before it, with more puts, was carried out after all. To repeat that
-   * one as it was gives its answer and changes nothing.
+   * The commit id is taken, so an earlier variant with more puts was applied. Resending that variant returns its reply
+   * and changes nothing.
    */
   async #recall({ commitId, sent }: Shared, signal: AbortSignal, refused: unknown): Promise<void> {
     let failure = refused
@@ -185,7 +184,7 @@ function settleAll(going: readonly Waiting[] = [], { objects, durable, zones }: 
     settle({ objects: objects.slice(at, at + 1), durable, zones: zones.slice(at, at + 1) })
 }
 
-/** Puts that may share a commit: of one bucket and one lease, stored as often, each name once. */
+/** Groups puts with the same bucket, lease and replica count, and distinct keys. */
 function groupsOf(waiting: readonly Waiting[]): Waiting[][] {
   const groups: { readonly first: Waiting; readonly members: Waiting[]; readonly keys: Set<string> }[] = []
   for (const one of waiting) {
@@ -205,7 +204,7 @@ function groupsOf(waiting: readonly Waiting[]): Waiting[][] {
   return groups.map(({ members }) => members)
 }
 
-/** A signal that aborts when all of `signals` have: as long as one caller waits, the work goes on. */
+/** A signal that aborts once all `signals` have, so the work continues while any caller waits. */
 function whileAnyWaits(signals: readonly AbortSignal[]): { readonly signal: AbortSignal; readonly close: () => void } {
   const distinct = [...new Set(signals)]
   const [only] = distinct as [AbortSignal]

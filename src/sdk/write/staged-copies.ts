@@ -1,13 +1,12 @@
 /**
- * New copies for chunks of manifest pages that were staged, when too few are left at the commit.
+ * Replaces chunks of staged manifest pages that have too few replicas at commit time.
  *
- * The client keeps nothing of a staged page: meta tells what is on it and where. What has too few copies is read back from those that
- * are left, verified as every read is, and stored as new chunks; then the page is staged again with these in the place of the old ones.
- * A known chunk would gain no copy from an acknowledgement (docs/RULES.md, rule 4), and one of an earlier page may be of a lease that is
- * over.
+ * The client keeps nothing of a staged page, so it fetches the page from meta. Under-replicated chunks are read back,
+ * verified and stored under new ids, and the page is staged again. New ids are needed because an acknowledgement adds
+ * no replica to a known chunk (docs/RULES.md, rule 4), and because the old chunk's lease may have ended.
  *
- * Invariants: one page and a few chunks at a time are in memory, the chunks within the budget of uploads. Which copies count is decided
- * by meta alone, at the commit.
+ * Invariants: one page and a few chunks are in memory at a time, within the upload budget. Only meta decides, at the
+ * commit, which replicas are valid.
  */
 
 import { blockSumsOf } from '../../core/chunk/sums.ts'
@@ -23,12 +22,10 @@ import { readBack, type RecopyDeps } from './recopy.ts'
 import { throwIfAborted, withSignal } from '../call/scope.ts'
 import type { Trace } from '../call/trace.ts'
 
-/** Chunks that are copied at once. */
 const copyingMax = 4
 
 export type ChunkRef = holdfast.v1.ChunkRef.$Properties
 
-/** An upload with staged pages. */
 export interface StagedUpload {
   readonly commitId: string
   readonly pages: number
@@ -36,15 +33,15 @@ export interface StagedUpload {
   readonly concern: WriteConcern
   readonly lease: LeaseUse
   readonly trace: Trace
-  /** Stages a page under the lease that ids come from now. */
+  /** Stages a page under the current lease. */
   readonly stage: (page: number, chunks: readonly ChunkRef[], signal: AbortSignal) => Promise<void>
 }
 
 type Deps = RecopyDeps & WriteDeps
 
 /**
- * Stores anew what has too few copies. Resolves to the number of chunks; ends early at a page with one that could not be read or stored,
- * for without it the others are of no use.
+ * Stores under-replicated chunks again and resolves to their number. Stops at the first page with a chunk that cannot
+ * be restored, because the commit cannot succeed without it.
  */
 export async function restoreStaged(deps: Deps, upload: StagedUpload, signal: AbortSignal): Promise<number> {
   const { commitId, pages, trace } = upload

@@ -1,13 +1,12 @@
 /**
- * From a body to chunks on disks and a manifest that a commit can name.
+ * Turns a body into stored chunks and a manifest for the commit.
  *
- * Chunks are hashed and sent while the body is still being read, as many at once as the client's byte budget allows; a
- * chunk leaves the budget when all its targets are done with its bytes. Manifests above 512 chunks are staged page by
- * page as the upload goes, so that neither the client nor one Raft entry ever holds a large manifest.
+ * Chunks are hashed and sent while the body is read, as far as the client's byte budget allows. A chunk returns its
+ * budget when all its targets are done. Manifests above 512 chunks are staged page by page, so that neither the client
+ * nor a Raft entry holds a large manifest.
  *
- * Invariants: memory is the shared budget plus one chunk per upload. After `close`, no write of this upload runs. Nothing
- * is visible before the commit that the caller makes with `operation` fields; a failed upload leaves bytes that belong
- * to its lease and are collected with it.
+ * Invariants: memory is the shared budget plus one chunk per upload. No write runs after `close`. Nothing is visible
+ * before the caller commits. The chunks of a failed upload are collected with its lease.
  */
 
 import { toHex } from '../../base/bytes.ts'
@@ -31,29 +30,28 @@ import type { Trace } from '../call/trace.ts'
 import type { Body } from '../api/types.ts'
 import { stragglerMs } from './write-policy.ts'
 
-/** What can be stored again from its start is stored at most so often when its lease or its disks were fenced. */
+/** Maximum attempts for a replayable body whose lease or disks were fenced. */
 const putTries = 3
-/** A chunk takes at least so much of the budget: what it needs beside its bytes is bounded with them. */
+/** Minimum budget charge per chunk, which also limits per-chunk overhead. */
 const chargeMin = 16 * 1024
 /**
- * Bytes that the caller holds anyway count so much. They cost the client no memory, and more of them share a sync; all of the
- * budget is then still less than a disk has room for (storage/engine/disk.ts). Only where all copies are waited for: else more chunks could
- * be late at once than there is room for stragglers, and would be left to repair.
+ * Budget charge per byte of an in-memory body. Such bytes cost the client no memory, and more in flight share one
+ * fsync. The total still fits a disk's write buffer (storage/engine/disk.ts). Applies only to write concern `all`:
+ * otherwise slow replicas could overflow the straggler budget and be left to repair.
  */
 const heldByCallerPart = 1 / 2
 
 export interface UploadDeps extends WriteDeps {
   readonly meta: MetaCaller
   readonly leases: Leases
-  /** Bytes of chunks on their way, of all uploads. */
+  /** Bytes of chunks in flight, across all uploads. */
   readonly budget: ByteBudget
-  /** Bytes of chunks that wait for stragglers only, of all uploads. */
+  /** Bytes of chunks that wait only for stragglers, across all uploads. */
   readonly stragglers: ByteBudget
   readonly pool: BufferPool
   readonly turns: PutTurns
-  /** Size that bodies are cut into. */
   readonly chunkBytes: number
-  /** Takes over work that goes on after the answer; `Store.close` waits for it. */
+  /** Tracks work that continues after a call returns. `Store.close` waits for it. */
   readonly background: (work: Promise<void>) => void
 }
 
@@ -62,13 +60,13 @@ export interface UploadOptions {
   readonly copies: number
   readonly concern: WriteConcern
   readonly size: number | undefined
-  /** More are refused; without it they are staged in pages. */
+  /** More chunks are rejected. Without a limit, large manifests are staged in pages. */
   readonly chunksMax: number | undefined
   readonly signal: AbortSignal
   readonly trace: Trace
-  /** Asked before the first of so many bytes is sent: how many there may be. Rejects when the commit would be refused. */
+  /** Preflight check before sending `bytes` in total. Returns the allowed size, or rejects if the commit would. */
   readonly admit: (bytes: number) => Promise<number>
-  /** Given what the body was asked for; settles like it. */
+  /** Wraps each read from the body; see put-limiter.ts. */
   readonly sourced: <T>(chunk: Promise<T>) => Promise<T>
   readonly onProgress: ((bytes: number) => unknown) | undefined
 }
@@ -78,7 +76,6 @@ interface SizedBody {
   readonly size?: number | undefined
 }
 
-/** What the commit says of the content. */
 export interface UploadedContent {
   readonly size: number
   /** 16 hex digits. */
@@ -87,14 +84,14 @@ export interface UploadedContent {
   readonly chunks: ChunkRef[]
 }
 
-/** Chunks that the body of a put has; undefined when only its end tells. */
+/** Number of chunks in the body; undefined when its size is unknown. */
 export function chunksOfPut({ body, size = sizeOfBody(body) }: SizedBody, chunkBytes: number): number | undefined {
-  // Text is measured when it is cut; this much is known before.
+  // Text is not encoded yet, but takes at most 3 bytes per code unit.
   if (typeof body === 'string' && 3 * body.length <= chunkBytes) return 1
   return size === undefined ? undefined : Math.ceil(size / chunkBytes)
 }
 
-/** Runs `store`, and starts over when that was fenced: nothing of it is visible then. */
+/** Runs `store`, and restarts it after a definite FENCED failure, which left nothing visible. */
 export async function startingOver<T>({ log }: Pick<Env, 'log'>, store: () => Promise<T>): Promise<T> {
   for (let attempt = 1; ; attempt++) {
     try {
@@ -107,7 +104,7 @@ export async function startingOver<T>({ log }: Pick<Env, 'log'>, store: () => Pr
   }
 }
 
-/** Only the manifest of an object that is stored alone can be staged. */
+/** Only a single-operation commit can stage its manifest. */
 export function tooManyTogether(chunkBytes: number): StoreError {
   const most = limits.pageChunksMax * chunkBytes
   return new StoreError(
@@ -119,7 +116,7 @@ export function tooManyTogether(chunkBytes: number): StoreError {
 /** What a commit needs of the content of a put. */
 export type Uploaded = Pick<Upload, 'lease' | 'named' | 'stagedPages' | 'content' | 'retryFenced' | 'close'>
 
-/** The content of a put without a byte: nothing is sent for it, and no lease is needed. */
+/** The content of an empty put, which sends nothing and needs no lease. */
 export function uploadedNothing({ hasher }: Pick<Env, 'hasher'>): Uploaded {
   const etag = toHex(new EtagBuilder().finish(hasher.sumInto.bind(hasher)))
   return {
@@ -143,14 +140,14 @@ export class Upload {
   #page: ChunkWrite[] = []
   #staged = 0
   #stagedChunks = 0
-  /** Lease that the staged pages live by: that of the last one. */
+  /** Lease of the last staged page. It keeps all staged pages alive. */
   #stagedLease = 0
   #staging: Promise<void> = Promise.resolve()
   #stored = 0
-  /** The whole body is, and what is left is the commit. */
+  /** The whole body is stored and only the commit remains. */
   #isStored = false
   #admitted = 0
-  /** Called when no write runs any more. */
+  /** Called when the last running write ends. */
   #onQuiet: (() => void) | undefined
 
   private constructor(deps: UploadDeps, options: UploadOptions, lease: LeaseUse) {
@@ -184,14 +181,14 @@ export class Upload {
       failure = error as Error
       throw error
     } finally {
-      // A source that does not let go must not hold up the answer.
+      // Not awaited: a source that hangs on close must not delay the result.
       source
         .close(failure)
         .catch((error: unknown) => this.#deps.env.log.debug('body not closed', { reason: String(error) }))
     }
   }
 
-  /** Refuses a body of another size than was announced: as soon as it is too large, and at its end, where no `more` bytes come. */
+  /** Rejects a body that differs from its declared size, as soon as it is too large or when it ends (`more` is 0). */
   #checkSize(more: number): void {
     const { size } = this.#options
     const given = this.#etag.size + more
@@ -203,7 +200,7 @@ export class Upload {
     )
   }
 
-  /** `part`: what a byte takes of the budget. */
+  /** `part`: budget charge per byte. */
   async #storeAll(source: ChunkSource, part: number): Promise<void> {
     for (;;) {
       const piece = await withSignal(this.#options.sourced(source.next()), this.#scope.signal)
@@ -237,7 +234,7 @@ export class Upload {
     const lateCharge = Math.max(bytes.length, chargeMin)
     await budget.take(charge, this.#scope.signal)
     let straggling = false
-    // Copies that are late give their room to new chunks while there is other room for them; else repair makes them.
+    // Slow replicas move to the straggler budget, freeing space for new chunks. If that is full, repair creates them.
     const keepStragglers = (): boolean => {
       if (straggling) return true
       straggling = stragglers.tryTake(lateCharge)
@@ -278,7 +275,7 @@ export class Upload {
       .catch((error: unknown) => this.#scope.abort(asStoreError(error, 'put')))
   }
 
-  /** Nobody waits for a function that is asynchronous; when it fails in time that counts like a throw. */
+  /** An async callback is not awaited. If it rejects before the body is stored, that counts as a throw. */
   #tellProgress(): void {
     const fail = (error: unknown): void => {
       if (!this.#isStored) this.#scope.abort(progressFailure(error, 'put'))
@@ -326,7 +323,7 @@ export class Upload {
     this.#stagedLease = lease
   }
 
-  /** Sends a page or commit of `writes`, again when copies of them were lost meanwhile. The commit of staged pages names none. */
+  /** Sends a page or commit, retrying if replicas were lost. `writes` is empty for the commit of staged pages. */
   retryFenced<T>(writes: readonly ChunkWrite[], commit: () => Promise<T>): Promise<T> {
     const stored = writes.length > 0 ? storedBy(this.#deps, writes) : this.#stagedPages()
     return retryFenced(this.#deps, this.#scope.signal, stored, commit)
@@ -345,14 +342,14 @@ export class Upload {
     }
   }
 
-  /** The chunks that the commit itself names; those of staged pages it does not. */
+  /** The chunks listed in the commit itself; none if pages were staged. */
   get named(): readonly ChunkWrite[] {
     return this.#staged > 0 ? [] : this.#page
   }
 
   /**
-   * Lets late copies arrive before the commit, so that it names them and no repair is planned: as long again as the
-   * upload took, at most two seconds. A hung disk thus costs a small put 50 ms and not two seconds.
+   * Waits for stragglers so that the commit lists them and no repair is needed. The wait equals the upload's duration,
+   * from 50 ms to two seconds, so a hung disk costs a small put only 50 ms.
    */
   async #waitForStragglers(): Promise<void> {
     if (this.#running.size === 0) return
@@ -368,17 +365,16 @@ export class Upload {
     })
   }
 
-  /** Lease of the chunks that the commit names. */
+  /** Lease of the commit's chunks. */
   get lease(): number {
     return this.#staged > 0 ? this.#stagedLease : this.#lease.lease
   }
 
-  /** Manifest pages that were sent ahead of the commit. */
   get stagedPages(): number {
     return this.#staged
   }
 
-  /** The content as of now; call it again for each try of a commit, late acknowledgements come in. */
+  /** The current content. Call it for each commit attempt, to include late acknowledgements. */
   content(): UploadedContent {
     return {
       size: this.#etag.size,
@@ -388,20 +384,19 @@ export class Upload {
     }
   }
 
-  /** Resolves when the late copies are in or given up, at most two seconds after their chunk counted. */
+  /** Resolves when all stragglers finish or are abandoned, at most two seconds after their write concern was met. */
   async drain(): Promise<void> {
     for (const write of this.#running) await write.settled
   }
 
-  /** True when nothing of the upload goes on: there is nothing to wait for, nor to give up. */
   get isQuiet(): boolean {
     return this.#running.size === 0
   }
 
-  /** Ends the upload. With a failure everything that still runs is given up at once. */
+  /** Ends the upload. With a failure, all running writes are cancelled immediately. */
   async close(failure: StoreError | undefined): Promise<void> {
     if (failure !== undefined) this.#scope.abort(failure)
-    // Who has the answer may abort for other reasons: late copies go on.
+    // Detach from the caller's signal, so that a later abort does not cancel the stragglers.
     this.#scope.close()
     await this.drain()
     await this.#staging.catch(() => undefined) // reported where it was awaited

@@ -1,12 +1,12 @@
 /**
- * What all writes of one client share to go on beside slow and broken disks: when a copy is late, how many further copies
- * may be made for late ones, which disks new chunks keep away from, and how soon a busy node is asked again.
+ * A client's shared write policy: when a replica counts as slow, the budget for replacing slow replicas, which disks to
+ * avoid, and when to retry an overloaded node.
  *
- * A disk that failed a put, or was silent while others answered, gets no new chunks of this client for a second. Then one
- * write finds out whether it is back: an answer in time ends it, another failure doubles the time. Meta's own verdict comes
- * with the placements; this is for the time until it has one, and for what only this client meets.
+ * A disk that failed a put, or was silent while others answered, is avoided for a second. One write then probes it: a
+ * timely answer clears it, and another failure doubles the time. This covers the delay until meta detects the failure,
+ * and failures that only this client sees.
  *
- * Invariant: what is kept is a few numbers for each disk that was ever written to.
+ * Invariant: the state is a few numbers per disk ever written to.
  */
 
 import type { Clock } from '../../ports/clock.ts'
@@ -18,17 +18,16 @@ import { RetryPace } from '../call/retry.ts'
 /** Time that stragglers get after the concern is met. */
 export const stragglerMs = 2_000
 
-/** Disks sync when they can: a copy is never late before this, and always after the other. */
+/** Range of the slow-replica threshold. The minimum allows for irregular fsync times. */
 const patienceMinMs = 100
 const patienceMaxMs = 1_000
 /** Longer than the leader needs to suspect a silent node, so it only ends waits for disks that this client alone cannot reach. */
 const unresponsiveMs = 5_000
 const avoidMinMs = 1_000
 const avoidMaxMs = 30_000
-/** Writes up to this size are of the small kind. */
 const smallBytes = 64 * 1024
 
-/** A write that can be told that copies of it are late. */
+/** A write that is notified when its replicas are slow. */
 export interface LateWrite {
   readonly length: number
   late(): void
@@ -46,7 +45,7 @@ interface Seen {
   /** No new chunks until then; 0 while the disk is trusted. */
   avoidUntilMs: number
   avoidMs: number
-  /** A write was let through to find out whether the disk is back. */
+  /** A probe write was admitted. */
   probed: boolean
   /** It left a write unanswered for `unresponsiveMs` and has acknowledged nothing since. */
   isUnresponsive: boolean
@@ -60,7 +59,7 @@ export class WritePace {
   readonly #large: Kind
   readonly #straggling: Lapses<LateWrite>
   readonly #disks = new Map<number, Seen>()
-  /** The disk that answered last, and when another one than it did. */
+  /** The disk that answered last. `#otherMs` is when a different disk last answered. */
   #newestDisk = 0
   #newestMs = Number.NEGATIVE_INFINITY
   #otherMs = Number.NEGATIVE_INFINITY
@@ -99,29 +98,28 @@ export class WritePace {
     return seen
   }
 
-  /** The write began: it is told when copies of it are late. */
+  /** Starts watching the write for slow replicas. */
   began(write: LateWrite): void {
     this.#budget.earn()
     this.#kind(write).watched.watch(write)
   }
 
-  /** The write is told again when it is late for as long once more. */
+  /** Notifies the write again after another threshold period. */
   watchOn(write: LateWrite): void {
     this.#kind(write).watched.watch(write)
   }
 
-  /** The write counts, and copies of it are on their way: they get `stragglerMs`. */
+  /** The write concern is met. The remaining replicas get `stragglerMs`. */
   straggles(write: LateWrite): void {
     this.#straggling.watch(write)
   }
 
-  /** The write is over. */
   ended(write: LateWrite): void {
     this.#kind(write).watched.forget(write)
     this.#straggling.forget(write)
   }
 
-  /** The disk acknowledged a copy of the write after `tookMs`. */
+  /** Records an acknowledgement that took `tookMs`. */
   stored(write: LateWrite, disk: number, tookMs: number): void {
     const { time } = this.#kind(write)
     time.observe(tookMs)
@@ -138,17 +136,17 @@ export class WritePace {
     seen.avoidMs = 0
   }
 
-  /** The disk failed a put or is silent: new chunks go elsewhere for a while. */
+  /** Keeps new chunks off a failed or silent disk for a while. */
   avoid(disk: number): void {
     const seen = this.#seen(disk)
-    // Everything that was on its way there fails together, and that is one failure.
+    // All writes in flight to a disk fail together. Count that as one failure.
     if (seen.avoidUntilMs !== 0 && !seen.probed) return
     seen.avoidMs = Math.min(avoidMaxMs, Math.max(avoidMinMs, 2 * seen.avoidMs))
     seen.avoidUntilMs = this.#clock.monotonicMs() + seen.avoidMs
     seen.probed = false
   }
 
-  /** Disks that new chunks keep away from now, in order. */
+  /** Disks currently avoided, sorted. */
   avoided(): number[] {
     const nowMs = this.#clock.monotonicMs()
     const disks: number[] = []
@@ -156,7 +154,7 @@ export class WritePace {
     return disks.sort((a, b) => a - b)
   }
 
-  /** True when a new chunk may go to these disks. One that was avoided is given one write to show that it is back. */
+  /** True when a new chunk may go to these disks. A disk whose avoidance has expired gets one probe write. */
   admits(disks: readonly { readonly disk: number }[]): boolean {
     const nowMs = this.#clock.monotonicMs()
     let probes = false
@@ -176,8 +174,8 @@ export class WritePace {
   }
 
   /**
-   * True when a further copy may be made for one that was asked of this disk at `askedMs` and is late. That costs budget,
-   * unless the disk is silent while others answer: then it is avoided, and every write that waits for it may go elsewhere.
+   * True when a slow write sent to `disk` at `askedMs` may be duplicated elsewhere. That costs hedge budget, unless the
+   * disk is silent while others answer. Such a disk is avoided, and all its pending writes may be replaced.
    */
   mayReplace(write: LateWrite, disk: number, askedMs: number): boolean {
     const nowMs = this.#clock.monotonicMs()
@@ -197,7 +195,7 @@ export class WritePace {
     return seen.isUnresponsive
   }
 
-  /** When to ask a node again that had too much to do `tries` times in a row and wants to be left alone for `afterMs`. */
+  /** Retry delay for a node that was overloaded `tries` times in a row and asked for `afterMs`. */
   againMs(tries: number, afterMs: number): number {
     this.#budget.overloaded(this.#clock.monotonicMs())
     return this.#retries.delayMs(tries, afterMs)

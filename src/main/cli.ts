@@ -1,9 +1,7 @@
 #!/usr/bin/env node
 /**
- * `holdfast`: the command line as a process.
- *
- * Joins the commands of src/cli with the drivers, and adds those that run nodes (main/node/node-commands.ts). What a command
- * does not need is loaded only when it runs, so that `--help` is quick.
+ * Entry point of the `holdfast` command. Connects src/cli to the drivers and adds the node commands
+ * (main/node/node-commands.ts). Commands load their code lazily, so that `--help` is fast.
  */
 
 import { endTracing } from '../drivers/telemetry/open-telemetry.ts'
@@ -23,16 +21,16 @@ import { exitAfterOutput, readStdin, watchStdout, writeStdout } from './process/
 
 tellV8()
 
-/** An exit waits so long for spans to be sent, where somebody records them. */
+/** How long the exit waits for trace spans to be exported. */
 const spansMs = 2_000
 
-/** Says when HOLDFAST_META wins over a --dir that names another cluster: what is removed would be gone from the wrong one. */
+/** Warns if HOLDFAST_META overrides a --dir of another cluster, because a delete would hit the wrong one. */
 function warnOfOtherCluster(used: readonly string[], dir: string): void {
   const named = readClusterFile(dir)?.meta ?? []
   if (named.length === 0 || named.some(({ address }) => used.includes(address))) return
   const addresses = used.join(',')
   process.stderr.write(
-    `holdfast: HOLDFAST_META wins over --dir: this is the cluster at ${addresses}, not that of ${dir}\n`,
+    `holdfast: HOLDFAST_META overrides --dir: using the cluster at ${addresses}, not the one in ${dir}\n`,
   )
 }
 
@@ -41,7 +39,7 @@ function processSurroundings(): Surroundings {
     connect: async (options) => {
       const { connect, findMeta } = await import('./index.ts')
       const { meta, dir } = options
-      // `rm -r ... --meta "$UNSET"` would go to whatever cluster comes next.
+      // Otherwise `rm -r ... --meta "$UNSET"` would fall back to another cluster.
       if (meta === '') throw new StoreError('USAGE', '--meta is empty: give host:port, or leave it out')
       if (meta === undefined && dir !== undefined) warnOfOtherCluster(findMeta({ dir }), dir)
       return connect(options)

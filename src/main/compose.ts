@@ -1,8 +1,6 @@
 /**
- * What every process is put together from: the drivers behind the ports.
- *
- * A composition root: the only kind of code that names a driver. Programs that only call a cluster load this too, so what only
- * nodes need is elsewhere (main/node/listen.ts).
+ * The composition root: creates the drivers that every process needs. Clients load this file too, so drivers that only
+ * nodes need are in main/node/listen.ts.
  */
 
 import { parseBoolean } from '../config/units.ts'
@@ -19,7 +17,7 @@ import { processSamples, watchEventLoop } from '../drivers/telemetry/process-met
 import { compileByWork } from '../drivers/system/v8-compiler.ts'
 import { packageVersion } from './process/package-version.ts'
 
-/** `HOLDFAST_LANE=off`: chunks travel by gRPC too, between nodes and to this process's clients. */
+/** False if `HOLDFAST_LANE=off`: this process then transfers chunks over gRPC instead of the TCP lane. */
 export const lane: boolean = parseBoolean(process.env['HOLDFAST_LANE'] ?? '') !== false
 
 export interface NodeEnvOptions {
@@ -27,16 +25,15 @@ export interface NodeEnvOptions {
   readonly level?: LogLevel
   /** Fields of every log event, for example the node's id. */
   readonly fields?: LogFields
-  /** Set for a node: then its metrics say what it is and what it uses. */
+  /** Set for nodes, which then also export process metrics. */
   readonly role?: NodeRole
 }
 
-/** The real world. `env.net.close()` ends its connections. */
+/** The real drivers. `env.net.close()` closes the connections. */
 export interface NodeEnv extends Env {
   readonly metrics: TextMetrics
 }
 
-/** Builds the bundle of drivers of one process. */
 export async function createNodeEnv(options: NodeEnvOptions = {}): Promise<NodeEnv> {
   const metrics = createTextMetrics(options.role)
   if (options.role !== undefined) {

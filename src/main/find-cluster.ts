@@ -44,7 +44,7 @@ function shadowedProfile(profiles: Profiles, local: readonly string[]): string |
     name = profiles.defaultName()
     if (name !== undefined && profiles.get(name).meta.some((address) => local.includes(address))) return undefined
   } catch {
-    // An unreadable profile must not keep anyone from the local cluster.
+    // An unreadable profile must not block access to the local cluster.
   }
   return name
 }

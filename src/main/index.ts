@@ -1,5 +1,5 @@
 /**
- * The package's public entry: `connect` joins the SDK with the real world's drivers.
+ * The package's public entry point. `connect` creates an SDK client with the real drivers.
  *
  *     import { connect } from 'holdfast'
  *     const store = await connect({ meta: ['127.0.0.1:7400'] })
@@ -20,17 +20,17 @@ export type * from '../sdk/api/maintenance-types.ts'
 export interface ConnectOptions extends ClusterChoice {
   /** How long failed calls are retried, in milliseconds. Default 20,000. */
   readonly retryMs?: number | undefined
-  /** Exactly-once calls by a session in the cluster (see ClientOptions). Default true. */
+  /** Use a client session for exactly-once calls (see ClientOptions). Default true. */
   readonly sessions?: boolean | undefined
   /** Reads of metadata go to the leader (default), or to any of the nodes that `meta` names. Both are linearizable. */
   readonly reads?: 'leader' | 'any' | undefined
-  /** Zone that this program runs in, named as those of the nodes: replicas there are read first. */
+  /** The client's zone. Reads prefer replicas in this zone. */
   readonly zone?: string | undefined
-  /** Events to log on stderr. Default error. */
+  /** Lowest level that is logged to stderr. Default error. */
   readonly logLevel?: 'debug' | 'info' | 'warn' | 'error' | undefined
 }
 
-/** Addresses of meta nodes by the rules of `ConnectOptions`. Throws USAGE when none is named anywhere. */
+/** The meta addresses that `connect` would use. Throws USAGE if no cluster is configured. */
 export function findMeta(options: ConnectOptions): readonly string[] {
   return findCluster(options, process.env)
 }

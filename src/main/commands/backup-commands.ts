@@ -1,8 +1,4 @@
-/**
- * `holdfast backup` and `holdfast restore`: the metadata as a file, and a first meta node out of it.
- *
- * A backup is asked of the running cluster; to verify one, or to restore it, none is needed.
- */
+/** `holdfast backup` and `holdfast restore`. A backup needs a running cluster; verify and restore work offline. */
 
 import { open, stat } from 'node:fs/promises'
 import type { Command } from 'commander'
@@ -15,7 +11,7 @@ import { quote } from '../../model/names.ts'
 import { showBackup } from './backup-summary.ts'
 import type { RestoreFlags } from './restore.ts'
 
-/** Refuses a file that is there and is no backup: with a mistaken name it would be lost. A backup is whole when it has its name. */
+/** Refuses to overwrite a file that is not a backup, in case the name is a typo. */
 async function checkTarget(file: string): Promise<void> {
   const there = file === '-' ? undefined : await stat(file).catch(() => undefined)
   if (there === undefined || !there.isFile() || there.size === 0) return
@@ -33,7 +29,7 @@ async function checkTarget(file: string): Promise<void> {
   if (beginsAsBackup(begin)) return
   throw new StoreError(
     'CONDITION_FAILED',
-    `back up the metadata: ${quote(file)} is there and is no backup: name another file, or give --overwrite`,
+    `back up the metadata: ${quote(file)} exists and is not a backup: name another file, or give --overwrite`,
   )
 }
 
@@ -50,7 +46,7 @@ async function backUp(run: Run, file: string): Promise<void> {
     if (printed) {
       throw new StoreError(
         'UNAVAILABLE',
-        'back up the metadata: a meta node failed in the middle: throw the output away and try again',
+        'back up the metadata: a meta node failed during the backup: discard the output and try again',
       )
     }
     for await (const piece of bytes) {
@@ -70,16 +66,15 @@ async function backUp(run: Run, file: string): Promise<void> {
   }
 }
 
-/** Adds `backup` and `restore`. */
 export function addBackupCommands(program: Command, surroundings: Surroundings): void {
   withCommon(program.command('backup <file>'))
-    .description('write the metadata as of now into a file (or - for stdout), while the cluster serves')
-    .option('--verify', 'make none, but say whether the file is a whole backup and of what; needs no cluster')
-    .option('--overwrite', 'replace the file also when it is no backup')
+    .description('back up the metadata of a running cluster to a file (- for stdout)')
+    .option('--verify', 'check an existing backup and show its summary; needs no cluster')
+    .option('--overwrite', 'replace the file even if it is not a backup')
     .addHelpText(
       'after',
       examples('holdfast backup /backups/meta.hfb', 'holdfast backup --verify /backups/meta.hfb') +
-        '\n\nA backup has names and places, not the bytes of objects: those are on the storage nodes.\nExit codes of --verify: 0 whole, 6 damaged or no backup.',
+        '\n\nA backup holds object names and chunk locations. Object data stays on the storage nodes.\nExit codes of --verify: 0 intact, 6 damaged or not a backup.',
     )
     .action(async (file: string, flags: CommonOptions & { verify?: boolean; overwrite?: boolean }) => {
       if (flags.verify !== true) {
@@ -88,18 +83,18 @@ export function addBackupCommands(program: Command, surroundings: Surroundings):
       }
       const { verifyBackup } = await import('./restore.ts')
       const summary = await verifyBackup(file, surroundings.stdin)
-      const text = `whole: ${showBytes(summary.fileBytes)}\n\n${showBackup(summary)}`
+      const text = `intact: ${showBytes(summary.fileBytes)}\n\n${showBackup(summary)}`
       surroundings.stdout.write(`${flags.json === true ? JSON.stringify({ file, whole: true, ...summary }) : text}\n`)
     })
   program
     .command('restore <file>')
-    .description('make a first meta node out of a backup, when all meta nodes are gone and the storage nodes are not')
-    .option('--data <dir>', 'its directory, which is empty')
-    .option('--id <m>', 'its name')
-    .option('--listen <h:p>', 'where it will listen: an address that the storage nodes know as one of a meta node')
-    .option('--advertise <h:p,...>', 'where others reach it (default: the listen address)')
-    .option('--seen <n>', 'incarnation of the cluster that storage nodes have seen, when they say that it is higher')
-    .option('--copy', 'a copy to look into: a cluster of its own, which no storage node will join')
+    .description('create a new first meta node from a backup, after all meta nodes are lost')
+    .option('--data <dir>', 'empty data directory for the new node')
+    .option('--id <m>', 'name of the new node')
+    .option('--listen <h:p>', 'listen address; must be one of the meta addresses that the storage nodes know')
+    .option('--advertise <h:p,...>', 'addresses at which others reach the node (default: the listen address)')
+    .option('--seen <n>', 'cluster incarnation that the storage nodes report, if higher than that of the backup')
+    .option('--copy', 'restore as a separate cluster for inspection; no storage node will join it')
     .option('--json', 'print one JSON document on stdout')
     .option('--verbose', 'show what caused an error')
     .addHelpText(

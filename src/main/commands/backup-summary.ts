@@ -9,11 +9,8 @@ export function showBackup(backup: Omit<BackupSummary, 'fileBytes'>): string {
     [],
     [
       ['cluster', `${clusterId}, incarnation ${incarnation}, version ${version}`],
-      ['made', `${showTime(createdMs)} UTC by ${node}, at index ${index}`],
-      [
-        'holds',
-        `${plural(objects, 'object')}, ${showBytes(bytes)} in ${plural(chunks, 'chunk')} (their records, not their bytes)`,
-      ],
+      ['created', `${showTime(createdMs)} UTC by ${node}, at index ${index}`],
+      ['holds', `${plural(objects, 'object')}, ${showBytes(bytes)} in ${plural(chunks, 'chunk')} (metadata only)`],
       ['meta nodes', members.map(({ id, addresses }) => `${id}=${addresses[0] ?? '?'}`).join(', ')],
     ],
   )

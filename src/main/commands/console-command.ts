@@ -1,8 +1,4 @@
-/**
- * `holdfast console`: the page that shows a cluster, served from this machine until Ctrl-C.
- *
- * The cluster need not answer: the page says so, and goes on when it does.
- */
+/** `holdfast console`: serves the web console until Ctrl-C, even while the cluster is unreachable. */
 
 import type { Command } from 'commander'
 import { type CommonOptions, ExitWith, runWithStore, type Surroundings, withCommon } from '../../cli/context.ts'
@@ -21,25 +17,24 @@ async function serve(surroundings: Surroundings, flags: ConsoleFlags): Promise<v
   let hasEnded = false
   const serving = runWithStore(surroundings, flags, async (run) => {
     const page = await serveConsole(run.store, address)
-    run.result({ url: page.url }, `the console is at ${page.url} (Ctrl-C ends it)`)
+    run.result({ url: page.url }, `the console is at ${page.url} (Ctrl-C to stop)`)
     const { signal } = run.limits
     if (!signal.aborted) await new Promise((resolve) => signal.addEventListener('abort', resolve, { once: true }))
     await page.close()
     hasEnded = true
   })
   await serving.catch((error: unknown) => {
-    // It runs until somebody ends it: exit code 0, or whoever supervises it takes it for a crash.
+    // A signal is the normal way to stop. Exit with 0, or a supervisor would see a crash.
     if (!(hasEnded && error instanceof ExitWith)) throw error
   })
 }
 
-/** Adds `console`. */
 export function addConsoleCommand(program: Command, surroundings: Surroundings): void {
   withCommon(program.command('console'))
-    .description('serve a page that shows the cluster in a browser, live, until Ctrl-C')
-    .option('--port <n>', 'port to serve it on, 0 for any free one (default: the first free one from 7490 on)')
-    .option('--listen <host>', 'address to serve it on; whoever reaches it can read names of objects', '127.0.0.1')
-    .option('--name <host,...>', 'names that browsers may use for it beside addresses and localhost')
+    .description('serve the web console until Ctrl-C')
+    .option('--port <n>', 'listen port, 0 for any free port (default: the first free port from 7490)')
+    .option('--listen <host>', 'listen address; anyone who can reach it can read object names', '127.0.0.1')
+    .option('--name <host,...>', 'allowed host names, besides IP addresses and localhost')
     .addHelpText('after', examples('holdfast console', 'holdfast console --meta m1.example:7400 --port 8080'))
     .action((flags: ConsoleFlags) => serve(surroundings, flags))
 }

@@ -1,6 +1,4 @@
-/**
- * The console as a server: joins the face with HTTP and with the files of its page, which the build puts beside this program.
- */
+/** The console's HTTP server. Serves src/console and the built files of the web page. */
 
 import { existsSync, readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
@@ -20,10 +18,9 @@ const pageFiles = [
 
 /** The console of a cluster whose first node is at 7400 is at 7490. */
 const portOffset = 90
-/** How many ports are tried when none was asked for. */
 const portsTried = 10
 
-/** Ports to try: the one that was asked for, none for `off`, or those beside the cluster's first node. Throws USAGE. */
+/** Ports to try: the requested one, none for `off`, or a range from `first` + 90. Throws USAGE. */
 export function consolePorts(asked: string | undefined, first = 7400): readonly number[] {
   if (asked === 'off') return []
   if (asked === undefined) return Array.from({ length: portsTried }, (_, at) => (first + portOffset + at) % 65_536)
@@ -33,7 +30,6 @@ export function consolePorts(asked: string | undefined, first = 7400): readonly 
 }
 
 export interface ConsoleServer {
-  /** For people to open. */
   readonly url: string
   close(): Promise<void>
 }
@@ -58,9 +54,9 @@ function readPage(): ReadonlyMap<string, PageFile> {
 
 export interface ConsoleAddress {
   readonly host: string
-  /** The first that is free of these. */
+  /** The first free port is used. */
   readonly ports: readonly number[]
-  /** Names that browsers may use for it beside addresses and localhost. */
+  /** Allowed host names, besides IP addresses and localhost. */
   readonly names?: readonly string[]
 }
 
@@ -72,7 +68,7 @@ export async function serveConsole(store: Store, address: ConsoleAddress): Promi
     store,
     files: readPage(),
     names: new Set(names.map((name) => name.toLowerCase())),
-    // Whoever can open the page can start one, and it takes this machine's time.
+    // Loopback only: anyone who can open the page could start a drill and load this machine.
     drills: isLoopback(host) ? ownClusterRunner : undefined,
   })
   const server = await listenFirst(host, ports, (request) => face.answer(request))

@@ -1,9 +1,8 @@
 /**
- * Whether a meta node is still there: asked before its cluster's metadata is recovered or restored without it. Storage nodes
- * follow the new cluster as soon as they hear of it, and the old one would be left without them.
+ * Checks that the old cluster is gone before a recovery or restore. Storage nodes follow the new incarnation as soon as
+ * they see it, so a live old cluster would lose them.
  *
- * The system takes connections for a process that is busy or paused, too. Such a one is there, and would go on; a machine that is gone
- * takes none.
+ * The kernel accepts connections for a busy or paused process. Such a node counts as present, because it could resume.
  */
 
 import { connect } from 'node:net'
@@ -14,9 +13,7 @@ import { raftMethods } from '../../wire/methods.ts'
 import { adminPortOffset } from '../node/listen.ts'
 import { clusterServed } from '../local/node-pages.ts'
 
-/** A machine that is there takes connections within this time. */
 const connectMs = 1500
-/** Who takes connections has so long to say who it is. */
 const answerMs = 3000
 
 function takesConnections(address: string): Promise<boolean> {
@@ -34,7 +31,7 @@ function takesConnections(address: string): Promise<boolean> {
   })
 }
 
-/** What is at the address of a meta node; undefined when that is gone, or of another cluster. */
+/** Probes the address of a meta node. Undefined if nothing listens there, or a node of another cluster does. */
 export async function presenceAt(
   net: Pick<NetClient, 'call'>,
   address: string,
@@ -51,9 +48,8 @@ export async function presenceAt(
 }
 
 /**
- * Refuses while one of the storage nodes has contact with a leader of the cluster. Its members may have moved since a backup was made or
- * a directory was left, and then nobody is where they were. So may its storage nodes: what serves another cluster at an address of theirs
- * is no concern of this one, and `tell` says so.
+ * Throws if a storage node is in contact with a leader of the cluster. This catches meta nodes that have moved since
+ * the backup or the directory was written. A storage node of another cluster is ignored and reported through `tell`.
  */
 export async function refuseServed(
   doing: string,
@@ -78,6 +74,6 @@ export async function refuseServed(
   if (own === undefined) return
   throw new StoreError(
     'CONDITION_FAILED',
-    `${doing}: the storage node at ${own.address} has contact with a meta leader, so its cluster runs, with other meta nodes than are known here: find them with "holdfast meta ls"`,
+    `${doing}: the storage node at ${own.address} has contact with a meta leader, so its cluster is still running on other meta nodes: find them with "holdfast meta ls"`,
   )
 }

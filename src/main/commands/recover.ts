@@ -1,7 +1,6 @@
 /**
- * `holdfast meta recover`: a new cluster from one survivor's directory, when the majority is gone for good. Offline.
- *
- * Without --yes it only shows what the directory holds and what the step would mean, so that survivors can be compared.
+ * `holdfast meta recover`: creates a new cluster offline from one surviving directory, after the majority is
+ * permanently lost. Without --yes it only reports, so that the operator can compare survivors.
  */
 
 import { existsSync } from 'node:fs'
@@ -46,12 +45,12 @@ function showReport(report: SurvivorReport): string {
   )
 }
 
-const oneWay = `There is no way back: programs of version 0.1 cannot read the directory afterwards. Copy it first.`
+const oneWay = `This cannot be undone, and Holdfast 0.1 cannot read the directory afterwards. Copy it first.`
 
-const meaning = `Recovery makes a new cluster of this node alone, out of what its directory holds.
-It may lose acknowledged metadata: whatever the other members decided after the last entry above.
-Of several survivors take the one with the highest term of the last entry, then the highest entry.
-The other members are left behind for good: stop them, and add nodes with empty directories afterwards.
+const meaning = `Recovery creates a new single-node cluster from this directory.
+It may lose acknowledged metadata: whatever the other members committed after the last entry above.
+If several nodes survive, choose the one whose last entry has the highest term, then the highest index.
+The other members can never rejoin: stop them, and add nodes with empty directories afterwards.
 Chunks are not touched, and nothing is deleted until "holdfast deletes resume".
 ${oneWay}`
 
@@ -61,28 +60,28 @@ function nextSteps({ node }: SurvivorReport): string {
   holdfast status
   holdfast meta add ID=HOST:PORT     # for each further node, started with an empty directory
   holdfast deletes status            # later, when every storage node has reported
-  holdfast deletes resume --yes      # when you need nothing of what it lists: that is then gone for good`
+  holdfast deletes resume --yes      # permanently deletes the listed chunks`
 }
 
-const damageMeaning = `With the records above names may be lost, and objects whose chunks nobody knows any more; what was changed or
-deleted last may be as it was before. A backup is better, if there is one. The damaged state is kept beside the new one.
-In the recovered cluster copy what you need elsewhere before "holdfast deletes resume": only then is anything deleted.
+const damageMeaning = `Dropping the records above may lose object names and chunk locations, and may undo recent changes and
+deletes. Prefer a backup if you have one. The damaged state is kept beside the new one.
+Copy the objects that you need out of the recovered cluster before "holdfast deletes resume": only then is anything deleted.
 ${oneWay}`
 
 function showDamaged({ damaged, copies }: SurvivorReport): string {
   if (damaged.length === 0) return ''
-  const kept = copies.length === 0 ? '' : `\nKept as it was: ${copies.join(', ')}`
-  return `Damaged, and given up:\n  ${damaged.join('\n  ')}${kept}\n\n`
+  const kept = copies.length === 0 ? '' : `\nOriginals kept in: ${copies.join(', ')}`
+  return `Damaged and dropped:\n  ${damaged.join('\n  ')}${kept}\n\n`
 }
 
 function showDamage({ lost, copy }: KvMended): string {
-  const kept = copy === undefined ? '' : `\nThe state as it was: ${copy}`
-  return `The state is damaged. Given up:\n  ${lost.join('\n  ')}${kept}\n\n${damageMeaning}\n`
+  const kept = copy === undefined ? '' : `\nOriginal state kept in: ${copy}`
+  return `The state is damaged. Dropped:\n  ${lost.join('\n  ')}${kept}\n\n${damageMeaning}\n`
 }
 
 /**
- * Shows what would be recovered, or with `yes` does it. Throws USAGE, NOT_FOUND, CONDITION_FAILED (without `yes`, too),
- * LOCKED while the node runs, CORRUPT or DATA_LOST.
+ * Shows what would be recovered, or recovers it with `yes`. Throws USAGE, NOT_FOUND, CONDITION_FAILED (also without
+ * `yes`), LOCKED while the node runs, CORRUPT or DATA_LOST.
  */
 export async function runRecover(flags: RecoverFlags, print: (text: string) => void): Promise<void> {
   const { data, id, dropDamaged = false, yes = false, json = false } = flags

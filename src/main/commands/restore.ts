@@ -1,8 +1,6 @@
 /**
- * The offline side of backups: `holdfast backup --verify` and `holdfast restore`.
- *
- * A restore asks the meta nodes that the backup names whether they still run: the restored cluster takes the storage nodes
- * over, and must not do so by mistake.
+ * The offline backup commands: `holdfast backup --verify` and `holdfast restore`. A restored cluster takes over the
+ * storage nodes, so a restore first checks that the backup's meta nodes are no longer running.
  */
 
 import { createReadStream } from 'node:fs'
@@ -53,7 +51,7 @@ async function* readBackup(file: string, stdin: Surroundings['stdin']): AsyncGen
   }
 }
 
-/** What is in a backup. Throws CORRUPT unless it is whole and undamaged. */
+/** Returns the summary of a backup. Throws CORRUPT unless it is complete and intact. */
 export async function verifyBackup(file: string, stdin: Surroundings['stdin']): Promise<BackupSummary> {
   const hasher = await createXxHasher()
   const reader = new BackupReader((from, into, at) => hasher.sumInto(from, into, at))
@@ -69,11 +67,11 @@ export async function verifyBackup(file: string, stdin: Surroundings['stdin']): 
 }
 
 const refusals: Readonly<Record<Presence, string>> = {
-  runs: 'runs the cluster that the backup is of: add further nodes with "holdfast meta add", stop every node that is to be replaced for good',
-  'does not answer': 'takes connections and does not answer: end that process',
+  runs: 'is still running the cluster of this backup: add nodes with "holdfast meta add", permanently stop every node that you are replacing',
+  'does not answer': 'accepts connections but does not answer: stop that process',
 }
 
-/** Refuses while a meta node of the backup's cluster is there. */
+/** Throws if a meta node of the backup's cluster is still present. */
 async function checkGone({ clusterId, members }: BackupHead): Promise<void> {
   const env = await createNodeEnv({ level: 'error' })
   try {
@@ -86,7 +84,10 @@ async function checkGone({ clusterId, members }: BackupHead): Promise<void> {
     )
     const found = reasons.find((one) => one !== undefined)
     if (found === undefined) return
-    throw new StoreError('CONDITION_FAILED', `restore the metadata: ${found}, or give --copy for a copy to look into`)
+    throw new StoreError(
+      'CONDITION_FAILED',
+      `restore the metadata: ${found}, or give --copy to restore a separate copy for inspection`,
+    )
   } finally {
     await env.net.close()
   }
@@ -100,12 +101,12 @@ async function checkEmpty(dir: string): Promise<void> {
     if ((error as { code?: string }).code === 'ENOENT') return
     throw fileError(error, `read ${quote(dir)}`)
   }
-  // A filesystem of its own has that directory; who has an identity is looked at more closely.
+  // A fresh filesystem has lost+found. `restoreMeta` checks a directory with an identity file itself.
   if (names.includes('raft-identity') || names.every((name) => name === 'lost+found')) return
   throw new StoreError('CONDITION_FAILED', `restore the metadata: ${quote(dir)} is not empty: give an empty directory`)
 }
 
-/** How the restored node is started. `addresses`: where others reach it. */
+/** The command that starts the restored node. `addresses` are its advertised addresses. */
 export function startCommand(node: string, flags: RestoreFlags, addresses: readonly string[]): string {
   const { data = '', listen = '', advertise } = flags
   const place = ['--listen', listen, ...(advertise === undefined ? [] : ['--advertise', advertise])]
@@ -119,7 +120,7 @@ function showRestored(report: RestoreReport, flags: RestoreFlags, addresses: rea
   if (flags.copy === true) return `${about}\n\nNext:\n  ${start}`
   return `${about}
 
-Storage nodes join by themselves when they know ${addresses[0]} as a meta node, and report what they hold.
+Storage nodes join automatically if they know ${addresses[0]} as a meta node, and report what they hold.
 Nothing is deleted until "holdfast deletes resume".
 
 Next:
@@ -127,7 +128,7 @@ Next:
   holdfast status
   holdfast meta add ID=HOST:PORT     # for each further node, started with an empty directory
   holdfast deletes status            # chunks that are newer than the backup, disk by disk
-  holdfast deletes resume --yes      # when you need nothing of them`
+  holdfast deletes resume --yes      # permanently deletes those chunks`
 }
 
 /** Throws USAGE, CONDITION_FAILED, CORRUPT, INCOMPATIBLE_VERSION or LOCKED. */
@@ -138,7 +139,10 @@ export async function runRestore(file: string, flags: RestoreFlags, surroundings
   }
   if (!isNodeId(id)) throw new StoreError('USAGE', `--id ${quote(id)} is not a node name`)
   if (seen !== undefined && !(/^[1-9]\d{0,6}$/.test(seen) && Number(seen) < incarnationMax)) {
-    throw new StoreError('USAGE', `--seen ${quote(seen)} is not an incarnation: use the number that the node names`)
+    throw new StoreError(
+      'USAGE',
+      `--seen ${quote(seen)} is not an incarnation: use the number that the storage node reports`,
+    )
   }
   const options = metaOptions.filter(({ name }) => name === 'listen' || name === 'advertise')
   const values = loadConfig(options, { flags: { listen, advertise }, environment: {} })

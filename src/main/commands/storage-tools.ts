@@ -1,9 +1,8 @@
 /**
- * `holdfast storage inspect` and `holdfast storage rebuild-index`: one disk of a storage node, while no node runs on it.
+ * `holdfast storage inspect` and `holdfast storage rebuild-index`: offline tools for one disk.
  *
- * Inspecting changes no byte of the disk (src/drivers/fs/disk-reader.ts). The exit code is the verdict: 0 sound, 6 damaged (or
- * rebuilt with losses); a disk that cannot be looked at has the code of its error (3 no disk there, 1 locked, newer format or
- * unreadable).
+ * Inspection never writes to the disk (src/drivers/fs/disk-reader.ts). Exit codes: 0 intact; 6 damaged, or rebuilt with
+ * losses; 3 no disk found; 1 locked, newer format or unreadable.
  */
 
 import { existsSync } from 'node:fs'
@@ -29,7 +28,7 @@ import { type ChunkInspection, inspectChunk } from '../../storage/engine/inspect
 import { rebuildIndex, type RebuildReport } from '../../storage/engine/recovery/rebuild.ts'
 import { giveToOwner } from '../node/disk-directory.ts'
 
-/** Of an extent that a rebuild has to begin when the disk has none: only notes of damage go there. */
+/** Extent size for rebuilding a disk that has no extent. The new extent holds only damage records. */
 const extentBytesSpare = 16 * 1024 * 1024
 
 export interface InspectFlags {
@@ -40,14 +39,14 @@ export interface InspectFlags {
 }
 
 export interface RebuildFlags {
-  /** Also when that loses chunks which only the index has, and for which there is no room in the log. */
+  /** Rebuild even if that loses chunks that only the index has, because the log has no space for them. */
   readonly yes?: boolean
   readonly json?: boolean
 }
 
 type Print = (text: string) => void
 
-/** The directory of a disk, be it one that lost its identity file; throws NOT_FOUND when there is none in it. */
+/** Resolves a disk directory, even one without its identity file. Throws NOT_FOUND if it holds no disk. */
 async function diskDirectory(dir: string): Promise<string> {
   const path = resolve(dir)
   if (existsSync(join(path, diskIdentityName))) return path
@@ -55,7 +54,7 @@ async function diskDirectory(dir: string): Promise<string> {
     .list()
     .catch((error: unknown): number[] => {
       if (['ENOENT', 'ENOTDIR'].includes(systemCode(error) ?? '')) return []
-      throw fileError(error, `look at ${path}`)
+      throw fileError(error, `read ${path}`)
     })
   if (extents.length > 0) return path
   throw noDisk(path)
@@ -73,7 +72,7 @@ function showChunk({ id, state, record, finding }: ChunkInspection): string {
   if (record !== undefined) {
     const { location, length, lease, root } = record
     rows.push(['bytes', `${length}, root ${toHex(root)}, lease ${lease}`])
-    rows.push(['place', `extent ${location.extent}, group ${location.group}, payload ${location.payload}`])
+    rows.push(['location', `extent ${location.extent}, group ${location.group}, payload ${location.payload}`])
   }
   return table([], rows)
 }
@@ -123,14 +122,14 @@ function showExtents({ extents }: DiskInspection): string {
 function ownerOf(identity: DiskInspection['identity']): string {
   if (identity === undefined) return 'not known'
   const { nodeId, clusterId = 'none', clusterIncarnation } = identity
-  const owner = nodeId === undefined ? 'adopted by none yet' : `node ${nodeId}`
+  const owner = nodeId === undefined ? 'no node yet' : `node ${nodeId}`
   return `${owner}, cluster ${clusterId}, incarnation ${clusterIncarnation}`
 }
 
 const startTexts = {
   'nothing to do': 'nothing to do',
-  replay: 'brings the index up from the log',
-  rebuild: 'makes the index anew from the log',
+  replay: 'replays the log into the index',
+  rebuild: 'rebuilds the index from the log',
   'report losses': 'reports what is lost',
   refused: 'does not open the disk',
 } as const
@@ -138,7 +137,7 @@ const startTexts = {
 function showDisk(found: DiskInspection, indexFiles: string, payload: boolean): string {
   const { identity, checkpoint, chunks } = found
   const place = checkpoint === undefined ? 'none' : `extent ${checkpoint.extent}, offset ${checkpoint.offset}`
-  const stop = checkpoint === undefined ? '' : checkpoint.clean ? ', stopped in order' : ', not stopped in order'
+  const stop = checkpoint === undefined ? '' : checkpoint.clean ? ', clean shutdown' : ', unclean shutdown'
   const rows = [
     ['disk', identity?.diskId ?? 'not known'],
     ['owner', ownerOf(identity)],
@@ -151,7 +150,7 @@ function showDisk(found: DiskInspection, indexFiles: string, payload: boolean): 
       `${chunks.inIndex} in the index, ${chunks.verified} ${payload ? 'verified' : 'small ones verified'}, ${chunks.corrupt} corrupt`,
     ],
     ['quarantined', showBytes(chunks.quarantined)],
-    ['log', `${plural(chunks.toReplay, 'group')} behind the checkpoint`],
+    ['log', `${plural(chunks.toReplay, 'group')} after the checkpoint`],
     ['in index, not in log', String(chunks.inIndexNotInLog)],
     ['in log, not in index', `${chunks.inLogNotInIndex} (deleted, or lost when the verdict says so)`],
   ]
@@ -167,8 +166,8 @@ function verdictOf({ sound, findingsCount, advice }: DiskInspection): string {
 }
 
 /**
- * Shows what is on the disk in `dir`. Throws CORRUPT after the report when it is damaged; NOT_FOUND, LOCKED,
- * INCOMPATIBLE_VERSION, IO, USAGE when it cannot be looked at.
+ * Reports on the disk in `dir`. Throws CORRUPT after the report if the disk is damaged. Throws NOT_FOUND, LOCKED,
+ * INCOMPATIBLE_VERSION, IO or USAGE if it cannot be inspected.
  */
 export async function runInspect(dir: string, flags: InspectFlags, print: Print): Promise<void> {
   const { payload = true, json = false } = flags
@@ -198,7 +197,7 @@ export async function runInspect(dir: string, flags: InspectFlags, print: Print)
       if (found.finding !== undefined || found.state === 'damaged record') {
         throw new StoreError(
           'CORRUPT',
-          `chunk ${formatChunkId(chunk)} on disk ${path} is damaged; start its node, it is repaired from another copy`,
+          `chunk ${formatChunkId(chunk)} on disk ${path} is damaged; start its node to repair it from another replica`,
         )
       }
       return
@@ -240,12 +239,12 @@ function damageOf({ damage }: RebuildReport): string[] {
   return damage.map(({ from, to }) => `the log from ${from.extent}:${from.offset} to ${to.extent}:${to.offset}`)
 }
 
-/** Lines that say what of the disk is gone. */
+/** Report lines for the data that the disk has lost. */
 function lossesOf(report: RebuildReport): string[] {
   const { chunks, chunksBefore, empty, corrupt } = report
   const found = corrupt.filter(({ known }) => !known)
   const missing = (chunksBefore ?? chunks) - chunks - found.length
-  // What the old index knew is there again, whatever the log has lost.
+  // If every chunk of the old index is present, the log damage lost nothing.
   const isKept = chunksBefore !== undefined && missing <= 0
   const lines = isKept ? [] : damageOf(report).map((where) => `damage: ${where}`)
   for (const { id, finding } of found) lines.push(`quarantined: chunk ${formatChunkId(id)}: ${finding}`)
@@ -266,18 +265,22 @@ function showRebuild(report: RebuildReport): string {
   const losses = lossesOf(report)
   lines.push(...losses)
   if (losses.length === 0)
-    for (const where of damageOf(report)) lines.push(`note: ${where} is damaged; the old index knew what was there`)
+    for (const where of damageOf(report))
+      lines.push(`note: ${where} is damaged; its records were recovered from the old index`)
   for (const { id, finding, known } of report.corrupt)
     if (known) lines.push(`quarantined before: chunk ${formatChunkId(id)}: ${finding}`)
   if (empty && chunksBefore === undefined)
     lines.push('note: the disk has no extents: it was never written, or all that it held is gone')
   lines.push(
-    'start the node: the disk takes a new generation and reports in full; what it lacks is repaired from other copies',
+    'start the node: the disk gets a new generation and sends a full report; missing chunks are repaired from other replicas',
   )
   return lines.join('\n')
 }
 
-/** Makes the index of the disk in `dir` anew from its log. Throws CORRUPT after the report when something is gone; NOT_FOUND, LOCKED, CORRUPT, INCOMPATIBLE_VERSION, IO, NO_SPACE; CONDITION_FAILED when it needs `yes`. */
+/**
+ * Rebuilds the index of the disk in `dir` from its log. Throws CORRUPT after the report if data was lost, and
+ * CONDITION_FAILED if `yes` is needed. Also throws NOT_FOUND, LOCKED, INCOMPATIBLE_VERSION, IO or NO_SPACE.
+ */
 export async function runRebuildIndex(dir: string, flags: RebuildFlags, print: Print): Promise<void> {
   const path = await diskDirectory(dir)
   const extents = await openExtentFiles(path)
@@ -302,7 +305,7 @@ export async function runRebuildIndex(dir: string, flags: RebuildFlags, print: P
   const corrupt = report.corrupt.map((one) => ({ ...one, id: formatChunkId(one.id) }))
   print(flags.json === true ? JSON.stringify({ rebuilt: true, ...report, corrupt }) : showRebuild(report))
   if (lossesOf(report).length > 0) {
-    const message = `disk ${path}: its index is rebuilt, and some of what it held is gone; start its node, it is repaired from other copies`
+    const message = `disk ${path}: the index was rebuilt, but some chunks are lost; start its node to repair them from other replicas`
     throw new StoreError('CORRUPT', message)
   }
 }

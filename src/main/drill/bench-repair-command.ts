@@ -1,7 +1,4 @@
-/**
- * `holdfast bench repair`: how fast a dead storage node's copies are made again, on a cluster made for it. It takes no address of
- * another one: what it does would cost people their redundancy.
- */
+/** `holdfast bench repair`. It runs only on a temporary cluster, because it would reduce a real one's redundancy. */
 
 import { tmpdir } from 'node:os'
 import type { Command } from 'commander'
@@ -16,13 +13,13 @@ import { quote } from '../../model/names.ts'
 import type { Incident } from '../../sdk/api/incident-types.ts'
 import { signalOfCommand } from '../process/command-signal.ts'
 
-/** Besides what is stored: what nodes reserve and write ahead, their metadata, and the files of the floor. */
+/** Space besides the data: node reserves, preallocation, metadata and the baseline file. */
 const roomBeside = 4 * 1024 ** 3
-/** The dead node's copies stay on its disk while they are made again: at most one more of each chunk. */
+/** The dead node's replicas stay on its disk during repair, so a chunk can have one extra. */
 const copiesMax = copiesDefault + 1
 const fillMin = 1024 ** 2
 const floorBytes = 512 << 20
-/** As large as a chunk. */
+/** The size of a chunk. */
 const floorBlock = 4 << 20
 
 interface RepairFlags {
@@ -40,30 +37,30 @@ export function parseFill(text: string, free: number, directory: string): number
   }
   const needed = bytes * copiesMax + roomBeside
   if (needed <= free) return bytes
-  const message = `--fill ${quote(text)} needs ${showBytes(needed)} and ${directory} has ${showBytes(free)} free: store less, or set TMPDIR to a directory with more room`
+  const message = `--fill ${quote(text)} needs ${showBytes(needed)} and ${directory} has ${showBytes(free)} free: store less, or set TMPDIR to a directory with more space`
   throw new StoreError('NO_SPACE', message)
 }
 
 export interface RepairOutcome {
   readonly work: 'repair'
   readonly node: string
-  /** Copies that were made, and their bytes. */
+  /** Replicas rebuilt, and their bytes. */
   readonly copies: number
   readonly bytes: number
-  /** Since the last good sign of the node. */
+  /** The four times are consecutive phases. Detection starts when the node was last seen healthy. */
   readonly detectionMs: number
-  /** Until the first copy was ordered. */
+  /** Until the first copy command. */
   readonly planningMs: number
-  /** Until every chunk had all its copies again. */
+  /** Until all chunks are healthy. */
   readonly copyingMs: number
-  /** Until every new copy had been read again and was intact. */
+  /** Until every new replica is verified. */
   readonly verifyingMs: number
-  /** While copies were made. */
+  /** During the copy phase. */
   readonly megabytesPerSecond: number
   readonly ofFloor?: number
 }
 
-/** Of an incident that has all its times. */
+/** `incident` must have all its timestamps. */
 export function outcomeOf(incident: Incident, floor: Rate | undefined): RepairOutcome {
   const { subject, lastGoodMs, detectedMs, decidedMs, wholeMs, verifiedMs, chunksRepaired, bytesRepaired } = incident
   const between = (fromMs: number | null, untilMs: number | null): number => Number(untilMs) - Number(fromMs)
@@ -88,15 +85,15 @@ export function showRepair(outcome: RepairOutcome, floor: Rate | undefined): str
   const step = (name: string, ms: number, ...rates: string[]): string[] => [name, (ms / 1000).toFixed(2), ...rates]
   const rates = [short(megabytesPerSecond), ofFloor?.toFixed(2) ?? '']
   const rows = [
-    step('detection, since its last good sign', outcome.detectionMs),
-    step('planning, until the first copy was ordered', outcome.planningMs),
+    step('detection, since last seen healthy', outcome.detectionMs),
+    step('planning, until the first copy starts', outcome.planningMs),
     step(`copying ${plural(copies, 'chunk')}, ${showBytes(bytes)}`, outcome.copyingMs, ...rates),
-    step('verifying: each new copy is read again', outcome.verifyingMs),
+    step('verifying the new replicas', outcome.verifyingMs),
   ]
   if (floor !== undefined) {
-    rows.push(['this machine: one file, each write synced', '', short(floor.megabytesPerSecond)])
+    rows.push(['baseline: synced writes to one file', '', short(floor.megabytesPerSecond)])
   }
-  const header = [`REPAIR OF ${node}`, 'SECONDS', 'MB/S', 'OF FLOOR']
+  const header = [`REPAIR OF ${node}`, 'SECONDS', 'MB/S', 'OF BASELINE']
   return table(header, rows, header.slice(1))
 }
 
@@ -115,16 +112,15 @@ async function benchRepair(flags: RepairFlags, { stdout, stderr }: Surroundings)
   stdout.write(`${flags.json === true ? JSON.stringify({ runs: [outcome], floors }) : showRepair(outcome, floor)}\n`)
 }
 
-/** Adds `repair` to `bench`. */
 export function addBenchRepair(program: Command, surroundings: Surroundings): void {
   const group = program.commands.find((command) => command.name() === 'bench') ?? program.command('bench')
   group
     .command('repair')
-    .description('kill a storage node of a cluster made for it, and time how its copies are made again')
-    .option('--fill <size>', 'how much to store before that, of which there are three copies', '1GiB')
-    .option('--no-floors', 'leave out what this machine could do at best')
+    .description('kill a storage node of a temporary cluster and time the repair')
+    .option('--fill <size>', 'data to store first, before 3x replication', '1GiB')
+    .option('--no-floors', 'skip the hardware baseline')
     .option('--json', 'print one JSON document on stdout')
-    .option('--timeout <time>', 'most time for all of it; the cluster is removed all the same')
+    .option('--timeout <time>', 'overall timeout; the cluster is still removed')
     .option('--verbose', 'show what caused an error')
     .addHelpText('after', examples('holdfast bench repair', 'holdfast bench repair --fill 10GiB'))
     .action((flags: RepairFlags) => benchRepair(flags, surroundings))

@@ -1,8 +1,6 @@
 /**
- * How fast the copies of a dead storage node are made again: stores data in a cluster made for it, kills the fullest node, and
- * follows the incident until every new copy was read again.
- *
- * All times are those that the cluster itself records. Nothing waits for the node to return, so that what is measured is work.
+ * Measures repair: fills a temporary cluster, kills the fullest node, and waits until every new replica is verified.
+ * The times come from the cluster's incident record. Repair delays are 0, so that only work is measured.
  */
 
 import { randomBytes } from 'node:crypto'
@@ -17,11 +15,11 @@ import { onOwnCluster } from './runner.ts'
 
 const bucket = 'holdfast-bench'
 const pieceBytes = 4 << 20
-/** Of each chunk, as a bucket has it by default. */
+/** The default replication factor. */
 const copies = 3
 const lookMs = 100
 const metaFlags = ['--repair-wait-degraded', '0s', '--repair-wait-at-risk', '0s']
-/** As nodes have it by default: drills make them small. */
+/** The production default; drills use smaller extents. */
 const storageFlags = ['--extent-size', '256MiB']
 
 interface World {
@@ -47,7 +45,7 @@ async function fill(store: Store, bytes: number, stderr: Terminal, signal: Abort
   }
 }
 
-/** Nodes tell what they hold with their heartbeats, so right after a put not all of it is known. */
+/** Nodes report chunk counts in heartbeats, so this waits until the counts cover all replicas. */
 async function fullestNode({ clock, store }: World, signal: AbortSignal): Promise<string> {
   for (;;) {
     const { nodes, chunks } = await store.admin.status({ signal })
@@ -59,7 +57,7 @@ async function fullestNode({ clock, store }: World, signal: AbortSignal): Promis
   }
 }
 
-/** Resolves with the incident of the node that was killed then, when all its copies are back and were read again. */
+/** Resolves with the incident of the killed node once its replicas are rebuilt and verified. */
 async function repaired(
   { clock, store }: World,
   { node, killedMs }: { readonly node: string; readonly killedMs: number },
@@ -75,8 +73,8 @@ async function repaired(
       if (incident !== undefined) {
         const { bytesAtRisk, bytesRepaired, chunksVerified, verifiedMs } = incident
         if (verifiedMs !== null) return incident
-        progress ??= new Progress(stderr, `copying what ${node} held`, bytesAtRisk)
-        progress.add(bytesRepaired - copied, `${chunksVerified} copies read again`)
+        progress ??= new Progress(stderr, `repairing ${node}`, bytesAtRisk)
+        progress.add(bytesRepaired - copied, `${chunksVerified} replicas verified`)
         copied = bytesRepaired
       }
       await sleep(clock, lookMs, signal)
@@ -86,7 +84,7 @@ async function repaired(
   }
 }
 
-/** Rejects with what `signal` aborts with; the cluster is removed however it ends. */
+/** Rejects with the abort reason of `signal`. The cluster is always removed. */
 export function measureRepair(bytes: number, stderr: Terminal, signal: AbortSignal): Promise<Incident> {
   return onOwnCluster({ proxies: false, metaFlags, storageFlags }, signal, async (store, cluster) => {
     const world = { clock: createNodeClock(), store }

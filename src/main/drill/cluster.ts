@@ -1,9 +1,9 @@
 /**
- * A cluster made for one drill or one bench: processes of its own in a temporary directory, with hands that can do everything to them.
+ * A temporary cluster for one drill or benchmark. It supports every fault action. For partitions, each node is behind a
+ * proxy that identifies the connecting process, so any pair can be separated although a node has only one address.
  *
- * For partitions every node is reached through a proxy of the drill, which knows who connects: everybody is given one address of
- * a node, and still each pair can be parted. Invariant: after `close` no process and no file of it is left; when this
- * process dies before, the nodes end by themselves and only the directory stays.
+ * Invariant: `close` leaves no process or file. If this process dies first, the nodes exit and only the directory
+ * stays.
  */
 
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
@@ -31,19 +31,18 @@ import {
   upHost,
 } from '../local/up-plan.ts'
 
-/** Below those that the system gives to whoever connects. */
+/** Below the ephemeral port range. */
 const firstPort = 10_000
 const portSteps = { count: 250, ports: 40 }
-/** Small ones: a disk that has no room left shows it at once. */
+/** Small, so that an injected full disk takes effect quickly. */
 const extentSize = '16MiB'
-/** Longer than a disk may take without being suspected, shorter than what makes it failed. */
+/** Above the I/O latency that marks a disk suspect, and below the timeout that fails it. */
 const slowMs = 6000
 const stopMs = 10_000
 
 export interface DrillClusterOptions {
-  /** A proxy in front of every node: `cut` works. */
+  /** Put a proxy in front of every node, which `cut` needs. */
   readonly proxies: boolean
-  /** Further flags, for example for shorter waits. */
   readonly metaFlags?: readonly string[] | undefined
   readonly storageFlags?: readonly string[] | undefined
 }
@@ -55,7 +54,6 @@ export class DrillCluster implements Hands {
   readonly settings: readonly string[]
   readonly #plan: UpPlan
   readonly #nodes = new Map<string, NodeProcess>()
-  /** Where each node listens. */
   readonly #listen: ReadonlyMap<string, string>
   readonly #pauses = new DrillPauses()
   #proxies: DrillProxies | undefined
@@ -69,10 +67,10 @@ export class DrillCluster implements Hands {
     this.settings = [`repair waits ${repairWait}`, ...(flags.length > 0 ? [flags.join(' ')] : [])]
   }
 
-  /** Starts it; it may not be ready yet. Throws PORT_IN_USE or IO. */
+  /** The cluster may not be ready when this resolves. Throws PORT_IN_USE or IO. */
   static async start(options: DrillClusterOptions): Promise<DrillCluster> {
     const directory = await mkdtemp(join(tmpdir(), 'holdfast-drill-'))
-    // Several drills at once look for ports in different places.
+    // Concurrent drills search different port ranges.
     const port = firstPort + (process.pid % portSteps.count) * portSteps.ports
     const plan = await planUp({ dir: directory, port: String(port) })
     const nodes = [...plan.meta, ...plan.storage]
@@ -91,7 +89,6 @@ export class DrillCluster implements Hands {
     }
   }
 
-  /** Addresses of the meta nodes. */
   get meta(): readonly string[] {
     return this.#plan.meta.map(({ address }) => address)
   }
@@ -107,7 +104,7 @@ export class DrillCluster implements Hands {
     return this.#listen.get(id) ?? ''
   }
 
-  /** Before any of them connects: a process takes far longer to start than this message. */
+  /** The proxies get the pids before any node connects, because starting a process takes much longer. */
   async #tellPids(): Promise<void> {
     await this.#proxies?.order({ kind: 'pids', pids: new Map([...this.#nodes].map(([id, { pid }]) => [id, pid])) })
   }
@@ -174,7 +171,7 @@ export class DrillCluster implements Hands {
     await does[action]()
   }
 
-  /** Resolves when the node takes traffic; rejects when it has ended instead. */
+  /** Rejects if the node exits before it is ready. */
   async #ready(node: NodeProcess): Promise<void> {
     await untilReady(node.id, this.#httpOf(node.id), () => this.#fallen(node))
   }
@@ -184,7 +181,6 @@ export class DrillCluster implements Hands {
     return new StoreError('UNAVAILABLE', `node ${node.id} did not start (${node.how}): ${node.lastLine()}`)
   }
 
-  /** Resolves when every node takes traffic. */
   async ready(): Promise<void> {
     await Promise.all([...this.#nodes.values()].map((node) => this.#ready(node)))
   }
@@ -206,7 +202,7 @@ export class DrillCluster implements Hands {
     return cpuOf(new Map([...this.#nodes.keys()].map((id) => [id, this.#httpOf(id)])))
   }
 
-  /** Ends everything and removes the directory. Nothing of it is needed any more, so nothing is stopped in order. */
+  /** Kills all nodes and removes the directory. The data is disposable, so no clean shutdown is needed. */
   async close(): Promise<void> {
     const nodes = [...this.#nodes.values()]
     for (const node of nodes) {

@@ -1,6 +1,4 @@
-/**
- * `holdfast drill`: rehearses a failure and says what came of it. Exit code 0 only when nothing was lost and every tolerance held.
- */
+/** `holdfast drill`: injects a failure and reports. Exits with 0 only if no data was lost and all checks passed. */
 
 import { accessSync, constants, statSync, writeFileSync } from 'node:fs'
 import { dirname, extname, resolve } from 'node:path'
@@ -29,7 +27,10 @@ interface DrillFlags extends LiveFlags {
   readonly seed?: string
   readonly measure?: string
   readonly warm?: string
+  readonly recoveryTimeout?: string
+  /** Older names of --recovery-timeout and --fault-command. */
   readonly patience?: string
+  readonly hands?: string
   readonly responseTime?: string
   readonly throughput?: string
   readonly errorRate?: string
@@ -52,18 +53,18 @@ const renderers: Readonly<Record<string, (report: DrillReport) => string>> = {
 function parsePercent(text: string, option: string): number {
   const value = /^\d{1,6}(\.\d+)?%?$/.test(text) ? Number.parseFloat(text) : Number.NaN
   if (Number.isNaN(value))
-    throw new StoreError('USAGE', `${option} ${quote(text)} is no percentage: write for example 25`)
+    throw new StoreError('USAGE', `${option} ${quote(text)} is not a percentage: write for example 25`)
   return value / 100
 }
 
-/** A drill takes minutes: that its report has no place is said before it. Throws USAGE. */
+/** A drill takes minutes, so the report path is checked first. Throws USAGE. */
 export function checkWritable(file: string): void {
   const directory = dirname(resolve(file))
-  let why = `${directory} is no directory that can be written to`
+  let why = `${directory} is not a writable directory`
   try {
     const there = statSync(file, { throwIfNoEntry: false })
     if (there !== undefined) why = there.isDirectory() ? 'it is a directory: name a file' : 'it cannot be written to'
-    // With the dot only a directory will do.
+    // The trailing dot makes the check fail unless the path is a directory.
     accessSync(there === undefined ? `${directory}/.` : file, constants.W_OK)
     if (there?.isDirectory() !== true) return
   } catch (error) {
@@ -76,22 +77,22 @@ function requestOf(scenario: string, flags: DrillFlags): DrillRequest {
   const time = (text: string | undefined, option: string): number | undefined =>
     text === undefined ? undefined : parseTime(text, option)
   if (flags.seed !== undefined && !/^\d{1,9}$/.test(flags.seed)) {
-    throw new StoreError('USAGE', `--seed ${quote(flags.seed)} is no seed: use a number of up to 9 digits`)
+    throw new StoreError('USAGE', `--seed ${quote(flags.seed)} is not a valid seed: use a number of up to 9 digits`)
   }
   for (const file of flags.report ?? []) {
     checkWritable(file)
     if (renderers[extname(file)] !== undefined) continue
-    throw new StoreError(
-      'USAGE',
-      `--report ${quote(file)}: the name decides the format, so it ends in .md, .html or .json`,
-    )
+    throw new StoreError('USAGE', `--report ${quote(file)}: the file name must end in .md, .html or .json`)
   }
   return {
     scenario,
     seed: flags.seed === undefined ? undefined : Number(flags.seed),
     measureMs: time(flags.measure, '--measure'),
     warmMs: time(flags.warm, '--warm'),
-    patienceMs: time(flags.patience, '--patience'),
+    patienceMs: time(
+      flags.recoveryTimeout ?? flags.patience,
+      flags.recoveryTimeout === undefined ? '--patience' : '--recovery-timeout',
+    ),
     tolerances: Object.fromEntries(
       toleranceNames.flatMap((name) => {
         const text = flags[name]
@@ -102,7 +103,7 @@ function requestOf(scenario: string, flags: DrillFlags): DrillRequest {
   }
 }
 
-/** Lines for people, while it runs, with the time since the first event. */
+/** Prints progress lines, with the time since the first event. */
 function narrator(write: (line: string) => void): (event: DrillEvent) => void {
   let startMs: number | undefined
   return (event) => {
@@ -123,7 +124,7 @@ function showReport(report: DrillReport): string {
   ].join('\n\n')
 }
 
-/** The result is told whatever becomes of the files. Throws how the command ends when that is not with 0. */
+/** Prints the result even if a report file cannot be written. Throws ExitWith for a non-zero exit code. */
 export function finish(
   report: DrillReport,
   flags: Pick<DrillFlags, 'report' | 'json'>,
@@ -143,7 +144,7 @@ export function finish(
   if (!report.passed || !written) throw new ExitWith(1)
 }
 
-/** The words of this command without --schedule, as a scheduler would run it. */
+/** Prints scheduler entries that run this command without --schedule. */
 function printSchedule(scenario: string): void {
   const words = process.argv.slice(2).filter((word) => word !== '--schedule')
   const script = resolve(process.argv[1] ?? 'holdfast')
@@ -156,7 +157,7 @@ async function run(name: string, flags: DrillFlags): Promise<void> {
   findScenario(name)
   if (flags.schedule === true) {
     if (flags.live === true && flags.yes !== true) {
-      throw new StoreError('USAGE', '--schedule with --live needs --yes: nobody is there to say it every week')
+      throw new StoreError('USAGE', '--schedule with --live needs --yes: a scheduled run cannot ask for confirmation')
     }
     return printSchedule(name)
   }
@@ -166,10 +167,10 @@ async function run(name: string, flags: DrillFlags): Promise<void> {
   if (flags.compose !== undefined && flags.profile !== undefined) {
     throw new StoreError('USAGE', '--profile and --compose both name a cluster: give only one')
   }
-  if (!isLive && (flags.hands ?? flags.meta ?? flags.profile ?? flags.dir) !== undefined) {
+  if (!isLive && (flags.faultCommand ?? flags.meta ?? flags.profile ?? flags.dir) !== undefined) {
     throw new StoreError(
       'USAGE',
-      'a drill runs on a cluster of its own unless --live or --compose is given: give it too',
+      'a drill uses a temporary cluster by default: add --live or --compose to use an existing one',
     )
   }
   const report = isLive
@@ -178,35 +179,34 @@ async function run(name: string, flags: DrillFlags): Promise<void> {
   finish(report, flags)
 }
 
-/** Adds `drill`. */
 export function addDrillCommand(program: Command): void {
   const drill = program
     .command('drill [scenario]')
-    .description('rehearse a failure under load: on a cluster made for it, with proof of what became of the data')
+    .description('inject a failure under load and verify the data; uses a temporary cluster by default')
     .enablePositionalOptions()
     .option(
       '--report <file>',
-      'write the report to FILE.md, FILE.html or FILE.json; may be given several times',
+      'write the report to FILE.md, FILE.html or FILE.json; repeatable',
       (file: string, files?: readonly string[]) => [...(files ?? []), file],
     )
-    .option('--seed <n>', 'decides what clients do and which node is hit (default: 1)')
-    .option('--measure <time>', 'how long clients are measured before the failure and after it (default: 10s)')
-    .option('--warm <time>', 'how long they are at work before that (default: 5s)')
-    .option('--patience <time>', 'most time after the repair until clients are served as before (default: 60s)')
-    .option('--response-time <percent>', 'tolerance: clients may wait so much longer (default: 25)')
-    .option('--throughput <percent>', 'tolerance: so many fewer calls may be done (default: 10)')
-    .option('--error-rate <percent>', 'tolerance: fewer calls than this may fail (default: 1)')
-    .option('--cpu <percent>', 'tolerance: nodes may use so many points more of a core (default: 20)')
-    .option('--live', 'on a cluster that is in use: that of "holdfast up", or any other with --meta and --hands')
-    .option('--yes', 'with --live: do it; without it only what would be done is said')
+    .option('--seed <n>', 'random seed for the workload and the target node (default: 1)')
+    .option('--measure <time>', 'measurement period before and after the failure (default: 10s)')
+    .option('--warm <time>', 'warm-up period (default: 5s)')
+    .option('--recovery-timeout <time>', 'timeout for service to return to normal after repair (default: 60s)')
+    .option('--response-time <percent>', 'allowed increase in latency (default: 25)')
+    .option('--throughput <percent>', 'allowed drop in throughput (default: 10)')
+    .option('--error-rate <percent>', 'the error rate must stay below this (default: 1)')
+    .option('--cpu <percent>', 'allowed increase in node CPU, in percent of one core (default: 20)')
+    .option('--live', 'use a running cluster: that of "holdfast up", or any other with --meta and --fault-command')
+    .option('--yes', 'with --live: run the drill (default: only show what it would do)')
     .option('--dir <dir>', 'with --live: directory of "holdfast up" (default: ./.holdfast)')
-    .option('--meta <host:port,...>', 'with --live and --hands: meta nodes of the cluster')
-    .option('--profile <name>', 'with --live and --hands: profile of the cluster')
-    .option('--hands <command>', 'with --live: called as COMMAND ACTION NODE to kill, pause or start a node')
-    .option('--compose [file]', 'on the cluster of a compose file (default: docker-compose.yml)')
-    .option('--schedule', 'run nothing: print how cron or systemd would run this every week')
+    .option('--meta <host:port,...>', 'with --live and --fault-command: meta nodes of the cluster')
+    .option('--profile <name>', 'with --live and --fault-command: profile of the cluster')
+    .option('--fault-command <command>', 'with --live: called as COMMAND ACTION NODE to kill, pause or start a node')
+    .option('--compose [file]', 'use the cluster of a Compose file (default: docker-compose.yml)')
+    .option('--schedule', 'print cron and systemd entries for a weekly run, and exit')
     .option('--json', 'print the report as one JSON document on stdout')
-    .option('--timeout <time>', 'most time for all of it; what was done is undone all the same')
+    .option('--timeout <time>', 'overall timeout; injected faults are still undone')
     .option('--verbose', 'show what caused an error')
     .addHelpText(
       'after',
@@ -220,11 +220,12 @@ export function addDrillCommand(program: Command): void {
     .action(async (scenario: string | undefined, flags: DrillFlags) => {
       if (scenario === undefined)
         throw new StoreError('USAGE', 'name a drill, before any option: "holdfast drill ls" lists them')
-      await run(scenario, flags)
+      await run(scenario, { ...flags, faultCommand: flags.faultCommand ?? flags.hands })
     })
+  for (const old of ['--patience <time>', '--hands <command>']) drill.addOption(drill.createOption(old).hideHelp())
   drill
     .command('ls')
-    .description('list what can be rehearsed')
+    .description('list the drill scenarios')
     .option('--json', 'print one JSON document on stdout')
     .action(async (flags: { json?: boolean }) => {
       const { ownClusterRunner } = await import('./runner.ts')

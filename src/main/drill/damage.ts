@@ -1,8 +1,6 @@
 /**
- * Flips bits in the extent files of disks that are in use: what a drill means by rot.
- *
- * All places are found first and damaged then, within a moment of each other. Bytes are found by their content, so that only
- * what the drill itself has stored can be hit.
+ * Injects corruption by flipping bits in live extent files. All locations are found first and then damaged together.
+ * They are found by content, so only the drill's own data can be hit.
  */
 
 import { open, readdir } from 'node:fs/promises'
@@ -29,7 +27,7 @@ async function find(path: string, pieces: readonly Uint8Array[]): Promise<Place[
       const { bytesRead } = await file.read(window, 0, window.length, at)
       for (const piece of pieces) {
         const found = window.subarray(0, bytesRead).indexOf(piece)
-        // What begins in the overlap is met again at the start of the next window.
+        // A match that starts in the overlap is found again in the next window.
         if (found >= 0 && found < windowBytes) places.push({ path, offset: at + found, piece })
       }
     }
@@ -53,7 +51,7 @@ export async function flipPieces(directories: readonly string[], pieces: readonl
   return { count, atMs }
 }
 
-/** False when something else is there by now: the search may have taken minutes, and extents are used again. */
+/** False if the content has changed: the search can take minutes, and extents are reused. */
 async function flip({ path, offset, piece }: Place): Promise<boolean> {
   const file = await open(path, 'r+')
   try {

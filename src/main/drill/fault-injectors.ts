@@ -1,8 +1,6 @@
 /**
- * Hands on clusters that were not made for a drill: one that `holdfast up` runs, one of docker compose, and any other through a
- * command of the operator's.
- *
- * What such hands cannot do is not in their abilities, so that a scenario which needs it is refused before anything is touched.
+ * Fault injectors for existing clusters: `holdfast up`, Docker Compose, or any other through --fault-command. Each
+ * lists the actions that it supports, so that an unsupported scenario is rejected before anything is touched.
  */
 
 import { execFile } from 'node:child_process'
@@ -19,17 +17,16 @@ import { DrillPauses } from './pauses.ts'
 import { cpuOf, untilReady } from '../local/node-pages.ts'
 
 const run = promisify(execFile)
-/** A command that has not ended after so long will not. */
 const commandMs = 120_000
 const lookMs = 50
 const goneMs = 20_000
 
 type Act = Exclude<HandAction, 'corrupt'>
 
-/** A cluster that somebody else runs, and hands on it. */
+/** An existing cluster and its fault injector. */
 export interface LiveCluster {
   readonly about: string
-  /** What makes it recover sooner or later than others, as far as it is known. */
+  /** Known settings that affect recovery time. */
   readonly settings?: readonly string[]
   readonly meta: readonly string[]
   readonly hands: Hands
@@ -37,7 +34,7 @@ export interface LiveCluster {
 
 interface LiveParts {
   readonly abilities: readonly HandAction[]
-  /** `host:port` of each node's HTTP port, as far as it is known. */
+  /** `host:port` of each node's HTTP port, if known. */
   readonly http: ReadonlyMap<string, string>
   readonly act: (action: Act, node: string) => Promise<void>
   /** A program that resumes the node, with its arguments. */
@@ -81,7 +78,7 @@ function readNow(dir: string): ClusterFile {
   const file = readClusterFile(dir)
   if (file !== undefined) return file
   const path = clusterFilePath(dir)
-  const message = `--live: there is no ${path}: name the cluster of "holdfast up" with --dir, or give --meta and --hands`
+  const message = `--live: there is no ${path}: name the cluster of "holdfast up" with --dir, or give --meta and --fault-command`
   throw new StoreError('USAGE', message)
 }
 
@@ -103,10 +100,7 @@ async function untilPid(dir: string, id: string, isThere: boolean): Promise<void
     const pid = pidOf(readNow(dir), id)
     if ((pid !== 0 && isAlive(pid)) === isThere) return
     if (performance.now() > endMs) {
-      throw new StoreError(
-        'TIMEOUT',
-        `node ${id} ${isThere ? 'was not started again' : 'did not end'}: see "holdfast up"`,
-      )
+      throw new StoreError('TIMEOUT', `node ${id} ${isThere ? 'was not restarted' : 'did not exit'}: see "holdfast up"`)
     }
     await new Promise((done) => setTimeout(done, lookMs))
   }
@@ -116,7 +110,7 @@ async function untilPid(dir: string, id: string, isThere: boolean): Promise<void
 export function upCluster(dir: string): LiveCluster {
   const file = readNow(dir)
   const { pid = 0 } = file
-  if (!isAlive(pid)) throw new StoreError('UNAVAILABLE', `"holdfast up" does not run for ${dir}: start it first`)
+  if (!isAlive(pid)) throw new StoreError('UNAVAILABLE', `"holdfast up" is not running for ${dir}: start it first`)
   const nodes = [...file.meta, ...file.storage]
   return {
     about: `the cluster of "holdfast up" in ${dir}`,
@@ -133,8 +127,8 @@ export function upCluster(dir: string): LiveCluster {
           return untilPid(dir, node, true)
         }
         const own = pidOf(readNow(dir), node)
-        // 0 would be the group of this process.
-        if (own === 0) throw new StoreError('NOT_FOUND', `node ${node} does not run`)
+        // Pid 0 would signal this process's own group.
+        if (own === 0) throw new StoreError('NOT_FOUND', `node ${node} is not running`)
         process.kill(own, signal)
         return action === 'kill' || action === 'stop' ? untilPid(dir, node, false) : undefined
       },
@@ -142,7 +136,7 @@ export function upCluster(dir: string): LiveCluster {
   }
 }
 
-/** Runs a program to its end. Throws UNAVAILABLE with its last line. */
+/** Returns a program's stdout. On failure, throws UNAVAILABLE with the last line of its stderr. */
 async function command(program: string, args: readonly string[]): Promise<string> {
   try {
     return (await run(program, args, { timeout: commandMs, maxBuffer: 16 * 1024 * 1024 })).stdout
@@ -153,12 +147,9 @@ async function command(program: string, args: readonly string[]): Promise<string
   }
 }
 
-/**
- * `docker compose`, or `docker-compose` where that plugin is missing. Throws UNAVAILABLE when no engine answers or when neither is
- * there.
- */
+/** `docker compose`, or else `docker-compose`. Throws UNAVAILABLE if both are missing or Docker is not running. */
 async function composeProgram(): Promise<readonly [program: string, ...args: string[]]> {
-  // Without an engine both would answer "version" and say in words of their own what is wrong, later.
+  // Check the engine first: "version" succeeds without one, and the later error would be obscure.
   await command('docker', ['ps', '--quiet'])
   const known = [['docker', 'compose'] as const, ['docker-compose'] as const]
   for (const [program, ...args] of known) {
@@ -177,7 +168,7 @@ interface ComposeNode {
   readonly id: string
   readonly isMeta: boolean
   readonly container: string
-  /** Where this machine reaches it: the last address that it advertises (docker-compose.yml). */
+  /** The last advertised address, which is the one that the host can reach (docker-compose.yml). */
   readonly address: string
 }
 
@@ -194,8 +185,8 @@ function composeNode({ Id, Config: { Cmd } }: Container): ComposeNode | undefine
 const dockerWords: Partial<Readonly<Record<Act, string>>> = { resume: 'unpause' }
 
 /**
- * The nodes in the containers of a compose file. They are acted on by docker itself: compose takes a second to begin, and T0 would be
- * wrong by that. Throws UNAVAILABLE where no engine answers.
+ * The cluster of a Compose file. Faults use docker directly, because Compose takes a second to start, which would skew
+ * T0. Throws UNAVAILABLE if Docker is not running.
  */
 export async function composeCluster(file: string): Promise<LiveCluster> {
   const [program, ...args] = await composeProgram()
@@ -232,8 +223,8 @@ export async function composeCluster(file: string): Promise<LiveCluster> {
 }
 
 /**
- * Any cluster, by a command of the operator's: `COMMAND abilities` prints the actions it knows, `COMMAND ACTION NODE` carries one out
- * and ends with 0 when it is done.
+ * Any cluster, through the operator's --fault-command. `COMMAND abilities` prints the supported actions. `COMMAND
+ * ACTION NODE` performs one and exits with 0 when it is done.
  */
 export async function commandCluster(
   text: string,

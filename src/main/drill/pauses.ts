@@ -1,8 +1,6 @@
 /**
- * Nodes that a drill has paused go on when it dies, however it dies: a paused process cannot notice that nobody is left to resume it.
- *
- * A shell waits at the end of a pipe from this process. A line in it means that the pause is over; its end without one, that this
- * process is gone, and the shell resumes the node.
+ * Resumes paused nodes if the drill process dies, even by SIGKILL. For each pause, a watchdog shell reads a pipe from
+ * this process. A line means that the pause ended normally. On EOF without a line, the shell resumes the node.
  */
 
 import { spawn } from 'node:child_process'
@@ -16,16 +14,15 @@ export class DrillPauses {
     this.end(node)
     const shell = spawn('/bin/sh', ['-c', 'read -r line || "$@"', 'sh', ...resume], {
       stdio: ['pipe', 'ignore', 'ignore'],
-      // Ctrl-C and the end of a terminal are for this process.
+      // The watchdog must survive Ctrl-C and a closed terminal.
       detached: true,
     })
-    shell.on('error', () => undefined) // as without it: who kills the drill has to resume the node
+    shell.on('error', () => undefined) // best effort: the drill also works without the watchdog
     shell.stdin.on('error', () => undefined)
     shell.unref()
     this.#pipes.set(node, shell.stdin)
   }
 
-  /** The node was resumed. */
   end(node: string): void {
     this.#pipes.get(node)?.end('\n')
     this.#pipes.delete(node)

@@ -1,8 +1,6 @@
 /**
- * Proxies in front of every node of a drill's cluster, in a thread of their own: what the drill's clients compute must not hold up
- * the network between the nodes.
- *
- * This file is both sides: the class runs in the thread of the drill, `serve` in the one that it starts.
+ * TCP proxies in front of a drill's nodes. They run in a worker thread, so that the drill's clients cannot delay
+ * traffic between nodes. `DrillProxies` runs in the main thread and `serve` in the worker.
  */
 
 import { once } from 'node:events'
@@ -18,12 +16,12 @@ export interface ProxiedNode {
 }
 
 type Order =
-  /** Processes of the nodes by id: who connects is found out by them. */
+  /** The pid of each node, which identifies the source of a connection. */
   | { readonly kind: 'pids'; readonly pids: ReadonlyMap<string, number> }
-  /** Everything between `ids` and all others is held, either way, or let through again. */
+  /** Blocks or unblocks traffic in both directions between `ids` and all others. */
   | { readonly kind: 'part'; readonly ids: readonly string[]; readonly hold: boolean }
 
-/** Whoever is no node. */
+/** The source name of any process that is not a node. */
 const stranger = 'client'
 
 export class DrillProxies {

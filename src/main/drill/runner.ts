@@ -1,6 +1,4 @@
-/**
- * Drills on clusters of their own, made for one scenario and gone after it, and on clusters that are in use.
- */
+/** Runs a drill on a temporary cluster or on a live one. */
 
 import { createNodeClock } from '../../drivers/system/clock.ts'
 import { closest } from '../../base/suggest.ts'
@@ -17,7 +15,7 @@ import { clusterDirDefault } from '../local/cluster-file.ts'
 import { commandCluster, composeCluster, type LiveCluster, upCluster } from './fault-injectors.ts'
 import { connect, findMeta } from '../index.ts'
 
-/** Calls go on through everything that a drill does to the cluster. */
+/** Long enough for calls to outlast any injected fault. */
 export const drillRetryMs = 60_000
 
 /** Throws NOT_FOUND with the closest name there is. */
@@ -38,7 +36,7 @@ export interface OwnClusterOptions extends Partial<DrillClusterOptions> {
   readonly onReady?: (meta: readonly string[]) => void
 }
 
-/** Does `work` on a local cluster that is made for it and removed afterwards, however that ends. */
+/** Runs `work` on a temporary local cluster, which is always removed afterwards. */
 export async function onOwnCluster<T>(
   options: DrillClusterOptions,
   signal: AbortSignal,
@@ -70,7 +68,7 @@ export async function drillOnOwnCluster(
   watch({ kind: 'step', atMs: clock.wallMs(), text: 'starting a cluster for the drill' })
   return onOwnCluster({ proxies: scenario.needs.includes('cut'), ...options }, signal, (store, cluster) => {
     onReady?.(cluster.meta)
-    const about = 'a local cluster made for the drill'
+    const about = 'a temporary local cluster'
     const world = { clock, store, hands: cluster, about, settings: cluster.settings, disposable: true }
     return runDrill(world, scenario, request, watch, signal)
   })
@@ -80,30 +78,30 @@ export interface LiveFlags {
   readonly yes?: boolean
   /** True: docker-compose.yml. */
   readonly compose?: string | true
-  readonly hands?: string
+  readonly faultCommand?: string | undefined
   readonly meta?: string
   readonly dir?: string
   readonly profile?: string
 }
 
-async function openLive({ compose, hands, meta, dir, profile }: LiveFlags): Promise<LiveCluster> {
+async function openLive({ compose, faultCommand, meta, dir, profile }: LiveFlags): Promise<LiveCluster> {
   if (compose !== undefined) return composeCluster(compose === true ? 'docker-compose.yml' : compose)
-  if (hands === undefined) {
+  if (faultCommand === undefined) {
     const usesProfile = profile !== undefined || (dir === undefined && (process.env['HOLDFAST_PROFILE'] ?? '') !== '')
     if (meta === undefined && !usesProfile) return upCluster(dir ?? clusterDirDefault)
     const flag = meta === undefined ? 'with a profile' : '--meta'
-    throw new StoreError('USAGE', `--live ${flag}: say with --hands COMMAND how nodes are killed and started there`)
+    throw new StoreError('USAGE', `--live ${flag}: give --fault-command COMMAND, which kills and starts the nodes`)
   }
   const addresses = findMeta({ meta, dir, profile, onWarning: (message) => warn(process, message) })
   const store = await connect({ meta: addresses, sessions: false })
   try {
-    return await commandCluster(hands, addresses, await store.admin.status())
+    return await commandCluster(faultCommand, addresses, await store.admin.status())
   } finally {
     await store.close()
   }
 }
 
-/** Rejects with CONDITION_FAILED, nothing touched, when it could cost anybody data or service, or when nobody said yes to it. */
+/** Rejects with CONDITION_FAILED, before any fault, if the drill could lose data or service or is not confirmed. */
 export async function drillOnLiveCluster(
   request: DrillRequest,
   flags: LiveFlags,
@@ -120,7 +118,7 @@ export async function drillOnLiveCluster(
       const nodes = [...hit.storage, ...hit.meta].join(', ')
       throw new StoreError(
         'CONDITION_FAILED',
-        `not done: ${scenario.name} would hit ${nodes} of ${about}: --yes does it`,
+        `nothing was done: ${scenario.name} would hit ${nodes} of ${about}: add --yes to run it`,
       )
     }
     return await runDrill(world, scenario, request, watch, signal)

@@ -1,7 +1,7 @@
 /**
- * `cluster.json`: how `holdfast up` tells its clients, and its own next start, where the nodes are.
+ * `cluster.json`, in which `holdfast up` records the node addresses for clients and for its next start.
  *
- * Invariant: the file is replaced whole (temporary file and rename), so that a reader sees one version.
+ * Invariant: the file is replaced atomically by a rename.
  */
 
 import { renameSync, writeFileSync } from 'node:fs'
@@ -16,9 +16,8 @@ interface ClusterNode {
 }
 
 export interface ClusterMeta extends ClusterNode {
-  /** It votes and keeps no data. */
   readonly witness?: boolean | undefined
-  /** It was added by hand and runs elsewhere: `holdfast up` does not start it. */
+  /** Added by the operator. `holdfast up` does not start it. */
   readonly external?: boolean | undefined
 }
 
@@ -27,21 +26,20 @@ export interface ClusterStorage extends ClusterNode {
   readonly disks: readonly string[]
 }
 
-/** Asks `holdfast up` to start the nodes again that have died. */
+/** Makes `holdfast up` restart dead nodes. */
 export const reviveSignal = 'SIGUSR2'
 
 /** A contract with scripts. `pid` is 0 for a node that does not run. */
 export interface ClusterFile {
   readonly clusterId: string
-  /** Of `holdfast up` itself; 0 when it has stopped. */
+  /** Pid of `holdfast up` itself; 0 after it has stopped. */
   readonly pid?: number | undefined
   readonly meta: readonly ClusterMeta[]
   readonly storage: readonly ClusterStorage[]
-  /** Address of the page that shows the cluster, while it runs. */
+  /** URL of the console, while it runs. */
   readonly console?: string | undefined
 }
 
-/** Directory that is looked into when none is named. */
 export const clusterDirDefault = './.holdfast'
 
 export function clusterFilePath(dir: string): string {

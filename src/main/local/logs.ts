@@ -1,12 +1,10 @@
-/**
- * What the nodes of a local cluster complained of last: the ends of the log files that `holdfast up` keeps.
- */
+/** Reads recent warnings and errors from the log files of `holdfast up`. */
 
 import { closeSync, fstatSync, openSync, readdirSync, readSync } from 'node:fs'
 import { join } from 'node:path'
 import type { LogLine } from '../../cli/context.ts'
 
-/** Of each file; a line is a few hundred bytes. */
+/** Per file; a line is a few hundred bytes. */
 const tailBytes = 64 * 1024
 const linesMax = 12
 const known = new Set(['time', 'level', 'event', 'by', 'term'])
@@ -42,7 +40,7 @@ function parse(line: string): LogLine | undefined {
   return { timeMs: Date.parse(time), node: String(by), level, text }
 }
 
-/** The last warnings and errors of all nodes, oldest first; empty where no logs are. */
+/** Oldest first, across all nodes. Empty if there are no logs. */
 export function readRecentLogs(dir: string): LogLine[] {
   const logs = join(dir, 'logs')
   let files: string[]

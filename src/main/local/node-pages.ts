@@ -1,13 +1,10 @@
-/**
- * What nodes say of themselves over HTTP, for whoever has them in hand: whether they are ready, and how much processor time they
- * have used.
- */
+/** Reads the readiness and CPU time of nodes from their HTTP ports. */
 
 import { clusterHeader } from '../../drivers/net/http-admin.ts'
 import { StoreError } from '../../model/errors.ts'
 
 const answerMs = 500
-/** A busy node has so long where it matters that it is there. */
+/** A longer timeout, for checks that must not mistake a busy node for a dead one. */
 const patientMs = 3000
 const readyMs = 120_000
 const askEveryMs = 50
@@ -17,18 +14,18 @@ async function ask(http: string, page: string, timeoutMs = answerMs): Promise<Re
   return fetch(`http://${http}/${page}`, { signal: AbortSignal.timeout(timeoutMs) }).catch(() => undefined)
 }
 
-/** True when the node takes traffic; of a storage node: when it has contact with a meta leader. */
+/** True if the node accepts traffic. A storage node is ready when it has contact with a meta leader. */
 export async function isReady(http: string): Promise<boolean> {
   return (await ask(http, 'readyz'))?.status === 200
 }
 
-/** The cluster that the node takes traffic for: empty when it does not say, as before 0.2.0; undefined when it takes none. */
+/** The cluster id of a ready node. Empty for versions before 0.2.0; undefined if the node is not ready. */
 export async function clusterServed(http: string): Promise<string | undefined> {
   const response = await ask(http, 'readyz', patientMs)
   return response?.status === 200 ? (response.headers.get(clusterHeader) ?? '') : undefined
 }
 
-/** Resolves when the node takes traffic. Rejects with what `failure` says, or with TIMEOUT after two minutes. */
+/** Waits until the node is ready. Rejects with the error that `failure` returns, or with TIMEOUT after two minutes. */
 export async function untilReady(id: string, http: string, failure?: () => StoreError | undefined): Promise<void> {
   const endMs = performance.now() + readyMs
   while (!(await isReady(http))) {

@@ -1,8 +1,6 @@
 /**
- * One node of a local cluster as a child of this process, which can be started again.
- *
- * A child holds the reading end of a pipe from this process as its stdin and stops when it closes, so that none outlives this
- * process, however it ends.
+ * A restartable child process that runs one local node. It stops when its stdin pipe closes, so it never outlives this
+ * process.
  */
 
 import { type ChildProcess, spawn } from 'node:child_process'
@@ -18,12 +16,12 @@ export class NodeProcess {
   readonly #args: readonly string[]
   #child: ChildProcess
   #alive = false
-  /** How it ended. */
+  /** The exit code, signal or spawn error, as text. */
   how = ''
   /** Resolves when the process that was started last has ended. */
   ended: Promise<void>
 
-  /** Starts `holdfast ARGS`; what it writes goes to a file of its own in `logs`. */
+  /** Starts `holdfast ARGS`, with its output in a file in `logs`. */
   constructor(id: string, kind: NodeKind, args: readonly string[], logs: string) {
     this.id = id
     this.kind = kind
@@ -42,7 +40,7 @@ export class NodeProcess {
     return this.#alive ? this.pidBefore : 0
   }
 
-  /** Of the process that was started last, whether it runs or not. */
+  /** Pid of the most recent process, even if it has exited. */
   get pidBefore(): number {
     return this.#child.pid ?? 0
   }
@@ -50,7 +48,7 @@ export class NodeProcess {
   #spawn(): ChildProcess {
     const log = openSync(this.logPath, 'a')
     const script = fileURLToPath(new URL('../cli.js', import.meta.url))
-    // A group of its own: Ctrl-C reaches this process, which stops the children in order.
+    // A separate process group: Ctrl-C reaches only this process, which then stops the children cleanly.
     const started = spawn(process.execPath, [script, ...this.#args, '--end-with-stdin'], {
       stdio: ['pipe', log, log],
       detached: true,
@@ -74,7 +72,6 @@ export class NodeProcess {
     })
   }
 
-  /** Starts it again after it has ended. */
   restart(): void {
     if (this.#alive) return
     this.#child = this.#spawn()
@@ -85,7 +82,7 @@ export class NodeProcess {
     if (this.#alive) this.#child.kill(signal)
   }
 
-  /** Of what it has written. */
+  /** The last line of the node's log. */
   lastLine(): string {
     try {
       return readFileSync(this.logPath, 'utf8').trimEnd().split('\n').at(-1) ?? ''

@@ -1,6 +1,4 @@
-/**
- * Free ports of this machine. A port counts as free only if port and port + 1000 are: every node serves HTTP there.
- */
+/** Finds free local ports. A node needs both its port and port + 1000 (HTTP). */
 
 import { createServer } from 'node:net'
 import { StoreError } from '../../model/errors.ts'
@@ -14,12 +12,11 @@ function canListen(host: string, port: number): Promise<boolean> {
   })
 }
 
-/** True when a node can serve on `port`. */
 export async function isPortFree(host: string, port: number): Promise<boolean> {
   return (await canListen(host, port)) && (await canListen(host, port + adminPortOffset))
 }
 
-/** The first `count` free ports from `first` on, none of them in `taken`. Throws PORT_IN_USE when there are not so many. */
+/** The first `count` free ports from `first` that are not in `taken`. Throws PORT_IN_USE if there are too few. */
 export async function findPorts(
   host: string,
   first: number,
@@ -31,7 +28,7 @@ export async function findPorts(
   for (const port of taken) used.add(port).add(port + adminPortOffset)
   for (let port = first; found.length < count; port++) {
     if (port + adminPortOffset > 65_535) {
-      throw new StoreError('PORT_IN_USE', `there are no ${count} free ports from ${first} on: give another --port`)
+      throw new StoreError('PORT_IN_USE', `cannot find ${count} free ports from ${first} up: give another --port`)
     }
     if (used.has(port) || used.has(port + adminPortOffset) || !(await isPortFree(host, port))) continue
     found.push(port)

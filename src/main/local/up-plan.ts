@@ -1,10 +1,9 @@
 /**
- * What `holdfast up` will start: which nodes, where, with which data. A second start finds the first one's plan in
- * cluster.json and keeps to it; it may ask for more nodes, and for meta nodes that were added or removed meanwhile the
- * cluster itself has the last word (`followMembers`).
+ * Plans the nodes, addresses and directories of `holdfast up`. A later start reuses the plan in cluster.json and may
+ * add nodes. For meta nodes, the cluster's membership overrides the file (`followMembers`).
  *
- * Invariant: the addresses of meta nodes never change once the cluster is formed, because they are how its members and
- * clients know each other; when their ports are taken, the start is refused. Storage nodes may move: they register anew.
+ * Invariant: meta addresses never change after the cluster forms, because members and clients depend on them. The start
+ * fails if their ports are in use. Storage nodes may move, because they register again.
  */
 
 import { existsSync } from 'node:fs'
@@ -22,7 +21,7 @@ import { readClusterFile } from './cluster-file.ts'
 import { findPorts, isPortFree } from './ports.ts'
 
 export const upHost = '127.0.0.1'
-/** How long repair waits in a cluster that is for trying things out. */
+/** A short repair delay, because this cluster is for experiments. */
 export const repairWait = '5s'
 const storageMax = 64
 const metaMax = 5
@@ -50,13 +49,12 @@ function countOf(text: string | undefined, fallback: number, name: string, min: 
   return value
 }
 
-/** Of an address in a plan, which always has one. */
 export function plannedPort(address: string): number {
   return Number(address.slice(address.lastIndexOf(':') + 1))
 }
 
 interface Wanted {
-  /** Meta nodes that keep data. */
+  /** Full meta nodes, without the witness. */
   readonly meta: number
   readonly witness: boolean
   readonly storage: number
@@ -110,7 +108,7 @@ export function upWarnings(flags: UpFlags, environment: Environment): string[] {
     const minimum = numberOf(values, name)
     if (minimum <= count) continue
     warnings.add(
-      `${values.places[name]} ${minimum} cannot be met: the cluster has ${plural(count, noun)}, so puts that want more copies than that are refused. Lower it, or raise ${flag}`,
+      `${values.places[name]} ${minimum} cannot be met: the cluster has ${plural(count, noun)}, so puts that ask for more replicas than that are refused. Lower it, or raise ${flag}`,
     )
   }
   return [...warnings]
@@ -121,7 +119,7 @@ function readRequest(flags: UpFlags): UpRequest {
   const dir = resolve(text('dir') ?? './.holdfast')
   // Storage nodes are given their disks as a list.
   if (dir.includes(','))
-    throw new StoreError('USAGE', `${quote(dir)} has a comma, which parts the disks of a node: use another --dir`)
+    throw new StoreError('USAGE', `${quote(dir)} has a comma, which separates the disks of a node: use another --dir`)
   const saved = readHere(dir)
   const zonesNow = Math.max(1, new Set(saved?.storage.map((node) => node.zone)).size || 2)
   const storage = countOf(text('storage'), saved?.storage.length ?? 4, 'storage', 1, storageMax)
@@ -136,18 +134,18 @@ function readRequest(flags: UpFlags): UpRequest {
   }
   const meta = countOf(text('meta'), witness ? 2 : 3, 'meta', 1, metaMax)
   if (witness && meta !== 2)
-    throw new StoreError('USAGE', `--witness with --meta ${meta}: a witness stands beside exactly 2 meta nodes`)
+    throw new StoreError('USAGE', `--witness with --meta ${meta}: a witness requires exactly 2 meta nodes`)
   if (!witness && meta % 2 === 0)
     throw new StoreError(
       'USAGE',
-      `--meta ${meta}: an even number of meta nodes survives no more failures: use 1, 3 or 5, or 2 with --witness`,
+      `--meta ${meta}: an even number of meta nodes adds no fault tolerance: use 1, 3 or 5, or 2 with --witness`,
     )
   return { dir, saved, wanted: { ...rest, meta, witness } }
 }
 
 /**
- * What an earlier start has saved, with the disks where they are now. All that `up` keeps is below its directory, which may
- * have been moved since, or be a copy of one: then the paths in the file name nothing, or what another cluster needs.
+ * Reads cluster.json and rebases the disk paths on `dir`. If the directory was moved or copied, the saved paths are
+ * missing or belong to another cluster.
  */
 function readHere(dir: string): ClusterFile | undefined {
   const saved = readClusterFile(dir)
@@ -201,7 +199,8 @@ async function planAgain(dir: string, saved: ClusterFile, wanted: Wanted): Promi
   const storage: ClusterStorage[] = []
   for (const node of saved.storage) {
     const gone = node.disks.filter((disk) => !existsSync(disk))
-    if (gone.length > 0) notes.push(`${gone.join(', ')} of ${node.id} is gone: it starts empty and is filled again`)
+    if (gone.length > 0)
+      notes.push(`${gone.join(', ')} of ${node.id} is missing: the node starts empty and is refilled`)
     if (await isPortFree(upHost, plannedPort(node.address))) {
       storage.push({ ...node, pid: 0 })
       continue
@@ -212,7 +211,7 @@ async function planAgain(dir: string, saved: ClusterFile, wanted: Wanted): Promi
   }
   const zones = new Set(saved.storage.map((node) => node.zone)).size
   if (wanted.zones !== zones)
-    notes.push(`the nodes that are there stay in their ${zones} zones: --zones is for new ones`)
+    notes.push(`existing nodes stay in their ${zones} zones: --zones applies only to new nodes`)
   for (let at = storage.length; at < wanted.storage; at++)
     storage.push(newStorage(dir, at, wanted.zones, await nextAddress()))
   return { dir, clusterId: saved.clusterId, meta, storage, notes }
@@ -222,7 +221,7 @@ function checkAgain(dir: string, saved: ClusterFile, wanted: Wanted): void {
   const witnesses = saved.meta.filter((node) => node.witness === true).length
   const meta = saved.meta.length - witnesses
   const same = wanted.meta === meta && wanted.witness === witnesses > 0
-  // Nothing but growth of a cluster of whole nodes can be done by starting more.
+  // The only supported membership change is growing a cluster that has no witness.
   const grows = wanted.meta > meta && wanted.meta % 2 === 1 && !wanted.witness && saved.clusterId !== ''
   if ((same || grows) && wanted.storage >= saved.storage.length) return
   const beside = witnesses > 0 ? ' and a witness' : ''
@@ -232,14 +231,16 @@ function checkAgain(dir: string, saved: ClusterFile, wanted: Wanted): void {
   )
 }
 
-/** The meta nodes of an earlier start; those that were added by hand are started when their data is here. */
+/** The meta nodes of an earlier start. A node that the operator added is started only if its data is in `dir`. */
 async function metaAgain(dir: string, saved: ClusterFile, notes: string[]): Promise<ClusterMeta[]> {
   const meta: ClusterMeta[] = []
   for (const node of saved.meta) {
     const free = await isPortFree(upHost, plannedPort(node.address))
     const { external, ...own } = { ...node, pid: 0 }
     if (external === true && (!free || !existsSync(join(dir, node.id)))) {
-      notes.push(`meta node ${node.id} at ${node.address} was added by hand: ${free ? 'start it yourself' : 'it runs'}`)
+      notes.push(
+        `meta node ${node.id} at ${node.address} was added by hand: ${free ? 'start it yourself' : 'it is already running'}`,
+      )
       meta.push({ ...own, external })
     } else if (free) meta.push(own)
     else {
@@ -252,7 +253,7 @@ async function metaAgain(dir: string, saved: ClusterFile, notes: string[]): Prom
   return meta
 }
 
-/** A name without a past: the data of a node that was removed is refused by the cluster. */
+/** An id that was never used, because the cluster rejects the data of a removed node. */
 function freeId(dir: string, meta: readonly ClusterMeta[]): string {
   for (let at = 1; ; at++) {
     const id = `m${at}`
@@ -260,7 +261,7 @@ function freeId(dir: string, meta: readonly ClusterMeta[]): string {
   }
 }
 
-/** Meta nodes as the cluster's members say: those that were removed are gone, those that were added by hand are noted. */
+/** Updates the list from the cluster's membership: drops removed nodes and adds new ones as external. */
 export function followMembers(
   meta: readonly ClusterMeta[],
   members: readonly Pick<StatusMeta, 'id' | 'address' | 'role'>[],
@@ -278,7 +279,7 @@ function placeArguments({ id, address }: ClusterMeta | ClusterStorage, listen: s
   return ['--id', id, '--listen', listen, ...(listen === address ? [] : ['--advertise', address])]
 }
 
-/** Flags of a meta node, which listens on `listen` when others reach it through something else. */
+/** Flags of a meta node. `listen` differs from its address when the node is behind a proxy. */
 export function metaArguments(plan: UpPlan, node: ClusterMeta, listen: string = node.address): string[] {
   const { id, witness } = node
   const peers = plan.meta.map((peer) => `${peer.id}=${peer.address}`).join(',')
@@ -295,7 +296,7 @@ export function storageArguments(plan: UpPlan, node: ClusterStorage, listen: str
     ...placeArguments(node, listen),
     '--disk',
     node.disks.join(','),
-    // Its directories are not mounted by anybody: one that is gone was removed, and is filled again.
+    // These directories are not mount points, so a missing one was deleted and can be refilled.
     '--empty-disk',
     'accept',
     '--meta',

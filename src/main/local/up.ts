@@ -1,11 +1,8 @@
 /**
- * `holdfast up`: a whole local cluster in the foreground, for trying things out: each node is a process of its own.
+ * `holdfast up`: runs a local cluster in the foreground, one process per node. A dead node is reported but restarts
+ * only on SIGUSR2, so that users can experiment with `kill -9`. No child outlives this process (node-process.ts).
  *
- * A child that dies is named and not started again until SIGUSR2 asks for it: this is where people try `kill -9`. No child
- * outlives this process, however it ends (node-process.ts). Meta nodes that are added or removed by hand are followed:
- * cluster.json has the members that the cluster has.
- *
- * Invariant: cluster.json names the addresses that the next start will use, and the pids of what runs now.
+ * Invariant: cluster.json has the current members, the addresses for the next start, and the pids of running nodes.
  */
 
 import { join, relative } from 'node:path'
@@ -42,28 +39,28 @@ import {
 
 const readyDefault = '60s'
 const stopMs = 10_000
-/** How often the members are looked at. */
+/** Interval between membership checks. */
 const followMs = 2_000
-/** A meta node that ends by itself may have been removed: the leader says so within this time. */
+/** A meta node that exits may have been removed. The leader confirms that within this time. */
 const verdictMs = 5_000
 
 class LocalCluster {
   readonly #plan: UpPlan
   readonly #say: (line: string) => void
   readonly children: readonly NodeProcess[]
-  /** Meta nodes as far as the cluster has told. */
+  /** The last known meta members. */
   #meta: readonly ClusterMeta[]
   #clusterId: string
   #stopping = false
-  /** Address of the page that shows it, once there is one. */
+  /** URL of the console, once it runs. */
   console: string | undefined
   #noneLeft: () => void = () => undefined
-  /** Takes over what the members are now, when a leader tells in time. */
+  /** Refreshes the membership, if a leader answers in time. */
   #lookAtMembers: (timeoutMs: number) => Promise<void> = async () => undefined
-  /** Storage nodes that the cluster knows and did not list. */
+  /** Storage nodes that the cluster knows but does not list in its status. */
   readonly #registered = new Set<string>()
 
-  /** Starts every node. Throws what the file system does when their logs or cluster.json cannot be written. */
+  /** Starts every node. Throws the filesystem's error if the logs or cluster.json cannot be written. */
   constructor(plan: UpPlan, say: (line: string) => void) {
     this.#plan = plan
     this.#say = say
@@ -79,7 +76,7 @@ class LocalCluster {
     writeClusterFile(plan.dir, this.content())
   }
 
-  /** What cluster.json holds as of now. */
+  /** The current content of cluster.json. */
   content(): ClusterFile {
     const pidOf = (id: string): number => this.children.find((one) => one.id === id)?.pid ?? 0
     return {
@@ -91,7 +88,7 @@ class LocalCluster {
     }
   }
 
-  /** Writes cluster.json as of now. A full disk keeps nothing from running. */
+  /** Writes cluster.json. A failure, such as a full disk, is only reported. */
   save(): void {
     try {
       writeClusterFile(this.#plan.dir, this.content())
@@ -101,8 +98,8 @@ class LocalCluster {
   }
 
   /**
-   * Waits until a leader answers, every meta node is a member and every storage node is with that leader that was not removed.
-   * Throws when a node ends first.
+   * Waits until a leader answers, all meta nodes are members, and all storage nodes except removed ones are registered
+   * with it. Throws if a node exits first.
    */
   async ready(store: Store, signal: AbortSignal, readyMs: number): Promise<void> {
     const startMs = performance.now()
@@ -113,14 +110,14 @@ class LocalCluster {
       const complete = status !== undefined && (await this.#addNew(store, status, signal, sinceMs))
       this.#checkDead(status, sinceMs)
       const nodes = status?.nodes ?? []
-      // A disk that failed, or that another one took the place of, is never compared any more.
+      // A failed or replaced disk is never reconciled.
       const isDone = ({ reconciled, state }: { reconciled: boolean; state: string }): boolean =>
         reconciled || state === 'failed'
       const up = nodes.filter((node) => isAttached(node) && node.disks.every(isDone))
       const missing = this.#plan.storage.flatMap(({ id }) => (up.some((node) => node.id === id) ? [] : [id]))
       if (complete && (await this.#areRemoved(store, missing, nodes, signal))) {
         for (const id of missing)
-          this.#say(`storage node ${id} was removed: it takes no part until "holdfast node activate ${id}"`)
+          this.#say(`storage node ${id} was removed: it stays unused until "holdfast node activate ${id}"`)
         return
       }
       if (sinceMs > readyMs) {
@@ -134,8 +131,8 @@ class LocalCluster {
   }
 
   /**
-   * Adds a meta node that was started and is no member yet, and takes over what the members are now. True when nothing
-   * is left to add, or was refused for so long that it is told and left to the user.
+   * Adds one started meta node that is not yet a member, or else refreshes the membership. Returns true if nothing is
+   * left to add, or if adding has failed for too long and was reported to the user.
    */
   async #addNew(store: Store, status: ClusterStatus, signal: AbortSignal, sinceMs: number): Promise<boolean> {
     this.#clusterId = status.clusterId
@@ -149,15 +146,15 @@ class LocalCluster {
       await store.admin.meta.add(fresh.id, fresh.address, { signal })
       this.#say(`meta node ${fresh.id} was added`)
     } catch (error) {
-      // It may be starting still, or be about to find out that it was removed.
+      // The node may still be starting, or about to learn that it was removed.
       if (signal.aborted || sinceMs < verdictMs) return false
-      this.#say(`meta node ${fresh.id} is no member: ${asStoreError(error, 'add it').message}`)
+      this.#say(`meta node ${fresh.id} is not a member: ${asStoreError(error, 'add it').message}`)
       return true
     }
     return false
   }
 
-  /** True when each of these storage nodes was removed by hand: its process runs, and is refused until somebody takes it back. */
+  /** True if the operator removed all of these storage nodes. Their processes run, but the leader rejects them. */
   async #areRemoved(
     store: Store,
     ids: readonly string[],
@@ -168,12 +165,12 @@ class LocalCluster {
       const listed = nodes.find((node) => node.id === id)
       if (listed === undefined ? this.#registered.has(id) : listed.mode === 'decommissioned') continue
       if (listed !== undefined) return false
-      // In the end nothing is listed of a removed node, as of one that has yet to register; but the cluster knows its name.
+      // The status omits both fully removed and unregistered nodes, but the cluster knows a removed node's id.
       const isKnown = await store.admin.nodes.impact(id, { timeoutMs: 2000, signal }).then(
         () => true,
         () => false,
       )
-      // It may have registered just now: the next status says so.
+      // The node may have just registered; the next status will show that.
       if (isKnown) this.#registered.add(id)
       return false
     }
@@ -194,7 +191,7 @@ class LocalCluster {
     this.save()
   }
 
-  /** Throws when a child ended that should not: anything but a meta node that was removed, as the leader knows. */
+  /** Throws if a child has exited, unless it is a meta node that was removed. */
   #checkDead(status: ClusterStatus | undefined, sinceMs: number): void {
     for (const child of this.children) {
       if (child.alive) continue
@@ -204,7 +201,7 @@ class LocalCluster {
     }
   }
 
-  /** Looks at the members from time to time, until the signal aborts. */
+  /** Refreshes the membership periodically until the signal aborts. */
   async follow(store: Store, signal: AbortSignal): Promise<void> {
     this.#lookAtMembers = async (timeoutMs) => {
       const members = await store.admin.meta.ls({ timeoutMs, signal }).catch(() => undefined)
@@ -235,12 +232,12 @@ class LocalCluster {
     )
   }
 
-  /** Starts again what has died, but meta nodes that were removed. */
+  /** Restarts dead nodes, except removed meta nodes. */
   revive(): void {
     for (const child of this.children) {
       if (this.#stopping || child.alive || this.#isRemoved(child)) continue
       child.restart()
-      this.#say(`${child.kind} node ${child.id} was started again (pid ${child.pid})`)
+      this.#say(`${child.kind} node ${child.id} was restarted (pid ${child.pid})`)
       this.#attend(child)
     }
     this.save()
@@ -250,7 +247,7 @@ class LocalCluster {
     return kind === 'meta' && !this.#meta.some((node) => node.id === id)
   }
 
-  /** Tells of every child that dies from now on; resolves when none is left. */
+  /** Reports each child that dies from now on. Resolves when none is left. */
   watch(): Promise<void> {
     return new Promise((resolve) => {
       this.#noneLeft = resolve
@@ -266,16 +263,16 @@ class LocalCluster {
     if (this.#stopping) return
     const { id, kind, how, pidBefore } = child
     this.save()
-    // One that was removed has often ended before the next look at the members, which tells of it. Whoever was killed is dead.
+    // A removed meta node often exits before the next membership check, so check now. A signal means it was killed.
     if (kind === 'meta' && !how.startsWith('SIG')) await this.#lookAtMembers(verdictMs)
     if (!this.#stopping && !this.#isRemoved(child)) {
       const again = `to bring it back, stop and start "holdfast up", or: kill -${reviveSignal.slice(3)} ${process.pid}`
-      this.#say(`${kind} node ${id} (pid ${pidBefore}) died: ${how}. It is not restarted by itself; ${again}`)
+      this.#say(`${kind} node ${id} (pid ${pidBefore}) died: ${how}. It is not restarted automatically; ${again}`)
     }
     if (this.children.every(({ alive }) => !alive)) this.#noneLeft()
   }
 
-  /** Stops everything: asks first, kills after ten seconds. */
+  /** Sends SIGTERM to all nodes, and SIGKILL after ten seconds. */
   async stop(): Promise<void> {
     this.#stopping = true
     for (const child of this.children) child.signal('SIGTERM')
@@ -315,13 +312,12 @@ function readyLine(dir: string, cluster: ClusterFile, isShared: boolean): string
 }
 
 export interface UpOutput {
-  /** A line for people. */
   readonly say: (line: string) => void
-  /** The cluster is ready. Undefined: a line for people says so. */
+  /** Called when the cluster is ready. If undefined, a message goes to `say` instead. */
   readonly onReady?: ((cluster: ClusterFile) => void) | undefined
 }
 
-/** The page that shows the cluster. One that cannot be served keeps nothing from running. */
+/** Starts the console. A failure is only reported. */
 async function openConsole(
   ports: readonly number[],
   store: Store,
@@ -336,10 +332,7 @@ async function openConsole(
   }
 }
 
-/**
- * Runs a local cluster until Ctrl-C or SIGTERM; resolves when everything has stopped. Throws USAGE, IO, PORT_IN_USE,
- * TIMEOUT, UNAVAILABLE.
- */
+/** Runs a local cluster until Ctrl-C or SIGTERM. Throws USAGE, IO, PORT_IN_USE, TIMEOUT or UNAVAILABLE. */
 export async function runUp(
   flags: Readonly<Record<string, string | boolean | undefined>>,
   output: UpOutput,
@@ -349,14 +342,14 @@ export async function runUp(
   const readyMs = parseTime(typeof timeout === 'string' ? timeout : readyDefault, '--timeout')
   const asked = flags['console']
   const plan = await planUp(flags)
-  // The first meta node keeps its port, so the page keeps its address.
+  // The first meta node keeps its port, so the console keeps its URL.
   const ports = consolePorts(typeof asked === 'string' ? asked : undefined, plannedPort(plan.meta[0]?.address ?? ''))
   makeDirectory(join(plan.dir, 'logs'))
   for (const note of plan.notes) say(note)
   const signalled = stopSignal()
   const controller = new AbortController()
   const stopped = signalled.then(() => controller.abort())
-  // From the moment on at which cluster.json names this process: unheard, the signal would end it.
+  // Install the handler before cluster.json publishes this pid: an unhandled SIGUSR2 would kill the process.
   let revive = (): void => undefined
   process.on(reviveSignal, () => revive())
   const cluster = startAll(plan, say)

@@ -1,9 +1,9 @@
 /**
- * Whose the files in the directory of a disk are.
+ * Checks that the files in a disk directory belong to Holdfast, and which user owns them.
  *
- * An engine writes over files by their names, and removes an index that it cannot read with all that lies beside it. A disk has
- * an identity file. Without one only what a first start leaves when it is cut off is ours, and it is known by names and by
- * content. Extents without an identity are for the engine to refuse, which says how to get the disk back.
+ * The engine overwrites files by name and deletes an unreadable index directory, so it must not run among foreign
+ * files. Without an identity file, only the leftovers of an interrupted first start are accepted, matched by name and
+ * content. The engine itself rejects extents without an identity, and explains how to recover the disk.
  */
 
 import { lchown, lstat, open, readdir, stat } from 'node:fs/promises'
@@ -16,7 +16,7 @@ import { diskIdentityName, metaIdentityName } from '../../model/identity-names.t
 
 type Rule = readonly [name: RegExp, content: RegExp]
 
-/** Each is made before the identity is. A crash may leave any of them empty. */
+/** Files that are created before the identity file. A crash may leave any of them empty. */
 const firstFiles: readonly Rule[] = [
   [/^direct-trial\.tmp$/, /^\0*$/],
   [/^index-open(\.tmp)?$/, /^(\d+\n)?$/],
@@ -34,7 +34,7 @@ const indexFiles: readonly Rule[] = [
 const headBytes = 4096
 const namedMax = 3
 
-/** The names in the directory; undefined when it is none, or cannot be read. */
+/** Empty if the directory is missing; undefined if it is unreadable or not a directory. */
 async function namesIn(directory: string): Promise<string[] | undefined> {
   try {
     return await readdir(directory)
@@ -54,7 +54,7 @@ async function headOf(path: string): Promise<string | undefined> {
       await file.close()
     }
   } catch (error) {
-    // Gone since, or a link of ours to what is gone.
+    // The file was just deleted, or is a dangling link of ours.
     return systemCode(error) === 'ENOENT' ? '' : undefined
   }
 }
@@ -65,7 +65,7 @@ async function isOurs(directory: string, name: string, rules: readonly Rule[]): 
   return head !== undefined && rule?.[1].test(head) === true
 }
 
-/** Paths below `directory` that no first start of ours has made. */
+/** Paths below `directory` that a first start did not create. */
 async function strangeIn(directory: string, names: readonly string[]): Promise<string[]> {
   const strange: string[] = []
   for (const name of names) {
@@ -80,14 +80,14 @@ async function strangeIn(directory: string, names: readonly string[]): Promise<s
   return strange
 }
 
-/** Throws IO, and has changed nothing, when the directory is no disk and holds what is not surely ours. */
+/** Throws IO, without changing anything, if the directory is not a disk and holds foreign files. */
 export async function refuseStrange(path: string): Promise<void> {
   const isKnown = (names: readonly string[]): boolean =>
     names.some((name) => name === diskIdentityName || name === metaIdentityName || extentNumberOf(name) !== undefined)
   const names = (await namesIn(path)) ?? []
   if (isKnown(names)) return
   const strange = await strangeIn(path, names)
-  // Another process may have made a disk of it meanwhile.
+  // Another process may have formatted the directory meanwhile.
   if (strange.length === 0 || isKnown((await namesIn(path)) ?? [])) return
   const named = strange.sort().slice(0, namedMax).map(quote).join(', ')
   const more = strange.length > namedMax ? ` and ${strange.length - namedMax} more` : ''
@@ -95,10 +95,10 @@ export async function refuseStrange(path: string): Promise<void> {
   throw new StoreError('IO', message, { outcome: 'definite' })
 }
 
-/** Directories that nodes make: an index, the state and the log of a meta node, and what is kept of them. */
+/** Subdirectories that nodes create: the index, the meta state, the Raft log, and their saved copies. */
 const nodeNames = /^(index(\.probe|\.removed|\.kept)?$|state|raft-)/
 
-/** The directory, and what the user of a node must own in it: all but what the system has there. */
+/** The paths that a node's user must own: the directory and its contents, except lost+found. */
 async function* pathsOf(directory: string): AsyncGenerator<string> {
   yield directory
   for (const name of (await namesIn(directory)) ?? []) {
@@ -109,21 +109,21 @@ async function* pathsOf(directory: string): AsyncGenerator<string> {
   }
 }
 
-/** Gives what root has made in the directory of a node to the owner of the directory, as whom its node runs. */
+/** After an offline tool ran as root, hands its files to the directory's owner, as whom the node runs. */
 export async function giveToOwner(directory: string): Promise<void> {
   const { uid, gid } = await stat(directory)
   if (process.geteuid?.() !== 0 || uid === 0) return
   for await (const path of pathsOf(directory)) if ((await lstat(path)).uid === 0) await lchown(path, uid, gid)
 }
 
-/** For a disk that did not open because this user may not: the same error with whose its files are, and what to do. */
+/** Adds the file's owner and advice to a permission error. */
 export async function withOwner(directory: string, error: unknown): Promise<unknown> {
   const me = process.geteuid?.()
   if (me === undefined || !/permission denied|not permitted/i.test(String(error))) return error
   for await (const path of pathsOf(directory)) {
     const owner: number = (await lstat(path).catch(() => undefined))?.uid ?? me
     if (owner === me) continue
-    const advice = `give the disk to it ("chown -R ${me} ${directory}") or start the node as user ${owner}`
+    const advice = `change the owner ("chown -R ${me} ${directory}") or start the node as user ${owner}`
     const message = `open disk ${directory}: permission denied: ${path} belongs to user ${owner}, and this process runs as user ${me}: ${advice}`
     return new StoreError('IO', message, { cause: error })
   }

@@ -1,4 +1,4 @@
-/** The pair of ports that every node listens on, and its stop in order. */
+/** Binds a node's gRPC and HTTP ports, and shuts the node down cleanly. */
 
 import { asStoreError, StoreError } from '../../model/errors.ts'
 import { checkAddress, createGrpcServer, type GrpcServer } from '../../drivers/grpc/server.ts'
@@ -6,9 +6,9 @@ import { listenAdmin } from '../../drivers/net/http-admin.ts'
 import type { HttpServer } from '../../drivers/net/http-listen.ts'
 import { lane, type NodeEnv } from '../compose.ts'
 
-/** The HTTP page of a node is on its gRPC port plus this. */
+/** A node's HTTP port is its gRPC port plus this. */
 export const adminPortOffset = 1000
-/** Tries to find a free pair when any port will do. */
+/** Attempts to find a free pair for port 0. */
 const pairTries = 50
 
 export interface NodePorts {
@@ -52,9 +52,9 @@ async function bindPair(
 }
 
 /**
- * Binds a node's two ports: gRPC on `listen` and HTTP on its port + 1000, both or none. Port 0 finds a free pair.
- * `bind` registers the services, and runs before the gRPC port takes calls. `notReady` says why the node should get no
- * traffic now, or undefined; /readyz and grpc.health.v1 follow it. `cluster`: the id of the one that it serves, where it tells that.
+ * Binds gRPC on `listen` and HTTP on its port + 1000: both or neither. Port 0 finds a free pair. `bind` registers the
+ * services before gRPC accepts calls. `notReady` returns why the node should get no traffic, or undefined; it drives
+ * /readyz and grpc.health.v1. `cluster` returns the cluster id for /readyz.
  */
 export async function listenNode(
   listen: string,
@@ -81,9 +81,9 @@ export async function listenNode(
   }
 }
 
-/** An orderly stop gives up after this long; everything acknowledged is durable anyway. */
+/** Timeout of a clean shutdown. Acknowledged writes are durable either way. */
 const stopMs = 8_000
-/** Calls in progress may end for so long when the ports close. */
+/** Grace period for calls in progress when the ports close. */
 const serverGraceMs = 1_000
 
 /** Stops a node and then closes its ports and connections, within ten seconds whatever happens. */

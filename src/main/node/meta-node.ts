@@ -1,9 +1,7 @@
 /**
- * One meta node as a process: drivers, ports, signals.
- *
- * The ports are taken before the node starts, because peers must reach it to form a cluster or to elect a leader. SIGTERM
- * and SIGINT drain: new calls are refused, leadership is handed over, the stores are closed, all within ten seconds. A node
- * whose disk refused a write stops by itself and says why; what it acknowledged is on the other nodes.
+ * Runs a meta node as a process. The ports are bound first, because peers must reach the node to form a cluster or
+ * elect a leader. On SIGTERM or SIGINT the node rejects new calls, transfers leadership and closes its stores, within
+ * ten seconds. After a failed disk write it exits with the reason; acknowledged entries are safe on the other nodes.
  */
 
 import type { MetaConfig } from '../../config/types.ts'
@@ -44,7 +42,7 @@ export async function runMetaNode(config: MetaConfig, stopped: Promise<NodeJS.Si
   env.log.info('meta node stopped')
 }
 
-/** Starts the node and waits for what ends it. */
+/** Starts the node and waits for a signal or a fatal error. */
 function untilEnd(
   env: NodeEnv,
   node: MetaNode,

@@ -1,4 +1,4 @@
-/** The drivers behind what a meta node keeps in its directory: for the node itself, and for what works on it offline. */
+/** The storage drivers for a meta node's directory, used by the node and by the offline tools. */
 
 import { join } from 'node:path'
 import { createNodeEntropy } from '../../drivers/system/entropy.ts'
@@ -7,7 +7,7 @@ import { createFiles, setAside } from '../../drivers/fs/files.ts'
 import { createLevelFactory } from '../../drivers/leveldb/kv.ts'
 import { type NodeStores, segmentsName } from '../../meta/wal/backend.ts'
 
-/** The state is written all the time and its records are many and small: what is merged less often costs less. */
+/** The state gets constant small writes. A large write buffer makes LevelDB compact less often. */
 const stateWriteBufferBytes = 64 * 1024 * 1024
 
 export function metaStores(directory: string): NodeStores {

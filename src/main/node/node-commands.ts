@@ -1,9 +1,6 @@
 /**
- * The commands that run nodes: `up`, `meta`, `witness`, `storage`; and those that work on the data of a node that does not
- * run: `meta recover`, `storage inspect`, `storage rebuild-index`.
- *
- * `meta` is one command with two uses: with options it runs a node, with a word it is one of the commands on the
- * cluster's meta nodes (src/cli/admin/meta.ts).
+ * The commands that run nodes (`up`, `meta`, `witness`, `storage`) and their offline tools (`meta recover`, `storage
+ * inspect`, `storage rebuild-index`). The other subcommands of `meta` are in src/cli/admin/meta.ts.
  */
 
 import type { Command } from 'commander'
@@ -25,7 +22,7 @@ import type { InspectFlags, RebuildFlags } from '../commands/storage-tools.ts'
 
 /** Hidden flag of node commands: the node stops when its stdin closes, so that it never outlives `holdfast up`. */
 const endWithStdin = 'end-with-stdin'
-/** Hidden flag of storage nodes that a drill started: a file that says what is wrong with their disks. */
+/** Hidden flag for drills: a file that lists the disk faults to inject. */
 const drillFaults = 'drill-faults'
 const stopAtLatestMs = 12_000
 
@@ -35,7 +32,7 @@ function camelCase(name: string): string {
 
 interface NodeCommand {
   readonly options: readonly ConfigOption[]
-  /** Options that are taken, so that a --config file may be shared, and not shown. */
+  /** Options that are accepted but not shown in the help, so that nodes can share a --config file. */
   readonly hidden?: (option: ConfigOption) => boolean
   readonly run: (
     values: ReturnType<typeof loadConfig>,
@@ -50,7 +47,7 @@ function makeNodeCommand(command: Command, { options, hidden, run }: NodeCommand
     const made = command.createOption(`--${option.name} <${option.value.toLowerCase()}>`, `${option.doc}${fallback}`)
     command.addOption(made.hideHelp(hidden?.(option) === true))
   }
-  command.option('--config <file>', 'JSON or YAML file with the same names; flags and HOLDFAST_* variables win over it')
+  command.option('--config <file>', 'JSON or YAML file with these options; flags and HOLDFAST_* variables override it')
   command.addOption(command.createOption(`--${endWithStdin}`).hideHelp())
   command.action(async (given: Record<string, unknown>) => {
     checkWords(command)
@@ -71,7 +68,7 @@ function logWarnings(warnings: readonly string[], id?: string): void {
   for (const warning of warnings) log.warn('configuration warning', { warning })
 }
 
-/** Throws USAGE for a word that is none of the command's own commands. */
+/** Throws USAGE for an unknown subcommand. */
 function checkWords(command: Command): void {
   const [word] = command.args
   if (word === undefined) return
@@ -91,15 +88,15 @@ function stopWithStdin(): void {
 }
 
 const upHelp = `
-A node that dies is named and stays down, so that you can see what the others make of it. To start again what has died,
+A node that dies is reported and stays down, so that you can watch the cluster react. To restart dead nodes,
 send SIGUSR2 to this process, whose "pid" is in cluster.json:
   kill -USR2 PID`
 
 function addUp(program: Command): void {
   program
     .command('up')
-    .description('run a whole local cluster in the foreground, each node its own process; Ctrl-C stops it')
-    .option('--dir <dir>', 'where its data is', './.holdfast')
+    .description('run a local cluster in the foreground, one process per node; Ctrl-C stops it')
+    .option('--dir <dir>', 'data directory', './.holdfast')
     .option('--meta <n>', 'meta nodes: 1, 3 or 5 (default: 3)')
     .option('--witness', '2 meta nodes and a witness, which keeps no data')
     .option('--storage <n>', 'storage nodes (default: 4)')
@@ -107,12 +104,9 @@ function addUp(program: Command): void {
     .option('--min-copies <n>', 'refuse a put that cannot be stored on this many nodes (default: 1)')
     .option('--min-zones <n>', 'refuse a put that cannot be stored in this many zones (default: 1)')
     .option('--port <n>', 'first port to try (default: 7400)')
-    .option(
-      '--console <port>',
-      'port of the page that shows the cluster in a browser, or "off" (default: the first port + 90)',
-    )
-    .option('--timeout <time>', 'most time to become ready (default: 60s)')
-    .option('--json', 'when ready, print one JSON document on stdout: what cluster.json holds, and ready: true')
+    .option('--console <port>', 'port of the web console, or "off" (default: the first port + 90)')
+    .option('--timeout <time>', 'startup timeout (default: 60s)')
+    .option('--json', 'when ready, print one JSON document on stdout: the content of cluster.json, plus ready: true')
     .option('--verbose', 'show what caused an error')
     .addHelpText('after', upHelp)
     .action(async (given: Record<string, string | boolean | undefined>) => {
@@ -132,7 +126,7 @@ function addUp(program: Command): void {
 function addMeta(program: Command): void {
   const meta = program.commands.find((command) => command.name() === 'meta') ?? program.command('meta')
   meta
-    .description('run one meta node, or with a command: list, add, remove, recover meta nodes, hand leadership over')
+    .description('run a meta node; subcommands list, add, remove and recover meta nodes and transfer leadership')
     .enablePositionalOptions()
     .allowExcessArguments()
   makeNodeCommand(meta, {
@@ -149,14 +143,11 @@ function addRecover(meta: Command): void {
   meta
     .command('recover')
     .allowExcessArguments(false)
-    .description('make a new cluster from the directory of one survivor, when the majority is gone for good')
-    .option('--data <dir>', 'directory of the survivor, whose process does not run')
-    .option('--id <m>', 'its name')
-    .option(
-      '--drop-damaged',
-      'go on without what cannot be read, when its files are damaged and there is no other copy',
-    )
-    .option('--yes', 'do it; without it only what is there and what would be lost is shown')
+    .description('create a new cluster from one surviving meta node, after the majority is permanently lost')
+    .option('--data <dir>', 'data directory of the surviving node, which must be stopped')
+    .option('--id <m>', 'name of the surviving node')
+    .option('--drop-damaged', 'drop unreadable records; use only if there is no other copy')
+    .option('--yes', 'recover (default: only show the state and what would be lost)')
     .option('--json', 'print one JSON document on stdout')
     .option('--verbose', 'show what caused an error')
     .addHelpText('after', examples('holdfast meta recover --data /var/lib/holdfast/meta --id m2'))
@@ -169,7 +160,7 @@ function addRecover(meta: Command): void {
 function addStorage(program: Command): void {
   const storage = program.commands.find((command) => command.name() === 'storage') ?? program.command('storage')
   storage
-    .description('run one storage node, or with a command: look at a disk of one that does not run, rebuild its index')
+    .description('run a storage node; subcommands inspect a disk or rebuild its index offline')
     .enablePositionalOptions()
     .allowExcessArguments()
   makeNodeCommand(storage, {
@@ -184,16 +175,16 @@ function addStorage(program: Command): void {
   storage
     .command('inspect <dir>')
     .allowExcessArguments(false)
-    .description('show what is on a disk and whether it is sound, without changing it; its node does not run')
+    .description('check a disk of a stopped node and show its contents (read-only)')
     .option('--deep', 'read and check all payloads; the default')
-    .option('--no-payload', 'leave out the payloads of large chunks')
-    .option('--chunk <id>', 'only this chunk')
+    .option('--no-payload', 'skip the payloads of large chunks')
+    .option('--chunk <id>', 'inspect only this chunk')
     .option('--json', 'print one JSON document on stdout')
     .option('--verbose', 'show what caused an error')
     .addHelpText(
       'after',
       examples('holdfast storage inspect /var/lib/holdfast/disk1') +
-        '\n\nExit codes: 0 sound, 6 damaged, 3 no disk there, 1 cannot be looked at.',
+        '\n\nExit codes: 0 sound, 6 damaged, 3 no disk found, 1 cannot be inspected.',
     )
     .action(async (dir: string, flags: InspectFlags) => {
       const { runInspect } = await import('../commands/storage-tools.ts')
@@ -202,14 +193,14 @@ function addStorage(program: Command): void {
   storage
     .command('rebuild-index <dir>')
     .allowExcessArguments(false)
-    .description('make the index of a disk anew from its log; its node does not run')
-    .option('--yes', 'also when chunks that only the old index knows are lost by it, for want of room in the log')
+    .description('rebuild the index of a disk from its log; the node must be stopped')
+    .option('--yes', 'rebuild even if chunks that exist only in the old index are lost because the log is full')
     .option('--json', 'print one JSON document on stdout')
     .option('--verbose', 'show what caused an error')
     .addHelpText(
       'after',
       examples('holdfast storage rebuild-index /var/lib/holdfast/disk1') +
-        '\n\nExit codes: 0 rebuilt, 6 rebuilt and something is gone, 4 it needs --yes, 3 no disk there, 1 cannot be rebuilt.',
+        '\n\nExit codes: 0 rebuilt, 6 rebuilt with losses, 4 needs --yes, 3 no disk found, 1 cannot be rebuilt.',
     )
     .action(async (dir: string, flags: RebuildFlags) => {
       const { runRebuildIndex } = await import('../commands/storage-tools.ts')
@@ -217,13 +208,12 @@ function addStorage(program: Command): void {
     })
 }
 
-/** Adds `up`, `meta`, `witness`, `storage` and `drill`. */
 export function addNodeCommands(program: Command): void {
   addUp(program)
   addMeta(program)
   const witness = program
     .command('witness')
-    .description('run a witness: beside exactly two meta nodes it votes, keeps no data and never leads')
+    .description('run a witness: a tie-breaking voter for exactly two meta nodes that keeps no data and never leads')
   makeNodeCommand(witness, {
     options: metaOptions,
     hidden: (option) => option.leader === true,

@@ -1,15 +1,15 @@
 /**
- * The settings that a node needs for its normal speed and that can be given only when its process starts.
- *
- * `holdfast up` (main/local/node-process.ts) and the `holdfast` command (bin/holdfast) both take them from here. The command loads this
- * file before every start of a node, so it imports nothing.
+ * Performance settings that must be in a node's environment when its process starts. `holdfast up`
+ * (main/local/node-process.ts) and bin/holdfast both use them. This file has no imports, because bin/holdfast loads it
+ * before every node start.
  */
 
 export type NodeKind = 'meta' | 'storage'
 
 /**
- * Twice the usual room for young objects, so that V8 does not promote the objects that wait for a sync.
- * Measured in bench/README.md, "What V8 is told".
+ * Doubles V8's young generation. A meta leader allocates 36 KB per put, and objects that waited for a sync were
+ * promoted. Puts with 1 KiB of metadata rose from 5,769 to 6,219/s with 64 clients, and from 6,747 to 7,774/s with 256
+ * (medians of 7 rounds). Four times the default gained less, because it no longer fits the CPU cache.
  */
 const v8Flags: readonly string[] = ['--max-semi-space-size=32']
 
@@ -36,8 +36,7 @@ export function nodeSettings(
 }
 
 /**
- * Shell commands that export `settings`. The values are quoted, so the shell expands nothing in them.
- *
+ * Shell commands that export `settings`, quoted against expansion.
  * @public Used by bin/holdfast.
  */
 export function shellExports(settings: Readonly<Record<string, string>>): string {

@@ -1,11 +1,10 @@
 /**
- * The disks of a storage node as a process: opened side by side, each with its share of the I/O threads.
+ * Opens the disks of a storage node in parallel, each with a share of the I/O threads.
  *
- * A disk that does not open does not keep the others from serving: it is reported to meta as failed, by its id when its
- * identity can be read, else by its directory. One that takes long (its index is made anew, or is large) joins the others
- * when it is open; until then the node runs without it, and repair waits as it does for a node that restarts. A directory
- * that is locked, of another node or cluster, or of a newer format ends the start, because that is a mistake of the
- * operator's; so does a start without any disk.
+ * A disk that fails to open does not stop the others. It is reported to meta as failed, by id if its identity is
+ * readable, else by directory. A slow disk (large or rebuilding index) joins later, and repair waits as for a node
+ * restart. The start fails if no disk opens, or on an operator error: a directory that is locked, belongs to another
+ * node or cluster, or has a newer format.
  */
 
 import { stat } from 'node:fs/promises'
@@ -30,34 +29,32 @@ import type { DiskEngine } from '../../storage/types.ts'
 import type { NodeEnv } from '../compose.ts'
 import { refuseStrange, withOwner } from './disk-directory.ts'
 
-/** Nothing on them says which of the two is the copy. */
+/** Nothing on the disks shows which one is the copy. */
 const sameDisk =
   'are the same disk: keep the one that was in use last, and leave out the other, or empty it to make a new disk of it'
-/** A reserve below this would not leave the index room to note deletes on a full disk. */
+/** With a smaller reserve, the index could not record deletes on a full disk. */
 const reserveBytesMin = 64 * 1024 * 1024
-/** What libuv makes when nobody says anything. */
+/** libuv's default. */
 const threadsDefault = 4
-/** Fewer I/Os at once than these would have writes wait for reads. */
+/** With fewer concurrent I/Os, writes would wait behind reads. */
 const shareMin = 3
 
-/** So long after the start, the disks that are open wait no longer for the others. */
+/** After this time, the node starts without the disks that are still opening. */
 const patienceMs = 5000
 
-/** The world of the disks of one process. */
 export interface DisksEnv extends NodeEnv {
-  /** Has an entry for each I/O of theirs that has not returned. */
+  /** One entry per outstanding disk I/O. */
   readonly underWay: PassingSet<object>
 }
 
-/** What the disks of one start share. */
 interface StartEnv extends DisksEnv {
-  /** Directories by what tells a disk from others: its place on the system, and its id. */
+  /** Directories by device and inode, and by disk id, to detect duplicates. */
   readonly claims: Map<string, string>
   readonly machine: Machine & { readonly filesystems: Map<string, string> }
 }
 
 export interface FirstDisks extends OpenedDisks {
-  /** Directories that are still being opened. Never reject. */
+  /** Disks that are still opening. These promises never reject. */
   readonly late: readonly Promise<OpenedDisks>[]
   readonly machine: Machine
 }
@@ -67,29 +64,25 @@ export function reserveOf(configuredBytes: number, totalBytes: number): number {
   return Math.max(reserveBytesMin, Math.min(configuredBytes, Math.floor(totalBytes * 0.02)))
 }
 
-/**
- * Size of the extents of a disk: what is configured, at most what compaction may take of the reserve, so that what is of use
- * in one extent can be moved on a full disk.
- */
+/** The extent size, capped at compaction's share of the reserve, so that a full disk can still compact an extent. */
 export function extentBytesOf(configuredBytes: number, reserveBytes: number): number {
   return Math.min(configuredBytes, Math.floor((reserveBytes * (1 - keptOfReserve.move)) / sectorBytes) * sectorBytes)
 }
 
 /**
- * How many I/Os each of `disks` disks may have under way in a process with so many I/O threads: a disk that hangs keeps its
- * share of them for good, and must leave the others theirs. A disk alone may have all.
+ * Concurrent I/Os per disk. A hung disk blocks its threads permanently, so it must not get those of the other disks.
  */
 export function ioShare(threads: number, disks: number): number {
   return disks === 1 ? Number.POSITIVE_INFINITY : Math.max(shareMin, Math.floor(threads / disks))
 }
 
-/** I/O threads of this process: they were made before any code of ours could say how many. */
+/** The size of libuv's thread pool, which is fixed before any of our code runs. */
 function ioThreads(): number {
   const set = Number(process.env['UV_THREADPOOL_SIZE'])
   return Number.isSafeInteger(set) && set > 0 ? Math.min(set, 1024) : threadsDefault
 }
 
-/** Rejects with DISK_FAILED when the system does not answer. */
+/** Rejects with DISK_FAILED if `work` takes longer than `limitMs`. */
 async function within<T>(env: DisksEnv, limitMs: number, doing: string, work: Promise<T>): Promise<T> {
   const returned = (): void => void env.underWay.delete(work)
   env.underWay.add(work)
@@ -108,8 +101,8 @@ async function within<T>(env: DisksEnv, limitMs: number, doing: string, work: Pr
 }
 
 /**
- * Throws USAGE when the directory is another disk's under a second name: by a link, or on a filesystem that is mounted twice. Two engines
- * would destroy what is there, and LevelDB's lock keeps only other processes out.
+ * Throws USAGE if the directory is an alias of another disk, through a link or a second mount. Two engines would
+ * destroy the data, and LevelDB's lock excludes only other processes.
  */
 async function claimPlace({ claims, machine }: StartEnv, path: string): Promise<void> {
   const { dev, ino } = await stat(path, { bigint: true })
@@ -123,7 +116,7 @@ function claim(claims: Map<string, string>, what: string, path: string, finding:
   claims.set(what, path)
 }
 
-/** Throws USAGE when the disk is a copy of another one, or that of it: meta knows them by their ids, and would take neither. */
+/** Throws USAGE if two disks have the same id, as after a copy. Meta would reject both. */
 function claimId({ claims }: StartEnv, id: string, path: string): void {
   claim(claims, id, path, sameDisk)
 }
@@ -168,7 +161,7 @@ async function openOne(
   }
 }
 
-/** True for failures of one disk that the others need not share. */
+/** True for errors that affect only one disk. */
 function isDiskFault(error: StoreError): boolean {
   return error.code === 'IO' || error.code === 'CORRUPT' || error.code === 'DISK_FAILED' || error.code === 'NO_SPACE'
 }
@@ -178,7 +171,7 @@ function faultOf(error: unknown, path: string): StoreError {
   return isStoreError(error) || systemCode(error) === undefined ? asStoreError(error, doing) : fileError(error, doing)
 }
 
-/** The disk that does not open, if its identity can still be read, is this node's and no other one's. */
+/** A failed engine for a disk that did not open. Undefined unless its identity is readable, unique and this node's. */
 async function lostOne(
   env: StartEnv,
   config: StorageConfig,
@@ -187,7 +180,7 @@ async function lostOne(
 ): Promise<DiskEngine | undefined> {
   const sum = (bytes: Uint8Array, out: Uint8Array, at: number): void => env.hasher.sumInto(bytes, out, at)
   try {
-    const identity = await within(env, config.diskFailMs, `look at ${path}`, readIdentity(createFiles(path), path, sum))
+    const identity = await within(env, config.diskFailMs, `read ${path}`, readIdentity(createFiles(path), path, sum))
     if (identity === undefined || (identity.nodeId ?? config.id) !== config.id) return undefined
     const { diskId, clusterId, clusterIncarnation } = identity
     claimId(env, diskId, path)
@@ -198,7 +191,7 @@ async function lostOne(
   }
 }
 
-/** A directory that did not open: its disk as a failed one, if it is known. */
+/** Reports a directory that did not open: as a failed disk if it can be identified, else as a fault. */
 async function leftOut(env: StartEnv, config: StorageConfig, path: string, error: StoreError): Promise<OpenedDisks> {
   const fault = { path, reason: error.message }
   env.log.error('disk left out', fault)
@@ -206,7 +199,7 @@ async function leftOut(env: StartEnv, config: StorageConfig, path: string, error
   return lost === undefined ? { engines: [], faults: [fault] } : { engines: [lost], faults: [] }
 }
 
-/** What comes of a directory that takes long. The node serves `clusterId` by then: a disk of another one stays out. */
+/** Waits for a slow disk. The node already serves `clusterId`, so a disk of another cluster is left out. */
 async function lateOne(
   env: StartEnv,
   config: StorageConfig,
@@ -219,16 +212,16 @@ async function lateOne(
     const engine = await opening
     if (engine.clusterId === undefined || engine.clusterId === clusterId) return { engines: [engine], faults: [] }
     await engine.close()
-    throw new StoreError('WRONG_CLUSTER', `disk ${path} is of another cluster than the others of this node`)
+    throw new StoreError(
+      'WRONG_CLUSTER',
+      `disk ${path} belongs to a different cluster than the other disks of this node`,
+    )
   } catch (error) {
     return leftOut(env, config, path, faultOf(error, path))
   }
 }
 
-/**
- * What came of each of `opening`, when all have ended, or when one has worked and `forMs` are over; undefined for those that go on
- * then.
- */
+/** Waits until all promises settle, or until one is fulfilled and `forMs` has passed. Pending ones yield undefined. */
 export async function firstEnds<T>(
   clock: Clock,
   opening: readonly Promise<T>[],
@@ -258,8 +251,8 @@ export async function firstEnds<T>(
 }
 
 /**
- * Opens every disk; with `drillFaults`, a file, they have the faults that it names. Rejects with USAGE, LOCKED, WRONG_CLUSTER or
- * INCOMPATIBLE_VERSION, or why the last one failed.
+ * Opens every disk. `drillFaults` names a file of faults to inject. Rejects with USAGE, LOCKED, WRONG_CLUSTER or
+ * INCOMPATIBLE_VERSION, or with the first disk's error if none opens.
  */
 export async function openDisks(world: DisksEnv, config: StorageConfig, drillFaults?: string): Promise<FirstDisks> {
   const machine = { id: machineId(), filesystems: new Map<string, string>() }
@@ -300,7 +293,7 @@ export async function openDisks(world: DisksEnv, config: StorageConfig, drillFau
   }
   const clusters = new Set(engines.flatMap((engine) => engine.clusterId ?? []))
   if (clusters.size > 1) {
-    const message = `disks of ${clusters.size} clusters in one node: give each node disks of one`
+    const message = `disks of ${clusters.size} clusters in one node: all disks of a node must belong to one cluster`
     stop = new StoreError('WRONG_CLUSTER', message)
   }
   if (stop !== undefined) {

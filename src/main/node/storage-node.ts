@@ -1,9 +1,7 @@
 /**
- * One storage node as a process: drivers, disks, ports, signals.
- *
- * Disks are opened before the ports, so that a locked or foreign directory is one line and no half-started node. A disk
- * that cannot be read, or takes long to open, does not keep the others from serving (storage-disks.ts). SIGTERM and SIGINT,
- * from the first moment on: goodbye to meta, disks closed in order, exit within ten seconds; SIGKILL is always safe.
+ * Runs a storage node as a process. Disks open before the ports (storage-disks.ts), so a locked or foreign directory
+ * gives one error and no half-started node. On SIGTERM or SIGINT, even during startup, the node notifies meta, closes
+ * its disks and exits within ten seconds. SIGKILL is always safe.
  */
 
 import { PassingSet } from '../../base/churn-map.ts'
@@ -15,7 +13,7 @@ import { createNodeEnv } from '../compose.ts'
 import { listenNode, type NodePorts, stopNode } from './listen.ts'
 import { type DisksEnv, openDisks } from './storage-disks.ts'
 
-/** From when a node is to end until it does, whatever its disks do; closing them in order takes most of it at most. */
+/** Deadline for the exit, even if a disk hangs. A clean shutdown times out before this. */
 const endMs = 9000
 
 /** The advertised addresses; a configured port of 0 is replaced by the one that was found. */
@@ -25,8 +23,8 @@ function advertised(config: StorageConfig, ports: NodePorts): readonly string[] 
 }
 
 /**
- * Node.js waits for every file operation before it exits, and one of a disk that hangs may never return: ends the process when one
- * does not within `endMs` from `sinceMs` on.
+ * Kills the process if an I/O is still outstanding `endMs` after `sinceMs`. Node.js waits for all file operations
+ * before it exits, and one on a hung disk may never return.
  */
 async function endHung({ clock, log, underWay }: DisksEnv, sinceMs: number, why: string): Promise<void> {
   const begun = [...underWay]
@@ -60,7 +58,7 @@ export async function runStorageNode(
     throw error
   })
   if (typeof opened === 'string') {
-    // It may go on for minutes. Nothing is served yet, and a start that is cut off leaves what a crash leaves.
+    // Opening can take minutes. Nothing is served yet, and an interrupted start is as safe as a crash.
     env.log.info('storage node stops before its disks are open', { why: opened })
     await endHung(env, env.clock.monotonicMs(), opened)
     return

@@ -1,15 +1,11 @@
 /**
- * What ends a drill or a bench with a cluster of its own early, and what does not keep it from undoing what it did: a node that stays
- * paused stays so until somebody finds it.
- *
- * Ctrl-C ends what reads stderr as well (`2>&1 | tee drill.log`), and a terminal that is closed takes stderr with it: to write there
- * fails from then on, which says nothing about the work.
+ * Cancels a drill or benchmark on a signal or timeout, but lets its cleanup run, so that no node stays paused. Errors
+ * on stderr are ignored: Ctrl-C also kills its reader (`2>&1 | tee drill.log`), and so does closing the terminal.
  */
 
 import { parseTime } from '../../cli/context.ts'
 import { StoreError } from '../../model/errors.ts'
 
-/** What is needed of `process`. */
 export interface Signalled {
   on(signal: 'SIGINT' | 'SIGTERM' | 'SIGHUP', handler: () => void): unknown
   exit(code: number): void
@@ -19,7 +15,7 @@ export interface Signalled {
   }
 }
 
-/** Asked so often to end, the process does, whatever it leaves behind. */
+/** After this many signals the process exits without cleanup. */
 const asksMax = 3
 
 /** Aborts with the first signal. */
@@ -30,12 +26,12 @@ export function abortOnSignal(process: Signalled, controller: AbortController): 
     asks++
     if (asks >= asksMax) process.exit(1)
     else if (asks === 1) interrupt()
-    else process.stderr.write('cleaning up; once more ends it at once, and leaves nodes as they are now\n')
+    else process.stderr.write('cleaning up; interrupt once more to exit now and leave the nodes as they are\n')
   }
   process.stderr.on('error', () => undefined)
   process.on('SIGINT', asked)
   process.on('SIGTERM', asked)
-  // Comes more than once when a terminal is closed, and nobody is there who could ask for anything.
+  // A closing terminal sends SIGHUP several times, so it does not count towards the forced exit.
   process.on('SIGHUP', interrupt)
 }
 

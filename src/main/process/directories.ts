@@ -1,6 +1,6 @@
 /**
- * Makes directories one by one. Node's own recursive mkdir spins for ever where the file system answers ENOENT to a mkdir
- * in a directory that is there, as /proc does.
+ * Creates directories one by one. Node's recursive mkdir loops forever if mkdir returns ENOENT in an existing
+ * directory, as in /proc.
  */
 
 import { mkdirSync, statSync } from 'node:fs'
@@ -23,7 +23,7 @@ function failure(path: string, reason: string, cause?: unknown): StoreError {
   })
 }
 
-/** Makes `path` (absolute) and what is missing above it. Throws IO. */
+/** Creates the absolute `path` and its missing parents. Throws IO. */
 export function makeDirectory(path: string): void {
   const missing: string[] = []
   for (let at = path; ; at = dirname(at)) {
@@ -39,7 +39,7 @@ export function makeDirectory(path: string): void {
     } catch (error) {
       const { code } = error as NodeJS.ErrnoException
       if (code === 'EEXIST' && isDirectory(one) === true) continue
-      throw failure(path, `${quote(dirname(one))} takes no new directory (${code ?? String(error)})`, error)
+      throw failure(path, `cannot create a directory in ${quote(dirname(one))} (${code ?? String(error)})`, error)
     }
   }
 }

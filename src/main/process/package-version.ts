@@ -1,4 +1,4 @@
-/** The version that this program was published as: from package.json, wherever the program was compiled to. */
+/** Reads the package version from package.json, for either build directory. */
 
 import { readFileSync } from 'node:fs'
 
@@ -12,7 +12,7 @@ export function packageVersion(): string {
       }
       if (parsed.name === 'holdfast' && parsed.version !== undefined) return parsed.version
     } catch {
-      // looked for one directory further up
+      // Try the next path.
     }
   }
   return '0.0.0'

@@ -1,12 +1,9 @@
 /**
- * Stdin and stdout of the process, with the failures that Node hides made visible.
+ * Stdin and stdout, with the failures that Node hides. Node reads a closed stdin or a directory as empty, so a put
+ * would store an empty object. It also ignores unchecked write errors.
  *
- * Node gives an empty stream for a stdin that is a directory, and opens /dev/null in place of a closed one: a put would
- * then store an empty object and call it success. A write to a full disk ends without a word when nobody looks.
- *
- * Invariants: what cannot be read is an IO error before the first byte. A reader that went away ends the process
- * silently; any other failed write to stdout is one line on stderr and the exit code of its error. Commands that serve until
- * they are stopped survive both. A failed write to stderr never ends a process.
+ * Invariants: an unreadable stdin is an IO error before the first byte. A broken stdout pipe exits silently. Any other
+ * stdout error prints one line and exits with its code. Servers survive both. A stderr error never ends a process.
  */
 
 import { fstatSync, readFileSync, statSync, type Stats } from 'node:fs'
@@ -14,10 +11,10 @@ import { reportError } from '../../cli/context.ts'
 import { fileError } from '../../cli/data/local/files.ts'
 import { StoreError } from '../../model/errors.ts'
 
-/** 128 and the number of SIGPIPE: what a shell reports of a program whose reader went away. */
+/** 128 + SIGPIPE, as a shell reports it. */
 const exitOfBrokenPipe = 141
 
-/** True when fd 0 is what Node puts in the place of a closed one: /dev/null, open for writing too. */
+/** True if fd 0 is Node's substitute for a closed stdin: /dev/null, opened read-write. */
 function isStandIn(stats: Stats): boolean {
   if (!stats.isCharacterDevice()) return false
   try {
@@ -25,7 +22,7 @@ function isStandIn(stats: Stats): boolean {
     const flags = /^flags:\s*([0-7]+)$/m.exec(readFileSync('/proc/self/fdinfo/0', 'utf8'))?.[1]
     return flags !== undefined && (Number.parseInt(flags, 8) & 3) === 2
   } catch {
-    return false // a system that does not tell: then it counts as given
+    return false // without /proc, assume that stdin is open
   }
 }
 
@@ -46,7 +43,7 @@ function checkStdin(): void {
   }
 }
 
-/** What comes in on stdin. Throws IO when it is closed or a directory. */
+/** Throws IO if stdin is closed or a directory. */
 export async function* readStdin(): AsyncGenerator<Uint8Array | string, void, void> {
   checkStdin()
   try {

@@ -1,7 +1,4 @@
-/**
- * The signals that ask a process to stop. A file of its own, because they are listened for before the rest is loaded: a node
- * that is asked to stop while it starts ends in order too.
- */
+/** Stop signals. A separate file, so that handlers are installed before the node's code loads and starts. */
 
 import { surviveStdoutFailure } from './standard-streams.ts'
 

@@ -1,7 +1,6 @@
 /**
- * How to write the `holdfast` command in a hint, so that the user can paste it into another terminal.
- *
- * A hint never goes through npx: outside a project that has Holdfast, npx would download whichever package has that name.
+ * The `holdfast` command as a hint should show it, ready to paste into another terminal. Never npx: outside a project
+ * that has Holdfast, npx would download whichever package has that name.
  */
 
 import { existsSync } from 'node:fs'

@@ -1,26 +1,24 @@
 /**
- * Memory for transfers past the page cache: it begins with a page, and lies in huge pages where the system gives them.
+ * Page-aligned memory for direct I/O, in huge pages where available. The kernel passes memory to a disk page by page,
+ * so 4 MiB is a thousand segments, or two with huge pages. On a virtual disk that doubled the measured copy rate.
  *
- * Why: a disk is handed such memory page by page, so 4 MiB are a thousand pieces in several requests, or two in one. On a virtual disk that
- * was measured to double what it copies in a second (bench/README.md, "Huge pages").
+ * Node cannot request huge pages. With transparent huge pages set to `always`, all large allocations get them. With
+ * `madvise`, glibc requests them if GLIBC_TUNABLES says so. This file therefore over-allocates from glibc and uses the
+ * part that starts at a huge page boundary.
  *
- * Node cannot ask for huge pages. Where transparent huge pages are `always` there, all large memory gets them; where they are given on
- * request (`madvise`), glibc asks for what it allocates when GLIBC_TUNABLES tells it to. So large memory comes from glibc, with room
- * to spare, of which the part that begins with a huge page is used.
- *
- * Invariant: what is given out begins with a page, whatever the system tells or does not.
+ * Invariant: the returned memory is always page-aligned.
  */
 
 import { closeSync, openSync, readSync } from 'node:fs'
 
 export const hugePageBytes: number = 2 * 1024 * 1024
-/** More than the line that Linux tells of a system call. */
+/** Longer than the line in /proc/thread-self/syscall. */
 const lineBytes = 256
 
-/** Where `memory` begins in this process; undefined where the system does not tell. */
+/** The virtual address of `memory`, if the system reveals it. */
 export type AddressOf = (memory: ArrayBuffer) => number | undefined
 
-/** Linux tells a thread the arguments of the system call that it is in: of this read, the file, where it goes to, and its length. */
+/** Reads /proc/thread-self/syscall into `memory`. The line shows this read's arguments: fd, address and length. */
 export const addressByLinux: AddressOf = (memory) => {
   const line = Buffer.from(memory, 0, lineBytes)
   let fd: number | undefined
@@ -36,7 +34,7 @@ export const addressByLinux: AddressOf = (memory) => {
   }
 }
 
-/** `size` bytes of zeros that begin with a huge page; undefined for less than one, and where it cannot be told where one begins. */
+/** `size` zero bytes aligned to a huge page. Undefined if `size` is smaller than one or the address is unknown. */
 export function hugeMemory(size: number, addressOf: AddressOf = addressByLinux): Uint8Array | undefined {
   if (size < hugePageBytes) return undefined
   const memory = new ArrayBuffer(size + hugePageBytes)
@@ -46,7 +44,7 @@ export function hugeMemory(size: number, addressOf: AddressOf = addressByLinux):
   return new Uint8Array(memory, hugePageBytes - (address % hugePageBytes), size)
 }
 
-/** `size` bytes that begin with a page: V8 maps memory that may be resized by whole ones. Whoever relies on that tries it first. */
+/** `size` page-aligned bytes. V8 maps resizable buffers in whole pages; callers verify that with a trial read. */
 export function alignedMemory(size: number): Uint8Array {
   return hugeMemory(size) ?? new Uint8Array(new ArrayBuffer(size, { maxByteLength: size }), 0, size)
 }

@@ -1,9 +1,9 @@
 /**
- * A storage node's disk, read without changing one byte of it: for looking at a disk that no process has open.
+ * Read-only access to the disk of a stopped storage node.
  *
- * Opening LevelDB writes (a new MANIFEST, a table for what its log holds, its LOG), so it is opened on a shadow: a temporary
- * directory with links to the tables, which never change, and copies of the few small files. Its lock is the disk's own:
- * the shadow's LOCK is a link to it, so a node cannot start on the disk meanwhile, and one that runs is met as LOCKED.
+ * Opening LevelDB writes files, so the index is opened in a shadow: a temporary directory with symlinks to the
+ * immutable tables and copies of the small files. The shadow's LOCK links to the real one. A node therefore cannot
+ * start meanwhile, and a running node causes LOCKED.
  */
 
 import { copyFile, mkdir, mkdtemp, open, readdir, rm, stat, symlink } from 'node:fs/promises'
@@ -18,17 +18,16 @@ import { createLevelFactory } from '../leveldb/kv.ts'
 import { checkLevel, type LevelCheck } from '../leveldb/check.ts'
 
 function refuse(): Promise<never> {
-  return Promise.reject(new StoreError('IO', 'the disk is only looked at'))
+  return Promise.reject(new StoreError('IO', 'the disk is open read-only'))
 }
 
-/** The extent files of `directory`, to read. */
 export function readExtentFiles(directory: string): ExtentFiles {
   const sizeOf = async (number: number): Promise<number | undefined> => {
     try {
       return (await stat(extentPathOf(directory, number))).size
     } catch (error) {
       if (systemCode(error) === 'ENOENT') return undefined
-      throw fileError(error, `look at ${directory}`)
+      throw fileError(error, `read ${directory}`)
     }
   }
   const openFile = async (number: number): Promise<ExtentFile> => {
@@ -67,9 +66,9 @@ export function readExtentFiles(directory: string): ExtentFiles {
   }
 }
 
-/** The index of a disk, locked and looked at. */
+/** A locked, read-only view of a disk's index. */
 export interface IndexShadow {
-  /** What its files say; all of their data is read. */
+  /** The result of checking all its files. */
   readonly check: LevelCheck
   /** Undefined when it is missing, damaged, or does not open. */
   readonly kv: Kv | undefined
@@ -94,7 +93,7 @@ async function exists(path: string): Promise<boolean> {
   )
 }
 
-/** Takes the lock of the LevelDB in `source` from an empty one in `place`. Where nothing can be written none is needed, or to be had. */
+/** Locks the LevelDB in `source` through an empty one in `place`. A read-only filesystem needs no lock. */
 async function takeLock(directory: string, source: string, place: string): Promise<Kv | undefined> {
   if (!(await exists(join(source, 'LOCK')))) return undefined
   await mkdir(join(place, 'lock'))
@@ -114,13 +113,13 @@ function hasNoRoom(error: unknown): boolean {
   return isFull(error) || (isStoreError(error) && error.code === 'NO_SPACE')
 }
 
-/** Locks and opens the index of the disk in `directory`. LOCKED, IO; NO_SPACE when there is none for temporary files. */
+/** Locks and opens a disk's index. Throws LOCKED, IO, or NO_SPACE if the temporary directory is full. */
 export async function openIndexShadow(directory: string, name: string): Promise<IndexShadow> {
   try {
     return await makeShadow(directory, name)
   } catch (error) {
     if (!hasNoRoom(error)) throw error
-    const message = `look at disk ${directory}: no room for temporary files in ${tmpdir()}; set TMPDIR to a directory with some`
+    const message = `inspect disk ${directory}: no space for temporary files in ${tmpdir()}; set TMPDIR to a directory with free space`
     throw new StoreError('NO_SPACE', message, { cause: error })
   }
 }

@@ -1,11 +1,7 @@
 /**
- * Extent files over node:fs.
- *
- * Writes go past the page cache (O_DIRECT) where the filesystem takes it, found out once by a trial write; reads go through
- * a second, buffered descriptor, so hot chunks stay in the page cache. The memory of a `WebAssembly.Memory` is page-aligned,
- * which is what O_DIRECT wants, without any native code.
- *
- * Numbers in names are decimal, padded so that a listing sorts.
+ * Extent files over node:fs. Writes use O_DIRECT if a trial write succeeds. Reads use a second, buffered descriptor, so
+ * hot chunks stay in the page cache. `WebAssembly.Memory` provides the page alignment for O_DIRECT without native code.
+ * Numbers in file names are zero-padded, so that a listing sorts.
  */
 
 import { close, constants, fdatasync, fstat, open, read, write, writev } from 'node:fs'
@@ -25,12 +21,12 @@ import { transferBegan, transferEnded, useSpawner } from '../system/spawner.ts'
 const alignment = 4096
 const pageBytes = 64 * 1024
 const namePattern = /^extent-(\d{10,16})\.log$/
-/** New extents get numbers above all that are there, and there has to be room for them. */
+/** New extents are numbered above all existing ones, so this leaves headroom below 2^53. */
 const numberMax = 2 ** 52
 const probeName = 'probe'
 const ballastName = 'ballast'
 
-/** The part of the global that the compiler's library leaves out. */
+/** The TypeScript library in use does not declare this global. */
 declare const WebAssembly: {
   Memory: new (size: { initial: number; maximum: number }) => { readonly buffer: ArrayBuffer }
 }
@@ -45,12 +41,11 @@ function nameOf(number: number): string {
   return `extent-${String(number).padStart(10, '0')}.log`
 }
 
-/** Path of the extent file with this number. */
 export function extentPathOf(directory: string, number: number): string {
   return join(directory, nameOf(number))
 }
 
-/** The number in an extent file's name; undefined for any other name, be it one with a number that no disk comes to. */
+/** The number in an extent file's name. Undefined for other names and for numbers above `numberMax`. */
 export function extentNumberOf(name: string): number | undefined {
   const [, digits] = namePattern.exec(name) ?? []
   return digits === undefined || Number(digits) > numberMax ? undefined : Number(digits)
@@ -75,7 +70,7 @@ function writeOnce(fd: number, bytes: Uint8Array, offset: number, at: number): P
   })
 }
 
-/** One promise for each read, however many calls it takes: nearly always it is one. */
+/** Uses one promise per read, even in the rare case that it needs several system calls. */
 function readAt(fd: number, into: Uint8Array, offset: number): Promise<number> {
   return new Promise((resolve, reject) => {
     const readFrom = (at: number): void => {
@@ -83,7 +78,7 @@ function readAt(fd: number, into: Uint8Array, offset: number): Promise<number> {
         transferEnded()
         const end = at + count
         if (error !== null) reject(error)
-        // A direct read that stops inside a sector has met the end of the file; going on there is not allowed.
+        // A direct read that ends inside a sector has reached EOF, and O_DIRECT forbids continuing there.
         else if (count === 0 || end === into.length || end % alignment !== 0) resolve(end)
         else readFrom(end)
       })
@@ -102,7 +97,7 @@ async function writeAt(fd: number, bytes: Uint8Array, offset: number): Promise<v
   }
 }
 
-/** Writes the pieces with one system call. Gives the bytes it took. */
+/** One writev call. Returns the bytes written. */
 function writePieces(fd: number, pieces: readonly Uint8Array[], offset: number): Promise<number> {
   return new Promise((resolve, reject) => {
     writev(fd, pieces as Uint8Array[], offset, (error, count) => {
@@ -122,7 +117,7 @@ interface Opened {
   readonly readFd: number
   readonly direct: boolean
   readonly durable: boolean
-  /** Why it could not be opened for writes: they fail with that. */
+  /** Set if the file could only be opened read-only. Writes fail with this error. */
   readonly readOnly?: Error | undefined
 }
 
@@ -165,12 +160,12 @@ class NodeExtentFile implements ExtentFile {
     }
   }
 
-  /** The system stopped after `done` bytes: what is left goes piece by piece. */
+  /** Finishes a short writev that stopped after `done` bytes. */
   async #writeRest(pieces: readonly Uint8Array[], offset: number, done: number): Promise<void> {
     let at = 0
     for (const piece of pieces) {
       const skip = Math.min(piece.length, Math.max(0, done - at))
-      // A part of a sector is written again whole: O_DIRECT knows nothing smaller.
+      // A partly written sector is rewritten whole, because O_DIRECT requires aligned offsets.
       const from = skip - (skip % alignment)
       if (from < piece.length) await writeAt(this.#writeFd, piece.subarray(from), offset + at + from)
       at += piece.length
@@ -191,7 +186,7 @@ class NodeExtentFile implements ExtentFile {
 
   async hasName(): Promise<boolean> {
     if ((await statFd(this.#writeFd)).nlink > 0) return true
-    // Some filesystems count no names at all.
+    // Some filesystems always report a link count of 0.
     const named = await stat(this.#path).catch(() => undefined)
     return named !== undefined && named.nlink === 0
   }
@@ -222,7 +217,7 @@ async function takesDirect(directory: string): Promise<boolean> {
   }
 }
 
-/** The trial where there is no room for a write: an extent is read. */
+/** Tests O_DIRECT by reading an extent, when the disk is too full for a trial write. */
 async function readsDirect(directory: string): Promise<boolean> {
   const name = (await readdir(directory)).find((one) => extentNumberOf(one) !== undefined)
   if (name === undefined) return false
@@ -239,8 +234,8 @@ async function readsDirect(directory: string): Promise<boolean> {
 }
 
 /**
- * The same file for writes and, buffered, for reads; nothing stays open when it fails. A filesystem that has turned read-only still gives
- * what it holds, which may be last copies.
+ * Opens a write descriptor and a buffered read descriptor, or neither. On a read-only filesystem it opens both for
+ * reading, because the disk may hold the last replica of a chunk.
  */
 async function openBoth(path: string, flags: number): Promise<Pick<Opened, 'writeFd' | 'readFd' | 'readOnly'>> {
   let writeFd: number | undefined
@@ -258,7 +253,7 @@ async function openBoth(path: string, flags: number): Promise<Pick<Opened, 'writ
   }
 }
 
-/** A new file of `size` bytes that is there after a power cut, too; nothing is left when it fails. */
+/** Durably creates a file of `size` bytes. Removes it on failure. */
 async function createFile(directory: string, path: string, size: number): Promise<void> {
   try {
     await closeFd(await openFd(path, constants.O_RDWR | constants.O_CREAT | constants.O_EXCL, 0o644))
@@ -276,7 +271,7 @@ async function createFile(directory: string, path: string, size: number): Promis
   }
 }
 
-/** The extent files of `directory`, which is made when missing. */
+/** Creates `directory` if it is missing. */
 export async function openExtentFiles(directory: string): Promise<ExtentFiles> {
   useSpawner()
   await makeDirectory(directory).catch((error: unknown) => {
@@ -308,7 +303,7 @@ export async function openExtentFiles(directory: string): Promise<ExtentFiles> {
         return (await stat(pathOf(number))).size
       } catch (error) {
         if (systemCode(error) === 'ENOENT') return undefined
-        throw fileError(error, `look at ${pathOf(number)}`)
+        throw fileError(error, `stat ${pathOf(number)}`)
       }
     },
     mayOpen: (number) =>

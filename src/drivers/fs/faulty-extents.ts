@@ -1,9 +1,6 @@
 /**
- * Extent files of a disk that is full or slow when a file says so: how a drill rehearses both on a healthy machine, without a
- * filesystem of its own and without filling anybody's.
- *
- * Only a node that was started for a drill has these around its real extent files. The file holds JSON, `{"full": true}` or
- * `{"delayMs": 6000}` for each read, write and sync; it is read again while the disk is used. Without it nothing is changed.
+ * Injects disk faults for drills, without a special filesystem and without filling a real one. A control file holds
+ * `{"full": true}`, or `{"delayMs": 6000}` to delay each read, write and sync. Without the file there is no fault.
  */
 
 import { readFileSync } from 'node:fs'
@@ -11,13 +8,12 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { StoreError } from '../../model/errors.ts'
 import type { ExtentFile, ExtentFiles } from '../../ports/extents.ts'
 
-/** What the file may say. */
 export interface DiskFaults {
   readonly full?: boolean
   readonly delayMs?: number
 }
 
-/** The file is read again after so long. */
+/** How long the content of the control file is cached. */
 const freshMs = 100
 
 class FaultFile {
@@ -67,7 +63,7 @@ function slowFile(file: ExtentFile, faults: FaultFile): ExtentFile {
   }
 }
 
-/** `files` with the faults that the file at `path` names. */
+/** Wraps `files` with the faults in the control file at `path`. */
 export function withFaults(files: ExtentFiles, path: string): ExtentFiles {
   const faults = new FaultFile(path)
   const { openProbe } = files
@@ -75,7 +71,7 @@ export function withFaults(files: ExtentFiles, path: string): ExtentFiles {
     ...files,
     create: async (number, size) => {
       if (faults.now.full === true)
-        throw new StoreError('NO_SPACE', 'make an extent: the drill says that the disk is full')
+        throw new StoreError('NO_SPACE', 'make an extent: the disk is full (injected by a drill)')
       return slowFile(await files.create(number, size), faults)
     },
     open: async (number, durable) => slowFile(await files.open(number, durable), faults),

@@ -1,8 +1,6 @@
 /**
- * The port for small whole files over node:fs, one directory.
- *
- * `write` is the four steps in order: temporary file, fsync, rename, fsync of the directory. Leftover temporary files of a
- * crash are not listed and are overwritten by the next write of the same name.
+ * The Files port over node:fs: small whole files in one directory. `write` is atomic: temporary file, fsync, rename,
+ * directory fsync. Temporary files left by a crash are not listed, and the next write overwrites them.
  */
 
 import { constants } from 'node:fs'
@@ -14,7 +12,7 @@ import { filesystemSpace } from './filesystem-space.ts'
 
 const temporarySuffix = '.tmp'
 
-/** Makes what happened to the names in `directory` durable. */
+/** Makes creates, renames and deletes in `directory` durable. */
 export async function syncDirectory(directory: string): Promise<void> {
   const handle = await open(directory, 'r')
   try {
@@ -24,10 +22,7 @@ export async function syncDirectory(directory: string): Promise<void> {
   }
 }
 
-/**
- * Changes names in `directory`, durably. Its handle comes first: a process that has no descriptor left for it changes nothing,
- * rather than something that a crash may undo.
- */
+/** Runs `change` and fsyncs `directory`. Opens the directory first, so that EMFILE cannot leave a change unsynced. */
 export async function changeNames(directory: string, change: () => Promise<void>): Promise<void> {
   const handle = await open(directory, 'r')
   try {
@@ -38,7 +33,7 @@ export async function changeNames(directory: string, change: () => Promise<void>
   }
 }
 
-/** Renames what is called `name` in `directory` to `NAME.damaged-N`, durably; resolves to its path, undefined when there is nothing. */
+/** Durably renames `name` to `NAME.damaged-N`. Returns the new path, or undefined if `name` does not exist. */
 export async function setAside(directory: string, name: string): Promise<string | undefined> {
   const from = join(directory, name)
   if (!(await isThere(from))) return undefined
@@ -50,21 +45,20 @@ export async function setAside(directory: string, name: string): Promise<string 
 }
 
 /**
- * Makes `directory` and what is missing above it. One level at a time: with `recursive`, Node tries for ever on a
- * filesystem that answers ENOENT to a mkdir below a directory that exists (/proc).
+ * Like `mkdir -p`. Node's `recursive` option loops forever if mkdir returns ENOENT in an existing directory (/proc).
  */
 export async function makeDirectory(directory: string): Promise<void> {
   const missing: string[] = []
   for (let at = resolve(directory); !(await isThere(at)); at = dirname(at)) missing.push(at)
   for (const path of missing.reverse()) {
     await mkdir(path).catch((error: unknown) => {
-      // Somebody else made it meanwhile.
+      // Another process created it meanwhile.
       if (systemCode(error) !== 'EEXIST') throw error
     })
   }
 }
 
-/** False only when the system says that there is nothing: any other failure is thrown. */
+/** False only for ENOENT. Other errors are thrown. */
 export async function isThere(path: string): Promise<boolean> {
   try {
     await stat(path)
@@ -75,22 +69,20 @@ export async function isThere(path: string): Promise<boolean> {
   }
 }
 
-/** The `code` of a system error, or undefined. */
 export function systemCode(error: unknown): string | undefined {
   const code = error instanceof Error ? (error as NodeJS.ErrnoException).code : undefined
   return typeof code === 'string' ? code : undefined
 }
 
-/** True for what the system says of a full filesystem or quota. */
 export function isFull(error: unknown): boolean {
   return ['ENOSPC', 'EDQUOT'].includes(systemCode(error) ?? '')
 }
 
-/** What a system error means in our table: NO_SPACE for a full filesystem or quota, else IO. */
+/** Maps a system error to NO_SPACE (full filesystem or quota) or IO. */
 export function fileError(error: unknown, doing: string): StoreError {
   const full = isFull(error)
   const reason = error instanceof Error ? error.message : String(error)
-  const advice = full ? 'free some space or use another disk' : 'look at the directory and its permissions'
+  const advice = full ? 'free some space or use another disk' : 'check the directory and its permissions'
   return new StoreError(full ? 'NO_SPACE' : 'IO', `${doing}: ${reason}; ${advice}`, { cause: error })
 }
 
@@ -115,7 +107,7 @@ async function writeNew(path: string, bytes: Uint8Array): Promise<void> {
 
 const inPlace = constants.O_RDWR | constants.O_DSYNC
 
-/** Each write is durable when it returns; nobody waits for the close: an election waits for the vote. */
+/** O_DSYNC makes each write durable. The close is not awaited, because a Raft vote waits for this write. */
 async function overwriteWhole(path: string, bytes: Uint8Array): Promise<void> {
   const handle = await open(path, inPlace)
   try {
@@ -126,7 +118,7 @@ async function overwriteWhole(path: string, bytes: Uint8Array): Promise<void> {
   }
 }
 
-/** The files of `directory`, which is made when first written to. */
+/** `directory` is created on the first write. */
 export function createFiles(directory: string): Files {
   return {
     read: (name) =>

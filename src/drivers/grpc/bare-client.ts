@@ -1,12 +1,10 @@
 /**
- * The client's end of gRPC streams straight on HTTP/2 (why: bare.ts): a pool of connections, one for each kind of
- * traffic with an address, and the status that a call ended with.
+ * The client side of gRPC streams on plain HTTP/2 (see bare.ts), with one connection per address and flow.
  *
- * Bulk goes one way on a connection. Node.js reads nothing from an HTTP/2 connection while it waits for the peer to take what it
- * writes: two of its programs that had megabytes for each other on one would wait for ever.
+ * Bulk data flows only one way on a connection. Node.js stops reading an HTTP/2 connection while its writes are
+ * blocked, so two processes that send each other megabytes on one connection would deadlock.
  *
- * A connection that breaks, or is told to go away, is thrown away and the next stream makes a new one; nothing is retried
- * here. One that nobody used for a minute is closed. A peer that stops answering pings is given up.
+ * A connection is discarded on an error, GOAWAY, a missed ping or a minute of idleness. Nothing is retried here.
  */
 
 import {
@@ -29,7 +27,7 @@ const keepaliveMs = 10_000
 const keepaliveTimeoutMs = 5_000
 const sessionMebibytesMax = 64
 
-/** What a connection is for: small messages both ways, or bulk to the peer, or bulk from there. */
+/** A connection's traffic: small messages both ways, bulk to the peer, or bulk from the peer. */
 export type Flow = 'small' | 'up' | 'down'
 
 interface Connection {
@@ -37,38 +35,34 @@ interface Connection {
   readonly session: ClientHttp2Session
   /** Receive window that it was granted. */
   readonly windowBytes: number
-  /** Once it is connected. */
   socket: Socket | undefined
   uses: number
   idleTimer: NodeJS.Timeout | undefined
-  /** Why it broke, in grpc-js's words, which errorOfStatus knows. */
+  /** The failure reason, in the grpc-js wording that `errorOfStatus` parses. */
   failure: string | undefined
   connected: boolean
 }
 
-/** What a bare stream tells its owner; `closed` may come more than once, the first one counts. */
+/** `closed` may be called more than once; only the first call counts. */
 interface BareStreamEvents {
-  /** The peer took the stream. */
   accepted(): void
   closed(error: StoreError | undefined): void
 }
 
 interface BareStream extends DuplexEnd {
   readonly messages: MessageStream
-  /** To be called when everything the peer sent was delivered: its status counts only then. */
+  /** Call after all of the peer's messages are delivered. Only then is an OK status reported. */
   drained(): void
-  /** The peer does not answer: no other stream is opened on this connection. */
+  /** Call when the peer does not answer. No further stream uses this connection. */
   giveUp(): void
 }
 
-/** Connections for bare streams. */
 export class BareConnections {
   readonly #windows: WindowPool
-  /** Those that take new streams, by flow and address. */
+  /** Connections that accept new streams, by flow and address. */
   readonly #connections = new Map<string, Connection>()
   readonly #open = new Set<Connection>()
 
-  /** `windows`: receive windows to grant from. */
   constructor(windows: WindowPool) {
     this.#windows = windows
   }
@@ -117,7 +111,7 @@ export class BareConnections {
     return connection
   }
 
-  /** Asks for signs of life until the connection is closed. */
+  /** Sends keepalive pings until the connection closes. */
   #ping(connection: Connection): void {
     const { session } = connection
     let unanswered: NodeJS.Timeout | undefined
@@ -152,7 +146,6 @@ export class BareConnections {
     connection.idleTimer.unref()
   }
 
-  /** Ends a connection, whatever it is doing. */
   #discard(connection: Connection): void {
     if (!this.#open.delete(connection)) return
     this.#forget(connection)
@@ -160,13 +153,13 @@ export class BareConnections {
     this.#windows.giveBack(connection.windowBytes)
     const { session, socket } = connection
     session.destroy()
-    // Node.js keeps the socket of a session that is destroyed until the peer has taken what is being written.
+    // Node.js keeps a destroyed session's socket open until the peer has read the pending writes.
     if (socket !== undefined) setTimeout(() => socket.destroy(), lastWordsMs).unref()
   }
 
   /**
-   * Opens a stream to `path` at `address`, on a connection for `flow`. Throws when HTTP/2 does, at once; else it fails only by
-   * `events.closed`, and not before this returns.
+   * Opens a stream to `path` at `address`. Throws only if HTTP/2 throws synchronously. All other failures go to
+   * `events.closed`, after this returns.
    */
   open(address: string, path: string, flow: Flow, doing: string, events: BareStreamEvents): BareStream {
     const connection = this.#acquire(address, flow)
@@ -179,7 +172,7 @@ export class BareConnections {
       receivedBytes: () => call.messages.arrivedBytes,
       drained: () => call.drained(),
       giveUp: () => {
-        // Behind bulk that others fetch the answer may only be late.
+        // On a bulk connection the answer may only be queued behind other streams' data.
         if (flow === 'small') this.#discard(connection)
         else this.#forget(connection)
         call.cancel()
@@ -207,7 +200,6 @@ export class BareConnections {
   }
 }
 
-/** Follows one call to its end. */
 class ClientCall {
   readonly messages: MessageStream
   readonly #stream: ClientHttp2Stream
@@ -258,7 +250,7 @@ class ClientCall {
   #settle(): void {
     if (!this.#succeeded || !this.#drained) return
     this.#events.closed(undefined)
-    // The call is over, whatever this side had left to say.
+    // The call is over, even if this side has not finished sending.
     if (!this.#stream.writableEnded) this.#stream.close(constants.NGHTTP2_NO_ERROR)
   }
 
@@ -280,7 +272,6 @@ class ClientCall {
   }
 }
 
-/** The system's code of an error, where it has one. */
 function codeOf(error: unknown): string | undefined {
   return (error as NodeJS.ErrnoException | undefined)?.code
 }

@@ -1,6 +1,5 @@
 /**
- * The server's end of a gRPC stream straight on HTTP/2 (why: bare.ts). Calls that ask for what is not done here, a
- * deadline or a compression, are left to grpc-js, which serves the same method.
+ * The server side of gRPC streams on plain HTTP/2 (see bare.ts). grpc-js serves calls with a deadline or compression.
  */
 
 import {
@@ -14,7 +13,7 @@ import type { StoreError } from '../../model/errors.ts'
 import { MessageStream } from './bare.ts'
 import { type FailedStatus, headersOf } from './status.ts'
 
-/** A broken stream whose peer does not take the status is reset after this. */
+/** An aborted stream is reset after this time if the peer does not read the status. */
 const resetDelayMs = 1000
 
 /** True when the call can be served here. */
@@ -29,20 +28,19 @@ export function isPlainCall(headers: IncomingHttpHeaders): boolean {
   )
 }
 
-/** One accepted call. */
 export interface BareServerCall {
   readonly messages: MessageStream
   /** Address of the caller, for logs. */
   readonly peer: string
-  /** True once everything that was sent, the status too, was handed over. */
+  /** True once all messages and the status were passed to HTTP/2. */
   finished(): boolean
   /** Ends the stream with `status` at once, dropping what is queued. */
   abort(status: FailedStatus): void
 }
 
 /**
- * Takes a call whose headers arrived. `onBroken`: the peer breaks the framing. `onClose`: the stream is over, either way. `holds`:
- * so much is held of a message that is not whole.
+ * Accepts a call whose headers have arrived. `onBroken` reports a framing error, `onClose` the end of the stream, and
+ * `holds` the buffered bytes of a partial message.
  */
 export function acceptBare(
   stream: ServerHttp2Stream,
@@ -58,7 +56,7 @@ export function acceptBare(
     finished = true
   })
   stream.on('close', onClose)
-  // Headers at once, so that the caller knows that it was taken.
+  // Send headers at once, so that the caller knows that the stream was accepted.
   const headers = { ':status': 200, 'content-type': 'application/grpc+proto', 'grpc-accept-encoding': 'identity' }
   stream.respond({ ...headers, [sensitiveHeaders]: [] }, { waitForTrailers: true })
   const messages = new MessageStream(stream, onBroken, holds)

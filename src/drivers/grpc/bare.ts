@@ -1,13 +1,12 @@
 /**
- * gRPC streams straight on HTTP/2: those that carry many small messages (Meta sessions, Raft, node control), and bulk.
+ * gRPC framing on plain HTTP/2, shared by client and server. Meta sessions, Raft, node control and bulk streams use it.
  *
- * Why not grpc-js: it passes each message through a dozen objects, promises and events, which costs several times what the
- * message itself does. Here the messages that are sent in one turn of the event loop leave in one write, and those that
- * arrive in one frame are parsed where they lie. On the wire nothing differs: either end may be any gRPC library.
+ * grpc-js passes each message through a dozen objects, promises and events, which costs several times the message
+ * itself. Here the messages of one event-loop iteration share a write, and incoming ones are parsed in place. The wire
+ * format is standard gRPC, so the peer may use any library.
  *
- * This file is what both ends share: framing, and the stream that drivers/net/duplex.ts works on. Invariants: messages keep their
- * order; a message longer than the bound, a compressed one (never agreed to) or a truncated one breaks the stream with a
- * clear error; while paused nothing is delivered and the peer runs out of window.
+ * Invariants: messages stay in order. An oversized, compressed or truncated message fails the stream with a clear
+ * error. While paused, nothing is delivered and the peer runs out of window.
  */
 
 import type { Http2Stream } from 'node:http2'
@@ -17,14 +16,14 @@ import type { FrameStream } from '../net/duplex.ts'
 import { Gathered } from './request-memory.ts'
 
 const headBytes = 5
-/** What is sent in one turn is copied together up to here; beyond, copying costs more than another write. */
+/** Queued messages are copied into one buffer up to this size. Above it, copying costs more than another write. */
 const joinBytesMax = 64 * 1024
 
-/** `length`: 0 when it is not known. `outcome`: of everything that the stream was for. */
+/** `length` is 0 if unknown. `outcome` applies to the whole call. */
 export function messageTooLong(length: number, doing: 'send' | 'receive', outcome: Outcome): StoreError {
   const what = length === 0 ? 'a message' : `a message of ${length} bytes`
-  const limit = `larger than ${limits.messageBytesMax}, the most there is`
-  const advice = `divide it into several, the data of a chunk into frames of at most ${limits.unaryChunkBytesMax}`
+  const limit = `larger than the limit of ${limits.messageBytesMax}`
+  const advice = `split it into several messages, and send chunk data in frames of at most ${limits.unaryChunkBytesMax}`
   return new StoreError('INVALID_ARGUMENT', `${doing} ${what}: ${limit}; ${advice}`, { outcome })
 }
 
@@ -47,12 +46,11 @@ export class MessageStream implements FrameStream {
   #queuedBytes = 0
   #ending = false
   #dropped = false
-  /** Bytes that arrived and hold no whole message yet, or were not delivered because of a pause. */
+  /** Received bytes that are not yet parsed or delivered. */
   #received: Buffer | undefined
-  /** A message, or the head of one, until it is whole: so many bytes are wanted. */
+  /** A partial message or header, until it has `#wantBytes`. */
   readonly #gathered = new Gathered()
   #wantBytes = 0
-  /** Of all that arrived. */
   #arrivedBytes = 0
   #paused = false
   #delivering = false
@@ -60,10 +58,7 @@ export class MessageStream implements FrameStream {
   #onData: (bytes: Buffer) => void = () => undefined
   #onEnd: (() => void)[] = []
 
-  /**
-   * `onBroken` is called when the peer does not keep to the framing; it ends the stream. `holds` is told how much is held of a
-   * message that is not whole.
-   */
+  /** `onBroken` gets framing errors and must end the stream. `holds` gets the buffered bytes of a partial message. */
   constructor(
     stream: Http2Stream,
     onBroken: (error: StoreError) => void,
@@ -134,7 +129,7 @@ export class MessageStream implements FrameStream {
     if (this.#queue.length === 0 && !this.#dropped) this.#stream.end()
   }
 
-  /** Forgets what was not handed to HTTP/2 yet, and delivers nothing any more. */
+  /** Discards unsent messages and stops delivery. */
   drop(): void {
     this.#dropped = true
     this.#queue = []
@@ -186,7 +181,7 @@ export class MessageStream implements FrameStream {
     if (!this.#delivering) this.#deliver()
   }
 
-  /** Gives out the whole messages there are, unless paused; at the end of the stream says so. */
+  /** Delivers complete messages unless paused, and then the end of the stream. */
   #deliver(): void {
     this.#delivering = true
     try {
@@ -206,12 +201,14 @@ export class MessageStream implements FrameStream {
     for (const tell of this.#onEnd.splice(0)) tell()
   }
 
-  /** Takes the first whole message off `bytes`, which is what was received; undefined when there is none. */
+  /** Removes and returns the first complete message of `bytes`, if there is one. */
   #next(bytes: Buffer): Buffer | undefined {
     if (bytes.length < headBytes) return this.#gather(bytes, headBytes)
     const length = bytes.readUInt32BE(1)
     if (bytes[0] !== 0) {
-      this.#onBroken(new StoreError('INVALID_ARGUMENT', 'receive a message: it is compressed, which was never agreed'))
+      this.#onBroken(
+        new StoreError('INVALID_ARGUMENT', 'receive a message: it is compressed, which was not negotiated'),
+      )
       return undefined
     }
     if (length > limits.messageBytesMax) {
@@ -224,7 +221,7 @@ export class MessageStream implements FrameStream {
     return bytes.subarray(headBytes, end)
   }
 
-  /** Copied: what was read from the network in one piece would stay as long as any of it. */
+  /** Copies the bytes, because a slice would keep the whole network buffer alive. */
   #gather(bytes: Buffer, wantBytes: number): undefined {
     this.#received = undefined
     this.#wantBytes = wantBytes

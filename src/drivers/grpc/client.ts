@@ -1,12 +1,11 @@
 /**
- * The NetClient port over gRPC: unary calls by @grpc/grpc-js, streams by bare.ts, and streams of chunks by the lane
- * (drivers/lane/client.ts) where the peer has it.
+ * The NetClient port. Unary calls use @grpc/grpc-js, streams use bare.ts, and chunk streams use the lane
+ * (drivers/lane/client.ts) if the peer supports it.
  *
- * Bulk (chunks, snapshots, backups) goes over connections of its own, so that a heartbeat never waits behind megabytes. A channel
- * is closed when it was idle for a minute. A dead peer fails calls at once
- * (no wait-for-ready); a peer that accepts and then says nothing is given up after `openMs`, and its channel thrown away,
- * so that the next call starts with a fresh connection.
- * Invariants: every call settles once, within its timeout; every stream's `onClose` is called once.
+ * Bulk data (chunks, snapshots, backups) has separate connections, so that heartbeats never queue behind it. A dead
+ * peer fails calls at once (no wait-for-ready). If a peer is silent for `openMs`, its connection is discarded.
+ *
+ * Invariants: every call settles once, within its timeout. Every stream's `onClose` is called once.
  */
 
 import { Client, connectivityState, credentials, Metadata, type ServiceError, status as Status } from '@grpc/grpc-js'
@@ -27,14 +26,12 @@ import { connectLane, type LaneCall } from '../lane/client.ts'
 import { laneCodec } from '../lane/stream.ts'
 import { TwoWayDuplex } from '../net/two-way-duplex.ts'
 
-/** A stream that was not accepted after this has no live peer. */
 const openMsDefault = 5000
 const idleMs = 60_000
 const keepaliveMs = 10_000
 const keepaliveTimeoutMs = 5000
-/** A peer that took gRPC where it did not take the lane is not asked for the lane again for so long. */
+/** After a peer refuses the lane but accepts gRPC, the lane is not tried again for this long. */
 const plainMs = 60_000
-/** Such peers that are remembered. */
 const plainPeersMax = 4096
 
 export interface GrpcClientOptions {
@@ -47,7 +44,7 @@ export interface GrpcClientOptions {
   readonly lane?: boolean
 }
 
-/** Where most bytes of a stream go; chunks go both ways, and are parted (TwoWayDuplex). */
+/** The main direction of a stream. Chunk streams go both ways and are split by TwoWayDuplex. */
 function flowOf(path: string): Flow {
   if (path === '/holdfast.v1.Raft/Snapshot') return 'up'
   return path === '/holdfast.v1.Meta/Backup' || path.startsWith('/holdfast.v1.Storage/') ? 'down' : 'small'
@@ -55,7 +52,6 @@ function flowOf(path: string): Flow {
 
 const identity = (bytes: Buffer): Buffer => bytes
 
-/** One channel, closed by its pool when nobody used it for a while. */
 interface Channel {
   readonly address: string
   readonly client: Client
@@ -68,7 +64,7 @@ class ChannelPool {
   /** By address. */
   readonly #channels = new Map<string, Channel>()
 
-  /** A channel to use; `release` it after. */
+  /** The caller must `release` the channel. */
   acquire(address: string): Channel {
     let channel = this.#channels.get(address)
     if (channel === undefined) {
@@ -119,20 +115,20 @@ class ChannelPool {
   }
 }
 
-/** Addresses come from peers too: one that is none is a peer that cannot be reached, and no reason to end the process. */
+/** Addresses also come from peers, so an invalid one is UNAVAILABLE and must not crash the process. */
 function checkPeer(address: string, path: string): void {
   if (isAddress(address)) return
   throw new StoreError('UNAVAILABLE', `${path}: ${quote(address)} is not host:port`, { outcome: 'definite' })
 }
 
-/** What HTTP/2 throws at once (a name that cannot be one, a connection that just ended) is told like any other failure. */
+/** Converts a synchronous HTTP/2 error (invalid host name, closed connection) to UNAVAILABLE. */
 function unreachable(error: unknown, doing: string): StoreError {
   if (error instanceof StoreError) return error
   const reason = error instanceof Error ? error.message : String(error)
   return new StoreError('UNAVAILABLE', `${doing}: ${reason}`, { cause: error, outcome: 'definite' })
 }
 
-/** What `open` throws at once is told by the stream. */
+/** Reports a synchronous error of `open` through the stream's `onClose`. */
 function attempt<Out, In>(doing: string, open: () => Duplex<Out, In>): Duplex<Out, In> {
   try {
     return open()
@@ -151,7 +147,7 @@ class GrpcClientDriver implements NetClient {
   readonly #bare: BareConnections
   readonly #openMs: number
   readonly #lane: boolean
-  /** Until when a peer is spoken to by gRPC only, by address. */
+  /** By address: the time until which a peer is reached only through gRPC. */
   readonly #plainUntilMs = new Map<string, number>()
   readonly #streams = new Set<Duplex<never, never>>()
   #closed = false
@@ -181,7 +177,7 @@ class GrpcClientDriver implements NetClient {
         unlisten?.()
         this.#pool.release(channel)
         if (error !== null) {
-          // Still connecting at the deadline: nobody is there, and the attempt would go on for minutes.
+          // Still connecting at the deadline: the host is down, and the attempt would continue for minutes.
           const stuck = channel.client.getChannel().getConnectivityState(false) === connectivityState.CONNECTING
           if (error.code === Status.DEADLINE_EXCEEDED && stuck) this.#pool.discard(channel)
           reject(errorOfStatus(error, doing))
@@ -216,7 +212,7 @@ class GrpcClientDriver implements NetClient {
     })
   }
 
-  /** A stream of gRPC. `accepted`: the peer took it. */
+  /** Opens a gRPC stream. `accepted` is called when the peer accepts it. */
   #openStream<QI, RI, QO, RO>(
     address: string,
     method: Method<QI, RI, QO, RO>,
@@ -246,7 +242,7 @@ class GrpcClientDriver implements NetClient {
     return open.duplex
   }
 
-  /** What goes by the lane elsewhere. */
+  /** The gRPC fallback for a lane stream. */
   #openChunks<QI, RI, QO, RO>(
     address: string,
     method: Method<QI, RI, QO, RO>,
@@ -263,7 +259,7 @@ class GrpcClientDriver implements NetClient {
     return performance.now() < (this.#plainUntilMs.get(address) ?? 0)
   }
 
-  /** On the lane, or by gRPC when the peer does not have it. */
+  /** Opens a stream on the lane, or over gRPC if the peer does not support the lane. */
   #openLane<QI, RI, QO, RO>(address: string, method: Method<QI, RI, QO, RO>, doing: string): Duplex<QO, RI> {
     const deferred = new DeferredDuplex<QO, RI>()
     const known = deferred as Duplex<QO, RI> as Duplex<never, never>
@@ -320,7 +316,6 @@ class GrpcClientDriver implements NetClient {
   }
 }
 
-/** A client for any number of addresses. */
 export function createGrpcClient(options: GrpcClientOptions): NetClient {
   return new GrpcClientDriver(options)
 }

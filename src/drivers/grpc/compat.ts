@@ -1,6 +1,4 @@
-/**
- * What the servers of grpc-js and Node get wrong, or say too little about, for clients that others wrote.
- */
+/** Workarounds for grpc-js and Node server behaviour that breaks or confuses third-party clients. */
 
 import type { IncomingHttpHeaders, OutgoingHttpHeaders, ServerHttp2Stream } from 'node:http2'
 import type { Outcome } from '../../model/errors.ts'
@@ -10,7 +8,7 @@ import { headersOf, statusOf } from './status.ts'
 const timerMaxMs = 2 ** 31 - 1
 const unitMs: Readonly<Record<string, number>> = { H: 3_600_000, M: 60_000, S: 1000 }
 
-/** A deadline that no timer reaches (24 days) is none. grpc-js would end the call at once. */
+/** Drops a deadline beyond the timer range (24 days), because grpc-js would end the call at once. */
 export function dropFarDeadline(headers: IncomingHttpHeaders): void {
   const [, count, unit = ''] = /^(\d{1,8})([HMS])$/.exec(String(headers['grpc-timeout'])) ?? []
   if (Number(count) * (unitMs[unit] ?? 0) > timerMaxMs) delete headers['grpc-timeout']
@@ -26,18 +24,18 @@ function explained(headers: OutgoingHttpHeaders | undefined, outcome: Outcome): 
 }
 
 /**
- * A message above the bound is refused by grpc-js itself, with RESOURCE_EXHAUSTED: that is how we say OVERLOADED, and who heeds it
- * would send the same again for ever.
+ * grpc-js rejects an oversized message with RESOURCE_EXHAUSTED. That status means OVERLOADED here, so a client would
+ * retry forever. This rewrites it to INVALID_ARGUMENT.
  */
 export function explainRefusals(stream: ServerHttp2Stream): void {
   const respond = stream.respond.bind(stream)
   const sendTrailers = stream.sendTrailers.bind(stream)
-  // Without an answer so far it is the only message of its call.
+  // No response has started, so the rejected message was the call's only one.
   stream.respond = (headers, options) => respond(explained(headers as OutgoingHttpHeaders, 'definite'), options)
   stream.sendTrailers = (headers) => sendTrailers(explained(headers, 'unknown') ?? headers)
 }
 
-/** Answers HTTP/1.1, which Node would answer with a frame of HTTP/2; undefined when the first bytes are none. */
+/** An HTTP/1.1 error response, where Node would send an HTTP/2 frame. Undefined if `first` is not HTTP/1.1. */
 export function answerToHttp1(first: Buffer, httpPort: number | undefined): string | undefined {
   if (!/^(?:GET|HEAD|POST|PUT|PATCH|DELETE|OPTIONS|CONNECT|TRACE) /.test(first.toString('latin1', 0, 8)))
     return undefined

@@ -1,8 +1,6 @@
 /**
- * Server reflection, so that tools such as grpcurl need no copy of our .proto files.
- *
- * The .proto files are read from the package at run time, and only when the first stranger asks: it costs tens of
- * milliseconds and megabytes that a node which nobody reflects on need not pay.
+ * Server reflection, so that tools such as grpcurl need no .proto files. The files are loaded on the first request,
+ * because that costs tens of milliseconds and megabytes of memory.
  */
 
 import { readdirSync, statSync } from 'node:fs'

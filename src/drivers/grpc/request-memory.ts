@@ -1,13 +1,13 @@
 /**
- * What a peer can make a gRPC server hold by sending a message in part, or in crumbs.
+ * Limits the memory that peers can occupy on a gRPC server with partial or fragmented messages.
  *
- * HTTP/2's windows bound only the bytes that nobody has taken yet. A message is gathered until it is whole, of each stream up to
- * 4 MiB, and Node makes a Buffer of each DATA frame: 200 bytes for one with a single byte in it. So a message is gathered in one
- * memory that grows with it, small frames are joined while a stream is paused, and what is not whole is bounded over all streams.
+ * HTTP/2 windows limit only unread bytes. Each stream can also buffer a partial message of up to 4 MiB, and Node
+ * allocates about 200 bytes per DATA frame, even for one byte. So a message is collected in one growing buffer, small
+ * frames are merged while a stream is paused, and partial messages share one limit.
  *
- * Once half of that is taken the messages that were begun first go on, and the others are not read before there is room again:
- * HTTP/2's windows hold their senders back. To end streams instead would have a thousand clients begin anew for ever, and none finish.
- * Only who keeps others waiting for long is ended, or who alone holds too much.
+ * Above half of that limit, only the oldest messages are read, and flow control blocks the other senders. Resetting
+ * their streams instead would make a thousand clients restart forever. A stream is reset only if it blocks others for
+ * too long or holds too much.
  */
 
 import { constants, type ServerHttp2Stream } from 'node:http2'
@@ -15,21 +15,21 @@ import { PassingMap } from '../../base/churn-map.ts'
 import { limits } from '../../model/limits.ts'
 
 const unfinishedBytesDefault = 128 * 1024 * 1024
-/** A message takes moments; over a slow line 4 MiB take half a minute. */
+/** 4 MiB takes half a minute on a slow link. */
 const patienceMsDefault = 30_000
-/** What HTTP/2's own window lets a peer leave with us anyhow. Less than this of a stream is not counted. */
+/** Smaller amounts are not counted, because HTTP/2's default window allows them anyway. */
 const countedBytesMin = 64 * 1024
-/** Frames below this are joined; in larger ones it is the bytes that count. */
+/** Smaller frames are merged. For larger ones the overhead is negligible. */
 const smallFrameBytes = 1024
-/** What grpc-js keeps beside the bytes for each piece of a message, and for each message that was not asked for yet. */
+/** Overhead in grpc-js per fragment, and per complete message that has not been read yet. */
 const pieceBytes = 200
 const messageBytes = 600
-/** Whether a message is compressed, and its length. */
+/** The gRPC message prefix: compression flag and length. */
 const headBytes = 5
 
 const nothing = Buffer.alloc(0)
 
-/** Bytes that come piece by piece, in one memory at most twice as large as they are. */
+/** A growing buffer, at most twice the size of its content. */
 export class Gathered {
   #memory = nothing
   #length = 0
@@ -38,7 +38,7 @@ export class Gathered {
     return this.#length
   }
 
-  /** `wantBytes`: how many there will be, when that is known. */
+  /** `wantBytes` is the final size, if known. */
   add(piece: Uint8Array, wantBytes: number = Number.MAX_SAFE_INTEGER): void {
     const length = this.#length + piece.length
     if (length > this.#memory.length) {
@@ -50,7 +50,7 @@ export class Gathered {
     this.#length = length
   }
 
-  /** All of it; it is empty after that. */
+  /** Returns the content and empties the buffer. */
   take(): Buffer {
     const whole = this.#memory.subarray(0, this.#length)
     this.#memory = nothing
@@ -59,7 +59,7 @@ export class Gathered {
   }
 }
 
-/** Stops reading a stream whatever its user asks for; returns what has it go on as the user wishes by then. */
+/** Pauses a stream regardless of its consumer. The returned function restores the consumer's latest choice. */
 function holdBack(stream: ServerHttp2Stream): () => void {
   const { pause, resume } = stream
   let wanted = !stream.isPaused()
@@ -81,24 +81,24 @@ function holdBack(stream: ServerHttp2Stream): () => void {
 
 interface Held {
   bytes: number
-  /** Since when it could go on. */
+  /** When the stream was last allowed to continue. */
   sinceMs: number
-  /** Only while it is held back. */
+  /** Set only while the stream is throttled. */
   letGo: (() => void) | undefined
 }
 
-/** Its user does not read it now: it would keep its place in vain. */
+/** True if the consumer has paused the stream, which then should not occupy a priority slot. */
 function isIdle(stream: ServerHttp2Stream, { letGo }: Held): boolean {
   return letGo === undefined && stream.isPaused()
 }
 
-/** Messages that have come in part, over all streams of a server. */
+/** The partial messages of all streams of a server. */
 export class Unfinished {
   readonly #bytesMax: number
   readonly #patienceMs: number
-  /** So many always go on: all of them whole take half of the bound. */
+  /** This many of the oldest messages always continue. At full size they use half of the limit. */
   readonly #first: number
-  /** What is held of each; the longest under way first. */
+  /** Oldest first. */
   readonly #held = new PassingMap<ServerHttp2Stream, Held>()
   #bytes = 0
   #waiting = 0
@@ -110,7 +110,7 @@ export class Unfinished {
     this.#first = Math.max(1, Math.floor(bytesMax / 2 / limits.messageBytesMax))
   }
 
-  /** So much is held now for a message of the stream; 0: nothing, or the stream is over. */
+  /** Records the buffered bytes of a stream's partial message; 0 if there is none or the stream has closed. */
   holds(stream: ServerHttp2Stream, bytes: number): void {
     const counted = bytes < countedBytesMin ? 0 : bytes
     let held = this.#held.get(stream)
@@ -156,7 +156,7 @@ export class Unfinished {
     return false
   }
 
-  /** Has those go on that there is room for, the longest under way first. */
+  /** Resumes throttled streams, oldest first, as far as the budget allows. */
   #goOn(): void {
     let room = this.#bytesMax / 2 - this.#bytes
     let place = 0
@@ -169,7 +169,7 @@ export class Unfinished {
     }
   }
 
-  /** Ends who could go on all the time while others waited. */
+  /** Resets streams that were allowed to continue for the whole timeout while others waited. */
   #endSlow(): void {
     this.#timer = undefined
     if (this.#waiting === 0) return
@@ -186,12 +186,12 @@ export class Unfinished {
 
   #end(stream: ServerHttp2Stream, held: Held): void {
     this.#forget(stream, held)
-    // In a turn of its own: a session that has to send while Node.js closes one of its streams sends nothing for ever.
+    // Deferred: a session that has to send while Node.js is closing one of its streams hangs forever.
     setImmediate(() => stream.close(constants.NGHTTP2_ENHANCE_YOUR_CALM))
   }
 }
 
-/** Joins the small frames that come while the stream is paused. What is read is the same, in fewer pieces. */
+/** Merges small frames that arrive while the stream is paused. */
 export function joinWhilePaused(stream: ServerHttp2Stream): void {
   const push = stream.push.bind(stream)
   const read = stream.read.bind(stream)
@@ -208,13 +208,13 @@ export function joinWhilePaused(stream: ServerHttp2Stream): void {
     return push(frame)
   }
   stream.read = (size?: number) => {
-    // 0 only asks for more to come.
+    // read(0) only triggers a refill.
     if (size !== 0) handOver()
     return read(size)
   }
 }
 
-/** Tells `holds` what grpc-js keeps of what has come: a message that is not whole in the pieces that it came in. */
+/** Reports to `holds` the memory that grpc-js uses for a stream's partial and unread messages. */
 export function watchPieces(stream: ServerHttp2Stream, holds: (bytes: number) => void): void {
   let headFilled = 0
   let left = 0
@@ -237,7 +237,7 @@ export function watchPieces(stream: ServerHttp2Stream, holds: (bytes: number) =>
       held = 0
       messages++
     }
-    // It reads no further before all of them were asked for.
+    // grpc-js stops reading until all these messages are consumed.
     holds(held + Math.max(0, messages - 1) * messageBytes)
   })
 }

@@ -1,10 +1,9 @@
 /**
- * The NetServer port over @grpc/grpc-js.
+ * The NetServer port over @grpc/grpc-js. Messages are decoded here and not by grpc-js, so that a malformed request gets
+ * INVALID_ARGUMENT with our error detail. Streams, connections, message sizes and receive windows are limited.
  *
- * Messages are encoded and decoded here and not by grpc-js, so that a request that does not parse is INVALID_ARGUMENT
- * with our error detail. Nothing that arrives on the port can throw out of here: handlers that fail answer their own
- * call, bytes that are not HTTP/2 end their connection. Only a broken invariant (AssertionError) goes up and ends the
- * process. Streams, connections, message sizes and receive windows are bounded.
+ * Invariant: no input can crash the process. A failing handler fails its call, and non-HTTP/2 bytes close their
+ * connection. Only an AssertionError propagates.
  */
 
 import type { IncomingHttpHeaders, ServerHttp2Stream } from 'node:http2'
@@ -41,9 +40,9 @@ import {
   type WindowPool,
 } from './windows.ts'
 
-/** Streams that one connection may have open; a client waits for one to end beyond that. */
+/** Open streams per connection. A client queues further ones. */
 const streamsPerConnection = 256
-/** An idle connection is asked for a sign of life after this; one that never spoke HTTP/2 ends by it. */
+/** Ping interval of an idle connection. It also closes connections that never spoke HTTP/2. */
 const keepaliveMs = 30_000
 const keepaliveTimeoutMs = 10_000
 
@@ -51,9 +50,9 @@ const keepaliveTimeoutMs = 10_000
 export interface GrpcServer extends NetServer {
   /** Binds `host:port` (port 0: any free one); resolves to the port. PORT_IN_USE, or USAGE for a bad address. */
   listen(address: string): Promise<number>
-  /** `grpc.health.v1` says SERVING, for the server and its services, from `true` on while `ready` of the options holds. */
+  /** `grpc.health.v1` reports SERVING while this is set and the `ready` option returns true. */
   setServing(serving: boolean): void
-  /** Takes no new calls, waits up to `graceMs` for those that run, then breaks what is left. */
+  /** Stops accepting calls, waits up to `graceMs` for running ones, then aborts the rest. */
   close(graceMs: number): Promise<void>
 }
 
@@ -62,17 +61,17 @@ export interface GrpcServerOptions {
   readonly metrics: Metrics
   /** False while the node should get no traffic, for `grpc.health.v1`; always true by default. */
   readonly ready?: () => boolean
-  /** Port of the node for HTTP/1.1, for who speaks that here. */
+  /** The node's HTTP port, which is suggested to HTTP/1.1 clients of this port. */
   readonly httpPort?: number
   /** Receive windows to grant from; the process's own by default. */
   readonly windows?: WindowPool
   /** Paths of streams that carry bulk data to this server. */
   readonly bulkPaths?: readonly string[]
-  /** Bytes of unary replies that callers have not taken, over all of them; for tests. */
+  /** Limit on the bytes of unread unary replies; for tests. */
   readonly unreadBytesMax?: number
-  /** Bytes of messages that have come in part, over all streams; for tests. */
+  /** Limit on the bytes of partial messages; for tests. */
   readonly unfinishedBytesMax?: number
-  /** How long such a message may keep others waiting; for tests. */
+  /** How long a partial message may block others; for tests. */
   readonly unfinishedMs?: number
   /** Streams over all connections; for tests. */
   readonly streamsMax?: number
@@ -83,7 +82,7 @@ export interface GrpcServerOptions {
 const defaultBulkPaths = ['/holdfast.v1.Storage/Chunks', '/holdfast.v1.Raft/Snapshot']
 const identity = (bytes: Buffer): Buffer => bytes
 
-/** A context whose signal is made when somebody asks for it: most unary handlers never do. */
+/** Creates its signal lazily, because most unary handlers never use it. */
 class LazyContext implements CallContext {
   readonly #peer: () => string
   #controller: AbortController | undefined
@@ -191,13 +190,13 @@ function streamHandler<QI, RI, QO, RO>(
       const inOrder = open.ended() && finished
       open.closed(inOrder ? undefined : brokenByPeer(method.path))
     })
-    // Headers at once, so that the caller knows that it was taken.
+    // Send headers at once, so that the caller knows that the stream was accepted.
     call.sendMetadata(new Metadata())
     startHandler(handler, open.duplex, context, method.path)
   }
 }
 
-/** The same for a stream that grpc-js does not see (bare.ts). */
+/** Like `streamHandler`, for a stream that bypasses grpc-js (bare.ts). */
 function bareHandler<QI, RI, QO, RO>(
   method: Method<QI, RI, QO, RO>,
   handler: (stream: Duplex<RO, QI>, context: CallContext) => void,
@@ -225,7 +224,7 @@ function bareHandler<QI, RI, QO, RO>(
   }
 }
 
-/** The same for a stream that comes by the lane (drivers/lane/server.ts); undefined for a method without bulk. */
+/** Like `streamHandler`, for the lane (drivers/lane/server.ts). Undefined for a method without bulk data. */
 function laneHandler<QI, RI, QO, RO>(
   method: Method<QI, RI, QO, RO>,
   handler: (stream: Duplex<RO, QI>, context: CallContext) => void,
@@ -291,9 +290,8 @@ class GrpcServerDriver implements GrpcServer {
   readonly #health: HealthService
   /** Full names, in the order they were bound. */
   readonly #services = new Set<string>()
-  /** Streams that grpc-js need not see, by path. */
+  /** Handlers that bypass grpc-js, by path. */
   readonly #bare = new Map<string, BareHandler>()
-  /** Streams that come by the lane, by path. */
   readonly #lanes = new Map<string, LaneHandler>()
   readonly #unread: UnreadReplies
   #serving = false
@@ -302,7 +300,7 @@ class GrpcServerDriver implements GrpcServer {
   constructor(options: GrpcServerOptions) {
     this.#options = options
     this.#unread = new UnreadReplies(options.unreadBytesMax ?? unreadBytesMax)
-    // grpc-js writes some failures to stderr on its own; we report all of them as errors and log lines of ours.
+    // Silence grpc-js on stderr. Its failures are reported as our own errors and log lines.
     setLogVerbosity(logVerbosity.NONE)
     this.#server = new Server({
       'grpc.max_receive_message_length': limits.messageBytesMax,
@@ -339,7 +337,7 @@ class GrpcServerDriver implements GrpcServer {
     this.#bound(method.path)
   }
 
-  /** Notes the service of a path `/package.Service/Method`. */
+  /** Records the service name of a path `/package.Service/Method`. */
   #bound(path: string): void {
     this.#services.add(path.split('/')[1] ?? path)
   }

@@ -1,9 +1,8 @@
 /**
- * Errors across gRPC: a StoreError becomes a status and an ErrorDetail in the binary trailer `holdfast-error-bin`; the
- * other end makes the same StoreError of it.
+ * Converts between StoreError and a gRPC status with an ErrorDetail in the trailer `holdfast-error-bin`. A status
+ * without the trailer (from grpc-js, a proxy or another server) is mapped by its code.
  *
- * A status without our trailer (written by grpc-js itself, by a proxy or by a foreign server) is mapped by its code.
- * Invariants: both directions are total, never throw, and what they put into a header is bounded and well-formed.
+ * Invariants: neither direction throws. Headers are well-formed and limited in size.
  */
 
 import type { OutgoingHttpHeaders } from 'node:http2'
@@ -33,7 +32,6 @@ function shortened(text: string): string {
   return text.toWellFormed().slice(0, messageCharactersMax).toWellFormed()
 }
 
-/** `error` as an encoded ErrorDetail. */
 export function detailOf(error: StoreError): Buffer {
   const detail = v1.ErrorDetail.encode({
     code: error.code,
@@ -46,14 +44,13 @@ export function detailOf(error: StoreError): Buffer {
   return Buffer.from(detail.buffer, detail.byteOffset, detail.byteLength)
 }
 
-/** The status and trailer that carry `error`. */
 export function statusOf(error: StoreError): FailedStatus {
   const metadata = new GrpcMetadata()
   metadata.set(trailerName, detailOf(error))
   return { code: errorTable[error.code].grpc, details: shortened(error.message), metadata }
 }
 
-/** What ends a call with `status`, for HTTP/2. */
+/** The HTTP/2 trailers for a failed call. */
 export function headersOf({ code, details, metadata }: FailedStatus): OutgoingHttpHeaders {
   return { 'grpc-status': String(code), 'grpc-message': encodeURI(details), ...metadata.toHttp2Headers() }
 }
@@ -63,7 +60,7 @@ function fromTrailer(metadata: Metadata | undefined): StoreError | undefined {
   return value === undefined || typeof value === 'string' ? undefined : errorOfDetail(value)
 }
 
-/** The error that an encoded ErrorDetail stands for; undefined when it is none that we know. */
+/** Decodes an ErrorDetail. Undefined if it is malformed or has an unknown code. */
 export function errorOfDetail(bytes: Uint8Array): StoreError | undefined {
   try {
     const detail = v1.ErrorDetail.decode(bytes)
@@ -105,15 +102,15 @@ const connectReasons: Readonly<Record<string, string>> = {
   ENOTFOUND: 'host name not found',
 }
 
-/** Connections that were not made for want of something here. */
+/** Connection failures that a lack of local resources causes. */
 const localReasons: Readonly<Record<string, string>> = {
-  EMFILE: 'this program has too many files and connections open: raise its limit (ulimit -n)',
+  EMFILE: 'this process has too many files and connections open: raise its limit (ulimit -n)',
   ENFILE: 'this machine has too many files and connections open: raise its limit (fs.file-max)',
 }
 
-const noSuchCall = 'nothing there serves this call: is it a node of another kind, or of an older version?'
+const noSuchCall = 'the node does not implement this call: it may be another kind of node, or an older version'
 
-/** The words for a connection that was never made; any other reason as it is. */
+/** Rewords a connection failure. Other reasons are returned unchanged. */
 function plainReason(reason: string): { readonly why: string; readonly isLocal?: boolean } {
   if (reason.startsWith('Name resolution failed')) return { why: 'host name not found' }
   const code = /^No connection established\b.*\b(E[A-Z]+)\b/.exec(reason)?.[1] ?? ''
@@ -121,7 +118,7 @@ function plainReason(reason: string): { readonly why: string; readonly isLocal?:
   return local === undefined ? { why: connectReasons[code] ?? reason } : { why: local, isLocal: true }
 }
 
-/** The StoreError that a failed call stands for; `doing` starts its message when the other side gave none. */
+/** The StoreError for a failed call. `doing` prefixes the message unless the peer sent an ErrorDetail. */
 export function errorOfStatus(status: ReceivedStatus, doing: string): StoreError {
   const own = fromTrailer(status.metadata)
   if (own !== undefined) return own

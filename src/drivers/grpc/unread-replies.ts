@@ -1,8 +1,6 @@
 /**
- * Replies of unary calls that their callers have not taken yet, bounded over all calls of a server.
- *
- * Each call has one, of up to a megabyte, and a client that reads nothing may have any number of calls on many connections. Beyond the
- * bound the connection is cut off whose reply has waited longest: who reads has it within moments.
+ * Limits the memory of unary replies that clients have not read. A reply can be 1 MiB, and a stalled client can have
+ * any number of calls. Above the limit, the connection with the oldest unread reply is closed.
  */
 
 import type { ServerHttp2Stream } from 'node:http2'
@@ -17,7 +15,7 @@ interface UnaryCall {
 
 export class UnreadReplies {
   readonly #bytesMax: number
-  /** The longest waiting first. */
+  /** Oldest first. */
   readonly #waiting = new Map<UnaryCall, number>()
   #bytes = 0
 
@@ -25,7 +23,7 @@ export class UnreadReplies {
     this.#bytesMax = bytesMax
   }
 
-  /** The call is about to be answered. grpc-js says `cancelled` of every call that is over, also when all was taken. */
+  /** Call before responding. grpc-js emits `cancelled` for every finished call, even a successful one. */
   add(call: UnaryCall, bytes: number): void {
     this.#waiting.set(call, bytes)
     this.#bytes += bytes
@@ -33,7 +31,7 @@ export class UnreadReplies {
     for (const oldest of this.#waiting.keys()) {
       if (this.#bytes <= this.#bytesMax) return
       this.#remove(oldest)
-      // In a turn of its own: a session that has to send while Node.js closes one of its streams sends nothing for ever.
+      // Deferred: a session that has to send while Node.js is closing one of its streams hangs forever.
       setImmediate(() => oldest.call?.stream?.session?.destroy())
     }
   }

@@ -1,16 +1,15 @@
 /**
- * HTTP/2 receive windows, and every other place where we reach into grpc-js: the one file to look at when it is upgraded.
+ * HTTP/2 receive windows, and other uses of grpc-js internals. Review this file when upgrading grpc-js.
  *
- * Why: with HTTP/2's default window of 64 KiB a bulk stream moves 250-390 MB/s; with 16 MiB it moves over 1,100. grpc-js
- * has an option for clients only, so on servers the http2 sessions are reached through `Server.http2Servers`.
+ * A bulk stream moves 250-390 MB/s with the default 64 KiB window, and over 1,100 MB/s with 16 MiB. grpc-js has a
+ * window option only for clients, so server sessions are reached through `Server.http2Servers`.
  *
- * Node gives the connection's window back as soon as bytes arrive, whether or not anybody reads them; so what a peer can make us
- * hold is (streams of the session) x (initial window). That product is what is bounded here, for the process: a session starts at
- * HTTP/2's default, grows when a stream of bulk or of Raft opens, only by what `WindowPool` grants, shares its grant among its
- * streams, and gives it back when the last such stream or itself closes. What is gathered of messages beyond that: request-memory.ts.
+ * Node replenishes the connection window as soon as bytes arrive, so a peer can make us buffer (streams) x (initial
+ * window). `WindowPool` limits that product for the process. A session gets a grant when a bulk or Raft stream opens,
+ * shares it among its streams, and returns it when the last such stream closes. See also request-memory.ts.
  *
- * What is relied on, and tested (test/drivers/grpc/windows.test.ts): `server.http2Servers` is a Map keyed by http2 servers
- * after bindAsync, and has one listener of 'stream' on each; a server stream has `call.sendStatus` and `call.stream`.
+ * Assumptions, tested in test/drivers/grpc/windows.test.ts: after bindAsync, `server.http2Servers` is a Map keyed by
+ * http2 servers, each with one 'stream' listener. A server stream has `call.sendStatus` and `call.stream`.
  */
 
 import {
@@ -30,22 +29,19 @@ import { acceptLanes, type LaneHandler, type Lanes } from '../lane/server.ts'
 
 /** HTTP/2's own initial window; a stream never gets less. */
 const smallestBytes = 65_535
-/** Window of a bulk stream that is alone on its connection. More brings nothing (measured). */
+/** Window of a bulk stream that is alone on its connection. Larger windows measured no faster. */
 const bulkBytes = 16 * 1024 * 1024
-/**
- * Window of a connection of Raft messages: a batch of entries arrives whole. With HTTP/2's own window the sender would be
- * woken once for every 64 KiB of it.
- */
+/** Window of a Raft connection. A whole batch of entries fits, so the sender does not wake every 64 KiB. */
 const messagesBytes = 2 * 1024 * 1024
 const messagesPath = '/holdfast.v1.Raft/Messages'
 /** A grant below this would not be worth a settings frame. */
 const grantBytesMin = 256 * 1024
-/** A broken stream whose peer does not take the status is reset after this. */
+/** An aborted stream is reset after this time if the peer does not read the status. */
 const resetDelayMs = 1000
-/** A connection that is ended has told its peer by then, if the peer takes anything. */
+/** Time for a destroyed session to send its last frames before the socket is closed. */
 export const lastWordsMs = 100
 
-/** The receive windows of a process: grants in bytes, whose sum never exceeds the bound. */
+/** The receive window budget of a process, in bytes. */
 export class WindowPool {
   #left: number
 
@@ -53,14 +49,13 @@ export class WindowPool {
     this.#left = totalBytes
   }
 
-  /** Bytes that may still be granted. */
   get left(): number {
     return this.#left
   }
 
   /**
-   * Grants up to `wantedBytes`, at most a quarter of what is left so that late comers find something; 0 when too little
-   * is left. What is granted must be given back.
+   * Grants up to `wantedBytes`, but at most a quarter of the remainder, so that later connections get some too. Returns
+   * 0 if too little is left. The caller must return the grant.
    */
   take(wantedBytes: number): number {
     const granted = Math.min(wantedBytes, Math.floor(this.#left / 4))
@@ -77,7 +72,7 @@ export class WindowPool {
 /** The pool of this process, shared by its server and its clients. */
 export const processWindows: WindowPool = new WindowPool()
 
-/** Wanted window of a client's connection that bulk comes by, for `WindowPool.take`. */
+/** The window that a client requests for a download connection. */
 export const clientBulkBytes: number = bulkBytes
 
 /** Window of each stream when `streams` share `grantBytes`; moves in powers of two, so that it seldom changes. */
@@ -95,7 +90,7 @@ class SessionWindows {
   #streams = 0
   /** Open streams that want a large window. */
   #wideStreams = 0
-  /** The peer has not acknowledged the last change yet. */
+  /** The peer has not yet acknowledged the last SETTINGS frame. */
   #telling = false
 
   constructor(session: ServerHttp2Session, pool: WindowPool) {
@@ -104,7 +99,7 @@ class SessionWindows {
     session.once('close', () => this.#release())
   }
 
-  /** `wantedBytes`: 0 for a stream that does with HTTP/2's own window. */
+  /** `wantedBytes` is 0 for a stream that needs only the default window. */
   opened(stream: ServerHttp2Stream, wantedBytes: number): void {
     const wide = wantedBytes > 0
     this.#streams += 1
@@ -125,8 +120,8 @@ class SessionWindows {
   }
 
   /**
-   * Tells the peer its window, one change at a time: Node breaks a session with more than ten that are not acknowledged, and a
-   * distant or busy peer opens and closes more streams than that before it has read the first.
+   * Sends one window change at a time. Node destroys a session with more than ten unacknowledged SETTINGS frames, which
+   * stream churn on a distant or busy peer would exceed.
    */
   #adjust(): void {
     const windowBytes = windowFor(this.#grantBytes, this.#streams)
@@ -155,26 +150,25 @@ function http2ServersOf(server: Server): Http2Server[] {
   return servers
 }
 
-/** The sessions of a server. */
 export interface ServerSessions {
   /** Breaks every connection. grpc-js's forceShutdown does so only while its channelz bookkeeping is on. */
   destroyAll(): void
 }
 
-/** Takes a stream that grpc-js does not see, and tells `holds` how much it holds of a message that is not whole. */
+/** Handles a stream that bypasses grpc-js. Reports the buffered bytes of a partial message to `holds`. */
 export type BareHandler = (stream: ServerHttp2Stream, holds: (bytes: number) => void) => void
 
 interface ServerTraits {
-  /** What all streams may take together; for tests. */
+  /** Limits over all streams; for tests. */
   readonly streamsMax?: number
   readonly unfinishedBytesMax?: number
   readonly unfinishedMs?: number
   readonly httpPort?: number
-  /** False: as a server that knows of no lane; for tests. */
+  /** False disables the lane; for tests. */
   readonly lane?: boolean
 }
 
-/** Puts `bareFor` before grpc-js: a stream that it has a handler for never reaches grpc-js. None does above `streamsMax`. */
+/** Routes streams to `bareFor` first and the rest to grpc-js. Refuses streams above `streamsMax`. */
 function interceptStreams(
   http2Server: Http2Server,
   bareFor: (headers: IncomingHttpHeaders) => BareHandler | undefined,
@@ -186,7 +180,7 @@ function interceptStreams(
   const unfinished = new Unfinished(unfinishedBytesMax, unfinishedMs)
   let streams = 0
   http2Server.on('stream', (stream, headers, flags) => {
-    // Node tells of a stream a moment after it came: its caller may have reset it since, and whoever answers would throw.
+    // The caller may have reset the stream before this event, and responding to it would throw.
     if (stream.closed || stream.destroyed) {
       stream.on('error', () => undefined)
       return
@@ -198,7 +192,7 @@ function interceptStreams(
       holds(0)
     })
     if (streams > streamsMax) {
-      stream.on('error', () => undefined) // Node tells this side, too, that it was refused
+      stream.on('error', () => undefined) // Node also reports the refusal on this side
       stream.close(constants.NGHTTP2_REFUSED_STREAM)
       return
     }
@@ -211,16 +205,15 @@ function interceptStreams(
     }
     explainRefusals(stream)
     for (const listener of listeners) listener.call(http2Server, stream, headers, flags)
-    // After grpc-js has begun to read it: who listens first sets it going.
+    // Must follow grpc-js, because the first 'data' listener starts the flow.
     watchPieces(stream, holds)
   })
 }
 
 /**
- * Takes over the sessions of a server that was just bound: windows grow for streams to `bulkPaths` and of Raft, streams that
- * `bareFor` has a handler for are given to it, connections that begin as a lane go to `laneHandlers`, session errors (bytes that
- * are not HTTP/2, peers that vanish) are counted by
- * `onSessionError` and end nothing but their session.
+ * Hooks into a newly bound server. Windows grow for Raft and `bulkPaths` streams. Streams with a handler in `bareFor`
+ * bypass grpc-js, and lane connections go to `laneHandlers`. A session error goes to `onSessionError` and ends only
+ * that session.
  */
 export function attachWindows(
   server: Server,
@@ -265,7 +258,7 @@ export function attachWindows(
     destroyAll: () => {
       for (const session of open) session.destroy()
       for (const lane of lanes) lane.destroyAll()
-      // Node.js keeps the socket of a session that is destroyed until the peer has taken what is being written.
+      // Node.js keeps a destroyed session's socket open until the peer has read the pending writes.
       setTimeout(() => {
         for (const socket of sockets) socket.destroy()
       }, lastWordsMs).unref()
@@ -275,7 +268,7 @@ export function attachWindows(
 
 /** Connections of one server; more are closed at once by Node. */
 const connectionsMax = 4096
-/** Streams of one server over all its connections: each takes 10 KiB (measured), also while it says nothing. */
+/** Streams over all connections of a server. Each uses a measured 10 KiB, even when idle. */
 const serverStreamsMax = 16_384
 
 interface ServerCallInternals {
@@ -284,8 +277,8 @@ interface ServerCallInternals {
 }
 
 /**
- * Ends a server stream with `status` at once, dropping what is queued; resets it when the peer does not even take that.
- * grpc-js's own way (emitting 'error') would wait behind everything queued, for ever when the peer stopped reading.
+ * Ends a server stream with `status` at once, dropping queued messages, and resets it if the peer does not read that.
+ * Emitting 'error', as grpc-js intends, would wait behind the queue forever if the peer has stopped reading.
  */
 export function abortServerStream(stream: object, status: FailedStatus): void {
   const call = (stream as { call?: ServerCallInternals }).call

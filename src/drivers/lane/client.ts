@@ -1,8 +1,8 @@
 /**
- * The client's end of the lane: a connection to the node's gRPC port that begins with a hello (why: frames.ts).
+ * The client side of the lane (see frames.ts): a connection to the node's gRPC port that starts with a hello. If an
+ * older node or a proxy refuses it, the caller falls back to gRPC.
  *
- * A peer that does not welcome it, because it is older or something stands between, is spoken to by gRPC. Invariants: the
- * outcome is told once, and never before `connectLane` returned; an attempt that was aborted tells nothing.
+ * Invariants: the outcome is reported once, after `connectLane` returns. An aborted attempt reports nothing.
  */
 
 import { connect } from 'node:net'
@@ -13,11 +13,11 @@ import { isWelcome, layHello, startsLane, welcomeBytes } from './frames.ts'
 import { LaneStream } from './stream.ts'
 import { status as Status } from '@grpc/grpc-js'
 
-/** A peer that was reached and says nothing for so long may be one that waits for HTTP. */
+/** A peer that is silent for this long may be waiting for HTTP. */
 const welcomeMs = 1000
 const keepaliveMs = 10_000
 
-/** A stream on the lane; its owner makes the Duplex and says how it hears of the end. */
+/** A lane stream, which the caller wraps in a Duplex. */
 export interface LaneCall extends DuplexEnd {
   readonly stream: LaneStream
   onClosed(handler: (error: StoreError | undefined) => void): void
@@ -25,19 +25,18 @@ export interface LaneCall extends DuplexEnd {
 
 export interface LaneOutcome {
   welcomed(call: LaneCall): void
-  /** The peer is there, or may be, and does not speak the lane. */
+  /** The peer may be up, but does not speak the lane. */
   refused(): void
-  /** Nobody is there. */
+  /** The connection failed. */
   unreachable(error: StoreError): void
 }
 
-/** `host:port`, as the sockets want it. */
 function placeOf(address: string): { host: string; port: number } {
   const at = address.lastIndexOf(':')
   return { host: address.slice(0, at).replace(/^\[|\]$/g, ''), port: Number(address.slice(at + 1)) }
 }
 
-/** Tries the lane to the method `path` at `address`. Gives the way to give the attempt up. */
+/** Tries to open a lane to the method `path` at `address`. Returns a function that cancels the attempt. */
 export function connectLane(address: string, path: string, doing: string, outcome: LaneOutcome): () => void {
   const lost = (details: string): StoreError => errorOfStatus({ code: Status.UNAVAILABLE, details }, doing)
   let tellClosed: (error: StoreError | undefined) => void = () => undefined
@@ -75,7 +74,7 @@ export function connectLane(address: string, path: string, doing: string, outcom
       takenBytes: () => stream.takenBytes ?? 0,
       abort: () => {
         stream.drop()
-        // A reset leaves no port in TIME_WAIT, of which many short streams would run out.
+        // A reset avoids TIME_WAIT, which would exhaust the ports with many short streams.
         socket.resetAndDestroy()
       },
       onClosed: (handler) => {

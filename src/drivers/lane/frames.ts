@@ -1,13 +1,13 @@
 /**
- * The frames of the lane: how one stream of bulk travels on a TCP connection of its own (docs/formats/lane.md).
+ * Frames of the lane, which carries one bulk stream on its own TCP connection (docs/formats/lane.md). Copies and
+ * garbage in protobuf, grpc-js and HTTP/2 were most of the cost of storing a chunk. A data frame here is a 12-byte
+ * header plus the raw bytes.
  *
- * Why: gRPC passes each byte through protobuf, grpc-js and HTTP/2, which copy it and leave buffers for the collector; that
- * was most of what storing a chunk cost. Here a data frame is a head of 12 bytes and the bytes as they lie.
+ * All sockets read into one shared buffer, which stays in the CPU cache. Only bytes that must wait are copied out. The
+ * client keeps what it receives, so it reads large frames directly into their own memory.
  *
- * This file reads frames. Sockets read into one buffer of the process, which stays in the processor's cache; only what has
- * to wait is copied out of it. A side that keeps what it receives (the client) reads large frames straight into memory of
- * their own. Invariants: frames keep their order; what is held for a peer is one frame and one read; nothing is delivered
- * while paused; bytes that are no frames break the stream with a clear error and are never believed as a length.
+ * Invariants: frames stay in order. At most one frame and one read are buffered per peer. Nothing is delivered while
+ * paused. An invalid header fails the stream, and its length is never trusted.
  */
 
 import { pieceMemory } from '../../wire/byte-pool.ts'
@@ -19,12 +19,9 @@ export const headBytes = 12
 /** First byte of a frame. */
 export const kinds = { message: 1, data: 2, end: 3, failure: 4, probe: 5 } as const
 
-/** Most bytes in a data frame; the sender cuts what is longer. */
+/** Payload limit of a data frame. The sender splits longer data. */
 export const dataBytesMax = 1024 * 1024
-/**
- * Most bytes of any other message, by who sends it. A request has at most a small chunk in it, and thousands of clients may each
- * have one under way.
- */
+/** Limit of other messages, by sender. A request holds at most a small chunk; thousands may be buffered at once. */
 export const messageBytesMax = { client: limits.inlineBytesMax + 16 * 1024, server: 256 * 1024 } as const
 
 /** One message: bytes of an operation, or an encoded message of the method. */
@@ -32,7 +29,7 @@ export interface LaneFrame {
   /** The operation that the bytes belong to; undefined for an encoded message. */
   readonly request: number | undefined
   readonly bytes: Uint8Array
-  /** On the wire. */
+  /** Size on the wire. */
   readonly length: number
 }
 
@@ -47,27 +44,26 @@ export function putHead(out: Buffer, at: number, kind: number, length: number, r
   out.writeUInt32LE(Math.floor(request / 2 ** 32) >>> 0, at + 8)
 }
 
-/** What a reader makes of the bytes that arrive. */
 export interface FrameEvents {
   frame(frame: LaneFrame): void
   /** The peer sent its last frame. */
   end(): void
   /** The peer ended the stream with this encoded ErrorDetail. */
   failure(detail: Uint8Array): void
-  /** The peer has so many bytes of what was sent to it. */
+  /** The peer acknowledges this many bytes in total. */
   taken(bytes: number): void
-  /** What came is not the lane's format. */
+  /** The input violates the lane format. */
   broken(error: StoreError): void
 }
 
 /**
- * Every socket reads into this one, and what came is dealt with before the next read. Its size is also what a paused stream may
- * have to keep: no more than HTTP/2's own window. Larger reads were measured and bring nothing.
+ * The shared read buffer; each read is processed before the next. Its size is also the most that a paused stream
+ * buffers, and equals HTTP/2's default window. Larger reads measured no faster.
  */
 const shared = Buffer.allocUnsafeSlow(64 * 1024)
-/** After a large frame another one is likely: little more than its head is read here, the rest where it belongs. */
+/** A large frame is usually followed by another, so read little more than its header here and the rest directly. */
 const sharedShort = shared.subarray(0, 4096)
-/** Less than this is copied: a read of its own would cost more. */
+/** Smaller remainders are copied, because a separate read would cost more. */
 const directBytesMin = 16 * 1024
 
 export class FrameReader {
@@ -76,18 +72,18 @@ export class FrameReader {
   readonly #keeps: boolean
   readonly #head = Buffer.allocUnsafe(headBytes)
   #headFilled = 0
-  /** Of the frame that is being received; 0 between frames. */
+  /** Kind of the current frame; 0 between frames. */
   #kind = 0
   #request = 0
-  /** Bytes of it that have not come yet. */
+  /** Bytes of the current frame that are still missing. */
   #left = 0
-  /** Where it is gathered; undefined when its bytes are delivered as they come. */
+  /** Buffer for the current frame. Undefined if its bytes are delivered as they arrive. */
   #target: Buffer | undefined
   #filled = 0
-  /** The last `next` gave a part of the target. */
+  /** True if the last `next` returned a part of the target. */
   #direct = false
   #afterLarge = false
-  /** Came during a pause. */
+  /** Bytes that arrived while paused. */
   #held: Buffer | undefined
   #paused = false
   #delivering = false
@@ -99,12 +95,12 @@ export class FrameReader {
     this.#keeps = keeps
   }
 
-  /** All that came, frames that are not whole yet too. */
+  /** All received bytes, including partial frames. */
   get arrivedBytes(): number {
     return this.#arrivedBytes
   }
 
-  /** Where the socket shall read to. */
+  /** The buffer for the socket's next read. */
   next(): Buffer {
     const target = this.#held === undefined ? this.#target : undefined
     this.#direct = target !== undefined && this.#left >= directBytesMin
@@ -112,7 +108,7 @@ export class FrameReader {
     return this.#afterLarge ? sharedShort : shared
   }
 
-  /** The socket read `count` bytes to what `next` gave. */
+  /** Call after the socket has read `count` bytes into the buffer from `next`. */
   got(count: number): void {
     if (!this.#direct || this.#over) {
       this.take(shared.subarray(0, count))
@@ -130,7 +126,7 @@ export class FrameReader {
     }
   }
 
-  /** Bytes that were read elsewhere; they are not kept. */
+  /** Processes bytes from any buffer. The caller may reuse the buffer afterwards. */
   take(bytes: Buffer): void {
     this.#arrivedBytes += bytes.length
     if (this.#over) return
@@ -142,7 +138,7 @@ export class FrameReader {
     this.#paused = true
   }
 
-  /** Delivers what was held; may be paused again by that. */
+  /** Delivers buffered bytes. A handler may pause the reader again. */
   resume(): void {
     this.#paused = false
     const held = this.#held
@@ -155,14 +151,13 @@ export class FrameReader {
     return this.#paused
   }
 
-  /** Nothing is delivered any more. */
   drop(): void {
     this.#over = true
     this.#held = undefined
     this.#target = undefined
   }
 
-  /** `own`: the bytes stay as they are, so what has to wait need not be copied. */
+  /** `own` means that `bytes` will not be overwritten, so a remainder need not be copied. */
   #parse(bytes: Buffer, own: boolean): void {
     let at = 0
     this.#delivering = true
@@ -201,9 +196,9 @@ export class FrameReader {
     const max = kind === kinds.data ? dataBytesMax : messageBytesMax[this.#keeps ? 'server' : 'client']
     if (kind < kinds.message || kind > kinds.probe || length > max) {
       this.drop()
-      const what = length > max ? `a frame of ${length} bytes where ${max} are the most` : `a frame of kind ${kind}`
+      const what = length > max ? `a frame of ${length} bytes exceeds the limit of ${max}` : `a frame of kind ${kind}`
       this.#events.broken(
-        new StoreError('INVALID_ARGUMENT', `receive chunks: ${what}: the peer does not keep to the format`),
+        new StoreError('INVALID_ARGUMENT', `receive chunks: ${what}: the peer violates the lane protocol`),
       )
       return
     }
@@ -231,7 +226,7 @@ export class FrameReader {
     return end
   }
 
-  /** The frame is gathered. */
+  /** Delivers the completed frame. */
   #whole(): void {
     const kind = this.#kind
     const bytes = plain(this.#target ?? Buffer.alloc(0))
@@ -241,11 +236,11 @@ export class FrameReader {
     else if (kind === kinds.message) this.#events.frame(laneFrame(undefined, bytes))
     else if (kind === kinds.end) this.#events.end()
     else if (kind === kinds.failure) this.#events.failure(bytes)
-    else if (this.#request > 0) this.#events.taken(this.#request) // an older node says nothing by its probes
+    else if (this.#request > 0) this.#events.taken(this.#request) // probes of older nodes carry no byte count
   }
 }
 
-/** The same memory as a Uint8Array: `slice` of a Buffer copies nothing, and receivers rely on their copies here. */
+/** A Uint8Array view. Receivers rely on `slice` to copy, which it does not on a Buffer. */
 function plain(bytes: Buffer): Uint8Array {
   return new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length)
 }
@@ -256,7 +251,7 @@ function newTarget(length: number): Buffer {
   return Buffer.from(buffer, byteOffset, length)
 }
 
-/** How a connection of the lane begins. No HTTP request and no TLS record starts with a zero. */
+/** The first bytes of a lane connection. No HTTP request or TLS record starts with a zero. */
 const magic = Buffer.from('\0HFLANE\n', 'latin1')
 const version = 1
 const pathBytesMax = 255
@@ -281,7 +276,7 @@ export function startsLane(bytes: Buffer): boolean {
   return bytes.compare(magic, 0, shown, 0, shown) === 0
 }
 
-/** The path that a hello names, and its length; undefined while more has to come. `path` is empty for another version. */
+/** Parses a hello. Undefined if it is incomplete. `path` is empty for an unknown version. */
 export function readHello(bytes: Buffer): { path: string; length: number } | undefined {
   if (bytes.length < welcomeBytes) return undefined
   const length = welcomeBytes + (bytes[magic.length + 1] as number)
@@ -289,7 +284,7 @@ export function readHello(bytes: Buffer): { path: string; length: number } | und
   return { path: bytes[magic.length] === version ? bytes.toString('utf8', welcomeBytes, length) : '', length }
 }
 
-/** True when the welcome takes the stream. */
+/** True if the server accepted the stream. */
 export function isWelcome(bytes: Buffer): boolean {
   return startsLane(bytes) && bytes[magic.length] === version && bytes[magic.length + 1] === 1
 }

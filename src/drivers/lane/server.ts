@@ -1,12 +1,10 @@
 /**
- * The server's end of the lane, on the port of the gRPC server (why: frames.ts).
+ * The server side of the lane (see frames.ts), on the gRPC port. A lane connection starts with a zero byte. All other
+ * connections are passed to grpc-js and have no further overhead.
  *
- * A connection's first byte says what it is: a lane begins with a zero, which no HTTP does. All others go on to grpc-js
- * with the bytes that were looked at, and cost nothing from there on.
- *
- * Two things of Node's are relied on here that it does not document, and tested (test/drivers/lane/lane.slow.test.ts): an http2 server
- * takes a socket with bytes that were put back; and a socket can be made of another one's `_handle`, which is the only way
- * for an accepted connection to read into memory of ours (`onread`). Without `_handle` bytes are copied once more.
+ * This relies on two undocumented Node behaviours, tested in test/drivers/lane/lane.slow.test.ts. An http2 server
+ * accepts a socket after `unshift`. A socket can be built from another one's `_handle`, which is the only way to use
+ * `onread` on an accepted connection. Without `_handle`, bytes are copied once more.
  */
 
 import type { Http2Server } from 'node:http2'
@@ -18,35 +16,33 @@ import { answerToHttp1 } from '../grpc/compat.ts'
 import { headBytes, helloBytesMax, kinds, layWelcome, putHead, readHello, startsLane } from './frames.ts'
 import { LaneStream } from './stream.ts'
 
-/** A connection that has not said what it is after this is closed. */
+/** A connection that has not identified its protocol by then is closed. */
 const helloMs = 10_000
-/** A broken stream whose peer does not take the reason is reset after this. */
+/** An aborted stream is reset after this time if the peer does not read the error. */
 const resetDelayMs = 1000
 const keepaliveMs = 10_000
 
-/** One accepted stream. */
 export interface LaneServerCall extends DuplexEnd {
   readonly stream: LaneStream
   readonly peer: string
-  /** True once everything that was sent, the end too, was handed over. */
+  /** True once all frames, including the end frame, were passed to the socket. */
   finished(): boolean
 }
 
-/** Told by a call; `closed` once. */
+/** `closed` is called once. */
 export interface LaneCallEvents {
   broken(error: StoreError): void
   closed(): void
 }
 
-/** Serves one method: makes the call by `accept` at once. */
+/** Serves one method. Must call `accept` synchronously. */
 export type LaneHandler = (accept: (events: LaneCallEvents) => LaneServerCall) => void
 
-/** The lanes of a server. */
 export interface Lanes {
   destroyAll(): void
 }
 
-/** Puts lanes before the http2 server's own taking of connections. `httpPort`: where HTTP/1.1 is served, which is told who tries it here. */
+/** Intercepts the http2 server's connections to detect lanes. HTTP/1.1 clients are referred to `httpPort`. */
 export function acceptLanes(
   http2Server: Http2Server,
   handlers: ReadonlyMap<string, LaneHandler>,
@@ -56,7 +52,7 @@ export function acceptLanes(
   const listeners = http2Server.listeners('connection')
   http2Server.removeAllListeners('connection')
   http2Server.on('connection', (socket: Socket) => {
-    // Also while it is neither a lane nor HTTP/2: the server does not close before its last connection has.
+    // Track unidentified connections too: the server cannot close while any is open.
     open.add(socket)
     socket.once('close', () => open.delete(socket))
     const gone = (): void => void socket.destroy()
@@ -140,7 +136,7 @@ function startCall(accepted: Socket, early: Buffer, events: LaneCallEvents, open
   socket.setNoDelay(true)
   socket.setKeepAlive(true, keepaliveMs)
   socket.write(layWelcome(true))
-  // Not before the handler has set its own handlers.
+  // Deferred until the handler has registered its listeners.
   process.nextTick(() => {
     if (early.length > 0) stream.reader.take(early)
     if (!stream.reader.paused) socket.resume()
@@ -164,7 +160,7 @@ function startCall(accepted: Socket, early: Buffer, events: LaneCallEvents, open
   }
 }
 
-/** The connection of `accepted`, read to where the stream's reader says. */
+/** Returns a socket for the same connection that reads directly into the reader's buffers. */
 function readInto(accepted: Socket, stream: LaneStream): Socket {
   const { reader } = stream
   const holder = accepted as unknown as { _handle?: object | null }
@@ -182,7 +178,7 @@ function readInto(accepted: Socket, stream: LaneStream): Socket {
     },
   }
   const socket = new Socket({ handle, onread } as SocketConstructorOpts)
-  // The server counts the one that it accepted.
+  // The server's connection count tracks the original socket.
   socket.once('close', () => accepted.destroy())
   return socket
 }

@@ -1,8 +1,8 @@
 /**
- * One stream on a TCP connection of its own, for drivers/net/duplex.ts: what both ends of the lane share (why: frames.ts).
+ * One lane stream (see frames.ts), shared by client and server. The frames of one event-loop iteration leave in one
+ * system call, after its input is processed. Headers and short messages are merged; long payloads are not copied.
  *
- * What is sent in one turn of the event loop leaves in one system call, after all that has come in it was dealt with: heads and short
- * messages joined, long payloads as they lie. Invariants: frames keep their order; `end` comes after everything that was written.
+ * Invariants: frames stay in order. The end frame follows all written frames.
  */
 
 import type { Socket } from 'node:net'
@@ -21,11 +21,11 @@ import {
   putHead,
 } from './frames.ts'
 
-/** Payloads up to here are copied next to their heads; beyond, one more piece costs less than the copy. */
+/** Payloads up to this size are copied next to their headers. Above it, another write segment is cheaper. */
 const joinBytesMax = 8 * 1024
 /**
- * TCP tells of a peer's death only to who reads or writes: a paused side writes an empty frame so often. A node also writes one
- * when more has come to it: on a slow line that is the only sign of life that a client with megabytes on their way gets.
+ * Interval of empty probe frames. A paused side sends them, because TCP reveals a dead peer only on I/O. A node also
+ * sends one after receiving data: on a slow link, that is an uploading client's only sign of progress.
  */
 const probeMs = 1000
 
@@ -34,7 +34,7 @@ interface Queued {
   readonly callback: (error: Error | null | undefined) => void
 }
 
-/** What ends a stream from outside; `frame` and pauses are dealt with here. */
+/** Events that end a stream. */
 export interface LaneEnds extends Omit<FrameEvents, 'frame' | 'taken'> {
   /** The connection is gone. */
   closed(): void
@@ -49,15 +49,15 @@ export class LaneStream implements FrameStream<LaneFrame> {
   #ending = false
   #dropped = false
   #probes: NodeJS.Timeout | undefined
-  /** The last probe has not left yet: one who reads nothing would have more and more of them wait here. */
+  /** The last probe is still unsent. This keeps probes from piling up for a peer that does not read. */
   #probing = false
-  /** Bytes that the peer was told to have come. */
+  /** The byte count in the last probe. */
   #toldBytes = 0
   #takenBytes: number | undefined
   #onData: (frame: LaneFrame) => void = () => undefined
   #onEnd: () => void = () => undefined
 
-  /** The client keeps the bytes that it is given; the server has the last word, and closes the connection after it. */
+  /** The client keeps the bytes that it receives. The server sends the last frame and closes the connection. */
   constructor(side: 'client' | 'server', ends: LaneEnds) {
     this.#isServer = side === 'server'
     this.#ends = ends
@@ -76,12 +76,12 @@ export class LaneStream implements FrameStream<LaneFrame> {
     this.reader = new FrameReader(events, !this.#isServer)
   }
 
-  /** Of the frames that were sent, what the peer said that it has; undefined when it has said nothing. */
+  /** Bytes that the peer has acknowledged. Undefined before its first acknowledgement. */
   get takenBytes(): number | undefined {
     return this.#takenBytes
   }
 
-  /** The connection, whose reads go to `reader`. */
+  /** Attaches the socket, whose reads must go to `reader`. */
   attach(socket: Socket): void {
     this.#socket = socket
     this.#probes = setInterval(() => this.#probe(socket), probeMs)
@@ -102,7 +102,7 @@ export class LaneStream implements FrameStream<LaneFrame> {
     if (this.#dropped || this.#ending) return false
     const max = messageBytesMax[this.#isServer ? 'server' : 'client']
     if (frame.request === undefined && frame.bytes.length > max) {
-      const message = `send a message of ${frame.bytes.length} bytes: larger than ${max}, the most there is`
+      const message = `send a message of ${frame.bytes.length} bytes: larger than the limit of ${max}`
       this.#ends.broken(new StoreError('INVALID_ARGUMENT', message))
       return false
     }
@@ -135,7 +135,7 @@ export class LaneStream implements FrameStream<LaneFrame> {
     if (this.#queue.length === 0) setImmediate(() => this.#flush())
   }
 
-  /** Forgets what was not handed to the socket yet, and delivers nothing any more. */
+  /** Discards unsent frames and stops delivery. */
   drop(): void {
     this.#dropped = true
     this.#queue = []
@@ -153,7 +153,7 @@ export class LaneStream implements FrameStream<LaneFrame> {
   #probe(socket: Socket): void {
     const { arrivedBytes, paused } = this.reader
     const hasNews = this.#isServer && arrivedBytes !== this.#toldBytes
-    // What waits to be sent asks whether the peer is there, too.
+    // Pending writes already detect a dead peer.
     const asks = paused && socket.writableLength === 0
     if (this.#probing || socket.writableEnded || !(hasNews || asks)) return
     this.#toldBytes = arrivedBytes
@@ -171,7 +171,7 @@ export class LaneStream implements FrameStream<LaneFrame> {
   }
 }
 
-/** The pieces to write: short ones joined, long payloads as they are. */
+/** Encodes frames into write segments: short ones merged, long payloads uncopied. */
 function layFrames(queue: readonly Queued[], ending: boolean): Uint8Array[] {
   let joinedBytes = ending ? headBytes : 0
   for (const { frame } of queue) {
@@ -207,7 +207,7 @@ function layFrames(queue: readonly Queued[], ending: boolean): Uint8Array[] {
   return pieces
 }
 
-/** Frames of one direction each way, from the codecs of a method. */
+/** Builds the lane codec from a method's codecs. */
 export function laneCodec<Out, In>(
   out: BulkCodec<unknown, Out>,
   encode: (message: Out) => Uint8Array,

@@ -1,16 +1,13 @@
 /**
- * Reads the files of a closed LevelDB and says what in them is damaged, without LevelDB and without writing.
+ * Verifies the files of a closed LevelDB, read-only and without LevelDB (formats: its doc/table_format.md and
+ * doc/log_format.md).
  *
- * LevelDB as Node opens it checks neither its tables nor the end of its MANIFEST: a flipped bit in a table, its filter or
- * a length in the MANIFEST makes keys vanish without an error. Every block of a table and every record of the MANIFEST
- * carries a CRC32C; here they are all looked at. LevelDB's own log is left to LevelDB, which does check it: what is lost
- * there lies after the last checkpoint of whoever uses the store, or is that checkpoint, and then an earlier one counts.
+ * As Node opens it, LevelDB verifies neither its tables nor the end of its MANIFEST, so a flipped bit makes keys vanish
+ * silently. This file checks the CRC32C of every table block and MANIFEST record. LevelDB checks its own log; a loss
+ * there only sends the store's owner back to its last surviving checkpoint.
  *
- * Only tables that the MANIFEST names count. A process that was killed while LevelDB merged leaves the half of a table behind,
- * which nothing refers to and the next open removes.
- *
- * Formats: doc/table_format.md and doc/log_format.md of LevelDB. A MANIFEST that was torn by a power cut is called damaged
- * too: which of the two it was cannot be told.
+ * Only tables in the MANIFEST are checked, because a crash during compaction leaves a harmless partial table. A
+ * MANIFEST torn by a power cut is reported as damaged, because the two cases look the same.
  */
 
 import { open, readdir, readFile } from 'node:fs/promises'
@@ -22,20 +19,20 @@ import type { KvCheckOptions } from '../../ports/kv.ts'
 const blockBytes = 32 * 1024
 const recordHeaderBytes = 7
 export const footerBytes = 48
-/** Compression type and checksum behind each block of a table. */
+/** Compression type and checksum after each table block. */
 export const trailerBytes = 5
 export const tableMagic: Buffer = Buffer.from('57fb808b247547db', 'hex')
 const snappyType = 1
-/** Types of pieces: of a whole record, and of its first and last part. */
+/** Log fragment types: a whole record, its first part, its last part. */
 const fullType = 1
 const firstType = 2
 const lastType = 4
-/** Fields of a record of the MANIFEST; the rest are plain numbers: of logs, of the next file, of the last sequence. */
+/** Tags of a MANIFEST record. The other tags hold plain numbers: log, next file and last sequence. */
 const editTag = { comparator: 1, firstLog: 2, compactPointer: 5, deletedFile: 6, newFile: 7 } as const
 const editNumbers: ReadonlySet<number> = new Set([3, 4, 9])
-/** Data that is checked before others get their turn: half a millisecond. */
+/** Bytes checked before yielding to the event loop: about half a millisecond. */
 const turnBytes = 512 * 1024
-/** No block of a table of ours is larger; a length beyond it is damage. */
+/** Our tables have no larger blocks, so a greater length is damage. */
 const tableBlockBytesMax = 64 * 1024 * 1024
 
 export interface LevelCheck {
@@ -47,14 +44,13 @@ export interface LevelCheck {
   readonly unchecked: number
 }
 
-/** Damage, on its way up. */
 export class Damage extends Error {}
 
-/** What a MANIFEST says of the files beside it. */
+/** The live files according to a MANIFEST. */
 export class FilesInUse {
-  /** Bytes of tables, by their numbers. */
+  /** Table sizes by file number. */
   readonly tables = new Map<number, number>()
-  /** Logs from this number on hold what is in no table yet. */
+  /** Logs from this number on hold writes that are not yet in a table. */
   firstLog = 0
 
   /** Those of `names` that are tables in use, the newest first. */
@@ -66,7 +62,7 @@ export class FilesInUse {
   }
 }
 
-/** Order of names that begin with their number: from a million on they are longer. */
+/** Sorts file names numerically. They get longer from a million on, so string order would be wrong. */
 export function byNumber(a: string, b: string): number {
   return Number.parseInt(a, 10) - Number.parseInt(b, 10)
 }
@@ -87,7 +83,7 @@ function varint(bytes: Uint8Array, at: number): { value: number; end: number } {
   throw new Damage('a number is cut off')
 }
 
-/** Bytes of a snappy block. */
+/** Decompresses a snappy block. */
 function unpack(bytes: Uint8Array): Uint8Array {
   const head = varint(bytes, 0)
   if (head.value > tableBlockBytesMax) throw new Damage('a block is too large')
@@ -132,12 +128,12 @@ export function handleAt(bytes: Uint8Array, at: number): Handle & { end: number 
   return { offset: offset.value, size: size.value, end: size.end }
 }
 
-/** The handles that the values of an index block are. */
+/** The block handles in an index block. */
 export function handlesOf(block: Uint8Array): Handle[] {
   const view = new DataView(block.buffer, block.byteOffset, block.byteLength)
   if (block.length < 4) throw new Damage('a block is too short')
   const restarts = view.getUint32(block.length - 4, true)
-  // As LevelDB takes it, and as repair.ts leaves it.
+  // LevelDB treats this as an empty block, and repair.ts writes such blocks.
   if (restarts === 0) return []
   const entriesEnd = block.length - 4 * (restarts + 1)
   if (entriesEnd < 0) throw new Damage('a block is too short')
@@ -154,7 +150,7 @@ export function handlesOf(block: Uint8Array): Handle[] {
 
 type ReadAt = (offset: number, length: number) => Promise<Uint8Array>
 
-/** The checked content of a block, still packed unless `unpacked`. */
+/** Verifies a block and returns its content, decompressed if `unpacked` is set. */
 export async function blockAt(
   read: ReadAt,
   { offset, size }: Handle,
@@ -180,7 +176,7 @@ async function checkTable(read: ReadAt, fileBytes: number, whole: boolean): Prom
   const filters = handlesOf(await blockAt(read, meta, fileBytes, true))
   const data = handlesOf(await blockAt(read, index, fileBytes, true))
   for (const filter of filters) await blockAt(read, filter, fileBytes, false)
-  // Blocks follow each other without a gap, so that a handle that was changed shows.
+  // Blocks are contiguous, so a gap reveals a corrupt handle.
   let next = 0
   for (const handle of [...data, ...filters, meta, index]) {
     if (handle.offset !== next) throw new Damage(`there is no block at ${next}`)
@@ -198,7 +194,7 @@ async function checkTable(read: ReadAt, fileBytes: number, whole: boolean): Prom
   }
 }
 
-/** A piece of a record. */
+/** A fragment of a log record. */
 interface Piece {
   /** The first or the only one of its record. */
   readonly begins: boolean
@@ -207,7 +203,7 @@ interface Piece {
   readonly content: Uint8Array
 }
 
-/** The pieces of a file of LevelDB's log format. Behind damage it goes on with the next block, as LevelDB does. */
+/** The fragments of a file in LevelDB's log format. After damage it continues at the next block, as LevelDB does. */
 export function* piecesOf(bytes: Uint8Array): Generator<Piece | Damage> {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength)
   for (let at = 0; at < bytes.length; ) {
@@ -232,7 +228,7 @@ export function* piecesOf(bytes: Uint8Array): Generator<Piece | Damage> {
   }
 }
 
-/** The records of a file of LevelDB's log format, which has to be whole to its last byte. */
+/** The records of a file in LevelDB's log format. Throws on any damage, even at the end. */
 function* recordsOf(bytes: Uint8Array): Generator<Uint8Array> {
   let pieces: Uint8Array[] = []
   for (const piece of piecesOf(bytes)) {
@@ -244,7 +240,7 @@ function* recordsOf(bytes: Uint8Array): Generator<Uint8Array> {
   }
 }
 
-/** Takes what a record of the MANIFEST changes into `files`. */
+/** Applies one MANIFEST record to `files`. */
 function followEdit(edit: Uint8Array, files: FilesInUse): void {
   let at = 0
   const number = (): number => {
@@ -277,7 +273,7 @@ function followEdit(edit: Uint8Array, files: FilesInUse): void {
   }
 }
 
-/** Name of the MANIFEST in force. */
+/** Name of the active MANIFEST. */
 export async function currentManifest(directory: string, names: readonly string[]): Promise<string> {
   if (!names.includes('CURRENT')) throw new Damage('CURRENT is missing')
   const [, name] = /^(MANIFEST-\d+)\n$/.exec(await readFile(join(directory, 'CURRENT'), 'latin1')) ?? []
@@ -285,12 +281,12 @@ export async function currentManifest(directory: string, names: readonly string[
   return name
 }
 
-/** Takes what the MANIFEST in force says into `files`; what comes before damage is in when it throws. */
+/** Applies the active MANIFEST to `files`. If it throws, the records before the damage are applied. */
 export async function readManifest(directory: string, names: readonly string[], files: FilesInUse): Promise<void> {
   await followManifest(directory, await currentManifest(directory, names), files)
 }
 
-/** Takes what the MANIFEST `name` says into `files`, as `readManifest` does. */
+/** Like `readManifest`, for the MANIFEST `name`. */
 export async function followManifest(directory: string, name: string, files: FilesInUse): Promise<void> {
   try {
     const bytes = await readFile(join(directory, name))
@@ -322,7 +318,7 @@ export async function checkTableFile(
     await checkTable(read, size, whole)
     return { size, whole }
   } catch (error) {
-    // Nothing else is damage: for lack of memory a sound table cannot be checked either.
+    // Other errors are not damage: an intact table also fails to check when memory is short.
     if (error instanceof Damage) throw new Damage(`${name}: ${error.message}`)
     throw error
   } finally {
@@ -331,9 +327,8 @@ export async function checkTableFile(
 }
 
 /**
- * Checks the LevelDB in `directory`, which nobody has open: CURRENT, the MANIFEST, the frame of every table, and the data of
- * tables as long as those are no more than `dataBytesMax` bytes together. A directory that is missing or empty is sound. `io` does
- * the reads of each file.
+ * Checks a closed LevelDB: CURRENT, the MANIFEST, the structure of every table, and up to `dataBytesMax` of table data.
+ * A missing or empty directory passes. `io` wraps the reads of each file.
  */
 export async function checkLevel(
   directory: string,
@@ -365,7 +360,7 @@ export async function checkLevel(
     return { damage: undefined, tables, bytes, unchecked }
   } catch (error) {
     if (error instanceof Damage) return { damage: error.message, tables, bytes, unchecked }
-    // A bad sector; whoever can make the store anew is not to stop for it.
+    // A bad sector counts as damage, so that an owner that can rebuild the store does not stop.
     if ((error as NodeJS.ErrnoException).code !== 'EIO') throw error
     return { damage: `a file cannot be read: ${String(error)}`, tables, bytes, unchecked }
   }

@@ -1,30 +1,29 @@
 /**
- * Looks for bytes of a LevelDB that changed on disk, whether or not somebody has it open, a file at a time.
+ * Scans an open or closed LevelDB for corruption, one file at a time. It is for stores that cannot be rebuilt, so
+ * unlike check.ts it does not report what a crash can leave behind.
  *
- * For stores whose owner cannot make them anew at any doubt: what a crash may leave is no rot here, other than in
- * check.ts. A MANIFEST that ends within a record is as good as one that ends before it: LevelDB goes by the same
- * records. They may name tables and a log that were removed since. A log that is missing LevelDB takes for an empty one: so a store would
- * open without what was written since an earlier record, if its last one is damaged.
+ * LevelDB ignores a torn last MANIFEST record, and so does this scan. The earlier records may name files that were
+ * since deleted. LevelDB treats a missing log as empty and would silently lose writes, so missing files are reported.
  *
- * LevelDB drops a write that is damaged in its log without a word and goes on with those behind it. The owner makes each write
- * durable before it begins the next: so damage at the end is a write that a crash tore, and damage that others follow is rot.
+ * LevelDB also silently skips a damaged log record. The owner syncs each write before the next, so damage at the end of
+ * the log is a torn write, and damage before another write is corruption.
  */
 
 import { readdir, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { byNumber, checkTableFile, Damage, FilesInUse, piecesOf, readManifest } from './check.ts'
 
-/** Gives one line for each file that is damaged, and undefined for one that is not. `isOpen`: somebody writes to the store now. */
+/** Yields a message for each damaged file and undefined for each intact one. `isOpen`: the store is in use. */
 export async function* findRot(directory: string, isOpen: boolean): AsyncGenerator<string | undefined> {
   const names = (await orMissing(readdir(directory))) ?? []
   const files = new FilesInUse()
-  // LevelDB makes CURRENT before anything else: without it, it would take the newest log for all that there ever was.
+  // LevelDB creates CURRENT first. Without it, LevelDB would treat the newest log as the whole store.
   const isBeheaded = !isOpen && !names.includes('CURRENT') && names.some((name) => /^\d+\.(log|ldb|sst)$/.test(name))
   if (isBeheaded) yield 'CURRENT is missing'
   const ofManifest = await damageOf(readManifest(directory, names, files))
-  // Up to the record that first names a log it was whole before CURRENT named it: no crash tore that.
+  // The MANIFEST was complete up to its first log number before CURRENT named it, so this is no torn write.
   if (!isOpen && names.includes('CURRENT') && files.firstLog === 0 && ofManifest !== undefined) yield ofManifest
-  // What is in the log of an open store is in memory too, and that is what the next table is made of.
+  // An open store builds its next table from the memtable, so its log does not matter.
   if (!isOpen) {
     yield await damageOf(checkLogs(directory, names, files.firstLog))
     const present = new Set(names.map((name) => Number.parseInt(name, 10)))
@@ -35,7 +34,7 @@ export async function* findRot(directory: string, isOpen: boolean): AsyncGenerat
   }
 }
 
-/** Undefined when there is no such file: a table may be merged away at any time. */
+/** Undefined if the file is missing: compaction may delete a table at any time. */
 async function orMissing<T>(work: Promise<T>): Promise<T | undefined> {
   try {
     return await work
@@ -57,8 +56,8 @@ async function damageOf(work: Promise<unknown>): Promise<string | undefined> {
 }
 
 /**
- * Throws the first damage in the logs that a later write follows. The first of them is made before the MANIFEST names it, and removed after
- * that names another.
+ * Throws for log damage that a later write follows. Also throws if `firstLog` is missing: it is created before the
+ * MANIFEST names it, and deleted only after the MANIFEST names another.
  */
 export async function checkLogs(directory: string, names: readonly string[], firstLog: number): Promise<void> {
   let damage: Damage | undefined

@@ -1,9 +1,9 @@
 /**
  * The ordered key-value store port over LevelDB (package `level`).
  *
- * Facts this driver relies on, read in LevelDB's source and tested: a batch is one log record, so it is atomic; a write
- * with `sync` fsyncs the log file; a flush needs proof (flush.ts). LevelDB locks its directory; a second process gets LOCKED.
- * Read checksums are off in LevelDB as Node can open it: whoever stores a value here gives it its own checksum, or looks for rot.
+ * Assumptions, checked in LevelDB's source and tested: a batch is one atomic log record; a `sync` write fsyncs the log;
+ * a flush needs proof (flush.ts); a second process gets LOCKED. Node cannot enable read checksums, so callers must
+ * checksum their values or scan for corruption.
  */
 
 import { mkdir, readdir, rename, rm, stat, symlink } from 'node:fs/promises'
@@ -26,15 +26,9 @@ type LevelSnapshot = ReturnType<Database['snapshot']>
 const iterateBatch = 512
 /** Bytes an iterator may hold: bounds the memory of a scan over large values. */
 const iterateBytesMax = 256 * 1024
-/**
- * Tables of a store that are open at once. LevelDB maps each into memory, and a scan touches all of it: this bounds what a
- * store of any size adds to resident memory to about 300 MiB (tables of 2 MiB).
- */
+/** Open tables per store. LevelDB maps each 2 MiB table, so this limits a scan's resident memory to about 300 MiB. */
 const openFilesMax = 160
-/**
- * Data of tables that `check` reads unless it is to read all: a few seconds. Of larger stores only the frames of the other tables are
- * checked.
- */
+/** Table data that `check` reads by default: a few seconds' worth. Further tables get only a structure check. */
 const checkedBytesMax = 1024 * 1024 * 1024
 const corruptAdvice = 'restore the directory or replace it'
 
@@ -71,7 +65,7 @@ function saysFull(reason: string): boolean {
   return /no space left|disk quota exceeded/i.test(reason)
 }
 
-/** Runs `work`; any failure becomes an error that says what was being done: NO_SPACE on a full disk, CORRUPT on rot, else IO. */
+/** Runs `work` and maps its errors to NO_SPACE, CORRUPT or IO, prefixed with `doing`. */
 async function guard<T>(doing: string, work: () => Promise<T>): Promise<T> {
   try {
     return await work()
@@ -86,8 +80,8 @@ async function guard<T>(doing: string, work: () => Promise<T>): Promise<T> {
 }
 
 /**
- * A chained batch takes a tenth of the main thread's time of an array batch, which clones every operation and then looks
- * up each of its fields by name from native code. Both are one atomic record of LevelDB.
+ * A chained batch needs a tenth of the main-thread time of an array batch, which clones each operation and reads its
+ * fields from native code. Both are atomic.
  */
 async function writeBatch(db: Database, operations: readonly KvOperation[], sync: boolean): Promise<void> {
   const batch = db.batch()
@@ -125,7 +119,7 @@ function openError(error: unknown, name: string, location: string): StoreError {
   if (code === 'LEVEL_LOCKED') {
     return new StoreError(
       'LOCKED',
-      `open ${location}: another process has it; stop that one or use another directory`,
+      `open ${location}: another process has locked it; stop that process or use another directory`,
       {
         cause: error,
       },
@@ -143,20 +137,16 @@ function openError(error: unknown, name: string, location: string): StoreError {
   })
 }
 
-/** What differs between stores of different use. */
 export interface LevelOptions {
-  /**
-   * Bytes that are gathered in memory before they become a table; up to twice as many are held. More means less to merge:
-   * a key that is overwritten meanwhile is never written to a table, and fewer tables are merged less often.
-   */
+  /** Memtable size; up to twice as much memory is used. A larger one absorbs overwrites and reduces compaction. */
   readonly writeBufferBytes?: number
 }
 
 const writeBufferBytesDefault = 8 * 1024 * 1024
 
 /**
- * Opens an empty store whose LOCK is a link to that of `name`: LevelDB has no other way to its lock, and opening a damaged
- * store may end the process (an assertion of its compaction, on keys out of order).
+ * Tests the lock of `name` by opening an empty store whose LOCK links to it. LevelDB has no lock API, and opening a
+ * damaged store can abort the process (a compaction assertion on key order).
  */
 async function probeLock(directory: string, name: string): Promise<void> {
   // A relative target would be resolved from the link's own directory.
@@ -180,14 +170,14 @@ async function probeLock(directory: string, name: string): Promise<void> {
 async function* rotIn(location: string, name: string, isOpen: boolean): AsyncGenerator<string | undefined> {
   const found = findRot(location, isOpen)
   for (;;) {
-    const next = await guard(`look for rot in store ${name}`, () => found.next())
+    const next = await guard(`scan store ${name} for corruption`, () => found.next())
     if (next.done === true) return
     yield next.value
   }
 }
 
 async function removeStore(directory: string, name: string): Promise<void> {
-  // Out of the way first: a store of which a crash left some files could open as another, older or empty one.
+  // Rename first: after a crash, a partly deleted store could open as an older or empty one.
   const doomed = join(directory, `${name}.removed`)
   await rm(doomed, { recursive: true, force: true })
   if (await isThere(join(directory, name))) await rename(join(directory, name), doomed)
@@ -241,14 +231,14 @@ export function createLevelFactory(directory: string, options: LevelOptions = {}
       }),
     mend: async (name, dry) => {
       try {
-        const mended = await guard(`mend store ${name}`, () => mendLevel(join(directory, name), dry))
-        // LevelDB leaves out what is damaged in its log, and begins another one.
+        const mended = await guard(`repair store ${name}`, () => mendLevel(join(directory, name), dry))
+        // Opening the store makes LevelDB skip the damaged log records and start a new log.
         if (!dry && mended.lost.length > 0) await (await createLevelFactory(directory, options).open(name)).close()
         return mended
       } catch (error) {
         const { cause } = error as StoreError
         if (!(cause instanceof Damage)) throw error
-        throw new StoreError('CORRUPT', `mend store ${name}: ${cause.message}: restore a backup`, { cause })
+        throw new StoreError('CORRUPT', `repair store ${name}: ${cause.message}: restore a backup`, { cause })
       }
     },
     rot: (name, isOpen) => rotIn(join(directory, name), name, isOpen),

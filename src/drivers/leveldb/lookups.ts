@@ -1,19 +1,15 @@
 /**
- * Lookups of single keys, those that come together made by one job of a thread.
+ * Batches concurrent key lookups into one thread pool job. The thread handoff costs several times the lookup itself
+ * (measured: 94 us against 10 us in a 4 KiB get). Batches grow with the load.
  *
- * Why: to wake a thread and to be woken by it costs the event loop several times what LevelDB needs to find a key (measured: 94
- * against 10 us of a get of 4 KiB). The more a node has to do, the more of them go together.
- *
- * Invariants: a lookup waits for the end of the turn of the event loop that it began in and, when as many jobs as there may be are
- * under way, for one of them; one that fails does not fail those beside it.
+ * Invariants: a lookup waits only for the current tick and a free job slot. A failed lookup does not fail its batch.
  */
 
-/** Jobs at once: as many keys may wait for the disk without others waiting behind them. */
+/** Concurrent jobs. This many lookups can wait for the disk without blocking others. */
 const jobsMax = 8
-/** Keys of one job. */
 const keysMax = 32
 
-/** The part of a store that is used here; a key that is not there gives undefined. */
+/** A missing key yields undefined. */
 export interface KeyReader {
   get(key: Uint8Array): Promise<Uint8Array | undefined>
   getMany(keys: Uint8Array[]): Promise<(Uint8Array | undefined)[]>

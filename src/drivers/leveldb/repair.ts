@@ -1,14 +1,12 @@
 /**
- * Makes a damaged LevelDB one that opens again, without the records that cannot be read.
+ * Repairs a damaged LevelDB by dropping its unreadable records. Older versions of lost keys may reappear from deeper
+ * levels.
  *
- * A block of a table that does not match its checksum becomes an empty one of the same length, a table without its index an
- * empty table: LevelDB finds nothing there, and every other block stays where the MANIFEST and the index say. LevelDB's own
- * repair is of no use for this: it does not look at checksums, and takes the damage into new tables with good ones. What is damaged in a log LevelDB
- * leaves out by itself when it opens.
+ * A corrupt block is replaced by an empty block of the same length, and a table without an index by an empty table, so
+ * all offsets stay valid. LevelDB's own repair ignores checksums and would copy the damage into tables with valid ones.
+ * LevelDB skips damaged log records itself.
  *
- * What was lost may show an older version again, of which a deeper table has a copy.
- *
- * A lost CURRENT is written again: LevelDB removes older MANIFESTs and the files that only they name when a new one is in force.
+ * A lost CURRENT can be rewritten, because LevelDB deletes older MANIFESTs and their files once a new one is active.
  */
 
 import { link, mkdir, open, readdir, readFile, rename } from 'node:fs/promises'
@@ -33,19 +31,19 @@ import {
 } from './check.ts'
 import { checkLogs } from './corruption-scan.ts'
 
-/** What a disk gives or refuses as a whole. */
+/** The unit in which a disk read fails. */
 const sectorBytes = 4096
 /** An empty block: the number of its restart points, which is 0. */
 const emptyBlockBytes = 4
 
-/** What was given up of a table. */
+/** What a repair dropped from a table. */
 interface Loss {
   readonly what: string
-  /** Its first keys may be among it. */
+  /** True if the table's first keys may be lost. */
   readonly first: boolean
 }
 
-/** LevelDB takes a block without restart points for one without entries, whatever its length. */
+/** LevelDB treats a block without restart points as empty, whatever its length. */
 function emptyBlock(table: Buffer, { offset, size }: Handle): void {
   table.fill(0, offset, offset + size + trailerBytes)
   table.writeUInt32LE(masked(crc32c(table, 0, offset, offset + size + 1)), offset + size + 1)
@@ -80,7 +78,7 @@ async function isDamaged(work: Promise<unknown>): Promise<boolean> {
   }
 }
 
-/** Makes a table sound in memory. Undefined when it was. */
+/** Repairs a table in memory. Undefined if it was intact. */
 async function mendTable(table: Buffer): Promise<Loss | undefined> {
   const block = (handle: Handle, unpacked: boolean): Promise<Uint8Array> =>
     blockAt((at, length) => Promise.resolve(table.subarray(at, at + length)), handle, table.length, unpacked)
@@ -109,7 +107,7 @@ async function mendTable(table: Buffer): Promise<Loss | undefined> {
   const dataEnd = last === undefined ? 0 : last.offset + last.size + trailerBytes
   const withoutFilter = await isDamaged(checkFilter())
   if (withoutFilter) {
-    // It only saves reads. One empty block takes the place of the filter and of what names it.
+    // The filter is only an optimization. One empty block replaces it and the metaindex block.
     const rest = { offset: dataEnd, size: index.offset - trailerBytes - dataEnd }
     emptyBlock(table, rest)
     putFooter(table, rest, index)
@@ -118,7 +116,7 @@ async function mendTable(table: Buffer): Promise<Loss | undefined> {
   return { what: `the records of ${lost.length} of ${data.length} blocks`, first: lost[0] === data[0] }
 }
 
-/** `size` bytes of the file, with zeros where it has none or the disk does not give them. */
+/** Reads `size` bytes of a file, with zeros for missing or unreadable parts. */
 async function readWhatIsThere(path: string, size: number): Promise<Buffer> {
   const bytes = Buffer.alloc(size)
   try {
@@ -154,7 +152,7 @@ async function syncAt(path: string): Promise<void> {
   }
 }
 
-/** Keeps the store as it is under another name: links, because no file of it is changed in place. */
+/** Saves the store under another name. Hard links suffice, because no file is modified in place. */
 async function keepCopy(directory: string, names: readonly string[]): Promise<string> {
   for (let number = 1; ; number++) {
     const copy = `${directory}.damaged-${number}`
@@ -192,7 +190,7 @@ async function hasLoggedWrites(directory: string, names: readonly string[], firs
   return false
 }
 
-/** The newest MANIFEST that is whole and names only files that are there: what a lost CURRENT named. Undefined when there is none. */
+/** Finds the MANIFEST that a lost CURRENT named: the newest intact one whose files all exist. */
 async function findManifest(directory: string, names: readonly string[]): Promise<string | undefined> {
   const numbers = new Set(
     names.filter((name) => /^\d+\.(ldb|sst|log)$/.test(name)).map((name) => Number.parseInt(name, 10)),
@@ -207,8 +205,8 @@ async function findManifest(directory: string, names: readonly string[]): Promis
 }
 
 /**
- * Mends the closed LevelDB in `directory`; with `dry` it only says what would be given up. Throws `Damage` when the MANIFEST is damaged: what belongs
- * to the store is not known then.
+ * Repairs the closed LevelDB in `directory`. With `dry` it only reports the losses. Throws `Damage` if the MANIFEST is
+ * damaged, because the store's files are then unknown.
  */
 export async function mendLevel(directory: string, dry: boolean): Promise<KvMended> {
   const names = await readdir(directory)
@@ -219,7 +217,7 @@ export async function mendLevel(directory: string, dry: boolean): Promise<KvMend
   let firstLost = false
   let copy: string | undefined
   if (found !== undefined) {
-    lost.push(`CURRENT: nothing but the name ${found}, which is known again: no record is lost with it`)
+    lost.push(`CURRENT: only the name ${found}, which was recovered: no record is lost`)
     if (!dry) {
       copy = await keepCopy(directory, names)
       await replaceFile(join(directory, 'CURRENT'), Buffer.from(`${found}\n`))

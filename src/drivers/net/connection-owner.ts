@@ -1,11 +1,7 @@
-/**
- * Which process made a TCP connection on this machine's loopback: what lets one proxy in front of a node treat every peer
- * that connects to it differently, although all of them were told the same address. Linux: read from /proc.
- */
+/** Finds the process behind a loopback TCP connection, through Linux's /proc. A proxy uses it to tell peers apart. */
 
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs'
 
-/** True where connections can be told apart. */
 export const ownersAreKnown: boolean = process.platform === 'linux'
 
 function hexPort(port: number): string {

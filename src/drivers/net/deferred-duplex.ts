@@ -1,8 +1,7 @@
 /**
- * A Duplex whose stream is still being chosen: keeps what is said until it is there, and then steps aside.
+ * A Duplex whose transport is not yet chosen. It queues messages until `use`, and `send` returns false meanwhile.
  *
- * `send` answers false meanwhile, so that a sender with much to say waits for `onDrain`. Invariant: `onClose` is called once,
- * by this or by the stream that was chosen.
+ * Invariant: `onClose` is called once, by this object or by the chosen stream.
  */
 
 import { AssertionError } from '../../base/assert.ts'
@@ -26,7 +25,7 @@ export class DeferredDuplex<Out, In> implements Duplex<Out, In> {
     this.#abandon = abandon
   }
 
-  /** The stream that it shall be. */
+  /** Switches to `target` and sends the queued messages. */
   use(target: Duplex<Out, In>): void {
     this.#target = target
     if (this.#messageHandler !== undefined) target.onMessage(this.#messageHandler)
@@ -72,7 +71,7 @@ export class DeferredDuplex<Out, In> implements Duplex<Out, In> {
     this.#closed = true
     this.#queue = []
     this.#abandon()
-    const reason = error ?? new StoreError('CANCELLED', 'stream: broken off by this side')
+    const reason = error ?? new StoreError('CANCELLED', 'stream: aborted locally')
     queueMicrotask(() => this.#closeHandler?.(reason))
   }
 

@@ -1,21 +1,20 @@
 /**
- * The Duplex port over a stream of frames (of grpc-js, of HTTP/2, of the lane), the same code for both ends.
+ * The Duplex port over a frame stream (grpc-js, HTTP/2 or the lane), for both client and server. `send` returns false
+ * above `sendBytesMark`, and `onDrain` fires at half of it.
  *
- * Bytes, not messages, bound what is queued for sending: `send` answers false above `sendBytesMark` and `onDrain` comes
- * when half of it has gone. Messages are encoded and decoded here, so that a message that does not parse breaks its
- * stream with INVALID_ARGUMENT and nothing else. `onClose` is called exactly once, and nothing is called after it.
- * A handler that throws breaks its stream; a broken invariant goes on up and ends the process.
+ * Invariants: a malformed message fails only its stream, with INVALID_ARGUMENT. A throwing handler fails its stream,
+ * but an AssertionError ends the process. `onClose` is called exactly once, and last.
  */
 
 import { AssertionError } from '../../base/assert.ts'
 import { asStoreError, StoreError } from '../../model/errors.ts'
 import type { Duplex, Traffic } from '../../ports/net.ts'
 
-/** Bytes that may wait to be sent before the sender is told to stop. Twice a large frame keeps the socket busy. */
+/** High-water mark of the send queue. Two large frames keep the socket busy. */
 const sendBytesMark = 2 * 1024 * 1024
 const drainBytesMark = sendBytesMark / 2
 
-/** What a message is on its way: its bytes, or something that knows how many they are. */
+/** An encoded message with a size in bytes. */
 export interface Sized {
   readonly length: number
 }
@@ -35,17 +34,16 @@ export interface DuplexCodec<Out, In, Frame extends Sized = Buffer> {
   decode(frame: Frame): In
 }
 
-/** How one end differs from the other. */
+/** The parts that differ between transports and sides. */
 export interface DuplexEnd {
-  /** Breaks the stream in the way of this end. */
   abort(error: StoreError): void
-  /** Bytes that came, whole messages or not; without it whole messages are counted. */
+  /** Received bytes, including partial messages. By default only complete messages are counted. */
   receivedBytes?(): number
-  /** Of the frames that were sent, what the peer said that it has, where it says so. */
+  /** Bytes that the peer has acknowledged, if the transport reports that. */
   takenBytes?(): number | undefined
 }
 
-/** A Duplex and the way to tell it that its stream is over. */
+/** A Duplex, and the callback through which its transport reports the close. */
 export interface OpenDuplex<Out, In> {
   readonly duplex: Duplex<Out, In>
   /** True once `end` was called here. */
@@ -79,7 +77,7 @@ class StreamDuplex<Out, In, Frame extends Sized> implements Duplex<Out, In> {
     this.#stream = stream
     this.#codec = codec
     this.#side = side
-    // Flows from the start: the end of a stream shows only to who reads it, wanted messages or not.
+    // Always read: the end of a stream is only seen by reading it.
     stream.on('data', (frame) => this.#receive(frame))
     stream.on('end', () => {
       if (!this.#closed) this.#guarded(() => this.#endHandler?.())
@@ -119,7 +117,7 @@ class StreamDuplex<Out, In, Frame extends Sized> implements Duplex<Out, In> {
 
   destroy(error?: StoreError): void {
     if (this.#closed) return
-    const reason = error ?? new StoreError('CANCELLED', 'stream: broken off by this side')
+    const reason = error ?? new StoreError('CANCELLED', 'stream: aborted locally')
     this.#side.abort(reason)
     this.close(reason)
   }
@@ -172,7 +170,7 @@ class StreamDuplex<Out, In, Frame extends Sized> implements Duplex<Out, In> {
     }
   }
 
-  /** Tells the owner, later, so that `destroy` never calls back into its caller. */
+  /** Notifies the owner in a microtask, so that `destroy` never re-enters its caller. */
   close(error: StoreError | undefined): void {
     if (this.#closed) return
     this.#closed = true
@@ -181,7 +179,7 @@ class StreamDuplex<Out, In, Frame extends Sized> implements Duplex<Out, In> {
   }
 }
 
-/** Makes a Duplex of a stream of frames. Its side calls `closed` when the stream is over. */
+/** The transport must call `closed` when the stream ends. */
 export function createDuplex<Out, In, Frame extends Sized = Buffer>(
   stream: FrameStream<Frame>,
   codec: DuplexCodec<Out, In, Frame>,
@@ -191,7 +189,7 @@ export function createDuplex<Out, In, Frame extends Sized = Buffer>(
   return { duplex, ended: () => duplex.hasEnded, closed: (error) => duplex.close(error) }
 }
 
-/** A stream that never came to be: closes with `error`, as soon as its owner can have asked to be told. */
+/** A stream that failed to open. It closes with `error` in a microtask, after its owner has set `onClose`. */
 export function failedDuplex<Out, In>(error: StoreError): Duplex<Out, In> {
   const nothing = { write: () => true, end: () => undefined, pause: () => undefined, resume: () => undefined }
   const codec: DuplexCodec<Out, In> = {

@@ -1,8 +1,6 @@
 /**
- * The admin page of a node: HTTP on its port + 1000 with /livez, /readyz and /metrics, for probes and Prometheus.
- *
- * /livez answers as long as the event loop runs. /readyz is 503, with the reason, while the node should get no traffic.
- * Read-only; no request body is looked at.
+ * A node's read-only HTTP endpoints on its port + 1000: /livez, /readyz and /metrics. /livez answers while the event
+ * loop runs. /readyz returns 503 with a reason while the node should get no traffic.
  */
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
@@ -11,19 +9,17 @@ import { type HttpServer, listenHttp } from './http-listen.ts'
 const connectionsMax = 256
 
 export interface AdminPage {
-  /** Why the node should get no traffic now, in a few words; undefined while it should. */
+  /** Why the node is not ready; undefined if it is ready. */
   readonly notReady: () => string | undefined
-  /** The text of /metrics. */
   readonly metrics: () => string
-  /** The cluster that the node serves, told in the header `clusterHeader`; undefined while it is of none. */
+  /** The node's cluster id for the `clusterHeader` response header; undefined before it has joined one. */
   readonly cluster: () => string | undefined
 }
 
-/** Answers name the node's cluster in it. */
 export const clusterHeader = 'holdfast-cluster'
 
 const plainText = 'text/plain; charset=utf-8'
-/** Prometheus tells the format by the version. */
+/** Prometheus detects the format from the version. */
 const metricsText = 'text/plain; version=0.0.4; charset=utf-8'
 
 function answer(response: ServerResponse, status: number, body: string, type = plainText): void {
@@ -50,7 +46,7 @@ function route(page: AdminPage, request: IncomingMessage, response: ServerRespon
 
 /** Listens on `host`:`port` (port 0: any free one). PORT_IN_USE when it is taken, USAGE when it cannot be used. */
 export function listenAdmin(host: string, port: number, page: AdminPage): Promise<HttpServer> {
-  const whenTaken = "; it must be free beside the node's port (port + 1000)"
+  const whenTaken = '; a node also needs its port + 1000'
   return listenHttp(host, port, { purpose: 'HTTP', whenTaken, connectionsMax }, (request, response) => {
     request.on('error', () => response.destroy())
     request.resume()

@@ -1,7 +1,4 @@
-/**
- * What every HTTP server of ours has in common: how it listens, and that nobody can hold it up. Connections and the time of a
- * request are bounded, bytes that are not HTTP end their connection, and closing ends all that is open.
- */
+/** Shared HTTP server setup. Limits connections and request time, and drops connections that do not speak HTTP. */
 
 import { createServer, type RequestListener } from 'node:http'
 import type { AddressInfo } from 'node:net'
@@ -10,7 +7,7 @@ import { StoreError } from '../../model/errors.ts'
 const requestMsDefault = 10_000
 
 export interface HttpUse {
-  /** For whom it listens, as an error says it. */
+  /** Used in error messages. */
   readonly purpose: string
   /** What to do when the port is taken. */
   readonly whenTaken: string
@@ -19,10 +16,9 @@ export interface HttpUse {
   readonly requestMs?: number
 }
 
-/** A listening server. */
 export interface HttpServer {
   readonly port: number
-  /** Ends every connection, feeds too. */
+  /** Closes all connections, including event streams. */
   close(): Promise<void>
 }
 

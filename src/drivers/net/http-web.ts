@@ -1,8 +1,6 @@
 /**
- * HTTP for faces that speak to browsers: requests come whole, answers go out whole or as a feed of server-sent events.
- *
- * Bodies are bounded, and so is what waits for a reader that does not read: an
- * event that would have to wait behind another is dropped, and a reader that takes nothing for half a minute is cut off.
+ * HTTP for browser front ends, with buffered requests and server-sent events. Request bodies are limited. An event is
+ * dropped if the reader's buffer is full, and a reader that stalls for 30 s is disconnected.
  */
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
@@ -12,14 +10,13 @@ import { type HttpServer, listenHttp } from './http-listen.ts'
 
 const connectionsMax = 128
 const bodyBytesMax = 16 * 1024
-/** A reader that takes nothing for so long is gone. */
 const stalledMs = 30_000
 
 /** The body; undefined when it is longer than allowed. */
 async function readBody(request: IncomingMessage): Promise<Uint8Array | undefined> {
   const pieces: Buffer[] = []
   let bytes = 0
-  // What is too long is answered, so the connection has to outlive the loop.
+  // An oversized request still gets a response, so the connection must outlive the loop.
   for await (const piece of request.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>) {
     bytes += piece.length
     if (bytes > bodyBytesMax) return undefined
@@ -45,7 +42,7 @@ function webRequest(request: IncomingMessage, body: Uint8Array): WebRequest {
 }
 
 function serveFeed(feed: WebFeed, response: ServerResponse): void {
-  // Asked for behind another answer of the same connection: it may never have its turn, and Node would not say when it is over.
+  // A pipelined request may never get the socket, and Node would not report its close.
   if (response.socket === null) {
     response.destroy()
     return
@@ -93,7 +90,7 @@ async function handle(handler: WebHandler, request: IncomingMessage, response: S
     const answer = await handler(webRequest(request, body))
     if (!response.destroyed) serve(answer, response)
   } catch {
-    // The browser is gone, or the handler broke: it answers errors itself.
+    // The browser disconnected, or the handler has a bug; it normally returns errors as responses.
     if (response.headersSent) response.destroy()
     else response.writeHead(500).end()
   }
@@ -101,7 +98,7 @@ async function handle(handler: WebHandler, request: IncomingMessage, response: S
 
 /** Listens on `host`:`port` (port 0: any free one). PORT_IN_USE when it is taken, USAGE when it cannot be used. */
 export async function listenWeb(host: string, port: number, handler: WebHandler): Promise<HttpServer> {
-  // To Node an empty host is every address of the machine: --listen "$UNSET" would serve everybody.
+  // Node binds an empty host to all interfaces, so --listen "$UNSET" would expose the server.
   if (host === '')
     throw new StoreError('USAGE', 'listen for browsers: the address is empty: give for example 127.0.0.1')
   const use = { purpose: 'browsers', whenTaken: ': give another --port', connectionsMax }

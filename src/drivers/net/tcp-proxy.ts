@@ -1,9 +1,6 @@
 /**
- * A TCP proxy in front of one node, with faults for each peer that connects through it.
- *
- * A held direction is a black hole as TCP shows it: bytes, ends and resets that were sent stay unseen until the fault
- * is healed, and then arrive late and in order; `cut` loses them by resetting the connections instead. Memory is
- * bounded: a sender whose bytes are held is soon not read any more.
+ * A TCP proxy in front of one node, with faults per source. A held direction acts like a partition: bytes, FINs and
+ * resets are delivered in order once it heals. `cut` resets the connections instead. Backpressure limits the buffers.
  */
 
 import { connect, createServer, type Server, type Socket } from 'node:net'
@@ -69,7 +66,7 @@ class Pipe {
     this.pump()
   }
 
-  /** Gives on what is due and not held. */
+  /** Forwards the pieces that are due, unless the direction is held. */
   pump(): void {
     clearTimeout(this.#timer)
     while (!this.#holds() && !this.#full) {
@@ -118,7 +115,7 @@ export class TcpProxy {
     this.#sourceOf = sourceOf
   }
 
-  /** Listens on `port` of loopback for `targetPort`; `sourceOf` names who connects, by the two ports of the connection. */
+  /** Proxies loopback `port` to `targetPort`. `sourceOf` identifies a connection's source from its two ports. */
   static async open(
     port: number,
     targetPort: number,
@@ -168,7 +165,7 @@ export class TcpProxy {
     far.on('close', closed)
   }
 
-  /** Changes the faults of one source; what they held and no longer hold goes on. */
+  /** Changes the faults of one source, and forwards data that is no longer held. */
   set(source: string, faults: Partial<LinkFaults>): void {
     this.#faults.set(source, { ...this.#faultsOf(source), ...faults })
     this.#pump()
@@ -193,7 +190,6 @@ export class TcpProxy {
     }
   }
 
-  /** Names of those who are connected now. */
   sources(): string[] {
     return [...new Set([...this.#connections].map(({ source }) => source))].sort()
   }

@@ -1,9 +1,8 @@
 /**
- * A Duplex over two streams to one peer: what brings bytes there goes by one, what fetches some by the other (why:
- * drivers/grpc/bare-client.ts).
+ * A Duplex over two streams to one peer, one for uploads and one for downloads (drivers/grpc/bare-client.ts explains
+ * why). The upload stream opens on first use.
  *
- * The one that fetches is opened at once, the other when it is needed. Invariants: messages keep their order on each, not between
- * them; when one breaks, both do; `onClose` is called once, when both are over.
+ * Invariants: order holds within each stream, but not between them. If one fails, both do. `onClose` is called once.
  */
 
 import type { StoreError } from '../../model/errors.ts'
@@ -25,7 +24,7 @@ export class TwoWayDuplex<Out, In> implements Duplex<Out, In> {
   #endHandler: (() => void) | undefined
   #closeHandler: ((error: StoreError | undefined) => void) | undefined
 
-  /** `brings`: whether a message belongs to bytes for the peer; undefined: the peer is to have it by both ways. */
+  /** `brings` returns true for a message of an upload, and undefined for one that must go on both streams. */
   constructor(open: (way: 'up' | 'down') => Duplex<Out, In>, brings: (message: Out) => boolean | undefined) {
     this.#open = open
     this.#brings = brings

@@ -1,8 +1,6 @@
 /**
- * The clock port over Node's timers.
- *
- * A pending timer keeps the process alive: a command that waits to try again has nothing else that does. A timer never
- * fires early: Node may fire up to 1 ms before the monotonic deadline, so the remainder is waited for again.
+ * The clock port over Node's timers. A pending timer keeps the process alive, which a command that waits to retry
+ * needs. A timer never fires early: Node's can by up to 1 ms, so the remainder is waited for again.
  */
 
 import { performance } from 'node:perf_hooks'
@@ -26,7 +24,6 @@ function after(delayMs: number, handler: () => void): Timer {
   return { cancel: () => clearTimeout(timeout) }
 }
 
-/** The machine's clocks. */
 export function createNodeClock(): Clock {
   return {
     monotonicMs: () => performance.now(),

@@ -18,7 +18,7 @@ export function createCommand(text: string): Command {
     const late = new Promise<CommandEnd>((resolve) => {
       timer = setTimeout(() => {
         child.kill()
-        resolve({ exitCode: undefined, line: `no end within ${limitMs} ms` })
+        resolve({ exitCode: undefined, line: `timed out after ${limitMs} ms` })
       }, limitMs)
     })
     const ended = child.ended.then(({ exitCode, output }) => {
@@ -32,7 +32,7 @@ export function createCommand(text: string): Command {
     run: (limitMs) =>
       running === undefined
         ? run(limitMs)
-        : Promise.resolve({ exitCode: undefined, line: 'the run before has not ended yet' }),
+        : Promise.resolve({ exitCode: undefined, line: 'the previous run has not finished' }),
     stop: () => running?.kill(),
   }
 }

@@ -1,19 +1,16 @@
-/**
- * The entropy port over the operating system's generator: ids, nonces and jitter. Never seeded, never repeated.
- */
+/** The entropy port over the operating system's cryptographic generator, for ids, nonces and jitter. */
 
 import { randomBytes, randomInt } from 'node:crypto'
 import type { Entropy } from '../../ports/entropy.ts'
 
 const unitSteps = 2 ** 32
-/** Asked of the operating system at once; every commit needs an id, and asking costs more than the bytes. */
+/** Random bytes are fetched in batches, because every commit needs an id and the call costs more than the bytes. */
 const poolBytes = 4096
 
-/** Cryptographic randomness. */
 export function createNodeEntropy(): Entropy {
   let pool = new Uint8Array(0)
   let used = 0
-  /** Each byte of the pool is given out once, and not kept there. */
+  /** Each pool byte is returned once and then zeroed. */
   const take = (length: number): Uint8Array => {
     if (used + length > pool.length) {
       pool = new Uint8Array(randomBytes(poolBytes))

@@ -1,8 +1,6 @@
 /**
- * XXH64, cheap enough to hash every byte that passes: by native code (@node-rs/xxhash, 10 GB/s), which reads the bytes where they
- * lie, or by WebAssembly (xxhash-wasm, half as fast), which copies them first and runs wherever Node does. Both give the same sums.
- *
- * The sum is written little-endian whatever the host's byte order is, because it is stored and sent.
+ * XXH64 in native code (@node-rs/xxhash, 10 GB/s, no copy), or else in WebAssembly (xxhash-wasm, half as fast, one
+ * copy). Checksums are stored and sent, so they are always written little-endian.
  */
 
 import xxhash from 'xxhash-wasm'
@@ -10,7 +8,7 @@ import type { Hasher } from '../../ports/hasher.ts'
 
 type Sum64 = (bytes: Uint8Array) => bigint
 
-/** The hasher of this process, which is synchronous. `native` gives undefined where npm has no native code for the platform. */
+/** `native` returns undefined on platforms without a native build. */
 export async function createXxHasher(native: () => Promise<Sum64 | undefined> = nativeSum): Promise<Hasher> {
   const sum = (await native()) ?? (await wasmSum())
   const scratch = new Uint8Array(8)
@@ -23,7 +21,7 @@ export async function createXxHasher(native: () => Promise<Sum64 | undefined> = 
   }
 }
 
-/** The optional package throws as it is loaded where it has nothing for the platform, or is not installed. */
+/** The optional package throws on import if it is missing or does not support the platform. */
 async function nativeSum(): Promise<Sum64 | undefined> {
   try {
     return (await import('@node-rs/xxhash')).xxh64

@@ -1,10 +1,13 @@
 /**
- * When V8 compiles well what runs often. Node 20 has nothing between its quick compiler and the one that takes long; later
- * versions have, and are left alone.
+ * Tunes V8's garbage collector and optimizing compiler. The compiler is tuned only before Node 22, which adds a
+ * mid-tier compiler.
  *
- * By its own measure V8 does so after a minute of load, in which each call costs up to twice as much: so it is told to be early.
- * A repair without clients is the opposite case. It passes through much code a few times for each chunk, and is over before the
- * compiler's work is repaid, which was a third of its CPU: meanwhile V8 is told to be late. Measured: bench/README.md, "What V8 is told".
+ * By default V8 optimizes only after a minute of load, so the normal setting is `early`. That cut the CPU per 4 KiB put
+ * (64 in flight) from 4,485 to 2,522 us in the first 6 s, and from 1,748 to 1,536 us after 30 s. Lower budgets gained
+ * no more.
+ *
+ * A repair without client load uses `late`, because it ends before compilation pays off: the compiler took 3.0 of its
+ * 10.1 CPU seconds. Two runs reached 449 and 476 MB/s with `late`, and 440 and 456 without.
  */
 
 import { setFlagsFromString } from 'node:v8'
@@ -12,11 +15,11 @@ import type { MetricName } from '../../model/metrics.ts'
 
 export type Compiling = 'early' | 'late'
 
-/** Bytecode that a function runs between two of V8's looks at it; 67,584 by default. */
+/** Bytecode that a function executes between V8's optimization checks. The default is 67,584. */
 const budgets: Readonly<Record<Compiling, number>> = { early: 20_000, late: 200_000 }
 const isOfUse = Number.parseInt(process.versions.node, 10) < 22
 const lookMs = 100
-/** Bytes that are moved between two looks, and for each call of a client, at least, when a node mostly copies. */
+/** A node is mostly copying if it moves at least this many bytes per sample and per client call. */
 const bulkBytesMin = 8 * 1024 * 1024
 
 const ofBytes: readonly MetricName[] = [
@@ -25,22 +28,24 @@ const ofBytes: readonly MetricName[] = [
   'holdfast_repair_bytes_total',
 ]
 const ofCalls: readonly MetricName[] = ['holdfast_chunk_seconds', 'holdfast_meta_call_seconds']
-/** A leader hears of copies when they are committed, five times a second: so many looks without any end a repair. */
+/** A leader sees copies only as they commit, five times a second. This many quiet samples end `late`. */
 const quietLooksMax = 5
 
-/** Holds from the next look of V8's at each function on. */
+/** Takes effect at each function's next optimization check. */
 function compile(when: Compiling): void {
   if (isOfUse) setFlagsFromString(`--interrupt-budget=${budgets[when]}`)
 }
 
-/** What every process of ours tells V8 as it starts. */
+/** Sets the V8 flags that every Holdfast process uses. */
 export function tellV8(): void {
-  // Hardly anything young survives here: to share its collection among threads costs more than the work itself.
+  // Few young objects survive, so parallel scavenging costs more than it saves. Disabling it cut the CPU per 4 KiB put
+  // by 14 to 16 % over all processes (for example 1,438 to 1,202 us); gets and large objects were unchanged.
+  // --v8-pool-size=1 and --single-threaded-gc gained less or nothing.
   setFlagsFromString('--no-parallel-scavenge')
   compile('early')
 }
 
-/** Gives a function to be called at even times, which says how to compile by what was counted since. `total`: of a metric, so far. */
+/** Returns a function, to be called at regular intervals, that picks the mode from the change in metric totals. */
 export function followWork(total: (name: MetricName) => number): () => Compiling {
   const sum = (names: readonly MetricName[]): number => names.reduce((all, name) => all + total(name), 0)
   let before = { bytes: sum(ofBytes), calls: sum(ofCalls) }
@@ -55,7 +60,7 @@ export function followWork(total: (name: MetricName) => number): () => Compiling
   }
 }
 
-/** For a node, from now on; keeps no process alive. */
+/** Adapts the mode to a node's workload. Does not keep the process alive. */
 export function compileByWork(total: (name: MetricName) => number): void {
   if (!isOfUse) return
   const look = followWork(total)

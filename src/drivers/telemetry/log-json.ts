@@ -1,8 +1,6 @@
 /**
- * The log port as one JSON object per line on a stream, stderr by default: `{"time","level","event",...fields}`.
- *
- * Lines are written whole, so that lines of several processes on one terminal do not mix. A line that stderr
- * does not take is dropped and counted (log-output.ts). Reserved names win over fields of the same name.
+ * The log port as JSON lines: `{"time","level","event",...fields}`. Reserved names override fields of the same name.
+ * Each line is one write, so lines of several processes do not mix. Unwritable lines are dropped (log-output.ts).
  */
 
 import type { Log, LogFields } from '../../ports/log.ts'
@@ -16,7 +14,7 @@ export interface JsonLogOptions {
   readonly level: LogLevel
   /** Fields of every event, for example the node's id. */
   readonly fields?: LogFields
-  /** Where lines go. */
+  /** Default: stderr. */
   readonly write?: (line: string) => void
 }
 
@@ -52,7 +50,6 @@ function create(threshold: number, fields: LogFields, write: (line: string) => v
   }
 }
 
-/** A log that writes JSON lines. */
 export function createJsonLog(options: JsonLogOptions): Log {
   const { level, fields = {} } = options
   const writeStderr = (line: string): void => {

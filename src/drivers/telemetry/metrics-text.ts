@@ -1,9 +1,8 @@
 /**
- * The metrics port kept in memory and written as Prometheus text (exposition format 0.0.4).
+ * The metrics port, kept in memory and rendered as Prometheus text (exposition format 0.0.4).
  *
- * A page names every metric of its kind of node, also those without a value yet, so that a query for one is never taken for
- * a mistake. Bounded: at most `seriesMax` series; further label combinations are counted and dropped, because a label from a
- * hostile or careless source must not grow memory. Families and series are written in name order, so that two scrapes compare.
+ * A scrape lists every metric of the node's role, even without a value, so that a valid query does not look like a
+ * typo. Series above `seriesMax` are dropped and counted, so that bad labels cannot exhaust memory. Output is sorted.
  */
 
 import { Histogram } from '../../base/histogram.ts'
@@ -13,7 +12,7 @@ import type { Labels, Metrics, Sample } from '../../ports/metrics.ts'
 const seriesMax = 10_000
 const dropped = 'holdfast_metrics_dropped_total'
 
-/** What a process is: decides which metrics it names. */
+/** The role selects the metrics that a process lists. */
 export type NodeRole = 'meta' | 'storage'
 
 interface Family {
@@ -22,15 +21,13 @@ interface Family {
   readonly histograms: Map<string, Histogram>
 }
 
-/** Metrics that can be scraped. */
 export interface TextMetrics extends Metrics {
-  /** The whole page. */
   render(): string
-  /** Over all its series: what a counter has counted, or how many values a histogram has seen. */
+  /** The sum of a counter, or the observation count of a histogram, over all series. */
   total(name: MetricName): number
   /**
-   * `source` is asked at every scrape for values that are cheap to read and dear to keep. A series it no longer gives is
-   * gone from the page: a leader that was deposed must not go on saying what it knew. Its names are used nowhere else.
+   * Calls `source` on every scrape. Series that it stops returning disappear, so that a deposed leader exports no stale
+   * values. Its metric names must not be written in any other way.
    */
   onScrape(source: () => readonly Sample[]): void
 }
@@ -68,7 +65,7 @@ function histogramLines(name: string, labels: string, histogram: Histogram): str
 class SeriesStore {
   readonly #families = new Map<MetricName, Family>()
   readonly #sources: (() => readonly Sample[])[] = []
-  /** What the sources gave at the last scrape. */
+  /** Metrics that the sources returned at the last scrape. */
   readonly #sampled = new Set<MetricName>()
   #series = 0
 
@@ -88,7 +85,7 @@ class SeriesStore {
     return family
   }
 
-  /** Counters with exactly these labels begin at 0. */
+  /** Initializes the counters with exactly these labels to 0. */
   begin(labels: Labels): void {
     const key = labelText(labels)
     const names = Object.keys(labels).sort().join()
@@ -169,11 +166,11 @@ class SeriesStore {
   }
 }
 
-/** The port over the store, with labels of its own. */
+/** A view of the store with fixed labels. */
 class LabelledMetrics implements Metrics {
   protected readonly store: SeriesStore
   readonly #labels: Labels
-  /** What counting without further labels costs is one look-up of this. */
+  /** Precomputed, so that counting without extra labels is one lookup. */
   readonly #key: string
 
   constructor(store: SeriesStore, labels: Labels) {
@@ -218,7 +215,7 @@ class TextMetricsDriver extends LabelledMetrics implements TextMetrics {
   }
 }
 
-/** Metrics in memory; without a role only what is counted is named. */
+/** Without a role, only metrics that have values are listed. */
 export function createTextMetrics(role?: NodeRole): TextMetrics {
   return new TextMetricsDriver(new SeriesStore(role), {})
 }

@@ -1,9 +1,6 @@
 /**
- * The Tracer port on OpenTelemetry's API package. Whoever wants traces brings an SDK and registers it before this program starts
- * (`node --import ./tracing.mjs`); the SDK decides what is recorded and where it goes.
- *
- * Why the package is loaded only when an SDK is there: loading it costs each command a fifteenth of its CPU, and what nobody
- * records need not cost anything.
+ * The Tracer port on the OpenTelemetry API. The user registers an SDK before Holdfast starts (`node --import
+ * ./tracing.mjs`). The API package is loaded only then, because it costs a fifteenth of a command's CPU time.
  */
 
 import type { Span as ApiSpan, SpanContext, SpanOptions, Tracer as ApiTracer, TracerProvider } from '@opentelemetry/api'
@@ -12,28 +9,25 @@ import type { Span, SpanAttributes, Tracer } from '../../ports/tracer.ts'
 
 type Api = typeof import('@opentelemetry/api')
 
-/** What providers can do beside what the API says of them. */
+/** Provider methods that the API types omit. */
 interface Sending extends TracerProvider {
-  /** That of the API stands for the one that was registered. */
+  /** The API's proxy provider returns the registered one. */
   getDelegate?(): Sending
   shutdown?(): Promise<void>
 }
 
-/** Where version 1 of the API package, in whichever copy, keeps what was registered. */
+/** The global key under which every copy of API version 1 keeps its registrations. */
 const registry = Symbol.for('opentelemetry.js.api.1')
 const idsBytes = 24
 const contextBytes = idsBytes + 1
 
-/** A tracer for who registered an SDK in this process; undefined when nobody did. `node`: the id of this node, if it is one. */
+/** Undefined if no SDK is registered. `node` is this process's node id, if it is a node. */
 export async function findTracer(version: () => string, node: string | undefined): Promise<Tracer | undefined> {
   if (!(registry in globalThis)) return undefined
   return new OpenTelemetry(await import('@opentelemetry/api'), version(), node)
 }
 
-/**
- * Ends the SDK, which sends what it holds first, for a process that is about to exit; resolves after `limitMs` at the latest. A flush
- * would not do: it does not wait for what is being sent already.
- */
+/** Shuts the SDK down before exit, waiting at most `limitMs`. A flush would not wait for exports in progress. */
 export async function endTracing(limitMs: number): Promise<void> {
   if (!(registry in globalThis)) return
   const { trace } = await import('@opentelemetry/api')
@@ -74,7 +68,7 @@ class OpenTelemetry implements Tracer {
     return this.start(method, { kind: this.api.SpanKind.SERVER, attributes }, parent)
   }
 
-  /** Without a parent the span goes below the one that the caller is in. */
+  /** Without `parent`, the span is a child of the active span. */
   start(name: string, options: SpanOptions, parent?: SpanContext): Span | undefined {
     const { context, trace } = this.api
     const around = context.active()
@@ -93,7 +87,7 @@ class Recorded implements Span {
     this.#tracer = tracer
     this.#span = span
     const { traceId, spanId, traceFlags } = span.spanContext()
-    // Of a trace that is not sampled nobody else records anything.
+    // An unsampled trace is not propagated, because no node would record it.
     const isSampled = (traceFlags & tracer.api.TraceFlags.SAMPLED) !== 0
     this.context = isSampled ? new Uint8Array(contextBytes) : emptyBytes
     if (!isSampled) return

@@ -1,8 +1,4 @@
-/**
- * What a process uses, under the names that every Prometheus exporter gives it, and how late its event loop is.
- *
- * Read at the moment of a scrape; only the event loop is looked at in between, ten times a second.
- */
+/** The standard Prometheus process metrics, read at scrape time, and the event loop delay, sampled every 100 ms. */
 
 import { readdirSync, readFileSync } from 'node:fs'
 import type { Metrics, Sample } from '../../ports/metrics.ts'
@@ -30,7 +26,6 @@ function openFilesMax(): number | undefined {
 
 const startedSeconds = (Date.now() - process.uptime() * 1000) / 1000
 
-/** For a scrape. `version`: of the package. */
 export function processSamples(version: string): readonly Sample[] {
   const { user, system } = process.cpuUsage()
   const open = openFiles()
@@ -47,7 +42,7 @@ export function processSamples(version: string): readonly Sample[] {
   ]
 }
 
-/** Observes from now on how late timers are; keeps no process alive. */
+/** Starts sampling the event loop delay. Does not keep the process alive. */
 export function watchEventLoop(metrics: Metrics): void {
   const delay = metrics.histogram('holdfast_event_loop_delay_seconds')
   let dueMs = performance.now() + lookMs

@@ -197,7 +197,7 @@ export const storageOptions: readonly ConfigOption[] = [
     min: 0,
     max: TiB,
     value: 'SIZE',
-    doc: 'reject new chunks when free space falls below this; capped at 2 % of the filesystem or 64 MiB, whichever is larger',
+    doc: 'reject new chunks when free space falls below this; limited to 2 % of the filesystem, but never less than 64 MiB',
   },
   count(
     'compact-below',

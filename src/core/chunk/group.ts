@@ -10,7 +10,7 @@
  * | 16 | 8 | offset of the group in the extent |
  * | 24 | 8 + 8 | watermark (extent, offset): everything before it was on disk when this was written |
  * | 40 | 8 | chain: checksum of the header of the group before, zero for the first of a disk |
- * | 48 | 8 | salt: random, drawn at each start of the engine, and another one after a write that was taken back |
+ * | 48 | 8 | salt: random, drawn at each start of the engine, and another one after a rolled-back write |
  * | 56 | 4 | bytes of the frames |
  * | 60 | 4 | number of frames |
  * | 64 | 8 | bytes of the payload after the padded head, padded to sectors |

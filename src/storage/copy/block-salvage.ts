@@ -1,8 +1,6 @@
 /**
- * Makes an intact copy of a chunk of which the sources have only bad ones, out of the blocks that are good in any of these.
- *
- * One block is asked for at a time, of the first source that has it intact, in quarantine or not. The sums and the root are those of the order,
- * and the engine checks every block against them before it stores anything, as of any copy.
+ * Assembles an intact replica from the good blocks of several corrupt ones. Each block comes from the first source that
+ * has it intact, quarantined or not. As with any copy, the engine verifies every block against the command's root.
  */
 
 import { asStoreError, StoreError } from '../../model/errors.ts'
@@ -24,12 +22,12 @@ interface Block {
   readonly data: Uint8Array
 }
 
-/** Ranges that an error names. */
+/** Limit on the ranges listed in an error. */
 const rangesMax = 8
 
 /**
- * Resolves when the chunk is durable; with false when no source has anything of it. Rejects with CORRUPT, which says what is good nowhere, or with
- * an error of this disk.
+ * Resolves to true when the chunk is durable, or false if no source has any of it. Rejects with CORRUPT, listing the
+ * unrecoverable ranges, or with an error of this disk.
  */
 export async function copyGoodBlocks(
   { env, engine }: { readonly env: Env; readonly engine: DiskEngine },
@@ -62,7 +60,7 @@ export async function copyGoodBlocks(
   }
 }
 
-/** The block at `at`; undefined when none of `places` has it intact. Those that have nothing of the chunk, or do not answer, are taken out. */
+/** The block at `at`, if any source has it intact. Removes sources that lack the chunk or do not answer. */
 async function readBlock(
   env: Env,
   order: CopyOrder,
@@ -76,7 +74,7 @@ async function readBlock(
     const options = { timeoutMs: quietMs, signal }
     try {
       const { begin, data } = await env.net.call(place.address, storageMethods.getChunk, request, options)
-      if (!begin) throw new StoreError('INVALID_ARGUMENT', 'the source does not say what its bytes are')
+      if (!begin) throw new StoreError('INVALID_ARGUMENT', 'the reply from the source has no chunk header')
       checkSums(env, order, begin, at, length)
       return { begin, data }
     } catch (error) {
@@ -88,7 +86,7 @@ async function readBlock(
   return undefined
 }
 
-/** The bytes of blocks that begin at `starts`, which rise, in words. */
+/** Formats the byte ranges of the blocks at the ascending offsets `starts`. */
 function rangesOf(starts: readonly number[], length: number): string {
   const ranges: { from: number; to: number }[] = []
   for (const at of starts) {

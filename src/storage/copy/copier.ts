@@ -1,10 +1,10 @@
 /**
- * Pulls one chunk from another node, for repair: the target pulls, verifies, fsyncs, and only then says so.
+ * Copies one chunk from another node for repair. The target pulls, verifies and fsyncs before it reports success.
  *
- * The source's root and length must be the order's, its block sums must hash to that root, and the engine checks every
- * block against those sums before it stores anything; so a source can delay a copy but never falsify it. A source that
- * fails, answers something else or goes quiet is left for the next one; one that does not have the chunk, or not intact, is named:
- * meta counts a copy there. When none has it intact, the copy is made of the blocks that are good in any of them (block-salvage.ts).
+ * The source's root and length must match the command, its block checksums must hash to that root, and the engine
+ * verifies every block. So a source can delay a copy but never corrupt it. After a failure, a wrong answer or a timeout
+ * the next source is tried. Sources without an intact replica are reported, because meta still counts one there. If no
+ * source is intact, block-salvage.ts combines their good blocks.
  */
 
 import { asStoreError, type ErrorCode, StoreError } from '../../model/errors.ts'
@@ -19,15 +19,15 @@ import type { ChunkWriter, DiskEngine } from '../types.ts'
 
 export interface CopyDone {
   readonly bytes: number
-  /** Disk that the bytes came from; 0: the chunk was there already, or they came from several. */
+  /** The source disk; 0 if the chunk was already here or came from several. */
   readonly source: number
-  /** Disks of sources that do not have the chunk, or not intact. */
+  /** Source disks without an intact replica. */
   readonly without: readonly number[]
 }
 
 type ChunkReply = holdfast.v1.ChunkReply
 
-/** What a source answers that lacks the chunk. Its other errors say nothing of what it holds. */
+/** Errors that mean the source has no intact replica. Other errors say nothing about it. */
 const lacks: readonly ErrorCode[] = ['NOT_FOUND', 'CORRUPT']
 
 /** One pull from one address. Resolves when the chunk is durable. */
@@ -72,7 +72,7 @@ class Pull {
     })
   }
 
-  /** `answered`: the source has said all that it will. */
+  /** `answered`: the source has finished its reply, so the stream can be reused. */
   fail(error: unknown, answered = false): void {
     if (this.#over) return
     this.#finish(answered)
@@ -84,9 +84,9 @@ class Pull {
   #arm(): Timer {
     const { receivedBytes } = this.#stream
     return this.#env.clock.after(quietMs, () => {
-      // Between sites a frame may take longer than that to be whole; the order has a deadline.
+      // Between sites one frame may take longer, so any bytes count as progress. The command's deadline still applies.
       if (this.#stream.receivedBytes > receivedBytes) this.#timer = this.#arm()
-      else this.fail(new StoreError('TIMEOUT', `${this.#doing}: nothing came for ${quietMs} ms`))
+      else this.fail(new StoreError('TIMEOUT', `${this.#doing}: no data received for ${quietMs} ms`))
     })
   }
 
@@ -117,7 +117,7 @@ class Pull {
 
   #begin(message: holdfast.v1.GetBegin): void {
     const order = this.#order
-    if (this.#begun) throw new StoreError('CORRUPT', `${this.#doing}: the source began twice`)
+    if (this.#begun) throw new StoreError('CORRUPT', `${this.#doing}: the source sent the chunk header twice`)
     this.#begun = true
     checkSums(this.#env, order, message)
     const blockSums = message.blockSums.slice()
@@ -130,7 +130,7 @@ class Pull {
       replace: order.replace,
       unhurried: true,
     }
-    // Room for the chunk is waited for here; the source is no longer the one that is quiet.
+    // Stop the source's timeout while waiting for local arena space.
     this.#stream.pause()
     this.#timer.cancel()
     this.#engine.beginPut(request, this.#stop.signal).then(
@@ -149,7 +149,8 @@ class Pull {
 
   #take(bytes: Uint8Array): void {
     const writer = this.#writer
-    if (writer === undefined) throw new StoreError('CORRUPT', `${this.#doing}: bytes came before the beginning`)
+    if (writer === undefined)
+      throw new StoreError('CORRUPT', `${this.#doing}: the source sent data before the chunk header`)
     writer.write(bytes)
     this.#received += bytes.length
     pieceMemory.giveBack(bytes)
@@ -169,7 +170,6 @@ interface Settle {
   readonly reject: (error: StoreError) => void
 }
 
-/** Where copies come from and go to. */
 export interface CopyParts {
   readonly env: Env
   readonly engine: DiskEngine
@@ -208,7 +208,7 @@ async function pull(
   try {
     await pullOver(parts, order, disk, stream, signal)
   } catch (error) {
-    // Closed by the source while nobody used it: that says nothing of the source.
+    // The source may have closed the stream while it was idle, so retry on a new one.
     const isStale = stream.mayBeStale && asStoreError(error, 'pull').code === 'UNAVAILABLE'
     if (!isStale || signal.aborted) throw error
     await pullOver(parts, order, disk, parts.streams.take(address, true), signal)
@@ -220,15 +220,16 @@ function isOwnFault(error: StoreError): boolean {
   return error.code === 'NO_SPACE' || error.code === 'DISK_FAILED' || error.code === 'CONFLICT'
 }
 
-/** True when the disk has the chunk already, left over from before, and intact: storing it again would change nothing there. */
+/** True if the disk already has an intact replica. */
 async function isHeld({ engine }: CopyParts, { chunk, root, replace }: CopyOrder): Promise<boolean> {
   if (replace || (await engine.missing([chunk], [root])).length > 0) return false
   return (await engine.verify(chunk, root)) === 'intact'
 }
 
 /**
- * Copies the chunk from the first source that can give it, unless it is there. Rejects with what the last source failed with, NOT_FOUND or CORRUPT
- * when any lacks the chunk, or at once with NO_SPACE, DISK_FAILED, CONFLICT, or TIMEOUT when `signal` aborts.
+ * Copies the chunk from the first source that can supply it, unless it is already here. Rejects with NOT_FOUND or
+ * CORRUPT if any source lacks it, otherwise with the last source's error. NO_SPACE, DISK_FAILED, CONFLICT and TIMEOUT
+ * (`signal` aborted) end the attempt at once.
  */
 export async function copyChunk(parts: CopyParts, order: CopyOrder, signal: AbortSignal): Promise<CopyDone> {
   if (await isHeld(parts, order)) return { bytes: 0, source: 0, without: [] }
@@ -236,7 +237,7 @@ export async function copyChunk(parts: CopyParts, order: CopyOrder, signal: Abor
   let told: StoreError | undefined
   const without: number[] = []
   for (const source of order.sources) {
-    // Not before its other addresses were tried: one may lead to another node.
+    // Try all addresses before concluding: one may lead to another node.
     let lacking: StoreError | undefined
     for (const address of source.addresses) {
       try {

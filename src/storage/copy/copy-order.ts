@@ -1,4 +1,4 @@
-/** What a copy is to be, where it may come from, and what a source has to say first. */
+/** A repair copy command, and the validation of a source's reply. */
 
 import { equalBytes } from '../../base/bytes.ts'
 import { StoreError } from '../../model/errors.ts'
@@ -7,7 +7,7 @@ import { blockCount } from '../../model/limits.ts'
 import type { Env } from '../../ports/env.ts'
 import type { holdfast } from '../../wire/messages.ts'
 
-/** A source that sends nothing for this long is left. */
+/** A source that sends nothing for this long is abandoned. */
 export const quietMs = 5000
 
 export interface CopyOrder {

@@ -1,9 +1,8 @@
 /**
- * Streams to the nodes that chunks are pulled from, kept for the next pull: to connect for each was a tenth of the time that many small
- * chunks took.
+ * A pool of streams to repair sources. Connecting for each pull took a tenth of the time with many small chunks.
  *
- * A pull has its stream to itself, so that one that breaks fails no other. Invariants: a stream is given back only when its source
- * has nothing more to send for what was asked; at most `idleMax` are kept that nobody uses, each for `idleMs`.
+ * Each pull has its stream to itself, so a broken stream fails only one. Invariants: a stream returns to the pool only
+ * after its reply is complete. At most `idleMax` idle streams are kept, each for `idleMs`.
  */
 
 import type { Timer } from '../../ports/clock.ts'
@@ -16,18 +15,17 @@ import type { holdfast } from '../../wire/messages.ts'
 const idleMs = 10_000
 const idleMax = 64
 
-/** Who uses a stream now. */
+/** Handlers of the stream's current user. */
 export interface PullEvents {
   message(reply: holdfast.v1.ChunkReply): void
   closed(error: StoreError | undefined): void
 }
 
-/** One stream to a source. */
 export class PullStream {
   readonly address: string
   readonly #stream: Duplex<holdfast.v1.ChunkRequest.$Properties, holdfast.v1.ChunkReply>
   #events: PullEvents | undefined
-  /** The answer to this number is waited for, or came last. */
+  /** Number of the current or last request. */
   #request = 0
   #answered = false
   #idle: Timer | undefined
@@ -47,7 +45,7 @@ export class PullStream {
     })
   }
 
-  /** It was used before and has said nothing since: its source may have closed it while nobody looked. */
+  /** True for a reused stream with no reply yet. The source may have closed it while it was idle. */
   get mayBeStale(): boolean {
     return this.#request > 1 && !this.#answered
   }
@@ -74,7 +72,7 @@ export class PullStream {
     this.#stream.resume()
   }
 
-  /** Nobody uses it until the next `get`. */
+  /** Marks the stream idle until the next `get`. */
   rest(idle: Timer): void {
     this.#events = undefined
     this.#idle?.cancel()
@@ -90,7 +88,7 @@ export class PullStream {
 
 export class PullStreams {
   readonly #env: Pick<Env, 'clock' | 'net'>
-  /** The one that was used last is last. */
+  /** Most recently used last. */
   #idle: PullStream[] = []
   #closed = false
 
@@ -98,7 +96,7 @@ export class PullStreams {
     this.#env = env
   }
 
-  /** A stream for one pull: give it back, or destroy it. `fresh`: none that was used before. */
+  /** A stream for one pull, which must return or destroy it. `fresh` forces a new stream. */
   take(address: string, fresh = false): PullStream {
     const known = fresh ? undefined : this.#idle.findLast((stream) => stream.address === address)
     if (known !== undefined) {
@@ -119,7 +117,7 @@ export class PullStreams {
     if (this.#idle.length > idleMax && oldest !== undefined) this.#drop(oldest)
   }
 
-  /** Ends those that nobody uses, and from now on each as soon as its pull is over. */
+  /** Closes the idle streams, and every other one when its pull ends. */
   close(): void {
     this.#closed = true
     for (const stream of this.#idle) stream.destroy()

@@ -1,9 +1,8 @@
 /**
- * One stream to a meta node: register, send heartbeats, take orders, until it breaks or a later one takes its place.
+ * One stream to a meta node: registers, sends heartbeats and receives commands until it breaks or is replaced.
  *
- * Contact with meta counts from the moment a heartbeat was *sent*, not from when its Beat came: a Beat that was long on
- * its way says nothing about now. The node stays with a leader only while Beats come; a stream without one for
- * `metaSilenceMs` is dropped, because a paused leader keeps its connections open.
+ * Contact with meta counts from when a heartbeat was sent, because a delayed Beat proves nothing about the present. A
+ * stream without a Beat for `metaSilenceMs` is dropped, because a paused leader keeps its connections open.
  */
 
 import { asStoreError, StoreError } from '../../model/errors.ts'
@@ -21,7 +20,7 @@ import { Orders } from './orders.ts'
 type NodeMessageOut = holdfast.v1.NodeMessage.$Properties
 type MetaOrder = holdfast.v1.MetaOrder
 
-/** A leader that accepted the stream must answer Register within this; it is one Raft entry. */
+/** Timeout for Register, which is one Raft entry. */
 const registerMs = 10_000
 /** Heartbeats whose sending time is kept. */
 const beatsKept = 64
@@ -31,35 +30,33 @@ export interface SessionTimes {
   readonly metaSilenceMs: number
 }
 
-/** What outlives a stream: what the node says of itself, and the highest fence that it has followed. */
+/** State that outlives a stream: the node's reports and the highest fence seen. */
 export interface SessionOwner {
   registration(): holdfast.v1.Register.$Properties
   nextHeartbeat(): { sequence: number; message: holdfast.v1.Heartbeat.$Properties }
-  /** The number of the next heartbeat. */
   readonly nextSequence: number
-  /** True while there are findings that meta was not told on this stream. */
+  /** True while some findings have not been sent on this stream. */
   readonly unsent: boolean
   /** A copy of the chunk was made on the disk. */
   copied(disk: string, chunk: number, isLate: boolean): void
-  /** A heartbeat was answered; `meta`: where the meta nodes are. */
+  /** A heartbeat was answered. `meta` lists the meta nodes' addresses. */
   acknowledged(sequence: number, meta: readonly string[]): void
-  /** A fence below the highest seen. */
+  /** True for a fence below the highest seen. */
   isOld(term: number): boolean
-  /** What an old leader is told; one of before a recovery or a restore will never be the leader again. */
+  /** The error for a stale leader. One from before a recovery or restore can never lead again. */
   refusalOf(term: number): StoreError
-  /** A fence of this node's own cluster that is not old. */
+  /** Records a current fence of this node's cluster. */
   seen(term: number): void
-  /** Gives the disks that meta has `named` the ids of the cluster and the node, and the incarnation. */
+  /** Writes cluster id, node id and incarnation to the disks that meta has `named`. */
   adopt(clusterId: string, incarnation: number, named: ReadonlySet<string>): Promise<void>
   registeredBy(session: Session, term: number): void
   sessionEnded(session: Session, error: StoreError | undefined): void
 }
 
 function replaced(): StoreError {
-  return new StoreError('FENCED', 'a later stream of this node takes its place')
+  return new StoreError('FENCED', 'replaced by a newer stream from this node')
 }
 
-/** One attempt to attach and, when it works, the stream until it breaks. */
 export class Session {
   readonly address: string
   readonly #env: Env
@@ -75,9 +72,8 @@ export class Session {
   #drained: (() => void)[] = []
   #registered = false
   #over = false
-  /** A later stream of this node takes its place. */
   #replaced = false
-  /** The heartbeat that was sent for findings and has no answer yet. */
+  /** The unanswered heartbeat that was sent to report findings. */
   #tellingIn: number | undefined
 
   constructor(env: Env, disks: Disks, owner: SessionOwner, address: string, options: SessionTimes) {
@@ -139,7 +135,7 @@ export class Session {
       this.#drop(this.#owner.refusalOf(term))
       return
     }
-    // Only the fences of its own cluster count: whose this one is, is known when it has registered the node.
+    // Record fences only after registration, which proves that the leader is of this cluster.
     if (this.#registered) this.#owner.seen(term)
     if (message.registered) this.#onRegistered(message.registered, term)
     else if (!this.#registered) this.#drop(new StoreError('INVALID_ARGUMENT', 'meta sent an order before Registered'))
@@ -149,7 +145,7 @@ export class Session {
 
   #onRegistered(message: holdfast.v1.Registered, term: number): void {
     if (!isHexId(message.clusterId)) {
-      this.#drop(new StoreError('INVALID_ARGUMENT', 'meta sent a cluster id that is none'))
+      this.#drop(new StoreError('INVALID_ARGUMENT', 'meta sent an invalid cluster id'))
       return
     }
     const grants = message.disks.map(({ id, number, generation }) => ({
@@ -163,7 +159,7 @@ export class Session {
       () => {
         if (this.#over) return
         if (this.#replaced) {
-          // Without a heartbeat meta does not count on this stream, and would never end it.
+          // Meta ignores a stream without heartbeats and would never close it.
           this.#drop(replaced())
           return
         }
@@ -177,7 +173,7 @@ export class Session {
         this.#timer.cancel()
         this.tell()
       },
-      (error: unknown) => this.#drop(asStoreError(error, 'take over the cluster id')),
+      (error: unknown) => this.#drop(asStoreError(error, 'record the cluster id')),
     )
   }
 
@@ -197,7 +193,7 @@ export class Session {
     }
   }
 
-  /** A heartbeat for findings, at once, unless one is on its way: then the next one, which is sent when meta has answered. */
+  /** Sends a heartbeat with findings now, or as soon as meta answers the previous one. */
   tell(): void {
     if (this.#over || this.#replaced || !this.#registered || this.#tellingIn !== undefined) return
     this.#tellingIn = this.#owner.nextSequence
@@ -226,8 +222,7 @@ export class Session {
   }
 
   /**
-   * Says nothing more, and leaves it to meta to end the stream when the later one is there: were it to break before, the node
-   * would be suspected.
+   * Goes silent and lets meta close this stream once the new one is up. Closing it first would make the node suspect.
    */
   replace(): void {
     this.#replaced = true

@@ -1,12 +1,12 @@
 /**
- * The node's one stream to the meta leader: find it, register, and again when it breaks. What happens on a stream is in
- * attach-session.ts.
+ * Keeps the node attached to the meta leader: finds it, registers, and reconnects. See attach-session.ts for one
+ * stream.
  *
- * The highest fence seen is kept for the life of the process and orders below it are refused. Of its two parts the term
- * needs no disk: after a restart the first order can only follow a Registered, which a deposed leader cannot commit. The
- * incarnation of the cluster is kept in the disks' identities, before anything is ordered under it: leaders from before a
- * recovery of the metadata could commit among themselves (docs/RULES.md, rule 2).
- * Invariant: at most one stream at a time; grants, findings and orders belong to the stream they came on.
+ * Commands below the highest fence seen are refused. A fence is a term and a cluster incarnation. The term is not
+ * persisted: after a restart, commands follow only a Registered, which a deposed leader cannot commit. The incarnation
+ * is written to the disks before any command under it, because meta nodes from before a recovery could still form a
+ * quorum (docs/RULES.md, rule 2).
+ * Invariant: there is at most one current stream. Grants, findings and commands belong to their stream.
  */
 
 import { Backoff } from '../../base/backoff.ts'
@@ -42,18 +42,17 @@ export interface AttachOptions {
   /** Directories that could not be opened, as of now. */
   readonly faults?: readonly DiskFault[]
   readonly machine?: Machine | undefined
-  /** An empty directory is a new disk, whatever is missing. */
+  /** Treat an empty directory as a new disk, even while a disk is missing. */
   readonly acceptsEmpty?: boolean
   /** Bytes of puts in flight. */
   readonly inflightBytes: () => number
   readonly clients: ClientLoad
   /** What the health command says; undefined without one. */
   readonly check?: () => holdfast.v1.NodeCheck.$Properties | undefined
-  /** The node can never attach here (another cluster, too old a program). */
+  /** Called if the node can never attach (wrong cluster, binary too old). */
   readonly onFatal: (error: StoreError) => void
 }
 
-/** Keeps the node attached from `start` to `stop`. */
 export class Attach implements SessionOwner {
   readonly #env: Env
   readonly #disks: Disks
@@ -72,7 +71,7 @@ export class Attach implements SessionOwner {
   #termSeen: number
   #wrongCluster = 0
   #lossLogged: string | undefined
-  /** It was logged that a leader of before a restore was refused. */
+  /** The refusal of a leader from before a restore was logged. */
   #outdated = false
   readonly #successor: Successor
   #stopped = false
@@ -92,12 +91,12 @@ export class Attach implements SessionOwner {
     slot.engine.onCorrupt((chunk, finding) => this.#foundCorrupt(slot, chunk, finding))
   }
 
-  /** A disk was added: the node registers again, with all. */
+  /** Registers again after a disk was added. */
   added(slot: DiskSlot): void {
     this.#listen(slot)
     this.#termSeen = Math.max(this.#termSeen, fenceOf(0, slot.engine.clusterIncarnation))
     const session = this.#session
-    // Else it is about to register anyway.
+    // Without a session, the node is about to register anyway.
     if (session === undefined || this.#stopped) return
     session.replace()
     this.#session = undefined
@@ -116,14 +115,13 @@ export class Attach implements SessionOwner {
     this.#connect()
   }
 
-  /** Says goodbye and stays away. */
   stop(): void {
     this.#stopped = true
     this.#retry?.cancel()
     this.#session?.goodbye()
   }
 
-  /** Something in the report changed that meta should hear at once. */
+  /** Sends a heartbeat now, because the report changed. */
   changed(): void {
     this.#session?.heartbeat()
   }
@@ -147,15 +145,13 @@ export class Attach implements SessionOwner {
     return term < this.#termSeen
   }
 
-  /** What an old leader is told; one of before a recovery or a restore will never be the leader again. */
   refusalOf(term: number): StoreError {
     const [old, own] = [incarnationOf(term), incarnationOf(this.#termSeen)]
-    if (old === own) return new StoreError('NOT_LEADER', `order of fence ${term}: a later leader was seen`)
-    const why = `it is of incarnation ${old} of the cluster and this node has followed ${own}`
+    if (old === own) return new StoreError('NOT_LEADER', `order of fence ${term}: this node has seen a newer leader`)
+    const why = `the leader's cluster incarnation is ${old}, but this node has seen ${own}`
     return new StoreError('FENCED', `${why}: the metadata was recovered or restored since, stop that meta node`)
   }
 
-  /** A fence of this node's own cluster that is not old. */
   seen(term: number): void {
     this.#termSeen = Math.max(this.#termSeen, term)
   }
@@ -179,7 +175,7 @@ export class Attach implements SessionOwner {
     }
   }
 
-  /** Made of an empty directory, and of no cluster yet. */
+  /** True for a disk created from an empty directory and not yet adopted. */
   #isBlank({ engine, failed }: DiskSlot): boolean {
     return this.#options.acceptsEmpty !== true && !failed && engine.clusterId === undefined
   }
@@ -214,12 +210,10 @@ export class Attach implements SessionOwner {
     }
   }
 
-  /** True while there are findings that meta was not told on this stream. */
   get unsent(): boolean {
     return this.#findings.unsent
   }
 
-  /** The number of the next heartbeat. */
   get nextSequence(): number {
     return this.#sequence + 1
   }
@@ -250,19 +244,19 @@ export class Attach implements SessionOwner {
   acknowledged(sequence: number, meta: readonly string[]): void {
     this.#findings.acknowledge(sequence)
     const usable = meta.filter(isAddress)
-    // The configured ones last: after a restore the first meta node may be at an address that only the operator knew.
+    // Keep the configured addresses, last: after a restore, only the operator may know the first meta node's address.
     if (usable.length === 0) return
     this.#meta = [...new Set([...usable, ...this.#options.meta])]
     const unnamed = this.#options.meta.filter((address) => !usable.includes(address))
     this.#successor.look(unnamed, this.clusterId ?? '', incarnationOf(this.#termSeen))
   }
 
-  /** The metadata was recovered or restored there: whoever leads here must not be followed any more. */
+  /** The metadata was recovered or restored at `address`, so the current leader must no longer be followed. */
   #goesOnElsewhere(incarnation: number, address: string): void {
     const fence = fenceOf(0, incarnation)
     if (this.#stopped || fence <= this.#termSeen) return
     this.#termSeen = fence
-    const text = `the cluster goes on as incarnation ${incarnation} at ${address}: stop the meta nodes of before`
+    const text = `the cluster continues as incarnation ${incarnation} at ${address}: stop the old meta nodes`
     this.#env.log.warn('outdated meta nodes lead', { code: 'FENCED', reason: text })
     this.#outdated = true
     this.#hints = [address]
@@ -270,9 +264,8 @@ export class Attach implements SessionOwner {
   }
 
   /**
-   * Gives the disks that meta has `named` the cluster's and the node's id and the incarnation; one that has them already is only
-   * checked. A disk that cannot take them fails or turns read-only by itself, and the node goes on with the others. One that was
-   * added since is left alone: meta may refuse it.
+   * A disk that cannot store its identity fails or turns read-only by itself, and the node continues with the others. A
+   * disk added since the registration is skipped, because meta may refuse it.
    */
   async adopt(clusterId: string, incarnation: number, named: ReadonlySet<string>): Promise<void> {
     for (const slot of this.#disks.slots) {
@@ -319,14 +312,14 @@ export class Attach implements SessionOwner {
     this.#retry = this.#env.clock.after(this.#backoff.next(this.#env.entropy.unit()), () => this.#connect())
   }
 
-  /** A line when it begins and when the reason changes, not one for each try. */
+  /** Logs the first failure and each change of reason, not every attempt. */
   #logLoss(error: StoreError | undefined, registered: boolean): void {
     const code = error?.code ?? 'ended'
     if (code === this.#lossLogged) return
     this.#lossLogged = code
     const fields = { code, reason: error?.message }
     if (code === 'FENCED' && !registered) {
-      // Other meta nodes that do not lead are asked in between.
+      // Log once, although replies from non-leaders come in between.
       if (!this.#outdated) this.#env.log.warn('outdated meta nodes lead', fields)
       this.#outdated = true
     } else if (code === 'LOCKED') this.#env.log.warn('another process has the name of this node', fields)
@@ -334,19 +327,18 @@ export class Attach implements SessionOwner {
   }
 
   /**
-   * Why the node cannot go on, if so. One wrong address among right ones is only skipped; when every one refuses, trying
-   * on would hide the mistake.
+   * The error to exit with, if any. A single wrong address is skipped. If all refuse, retrying would hide the mistake.
    */
   #fatalOf(error: StoreError | undefined): StoreError | undefined {
     if (error?.code === 'CONDITION_FAILED') return this.#leaveBlank(error)
-    // Who was attached before waits until the other one, a copy most likely, is gone.
+    // A node that was attached before waits until the other process, most likely a clone, is gone.
     if (error?.code === 'LOCKED') return this.#sequence === 0 ? error : undefined
     if (error?.code !== 'WRONG_CLUSTER' && error?.code !== 'INCOMPATIBLE_VERSION') return undefined
     this.#wrongCluster += 1
     return this.#wrongCluster >= this.#meta.length ? error : undefined
   }
 
-  /** Meta does not take the empty directories for new disks: the node goes on without them, if it has others. */
+  /** Meta refused the empty directories as new disks. The node continues without them if it has other disks. */
   #leaveBlank({ message }: StoreError): StoreError | undefined {
     const blank = this.#disks.told.filter((slot) => this.#isBlank(slot))
     for (const slot of blank) {
@@ -358,7 +350,6 @@ export class Attach implements SessionOwner {
   }
 }
 
-/** What a disk says of its health besides its state. */
 function healthOf({
   reason,
   restartMends,

@@ -1,9 +1,9 @@
 /**
- * Replicas found corrupt that meta has not acknowledged yet.
+ * Corrupt replicas that meta has not acknowledged yet.
  *
- * A finding rides in every heartbeat until a Beat answers a heartbeat that carried it: meta holds that Beat back until the
- * finding is committed. Bounded: beyond `findingsMax` the newest is dropped and only counted, which has meta compare the
- * disk: a quarantined replica is missing from its report.
+ * A finding is repeated in heartbeats until a Beat answers one of them; meta sends that Beat only after committing the
+ * finding. Findings beyond `findingsMax` are only counted. That makes meta reconcile the disk and notice the missing
+ * replicas.
  */
 
 import type { ChunkId, DiskNumber } from '../../model/ids.ts'
@@ -12,18 +12,16 @@ import type { DiskSlot } from '../disks.ts'
 const findingsMax = 4096
 /** Findings in one heartbeat. */
 const perHeartbeat = 256
-/** A copy that is older than this when its leader goes was committed, or was looked after. */
+/** When a leader is lost, repair copies older than this are assumed committed or otherwise handled. */
 const copiedLatelyMs = 60_000
 
-/** What a disk said of one of its chunks. */
 export interface Finding {
   readonly chunk: ChunkId
-  /** The disk; it may have no number yet (what its replay found is known before the node registers). */
+  /** The disk may have no number yet, because replay reports findings before registration. */
   readonly slot: Pick<DiskSlot, 'number' | 'engine'>
   readonly finding: string
 }
 
-/** A finding as a heartbeat carries it. */
 interface SentFinding {
   readonly chunk: ChunkId
   readonly disk: DiskNumber
@@ -38,13 +36,13 @@ interface Pending {
 
 export class Findings {
   readonly #pending = new Map<string, Pending>()
-  /** Findings that there was no room for, by disk. */
+  /** Findings dropped over the limit, by disk. */
   readonly #dropped = new Map<string, number>()
   /** What `comparisons` gave last, by disk. */
   readonly #compared = new Map<string, number>()
   /** When the last copy was made, by disk. */
   readonly #copiedMs = new Map<string, number>()
-  /** Disks with copies that no leader may have come to commit, and how often that was so since the last one went. */
+  /** By disk: how often, since the last leader was lost, a repair copy may have gone uncommitted. */
   #unsure = new Map<string, number>()
 
   add(entry: Finding): void {
@@ -56,8 +54,8 @@ export class Findings {
   }
 
   /**
-   * An intact copy was made; `isLate`: when nobody waited for it any more. Where it took the place of a bad replica the finding,
-   * told now, would be taken for one of the copy.
+   * Records an intact repair copy; `isLate` if its command had ended. Drops any pending finding for the chunk, which
+   * meta would apply to the new replica.
    */
   copied(disk: string, chunk: ChunkId, nowMs: number, isLate = false): void {
     this.#copiedMs.set(disk, nowMs)
@@ -65,14 +63,13 @@ export class Findings {
     this.#pending.delete(`${disk}/${chunk}`)
   }
 
-  /** How many findings of the disk are told by nobody. */
   #droppedOf(disk: string): number {
     return this.#dropped.get(disk) ?? 0
   }
 
   /**
-   * How often meta is to be told that the disk must be compared. A rise waits until meta knows all findings of the disk: one that it
-   * heard later would be held against a chunk that is back from quarantine.
+   * The counter whose increase makes meta reconcile the disk. An increase waits until meta has all of the disk's
+   * findings, because a later one would condemn a chunk restored from quarantine.
    */
   comparisons(disk: string, wanted: number): number {
     const isAwaited = [...this.#pending.values()].some(({ entry }) => entry.slot.engine.id === disk)
@@ -81,7 +78,7 @@ export class Findings {
     return told + this.#droppedOf(disk) + (this.#unsure.get(disk) ?? 0)
   }
 
-  /** What the heartbeat `sequence` shall carry, oldest first. */
+  /** The findings for heartbeat `sequence`, oldest first. */
   take(sequence: number): SentFinding[] {
     const out: SentFinding[] = []
     for (const pending of this.#pending.values()) {
@@ -94,7 +91,7 @@ export class Findings {
     return out
   }
 
-  /** True while there is something that no heartbeat of the present stream carried. */
+  /** True while some findings have not been sent on the current stream. */
   get unsent(): boolean {
     for (const { sentIn, entry } of this.#pending.values()) {
       if (sentIn === undefined && entry.slot.number !== undefined) return true
@@ -102,14 +99,14 @@ export class Findings {
     return false
   }
 
-  /** Meta answered heartbeat `sequence`: what it carried is known there. */
+  /** Drops the findings that the answered heartbeat carried. */
   acknowledge(sequence: number): void {
     for (const [key, pending] of this.#pending) {
       if (pending.sentIn !== undefined && pending.sentIn <= sequence) this.#pending.delete(key)
     }
   }
 
-  /** A new stream: what was sent on the old one may not have arrived. */
+  /** The stream ended, so unacknowledged findings must be sent again. */
   detach(nowMs: number, wasRegistered: boolean): void {
     if (wasRegistered) {
       const lately = [...this.#copiedMs].filter(([, atMs]) => nowMs - atMs < copiedLatelyMs)

@@ -1,6 +1,6 @@
 /**
- * The operator's health command of a storage node: run every `intervalMs`, sooner while its word is about to change, and told to
- * meta with the heartbeats, at once when it has changed.
+ * Runs the operator's health command every `intervalMs`, or sooner while its verdict may change. Heartbeats carry the
+ * verdict to meta, at once after a change.
  */
 
 import { CheckWatch, outcomeOf } from '../../core/health/check.ts'
@@ -9,12 +9,12 @@ import type { Command } from '../../ports/command.ts'
 import type { Log } from '../../ports/log.ts'
 import type { holdfast } from '../../wire/messages.ts'
 
-/** A result against what holds is asked for again after this time. */
+/** Delay before rechecking a result that contradicts the current verdict. */
 const againMs = 5000
 
 export interface HealthCheckOptions {
   readonly command: Command
-  /** Between two runs, and the most that one may take. */
+  /** Interval between runs, and the timeout of one. */
   readonly intervalMs: number
 }
 

@@ -1,11 +1,11 @@
 /**
- * Carries out what the meta leader orders: report, digest, check, copy, verify, delete.
+ * Executes the meta leader's commands: report, digest, check, copy, verify, delete and scrub.
  *
- * Each order has a deadline, shorter here than at the leader, and is answered exactly once while its stream lives; when
- * the stream ends, what runs is given up (the next leader asks again). Copies run in one lane, the rest in a lane for each
- * disk, all with few at once and a bounded queue: a long copy never delays a check, nor does another disk that hangs.
- * Invariants: a delete is begun only for the disk's current generation and before its deadline; a chunk is not copied to where it
- * is being deleted.
+ * Each command has a deadline, shorter here than at the leader, and is answered exactly once while its stream lives.
+ * When the stream ends, running commands are cancelled and the next leader reissues them. Copies have one limited queue
+ * and other commands one per disk, so neither a long copy nor another disk's hang delays a check.
+ * Invariants: a delete starts only for the disk's current generation and before its deadline. A chunk is not copied to
+ * a disk that is deleting it.
  */
 
 import { onAbort } from '../../base/async/on-abort.ts'
@@ -29,17 +29,16 @@ export interface OrderReplies {
   /** False: wait for `drained` before the next page. */
   report(report: holdfast.v1.RangeReport.$Properties): boolean
   drained(): Promise<void>
-  /** A copy of the chunk was made on the disk; told before its result. `isLate`: after its deadline, or after the stream. */
+  /** Called before a copy's result is sent. `isLate`: it finished after its deadline or its stream. */
   copied(slot: DiskSlot, chunk: ChunkId, isLate: boolean): void
 }
 
 const queueMax = 1024
-/** The leader says how many there are: few of large chunks. */
+/** An upper limit. The leader sets the actual concurrency, which is low for large chunks. */
 const copiesAtOnce = 64
 const othersAtOnce = 4
-/** An order without a deadline gets this one. */
 const deadlineMsDefault = 60_000
-/** Ids in one answer of digests: so many are read in time also where small chunks lie between them and the disk is slow. */
+/** Ids per digest reply: few enough to read in time on a slow disk, even with small chunks inline in the index. */
 const digestedMax = 2 * leaseSpan
 
 interface Outcome {
@@ -51,7 +50,7 @@ interface Outcome {
   readonly digestsUntil?: ChunkId
 }
 
-/** One lane: some at once, the rest in order, bounded. */
+/** A limited FIFO queue that runs `atOnce` commands concurrently. */
 class Lane {
   readonly #atOnce: number
   readonly #queue: (() => Promise<void>)[] = []
@@ -87,7 +86,7 @@ class Lane {
   }
 }
 
-/** The orders of one attach stream. */
+/** The commands of one attach stream. */
 export class Orders {
   readonly #env: Env
   readonly #disks: Disks
@@ -105,14 +104,17 @@ export class Orders {
     this.#streams = new PullStreams(env)
   }
 
-  /** Takes one order; it is answered later, or not at all when the stream ends first. */
+  /** Queues a command. It is answered later, unless the stream ends first. */
   take(message: MetaOrder): void {
     const order = safeCounter(message.order, 'order')
     const deadlineMs = safeCounter(message.deadlineMs, 'deadline_ms') || deadlineMsDefault
     const due = this.#env.clock.monotonicMs() + deadlineMs
     const lane = message.copy ? this.#copies : this.#laneOf(message)
     if (!lane.add(() => this.#run(order, message, due))) {
-      const full = new StoreError('OVERLOADED', `order ${order}: ${queueMax} orders like it are queued on this node`)
+      const full = new StoreError(
+        'OVERLOADED',
+        `order ${order}: ${queueMax} similar orders are already queued on this node`,
+      )
       this.#answer(order, 0, full)
     }
   }
@@ -125,7 +127,7 @@ export class Orders {
     return lane
   }
 
-  /** The stream is over: gives up everything. */
+  /** Cancels everything, when the stream ends. */
   stop(): void {
     this.#copies.clear()
     for (const lane of this.#others.values()) lane.clear()
@@ -139,7 +141,7 @@ export class Orders {
     const abort = (): void => stop.abort()
     const unlisten = onAbort(this.#over.signal, abort)
     const leftMs = due - this.#env.clock.monotonicMs()
-    // At once when it waited past its deadline: the timer would let it begin first.
+    // Abort now if it expired in the queue: the timer would let it start first.
     if (leftMs <= 0) abort()
     const timer = this.#env.clock.after(Math.max(0, leftMs), abort)
     let slot: DiskSlot | undefined
@@ -173,7 +175,7 @@ export class Orders {
 
   #slotOf(message: MetaOrder): DiskSlot {
     const body = bodyOf(message)
-    if (!body) throw new StoreError('INCOMPATIBLE_VERSION', 'this order is of a kind that this node does not know')
+    if (!body) throw new StoreError('INCOMPATIBLE_VERSION', 'this node does not support this kind of order')
     const slot = this.#disks.find(safeCounter(body.disk, 'disk'))
     if (slot === undefined) throw new StoreError('NOT_FOUND', `this node has no disk ${body.disk}`)
     if (slot.failed) throw new StoreError('DISK_FAILED', `disk ${body.disk} is out of service`)
@@ -196,7 +198,7 @@ export class Orders {
     if (message.delete) return this.#delete(slot, message.delete, signal)
     if (message.copy) return this.#copy(slot, message.copy, signal)
     if (message.scrub) return directScrub(slot, message.scrub)
-    throw new StoreError('INCOMPATIBLE_VERSION', 'this order is of a kind that this node does not know')
+    throw new StoreError('INCOMPATIBLE_VERSION', 'this node does not support this kind of order')
   }
 
   async #reportRange(
@@ -241,7 +243,7 @@ export class Orders {
       )
     }
     const ids = chunkIds(order.ids)
-    // Past its deadline the leader may have had the chunks copied here again.
+    // After the deadline, the leader may have copied the chunks here again.
     checkTime(signal)
     const under = new Set(ids)
     slot.deleting.add(under)
@@ -260,7 +262,7 @@ export class Orders {
       sources: order.sources.map(({ disk, node, addresses }) => ({ disk, node, addresses: [...addresses] })),
       replace: order.replace,
     }
-    // Ordered by a leader that is gone, or given up by this one: on a slow disk it may still be under way.
+    // A delete that its leader has abandoned may still be running on a slow disk.
     if ([...slot.deleting].some((ids) => ids.has(copy.chunk))) {
       throw new StoreError('OVERLOADED', `copy chunk ${copy.chunk}: an older copy is still being deleted here`)
     }
@@ -271,13 +273,13 @@ export class Orders {
   }
 }
 
-/** What is ordered; nothing when this node does not know its kind. */
+/** The command's body; undefined if this node does not know its kind. */
 function bodyOf(message: MetaOrder): { readonly disk: DiskNumber } | null | undefined {
   const { reportRange, digestIds: digest, check, copy, verify, scrub } = message
   return reportRange ?? digest ?? check ?? copy ?? verify ?? message.delete ?? scrub
 }
 
-/** The spans that hold any id, from one on, as many as one answer takes. */
+/** Digests of the non-empty spans from `order.from` on, as many as fit one reply. */
 async function digestIds({ engine }: DiskSlot, order: holdfast.v1.DigestIds, signal: AbortSignal): Promise<Outcome> {
   const digester = new SpanDigester()
   const digests: SpanDigest[] = []
@@ -317,7 +319,7 @@ function chunkIds(ids: readonly number[]): ChunkId[] {
   return ids.map((id) => safeCounter(id, 'ids'))
 }
 
-/** Roots in the order of the ids, empty for any; none at all when the leader compares none. */
+/** Roots in id order, where an empty root matches any. The list is empty if the leader compares none. */
 function chunkRoots({
   ids,
   roots,

@@ -1,6 +1,4 @@
-/**
- * How the scrub of a disk is told: to meta with every heartbeat, to a monitoring system as gauges and counters.
- */
+/** Reports a disk's scrub status in heartbeats and as metrics. */
 
 import type { Sample } from '../../ports/metrics.ts'
 import type { holdfast } from '../../wire/messages.ts'
@@ -17,7 +15,6 @@ export function scrubReport({
   return { scrub: { ...status, notes: [...status.notes] } }
 }
 
-/** For a scrape. */
 export function scrubSamples(engine: DiskEngine): Sample[] {
   const { debtSeconds, scannedBytes, totalBytes, healed, finishedMs } = engine.scrub()
   const labels = { path: engine.path }

@@ -1,15 +1,16 @@
 /**
- * Looks whether the cluster goes on elsewhere: at addresses that this node was started with and that its meta leader does not name.
+ * Looks for a newer cluster incarnation at the configured meta addresses that the current leader does not list.
  *
- * After a restore old meta nodes may come back, not reach the restored one, and lead. A storage node that has followed the restored
- * cluster refuses them. One that was away meanwhile cannot know, and its copies would be missing there for as long as they run.
+ * After a restore, old meta nodes may come back, fail to reach the restored one, and elect a leader. Storage nodes that
+ * have followed the restored cluster refuse them. A node that was down cannot know, and without this probe its replicas
+ * would be missing from the restored cluster for as long as the old nodes run.
  */
 
 import { incarnationMax } from '../../model/fence.ts'
 import type { Env } from '../../ports/env.ts'
 import { raftMethods } from '../../wire/methods.ts'
 
-/** There is hardly ever anybody to ask: leaders name all meta nodes. */
+/** There is rarely an address to ask, because leaders list all meta nodes. */
 const everyMs = 30_000
 const answerMs = 2000
 
@@ -23,7 +24,7 @@ export class Successor {
     this.#found = found
   }
 
-  /** Called with every answer of the leader, which is of this incarnation of the cluster. */
+  /** Called with every reply of the leader. `incarnation` is the leader's. */
   look(addresses: readonly string[], clusterId: string, incarnation: number): void {
     const nowMs = this.#env.clock.monotonicMs()
     if (addresses.length === 0 || nowMs - this.#askedMs < everyMs) return

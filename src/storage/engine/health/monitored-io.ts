@@ -1,14 +1,11 @@
 /**
- * Every I/O of a disk, watched: how long it takes, how it fails, and that its caller is answered even when it never returns.
+ * Monitors every I/O of a disk for latency, errors and hangs, and answers the caller even if the I/O never returns. The
+ * engine's ports are wrapped once, so nothing can bypass this. Results go to the gate (src/core/health/disk.ts).
  *
- * The ports that the engine is given are wrapped once, at the door (`watchExtents`, `watchKv`, `watchFiles`), so that no
- * part of the engine can forget it. What was seen goes to the gate, whose rules are in src/core/health/disk.ts.
- *
- * Bounded: at most `atOnce` I/Os of the disk are under way, reads at most all but two of them. A hung I/O keeps one of the
- * process's I/O threads for good; this is what leaves the other disks theirs.
- * Invariants: a failed disk is not touched any more; an I/O that was given up is not believed when it returns; a file is
- * not closed while an I/O on its descriptor is under way, or the number might be another file's by then. Age is counted in
- * the process's running time: a process that was stopped for an hour finds no disk hung.
+ * At most `atOnce` I/Os run, with two slots kept from reads. A hung I/O occupies an I/O thread permanently, so this
+ * limit leaves threads for other disks.
+ * Invariants: a failed disk gets no more I/O. The result of an abandoned I/O is ignored. A file is not closed during
+ * its I/O, because the descriptor could be reused. Ages exclude process pauses, so a pause is never taken for a hang.
  */
 
 import { PassingSet } from '../../../base/churn-map.ts'
@@ -20,24 +17,24 @@ import type { Kv, KvCheckOptions, KvEntry, KvFactory, KvRange } from '../../../p
 import type { DiskDeps, DiskGate } from '../types.ts'
 
 const tickMsMax = 1000
-/** A read that failed is tried once more after this: a path that is switched over is there again, a bad sector is not. */
+/** A failed read is retried once after this delay: enough for a multipath failover, while a bad sector stays bad. */
 const secondLookMs = 100
-/** A write of the index that the process had no descriptor for is tried again after this. */
+/** Retry delay for an index write that ran out of descriptors. */
 const lackMs = 250
-/** What may take its time: making an extent, flushing the index, opening it. */
+/** Timeout multiplier for slow operations: creating an extent, flushing or opening the index. */
 const patient = 4
 
 export interface IoTask {
   readonly kind: IoKind
-  /** One spot of the disk; read errors at different ones are counted. */
+  /** Location on the disk. Read errors are counted per distinct location. */
   readonly place: string
-  /** Where in `place`: it is only put into words when the I/O fails. */
+  /** Offset within `place`; formatted only on failure. */
   readonly offset?: number
-  /** The limits times this. */
+  /** Multiplies the slow and hung thresholds. */
   readonly patience?: number
-  /** Its failure says nothing about the disk. */
+  /** Its errors and latency do not affect disk health. */
   readonly quiet?: boolean
-  /** Called when it has returned, given up or not. */
+  /** Called when the I/O returns, even if it was abandoned. */
   readonly landed?: () => void
 }
 
@@ -87,12 +84,12 @@ export class IoWatch {
     gate.onFailed(() => this.#refuseWaiting())
   }
 
-  /** True while an I/O that was given up has not returned: it holds what it was given. */
+  /** True while an abandoned I/O is outstanding. It still holds its buffers. */
   get hung(): boolean {
     return this.#running > this.#flights.size
   }
 
-  /** Does `io` when its turn comes. Rejects with DISK_FAILED when the disk fails before, or has not answered in time. */
+  /** Runs `io` when a slot is free. Rejects with DISK_FAILED if the disk fails first or the I/O times out. */
   run<T>(task: IoTask, io: () => Promise<T>): Promise<T> {
     if (this.#gate.failure !== undefined) return Promise.reject(this.#gate.failure)
     return new Promise((resolve, reject) => {
@@ -111,8 +108,8 @@ export class IoWatch {
   }
 
   /**
-   * Does `io` again while the process lacks descriptors or memory for it: others give theirs back. Not for ever: after a table that
-   * it could not make LevelDB refuses every write until it is opened again.
+   * Retries `io` while the process is out of descriptors or memory. The time is limited: after failing to create a
+   * table, LevelDB refuses all writes until it is reopened.
    */
   async insist<T>(io: () => Promise<T>): Promise<T> {
     const untilMs = this.#clock.monotonicMs() + this.#lackingMs
@@ -127,7 +124,7 @@ export class IoWatch {
     }
   }
 
-  /** `run` for work that has begun and that a failed disk needs too, to its end. */
+  /** Monitors work that has already started and must finish even on a failed disk. */
   outlast<T>(task: IoTask, work: Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => this.#start(task, () => work, resolve, reject))
   }
@@ -170,7 +167,7 @@ export class IoWatch {
     while (this.#reads.length > 0 && this.#mayStart(true)) this.#reads.shift()?.start()
   }
 
-  /** By the clock, less what the process itself stood still. */
+  /** Elapsed time, excluding process pauses. */
   #took({ startMs, startRunMs }: Flight): number {
     const ranMs = this.#runMs - startRunMs + 2 * this.#tickMs
     return Math.min(this.#clock.monotonicMs() - startMs, ranMs)
@@ -193,7 +190,7 @@ export class IoWatch {
     if (this.#flights.size > 0) this.#arm()
   }
 
-  /** Answers everybody: what has not returned by now is not believed when it does. */
+  /** Rejects all pending I/Os. Their later results are ignored. */
   #giveUp(): void {
     const { failure } = this.#gate
     if (failure === undefined) return
@@ -225,7 +222,7 @@ class WatchedFile implements ExtentFile {
   readonly #file: ExtentFile
   readonly #watch: IoWatch
   readonly #place: string
-  /** What is under way on the descriptor, given up or not. */
+  /** I/Os in flight on the descriptor, including abandoned ones. */
   #using = 0
   #unused: (() => void) | undefined
   readonly #landed = (): void => {
@@ -271,7 +268,7 @@ class WatchedFile implements ExtentFile {
     return this.#readTwice(spot, () => this.#file.read(into, offset))
   }
 
-  /** What cannot be read is given up for good by the callers, so one error alone is not believed. */
+  /** Retries once, because callers treat unreadable data as lost. */
   async #readTwice(offset: number, io: () => Promise<number>): Promise<number> {
     try {
       return await this.#run('read', offset, io)
@@ -288,7 +285,7 @@ class WatchedFile implements ExtentFile {
         this.#unused = resolve
       })
       if (this.#watch.hung) {
-        // It may never be; the descriptor is given back when it is.
+        // The I/O may never return. Close the descriptor if it does.
         unused.then(() => this.#file.close()).catch(() => undefined)
         return
       }
@@ -298,7 +295,6 @@ class WatchedFile implements ExtentFile {
   }
 }
 
-/** The extent files with every I/O watched. */
 export function watchExtents(files: ExtentFiles, watch: IoWatch): ExtentFiles {
   const run = <T>(kind: IoKind, place: string, io: () => Promise<T>, patience = 1): Promise<T> =>
     watch.run({ kind, place, patience }, io)
@@ -308,7 +304,7 @@ export function watchExtents(files: ExtentFiles, watch: IoWatch): ExtentFiles {
   const sizeOf = (number: number): Promise<number | undefined> => look(`${number}`, () => files.sizeOf(number))
   const open = (number: number, durable: boolean | undefined): Promise<ExtentFile> =>
     run('lookup', `${number}`, () => files.open(number, durable))
-  /** As with reads, one error alone is not believed, but for a file that is not there. */
+  /** Retries once like a read, unless the file does not exist. */
   const openTwice = async (number: number, durable?: boolean): Promise<ExtentFile> => {
     try {
       return await open(number, durable)
@@ -327,7 +323,7 @@ export function watchExtents(files: ExtentFiles, watch: IoWatch): ExtentFiles {
   const directScratch = files.directScratch?.bind(files)
   return {
     ...(probe === undefined ? {} : { openProbe: async () => wrap(await run('write', 'probe', probe)) }),
-    // Quiet: what it fails of is space, not data.
+    // Quiet: a failure costs space, not data.
     ...(punch === undefined
       ? {}
       : {
@@ -359,7 +355,7 @@ export function watchExtents(files: ExtentFiles, watch: IoWatch): ExtentFiles {
   }
 }
 
-/** Small files: a disk that hangs is noticed. Whether what failed there matters is for the caller to say. */
+/** Detects hangs only. The caller decides whether an error matters. */
 export function watchFiles(files: Files, watch: IoWatch): Files {
   const run = <T>(name: string, io: () => Promise<T>): Promise<T> =>
     watch.run({ kind: 'lookup', place: name, quiet: true }, io)
@@ -373,7 +369,6 @@ export function watchFiles(files: Files, watch: IoWatch): Files {
   }
 }
 
-/** The index's store. What a view of it costs is a read like any other. */
 export function watchKv(factory: KvFactory, watch: IoWatch): KvFactory {
   const quiet = { kind: 'lookup', quiet: true, patience: patient } as const
   const check = factory.check?.bind(factory)
@@ -391,7 +386,7 @@ export function watchKv(factory: KvFactory, watch: IoWatch): KvFactory {
     ...(check === undefined
       ? {}
       : {
-          // File by file: a large index takes long, and that is no hang.
+          // Monitored per read, so that a long check of a large index is not taken for a hang.
           check: (name: string, options: KvCheckOptions = {}) =>
             check(name, { ...options, io: (read) => watch.run({ ...quiet, place: name }, read) }),
         }),
@@ -414,7 +409,7 @@ function watchedKv(kv: Kv, watch: IoWatch): Kv {
     snapshot: () => kv.snapshot(),
     flush: () => watch.run({ kind: 'index', place: 'index', patience: patient }, () => watch.insist(() => kv.flush())),
     close: async () => {
-      // It waits for what is under way, LevelDB's own compaction too, which may be for ever.
+      // Closing waits for pending work, including LevelDB's compaction, which may hang.
       const closing = kv.close()
       closing.catch(() => undefined)
       if (watch.hung) return

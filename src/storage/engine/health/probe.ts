@@ -1,11 +1,10 @@
 /**
- * The probe of a disk: every so often it writes a few bytes by the direct path, syncs them, reads them back and compares.
+ * Periodically writes a sector with direct I/O, syncs it, reads it back and compares.
  *
- * It finds a disk that is broken while nobody uses it, gives a figure of its speed that compares with its peers', and notices
- * when the directory is no longer the disk's (unmounted, unplugged, replaced), or extents were removed, although open files
- * still work. What fails or hangs in it is judged like any other I/O; here is only what no single I/O shows: bytes that came
- * back wrong, and an identity that is gone. A full filesystem is no finding. A read-only disk is only asked for its identity;
- * the scrub reads it.
+ * The probe finds failures of idle disks and gives latencies that are comparable across disks. It also detects what
+ * open descriptors hide: an unmounted, unplugged or replaced directory, and removed extents. I/O errors and hangs are
+ * judged by the monitor as usual, and a full filesystem is not a failure. On a read-only disk only the identity is
+ * checked; the scrub reads the rest.
  */
 
 import { equalBytes } from '../../../base/bytes.ts'
@@ -22,9 +21,9 @@ export interface ProbeParts extends Pick<OpenDisk, 'path' | 'deps' | 'gate' | 's
   readonly diskId: string
   readonly table: ExtentTable
   readonly everyMs: number
-  /** Of the disk; a part of it is the ballast, which is looked after here. */
+  /** The disk's reserve. The probe maintains the ballast, which is part of it. */
   readonly reserveBytes: number
-  /** Called with each probe of a disk that takes writes: what else has to be looked after on a disk that nobody uses. */
+  /** Periodic maintenance hook, called with each probe of a writable disk. */
   onRun(): void
 }
 
@@ -57,7 +56,7 @@ export class Probe {
     this.#timer?.cancel()
   }
 
-  /** What failed was an I/O, and judged as one. */
+  /** Only logs: the monitor has already judged the failed I/O. */
   #couldNot(error: unknown): void {
     const { deps, gate, path } = this.#parts
     if (gate.closing || (isStoreError(error) && error.code === 'NO_SPACE')) return
@@ -73,7 +72,7 @@ export class Probe {
       if (gate.refusal !== undefined) return
       await this.#checkExtents()
       if (gate.refusal !== undefined) return
-      // First: the write of the probe may need the room too.
+      // First, because the probe's write may need the space.
       await tendBallast(deps.extents, reserveBytes)
       this.#parts.onRun()
       const file = await deps.extents.openProbe?.()
@@ -93,7 +92,7 @@ export class Probe {
     try {
       found = (await readIdentity(deps.files, path, sum))?.diskId
     } catch (error) {
-      // Damaged, or not to be read just now: the disk is still there.
+      // A damaged identity file shows that the disk is still mounted.
       if (isStoreError(error) && error.code === 'CORRUPT') return
       throw error
     }
@@ -102,15 +101,15 @@ export class Probe {
   }
 
   /**
-   * Files that were removed, or replaced by others, while they are open take writes and give them back until the process ends: they
-   * would be lost without a word. What was open when its file went can still be copied.
+   * An open file that was removed or replaced keeps working until the process ends, and is then silently lost. The disk
+   * turns read-only, so that its data can still be copied off.
    */
   async #checkExtents(): Promise<void> {
     const { gate, table } = this.#parts
     const [first, ...others] = await table.nameless()
     if (first === undefined) return
     const what = others.length === 0 ? `extent ${first} was` : `extent ${first} and ${others.length} others were`
-    gate.refuseWrites(`${what} removed or replaced under the running node: drain it, then start it again`)
+    gate.refuseWrites(`${what} removed or replaced while the node was running: drain the node, then restart it`)
   }
 
   async #writeAndRead(file: ExtentFile): Promise<void> {
@@ -122,6 +121,6 @@ export class Probe {
     this.#read.fill(0)
     const count = await (file.readDirect?.(this.#read, 0) ?? file.read(this.#read, 0))
     if (count === sectorBytes && equalBytes(this.#read, this.#written)) return
-    throw gate.fail('probing', 'what was written and synced a moment ago reads back as something else')
+    throw gate.fail('probing', 'data that was just written and synced reads back differently')
   }
 }

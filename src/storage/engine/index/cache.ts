@@ -1,11 +1,9 @@
 /**
- * What a disk remembers of its index, so that the common questions need no look into LevelDB: records read lately, and
- * the highest id held in each block of ids (a put of a new id asks whether the id is held; ids of a writer lease come in
- * ascending order, so it is nearly always above all that are).
+ * Caches recently read index records, and the highest stored id in each block of ids. Every put checks whether its id
+ * exists, and a lease's ids ascend, so the highest id nearly always answers that without LevelDB.
  *
- * Invariants: a remembered record is the one in the index: every change passes here before it is written (`changing`) and
- * after (`changed`), and what was read across a change is not remembered. An id above a known top is not held. Bounded in
- * bytes and in blocks.
+ * Invariants: a cached record equals the index's. Every change calls `changing` before and `changed` after its write,
+ * and a read that overlaps a change is not cached. An id above a known top is not stored. Bytes and blocks are limited.
  */
 
 import { assert } from '../../../base/assert.ts'
@@ -26,7 +24,7 @@ interface Remembered {
 
 interface Top {
   id: ChunkId
-  /** False until the index was asked; changes are followed from before that on. */
+  /** False until the index was queried. Changes are tracked from before the query. */
   known: boolean
 }
 
@@ -36,7 +34,7 @@ interface Reads {
   changes: number
 }
 
-/** A read under way; what it gives is remembered unless its id changed meanwhile. */
+/** A read in flight. Its result is cached unless the id changes meanwhile. */
 export interface Reading {
   readonly id: ChunkId
   readonly changes: number
@@ -58,13 +56,13 @@ export class IndexMemory {
     return found.record
   }
 
-  /** True when it is known that nothing is held under the id. */
+  /** True if the id is known not to be stored. */
   isAbsent(id: ChunkId): boolean {
     const top = this.#tops.get(Math.floor(id / blockIds))
     return top?.known === true && id > top.id
   }
 
-  /** The ids around `id` whose highest held one is worth knowing and not known yet, end exclusive. */
+  /** The id's block (end exclusive), if its top has not been queried yet. */
   unknownBlock(id: ChunkId): { from: ChunkId; to: ChunkId } | undefined {
     const block = Math.floor(id / blockIds)
     if (this.#tops.has(block)) return undefined
@@ -73,7 +71,7 @@ export class IndexMemory {
     return { from: block * blockIds, to: (block + 1) * blockIds }
   }
 
-  /** The index was asked: `highest` is the highest held id of the block from `from` on, 0 when none is. */
+  /** Records the highest stored id of the block at `from`; 0 if it is empty. */
   blockKnown(from: ChunkId, highest: ChunkId): void {
     const top = this.#tops.get(from / blockIds)
     if (top === undefined) return
@@ -81,7 +79,7 @@ export class IndexMemory {
     top.known = true
   }
 
-  /** It could not be asked. */
+  /** The query failed. */
   blockUnknown(from: ChunkId): void {
     this.#tops.delete(from / blockIds)
   }
@@ -102,13 +100,13 @@ export class IndexMemory {
     return { id, changes: reads.changes }
   }
 
-  /** The reading is over; `valueBytes` gave `record`, undefined when there is nothing worth remembering. */
+  /** Ends a read and caches `record`, if any. `valueBytes` is its encoded size. */
   endReading({ id, changes }: Reading, record: ChunkRecord | undefined, valueBytes: number): void {
     const reads = this.#reads.get(id)
     assert(reads !== undefined, 'a reading ends once')
     reads.count--
     if (reads.count === 0) this.#reads.delete(id)
-    // Bytes of small chunks stay where they are: the page cache has them, and what is checked is the index, not a copy.
+    // Small chunks are not cached: the page cache has them, and checks must see the index's own bytes.
     if (record === undefined || record.inline !== undefined) return
     if (reads.changes !== changes || this.#changing.has(id)) return
     this.#forget(id)
@@ -144,12 +142,12 @@ export class IndexMemory {
     if (top !== undefined) top.id = Math.max(top.id, id)
   }
 
-  /** They were written, or nobody knows: the disk is finished then. */
+  /** The changes were written, or the write failed and so did the disk. */
   changed(changes: readonly IndexChange[]): void {
     for (const { type, key } of changes) {
       const id = chunkIdOfKey(key)
       if (id === undefined) continue
-      // Again: who asked for the top while this was on its way may not have seen it.
+      // Raise it again: a query for the top during the write may have missed this id.
       if (type === 'put') this.#raiseTop(id)
       const reads = this.#reads.get(id)
       if (reads !== undefined) reads.changes++

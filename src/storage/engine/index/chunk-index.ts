@@ -1,10 +1,9 @@
 /**
- * The index of a disk over the Kv port: what is held and where, and the checkpoint that says from which place of the log
- * on it must be replayed.
+ * A disk's index over the Kv port: which chunks are stored where, and the checkpoint from which the log is replayed.
  *
- * Changes are written unsynced, in log order, one batch at a time (two in flight may land in either order); the log's
- * fdatasync is what an acknowledgement rests on. A checkpoint makes everything so far durable (Kv.flush) and then says so
- * in one synced batch, with the books of the same moment.
+ * Changes are written unsynced, in log order, one batch at a time (two could be reordered). Acknowledgements rely on
+ * the log's fdatasync. A checkpoint flushes the index, then saves its position and space accounting in one synced
+ * batch.
  */
 
 import {
@@ -31,16 +30,16 @@ import type { Kv, KvOperation } from '../../../ports/kv.ts'
 import { IndexMemory } from './cache.ts'
 import type { Recount } from './space-accounting.ts'
 
-/** Ids with quarantined bytes that are remembered. */
+/** Limit on remembered ids with quarantined bytes. */
 const quarantinesMax = 65_536
 const lookupsMax = 64
-/** A root begins at most here in a chunk record: behind a u32, the version and two integers. */
+/** Highest offset of the root in a chunk record: after a u32, the version and two integers. */
 const rootAtMax = 32
 
-/** Stands for a value that the store cannot give. */
+/** Sentinel for an unreadable value. */
 const unreadable = new Uint8Array(0)
 
-/** What the index says of an id. `damaged`: there is a record and it does not check out. */
+/** `damaged`: a record exists but fails its checksum. */
 export type Held =
   | { readonly kind: 'held'; readonly record: ChunkRecord }
   | { readonly kind: 'damaged' }
@@ -50,9 +49,9 @@ export class ChunkIndex {
   readonly #kv: Kv
   readonly #sum: Sum
   readonly #memory = new IndexMemory()
-  /** Ids that have or had quarantined bytes: those since the start, and all once the rest was read. */
+  /** Ids that have or had quarantined bytes. Complete once `#quarantinesRead` resolves to true. */
   readonly #quarantined = new Set<ChunkId>()
-  /** False: not all of them could be read, and each id is looked up. */
+  /** Resolves to false if reading failed. Each id is then looked up. */
   #quarantinesRead: Promise<boolean> | undefined
 
   constructor(kv: Kv, sum: Sum) {
@@ -60,12 +59,11 @@ export class ChunkIndex {
     this.#sum = sum
   }
 
-  /** The record, where it is remembered. */
   recall(id: ChunkId): ChunkRecord | undefined {
     return this.#memory.recall(id)
   }
 
-  /** `fresh`: what the index has, not what is remembered of it. */
+  /** `fresh` bypasses the cache. */
   async get(id: ChunkId, fresh = false): Promise<Held> {
     if (!fresh && this.#memory.isAbsent(id)) return { kind: 'none' }
     const remembered = fresh ? undefined : this.#memory.recall(id)
@@ -87,8 +85,8 @@ export class ChunkIndex {
   }
 
   /**
-   * The same for many, some at once: a record may hold a small chunk. Rejects when one cannot be looked up, unless `failed` takes
-   * that; then it is left out.
+   * Looks up many ids in limited batches, since a record may hold a small chunk. A failed lookup rejects, or is passed
+   * to `failed` and skipped.
    */
   async *getAll(
     ids: readonly ChunkId[],
@@ -110,7 +108,7 @@ export class ChunkIndex {
     }
   }
 
-  /** Looks once for the highest id held near `id`, so that new ids above it need no look-up. */
+  /** Finds the highest stored id in the block of `id`, so that new ids above it need no lookup. */
   async #learnBlock(id: ChunkId): Promise<void> {
     const block = this.#memory.unknownBlock(id)
     if (block === undefined) return
@@ -126,7 +124,7 @@ export class ChunkIndex {
     }
   }
 
-  /** True when a record that does not check out still has these bytes where a root is: damage is seldom everywhere. */
+  /** True if a corrupt record still contains this root. Damage rarely covers a whole record. */
   async showsRoot(id: ChunkId, root: Uint8Array): Promise<boolean> {
     const value = await this.#kv.get(indexKeys.chunk(id))
     for (let at = 0; value !== undefined && at <= Math.min(rootAtMax, value.length - root.length); at++)
@@ -139,7 +137,7 @@ export class ChunkIndex {
     return (await this.#kv.get(indexKeys.chunk(id))) !== undefined
   }
 
-  /** Places of quarantined bytes under `id`, as a record that deletes them names them. */
+  /** The id's quarantined locations, in the form that a delete record frees them. */
   async quarantinesOf(id: ChunkId): Promise<Freed[]> {
     this.#quarantinesRead ??= this.#readQuarantines().then(
       () => true,
@@ -149,7 +147,7 @@ export class ChunkIndex {
     if (all && this.#quarantined.size <= quarantinesMax && !this.#quarantined.has(id)) return []
     const out: Freed[] = []
     for await (const { key, value } of this.#kv.iterate(indexKeys.quarantinesOf(id))) {
-      // A damaged record leaves its span in the books: space that is lost until the index is rebuilt, never data.
+      // A damaged record's span stays accounted. That leaks space until a rebuild, but loses no data.
       const span = decodeQuarantine(key, value, this.#sum)?.location.span ?? 0
       out.push({ extent: getU64(key, 9), payload: getU64(key, 17), span, held: false })
     }
@@ -195,7 +193,7 @@ export class ChunkIndex {
     return ids
   }
 
-  /** Held chunks from `from` on, ascending, at most `limit`; without the record where it does not check out. */
+  /** Up to `limit` chunks from `from` on, ascending. `record` is undefined if corrupt. */
   async records(from: ChunkId, limit: number): Promise<{ id: ChunkId; record: ChunkRecord | undefined }[]> {
     const out: { id: ChunkId; record: ChunkRecord | undefined }[] = []
     for await (const { key, value } of this.#kv.iterate({
@@ -216,7 +214,7 @@ export class ChunkIndex {
     return 0
   }
 
-  /** Quarantine is rare, deletes are not: what is known to have none is not looked up. */
+  /** Loads the quarantined ids, so that deletes can skip the lookup. Quarantines are rare. */
   async #readQuarantines(): Promise<void> {
     const range = { ...indexKeys.quarantines(), limit: quarantinesMax + 1 }
     for await (const { key } of this.#kv.iterate(range)) this.#quarantined.add(numberOfKey(key))
@@ -236,11 +234,11 @@ export class ChunkIndex {
     }
   }
 
-  /** The same for changes that may have been made before: writes what the index does not say yet, which takes no room on a full disk. */
+  /** `apply` for replay: skips changes that the index already has, which saves space on a full disk. */
   async applyAgain(changes: readonly IndexChange[]): Promise<void> {
-    // The last one of a key counts.
+    // The last change of a key wins.
     const last = [...new Map(changes.map((change) => [toHex(change.key), change])).values()]
-    // What cannot be read is written.
+    // Unreadable values are rewritten.
     const known = await Promise.all(last.map(({ key }) => this.#kv.get(key).catch(() => unreadable)))
     const open = last.filter((change, i) => {
       const value = known[i]
@@ -251,14 +249,13 @@ export class ChunkIndex {
     if (open.length > 0) await this.apply(open)
   }
 
-  /** The checkpoint, `damaged` when it does not check out, undefined when there is none. */
   async checkpoint(): Promise<Checkpoint | 'damaged' | undefined> {
     const value = await this.#kv.get(indexKeys.checkpoint())
     if (value === undefined) return undefined
     return decodeCheckpoint(value, this.#sum) ?? 'damaged'
   }
 
-  /** Up to where the log is in the index at least. */
+  /** A position up to which the log is known to be indexed. */
   async indexed(): Promise<Position> {
     const value = await this.#kv.get(indexKeys.indexed())
     return (value === undefined ? undefined : decodeIndexed(value, this.#sum)) ?? { extent: 0, offset: 0 }
@@ -290,19 +287,18 @@ export class ChunkIndex {
     await this.#kv.batch(operations, { sync: true })
   }
 
-  /** True when the bytes at this place are kept under quarantine. */
   async isQuarantined(id: ChunkId, extent: number, payload: number): Promise<boolean> {
     return (await this.#kv.get(indexKeys.quarantine(id, extent, payload))) !== undefined
   }
 
-  /** What is kept of the chunk under quarantine, the newest of it; undefined also when the record of that is damaged. */
+  /** The chunk's newest quarantine record; undefined if there is none or it is damaged. */
   async newestQuarantine(id: ChunkId): Promise<QuarantineRecord | undefined> {
     const range = { ...indexKeys.quarantinesOf(id), reverse: true, limit: 1 }
     for await (const { key, value } of this.#kv.iterate(range)) return decodeQuarantine(key, value, this.#sum)
     return undefined
   }
 
-  /** Quarantined bytes, by id from `from` on, at most `limit`; a damaged record gives neither place nor finding. */
+  /** Up to `limit` quarantine records from id `from` on. A damaged one has no finding. */
   async quarantines(
     limit: number,
     from: ChunkId = 0,
@@ -319,7 +315,6 @@ export class ChunkIndex {
     return out
   }
 
-  /** Where the scrub was; undefined when that is not known. */
   async scrubCursor(): Promise<ScrubCursor | undefined> {
     const value = await this.#kv.get(indexKeys.scrubCursor())
     return value === undefined ? undefined : decodeScrubCursor(value, this.#sum)

@@ -1,23 +1,22 @@
 /**
- * The books of a disk: how many chunks are served and how many bytes of each extent are still of use, as of the last
- * record that is in the index.
+ * A disk's space accounting: the chunk count and each extent's live bytes, as of the last indexed record.
  *
- * Everything follows from the log's records alone (each says what it frees), so replay from a checkpoint gives the same figures
- * whatever the index kept. Where records are missing, in a damaged log, they are counted anew from the index. Invariant: figures
- * saved with a checkpoint are those of exactly its position; an extent has a figure, be it 0, until it is recycled. What
- * compaction chooses by (the ranking, quarantined bytes, who hides what) is kept in step here and not saved.
+ * The figures follow from log records alone, so replay from a checkpoint reproduces them whatever the index kept. If
+ * the log is damaged, they are recounted from the index. Compaction's inputs (ranking, quarantined bytes, tombstones)
+ * are updated here but not saved.
+ * Invariants: a checkpoint's figures match its position exactly. An extent has a figure, even 0, until it is recycled.
  */
 
 import type { ExtentRanking } from '../../../core/chunk/compaction.ts'
 import { isSaidAgain, type Location, type LogRecord, type QuarantineLogRecord } from '../../../core/chunk/record.ts'
 import { Tombstones } from '../../../core/chunk/tombstones.ts'
 
-/** What the index says of all chunks together. */
+/** Totals counted from the index. */
 export interface Recount {
   readonly chunks: number
-  /** Bytes of use by extent, quarantined ones too. */
+  /** Live bytes by extent, including quarantined ones. */
   readonly live: ReadonlyMap<number, number>
-  /** False when a record did not check out, so that its place is not known. */
+  /** False if a record was corrupt, so that its location is unknown. */
   readonly exact: boolean
 }
 
@@ -45,7 +44,6 @@ export class Ledger {
     return Math.max(0, this.#chunks)
   }
 
-  /** Bytes of use in all extents. */
   get totalLiveBytes(): number {
     return this.#total
   }
@@ -59,12 +57,12 @@ export class Ledger {
     return this.#live.get(extent) ?? 0
   }
 
-  /** Those of the live bytes that are quarantined: kept where they are. */
+  /** The quarantined part of the live bytes, which cannot be moved. */
   pinnedBytes(extent: number): number {
     return this.#pinned.get(extent) ?? 0
   }
 
-  /** Nothing in the extent is of use. Quarantined bytes keep it, whatever the other figure says. */
+  /** Quarantined bytes keep an extent in use, even if its live bytes are 0. */
   isEmpty(extent: number): boolean {
     return this.liveBytes(extent) === 0 && this.pinnedBytes(extent) === 0
   }
@@ -75,12 +73,12 @@ export class Ledger {
     for (const [extent, bytes] of pinned) this.#pinned.set(extent, bytes)
   }
 
-  /** At the start, when records are missing in the log: the figures as the index has them. */
+  /** At startup, if the log lacks records: takes the figures from the index. */
   recount({ chunks, live, exact }: Recount): void {
     this.#chunks = chunks
     for (const extent of new Set([...this.#live.keys(), ...live.keys()])) {
       const counted = live.get(extent) ?? 0
-      // A place that nobody can read is somewhere: what may be of use is not given up for it.
+      // A corrupt record may refer to any extent, so no figure is lowered then.
       this.#add(extent, (exact ? counted : Math.max(counted, this.liveBytes(extent))) - this.liveBytes(extent))
     }
   }
@@ -92,13 +90,13 @@ export class Ledger {
     this.ranking.setNotes(extent, this.tombstones.noteBytes(extent))
   }
 
-  /** The extent is not in use any more. It has a figure until its file is free: one without came back from somewhere. */
+  /** The figure stays until the file is free, because a file without one counts as having reappeared. */
   retired(extent: number): void {
     this.ranking.drop(extent)
     this.tombstones.forget(extent)
   }
 
-  /** The file of the extent is free, or gone. Gives the extents that are of less use without it. */
+  /** The extent's file is free or gone. Returns the extents whose tombstones became obsolete. */
   recycled(extent: number): number[] {
     this.#live.delete(extent)
     this.#dirty.add(extent)
@@ -107,7 +105,7 @@ export class Ledger {
     return changed
   }
 
-  /** Takes in a record that is at `location`. Gives the extents of which nothing is of use any more. */
+  /** Accounts for the record at `location`. Returns the extents that became empty. */
   apply(record: LogRecord, location: Location): number[] {
     this.tombstones.note(location.extent, record, location.span)
     if (record.kind === 'quarantine') {
@@ -123,7 +121,7 @@ export class Ledger {
     const emptied: number[] = []
     for (const freed of record.frees) {
       if (freed.held) this.#chunks--
-      // No record is at the start of a file: that only puts the books right, and no quarantined bytes are freed by it.
+      // No payload is at offset 0. Such an entry only corrects the accounting and frees no quarantined bytes.
       else if (freed.payload > 0) this.#pin(freed.extent, -freed.span)
       this.#add(freed.extent, -freed.span)
       if (this.isEmpty(freed.extent)) emptied.push(freed.extent)
@@ -131,7 +129,9 @@ export class Ledger {
     return emptied
   }
 
-  /** In a rebuild: takes in a quarantine of bytes that count as freed, because the chunk has another place by now. */
+  /**
+   * In a rebuild: accounts for quarantined bytes that were counted as freed, because the chunk has a newer location.
+   */
   keep(record: QuarantineLogRecord, location: Location): void {
     this.tombstones.note(location.extent, record, location.span)
     const { extent, span } = record.location
@@ -155,7 +155,7 @@ export class Ledger {
     this.ranking.update(extent, this.liveBytes(extent), pinned)
   }
 
-  /** `listener` hears of every batch of records that was taken in. */
+  /** `listener` is called after every batch of records. */
   onBooked(listener: () => void): void {
     this.#listener = listener
   }
@@ -164,7 +164,7 @@ export class Ledger {
     this.#listener?.()
   }
 
-  /** Figures that changed since the last call, in extent order: extent and live bytes, undefined when it is not in use. */
+  /** The live bytes that changed since the last call, in extent order; undefined for a recycled extent. */
   takeDirty(): [number, number | undefined][] {
     const out = [...this.#dirty]
       .sort((a, b) => a - b)

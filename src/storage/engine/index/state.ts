@@ -1,18 +1,16 @@
 /**
- * The index at the start: is it there, is it whole, is it to be made again from the log.
+ * Opens the index at startup and decides whether to rebuild it from the log.
  *
- * A rebuild is wanted durably before anything is removed, and is over only when a synced checkpoint stands behind it: the
- * file `index-rebuild` says `wanted` from before the first step to then, so an index that is half made is never believed,
- * whatever ends the process. After that it says `done` until meta has registered the disk (`adopt`): that the disk had to
- * rebuild is not forgotten by a second crash.
+ * The marker file `index-rebuild` says `wanted` from before anything is removed until the new index has a synced
+ * checkpoint, so a half-built index is never trusted. It then says `done` until meta has registered the disk (`adopt`),
+ * so a second crash cannot hide the rebuild from meta.
  *
- * LevelDB does not check what it reads, so its files are checked before it opens them (KvFactory.check): a damaged table or
- * MANIFEST makes keys vanish without a word otherwise, or ends the process in a compaction. The lock is LevelDB's: what was
- * found damaged is not opened, and removed only when the lock was seen to be free.
+ * LevelDB does not verify reads: a damaged table or MANIFEST silently loses keys or crashes a compaction. Its files are
+ * therefore checked first (KvFactory.check). A damaged index is not opened, and is removed only if its lock is free.
  *
- * LevelDB maps its tables into memory, so a sector that cannot be read ends the process when it is met there. Of a large index the check
- * leaves old tables out, and the next process might end at the same place, and so on. The file `index-open` says that the index was not
- * closed in order, and how often in a row: after the second time everything is checked.
+ * LevelDB maps tables into memory, so an unreadable sector crashes the process. The check skips old tables of a large
+ * index, which could cause a crash loop. The file `index-open` counts consecutive unclean shutdowns, and after the
+ * second one everything is checked.
  */
 
 import { Mutex } from '../../../base/async/mutex.ts'
@@ -29,26 +27,25 @@ import { ChunkIndex } from './chunk-index.ts'
 import type { DiskDeps } from '../types.ts'
 
 export const indexName = 'index'
-/** A sound index while another one is made at somebody's wish. */
+/** The intact old index, kept during a manual rebuild. */
 const keptName = 'index.kept'
 const markName = 'index-rebuild'
 const openName = 'index-open'
 
-/** Why an index is made anew that is sound. */
+/** Stored in the marker of a manual rebuild and compared on reading. Do not reword. */
 const keptReason = 'it was asked for, and the old one is kept until then'
 
 export interface IndexState {
   readonly index: ChunkIndex
-  /** Undefined when there is nothing to go by: a new disk, or a lost index. */
+  /** Undefined for a new disk or a lost index. */
   readonly checkpoint: Checkpoint | undefined
   readonly live: Map<number, number>
-  /** Up to where the log is in the index, as far as that is known. */
+  /** A position up to which the log is known to be indexed. */
   readonly indexed: Position
   /** The index was lost: it is empty, and is to be filled from the log. */
   readonly rebuilt: boolean
-  /** It was rebuilt in an earlier life, and meta has not registered the disk since. */
+  /** An earlier process rebuilt it, and meta has not registered the disk since. */
   readonly unreported: boolean
-  /** What a value of the index that LevelDB cannot give leads to. */
   readonly guard: IndexGuard
 }
 
@@ -59,7 +56,7 @@ export interface RebuildMark {
 
 const untold: RebuildMark = { state: 'done', reason: 'meta has not registered the disk since' }
 
-/** The mark of the disk; one that says nothing asks for a rebuild, which harms nothing. */
+/** Reads the marker. An unparsable one requests a rebuild, which is harmless. */
 export async function readMark(files: Files): Promise<RebuildMark | undefined> {
   const bytes = await files.read(markName)
   if (bytes === undefined) return undefined
@@ -71,48 +68,47 @@ async function writeMark(files: Files, { state, reason }: RebuildMark): Promise<
   await files.write(markName, utf8(`${state} ${reason.replaceAll('\n', ' ')}\n`))
 }
 
-/** The index is to be made anew at the next start. */
+/** Requests a rebuild at the next start. */
 export function wantRebuild(files: Files, reason: string): Promise<void> {
   return writeMark(files, { state: 'wanted', reason })
 }
 
-/** A checkpoint stands behind the rebuilt index; meta is to hear of it. */
+/** Call once the rebuilt index has a checkpoint. */
 export async function rebuildDone({ files, kv }: DiskDeps): Promise<void> {
   await writeMark(files, untold)
   await dropKept(kv)
 }
 
-/** The old index is out of date from now on. */
 async function dropKept(kv: KvFactory): Promise<void> {
   if (kv.rename !== undefined) await kv.destroy(keptName)
 }
 
-/** Keeps a sound index beside the one that is asked for: the disk opens with it when that one is not finished. */
+/** Sets an intact index aside during a manual rebuild. The disk falls back to it if the rebuild does not finish. */
 export async function keepIndex({ files, kv }: DiskDeps): Promise<void> {
   if (kv.rename === undefined) return
   await wantRebuild(files, keptReason)
   await kv.rename(indexName, keptName)
 }
 
-/** Name of the index that the next start goes by; `has`: there is a store of that name. */
+/** Name of the index that the next start will use. `has` tells whether a store exists. */
 export async function nextIndexName(files: Files, has: (name: string) => boolean): Promise<string> {
   const mark = await readMark(files)
   return mark?.state === 'wanted' && mark.reason === keptReason && has(keptName) ? keptName : indexName
 }
 
-/** Puts the index that was kept back, if the one that was asked for is not finished. True when there was one. Nobody may have the disk. */
+/** Restores the kept index after an unfinished rebuild; true if there was one. The disk must not be open. */
 export async function restoreIndex({ files, kv }: DiskDeps): Promise<boolean> {
   const mark = await readMark(files)
   if (mark?.state !== 'wanted' || mark.reason !== keptReason) return false
   if ((await kv.rename?.(keptName, indexName)) !== true) return false
-  // Meta may not have heard yet of a rebuild before this one. A full filesystem may have no room for the note.
+  // Meta may not know of an earlier rebuild yet. A full filesystem may have no space for the marker.
   await writeMark(files, untold).catch(() => forgetRebuild(files))
   return true
 }
 
 /**
- * What is damaged in the files of the index. An error of reading counts, and may pass, and what only the index knows would go with
- * it: so damage has to show twice.
+ * Damage in the index files. It must show twice: a read error may be transient, and a rebuild loses what only the index
+ * knows.
  */
 export async function damageOfIndex({ kv }: DiskDeps, whole: boolean): Promise<string | undefined> {
   const found = await kv.check?.(indexName, { whole })
@@ -124,23 +120,22 @@ export function forgetRebuild(files: Files): Promise<void> {
   return files.remove(markName)
 }
 
-/** Ends in a row that were not orderly, since everything was checked; 0 after one that was. */
+/** Consecutive unclean shutdowns since the last full check. */
 async function crashesOf(files: Files): Promise<number> {
   const bytes = await files.read(openName)
   return bytes === undefined ? 0 : 1 + (Number.parseInt(fromUtf8(bytes) ?? '', 10) || 0)
 }
 
-/** The index was closed in order. */
 export function closedInOrder(files: Files): Promise<void> {
   return files.remove(openName)
 }
 
-/** Passes a store through; reads that LevelDB calls corrupt are told to `onDamage`, whose error the reader gets. */
+/** Wraps a store. CORRUPT errors go to `onDamage`, and the caller gets the error that it returns. */
 export class IndexGuard {
   onDamage: ((error: StoreError) => Error) | undefined
-  /** Settles when it is on disk that the index is to be rebuilt. */
+  /** Settles when the rebuild marker is on disk. */
   marked: Promise<void> | undefined
-  /** Held by who changes the mark: one that is written while an earlier one is taken away would be lost. */
+  /** Serialises marker changes, so that removing an old marker cannot remove a new one. */
   readonly marks = new Mutex()
 
   #judge(error: unknown): unknown {
@@ -178,18 +173,18 @@ export function inUse(path: string, cause: unknown): StoreError {
 }
 
 /**
- * Throws LOCKED while another process has the disk. Asked before anything is looked at: one that is about to end still makes, renames and
- * removes files, and what was seen of them would be wrong when its lock is free.
+ * Throws LOCKED while another process has the disk. Call this before listing files: an exiting process may still
+ * create, rename and remove them.
  */
 export async function refuseInUse({ kv }: DiskDeps, path: string): Promise<void> {
   await kv.probeLock?.(indexName).catch((error: unknown) => {
     if (isStoreError(error) && error.code === 'LOCKED') throw inUse(path, error)
-    // A full disk, or one that takes no writes, is still read from. After a failed sync nothing on it can be relied on.
+    // A full or read-only disk can still be read. After a failed sync, nothing on it is reliable.
     if (ioErrorClass(error) === 'io') throw error
   })
 }
 
-/** Opens the store. On a full filesystem, what the disk can do without makes room for it. NO_SPACE when that is not enough. */
+/** Opens the store. On a full filesystem it releases ballast and free extents, then throws NO_SPACE. */
 export async function openStore({ kv, extents }: DiskDeps, path: string, sum: Sum): Promise<Kv> {
   for (;;) {
     try {
@@ -204,7 +199,7 @@ export async function openStore({ kv, extents }: DiskDeps, path: string, sum: Su
   }
 }
 
-/** Opens the store, whatever state it is in. LOCKED; anything else is given as what is wrong with it. */
+/** Tries to open the store. Throws LOCKED, and returns any other error. */
 async function tryOpen(
   deps: DiskDeps,
   path: string,
@@ -227,7 +222,7 @@ interface Loaded {
   readonly indexed: Position
 }
 
-/** What the index says of itself, or one line that says why it is not believed. */
+/** The saved checkpoint and accounting, or one line on why the index cannot be trusted. */
 export async function readBooks(index: ChunkIndex, used: boolean): Promise<Loaded | string> {
   try {
     const checkpoint = await index.checkpoint()
@@ -244,9 +239,9 @@ export async function readBooks(index: ChunkIndex, used: boolean): Promise<Loade
 }
 
 /**
- * Opens the index. One that is damaged, or has no checkpoint although the disk is `used`, is removed and comes back empty, as
- * `rebuilt`: the caller fills it from the log, and calls `rebuildDone` when a checkpoint stands behind it. `distrust` says
- * that this is known already, and why.
+ * Opens the index. If it is damaged, or a `used` disk has no checkpoint, it is replaced by an empty one marked
+ * `rebuilt`. The caller then fills it from the log, saves a checkpoint and calls `rebuildDone`. `distrust` forces a
+ * rebuild and gives the reason.
  */
 export async function loadIndex(
   deps: DiskDeps,
@@ -258,13 +253,13 @@ export async function loadIndex(
   await makeIndexRoom(deps.extents)
   if (distrust === undefined) await restoreIndex(deps)
   const mark = await readMark(deps.files)
-  // The process ended before it could do that.
+  // The last process may have ended before dropping it.
   if (mark?.state === 'done') await dropKept(deps.kv)
   const crashes = await crashesOf(deps.files)
   const whole = crashes > 1
   let reason = distrust ?? (mark?.state === 'wanted' ? mark.reason : await damageOfIndex(deps, whole))
   const opened = await tryOpen(deps, path, sum, reason !== undefined)
-  // A full disk has no room for it, and starts all the same.
+  // A full disk must open even without this file.
   await deps.files.write(openName, utf8(`${whole ? 0 : crashes}\n`)).catch(() => undefined)
   const guard = new IndexGuard()
   if (opened.kv === undefined) {

@@ -1,4 +1,4 @@
-/** One chunk of a disk that no process has open: where the index has it, and whether its bytes are there. Nothing is written. */
+/** Offline, read-only inspection of one chunk: its location in the index and the state of its bytes. */
 
 import type { ChunkRecord } from '../../../core/chunk/index-record.ts'
 import type { Location } from '../../../core/chunk/record.ts'
@@ -16,12 +16,11 @@ import { isUnreadable } from '../recovery/read-errors.ts'
 
 export interface InspectWorld {
   readonly files: Files
-  /** Only read. */
   readonly extents: ExtentFiles
   /** The index; undefined when it does not open, for `indexReason`. */
   readonly kv: Kv | undefined
   readonly indexReason: string
-  /** It is the old one, because a rebuild did not end: the next start goes on with it. */
+  /** This is the old index, kept during an unfinished rebuild. The next start uses it. */
   readonly indexIsKept?: boolean
   readonly sum: Sum
 }
@@ -84,7 +83,6 @@ export async function isInLog(
   }
 }
 
-/** Looks at one chunk. */
 export async function inspectChunk(world: InspectWorld, id: ChunkId): Promise<ChunkInspection> {
   const { extents, kv, sum } = world
   const index = kv === undefined ? undefined : new ChunkIndex(kv, sum)

@@ -1,16 +1,14 @@
 /**
- * What is on a disk that no process has open: identity, checkpoint, extents, records, checksums, and whether log and index
- * agree. Nothing is written.
+ * Offline, read-only inspection of a disk: identity, checkpoint, extents, records, checksums, and whether log and index
+ * agree.
  *
- * One walk through the log in order. A put whose place the index names is what is served: its payload is checked. What the
- * index names and the walk never met is looked for in a second pass, only when the counts differ. Memory: one window, some
- * figures per extent, and at most `openIdsMax` ids that are neither held nor deleted yet; beyond that the report says so.
+ * One scan of the log verifies each put that the index refers to. If the counts differ, a second pass finds the index
+ * entries that the scan missed. Memory: one window, some figures per extent, and at most `openIdsMax` tracked ids; the
+ * report notes an overflow.
  *
- * What lies behind the checkpoint is repeated by the next start, so of these chunks the log is judged and not the index: that may
- * be much when an older copy of the index was put back.
- *
- * Damage is what was acknowledged and is not intact. A torn tail behind the end of the log, free files, dead records and
- * quarantined bytes are not.
+ * Records after the checkpoint are replayed at the next start, so for their chunks only the log is judged. There may be
+ * many, if an older index was restored. Damage means acknowledged data that is not intact; a torn tail, free files,
+ * dead records and quarantined bytes are not damage.
  */
 
 import { equalBytes } from '../../../base/bytes.ts'
@@ -32,7 +30,7 @@ import { readExtentHeaders } from '../log/read-header.ts'
 import { type NextStart, nextStart } from './next-start.ts'
 import { cameBack } from '../recovery/lost-extents.ts'
 
-/** Ids followed at once that the log has and the index has not. */
+/** Limit on tracked ids that are in the log but not in the index. */
 const openIdsMax = 1_000_000
 /** Findings that are listed; all are counted. */
 const findingsMax = 100
@@ -58,7 +56,7 @@ export interface ExtentReport {
   quarantinedBytes: number
   deadBytes: number
   damage: number
-  /** Valid groups behind the end of the log: never acknowledged. */
+  /** Valid groups past the end of the log, which were never acknowledged. */
   torn: number
 }
 
@@ -75,7 +73,7 @@ export interface DiskInspection extends NextStart {
     readonly corrupt: number
     readonly inIndexNotInLog: number
     readonly inLogNotInIndex: number
-    /** Groups behind the checkpoint: what the next start replays. */
+    /** Groups after the checkpoint, which the next start replays. */
     readonly toReplay: number
   }
   readonly findings: readonly string[]
@@ -96,22 +94,22 @@ class Inspector {
   readonly #findings: string[] = []
   readonly #notes: string[] = []
   /**
-   * Ids that the log stores, the index does not hold, and no record has deleted yet. Without an index the last record of an
-   * id is what a rebuild will take: then with what is wrong with its bytes.
+   * Ids stored in the log, not indexed and not deleted so far. Without an index, a rebuild would use each id's last
+   * record, and the value is the finding for its bytes.
    */
   readonly #openIds = new Map<ChunkId, string | undefined>()
-  /** Ids that records behind the checkpoint name: what the index has of them is out of date. */
+  /** Ids with records after the checkpoint. Their index entries are out of date. */
   readonly #repeated = new Set<ChunkId>()
-  /** Wrong bytes of chunks by their last record; `at`: where that is when it counts only if it was acknowledged. */
+  /** Findings for each chunk's last record. If `at` is set, the finding counts only below the watermark. */
   readonly #rotten = new Map<ChunkId, { readonly finding: string; readonly at: Position | undefined }>()
   /** Everything before it was synced. */
   #watermark: Position = { extent: 0, offset: 0 }
   #goesOn = false
   #lacksExtents = false
-  /** Extents that the index knows, and one that it does not know. */
+  /** The extents that the index knows, and one that reappeared. */
   #live: ReadonlyMap<number, number> = new Map()
   #back: number | undefined
-  /** Bytes of each extent that groups were written to: what lies behind them was never used. */
+  /** Bytes written to each extent. */
   readonly #written = new Map<number, number>()
   #overflow = false
   #count = 0
@@ -170,12 +168,12 @@ class Inspector {
     }
   }
 
-  /** Where the index says that the log ends, and why a start makes it anew. */
+  /** The index's checkpoint, and the reason for a rebuild at the next start, if any. */
   async #state(used: boolean): Promise<{ checkpoint: Checkpoint | undefined; rebuild: string | undefined }> {
     const mark = await readMark(this.#world.files)
     if (mark?.state === 'done') this.#notes.push('its index was rebuilt, and it has yet to report in full to meta')
     const isKept = this.#world.indexIsKept === true
-    if (isKept) this.#notes.push('a rebuild of its index did not end: the next start goes on with the old one')
+    if (isKept) this.#notes.push('an index rebuild did not finish: the next start uses the old index')
     const books = this.#index === undefined ? this.#world.indexReason : await readBooks(this.#index, used)
     const damage = used && typeof books === 'string' ? books : undefined
     if (damage !== undefined) this.#found(`index: ${damage}`)
@@ -236,7 +234,7 @@ class Inspector {
     this.#found(`extent ${report.extent}: ${line}`)
   }
 
-  /** Walks the groups of an extent. Gives where the last of them ends. */
+  /** Scans an extent and returns the end of its last group. */
   async #walk(
     held: HeldExtent,
     report: ExtentReport,
@@ -251,11 +249,11 @@ class Inspector {
       first = false
       const acknowledged = isBefore(group, end)
       if (!acknowledged) this.#toReplay++
-      // Where the start looks whether the log ends where the index says.
+      // The same test as at startup for a log that continues past the checkpoint.
       const next = group.extent === end.extent ? end.offset : firstGroupOffset
       this.#goesOn ||= !acknowledged && group.offset === next
       this.#watermark = laterOf(this.#watermark, group.watermark)
-      // A gap is certain damage only where something synced lies behind it.
+      // A gap is certainly damage only below a watermark.
       if (group.offset !== expected && isBefore({ extent: group.extent, offset: expected }, group.watermark)) {
         this.#damaged(report, `bytes ${expected} to ${group.offset} of the log are damaged`)
       }
@@ -272,8 +270,8 @@ class Inspector {
   }
 
   /**
-   * Where the extent before says it was left; what it has behind that was dropped at a crash, what it lacks is damage. Whole extents
-   * are recycled, but none behind the checkpoint.
+   * Compares the previous extent's end with `group.before`. Extra groups are a torn tail, and missing ones are damage.
+   * Whole extents may have been recycled, but not after the checkpoint.
    */
   #join(group: FoundGroup, previous: { report: ExtentReport; last: number } | undefined, end: Position): void {
     const { before } = group
@@ -290,7 +288,7 @@ class Inspector {
     }
   }
 
-  /** `behind`: the group of the record when it is behind the checkpoint. */
+  /** `behind`: the record's group, if it lies after the checkpoint. */
   async #content(
     file: ExtentFile,
     content: Content,
@@ -320,7 +318,7 @@ class Inspector {
     } else if (known?.kind === 'none') this.#follow(record.id)
   }
 
-  /** What is wrong with the bytes of a put. `served`: its record in the index, which has those of a small chunk too. */
+  /** Any finding for a put's bytes. `served` is its index record, which also has a small chunk's bytes. */
   async #findingOf(
     file: ExtentFile,
     content: Content,
@@ -337,7 +335,7 @@ class Inspector {
     return isServed ? undefined : 'its copy in the index does not match its checksum'
   }
 
-  /** A record behind the checkpoint: what was found of the chunk so far is out of date. */
+  /** A record after the checkpoint supersedes earlier findings for the chunk. */
   #repeat(id: ChunkId): void {
     this.#rotten.delete(id)
     if (this.#repeated.size < openIdsMax) this.#repeated.add(id)
@@ -365,7 +363,7 @@ class Inspector {
     }
   }
 
-  /** What the index holds, and the figures of the extents that follow from it. */
+  /** Counts the index's chunks and fills in the extents' byte figures. */
   async #books(reports: readonly ExtentReport[], files: ReadonlySet<number>) {
     if (this.#index === undefined) return { chunks: 0, quarantined: 0 }
     const byExtent = new Map(reports.map((report) => [report.extent, report]))
@@ -403,7 +401,7 @@ class Inspector {
     }
   }
 
-  /** Chunks of the index whose record the walk did not meet: named one by one. */
+  /** Reports each indexed chunk whose log record the scan did not find. */
   async #findUnmet(reports: readonly ExtentReport[]): Promise<void> {
     const used = new Set(reports.flatMap(({ extent, state }) => (state === 'free' ? [] : [extent])))
     let shown = 0
@@ -411,17 +409,17 @@ class Inspector {
       if (record === undefined || this.#repeated.has(id) || shown >= findingsMax) continue
       if (used.has(record.location.extent) && (await isInLog(this.#world, id, record, this.#buffer))) continue
       shown++
-      this.#found(`chunk ${formatChunkId(id)}: the index names a place in the log that does not hold it`)
+      this.#found(`chunk ${formatChunkId(id)}: it is not at the log location that the index gives`)
     }
   }
 
   /**
-   * Ids that the log stores and the index lacks. Some belong there: their delete was in an extent that is recycled by now.
-   * The checkpoint's count of chunks tells whether any are lost.
+   * Judges ids that are in the log but not in the index. Some are expected, because their delete was in a recycled
+   * extent. The checkpoint's chunk count shows whether any are lost.
    */
   #judgeOpen(checkpoint: Checkpoint | undefined, inIndex: number): number {
     if (this.#overflow)
-      this.#notes.push(`more than ${openIdsMax} chunks are in the log and not in the index: not all were followed`)
+      this.#notes.push(`more than ${openIdsMax} chunks are in the log and not in the index: not all were checked`)
     const short = (checkpoint?.chunks ?? 0) - inIndex
     if (checkpoint?.clean !== true || short <= 0) return this.#openIds.size
     const ids = [...this.#openIds.keys()].slice(0, 20).map(formatChunkId).join(' ')
@@ -430,7 +428,7 @@ class Inspector {
   }
 }
 
-/** Looks through the whole disk; undefined when there is none. INCOMPATIBLE_VERSION and CORRUPT for its identity. */
+/** Undefined if the directory holds no disk. Throws INCOMPATIBLE_VERSION or CORRUPT for a bad identity file. */
 export async function inspectDisk(world: InspectWorld, options: InspectOptions): Promise<DiskInspection | undefined> {
   const identity = await readIdentity(world.files, options.path, world.sum)
   const numbers = await world.extents.list()

@@ -1,4 +1,4 @@
-/** What the next start of its node does with a disk that was looked at, and what the operator has to do. */
+/** Predicts what the node's next start will do with an inspected disk, and advises the operator. */
 
 import type { Checkpoint } from '../../../core/chunk/index-record.ts'
 
@@ -13,7 +13,7 @@ export interface NextStart {
 export interface StartFacts {
   readonly path: string
   readonly hasIdentity: boolean
-  /** Why the index is to be made anew. */
+  /** Why the index will be rebuilt. */
   readonly rebuild: string | undefined
   readonly checkpoint: Checkpoint | undefined
   /** The log has groups where the checkpoint says that it ends. */
@@ -27,16 +27,16 @@ export interface StartFacts {
 export function nextStart(facts: StartFacts): NextStart {
   const { path, hasIdentity, rebuild, checkpoint, goesOn, lacksExtents, sound } = facts
   if (!hasIdentity) {
-    const advice = `restore ${path}/identity from a backup; without one replace the disk, what it held is repaired from other copies`
+    const advice = `restore ${path}/identity from a backup; without one, replace the disk: its data is repaired from other replicas`
     return { start: 'refused', startReason: 'it has extents and no identity file', advice }
   }
-  const advice = sound ? 'start its node' : 'start its node, what is lost is repaired from other copies'
+  const advice = sound ? 'start its node' : 'start its node; lost data is repaired from other replicas'
   if (rebuild !== undefined) return { start: 'rebuild', startReason: rebuild, advice }
-  if (checkpoint?.clean === false) return { start: 'replay', startReason: 'the disk was not closed in order', advice }
+  if (checkpoint?.clean === false) return { start: 'replay', startReason: 'the disk was not shut down cleanly', advice }
   if (goesOn) {
-    const startReason = 'the index is an older copy, or lost its end: the log goes on behind it'
+    const startReason = 'the index is an older copy, or lost its end: the log has newer records'
     return { start: 'replay', startReason, advice }
   }
-  if (lacksExtents) return { start: 'report losses', startReason: 'extents are missing or cut off', advice }
+  if (lacksExtents) return { start: 'report losses', startReason: 'extents are missing or truncated', advice }
   return { start: 'nothing to do', startReason: '', advice: sound ? 'nothing' : advice }
 }

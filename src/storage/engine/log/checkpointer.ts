@@ -1,10 +1,9 @@
 /**
- * When the index is made durable, and what becomes free by it (docs/RULES.md, rule 5).
+ * Makes the index durable, and retires the extents that this frees (docs/RULES.md, rule 5).
  *
- * The position of a checkpoint is taken between two index batches, together with the books of that moment: everything
- * before it is in the index, whatever comes after is replayed. One checkpoint runs at a time; appends go on meanwhile.
- * An extent is retired when it lies before the checkpoint, nothing in it is of use, and what emptied it lies before the
- * checkpoint too.
+ * A checkpoint captures the log position and the space accounting between two index batches. Everything before it is in
+ * the index; everything after it is replayed. One checkpoint runs at a time, while appends continue. An extent is
+ * retired when it has no live data and both it and the record that emptied it lie before the checkpoint.
  */
 
 import { comparePositions, type Position } from '../../../core/chunk/position.ts'
@@ -14,9 +13,9 @@ import type { ExtentTable } from './extent-table.ts'
 import type { Ledger } from '../index/space-accounting.ts'
 import type { DiskGate } from '../types.ts'
 
-/** Replay reads the heads of groups: this many bytes of them since the last checkpoint call for another. */
+/** Bytes of group heads that trigger a checkpoint. Limits what replay must read. */
 const headBytesMax = 16 * 1024 * 1024
-/** Log bytes since the last checkpoint that call for another: bounds how far a damaged header makes replay scan. */
+/** Log bytes that trigger a checkpoint. Limits how far replay scans after a damaged header. */
 const logBytesMax = 1024 * 1024 * 1024
 /** An emptied extent is given back within about this time. */
 const reclaimMs = 1000
@@ -40,7 +39,7 @@ export class Checkpointer {
   #reclaim: Timer | undefined
   #reclaimDue = false
   #stopped = false
-  /** Who waits for the next checkpoint. */
+  /** Callers waiting for the next checkpoint. */
   #awaited: (() => void)[] = []
   readonly #emptied = new Map<number, Position>()
   readonly #unsettled = new Set<number>()
@@ -72,7 +71,7 @@ export class Checkpointer {
     if (this.#headBytes >= headBytesMax || this.#logBytes >= logBytesMax || this.#reclaimDue) this.#start()
   }
 
-  /** Nothing in the extent may be of use any more; it is looked at with each checkpoint from here on. */
+  /** If the extent is empty, makes it a candidate for retirement at the following checkpoints. */
   emptied(extent: number): void {
     if (!this.#parts.ledger.isEmpty(extent)) return
     this.#emptied.set(extent, this.#position)
@@ -85,8 +84,8 @@ export class Checkpointer {
   }
 
   /**
-   * Resolves when a checkpoint that begins from now on is durable: whatever the index says now, it says after any crash. False
-   * when `signal` aborts before.
+   * Resolves when a checkpoint started from now on is durable, so that the current index state survives a crash.
+   * Returns false if `signal` aborts first.
    */
   covered(signal: AbortSignal): Promise<boolean> {
     if (signal.aborted) return Promise.resolve(false)
@@ -108,14 +107,11 @@ export class Checkpointer {
     this.#follow(this.#save(false).catch((error: unknown) => void gate.stop('saving the index', error)))
   }
 
-  /**
-   * No other one begins before `saving` is over: each has only the figures that changed since the last, so one that is durable
-   * first would stand without those of the other.
-   */
+  /** Blocks other checkpoints until `saving` ends. Each saves only changed figures, so they must not be reordered. */
   #follow(saving: Promise<void>): void {
     this.#running = saving.finally(() => {
       this.#running = undefined
-      // It came due meanwhile, and on a quiet disk nothing else would ask again.
+      // A checkpoint became due meanwhile, and on an idle disk nothing else would start it.
       if (this.#reclaimDue && !this.#applying) this.#start()
     })
   }
@@ -144,7 +140,7 @@ export class Checkpointer {
       if (emptied >= extent || comparePositions(at, position) > 0) continue
       if (!ledger.isEmpty(emptied)) this.#emptied.delete(emptied)
       else if (ledger.tombstones.settled(emptied, (other) => table.has(other))) this.#retire(emptied)
-      // Notes that are of use would only fill another one.
+      // Rewriting an extent of needed tombstones would only fill another one.
       else if (!ledger.ranking.isNoted(emptied)) this.#unsettled.add(emptied)
     }
     if (this.#unsettled.size > 0) ledger.booked()
@@ -160,20 +156,20 @@ export class Checkpointer {
     })
   }
 
-  /** An empty extent that may hide older copies of chunks: it has to be looked through before it is retired. */
+  /** An empty extent that may hold needed tombstones, and must be scanned before it is retired. */
   get unsettled(): number | undefined {
     for (const extent of this.#unsettled) return extent
     return undefined
   }
 
-  /** What the empty extent hides has been said again, before now: the next checkpoint retires it. */
+  /** The empty extent's tombstones were rewritten, so the next checkpoint retires it. */
   settled(extent: number): void {
     this.#unsettled.delete(extent)
     this.#parts.ledger.tombstones.forget(extent)
     this.emptied(extent)
   }
 
-  /** None begins by itself any more: the index may be closed, or another one. */
+  /** Stops automatic checkpoints, because the index may be closed or replaced. */
   stop(): void {
     this.#stopped = true
     this.#reclaim?.cancel()

@@ -1,17 +1,15 @@
 /**
- * A large chunk is written to the end of the log while it still comes in, when the log has nothing else to do: one that is alone
- * would leave the disk idle until it is here, and then wait for it.
+ * Writes a large chunk to the end of an idle log while it is still arriving, so that network and disk time overlap.
  *
- * The place is not kept for the chunk. What is appended before it takes the place, and the chunk is then written like any other. So
- * what is written early counts for nothing until the group's header is written, with the last bytes: to a start after a crash there
- * is no group.
- * Invariant: the log writes nothing there before what was begun has ended.
+ * The space is not reserved. An earlier append takes it, and the chunk is then written normally. Early bytes are
+ * invalid until the group header is written with the last bytes, so replay after a crash sees no group.
+ * Invariant: the log writes nothing there until the early writes have ended.
  */
 
 import { sectorBytes } from '../../../core/chunk/position.ts'
 import type { ExtentFile } from '../../../ports/extents.ts'
 
-/** Bytes of a chunk that are written at once while it comes in. */
+/** Size of one early write. */
 export const earlyBytesDefault: number = 1024 * 1024
 
 export class EarlyWrites {
@@ -25,7 +23,7 @@ export class EarlyWrites {
   #over = false
   #pending = 0
 
-  /** `slot` is to lie at `offset` of the file. */
+  /** `slot` will be written at `offset` of the file. */
   constructor(file: ExtentFile, offset: number, slot: Uint8Array, pieceBytes: number) {
     this.#file = file
     this.#offset = offset
@@ -33,41 +31,39 @@ export class EarlyWrites {
     this.#pieceBytes = pieceBytes
   }
 
-  /** The first `filled` bytes of the slot are what they will be. */
+  /** The first `filled` bytes of the slot are final. */
   advance(filled: number): void {
     const end = filled - (filled % sectorBytes)
     if (this.#over || end - this.#written < this.#pieceBytes) return
     const piece = this.#slot.subarray(this.#written, end)
     this.#pending++
     const write = this.#file.write(piece, this.#offset + this.#written).finally(() => this.#pending--)
-    // Whoever needs the bytes there is told by `finish`; nobody else minds.
+    // `finish` reports failures. If it is never called, they do not matter.
     write.catch(() => undefined)
     this.#writes.push(write)
     this.#written = end
   }
 
-  /** Something is on the disk, or on its way there. */
   get begun(): boolean {
     return this.#written > sectorBytes
   }
 
-  /** Nothing more is written early. */
   stop(): void {
     this.#over = true
   }
 
-  /** True when nothing is under way, and nothing more will be. */
+  /** True once stopped with no write in flight. */
   get ended(): boolean {
     return this.#over && this.#pending === 0
   }
 
-  /** Resolves when nothing is under way any more, whatever came of it. */
+  /** Stops, and waits for the writes in flight, ignoring failures. */
   async settled(): Promise<void> {
     this.stop()
     await Promise.allSettled(this.#writes)
   }
 
-  /** Writes the header and what is missing behind it. All of it has to succeed. */
+  /** Writes the header and the remaining bytes. All returned writes must succeed. */
   finish(): Promise<void>[] {
     this.stop()
     const writes = [...this.#writes, this.#file.write(this.#slot.subarray(0, sectorBytes), this.#offset)]

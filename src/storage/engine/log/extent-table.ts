@@ -1,11 +1,10 @@
 /**
- * The extent files of a disk that are in use: who holds which, and the next one, made ahead of need. Where it comes from and what
- * becomes of a file that is free: free-extents.ts.
+ * Tracks a disk's extent files in use and their holders, and prepares the next extent. See free-extents.ts for the
+ * rest.
  *
- * Rule (docs/RULES.md, rule 5): a file is free only when a checkpoint covers every move out of it and every reader that holds a place in
- * it is done.
- * Files are opened when first needed, and idle ones closed again, so that a large disk does not need a descriptor per extent.
- * A process that has none left loses no file by it: what could not be done is done a moment later.
+ * A file is freed only when a checkpoint covers every move out of it and every reader has released it (docs/RULES.md,
+ * rule 5). Files are opened on demand and closed when idle, so a large disk needs no descriptor per extent. If the
+ * process runs out of descriptors, the step is retried and no file is lost.
  */
 
 import { assert } from '../../../base/assert.ts'
@@ -26,10 +25,10 @@ import type { Space } from '../space/filesystem-space.ts'
 
 /** Idle files kept open. */
 const openMax = 256
-/** A file that could not be made free for want of descriptors or memory is tried again after this. */
+/** Retry delay for freeing a file after running out of descriptors or memory. */
 const againMs = 1000
 
-/** A file in use, held: it is neither closed nor recycled until `release`. */
+/** A held file is neither closed nor recycled until `release`. */
 export interface HeldExtent {
   readonly sequence: number
   readonly file: ExtentFile
@@ -46,10 +45,10 @@ interface Opened {
 interface Entry {
   readonly sequence: number
   holders: number
-  /** Set when it is retired: to be called when its file is free. */
+  /** Set on retirement; called when the file is free. */
   retired: (() => void) | undefined
   opening: Promise<Opened> | undefined
-  /** It is not written again: parts of it were given back, so that its space may not be there, or it did not open. */
+  /** The file must not be reused: it has holes, whose space may be unavailable, or it failed to open. */
   unfit: boolean
 }
 
@@ -61,13 +60,13 @@ export class ExtentTable {
   readonly #sum: Sum
   readonly #clock: Clock
   readonly #entries = new Map<number, Entry>()
-  /** Those with a file open, most recently used last. A large disk has tens of thousands of others. */
+  /** Open files, most recently used last. A large disk has tens of thousands of closed ones. */
   readonly #open = new Map<Entry, Opened>()
   readonly #making = new Mutex()
   #ahead: { sequence: number; size: number } | undefined
   #aheadWork: Promise<void> | undefined
   #onFreed: (() => void) | undefined
-  /** Retired, and to be tried again. */
+  /** Retired extents whose recycling must be retried. */
   #unfinished: Entry[] = []
   #again: Timer | undefined
   #closed = false
@@ -81,33 +80,33 @@ export class ExtentTable {
     this.#clock = clock
   }
 
-  /** Bytes of free files: room that the filesystem does not count. */
+  /** Bytes of free files, which the filesystem counts as used. */
   get freeBytes(): number {
     return this.#free.bytes + (this.#ahead?.size ?? 0)
   }
 
-  /** True while another extent takes nothing of the reserve. */
+  /** True if another extent fits without using the reserve. */
   get hasRoom(): boolean {
     return this.#free.hasRoom
   }
 
-  /** True while the filesystem takes no further file although it has bytes free. */
+  /** True while the filesystem refuses new files despite free bytes. */
   get isRefused(): boolean {
     return this.#free.isRefused
   }
 
-  /** At the start: an extent that holds records. */
+  /** Registers an extent that holds records. */
   addUsed(sequence: number): void {
     this.#entries.set(sequence, { sequence, holders: 0, retired: undefined, opening: undefined, unfit: false })
     this.#free.reserve(sequence)
   }
 
-  /** At the start: a free file, by its header. */
+  /** At startup: registers a free file. */
   addFree(number: number, size: number): void {
     this.#free.add(number, size)
   }
 
-  /** At the start: the file holds nothing that counts. Frees it. All files that there are have been reserved or added before. */
+  /** Frees a file without valid content. All existing file numbers must have been reserved or added first. */
   async discard(number: number): Promise<void> {
     const entry = this.#entries.get(number)
     assert(entry === undefined || entry.holders === 0, 'a file that is discarded is not held')
@@ -118,7 +117,7 @@ export class ExtentTable {
     await this.#free.release(number, (await this.#files.sizeOf(number)) ?? 0, holes >= sectorBytes)
   }
 
-  /** Never give out a sequence number up to `sequence` again. */
+  /** Prevents reuse of sequence numbers up to `sequence`. */
   reserveSequence(sequence: number): void {
     this.#free.reserve(sequence)
   }
@@ -129,18 +128,17 @@ export class ExtentTable {
     return out.sort((a, b) => a - b)
   }
 
-  /** True when whoever asks is the only one that holds the extent. */
   isAlone(sequence: number): boolean {
     return this.#entries.get(sequence)?.holders === 1
   }
 
-  /** At the start: parts of the extent were given back before. */
+  /** Marks the extent as having holes. */
   notePunched(sequence: number): void {
     const entry = this.#entries.get(sequence)
     if (entry !== undefined) entry.unfit = true
   }
 
-  /** Gives parts of an extent back to the filesystem. False: that cannot be done here. Who may: storage/engine/space/hole-puncher.ts. */
+  /** Punches holes; false if unsupported. See space/hole-puncher.ts for when that is safe. */
   async punch(sequence: number, ranges: readonly FileRange[]): Promise<boolean> {
     this.notePunched(sequence)
     const done = (await this.#files.punch?.(sequence, ranges)) === true
@@ -148,20 +146,18 @@ export class ExtentTable {
     return done
   }
 
-  /** True while the system may be able to give parts of files back. */
   get canPunch(): boolean {
     return this.#files.punch !== undefined
   }
 
-  /** True while the extent is known as one that holds records. */
   has(sequence: number): boolean {
     return this.#entries.has(sequence)
   }
 
-  /** Extents in use whose open files were removed or replaced by others: what they hold ends with the process. */
+  /** Open extents whose files were removed or replaced. Their data is lost when the process ends. */
   async nameless(): Promise<number[]> {
     const out: number[] = []
-    // As they are now: each use puts its extent at the end.
+    // Iterate over a copy, because each use reorders the map.
     const open = [...this.#open]
     for (const [entry, { file }] of open) {
       // Closed meanwhile, and perhaps being recycled under another name.
@@ -176,11 +172,11 @@ export class ExtentTable {
     return out
   }
 
-  /** The extent, held; undefined when it is not in use (any more): look the place up again. */
+  /** Holds the extent. Undefined if it is not in use; the caller should look the chunk up again. */
   async hold(sequence: number): Promise<HeldExtent | undefined> {
     const entry = this.#entries.get(sequence)
     if (entry === undefined || entry.retired !== undefined) return undefined
-    // Nobody closes or recycles it meanwhile.
+    // Prevents closing and recycling during the open.
     entry.holders++
     try {
       entry.opening ??= this.#openFile(sequence)
@@ -194,7 +190,7 @@ export class ExtentTable {
     }
   }
 
-  /** The same at once; undefined also when its file has to be opened. */
+  /** Synchronous `hold`; also undefined if the file is not open. */
   tryHold(sequence: number): HeldExtent | undefined {
     const entry = this.#entries.get(sequence)
     if (entry === undefined || entry.retired !== undefined) return undefined
@@ -226,7 +222,7 @@ export class ExtentTable {
     const file = await this.#files.open(sequence)
     try {
       const header = await readExtentHeader(file, this.#sum)
-      // One that another disk made has nothing of ours: it is read like one whose header is damaged.
+      // Another disk's file is treated like one with a damaged header.
       const own = header !== undefined && equalBytes(header.diskId, this.#options.diskId)
       return { file, header: own ? header : undefined }
     } catch (error) {
@@ -247,20 +243,20 @@ export class ExtentTable {
     const opening = entry.opening
     entry.opening = undefined
     this.#open.delete(entry)
-    // A file that does not close costs a descriptor, no data: everything it got was synced.
+    // A failed close leaks a descriptor but loses no data: all writes were synced.
     opening?.then((opened) => opened.file.close()).catch(() => undefined)
   }
 
   /**
-   * The next extent, in use and held, with room for a group of `bytes`; what for says how much of the reserve it may use.
-   * Rejects with NO_SPACE when there is no room for it.
+   * Returns the next extent, held, with space for a group of `bytes`, or rejects with NO_SPACE. `purpose` decides how
+   * much of the reserve it may use.
    */
   next(bytes: number, purpose: Purpose): Promise<HeldExtent> {
     const needed = firstGroupOffset + bytes + sectorBytes
     return this.#making.run(async () => {
       const first = await this.#take(needed, purpose)
       if (first.header !== undefined) return first
-      // It was made ahead, and somebody cut it off since.
+      // The prepared file was truncated since.
       first.release()
       await this.discard(first.sequence)
       const second = await this.#take(needed, purpose)
@@ -274,7 +270,7 @@ export class ExtentTable {
     if (isGone) this.#ahead = undefined
     if (this.#ahead === undefined || this.#ahead.size < needed) {
       if (this.#ahead !== undefined) this.#free.add(this.#ahead.sequence, this.#ahead.size)
-      // Not in two places when no other one can be made.
+      // Clear first, so that it is not listed twice if `make` fails.
       this.#ahead = undefined
       this.#ahead = await this.#free.make(needed, purpose)
     }
@@ -293,12 +289,12 @@ export class ExtentTable {
     return held
   }
 
-  /** Makes the next extent now, so that no write has to wait for it. A failure shows when the extent is needed. */
+  /** Prepares the next extent, so that no write waits for it. Failures surface when it is needed. */
   prepareAhead(): void {
     if (!this.isRefused) this.#makeAhead(this.#options.extentBytes)
   }
 
-  /** Where the filesystem took no further file: tries again, because nobody else does while there is no room for chunks. */
+  /** Retries after the filesystem refused a file. Puts are refused meanwhile, so nothing else would. */
   retryRefused(): void {
     if (this.isRefused) this.#makeAhead(Math.min(this.#options.extentBytes, 2 * limits.chunkBytesMax))
   }
@@ -309,7 +305,7 @@ export class ExtentTable {
       .run(async () => {
         if (this.#ahead !== undefined) return
         this.#ahead = await this.#free.make(needed, 'chunk')
-        // Its header is read again when the log comes to it: out of the page cache then, and not behind all that the disk has to write.
+        // Warm the page cache, so that the header read at the switch does not queue behind writes.
         await (await this.#openFile(this.#ahead.sequence)).file.close()
       })
       .catch(() => undefined)
@@ -318,7 +314,7 @@ export class ExtentTable {
       })
   }
 
-  /** Nothing in the extent is of use and a checkpoint says so: it is free, which `whenFree` hears, as soon as its last reader is done. */
+  /** Retires an extent that a checkpoint shows as empty. Frees it after its last reader, then calls `whenFree`. */
   retire(sequence: number, whenFree: () => void): void {
     const entry = this.#entries.get(sequence)
     if (entry === undefined) return whenFree()
@@ -327,7 +323,6 @@ export class ExtentTable {
     if (entry.holders === 0) this.#recycle(entry)
   }
 
-  /** Called when a file has become free: there is room that was not there before. */
   onFreed(listener: () => void): void {
     this.#onFreed = listener
   }
@@ -335,24 +330,24 @@ export class ExtentTable {
   #recycle(entry: Entry): void {
     this.#making
       .run(async () => {
-        // The files may be another engine's by now.
+        // Another engine may own the files by now.
         if (this.#closed) return
         const { opening } = entry
-        // Out of reach of `#closeIdle` first: a descriptor closed twice may be somebody else's by then.
+        // Hide it from `#closeIdle` first: a second close could hit a reused descriptor.
         entry.opening = undefined
         this.#open.delete(entry)
         await (await opening)?.file.close()
         const size = await this.#files.sizeOf(entry.sequence)
-        // Somebody took it away.
+        // The file was removed externally.
         if (size === undefined) return
         await this.#free.release(entry.sequence, size, entry.unfit)
-        // Until now deletes of what it holds had to be kept.
+        // Tombstones for its chunks were needed up to this point.
         this.#entries.delete(entry.sequence)
         entry.retired?.()
         await this.#free.trimInUse().catch(() => undefined)
         this.#onFreed?.()
       })
-      // What fails stays as it is and is found free at the next start; what the process lacked it may have in a moment.
+      // Retry after a resource shortage. After other errors, the next start finds the file free.
       .catch((error: unknown) => {
         if (ioErrorClass(error) === 'other' && !this.#closed) this.#recycleLater(entry)
       })
@@ -366,17 +361,17 @@ export class ExtentTable {
     })
   }
 
-  /** True when more free files are kept than a disk at rest needs. */
+  /** True if more free files are kept than an idle disk needs. */
   get hasSpare(): boolean {
     return this.#free.hasSpare
   }
 
-  /** The disk is at rest: gives back what is free beyond what is kept for the next extents. */
+  /** Removes the free files that an idle disk does not need. */
   trim(): Promise<void> {
     return this.#making.run(() => this.#free.trimAtRest())
   }
 
-  /** Closes all files. What a late reader still holds stays as it is, and is found free at the next start. */
+  /** Closes all files. A retired file that a reader still holds is freed at the next start. */
   async close(): Promise<void> {
     this.#closed = true
     this.#again?.cancel()

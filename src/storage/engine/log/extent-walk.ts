@@ -1,9 +1,8 @@
 /**
- * The groups and records of one extent, in order, found by its own headers: for replay, compaction and whoever else reads
- * the log as such. What is no valid header is stepped over by sectors, so damage hides only the group it is in. A sector that
- * cannot be read is damage like any other: nearly every large disk has one, and a disk with one has to start.
+ * Scans the groups and records of one extent in order, for replay, compaction and inspection. Uses one fixed buffer.
  *
- * Memory: one window per walk, whatever the extent holds.
+ * Invalid sectors are skipped, so damage hides only its own group. An unreadable sector counts as damage too: nearly
+ * every large disk has one and must still open.
  */
 
 import {
@@ -23,9 +22,8 @@ import { isUnreadable } from '../recovery/read-errors.ts'
 
 /** Read at once while looking for headers. */
 const windowBytes = 128 * 1024
-/** Bytes of memory that a walk needs. */
 export const walkBufferBytes: number = groupHeadBytesMax
-/** With more sectors of an extent that cannot be read the walk fails: each may take seconds, and so many may be a cable. */
+/** The scan fails after this many unreadable sectors: each may take seconds, and so many suggest a bad cable. */
 const unreadableMax = 64
 
 export interface Content {
@@ -44,7 +42,7 @@ export class ExtentWalk {
   #filled = 0
   #unreadable = 0
 
-  /** `buffer` of `walkBufferBytes`. `direct`: past the page cache where the driver can; the buffer is aligned then. */
+  /** `buffer` has `scanBufferBytes`. `direct` bypasses the page cache if possible, and needs an aligned buffer. */
   constructor(held: HeldExtent, sum: Sum, buffer: Uint8Array, direct = false) {
     this.#held = held
     this.#sum = sum
@@ -52,7 +50,7 @@ export class ExtentWalk {
     this.#direct = direct
   }
 
-  /** The groups whose headers check out, from `from` to `until`. */
+  /** The groups with valid headers, from `from` to `until`. */
   async *groups(from: number, until: number): AsyncGenerator<FoundGroup> {
     const nonce = this.#held.header?.nonce
     if (nonce === undefined) return
@@ -63,7 +61,7 @@ export class ExtentWalk {
         if (sector.length < sectorBytes) return
         group = decodeGroupHeader(sector, { extent: this.#held.sequence, offset: at }, nonce, this.#sum)
       } catch (error) {
-        // Background work has the index to go by, and need not look for the next header.
+        // Background scans can fall back to the index, so they do not search for the next header.
         if (this.#direct || !isUnreadable(error) || ++this.#unreadable > unreadableMax) throw error
       }
       if (group === undefined) at += sectorBytes
@@ -91,7 +89,7 @@ export class ExtentWalk {
     return { contents, whole }
   }
 
-  /** The head of a group, or what lies before the first sector of it that cannot be read. */
+  /** The head of a group, up to its first unreadable sector. */
   async #head(offset: number, length: number): Promise<Uint8Array> {
     try {
       return await this.#at(offset, length, length)
@@ -108,13 +106,13 @@ export class ExtentWalk {
     return out.subarray(0, at)
   }
 
-  /** `length` bytes at `offset`, fewer at the end of the file; reads `ahead` bytes when they are not there yet. A view. */
+  /** A view of `length` bytes at `offset`, fewer at the end of the file. Reads `ahead` bytes on a buffer miss. */
   async #at(offset: number, length: number, ahead: number): Promise<Uint8Array> {
     if (offset < this.#start || offset + length > this.#start + this.#filled) {
       this.#start = offset
       this.#filled = 0
       this.#filled = await this.#read(offset, Math.max(length, ahead)).catch((error: unknown) => {
-        // What is read ahead may be a payload that nobody asked for.
+        // The error may be in the readahead, so retry without it.
         if (ahead > length && isUnreadable(error)) return this.#read(offset, length)
         throw error
       })

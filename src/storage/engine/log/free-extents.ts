@@ -1,10 +1,10 @@
 /**
- * The extent files of a disk that hold nothing: free ones are written again, and a new one is made when none of them fits.
+ * A disk's free extent files. They are reused, and a new file is created if none fits. ExtentTable serialises the
+ * calls.
  *
- * Rules (docs/RULES.md, rules 5 and 7): a file goes back into use under a new sequence number with a new nonce, its header durable
- * before the first group. A free file has a number that its header does not name: a rebuild of the index would take what is in it for a
- * part of the log otherwise, and bring back chunks whose deletes are gone.
- * One change at a time: the table of extents (extent-table.ts) sees to that.
+ * A reused file gets a new sequence number and nonce, and its header is durable before the first group (docs/RULES.md,
+ * rules 5 and 7). A free file's number differs from the one in its header. Otherwise an index rebuild would read it as
+ * part of the log and resurrect chunks whose tombstones are gone.
  */
 
 import { encodeExtentHeader } from '../../../core/chunk/extent-header.ts'
@@ -16,21 +16,21 @@ import type { Entropy } from '../../../ports/entropy.ts'
 import type { ExtentFile, ExtentFiles } from '../../../ports/extents.ts'
 import type { Space } from '../space/filesystem-space.ts'
 
-/** Free files kept for the next extents at rest; more give their space back to the filesystem. */
+/** Free files kept on an idle disk. Others are removed. */
 const freeAtRest = 2
 /**
- * Free files kept while the disk is in use: writing where something was written before takes half the time of new space. No
- * more than a part of the filesystem's free bytes, because others may want them.
+ * Free files kept on a busy disk: overwriting takes half the time of writing new space. They are also limited to
+ * `freePart` of the filesystem's free bytes, which other programs may need.
  */
 const freeInUse = 8
 const freePart = 1 / 16
-/** Size of an extent made for deletes and quarantines alone, out of the reserve of a full disk. */
+/** Size of an extent for tombstones only, taken from the reserve of a full disk. */
 const urgentBytes = 1024 * 1024
 
-/** What an extent is made for: new chunks, chunks that are moved to free others, or notes (deletes, quarantines). */
+/** What an extent is made for: new chunks, compaction, or tombstones (`note`). */
 export type Purpose = 'chunk' | 'move' | 'note'
 
-/** Part of the reserve that is left alone. Moves leave enough for the index and for notes. */
+/** Fraction of the reserve that each purpose leaves untouched. Moves leave enough for the index and tombstones. */
 export const keptOfReserve: Readonly<Record<Purpose, number>> = { chunk: 1, move: 1 / 4, note: 0 }
 
 export interface ExtentOptions {
@@ -63,37 +63,35 @@ export class FreeExtents {
     return this.#free.reduce((sum, { size }) => sum + size, 0)
   }
 
-  /** The filesystem took no further file although it has bytes free: its inodes or a quota are used up. Until it takes one. */
+  /** True while the filesystem refuses new files despite free bytes: it is out of inodes or quota. */
   get isRefused(): boolean {
     return this.#refused
   }
 
-  /** True while another extent takes nothing of the reserve. */
+  /** True if another extent fits without using the reserve. */
   get hasRoom(): boolean {
     const { extentBytes, reserveBytes } = this.#options
     const room = Math.min(this.#space.freeBytes - reserveBytes, this.#space.writableBytes)
     return room >= extentBytes || this.#free.some(({ size }) => size >= extentBytes)
   }
 
-  /** True when more are kept than a disk at rest needs. */
   get hasSpare(): boolean {
     return this.#free.length > freeAtRest
   }
 
-  /** Never gives out a sequence number up to `sequence` again. */
+  /** Prevents reuse of sequence numbers up to `sequence`. */
   reserve(sequence: number): void {
     this.#nextSequence = Math.max(this.#nextSequence, sequence + 1)
   }
 
-  /** The file is free under this number. */
   add(number: number, size: number): void {
     this.#free.push({ number, size })
     this.reserve(number)
   }
 
   /**
-   * Makes a file free. One that is unfit goes: it has holes, whose space may not be there when it is written again, or does not open. So
-   * does one that was cut off inside a sector: the copy of its header would end there, which O_DIRECT refuses.
+   * Frees a file for reuse. An `unfit` file (with holes, or unopenable) is removed instead. So is one truncated inside
+   * a sector, because O_DIRECT could not write its last header.
    */
   async release(number: number, size: number, unfit: boolean): Promise<void> {
     if (unfit || size % sectorBytes !== 0) {
@@ -105,7 +103,7 @@ export class FreeExtents {
     this.#free.push({ number: free, size })
   }
 
-  /** An extent with room for `needed` bytes, its header on the disk. Rejects with NO_SPACE when it may not have them. */
+  /** Makes an extent with space for `needed` bytes and a durable header, or rejects with NO_SPACE. */
   async make(needed: number, purpose: Purpose): Promise<{ sequence: number; size: number }> {
     const sequence = this.#nextSequence++
     const free = await this.#pick(needed)
@@ -134,7 +132,7 @@ export class FreeExtents {
     return { sequence, size }
   }
 
-  /** A free file with room for `needed` bytes, which is out of the list then. What somebody removed is passed over. */
+  /** Takes a free file of at least `needed` bytes off the list, skipping files that were removed externally. */
   async #pick(needed: number): Promise<{ number: number; size: number } | undefined> {
     for (;;) {
       const index = this.#free.findIndex((free) => free.size >= needed)
@@ -144,8 +142,8 @@ export class FreeExtents {
   }
 
   /**
-   * A file did not become an extent, for want of a descriptor or of room: it is free, under the first of the names that it
-   * has. Where files are not preallocated the next try takes this file, not one more.
+   * Returns a file to the free list after a failed operation, under the first of `names` that exists. Without
+   * preallocation, the next attempt then reuses this file and does not create another.
    */
   async #takeBack(names: readonly number[]): Promise<void> {
     for (const number of names) {
@@ -181,13 +179,12 @@ export class FreeExtents {
     }
   }
 
-  /** While the disk is in use. Where space is short the index needs it more. */
+  /** Trims the free list of a busy disk. If space is low, the index needs it, so no file is kept. */
   trimInUse(): Promise<void> {
     const isShort = this.#space.freeBytes < this.#options.reserveBytes * keptOfReserve.move
     return this.#trim(isShort ? 0 : freeInUse)
   }
 
-  /** Gives back what is free beyond what is kept for the next extents. */
   trimAtRest(): Promise<void> {
     return this.#trim(freeAtRest)
   }
@@ -201,7 +198,7 @@ export class FreeExtents {
       try {
         await this.#files.remove(first.number)
       } catch (error) {
-        // It may be gone all the same, and a file that is not there must not be the next extent.
+        // The file may be gone despite the error, so list it again only if it exists.
         await this.#takeBack([first.number])
         throw error
       }

@@ -1,10 +1,10 @@
 /**
- * The end of the extent log, and how records become groups there (core/chunk/group.ts has the format): small records share
- * a group, each large one has its own, whose payload lies in the caller's memory and is not copied.
+ * Lays records out as groups at the end of the log (format: core/chunk/group.ts). Small records share a group. A large
+ * one has its own, built in the caller's memory without a copy.
  *
- * Invariants: each group carries the checksum of the header before it, so groups are written in the order in which they were
- * laid out. After groups were taken back the next ones have another salt: else one of them could have the same header as what it
- * is written over, and after a crash the rest of that would be taken for what follows.
+ * Invariants: each group carries the previous header's checksum, so groups are written in layout order. A rollback
+ * changes the salt. Otherwise a new group could have the same header as the one it overwrites, and after a crash the
+ * old group's successors would look valid.
  */
 
 import { assert } from '../../../base/assert.ts'
@@ -21,13 +21,12 @@ export interface LogItem {
   readonly inline?: Uint8Array
   /** An aligned slot: a free sector for the head, then the payload, zero up to its end. */
   readonly payload?: Uint8Array
-  /** What was written of `payload` on its way in. */
+  /** Early writes of `payload`, if any. */
   readonly early?: EarlyWrites
-  /** Compaction: makes room in the end, so it may use a part of the reserve. */
+  /** Set for compaction, which frees space in the end and may use part of the reserve. */
   readonly move?: boolean
 }
 
-/** With its record as bytes. */
 export interface EncodedItem extends LogItem {
   readonly body: Uint8Array
 }
@@ -43,13 +42,13 @@ export interface GroupWrite {
   readonly offset: number
 }
 
-/** Where the log goes on, and the checksum of the header of its last group. */
+/** The next write position, and the checksum of the last group header. */
 export interface LogEnd {
   readonly tail: Position
   readonly chain: Uint8Array
 }
 
-/** What all groups of a batch say: the nonce of their extent, and up to where the log is synced. */
+/** Common to a batch's groups: the extent's nonce, and the position up to which the log is synced. */
 export interface GroupMarks {
   readonly nonce: Uint8Array
   readonly watermark: Position
@@ -68,7 +67,7 @@ export class GroupLayout {
   #salt: Uint8Array
   #tail: Position
   #chain: Uint8Array
-  /** Where the log ended in the extent before this one. */
+  /** Where the log ended in the previous extent. */
   #before: Position = { extent: 0, offset: 0 }
 
   constructor(parts: LayoutParts, { tail, chain }: LogEnd) {
@@ -86,20 +85,20 @@ export class GroupLayout {
     return { tail: this.#tail, chain: this.#chain }
   }
 
-  /** The log goes on at the start of this extent. */
+  /** Continues the log at the start of `extent`. */
   enter(extent: number): void {
     this.#before = this.#tail
     this.#tail = { extent, offset: firstGroupOffset }
   }
 
-  /** Nothing that was laid out since `end` is in the log: its place is used again. */
+  /** Discards the groups laid out after the given end. */
   takeBack({ tail, chain }: LogEnd): void {
     this.#tail = tail
     this.#chain = chain
     this.#salt = sumOf(this.#parts.sum, [this.#salt])
   }
 
-  /** One group of small records, whose frames take `framesBytes`; of none it is a mere watermark. Valid until the next one. */
+  /** One group of small records; with none, a bare watermark. The bytes are valid until the next call. */
   small<Item extends EncodedItem>(
     items: readonly Item[],
     framesBytes: number,

@@ -1,4 +1,4 @@
-/** Reads the header of an extent, which is there twice: in its first and in its last sector. */
+/** Reads an extent's header, which is stored in its first and last sector. */
 
 import { equalBytes } from '../../../base/bytes.ts'
 import { decodeExtentHeader, type ExtentHeader, newerExtentVersion } from '../../../core/chunk/extent-header.ts'
@@ -9,8 +9,8 @@ import type { ExtentFile, ExtentFiles } from '../../../ports/extents.ts'
 import { isUnreadable, PassingError } from '../recovery/read-errors.ts'
 
 /**
- * The header, by the first copy that is intact and names this file; undefined when both are damaged. Throws when neither is intact and
- * one could not be read: an extent without a header holds nothing, and an error of reading does not say that.
+ * The first intact copy that names this file; undefined if both are damaged. Throws if none is intact and one is
+ * unreadable, because a read error must not make the extent look empty.
  */
 export async function readExtentHeader(file: ExtentFile, sum: Sum): Promise<ExtentHeader | undefined> {
   const sector = new Uint8Array(sectorBytes)
@@ -20,7 +20,6 @@ export async function readExtentHeader(file: ExtentFile, sum: Sum): Promise<Exte
     try {
       read = await file.read(sector, offset)
     } catch (error) {
-      // The other copy may be whole.
       failure = error instanceof Error ? error : new Error(String(error))
     }
     if (read < sectorBytes) continue
@@ -33,18 +32,18 @@ export async function readExtentHeader(file: ExtentFile, sum: Sum): Promise<Exte
   throw failure
 }
 
-/** Throws INCOMPATIBLE_VERSION for the header of a later format: it is not damaged, and not to be written over. */
+/** Throws INCOMPATIBLE_VERSION for a newer format, which must not be treated as damage or overwritten. */
 function refuseNewer(number: number, sector: Uint8Array, sum: Sum): void {
   const version = newerExtentVersion(sector, sum)
   if (version === undefined) return
-  const message = `extent ${number} has format version ${version}, this program knows up to 1: use a newer Holdfast`
+  const message = `extent ${number} has format version ${version}, but this release supports only up to 1: use a newer Holdfast`
   throw new StoreError('INCOMPATIBLE_VERSION', message)
 }
 
-/** Both copies of a header, for whoever wants to know how many are left. */
+/** The state of both header copies. */
 export interface FoundHeader {
   readonly header: ExtentHeader | undefined
-  /** `none`: blank, or of another use of the file, which is free. */
+  /** `none`: blank, or from an earlier use of the file, which is free. */
   readonly state: 'ok' | 'one copy' | 'damaged' | 'none'
   /** The file has the header of an earlier use. */
   readonly over: boolean
@@ -79,13 +78,13 @@ export async function readExtentHeaders(file: ExtentFile, sum: Sum): Promise<Fou
   return { header, state: blank || over ? 'none' : 'damaged', over, diskId }
 }
 
-/** What a file is: a part of the log, as far as its header does not say otherwise; of an earlier use, so that nothing in it is believed; or not ours. */
+/** `free`: the header is from an earlier use. `foreign`: another disk's file. `log`: anything else. */
 export type ExtentUse = 'log' | 'free' | 'foreign'
 
 /** Without `diskId` no file is foreign. */
 export async function useOf(extents: ExtentFiles, number: number, sum: Sum, diskId?: Uint8Array): Promise<ExtentUse> {
   const file = await extents.open(number).catch(() => undefined)
-  // What cannot be read now may be of use.
+  // An unreadable file may hold live data.
   if (file === undefined) return 'log'
   try {
     const found = await readExtentHeaders(file, sum)

@@ -1,14 +1,12 @@
 /**
- * Appends to the extent log with group commit: decides when groups are written, synced and indexed (what is in them:
- * group-layout.ts).
+ * Appends to the extent log with group commit. See group-layout.ts for the content of groups.
  *
- * Three stages, each taking everything that waits when it gets round to it: write (one batch of groups at a time), sync
- * (one fdatasync for all that was written while the one before ran), index (one batch of changes at a time, in log order).
- * An append resolves when its record is synced and in the index.
+ * Three pipelined stages each take all waiting work: write (one batch at a time), sync (one fdatasync for everything
+ * written during the previous one), and index (in log order). An append resolves when it is synced and indexed.
  *
- * Invariants: a batch lies in one extent; nothing is written below a place that was synced; a failed write or sync fails the
- * disk for good, except a full filesystem, which takes the batch back: none of it was acknowledged, so its place is written
- * again. Groups behind that lose their headers before the log leaves the extent.
+ * Invariants: a batch lies in one extent. Nothing is written below a synced position. A failed write or sync fails the
+ * disk permanently. The exception is a full filesystem: the unacknowledged batch is rolled back and its space reused.
+ * Headers of rolled-back groups are erased before the log leaves the extent.
  */
 
 import { assert } from '../../../base/assert.ts'
@@ -36,15 +34,15 @@ import type { Ledger } from '../index/space-accounting.ts'
 import { dropTail } from '../recovery/replay.ts'
 import type { DiskGate } from '../types.ts'
 
-/** End of an extent that puts leave to deletes and quarantines, so that a full disk can still note them. */
+/** Space at the end of an extent reserved for tombstones, so that a full disk can still log deletes. */
 export const urgentTailBytes = 64 * 1024
 
 /** Groups written by one call. */
 const runPiecesMax = 256
 const runBytesMax = 2 * 1024 * 1024
-/** To make an extent takes a dozen calls one after another, and on a busy disk each waits for a batch. */
+/** Creating an extent takes a dozen sequential calls, and on a busy disk each waits for a batch. */
 const batchesAhead = 32
-/** Another append took the place of what was written early: the log is not as idle as it looked, and nothing is for so long. */
+/** Early writes pause for this long after another append displaced one, since the log is not idle. */
 const earlyPauseMs = 1000
 
 interface Pending extends EncodedItem {
@@ -61,8 +59,8 @@ interface Batch {
 }
 
 /**
- * Starts the writes. Groups lie one after another: small neighbours go in one call, which costs a tenth of a call for
- * each; large ones in several at once, which keeps the disk busy.
+ * Starts the writes of adjacent groups. Small ones share one vectored call, at a tenth of the cost each. Large ones go
+ * in parallel calls, which keeps the disk busy.
  */
 function writeRuns(file: ExtentFile, writes: readonly GroupWrite[]): Promise<void>[] {
   const started: Promise<void>[] = []
@@ -95,7 +93,7 @@ export interface LogParts extends LayoutParts {
   readonly clock: Clock
   /** Quiet time after which the closing watermark is written. */
   readonly idleMs: number
-  /** Bytes of a large chunk that are written at once while it comes in. */
+  /** Size of one early write. */
   readonly earlyBytes: number
 }
 
@@ -104,7 +102,7 @@ export class LogWriter {
   readonly #layout: GroupLayout
   #active: HeldExtent | undefined
   #synced: Position
-  /** Up to where the extent may have groups that were taken back. */
+  /** End offset of any rolled-back groups in the active extent. */
   #takenBack = 0
   #queue: Pending[] = []
   #written: Batch[] = []
@@ -112,14 +110,14 @@ export class LogWriter {
   #writing: Promise<void> | undefined
   #syncing: Promise<void> | undefined
   #indexing: Promise<void> | undefined
-  /** Up to where the log is in the books, and the size of that extent; undefined before the first batch of a new one. */
+  /** The accounted log position and its extent's size; undefined until there is an active extent. */
   #booked: { readonly end: Position; readonly size: number } | undefined
   #markWanted = false
   #unmarked = false
   #leaveWanted = false
   #finished = false
   #idle: Timer | undefined
-  /** What may be under way behind the end of the log. */
+  /** Early writes that may be in flight past the end of the log. */
   #early: EarlyWrites | undefined
   #earlyFromMs = 0
 
@@ -132,17 +130,17 @@ export class LogWriter {
     this.#synced = tail
   }
 
-  /** A mark is due, though nothing was appended. */
+  /** Schedules a watermark even though nothing was appended. */
   oweMark(): void {
     this.#unmarked = true
     this.#watchIdle()
   }
 
-  /** The log goes on in another extent, if there is room for one, so that the one it is in can be compacted. */
+  /** Moves the log to a new extent, if there is space, so that the active one can be compacted. */
   leave(): void {
     if (this.#finished) return
     this.#leaveWanted = true
-    // Its first group says where the log left the one before.
+    // The new extent's first group records where the old one ended.
     this.#markWanted = true
     this.#kickWrite()
   }
@@ -152,10 +150,7 @@ export class LogWriter {
     return this.#active === undefined ? 0 : Math.max(0, this.#endOf(this.#active) - this.#layout.tail.offset)
   }
 
-  /**
-   * For a chunk that comes in, in the memory that will be its `payload`: writes it on the way, when nothing else is being appended.
-   * Give it to `append`, or stop it.
-   */
+  /** Starts early writes of an arriving chunk from `slot`, if the log is idle. Pass them to `append` or stop them. */
   early(slot: Uint8Array): EarlyWrites | undefined {
     const { gate, clock, earlyBytes } = this.#parts
     const busy = this.#writing !== undefined || this.#syncing !== undefined || this.#early?.ended === false
@@ -168,8 +163,8 @@ export class LogWriter {
   }
 
   /**
-   * What was written early of the next record, when its place is still the end of the log: to be used in the same turn, for the log may be
-   * told to leave the extent in the next one. What is of no use stays, for `#dropEarly`.
+   * Claims the next record's early writes if they are still at the end of the log. Use the result in the same
+   * event-loop iteration, before a roll can be requested. Unusable ones are left for `#dropEarly`.
    */
   #takeEarly(): EarlyWrites | undefined {
     const early = this.#early
@@ -178,20 +173,20 @@ export class LogWriter {
     return early
   }
 
-  /** Resolves when nothing is under way any more behind the end of the log. */
+  /** Waits until no write is in flight past the end of the log. */
   async #dropEarly(early: EarlyWrites): Promise<void> {
     this.#early = undefined
     if (early.begun && !early.ended) this.#earlyFromMs = this.#parts.clock.monotonicMs() + earlyPauseMs
     await early.settled()
   }
 
-  /** Resolves to the record's place when it is durable and in the index. NO_SPACE, DISK_FAILED. */
+  /** Resolves to the record's location once it is durable and indexed. Rejects with NO_SPACE or DISK_FAILED. */
   append(item: LogItem): Promise<Location> {
     const { gate } = this.#parts
     if (gate.refusal !== undefined) return Promise.reject(gate.refusal)
     if (this.#finished) return Promise.reject(new StoreError('SHUTTING_DOWN', 'the log of this disk is closed'))
     return new Promise((resolve, reject) => {
-      // What is new comes first: behind a spread each field costs more than all else here (bench/README.md).
+      // Keep the spread last: each field after a spread costs more than everything else here.
       this.#queue.push({ body: encodeRecord(item.record), resolve, reject, ...item })
       this.#unmarked = true
       this.#kickWrite()
@@ -199,8 +194,8 @@ export class LogWriter {
   }
 
   /**
-   * Waits for everything, then closes the log: the watermark covers all of it. What a late reader still finds is not noted. False:
-   * groups that were taken back may lie behind its end, so the next start has to look.
+   * Drains the log, writes a final watermark and refuses further appends, including quarantines by remaining readers.
+   * Returns false if rolled-back groups may lie past the end, so that the next start must replay.
    */
   async finish(): Promise<boolean> {
     this.#finished = true
@@ -234,7 +229,7 @@ export class LogWriter {
   }
 
   async #writeAll(): Promise<void> {
-    // Lets everything that is appended in this turn into one batch.
+    // Lets appends from the same event-loop iteration join one batch.
     await Promise.resolve()
     while (this.#queue.length > 0 || this.#markWanted) {
       const { refusal } = this.#parts.gate
@@ -286,13 +281,13 @@ export class LogWriter {
     )
     this.#takenBack = Math.max(this.#takenBack, tail.offset)
     this.#layout.takeBack(before)
-    // A closing mark among it is due again, as after any append.
+    // The batch may have included the closing watermark.
     this.#unmarked = true
     const error: Error = full ? (failed.reason as Error) : this.#parts.gate.stop('writing', failed.reason)
     for (const { item } of placed) item.reject(error)
   }
 
-  /** True when half of the extent is written, or the rest lasts for few batches like the last one. */
+  /** True if half of the extent is written, or the rest would hold only a few batches of this size. */
   #isNextDue(active: HeldExtent, batchBytes: number): boolean {
     const isHeavy = batchBytes >= runBytesMax && this.roomBytes < batchesAhead * batchBytes
     return isHeavy || this.#layout.tail.offset > this.#endOf(active) / 2
@@ -318,7 +313,7 @@ export class LogWriter {
   async #roll(needed: number, purpose: Purpose): Promise<void> {
     const end = this.#layout.tail
     if (this.#takenBack > end.offset) {
-      // They would lie below the watermark of what follows.
+      // Erase rolled-back groups, which would otherwise fall below later watermarks.
       const blank = this.#parts.packing.subarray(0, sectorBytes).fill(0)
       await dropTail(this.#parts, { end, tail: this.#takenBack }, blank)
     }
@@ -330,7 +325,7 @@ export class LogWriter {
     this.#layout.enter(next.sequence)
   }
 
-  /** Takes from the queue what fits the extent, or only the first: small records in one group, each large one in its own. */
+  /** Lays out the queued records that fit the extent, or only the first if `alone`. */
   #layOut(active: HeldExtent, alone: boolean): { placed: Placed<Pending>[]; writes: GroupWrite[]; heads: number } {
     const nonce = active.header?.nonce
     assert(nonce !== undefined, 'the extent that is written has its header')

@@ -1,9 +1,9 @@
 /**
- * Reads of the log that fail while a disk opens.
+ * Tracks log reads that fail while a disk opens.
  *
- * A disk with some sectors that cannot be read has to start: replay takes them for damage, or for the end of the log, which is written over.
- * But an error of reading may pass (a cable, a path that is switched over), and then all that was acknowledged is there. So before
- * anything rests on such a place it is read again, and what can be read now is a reason to begin anew (storage/engine/open.ts).
+ * A disk with bad sectors must open, so replay treats them as damage, or as the end of the log, which is overwritten.
+ * But a read error may be transient (a cable, a multipath failover) and hide acknowledged data. So each failed read is
+ * retried before anything depends on it, and a success restarts the opening (engine/open.ts).
  */
 
 import type { Clock } from '../../../ports/clock.ts'
@@ -11,9 +11,9 @@ import type { ExtentFile } from '../../../ports/extents.ts'
 import type { ExtentTable, HeldExtent } from '../log/extent-table.ts'
 import { isUnreadable, PassingError } from './read-errors.ts'
 
-/** Nearly all errors of reading that pass have passed by then; a disk with a bad sector opens so much later. */
+/** Nearly all transient errors end within this time. A bad sector delays opening by as much. */
 const againMs = 3000
-/** Places that are read again: with more of them the disk is dying, and each may take seconds. */
+/** Limit on retried reads: with more the disk is dying, and each may take seconds. */
 const placesMax = 256
 
 interface Place {
@@ -25,19 +25,18 @@ interface Place {
 export class FailedReads {
   readonly #places = new Map<string, Place>()
 
-  /** True when there is a place that could not be read. */
   get any(): boolean {
     return this.#places.size > 0
   }
 
-  /** The extent, with what cannot be read of it noted. */
+  /** Wraps the extent so that its failed reads are recorded. */
   follow(held: HeldExtent): HeldExtent {
     const { file, sequence: extent } = held
     const read: ExtentFile['read'] = async (into, offset, spot) => {
       const key = `${extent}:${offset}`
       try {
         const bytes = await file.read(into, offset, spot)
-        // More was read ahead than is asked for, and what cannot be read lies behind it.
+        // A shorter read succeeded, so the error was only in the readahead.
         if (into.length < (this.#places.get(key)?.length ?? 0)) this.#places.delete(key)
         return bytes
       } catch (error) {
@@ -58,7 +57,7 @@ export class FailedReads {
     return { ...held, file: followed }
   }
 
-  /** A while later: throws PassingError when one of these places can be read now. */
+  /** Waits, then throws TransientReadError if a failed read now succeeds. */
   async lookAgain(table: ExtentTable, clock: Clock): Promise<void> {
     if (this.any) await new Promise<void>((resolve) => clock.after(againMs, resolve))
     for (const { extent, offset, length } of this.#places.values()) {
@@ -71,7 +70,7 @@ export class FailedReads {
       } finally {
         held?.release()
       }
-      throw new PassingError(`extent ${extent} can be read now and then only, at ${offset}`)
+      throw new PassingError(`extent ${extent} has intermittent read errors at offset ${offset}`)
     }
   }
 }

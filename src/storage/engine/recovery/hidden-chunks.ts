@@ -1,9 +1,6 @@
 /**
- * Chunks that the index of a disk has and the log cannot tell of any more: the header of their group or their record is damaged, or
- * their extent is gone. An index that is made anew from the log would lack them.
- *
- * One walk over the heads of the log, which leaves the gaps between them, then one over the index. Memory: one window, what is
- * damaged, and the ids.
+ * Finds the chunks that a rebuild would lose: they are indexed, but their group header or record is damaged or their
+ * extent is gone. One scan of the log finds the gaps, and one of the index finds the chunks in them.
  */
 
 import { groupEnd } from '../../../core/chunk/group.ts'
@@ -46,7 +43,7 @@ async function gapsOf(file: ExtentFile, sum: Sum, buffer: Uint8Array): Promise<G
 /** By extent. */
 export type Gaps = ReadonlyMap<number, readonly Gap[]>
 
-/** Where the log tells nothing. Throws when an extent cannot be opened or read: then it cannot be told. */
+/** The ranges of the log with no readable records. Throws if an extent cannot be opened or read. */
 export async function gapsOfLog(extents: ExtentFiles, sum: Sum): Promise<Gaps> {
   const gaps = new Map<number, readonly Gap[]>()
   const buffer = new Uint8Array(walkBufferBytes)
@@ -61,7 +58,7 @@ export async function gapsOfLog(extents: ExtentFiles, sum: Sum): Promise<Gaps> {
   return gaps
 }
 
-/** Those of them whose bytes are still there: in the index, or behind what is damaged. */
+/** The indexed chunks in `gaps` whose bytes still exist, in the index or after the damaged head. */
 export async function hiddenChunks(index: ChunkIndex, gaps: Gaps): Promise<ChunkId[]> {
   const hidden: ChunkId[] = []
   for (let from: ChunkId | undefined = 0; from !== undefined; ) {

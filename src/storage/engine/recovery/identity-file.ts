@@ -1,8 +1,6 @@
 /**
- * The identity file of a disk: made once, then only ever given a cluster and a node.
- *
- * It is read before the index is opened, so that a disk of a newer format is refused without touching it, and written only
- * after the index is open, because the index's lock is what keeps a second process out.
+ * Reads and writes a disk's identity file. It is read before the index is opened, so a newer format is refused
+ * untouched. It is written only after, because the index lock keeps other processes out.
  */
 
 import { toHex } from '../../../base/bytes.ts'
@@ -13,10 +11,7 @@ import type { Entropy } from '../../../ports/entropy.ts'
 import type { Files } from '../../../ports/files.ts'
 import { diskIdentityName, metaIdentityName } from '../../../model/identity-names.ts'
 
-/**
- * The identity in the directory, or undefined when it has none. INCOMPATIBLE_VERSION, CORRUPT, and WRONG_CLUSTER in the
- * directory of a meta node.
- */
+/** Undefined if there is none. Throws INCOMPATIBLE_VERSION, CORRUPT, or WRONG_CLUSTER for a meta node's directory. */
 export async function readIdentity(files: Files, path: string, sum: Sum): Promise<DiskIdentity | undefined> {
   const content = await files.read(diskIdentityName)
   if (content === undefined) {
@@ -26,7 +21,7 @@ export async function readIdentity(files: Files, path: string, sum: Sum): Promis
   const finding = decodeIdentity(content, sum)
   if (finding.kind === 'ok') return finding.identity
   if (finding.kind === 'newer') {
-    const message = `disk ${path} has format ${finding.format}, this program knows up to ${diskFormat}: use a newer Holdfast`
+    const message = `disk ${path} has format ${finding.format}, but this release supports only up to ${diskFormat}: use a newer Holdfast`
     throw new StoreError('INCOMPATIBLE_VERSION', message)
   }
   throw new StoreError(
@@ -35,13 +30,12 @@ export async function readIdentity(files: Files, path: string, sum: Sum): Promis
   )
 }
 
-/** Of a disk that has extents and no identity. */
 export function identityGone(path: string): StoreError {
   const message = `disk ${path} has extents and no identity file: restore the file or give an empty directory`
   return new StoreError('CORRUPT', message)
 }
 
-/** Throws WRONG_CLUSTER for a disk that is another node's. One that belongs to nobody yet is anybody's. */
+/** Throws WRONG_CLUSTER for another node's disk. Any node may take an unowned disk. */
 export function checkOwner(path: string, identity: DiskIdentity, nodeId: string): void {
   if (identity.nodeId === undefined || identity.nodeId === nodeId) return
   const message = `disk ${path} belongs to node ${identity.nodeId}, not ${nodeId}: start it with --id ${identity.nodeId} or use another directory`
@@ -55,7 +49,7 @@ export async function createIdentity(files: Files, entropy: Entropy, sum: Sum): 
   return identity
 }
 
-/** The identity with cluster, node and incarnation in it, durably. WRONG_CLUSTER when it has others. */
+/** Durably records cluster, node and incarnation. Throws WRONG_CLUSTER if the disk has another owner. */
 export async function adoptIdentity(
   files: Files,
   path: string,

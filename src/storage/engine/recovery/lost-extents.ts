@@ -1,10 +1,9 @@
 /**
- * Extent files that are gone or shorter than they were made, and the chunks that went with them.
+ * Finds missing or truncated extent files, and the chunks lost with them.
  *
- * Somebody removed or cut a file while the disk was closed (or open): no checksum tells, because nothing is read. So the
- * files are compared with what the index refers to at the start, by name and size; a header is read only from a file of
- * an unusual size. The index is walked only when something is wrong, a page at a time.
- * Extents that were begun after the last checkpoint are no part of it: the log ends before the place that the index knows then.
+ * No checksum reveals such a loss until a read, so startup compares file names and sizes with the index. A header is
+ * read only from a file of unusual size, and the index is scanned only after a mismatch. Extents begun after the last
+ * checkpoint are not covered: replay notices their loss, because the log ends before the indexed position.
  */
 
 import type { ChunkRecord } from '../../../core/chunk/index-record.ts'
@@ -20,15 +19,14 @@ import { FailedReads } from './failed-reads.ts'
 import { readExtentHeader } from '../log/read-header.ts'
 import { PassingError } from './read-errors.ts'
 
-/** Records looked at, and quarantined at once. */
+/** Records checked and quarantined per batch. */
 const pageRecords = 256
 
-/** Sizes in bytes of extents that are shorter than they were made, by sequence number; 0 when the file is gone. */
+/** Current sizes of truncated extents, by sequence number; 0 if the file is gone. */
 export type LostExtents = ReadonlyMap<number, number>
 
 /**
- * Compares the extents that are `wanted` with their files. `sizeUsual`: what new extents get; a file of that size is taken
- * as whole.
+ * Compares the `wanted` extents with their files. A file of `sizeUsual`, the size of new extents, counts as complete.
  */
 export async function findLostExtents(
   files: ExtentFiles,
@@ -48,10 +46,7 @@ export async function findLostExtents(
   return lost
 }
 
-/**
- * True when the file, of which the index knows nothing, holds a part of the log. A free one does not, by its header. Throws when it
- * cannot be told.
- */
+/** True if a file unknown to the index holds part of the log. Throws if read errors leave that open. */
 export async function hasGroups(files: ExtentFiles, number: number, sum: Sum): Promise<boolean> {
   const file = await files.open(number)
   try {
@@ -67,12 +62,12 @@ export async function hasGroups(files: ExtentFiles, number: number, sum: Sum): P
   }
 }
 
-/** Why the index is made anew then. */
+/** The rebuild reason for an extent that reappeared. */
 export function cameBack(number: number): string {
   return `extent ${number} was missing when the index was made, and is back`
 }
 
-/** True when the file is smaller than its header says, or no header is left that could say it; not when that cannot be read now. */
+/** True if the file is smaller than its header says, or both headers are damaged. False if they are unreadable. */
 async function isShort(table: ExtentTable, sequence: number): Promise<boolean> {
   const held = await table.hold(sequence).catch((error: unknown) => {
     if (error instanceof PassingError) return 'unreadable' as const
@@ -85,7 +80,7 @@ async function isShort(table: ExtentTable, sequence: number): Promise<boolean> {
   return short
 }
 
-/** What is wrong with a place in these extents, or undefined: its file is gone, or ends before the chunk does. */
+/** A finding if the location's file is missing or ends before the chunk does. */
 export function lostAt(lost: LostExtents, location: Location, length: number): string | undefined {
   const size = lost.get(location.extent)
   if (size === undefined) return undefined
@@ -93,7 +88,7 @@ export function lostAt(lost: LostExtents, location: Location, length: number): s
   return location.payload + length > size ? `its extent ${location.extent} was cut to ${size} bytes` : undefined
 }
 
-/** Calls `found` for every held chunk that is in what is lost, a page at a time, until `stopped`. Gives how many. */
+/** Calls `found` for each indexed chunk that has a finding, until `stopped`. Returns their count. */
 export async function walkLost(
   index: ChunkIndex,
   findingOf: (record: ChunkRecord) => string | undefined,
@@ -109,7 +104,7 @@ export async function walkLost(
       if (record !== undefined && finding !== undefined) hits.push(found(id, record, finding))
     }
     count += hits.length
-    // All of them: one that fails must not leave others unattended.
+    // Wait for all, even after a failure, so that none runs unattended.
     for (const end of await Promise.allSettled(hits)) if (end.status === 'rejected') throw end.reason
     const last = page.at(-1)
     if (last === undefined || page.length < pageRecords || stopped()) return count

@@ -1,9 +1,6 @@
 /**
- * Makes the index of a disk anew from its log, while no node runs on it.
- *
- * It is what a start does with a damaged index, asked for by hand: durably wanted before anything is removed, and over when
- * a checkpoint stands behind it. A sound index is kept until then, and is the disk's again when the new one is not finished, by whatever
- * ended it (storage/engine/index/state.ts).
+ * Manual, offline rebuild of a disk's index from its log. Startup does the same for a damaged index. An intact index is
+ * kept until the new one has a checkpoint, and is restored if the rebuild does not finish (engine/index/state.ts).
  */
 
 import type { Damage } from '../../../core/chunk/recovery.ts'
@@ -21,33 +18,32 @@ import type { DiskDeps, DiskOptions } from '../types.ts'
 
 export interface RebuildReport {
   readonly diskId: string
-  /** Groups of the log that were repeated. */
+  /** Groups replayed. */
   readonly groups: number
   readonly chunks: number
-  /** Chunks that the old index had after a stop in order; undefined when that is not known. */
+  /** The old index's chunk count, if it was shut down cleanly. */
   readonly chunksBefore: number | undefined
   /** The disk has no extent: it was never written, or all that it held is gone. */
   readonly empty: boolean
   /** Parts of the log that could not be read. */
   readonly damage: readonly Damage[]
-  /** Chunks that are in quarantine, and reported when the node starts; `known`: they were before. */
+  /** Quarantined chunks, which the node reports at startup. `known`: quarantined before the rebuild. */
   readonly corrupt: readonly { readonly id: ChunkId; readonly finding: string; readonly known: boolean }[]
 }
 
-/** What the old index has. */
 interface Before {
   readonly isSound: boolean
-  /** Its chunks after a stop in order, when nothing was written since. */
+  /** Its chunk count after a clean shutdown, if nothing was written since. */
   readonly chunks: number | undefined
-  /** Chunks that only it knows. */
+  /** Chunks that the log alone cannot recover. */
   readonly hidden: readonly ChunkId[]
 }
 
 const nothing: Before = { isSound: false, chunks: undefined, hidden: [] }
 
 /**
- * What an index has that failed to tell: nothing when it is damaged. Else it may be sound, and know more than the log, so that it is
- * given up only when the disk cannot read it and `discard` says so.
+ * Handles an error reading the old index. A corrupt index counts as empty. Any other may be intact and know more than
+ * the log, so it is discarded only after an I/O error and with `discard`.
  */
 function nothingOf(error: unknown, path: string, discard: boolean): Before {
   if (isStoreError(error) && error.code === 'CORRUPT') return nothing
@@ -56,7 +52,7 @@ function nothingOf(error: unknown, path: string, discard: boolean): Before {
   if (kind === 'full') throw error
   if (discard && kind === 'io') return nothing
   const { message: reason } = asStoreError(error, 'read the index')
-  const orDiscard = kind === 'io' ? ', or give --yes to go on without what only the index knows' : ''
+  const orDiscard = kind === 'io' ? ', or give --yes to discard the chunks that only the index knows' : ''
   const message = `the index was left as it is: that of disk ${path} could not be read, and may be sound (${reason}): run it again${orDiscard}`
   throw new StoreError('IO', message, { cause: error })
 }
@@ -71,7 +67,7 @@ async function lookBefore(deps: DiskDeps, path: string, sum: Sum, discard: boole
     return nothingOf(error, path, discard)
   }
   try {
-    // When this fails no index can be made of the log, and the old one is to stay.
+    // If this fails, the log cannot yield an index, so the old one must stay.
     const gaps = await gapsOfLog(deps.extents, sum)
     return await askIndex(new ChunkIndex(kv, sum), gaps).catch((error: unknown) => nothingOf(error, path, discard))
   } finally {
@@ -86,7 +82,7 @@ async function askIndex(index: ChunkIndex, gaps: Gaps): Promise<Before> {
   return { isSound: true, chunks: checkpoint.clean ? checkpoint.chunks : undefined, hidden }
 }
 
-/** Appends what only the index knows to the log again, as the scrub does when it meets it. What finds no room stays as it is. */
+/** Verifies the hidden chunks, which appends them to the log again. Skips those that find no space. */
 async function tellLog(deps: DiskDeps, options: DiskOptions, hidden: readonly ChunkId[]): Promise<void> {
   const disk = await openDisk(deps, options)
   try {
@@ -100,36 +96,36 @@ async function tellLog(deps: DiskDeps, options: DiskOptions, hidden: readonly Ch
   }
 }
 
-/** What the old index has, after log and index were told what only the other one knew. */
+/** Inspects the old index after bringing it and the log up to date with each other. */
 async function levelled(deps: DiskDeps, options: DiskOptions, sum: Sum, discard: boolean): Promise<Before> {
   const before = await lookBefore(deps, options.path, sum, discard)
-  // The next start makes it anew anyway.
+  // A rebuild is already due.
   if ((await readMark(deps.files))?.state === 'wanted') return { ...before, isSound: false, hidden: [] }
   const { isSound, chunks, hidden } = before
   if (!isSound || (hidden.length === 0 && chunks !== undefined)) return before
   await tellLog(deps, options, hidden).catch((error: unknown) => {
-    // Else only the count of chunks is missing, and a new index may be what the disk needs to open.
+    // Without hidden chunks only the count is missing, and the disk may need the rebuild to open at all.
     if (hidden.length > 0) throw error
   })
   const after = await lookBefore(deps, options.path, sum, discard)
-  // What was found to be gone meanwhile was there before.
+  // Prefer the earlier count, which includes chunks found lost meanwhile.
   return { ...after, chunks: chunks ?? after.chunks }
 }
 
-/** No new index came of it. Puts a sound one back, and says what to do where there was no room for two. */
+/** Restores the old index after a failed rebuild, and explains a lack of space. */
 async function giveUp(deps: DiskDeps, path: string, error: unknown): Promise<never> {
-  // Whoever has the disk by now goes on with what is there.
+  // Another process has the disk now, so leave its files alone.
   if (isStoreError(error) && error.code === 'LOCKED') throw error
-  const left = (await restoreIndex(deps)) ? 'the index was left as it is' : 'the index is not made'
+  const left = (await restoreIndex(deps)) ? 'the index was left as it is' : 'the index was not rebuilt'
   if (ioErrorClass(error) !== 'full') throw error
   const message = `${left}: the filesystem of disk ${path} has no room for a new one: free some space and run it again`
   throw new StoreError('NO_SPACE', message, { cause: error })
 }
 
 /**
- * Chunks that only the index knows are appended to the log first. Throws NOT_FOUND for a directory
- * that holds no disk, LOCKED, CORRUPT, INCOMPATIBLE_VERSION, and with a sound index as it was: IO, NO_SPACE; CONDITION_FAILED when there
- * is no room for these chunks, unless `discard` says that they may be lost.
+ * First appends to the log the chunks that only the index knows. Throws CONDITION_FAILED if they do not fit, unless
+ * `discard` is set. Also throws NOT_FOUND (no disk), LOCKED, CORRUPT, INCOMPATIBLE_VERSION, IO or NO_SPACE. After the
+ * last two, an intact index is unchanged.
  */
 export async function rebuildIndex(
   deps: DiskDeps,

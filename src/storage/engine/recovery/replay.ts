@@ -1,10 +1,9 @@
 /**
- * Brings the index up to the log at the start: everything after the last checkpoint is repeated, because unsynced index
- * changes do not survive a crash as a prefix. With a lost index the same is done from the log's beginning.
+ * Replays the log into the index at startup: from the last checkpoint, because a crash may keep any subset of unsynced
+ * index changes, or from the beginning if the index is lost.
  *
- * Two passes over the heads of groups: the first finds the highest watermark, the second walks the log by the rules of
- * core/chunk/recovery.ts and repeats what counts. Payloads are read only beyond the watermark, where a torn write is
- * possible. Memory does not grow with the log.
+ * A first pass over the group heads finds the highest watermark. A second applies the groups that are valid by
+ * core/chunk/recovery.ts. Payloads are verified only past the watermark, where writes may be torn. Memory is constant.
  */
 
 import { type FoundGroup, groupEnd } from '../../../core/chunk/group.ts'
@@ -34,7 +33,7 @@ export interface ReplayStart {
   readonly from: Position
   /** Undefined when the index is rebuilt from nothing. */
   readonly chain: Uint8Array | undefined
-  /** What lies before it was synced and is in the index: it counts, or is damage, and is not written over. */
+  /** The log before this was synced and indexed. It is either valid or damage, and is never overwritten. */
   readonly indexed: Position
   /** Sequence numbers of the extents that may hold groups from there on, ascending. */
   readonly extents: readonly number[]
@@ -46,15 +45,15 @@ export interface ReplayResult {
   readonly chain: Uint8Array
   readonly groups: number
   readonly damage: readonly Damage[]
-  /** Held chunks whose bytes in the log do not check out: to be verified, which quarantines and reports them. */
+  /** Chunks whose bytes in the log are corrupt. The caller verifies them, which quarantines and reports them. */
   readonly suspects: readonly ChunkId[]
-  /** True when something that was never acknowledged was dropped from the tail. */
+  /** True if unacknowledged groups were dropped from the tail. */
   readonly torn: boolean
-  /** Where the last valid group in the extent of `end` ends: behind `end` when groups there are not believed. */
+  /** End of the last intact group in the extent of `end`. Past `end` if groups were dropped. */
   readonly tail: number
 }
 
-/** Fewer bytes at the end of the file, none where the disk cannot read them. */
+/** Returns fewer bytes at the end of the file, and none if they are unreadable. */
 async function readExactly(held: HeldExtent, offset: number, length: number): Promise<Uint8Array> {
   const into = new Uint8Array(length)
   const read = await held.file.read(into, offset).catch((error: unknown) => {
@@ -64,7 +63,7 @@ async function readExactly(held: HeldExtent, offset: number, length: number): Pr
   return read < length ? into.subarray(0, read) : into
 }
 
-/** Reads all that an unacknowledged group should have put on disk. */
+/** Verifies all payloads of a group that may be torn. */
 async function isComplete(held: HeldExtent, contents: readonly Content[], sum: Sum): Promise<boolean> {
   for (const { record, location, inline } of contents) {
     if (record.kind !== 'put') continue
@@ -83,13 +82,13 @@ async function isComplete(held: HeldExtent, contents: readonly Content[], sum: S
 }
 
 /**
- * True when the payload of a large chunk was given back to the filesystem (storage/engine/space/hole-puncher.ts), which is done only after the chunk was
- * deleted or has moved: it reads as zeros where its sums say that it is not. A block that is zeros tells nothing.
+ * True if a large payload was hole-punched, which happens only after a delete or move: it reads as zeros although its
+ * checksums say otherwise. Blocks that really are zeros are skipped.
  */
 async function isGivenBack(held: HeldExtent, record: PutRecord, payload: number, sum: Sum): Promise<boolean> {
   for (let at = 0; at < record.length; at += limits.blockBytes) {
     const length = Math.min(limits.blockBytes, record.length - at)
-    // Nearly always the first sector has something in it.
+    // The first sector is nearly always non-zero.
     const sector = await readExactly(held, payload + at, Math.min(sectorBytes, length))
     if (sector.some((byte) => byte !== 0)) return false
     const zeros = new Uint8Array(length)
@@ -99,7 +98,7 @@ async function isGivenBack(held: HeldExtent, record: PutRecord, payload: number,
   return false
 }
 
-/** Repeats records in the index and the books. */
+/** Applies records to the index and the space accounting. */
 class Repeater {
   readonly #parts: ReplayParts
   readonly #rebuilding: boolean
@@ -126,7 +125,7 @@ class Repeater {
     if (changes.length > 0) await (this.#rebuilding ? index.apply(changes) : index.applyAgain(changes))
   }
 
-  /** The bytes to keep in the index; bytes that do not check out stay in the log only, and the chunk is suspect. */
+  /** The inline bytes for the index. Corrupt bytes stay in the log only, and make the chunk suspect. */
   async #inlineOf({ record, inline }: Content): Promise<Uint8Array | undefined> {
     if (record.kind !== 'put') return undefined
     this.suspects.delete(record.id)
@@ -137,17 +136,17 @@ class Repeater {
     return kept !== undefined && isIntact(this.#parts.sum, kept, record) ? kept : undefined
   }
 
-  /** The record with what it frees taken from the index as rebuilt so far: records it once freed may be recycled. */
+  /** Recomputes what the record frees from the index so far, because its original targets may have been recycled. */
   async #fromIndex({ record, location, inline }: Content, held: HeldExtent): Promise<LogRecord> {
     if (record.kind === 'quarantine') return record
     const { index, sum } = this.#parts
     const place = await this.#placeOf(record.id)
     const frees = place === undefined ? [] : [freedBy(place, true)]
     const large = record.kind === 'put' && inline === undefined
-    // Whatever came before a chunk that is gone was gone by then.
+    // A punched chunk is dead, and so is every older copy of it.
     if (large && (await isGivenBack(held, record, location.payload, sum)))
       return { kind: 'delete', id: record.id, frees }
-    // A delete frees all that is kept of the chunk, a put the bytes that it was made of.
+    // A delete frees all quarantined bytes of the chunk; a put frees only those that it lists.
     const isFreed = ({ extent, payload }: Freed): boolean =>
       record.kind === 'delete' || record.frees.some((freed) => freed.extent === extent && freed.payload === payload)
     frees.push(...(await index.quarantinesOf(record.id)).filter(isFreed))
@@ -160,8 +159,8 @@ class Repeater {
   }
 
   /**
-   * A quarantine in a rebuild, be it the first record of it or one that compaction carried on. Where the chunk has another
-   * place by now, or its record is damaged, only the bytes are kept.
+   * Applies a quarantine record, original or repeated, in a rebuild. If the chunk has moved or its record is damaged,
+   * only the bytes are kept.
    */
   async #quarantine(record: QuarantineLogRecord, at: Location): Promise<IndexChange[]> {
     const { index, ledger, table, sum } = this.#parts
@@ -183,15 +182,15 @@ class Repeater {
 interface Survey {
   readonly watermark: Position
   /**
-   * Where to stop in each extent that has valid groups: after the last of them, or where the next extent says that the log
-   * left it. Groups beyond that are what was cut off there before, and were never acknowledged.
+   * Where to stop in each extent: after its last intact group, or where the next extent says that it ended. Groups past
+   * that point are an old torn tail.
    */
   readonly ends: ReadonlyMap<number, number>
-  /** Where the last valid group of each extent ends, believed or not. */
+  /** End of each extent's last intact group, including torn tails. */
   readonly tails: ReadonlyMap<number, number>
 }
 
-/** True when the log came from another extent with this group. */
+/** True for the first group after a switch of extents. */
 const isFirst = ({ offset, before }: FoundGroup): boolean => offset === firstGroupOffset && before.extent > 0
 
 async function survey(parts: ReplayParts, start: ReplayStart, buffer: Uint8Array, reads: FailedReads): Promise<Survey> {
@@ -206,7 +205,8 @@ async function survey(parts: ReplayParts, start: ReplayStart, buffer: Uint8Array
       const walk = new ExtentWalk(reads.follow(held), parts.sum, buffer)
       for await (const group of walk.groups(from, held.file.size - sectorBytes)) {
         watermark = laterOf(watermark, group.watermark)
-        // An extent is recycled only when a checkpoint lies in a later one, so what that begins with was synced. Its chain does not tell.
+        // The previous extent was recycled, so the chain cannot be checked. But recycling needs a checkpoint in a later
+        // extent, so this group was synced.
         if (isFirst(group) && !parts.table.has(group.before.extent)) watermark = laterOf(watermark, groupEnd(group))
         ends.set(extent, groupEnd(group).offset)
         tails.set(extent, groupEnd(group).offset)
@@ -220,7 +220,7 @@ async function survey(parts: ReplayParts, start: ReplayStart, buffer: Uint8Array
   return { watermark, ends, tails }
 }
 
-/** Repeats the log from `start`. Writes nothing but the index; syncs what it believes. What it could not read is in `reads`. */
+/** Replays the log from `start`. Writes only the index, and syncs the groups it accepts. Failed reads go to `reads`. */
 export async function replay(parts: ReplayParts, start: ReplayStart, reads: FailedReads): Promise<ReplayResult> {
   const buffer = new Uint8Array(walkBufferBytes)
   const { watermark, ends, tails } = await survey(parts, start, buffer, reads)
@@ -238,8 +238,8 @@ export async function replay(parts: ReplayParts, start: ReplayStart, reads: Fail
     if (verdict === 'check') {
       if (!whole || !(await isComplete(held, contents, parts.sum))) return false
       walk.accept(group)
-      // What was read may be in the page cache only (the process died, the machine did not). The index must never be ahead
-      // of the log, so it has to be on the disk before it is repeated: one sync is for all that the extent has.
+      // After a process crash the group may be only in the page cache. The index must never be ahead of the log, so
+      // sync first. One sync covers the extent.
       if (synced !== group.extent) await held.file.sync()
       synced = group.extent
     } else if (!whole) {
@@ -273,9 +273,8 @@ export async function replay(parts: ReplayParts, start: ReplayStart, reads: Fail
 }
 
 /**
- * Takes the headers of groups behind the end of the log away, before anything is appended. The next extent says that the log was
- * left before them, but only for as long as it is there: a rebuild after that would believe them. `blank`: a sector of zeros to
- * write from.
+ * Erases the group headers past the end of the log, before any append. The next extent marks them invalid only while it
+ * exists; a later rebuild would accept them. `blank` is a sector of zeros.
  */
 export async function dropTail(
   parts: ReplayParts,
@@ -286,7 +285,7 @@ export async function dropTail(
   if (held === undefined) return
   try {
     const buffer = new Uint8Array(walkBufferBytes)
-    // Until none is left: what one was written over may show behind its header.
+    // Repeat, because erasing a header may expose an older group under it.
     for (let found = true; found; ) {
       found = false
       for await (const group of new ExtentWalk(held, parts.sum, buffer).groups(end.offset, tail)) {

@@ -1,11 +1,11 @@
 /**
- * Chunks whose record in the index does not check out. Where their bytes are is not known, but the log still has them:
- * nothing is deleted. The index is made again at the next start; until then readers are sent to other replicas, and
- * whoever comes by the chunk's `put` in the log (compaction, the scrub) has it appended again, which heals it. The same is done for
- * a large chunk whose record in the log does not check out, from the one in the index.
+ * Handles chunks whose index record is corrupt. Their location is unknown, but the log still has them, so nothing is
+ * deleted and the index is rebuilt at the next start. Until then readers use other replicas, and compaction or the
+ * scrub heals a chunk by appending it again when it meets its `put`. Conversely, a large chunk with a corrupt log
+ * record is healed from the index.
  *
- * Invariants: a chunk is reported once until it is whole or gone; what is appended again matched its sums, and is the
- * content that the index had (its root is still there to see): an older content of the same id does not come back.
+ * Invariants: a chunk is reported once until healed or deleted. Healed bytes match their checksums and the root still
+ * visible in the damaged record, so older content of the same id cannot reappear.
  */
 
 import { type ChunkRecord, freedBy } from '../../../core/chunk/index-record.ts'
@@ -20,16 +20,14 @@ import { wantRebuild } from '../index/state.ts'
 import type { OpenDisk } from '../parts.ts'
 import { findingOf, readPayload } from './verify.ts'
 
-/** What goes with an index record that does not check out: one chunk less, and no bytes that we know of. */
+/** What replacing a corrupt index record frees: one chunk, and no known bytes. */
 export const placeUnknown: Freed = { extent: 0, payload: 0, span: 0, held: true }
-/** Ids remembered as told; beyond that they are told again. */
+/** Reported ids to remember. Beyond this, ids may be reported again. */
 const toldMax = 4096
 const finding = 'its record in the index is damaged'
 
 export interface DamagedParts extends OpenDisk {
-  /** The replica is out of service. */
   report(id: ChunkId, finding: string): void
-  /** The replica is whole again. */
   healed(id: ChunkId, finding: string): void
 }
 
@@ -38,7 +36,7 @@ export interface LogCopy {
   readonly put: PutRecord
   readonly location: Location
   readonly inline: Uint8Array | undefined
-  /** Older places that the record goes on hiding. */
+  /** Older locations that the record must keep shadowing. */
   readonly shadows: readonly Freed[]
 }
 
@@ -47,7 +45,7 @@ export class DamagedRecords {
   readonly #told = new Set<ChunkId>()
   readonly #stopped = new AbortController()
   #marking: Promise<void> | undefined
-  /** A record of the index was found damaged: the next start makes it anew. */
+  /** A corrupt index record was found, so the next start rebuilds the index. */
   isIndexDamaged = false
   /** Times that the index was found to lack records. */
   incompletes = 0
@@ -56,7 +54,7 @@ export class DamagedRecords {
     this.#disk = disk
   }
 
-  /** Reports the chunk when its record is damaged, and gives whether it is. */
+  /** Reports the chunk and returns true if its record is damaged. */
   async note(id: ChunkId): Promise<boolean> {
     const damaged = await this.#disk.locks.run([id], async () => {
       if (!(await this.#isDamaged(id))) return false
@@ -72,8 +70,8 @@ export class DamagedRecords {
   }
 
   /**
-   * Records of chunks in the extent are gone from the index. The log has them: the next start takes them from there. Until
-   * then nobody here can name them, so meta is to compare the disk.
+   * The index lacks records of chunks in the extent. The next start rebuilds them from the log. Their ids are unknown
+   * here, so meta is asked to reconcile the disk.
    */
   async incomplete(extent: number): Promise<void> {
     this.incompletes++
@@ -91,12 +89,12 @@ export class DamagedRecords {
     this.#told.delete(id)
   }
 
-  /** Nobody waits for memory any more. */
+  /** Cancels waits for arena space. */
   stop(): void {
     this.#stopped.abort()
   }
 
-  /** Resolves when the mark of the index is written. */
+  /** Resolves when the rebuild marker is written. */
   async marked(): Promise<void> {
     await this.#marking
   }
@@ -105,7 +103,7 @@ export class DamagedRecords {
     return (await this.#disk.parts.index.get(id, true)).kind === 'damaged'
   }
 
-  /** The index is made again at the next start: where one value has changed, others may have. */
+  /** Requests a rebuild at the next start: if one value is corrupt, others may be. */
   #mark(reason = 'a record in it is damaged'): Promise<void> {
     const { deps, parts, gate, path } = this.#disk
     if (this.#marking === undefined && gate.refusal !== undefined) return Promise.resolve()
@@ -119,8 +117,8 @@ export class DamagedRecords {
   }
 
   /**
-   * Appends the chunk again from the log's copy. False: that one is not intact, not the one that the index had, or not needed; or
-   * the disk takes no writes.
+   * Appends the chunk again from the log's copy. False if that copy is corrupt, is not the indexed content or is no
+   * longer needed, or if the disk is read-only.
    */
   async restore(copy: LogCopy, held: HeldExtent): Promise<boolean> {
     if (this.#disk.gate.state === 'read-only') return false
@@ -140,10 +138,7 @@ export class DamagedRecords {
     }
   }
 
-  /**
-   * The same the other way round: a large chunk whose head in the log is damaged is appended again from the record in the index.
-   * False: its bytes are not intact, or it is not there any more.
-   */
+  /** Appends a large chunk with a damaged log head again, using its index record. False if it is corrupt or gone. */
   async renew(id: ChunkId, record: ChunkRecord, held: HeldExtent, found: string): Promise<boolean> {
     const { length, lease, root, blockSums, location } = record
     if (length <= limits.inlineBytesMax) return false
@@ -159,7 +154,7 @@ export class DamagedRecords {
         const now = known.kind === 'held' ? known.record.location : undefined
         if (now?.extent !== location.extent || now.payload !== location.payload) return false
         const again = { kind: 'put', id, length, lease, root, blockSums, frees: [freedBy(location, true)] } as const
-        // Nothing else may be left of it: it may use a part of the reserve.
+        // This may be the last good copy, so it may use part of the reserve.
         await log.append({ record: again, payload: slot.bytes, move: true })
         this.#disk.healed(id, found)
         return true
@@ -177,7 +172,7 @@ export class DamagedRecords {
       if (!(await this.#isDamaged(id)) || !(await index.showsRoot(id, root))) return false
       const hidden = { extent: location.extent, payload: location.payload, span: 0, held: false }
       const frees = [placeUnknown, hidden, ...shadows]
-      // Nothing else may be left of it: it may use a part of the reserve.
+      // This may be the last good copy, so it may use part of the reserve.
       await log.append({ record: { kind: 'put', id, length, lease, root, blockSums, frees }, ...content, move: true })
       this.#told.delete(id)
       this.#disk.healed(id, finding)
@@ -186,7 +181,7 @@ export class DamagedRecords {
     })
   }
 
-  /** The error of whoever wants to read it. */
+  /** The error message for readers. */
   message(id: ChunkId): string {
     return `chunk ${formatChunkId(id)}: its record in the index of disk ${this.#disk.path} is damaged; use another replica`
   }

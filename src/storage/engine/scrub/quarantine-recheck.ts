@@ -1,16 +1,14 @@
 /**
- * Looks again at what is in quarantine: what could not be read, or lay in a file that was missing, may be intact after all, and be
- * the last copy of something.
+ * Rechecks quarantined replicas. Data that was unreadable or in a missing file may be intact, and may be the last
+ * replica.
  *
- * All of it is looked at after a start and with each pass of the scrub. A new finding is looked at again a second later, and, as long as
- * it cannot be read, after twice as long each time, up to an hour; while readers ask for it, every ten seconds: they ask for a copy that
- * is out of service when there is no other. What does not match its sums waits for the next pass. One chunk at a time, for half of the
- * time.
+ * All are rechecked at startup and with each scrub pass, one at a time, at most half of the time. A new finding is
+ * rechecked after a second. While it stays unreadable, the delay doubles up to an hour, or is ten seconds while readers
+ * ask for it, which means they have no other replica. A checksum mismatch waits for the next pass.
  *
- * Invariants: what is intact is appended again by a record that frees the quarantined place (docs/RULES.md, rule 5). Only the newest
- * bytes of an id come back, and only while it has no others: a delete or a copy that came first wins. Whether they are wanted is for
- * meta to say, which compares the disk then.
- * Does not see: an extent whose file was missing at the start and came back since; the next start does.
+ * Invariants: an intact replica is appended again by a record that frees the quarantined location (docs/RULES.md, rule
+ * 5). Only an id's newest bytes are restored, and an earlier delete or repair copy wins. Meta then reconciles the disk
+ * and decides whether the replica is wanted. A file that was missing at startup is seen only at the next start.
  */
 
 import { IndexedHeap } from '../../../base/heap.ts'
@@ -29,28 +27,28 @@ import { type LogContent, readPayload, recordBufferBytes, recordsDiffer, Verifie
 
 const firstMs = 1000
 const longestMs = 3_600_000
-/** At most so often for readers. */
+/** Recheck interval while readers ask for the chunk. */
 const askedMs = 10_000
-/** Chunks that wait for another look. When there were more, all are looked at once half of these are through. */
+/** Queue limit. After an overflow, everything is rechecked once the queue is half empty. */
 const waitingMax = 4096
 const pageRecords = 64
-/** Meta is told at most so often while chunks come back: the node goes through all its ids when it is compared. */
+/** Minimum interval between reconciliation requests while chunks are restored. Each makes the node scan all its ids. */
 const newsMs = 10_000
 
 interface Waiting {
   readonly dueMs: number
-  /** How long it waits this time. */
+  /** The current backoff delay. */
   readonly waitMs: number
 }
 
 export class SecondLooks {
   readonly #disk: OpenDisk
-  /** One of its own: what cannot be read may take long, and nobody else is to wait for it. */
+  /** A separate verifier, so that slow failing reads block no other checks. */
   readonly #verifier: Verifier
   readonly #waiting = new IndexedHeap<ChunkId, Waiting>((a, b) => a.dueMs - b.dueMs)
-  /** Some found no room there. */
+  /** The queue overflowed. */
   #leftOut = false
-  /** To be looked at now, and from where on there is more of that. */
+  /** The full recheck's current page, and where the next page starts. */
   #page: ChunkId[] = []
   #from: ChunkId | undefined
   #timer: Timer | undefined
@@ -59,7 +57,7 @@ export class SecondLooks {
   #isNews = false
   #toldMs = Number.NEGATIVE_INFINITY
   readonly #stopped = new AbortController()
-  /** Times that chunks came back and meta is to compare the disk. */
+  /** How often restored chunks made a reconciliation by meta necessary. */
   returns = 0
 
   constructor(disk: OpenDisk) {
@@ -67,19 +65,19 @@ export class SecondLooks {
     this.#verifier = new Verifier(disk.deps.extents.arena(recordBufferBytes), disk.sum)
   }
 
-  /** Everything in quarantine is to be looked at. */
+  /** Rechecks everything in quarantine. */
   all(): void {
     this.#from = 0
     this.#arm()
   }
 
-  /** The chunk was taken out of service just now. */
+  /** Schedules a newly quarantined chunk. */
   add(id: ChunkId): void {
     this.#wait(id, firstMs)
     this.#arm()
   }
 
-  /** Somebody wants a chunk that is not held. */
+  /** A reader asked for the chunk, so recheck it sooner. */
   asked(id: ChunkId): void {
     const waiting = this.#waiting.get(id)
     if (waiting === undefined || waiting.waitMs <= askedMs) return
@@ -88,7 +86,6 @@ export class SecondLooks {
     this.#arm()
   }
 
-  /** No look begins any more, and nobody waits for memory. */
   stop(): void {
     this.#stopped.abort()
     this.#timer?.cancel()
@@ -104,7 +101,7 @@ export class SecondLooks {
     else this.#leftOut = true
   }
 
-  /** Until there is something to do; undefined: until somebody asks. */
+  /** Time until the next recheck; undefined if none is scheduled. */
   #dueInMs(): number | undefined {
     if (this.#page.length > 0 || this.#from !== undefined) return 0
     const first = this.#waiting.peek()
@@ -124,7 +121,7 @@ export class SecondLooks {
 
   async #run(): Promise<void> {
     const { deps, gate, path, work } = this.#disk
-    // Nothing can come back on a disk that takes no writes, and it takes none before the next start.
+    // Restoring needs a write, and a read-only disk stays so until the next start.
     if (gate.refusal !== undefined || gate.closing) return
     const startMs = this.#nowMs()
     this.#looking = true
@@ -180,7 +177,7 @@ export class SecondLooks {
     }
   }
 
-  /** Somebody wants the newest bytes of the chunk in quarantine. Gives them held, with what the log says of them; undefined when there are none, or it does not tell. */
+  /** Finds the chunk's newest quarantined bytes for a reader and holds their extent. Needs an intact log record. */
   async find(id: ChunkId): Promise<{ readonly record: ChunkRecord; readonly held: HeldExtent } | undefined> {
     const { parts, sum } = this.#disk
     this.asked(id)
@@ -197,7 +194,7 @@ export class SecondLooks {
     return record === undefined ? undefined : { record, held }
   }
 
-  /** False when it is not intact, or not to come back. Throws when it cannot be read, or there is no room for it. */
+  /** False if the replica is corrupt or must not be restored. Throws if it is unreadable or there is no space. */
   async #takeBack(id: ChunkId): Promise<boolean> {
     const { arena, parts, sum } = this.#disk
     const place = await this.#placeOf(id)
@@ -222,11 +219,11 @@ export class SecondLooks {
     }
   }
 
-  /** Where the newest bytes of the chunk are, if they may come back. */
+  /** The location of the chunk's newest quarantined bytes, if they may be restored. */
   async #placeOf(id: ChunkId): Promise<Location | undefined> {
     const { index } = this.#disk.parts
     const newest = await index.newestQuarantine(id)
-    // Which of two records is right is not for us to say.
+    // If log and index disagree, the node cannot tell which is right.
     if (newest === undefined || newest.finding === recordsDiffer || (await index.has(id))) return undefined
     return newest.location
   }
@@ -238,14 +235,14 @@ export class SecondLooks {
       const now = await this.#placeOf(id)
       if (now?.extent !== place.extent || now.payload !== place.payload) return false
       const record = { kind: 'put', id, length, lease, root, blockSums, frees: [freedBy(place, false)] } as const
-      // Nothing else may be left of it: it may use a part of the reserve.
+      // This may be the last good copy, so it may use part of the reserve.
       await parts.log.append({ record, ...content, move: true })
       return true
     })
   }
 }
 
-/** The extent with its header, which may have been damaged when the file was opened. */
+/** Reads the header again if it was damaged when the file was opened. */
 async function withHeader(held: HeldExtent, sum: Sum): Promise<HeldExtent> {
   const header = held.header ?? (await readExtentHeader(held.file, sum))
   if (header !== undefined) return { ...held, header }

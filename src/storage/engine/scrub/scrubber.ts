@@ -1,13 +1,12 @@
 /**
- * The scrub of one disk: reads everything that is of use on it, again and again, at the rate that its period asks for.
+ * Scrubs one disk: repeatedly reads and verifies all live data, at the rate that the scrub period requires.
  *
- * One step at a time (one window, one chunk, one page of the index), then a pause by core/chunk/scrub.ts. Suspects come first
- * (suspects.ts). Then the pass goes on in the order of extents, up to the one that was written when it began. Its cursor is
- * kept in the index when somebody asks for a pass, and after each extent; a pass that was cut off goes on at the start of the extent it
- * was in.
+ * Each step (a window, a chunk or an index page) is followed by a pause (core/chunk/scrub.ts). Suspects come first. The
+ * pass then continues in extent order, up to the extent that was active at its start. The cursor is saved on a manual
+ * start and after each extent, and an interrupted pass resumes at the start of its extent.
  *
- * Findings are dealt with by `replicas`: quarantined, kept, reported. A read-only disk is scrubbed like any other, for it is often
- * a dying one that counts as a copy; nothing is written there, so what is found is only reported.
+ * `replicas` quarantines and reports findings. A read-only disk is scrubbed too, because it is often dying while its
+ * replicas still count. Its findings are only reported.
  */
 
 import {
@@ -29,30 +28,30 @@ import type { Replicas } from '../replicas.ts'
 import { Suspects, suspectExtentsMax, type Walking } from './suspects.ts'
 import { ScrubWalk, type WalkParts } from './walk.ts'
 
-/** A node that just started has better things to do. */
+/** Delay after startup, when the node is busy. */
 const firstStepMs = 10_000
-/** Notes about extents that are told with the status. */
+/** Limit on the notes in the status. */
 const notesMax = 16
 const rateSpanMs = 60_000
-/** A pause that nobody ended ends by itself. */
+/** A pause expires after this long. */
 const pauseEndsMs = 24 * 60 * 60 * 1000
 /** Pause after a step that read no extent. */
 const emptyStepMs = 10
 
 export interface ScrubberParts extends OpenDisk {
   readonly replicas: Replicas
-  /** Not `on`, or undefined: nothing is scrubbed by itself, only when somebody starts a pass. */
+  /** If undefined or not `on`, passes run only on request. */
   readonly options: (ScrubTargets & { readonly on: boolean }) | undefined
   /** True while clients use the disk, or did a moment ago. */
   busy(): boolean
 }
 
-/** What a step did; `urgent`: it was not the pass's turn. */
+/** The result of a step. `urgent`: it checked a suspect. */
 interface Done {
   readonly bytes: number
   readonly urgent: boolean
 }
-/** Nothing to do for so long; undefined: until somebody asks. */
+/** Time until there is work; undefined if none is scheduled. */
 interface Idle {
   readonly waitMs: number | undefined
 }
@@ -74,7 +73,7 @@ export class Scrubber {
   #pausedUntilMs = 0
   #timer: Timer | undefined
   #stepping = false
-  /** The pass is looking at its extent: what it finds there is no reason to look again. */
+  /** True during a step of the pass. */
   #walkStepping = false
   #again = false
   #stopped = false
@@ -95,16 +94,16 @@ export class Scrubber {
     }
     this.#suspects = new Suspects({ ...disk, beginWalk: (extent) => this.#beginWalk(extent) })
     replicas.onSuspect = (extent) => {
-      // What the pass finds in its extent is no reason to look at the extent again.
+      // The pass is already checking this extent.
       if (this.#walkStepping && extent === this.#walk?.walk.extent) return
       this.#suspects.addExtent(extent)
-      // Between two passes it would wait for days.
+      // Between passes, the suspect would otherwise wait for days.
       if (this.#on && !this.#cursor.running) this.#kick()
     }
     this.#countRead(0)
   }
 
-  /** Takes up the pass that was under way when the disk was closed. */
+  /** Resumes the pass that was running when the disk was closed. */
   async start(): Promise<void> {
     const { index } = this.#disk.parts
     this.#cursor = (await index.scrubCursor()) ?? emptyCursor
@@ -114,7 +113,9 @@ export class Scrubber {
     if (this.#on) this.#disk.work.run(() => this.#suspectDenied()).catch(() => undefined)
   }
 
-  /** Extents that this process may not open, after a restore by root for example: the pass may be days away from them. */
+  /**
+   * Checks first the extents that this process may not open, e.g. after a restore by root. The pass could take days.
+   */
   async #suspectDenied(): Promise<void> {
     const { deps, parts } = this.#disk
     const { mayOpen } = deps.extents
@@ -125,16 +126,16 @@ export class Scrubber {
     }
   }
 
-  /** Begins a pass now, as fast as is allowed; one that is under way begins again. */
+  /** Starts or restarts a pass at the maximum rate. */
   startPass(): void {
     this.#pausedUntilMs = 0
     this.#beginPass(true)
-    // A process that is killed in the first extent would forget that somebody asked for it.
+    // Save now, so that the request survives a crash in the first extent.
     this.#disk.work.run(() => this.save()).catch(() => undefined)
     this.#kick()
   }
 
-  /** Rests until `resume`, or for a day. */
+  /** Pauses until `resume`, or for a day. */
   pause(): void {
     this.#pausedUntilMs = this.#disk.deps.clock.monotonicMs() + pauseEndsMs
     this.#meter.reset()
@@ -146,7 +147,6 @@ export class Scrubber {
     this.#kick()
   }
 
-  /** Looks at this chunk first. */
   suspect(id: ChunkId): void {
     this.#suspects.addChunk(id)
     this.#kick()
@@ -193,14 +193,13 @@ export class Scrubber {
     return current === undefined ? 0 : Math.min(current.liveBytes, current.walk.seenBytes)
   }
 
-  /** No step begins any more. */
   stop(): void {
     this.#stopped = true
     this.#timer?.cancel()
     this.#timer = undefined
   }
 
-  /** Keeps the cursor where the disk takes writes; after the last step. */
+  /** Saves the cursor, if the disk is writable. */
   async save(): Promise<void> {
     if (this.#cursor.pass > 0 && this.#disk.gate.refusal === undefined)
       await this.#disk.parts.index.saveScrubCursor(this.#cursor)
@@ -229,12 +228,12 @@ export class Scrubber {
     let waitMs: number | undefined
     try {
       const startMs = clock.monotonicMs()
-      // What the rest needs is asked before it shrinks: the last window takes its share of the time like the others.
+      // Compute the rate before the step, so that the last window is paced like the others.
       const neededMin = this.#needed()
       const step = await this.#disk.work.run(() => this.#step())
       waitMs = 'bytes' in step ? this.#paceOf(step, startMs, neededMin) : step.waitMs
     } catch (error) {
-      // A disk that failed or closes is scrubbed no more; anything else is tried again.
+      // Retry unless the disk has failed or is closing.
       if (this.#disk.gate.failure === undefined && !this.#disk.gate.closing) {
         log.warn('the scrub could not go on', { disk: this.#disk.path, reason: asStoreError(error, 'scrub').message })
         waitMs = firstStepMs
@@ -268,7 +267,6 @@ export class Scrubber {
     this.#disk.deps.metrics.count('holdfast_scrub_read_bytes_total', bytes)
   }
 
-  /** One piece of work. */
   async #step(): Promise<Done | Idle> {
     const nowMs = this.#disk.deps.clock.monotonicMs()
     if (this.#pausedUntilMs > nowMs) return { waitMs: this.#pausedUntilMs - nowMs }
@@ -278,7 +276,7 @@ export class Scrubber {
 
   async #passStep(): Promise<Done | Idle> {
     const nowMs = this.#disk.deps.clock.wallMs()
-    // The wall clock was set back: time counts from here on, or no pass would be due before that one's hour comes again.
+    // The wall clock went back. Restart the period, or no pass would be due until the clock catches up.
     if (this.#cursor.startedMs > nowMs) this.#cursor = { ...this.#cursor, startedMs: nowMs }
     if (!this.#cursor.running) {
       if (!this.#on) return { waitMs: undefined }
@@ -305,7 +303,7 @@ export class Scrubber {
     const bytes = await walking.walk.step().finally(() => {
       this.#walkStepping = false
     })
-    // Unless somebody began another pass meanwhile.
+    // Skip this if the pass was restarted meanwhile.
     if (this.#walk === walking && walking.walk.ended) {
       this.#walk = undefined
       this.#suspects.walked(walking.walk)
@@ -340,7 +338,7 @@ export class Scrubber {
     })
   }
 
-  /** What is left of the pass at its cursor, and how much that is. */
+  /** Lists the extents left at the cursor and updates the total. */
   #takeUp(): void {
     const { table, ledger } = this.#disk.parts
     const { extent, until, scannedBytes } = this.#cursor

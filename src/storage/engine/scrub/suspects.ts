@@ -1,11 +1,10 @@
 /**
- * What the scrub of a disk looks at before its pass goes on: chunks that somebody named, extents near a finding, and every
- * chunk that the index has in an extent that did not check out.
+ * What the scrub checks ahead of its pass: requested chunks, extents with a finding, and every indexed chunk of an
+ * extent that failed its check.
  *
- * The last is a sweep: one walk over the index for all such extents, a page at a time. It also meets what is in no extent
- * at all, and tells when the index has less in an extent than its books count: then LevelDB lost records, which no chunk that is
- * there can show. Bounds: chunks, extents and pages as below; what does not fit is met by the pass. What cannot be checked for want
- * of descriptors or memory stays suspect.
+ * The last is a sweep: one paged index scan for all such extents. It also finds chunks in no known extent, and detects
+ * records that LevelDB lost, as fewer indexed than accounted bytes. Suspects beyond the limits are left to the pass. A
+ * chunk that cannot be checked for lack of descriptors or memory stays suspect.
  */
 
 import { ioErrorClass } from '../../../core/health/disk.ts'
@@ -18,15 +17,15 @@ import type { ScrubWalk } from './walk.ts'
 
 const chunksMax = 4096
 export const suspectExtentsMax = 64
-/** Index records looked at in one step of a sweep. */
+/** Index records per sweep step. */
 const pageRecords = 256
-/** Sweeps take at most this part of the time, so that a disk full of flaws is not only swept. */
+/** Maximum share of time for sweeps, so that the pass advances on a badly damaged disk. */
 const sweepShare = 0.1
 
-/** An extent that is being walked. */
+/** An extent being scrubbed. */
 export interface Walking {
   readonly walk: ScrubWalk
-  /** What the books said is of use in the extent when it began. */
+  /** Accounted live bytes at the start. */
   readonly liveBytes: number
 }
 
@@ -36,11 +35,11 @@ export interface SuspectsParts extends OpenDisk {
   beginWalk(extent: number): Walking | undefined
 }
 
-/** A walk over the index for what it has in flawed extents. */
+/** An index scan for the chunks of flawed extents. */
 interface Sweep {
-  /** With what the books say is of use in each. */
+  /** Accounted live bytes by extent. */
   readonly extents: ReadonlyMap<number, number>
-  /** What the index had in them so far. */
+  /** Indexed bytes found so far, by extent. */
   readonly met: Map<number, number>
   readonly startedMs: number
   from: ChunkId | undefined
@@ -60,7 +59,6 @@ export class Suspects {
     this.#disk = disk
   }
 
-  /** What waits to be looked at. */
   get size(): number {
     const walking = this.#side === undefined ? 0 : 1
     return this.#chunks.size + this.#extents.size + walking + this.#flawed.size + (this.#sweep?.extents.size ?? 0)
@@ -75,12 +73,12 @@ export class Suspects {
     if (this.#extents.size < suspectExtentsMax) this.#extents.add(extent)
   }
 
-  /** A walk has ended. */
+  /** Queues a scrubbed extent for a sweep if it is flawed. */
   walked(walk: ScrubWalk): void {
     if (walk.isFlawed(this.#disk.parts.ledger.liveBytes(walk.extent))) this.#flawed.add(walk.extent)
   }
 
-  /** One piece of work, with the bytes read; undefined when nothing is suspect. `last`: the pass waits for it to end. */
+  /** Does one step and returns the bytes read; undefined if nothing is suspect. `last`: the pass is ready to end. */
   async step(nowMs: number, last: boolean): Promise<number | undefined> {
     for (const id of this.#chunks) {
       this.#chunks.delete(id)
@@ -139,7 +137,7 @@ export class Suspects {
       return 0
     }
     const page = await this.#disk.parts.index.records(sweep.from, pageRecords).catch((error: unknown) => {
-      // The pass would wait for this for ever, where a part of the index cannot be read.
+      // Drop the sweep, or an unreadable part of the index would block the pass forever.
       this.#sweep = undefined
       throw error
     })
@@ -155,18 +153,18 @@ export class Suspects {
     return 0
   }
 
-  /** An extent that is not written any more has in the index what its books count, unless the index lost something. */
+  /** A sealed extent's indexed bytes must match its accounted bytes, unless the index lost records. */
   async #compare({ extents, met }: Sweep): Promise<void> {
     const { ledger, checkpointer } = this.#disk.parts
     for (const [extent, booked] of extents) {
-      // Deletes and moves only take away: the same figure means that nothing happened.
+      // Live bytes only fall, so an equal figure means no change during the sweep.
       if (extent >= checkpointer.position.extent || ledger.liveBytes(extent) !== booked) continue
       if ((met.get(extent) ?? 0) + ledger.pinnedBytes(extent) < booked)
         await this.#disk.replicas.damaged.incomplete(extent)
     }
   }
 
-  /** False when the chunk cannot be checked. Throws when it can be later: what the process lacked says nothing about it. */
+  /** False if the chunk cannot be checked. Throws if the disk stopped, or on a resource shortage, which is retried. */
   async #verify(id: ChunkId): Promise<boolean> {
     try {
       await this.#disk.replicas.verify(id)

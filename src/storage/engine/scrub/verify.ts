@@ -1,8 +1,7 @@
 /**
- * Reads a stored chunk from the disk and checks all of it: the group's header, the record, every block of the payload.
- *
- * Reads go past the page cache where the driver can, so that what is checked is the disk. One at a time per disk, in one
- * aligned buffer: checking is background work and must not grow with its callers.
+ * Verifies a stored chunk: its group header, its record and every payload block. Reads bypass the page cache if
+ * possible, so that the disk itself is checked. One check runs at a time per disk, in one buffer, which limits its
+ * cost.
  */
 
 import { equalBytes } from '../../../base/bytes.ts'
@@ -17,21 +16,21 @@ import type { ChunkId } from '../../../model/ids.ts'
 import { limits } from '../../../model/limits.ts'
 import type { HeldExtent } from '../log/extent-table.ts'
 
-/** Room for the longest head of a group, or a head of one sector and blocks of payload that start anywhere in a sector. */
+/** Fits the longest group head, or one sector plus a window of unaligned payload. */
 export const verifyBufferBytes: number = groupHeadBytesMax + 2 * sectorBytes
 
 /** Reads `length` bytes from `offset` of an extent; a view that the next call overwrites. */
 export type DirectRead = (held: HeldExtent, offset: number, length: number) => Promise<Uint8Array>
 
-/** Most bytes of one record's frame: a small chunk, its sums and its fields. */
+/** Largest frame: a small chunk, its checksums and its fields. */
 const frameBytesMax = limits.inlineBytesMax + 4096
-/** What `logContent` alone needs. */
+/** Enough for `logContent` only. */
 export const recordBufferBytes: number = frameBytesMax + 2 * sectorBytes
 
 /** What is wrong with a chunk on disk. */
 export interface Finding {
   readonly what: string
-  /** Only the head in the log is damaged: the payload matches the sums that the index has. */
+  /** Only the head in the log is damaged: the payload matches the index's checksums. */
   readonly payloadIntact: boolean
 }
 
@@ -49,21 +48,18 @@ export function sameContent(put: PutRecord, record: ChunkRecord): boolean {
   return same && equalBytes(put.root, record.root) && equalBytes(put.blockSums, record.blockSums)
 }
 
-/** The result of a check; what cannot be read is a finding too. */
+/** Turns a read error into a finding. */
 export async function findingOf(check: Promise<string | undefined>): Promise<string | undefined> {
   try {
     return await check
   } catch (error) {
-    // The process lacked something: that says nothing about what is on the disk.
+    // A resource shortage says nothing about the disk.
     if (ioErrorClass(error) === 'other') throw error
     return `it cannot be read: ${error instanceof Error ? error.message : String(error)}`
   }
 }
 
-/**
- * Reads a large chunk to write it again: into `slot` as the log takes it, behind a sector for its record and filled up with zeros. Gives
- * what is wrong with it, if anything.
- */
+/** Reads a large chunk into `slot` in append layout: a head sector, the payload, zero padding. Returns any finding. */
 export async function readPayload(
   sum: Sum,
   { length, blockSums }: Pick<PutRecord, 'length' | 'blockSums'>,
@@ -90,7 +86,7 @@ export class Verifier {
     this.#sum = sum
   }
 
-  /** Runs `work` with the buffer to itself; it must not call back in here. */
+  /** Runs `work` with exclusive use of the buffer. It must not call the verifier. */
   alone<T>(work: (read: DirectRead) => Promise<T>): Promise<T> {
     return this.#mutex.run(() => work((held, offset, length) => this.#read(held, offset, length)))
   }
@@ -99,7 +95,7 @@ export class Verifier {
   check(id: ChunkId, record: ChunkRecord, held: HeldExtent): Promise<Finding | undefined> {
     return this.#mutex.run(async () => {
       const head = await findingOf(this.#checkRecord(id, record, held))
-      // Two records that check out and differ: which one is right is not for us to say.
+      // If both records are intact but differ, the node cannot tell which is right.
       const payload = head === recordsDiffer ? head : await findingOf(this.#checkPayload(record, held))
       const what = head ?? payload
       return what === undefined ? undefined : { what, payloadIntact: payload === undefined }
@@ -112,7 +108,7 @@ export class Verifier {
     return sameContent(found.put, record) ? undefined : recordsDiffer
   }
 
-  /** What the log has of the chunk at this place, the caller's own copy; undefined when that does not check out. */
+  /** A copy of the chunk's log record at `place`; undefined if it is damaged. */
   logContent(id: ChunkId, place: Location, held: HeldExtent): Promise<LogContent | undefined> {
     return this.#mutex.run(async () => {
       const found = await this.#findRecord(id, place, held)
@@ -150,7 +146,7 @@ export class Verifier {
     return undefined
   }
 
-  /** The bytes of a small chunk as the log has them; undefined when they do not match its sums. The caller's own copy. */
+  /** A copy of a small chunk's bytes from the log; undefined if they are corrupt. */
   content(record: ChunkRecord, held: HeldExtent): Promise<Uint8Array | undefined> {
     return this.#mutex.run(async () => {
       const bytes = (await this.#read(held, record.location.payload, record.length)).slice()

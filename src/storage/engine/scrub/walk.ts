@@ -1,14 +1,12 @@
 /**
- * Reads one extent and checks all that is of use in it, a window at a time: the two copies of its header,
- * every group, every record against the index, every block against its sum.
+ * Scrubs one extent, a window at a time: both header copies, every group, every record and every live block.
  *
- * The log and the index are compared both ways. What the log has is looked up in the index: a record that is live there
- * must say the same. What the index has and the walk did not meet shows in the books: less was seen than they say is of
- * use. Then, and after anything that did not check out, the extent is `flawed`, and whoever walks looks up what the index
- * has in it, chunk by chunk.
+ * Log and index are compared both ways. Each log record that is live in the index must match it. Index entries that the
+ * scan missed show as fewer bytes seen than accounted. That, or any damage, marks the extent `flawed`, and the caller
+ * then verifies its indexed chunks one by one.
  *
- * A chunk that moved, was replaced or deleted meanwhile is not where its record in the log is any more; nothing is said
- * of it. The extent is held for one step only, so that a slow scrub keeps no space from being used again.
+ * Chunks moved, replaced or deleted meanwhile are skipped. The extent is held for one step only, so a slow scrub does
+ * not delay recycling.
  */
 
 import { decodeExtentHeader } from '../../../core/chunk/extent-header.ts'
@@ -45,7 +43,7 @@ export interface WalkParts {
   readonly sum: Sum
   readonly verifier: Verifier
   readonly replicas: Pick<Replicas, 'bad' | 'damaged' | 'healIndex' | 'healLog'>
-  /** A copy of the extent's header is not intact, or the index cannot be read for a chunk in it. */
+  /** Reports a damaged header copy, or an unreadable index entry. */
   onDamage(extent: number, finding: string): void
 }
 
@@ -61,7 +59,7 @@ function reasonOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error)
 }
 
-/** What `healing` gives, or `otherwise` where the disk has no room for it: what lies behind is looked at all the same. */
+/** Returns `otherwise` if healing finds no space, so that the scan continues. */
 function unlessFull(healing: Promise<boolean>, otherwise: boolean): Promise<boolean> {
   return healing.catch((error: unknown) => {
     if (isStoreError(error) && error.code === 'NO_SPACE') return otherwise
@@ -76,17 +74,14 @@ export class ScrubWalk {
   readonly #limit: number
   #at = firstGroupOffset
   #headers = true
-  /** Something that is no group was stepped over, and no group came after it so far. */
+  /** Invalid sectors were skipped, and no group has followed yet. */
   #gap = false
   #large: Large | undefined
   #seen = 0
   #flawed = false
   #ended = false
 
-  /**
-   * `bound`: for an extent that is not written any more, what the books say is of use in it, by which the walk knows when it
-   * has seen all; for the one that is, the offset up to which everything is synced and in the index.
-   */
+  /** `bound`: for a sealed extent, its accounted live bytes; for the active one, its synced and indexed offset. */
   constructor(parts: WalkParts, extent: number, bound: { expectedBytes: number } | { limit: number }) {
     this.#parts = parts
     this.extent = extent
@@ -94,7 +89,7 @@ export class ScrubWalk {
     this.#limit = 'limit' in bound ? bound.limit : Number.POSITIVE_INFINITY
   }
 
-  /** Bytes of use that were met so far. */
+  /** Live bytes seen so far. */
   get seenBytes(): number {
     return this.#seen
   }
@@ -103,23 +98,23 @@ export class ScrubWalk {
     return this.#ended
   }
 
-  /** What the index says is in the extent has to be looked at one by one. `liveBytes`: the books after the end. */
+  /** True if the extent's indexed chunks must be verified one by one. `liveBytes` is the figure after the scan. */
   isFlawed(liveBytes: number): boolean {
     return this.#flawed || (this.#limit === Number.POSITIVE_INFINITY && this.#seen < liveBytes)
   }
 
-  /** Reads and checks the next window. Gives the bytes read. */
+  /** Checks the next window and returns the bytes read. */
   async step(): Promise<number> {
     let held: HeldExtent | undefined
     try {
       held = await this.#parts.table.hold(this.extent)
     } catch (error) {
-      // What the process lacked says nothing about the extent: it is tried again.
+      // A resource shortage says nothing about the extent, and is retried.
       if (ioErrorClass(error) === 'other') throw error
       this.#giveUp()
     }
     if (held === undefined) {
-      // Gone meanwhile: whatever was of use in it is somewhere else, and is met there.
+      // The extent was recycled. Its live chunks are checked at their new locations.
       this.#ended = true
       return 0
     }
@@ -131,7 +126,6 @@ export class ScrubWalk {
     }
   }
 
-  /** The rest cannot be walked. */
   #giveUp(): number {
     this.#flawed = true
     this.#ended = true
@@ -170,7 +164,7 @@ export class ScrubWalk {
     const size = held.header?.size ?? held.file.size
     const wanted = Math.min(windowBytes, Math.min(this.#limit, size - sectorBytes) - this.#at)
     if (wanted < sectorBytes || this.#seen >= this.#expected) {
-      // What is synced ends with a group.
+      // Synced data must end with a group.
       if (this.#gap && this.#at >= this.#limit) this.#flawed = true
       this.#ended = true
       return 0
@@ -188,7 +182,7 @@ export class ScrubWalk {
     return window.length
   }
 
-  /** The groups of a window that lie in it with their heads; at least one step forward. */
+  /** Checks the groups whose heads are in the window. Always makes progress. */
   async #checkGroups(held: HeldExtent, window: Uint8Array): Promise<void> {
     const nonce = held.header?.nonce
     const start = this.#at
@@ -197,7 +191,7 @@ export class ScrubWalk {
       const place = { extent: this.extent, offset: this.#at }
       const group = decodeGroupHeader(window.subarray(from), place, nonce, this.#parts.sum)
       if (group === undefined) {
-        // The end of what was written here, or damage: what follows says which.
+        // Either the end of the data or damage. A later group would prove damage.
         if (this.#seen >= this.#expected) {
           this.#ended = true
           return
@@ -220,7 +214,7 @@ export class ScrubWalk {
       try {
         for (const frame of frames) await this.#checkFrame(held, group, frame, window.subarray(from + head))
       } catch (error) {
-        // A finding that could not be written down: the group is looked at again.
+        // A finding could not be logged, so the group will be checked again.
         this.#seen = seen
         this.#large = undefined
         throw error
@@ -237,7 +231,7 @@ export class ScrubWalk {
     const location = locationOf(group, frame)
     const record = await this.#live(put.id, location).catch((error: unknown) => {
       if (!isUnreadable(error)) throw error
-      // The index cannot be asked for this one. It can for those behind it, and there may be worse.
+      // Continue with the next chunks, whose entries may be readable and may show worse damage.
       this.#parts.onDamage(this.extent, `what the index has of chunk ${formatChunkId(put.id)}: ${reasonOf(error)}`)
       return undefined
     })
@@ -265,12 +259,12 @@ export class ScrubWalk {
     const bad = whole ? firstBadBlock(sum, frame.inline, 0, record.blockSums) : 0
     if (bad === undefined) return replicas.healIndex(put.id, record, () => Promise.resolve(frame.inline.slice()))
     const finding = `block ${bad} does not match its checksum`
-    // Without room it stays as it is, and is served from the index.
+    // Without space to heal it, the chunk is still served from the index.
     const isKept = await unlessFull(replicas.healLog(put.id, record, finding), true)
     if (!isKept) await replicas.bad(put.id, record, finding)
   }
 
-  /** What the index has of the chunk, if this is where it has it; `damaged`: it does not say where. */
+  /** The chunk's record if the index has it at this location; `damaged` if the record is corrupt. */
   async #live(id: ChunkId, place: Location): Promise<ChunkRecord | 'damaged' | undefined> {
     const { index } = this.#parts
     const known = await index.get(id, true)
@@ -317,7 +311,7 @@ export class ScrubWalk {
     this.#pass(large)
   }
 
-  /** Done with the chunk: on to the group behind it. */
+  /** Moves on to the group after the chunk. */
   #pass(large: Large): void {
     this.#large = undefined
     this.#at = large.end

@@ -1,10 +1,10 @@
 /**
- * The ballast: a part of the reserve that is kept in a file without meaning, so that a disk opens on a filesystem that others filled.
+ * The ballast is a filler file that holds part of the reserve, so that a disk can open after other programs filled its
+ * filesystem. LevelDB must write to open, and refuses all writes after one runs out of space.
  *
- * LevelDB cannot open without writing, and takes no more writes after one that found no room. So where free space is short half of the
- * ballast is given up, and half of the rest when that was not enough: whoever filled the filesystem may take this too, and the next
- * start needs some again. It is made whole when there is room. It holds nothing, so any size is right after a crash, and none on a
- * disk that never had one.
+ * When space is low, the ballast is halved, repeatedly if needed. It is not released at once, because the other program
+ * may take that space too and the next start needs some. It grows back when there is space. It holds no data, so any
+ * size, including none, is valid after a crash.
  */
 
 import { firstGroupOffset, sectorBytes } from '../../../core/chunk/position.ts'
@@ -12,18 +12,18 @@ import type { Sum } from '../../../core/chunk/sums.ts'
 import type { ExtentFiles } from '../../../ports/extents.ts'
 import { useOf } from '../log/read-header.ts'
 
-/** A sixth of the smallest reserve is more than the largest log of LevelDB, which it writes again as a table when it opens. */
+/** A sixth of the smallest reserve exceeds LevelDB's largest log, which it rewrites as a table on opening. */
 const partOfReserve = 1 / 6
 export const ballastBytesMax: number = 64 * 1024 * 1024
-/** Less is not worth keeping a part of. */
+/** A ballast this small is released entirely. */
 const bytesMin = 64 * 1024
-/** While the disk is in use no less than this part is kept: the next start needs it. */
+/** A running disk stops shrinking the ballast at this fraction, which the next start needs. */
 const keptInUse = 1 / 4
-/** Extents that are looked at, newest first, for one that is free: these are among the newest. */
+/** How many of the newest extents are searched for a free one. Free files are among the newest. */
 const lookedAtMax = 64
 const pieceBytes = 1024 * 1024
 
-/** Gives up a part of the ballast; false when there is none left, or it cannot be had. */
+/** Halves the ballast. Returns false if there is none or that fails. */
 export async function giveBallast(extents: ExtentFiles): Promise<boolean> {
   try {
     const held = (await extents.ballast?.()) ?? 0
@@ -41,10 +41,7 @@ export async function makeIndexRoom(extents: ExtentFiles): Promise<void> {
   if (held > 0 && (await extents.space()).free < held) await giveBallast(extents)
 }
 
-/**
- * While the disk is in use: gives up a part of the ballast when the index may soon have no room, makes it whole when there is enough.
- * What fails is tried again the next time.
- */
+/** Shrinks the ballast if the index may soon run out of space, or restores it. The next call retries any failure. */
 export async function tendBallast(extents: ExtentFiles, reserveBytes: number): Promise<void> {
   if (extents.ballast === undefined) return
   const wanted = Math.floor(Math.min(ballastBytesMax, reserveBytes * partOfReserve) / sectorBytes) * sectorBytes
@@ -76,8 +73,8 @@ async function isBlank(extents: ExtentFiles, number: number): Promise<boolean> {
 }
 
 /**
- * Removes an extent that holds nothing, for a disk without ballast: one of an earlier use, or the one that was made ahead. False when
- * there is none. The index was just found to be nobody's, and whoever opens it now has no room for that either.
+ * Frees space on a disk without ballast by removing a recycled or prepared extent; false if there is none. This is safe
+ * without the lock: the index was just found unlocked, and another process would have no space to open it either.
  */
 export async function giveFreeExtent(extents: ExtentFiles, sum: Sum): Promise<boolean> {
   const numbers = (await extents.list()).sort((a, b) => b - a).slice(0, lookedAtMax)

@@ -1,11 +1,10 @@
 /**
- * Gives the space of deleted chunks back: what is still of use in an extent is appended to the log again, and the empty
- * extent is recycled; an extent that is mostly of use keeps its place, and what is dead in it is given back to the filesystem
- * (hole-puncher.ts), as far as that can be done. When and which: core/chunk/compaction.ts; how fast: core/chunk/pace.ts.
+ * Reclaims the space of deleted chunks. A sparse extent's live chunks are appended again (mover.ts) so that it can be
+ * recycled. A mostly live extent gets holes punched instead, if possible (hole-puncher.ts). Selection is in
+ * core/chunk/compaction.ts, and the rate limit in core/chunk/pace.ts.
  *
- * Invariants: nothing here recycles, an extent goes when a checkpoint covers what emptied it and no reader is in it
- * (docs/RULES.md, rule 5); an extent that hides older copies of deleted chunks is looked through before it goes; one extent
- * at a time; it ends at once on close and on failure. The moves themselves: mover.ts.
+ * Invariants: only a checkpoint retires an extent, never this class (docs/RULES.md, rule 5). An extent that may hold
+ * needed tombstones is scanned first. One extent is compacted at a time. Work stops at once on close or failure.
  */
 
 import { liveRatioWanted, movedBytes, pressureOf, type Room } from '../../../core/chunk/compaction.ts'
@@ -20,9 +19,9 @@ import { Mover, type MoverParts } from './mover.ts'
 import { Puncher } from './hole-puncher.ts'
 import type { CompactionOptions } from '../types.ts'
 
-/** After a change that makes an extent worth compacting: its next deletes may come in a moment and save moves. */
+/** Delay before compacting, because further deletes may follow and save moves. */
 const settleMs = 5000
-/** From this pressure on space is what clients need most. */
+/** From this space pressure on, compaction runs at once and at full rate. */
 const pressedFrom = 0.9
 export const compactionDefaults: CompactionOptions = {
   liveRatio: 0.5,
@@ -30,12 +29,12 @@ export const compactionDefaults: CompactionOptions = {
   idleMs: 300_000,
 }
 
-/** A crowded arena, or a process without descriptors. */
+/** A full arena, or a process out of descriptors. */
 function isShortage(error: unknown): boolean {
   return (isStoreError(error) && error.code === 'OVERLOADED') || ioErrorClass(error) === 'other'
 }
 
-/** That and a full disk are expected: it is tried again. */
+/** Expected errors, which are retried. */
 function isPassing(error: unknown): boolean {
   return isShortage(error) || (isStoreError(error) && error.code === 'NO_SPACE')
 }
@@ -52,7 +51,7 @@ export class Compactor {
   readonly #mover: Mover
   readonly #puncher: Puncher
   readonly #stopped = new AbortController()
-  /** Extents that somebody was reading: when he is done nothing else may ever change in them. */
+  /** Extents that were busy during hole punching. Nothing else may trigger a retry. */
   readonly #later = new Set<number>()
   #running = false
   #timer: Timer | undefined
@@ -72,7 +71,7 @@ export class Compactor {
     this.#mover = new Mover(disk, pass)
     this.#puncher = new Puncher(disk, pass, disk.options.punchBytes)
     disk.parts.ledger.onBooked(() => this.look())
-    // What stopped for want of room goes on when there is some, also on a disk that nobody writes to.
+    // Resume after a stop for lack of space, even without client writes.
     disk.parts.table.onFreed(() => this.look())
     this.#show(0, 0)
   }
@@ -81,13 +80,12 @@ export class Compactor {
     return this.#disk.deps.clock.monotonicMs()
   }
 
-  /** A client's operation begins or ends; with `ms`: a write that took so long. */
+  /** Records client activity; `ms` is the latency of a write. */
   client(ms?: number): void {
     this.#pace.client(this.#nowMs())
     if (ms !== undefined) this.#pace.took(ms)
   }
 
-  /** Ends what runs; whoever waits for the disk's work sees it end. */
   stop(): void {
     this.#stopped.abort()
     this.#timer?.cancel()
@@ -99,7 +97,7 @@ export class Compactor {
     return this.#stopped.signal.aborted || this.#disk.gate.refusal !== undefined || this.#disk.gate.closing
   }
 
-  /** Something changed: starts now, or later, or sees that there is nothing to do. */
+  /** Starts or schedules compaction if there is work. */
   look(): void {
     if (this.#running || this.#over) return
     const { ranking } = this.#disk.parts.ledger
@@ -141,8 +139,8 @@ export class Compactor {
   }
 
   /**
-   * True when the disk has no room for another chunk and would have it without what is dead in the extent that the log is in: nothing
-   * else would ever make the log leave it, because puts are refused.
+   * True if the disk has no space for another chunk, but would have after reclaiming the active extent's dead bytes.
+   * Puts are refused, so nothing else would make the log leave that extent.
    */
   #isHeadWanted(): boolean {
     const { ledger, checkpointer, log } = this.#disk.parts
@@ -152,7 +150,7 @@ export class Compactor {
     const { free, writable, reserve } = this.#disk.room()
     const { roomBytes = limits.chunkBytesMax, liveRatio } = this.#disk.options
     const lackingBytes = roomBytes - (free - reserve)
-    // An eighth at least: what is written for it must not call for the next time.
+    // Require a gain of an eighth of `roomBytes`, so that one round's own writes do not trigger the next.
     if (lackingBytes <= 0 || written - live < Math.max(lackingBytes, roomBytes / 8)) return false
     if (live >= written * liveRatioWanted(liveRatio, this.#pressure(), false)) return false
     return this.#puncher.able || (ledger.pinnedBytes(extent) === 0 && movedBytes(live) <= writable - log.roomBytes)
@@ -213,12 +211,12 @@ export class Compactor {
         if (this.#over || isPassing(error)) throw error
         this.#failed(error)
       }
-      // What could not be emptied now is left until its figures change, so that it does not keep the others waiting.
+      // Skip an extent that could not be emptied until its figures change, so that it does not block others.
       if (!this.#over && ledger.liveBytes(next) > 0) ledger.ranking.setAside(next)
     }
   }
 
-  /** Undefined when the extent is gone or cannot be opened; a shortage of the process is thrown, for it says nothing about it. */
+  /** Undefined if the extent is gone or does not open. Throws on a resource shortage, which is transient. */
   #hold(extent: number): Promise<HeldExtent | undefined> {
     return this.#disk.parts.table.hold(extent).catch((error: unknown) => {
       if (isShortage(error)) throw error
@@ -226,7 +224,7 @@ export class Compactor {
     })
   }
 
-  /** An empty extent: what it hides is said again, then it may go. Without room for that it goes all the same. */
+  /** Rewrites an empty extent's tombstones so that it can be retired. If there is no space, it is retired anyway. */
   async #settle(extent: number): Promise<void> {
     const { checkpointer } = this.#disk.parts
     const held = await this.#hold(extent)
@@ -234,7 +232,7 @@ export class Compactor {
       if (held !== undefined && !(await this.#mover.walk(held))) return
     } catch (error) {
       if (this.#over) return
-      // It must not go before what it hides was said again.
+      // Retry later: the tombstones must be rewritten first.
       if (isShortage(error)) throw error
       this.#failed(error)
     } finally {
@@ -243,7 +241,7 @@ export class Compactor {
     checkpointer.settled(extent)
   }
 
-  /** True when the extent is still in use and its figures say whether there is more to do. */
+  /** True if the extent stays in use and its updated figures decide whether more work is needed. */
   async #compact(extent: number): Promise<boolean> {
     const { ledger } = this.#disk.parts
     const held = await this.#hold(extent)
@@ -279,7 +277,7 @@ export class Compactor {
     checkpointer.settled(extent)
   }
 
-  /** Waits until `bytes` may be read and written. False when it is over. */
+  /** Waits for the rate limit. False if compaction has stopped. */
   async #allow(bytes: number): Promise<boolean> {
     const waitMs = this.#pace.take(bytes, this.#nowMs(), this.#pressure() >= pressedFrom)
     if (waitMs > 0 && !this.#over) {

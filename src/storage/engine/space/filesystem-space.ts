@@ -1,14 +1,11 @@
 /**
- * Room on the filesystem, as last seen: admission of new chunks and the size of new extents come from it.
- *
- * The figure is asked for again when it is old or when it would refuse, so a full disk comes back by itself and a refusal
- * never rests on an old figure. Does not promise that the room is there a moment later: other programs use the disk too.
+ * Cached free space of the filesystem, for admitting chunks and sizing extents. Callers refresh it when it is stale and
+ * before refusing a write, so a full disk recovers by itself. Other programs may take the space at any time.
  */
 
 import type { Clock } from '../../../ports/clock.ts'
 import type { ExtentFiles } from '../../../ports/extents.ts'
 
-/** A figure older than this is asked for again. */
 const freshMs = 1000
 
 export class Space {
@@ -25,7 +22,7 @@ export class Space {
     this.#clock = clock
   }
 
-  /** With the ballast, which is a part of the reserve. */
+  /** Includes the ballast, which is part of the reserve. */
   get freeBytes(): number {
     return this.#free + this.#ballast
   }
@@ -43,7 +40,7 @@ export class Space {
     return this.#clock.monotonicMs() - this.#seenMs > freshMs
   }
 
-  /** Asks the filesystem; callers at the same time share one question. */
+  /** Concurrent callers share one query. */
   refresh(): Promise<void> {
     this.#asking ??= this.#ask().finally(() => {
       this.#asking = undefined

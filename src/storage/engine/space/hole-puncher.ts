@@ -1,13 +1,12 @@
 /**
- * Gives the payloads of dead large chunks back to the filesystem where they lie: the space comes back, and nothing that is of
- * use has to be moved for it. Heads of groups stay, so the log can be read as before.
+ * Reclaims the payloads of dead large chunks by punching holes, without moving live data. Group heads stay, so the log
+ * remains readable. Handles one extent at a time, under compaction's rate limit.
  *
- * A payload goes under the conditions under which an extent is recycled (docs/RULES.md, rule 5), and one more:
- * - the index holds nothing and keeps no quarantine at its place, and a checkpoint made after that was seen is durable;
- * - nobody holds the extent, nor is about to with a place that it looked up before;
- * - what the index has in the extent adds up to its books: an index that lost a record to damage has a chunk that is of use
- *   look dead. Then nothing is given back, and the extent is the mover's.
- * Bounded: one extent at a time, `batchRanges` of it with one call, paced like moves.
+ * A payload is punched under the conditions for recycling (docs/RULES.md, rule 5), plus the last one here:
+ * - The index has no chunk or quarantine at its location, and a later checkpoint is durable.
+ * - No reader holds the extent or is about to, after an earlier lookup.
+ * - The index entries in the extent add up to its accounted live bytes. A lost index record makes a live chunk look
+ *   dead; such an extent is left to the mover.
  */
 
 import type { FoundGroup } from '../../../core/chunk/group.ts'
@@ -18,20 +17,19 @@ import { ExtentWalk, walkBufferBytes } from '../log/extent-walk.ts'
 import type { HeldExtent } from '../log/extent-table.ts'
 import type { MoverParts, MoverPass } from './mover.ts'
 
-/** Less is not worth a call of the system's tool, and is moved. */
+/** Smaller payloads are not worth a call of the system tool. */
 const punchBytesDefault = 256 * 1024
 const batchRanges = 64
-/** What a call for one range counts as in bytes read or written. */
+/** Cost of punching one range, for the rate limit. */
 const rangeCostBytes = 1024 * 1024
-/** Records looked up in one extent: one with more of them has little that is large. */
+/** Lookup limit per extent. An extent with more records has few large ones. */
 const recordsMax = 65_536
-/** About what reading one record of the index costs. */
+/** Approximate cost of one index lookup. */
 const recordBytes = 256
 /** How often and how long it waits for readers of the extent. */
 const waits = 50
 const waitMs = 20
 
-/** What an extent holds, by its own heads and the index. */
 interface Findings {
   /** Bytes that the index has in it. */
   readonly liveBytes: number
@@ -52,15 +50,12 @@ export class Puncher {
     this.#able = disk.parts.table.canPunch
   }
 
-  /** False once the filesystem has said that it has no such thing. */
+  /** False once the filesystem has reported that it cannot punch holes. */
   get able(): boolean {
     return this.#able
   }
 
-  /**
-   * Gives back what is dead and large in the extent, which the caller holds. Resolves to the bytes that came back; `later`:
-   * somebody deletes from it or reads it just now.
-   */
+  /** Punches the dead large payloads of a held extent. Returns the bytes freed, or `later` if the extent is busy. */
   async punch(held: HeldExtent): Promise<number | 'later'> {
     const { ledger, checkpointer } = this.#disk.parts
     const extent = held.sequence
@@ -75,7 +70,7 @@ export class Puncher {
     return (await this.#isLeft(extent)) ? this.#giveBack(extent, found.dead) : 'later'
   }
 
-  /** Undefined when it cannot be told what is dead. */
+  /** Undefined if the dead payloads cannot be determined. */
   async #look(held: HeldExtent): Promise<Findings | undefined> {
     this.#buffer ??= this.#disk.deps.extents.arena(walkBufferBytes)
     const walk = new ExtentWalk(held, this.#disk.sum, this.#buffer, true)
@@ -109,7 +104,7 @@ export class Puncher {
     return (await index.isQuarantined(id, extent, payload)) ? 'live' : 'dead'
   }
 
-  /** Waits a moment for those who may still read what was deleted. Whoever comes later finds only what is of use. */
+  /** Waits briefly for readers that may still use deleted chunks. Later readers find only live ones. */
   async #isLeft(extent: number): Promise<boolean> {
     const { deps, parts, replicas } = this.#disk
     for (let i = 0; i < waits && !this.#pass.over(); i++) {
@@ -129,7 +124,7 @@ export class Puncher {
       try {
         if (await parts.table.punch(extent, batch)) continue
       } catch (error) {
-        // The space has to come back all the same: by moves, when nothing did in this way.
+        // If nothing was punched, the caller reclaims the space by moves.
         this.#pass.failed(error)
         break
       }

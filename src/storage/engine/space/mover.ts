@@ -1,15 +1,13 @@
 /**
- * Moves what is of use out of one extent: read, checked, appended again as a record that frees the old place.
+ * Moves the live chunks out of one extent. Memory: one scan buffer, one arena slot and a batch of small chunks.
  *
  * Invariants (docs/RULES.md, rule 5):
- * - A move is a `put` record of the same chunk that frees its old place, appended under the id's lock after the place was
- *   looked up again: a delete, a replacement or a quarantine that came first wins.
- * - Bytes are checked against the chunk's sums before they are appended; what does not match is quarantined where it is.
- * - What is quarantined is not moved.
- * - A chunk whose index record is damaged is appended again from here.
- * - An extent of which the books say more than the index knows is kept.
- * - What the extent's records hide or quarantine elsewhere is said again (core/chunk/tombstones.ts).
- * Memory: one window, one slot of the arena, and a batch of small chunks.
+ * - A move is a `put` record that frees the old location. It is appended under the id's lock after a fresh lookup, so
+ *   an earlier delete, replacement or quarantine wins.
+ * - Bytes are verified first. Corrupt ones are quarantined in place, and quarantined bytes are never moved.
+ * - A chunk with a damaged index record is restored from the log.
+ * - An extent with more accounted live bytes than the index knows of is kept.
+ * - Tombstones for data in other extents are rewritten (core/chunk/tombstones.ts).
  */
 
 import { type ChunkRecord, freedBy } from '../../../core/chunk/index-record.ts'
@@ -36,24 +34,23 @@ import { findingOf, readPayload } from '../scrub/verify.ts'
 /** Small chunks appended at once. */
 const batchBytes = 512 * 1024
 const batchRecords = 1024
-/** Index records read at once by the search for what the headers do not show. */
+/** Page size of the index search for chunks that the scan missed. */
 const pageRecords = 256
-/** About what reading one of them costs. */
+/** Approximate cost of reading one index record. */
 const recordBytes = 256
 
 export interface MoverParts extends OpenDisk {
   readonly replicas: Replicas
 }
 
-/** What a mover asks before each step, and whom it tells. */
+/** The compactor's hooks for pacing, cancellation and progress. */
 export interface MoverPass {
   readonly signal: AbortSignal
   over(): boolean
-  /** Waits until `bytes` may be read or written. False when it is over. */
+  /** Waits for the rate limit. False if compaction has stopped. */
   allow(bytes: number): Promise<boolean>
-  /** A chunk of so many bytes has another place now. */
   moved(bytes: number): void
-  /** Something went wrong that does not end the work. */
+  /** Reports a non-fatal error. */
   failed(error: unknown): void
 }
 
@@ -68,7 +65,7 @@ export class Mover {
     this.#pass = pass
   }
 
-  /** Moves what the extent's own headers show, and carries on what it hides. False when it was stopped before the end. */
+  /** Moves the chunks that a scan finds, and rewrites needed tombstones. False if stopped early. */
   async walk(held: HeldExtent): Promise<boolean> {
     this.#buffer ??= this.#disk.deps.extents.arena(walkBufferBytes)
     const walk = new ExtentWalk(held, this.#disk.sum, this.#buffer, true)
@@ -97,7 +94,7 @@ export class Mover {
       }
       if (!(await this.#pass.allow(bytes))) return false
     } catch (error) {
-      // A header that cannot be read hides records: they are found by the index.
+      // Records behind an unreadable header are found later through the index.
       if (isStoreError(error) && error.code !== 'IO') throw error
       this.#pass.failed(error)
     }
@@ -105,7 +102,7 @@ export class Mover {
     return !this.#pass.over()
   }
 
-  /** All of them: one that fails must not leave others behind its back. */
+  /** Waits for all work, even after a failure, so that none runs unattended. */
   async #all(work: readonly Promise<unknown>[]): Promise<void> {
     for (const end of await Promise.allSettled(work)) if (end.status === 'rejected') throw end.reason
   }
@@ -114,7 +111,7 @@ export class Mover {
     return this.#disk.parts.table.has(extent)
   }
 
-  /** The chunk's record when the index has it at this place; `damaged` when it does not say where it has it. */
+  /** The chunk's record if the index has it at this location; `damaged` if the record is corrupt. */
   async #current(id: ChunkId, { extent, payload }: Location): Promise<ChunkRecord | 'damaged' | undefined> {
     const known = await this.#disk.parts.index.get(id)
     if (known.kind === 'damaged') return 'damaged'
@@ -123,7 +120,7 @@ export class Mover {
     return location.extent === extent && location.payload === payload ? known.record : undefined
   }
 
-  /** A small chunk, a tombstone, or a quarantine: under the id's lock all is known. */
+  /** Moves a small chunk or rewrites a tombstone, under the id's lock. */
   async #moveSmall({ record, location, inline }: Content, held: HeldExtent): Promise<void> {
     if (record.kind === 'quarantine') return this.#sayAgain(record, location.extent)
     const { id } = record
@@ -153,7 +150,7 @@ export class Mover {
     if (!(await replicas.healLog(id, rotten, finding))) await replicas.bad(id, rotten, finding)
   }
 
-  /** Quarantined bytes elsewhere stay known, as long as they are kept. */
+  /** Rewrites a quarantine record while its bytes are kept in another extent. */
   #sayAgain(record: QuarantineLogRecord, from: number): Promise<void> {
     const { id, location } = record
     return this.#disk.locks.run([id], async () => {
@@ -166,13 +163,13 @@ export class Mover {
     })
   }
 
-  /** True when the note need not be written again: another extent than `from` has it. */
+  /** True if the tombstone was already rewritten into an extent other than `from`. */
   #isElsewhere(note: string, from: number): boolean {
     const extent = this.#again.extentOf(note)
     return extent !== undefined && extent !== from && this.#inUse(extent)
   }
 
-  /** Under the id's lock. A deleted chunk stays deleted whatever is recycled; one that is here hides older copies itself. */
+  /** Rewrites a delete, under the id's lock. Skipped if the chunk exists again: it then shadows older copies itself. */
   async #carry(id: ChunkId, shadows: readonly Freed[], from: number): Promise<void> {
     const { index, log } = this.#disk.parts
     const frees = shadows.filter((place) => !this.#isElsewhere(noteName('delete', id, place), from))
@@ -198,7 +195,7 @@ export class Mover {
     this.#pass.moved(location.span)
   }
 
-  /** The index does not know where it has the chunk, the log's record is here. */
+  /** Restores a chunk with a damaged index record from its log record. */
   async #restore(copy: LogCopy, held: HeldExtent): Promise<void> {
     const { damaged } = this.#disk.replicas
     if (await damaged.restore(copy, held)) this.#pass.moved(copy.location.span)
@@ -234,9 +231,9 @@ export class Mover {
   }
 
   /**
-   * The books say that more of the extent is of use than its headers show. The index is looked through for what is in it; when that is
-   * not all, the index has lost something: a record that vanished, or one that was damaged when its chunk was deleted. Only the log
-   * can tell the two apart, so the extent is kept until the index is made again from it.
+   * Searches the index for live chunks that the scan missed. If live bytes remain unexplained, an index record has
+   * vanished, or was damaged when its chunk was deleted. Only the log can tell which, so the extent is kept until the
+   * index is rebuilt.
    */
   async search(held: HeldExtent): Promise<void> {
     const { index, ledger, checkpointer } = this.#disk.parts
@@ -257,11 +254,11 @@ export class Mover {
     }
     // A chunk whose index record is damaged could be in it, unseen.
     if (unknown || !unmet()) return
-    // A delete that is in the index is in the books a moment later, and by the next checkpoint.
+    // Accounting lags the index briefly, so wait for a checkpoint before concluding.
     if ((await checkpointer.covered(this.#pass.signal)) && unmet()) await this.#disk.replicas.damaged.incomplete(extent)
   }
 
-  /** A chunk whose header in the log is damaged: its bytes are moved when they check out, else it is quarantined. */
+  /** Moves a chunk whose log header is damaged if its bytes verify, and otherwise quarantines it. */
   async #rescue(id: ChunkId, record: ChunkRecord, held: HeldExtent): Promise<void> {
     const { length, lease, root, blockSums } = record
     const put: PutRecord = { kind: 'put', id, length, lease, root, blockSums, frees: [] }
@@ -272,7 +269,7 @@ export class Mover {
   }
 }
 
-/** A record that outlives the buffer it was read into. */
+/** Copies the fields that are views on the scan buffer. */
 function keptOf(record: LogRecord): LogRecord {
   return record.kind === 'put' ? { ...record, root: record.root.slice(), blockSums: record.blockSums.slice() } : record
 }

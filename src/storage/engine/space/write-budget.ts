@@ -1,8 +1,6 @@
 /**
- * What may still be written to a disk: by new chunks, which leave the reserve alone, and by moves, which free space in the end and may
- * take a part of it.
- *
- * Invariant: chunks on their way in count as written, so that all that were admitted fit.
+ * How much may still be written to a disk. New chunks may not use the reserve. Moves free space in the end and may use
+ * part of it. Invariant: incoming chunks count as written, so every admitted chunk fits.
  */
 
 import type { Room } from '../../../core/chunk/compaction.ts'
@@ -22,33 +20,30 @@ export class DiskRoom {
     this.#reserveBytes = reserveBytes
   }
 
-  /** Bytes that can still be written: the filesystem's and those of extents made ahead. */
+  /** Free bytes of the filesystem, the free extent files and the active extent. */
   get bytes(): number {
     const { space, table, log } = this.#parts
     return space.freeBytes + table.freeBytes + log.roomBytes
   }
 
-  /**
-   * Bytes that new chunks may take. None when others have filled the filesystem, whatever there is in extents that were made ahead: the
-   * index grows with each chunk.
-   */
+  /** Bytes available to new chunks. 0 if the filesystem is nearly full, even with free extents: the index grows too. */
   get forChunks(): number {
     if (this.#parts.space.freeBytes < this.#reserveBytes * keptOfReserve.move) return 0
     return Math.max(0, this.#leaving(1))
   }
 
-  /** Bytes that may be written when such a part of the reserve is left alone. */
+  /** Writable bytes if `part` of the reserve stays untouched. */
   #leaving(part: number): number {
     const { table, log } = this.#parts
     const bytes = this.bytes - this.#reserveBytes * part
-    // Where no file can be made, there is only what the files have that are there.
+    // If no file can be created, only the space in existing files counts.
     return (table.isRefused ? Math.min(bytes, table.freeBytes + log.roomBytes) : bytes) - this.#incoming
   }
 
-  /** Why there is no room although bytes are free; empty when there is nothing to say. */
+  /** Why writes are refused despite free bytes; otherwise empty. */
   get whyRefused(): string {
     if (!this.#parts.table.isRefused) return ''
-    return 'its filesystem takes no further file although it has bytes free: no inodes are left, or a quota is used up'
+    return 'its filesystem refuses new files despite free space: no inodes are left, or a quota is used up'
   }
 
   /** A part of the reserve is left for the index and for deletes. */
@@ -58,7 +53,7 @@ export class DiskRoom {
     return { free: this.#leaving(1) + reserve, writable: this.#leaving(keptOfReserve.move), total, reserve }
   }
 
-  /** Counts `bytes` as on their way in, until `settle`. Throws NO_SPACE when the reserve would be touched. */
+  /** Reserves `bytes` until `settle`. Throws NO_SPACE if they would cut into the disk's reserve. */
   async admit(bytes: number): Promise<void> {
     const { space } = this.#parts
     if (space.stale || this.forChunks < bytes) await space.refresh()
@@ -69,14 +64,14 @@ export class DiskRoom {
     this.#incoming += bytes
   }
 
-  /** The same at once; false: there is no room, or it is not known just now. */
+  /** Synchronous `admit`. False if there is no space or the figure is stale. */
   tryAdmit(bytes: number): boolean {
     if (this.#parts.space.stale || this.forChunks < bytes) return false
     this.#incoming += bytes
     return true
   }
 
-  /** Bytes that were admitted are written, or do not come. */
+  /** Releases admitted bytes, written or not. */
   settle(bytes: number): void {
     this.#incoming -= bytes
   }

@@ -1,9 +1,7 @@
 /**
- * A meta node: the state machine, the replicator that feeds it, the controllers that work while it leads, and the Meta
- * service in front. This file only joins them and orders their start and stop.
- *
- * A new leader of a fresh cluster first proposes `found`; then the controllers take office. A node whose replicator
- * cannot go on serves nothing any more and says why once.
+ * Assembles a meta node, and starts and stops its parts: state machine, replicator, the leader's controllers and the
+ * Meta service. The first leader of a new cluster proposes `found` before its controllers start. After a fatal
+ * replicator error, the node reports it once and stops serving.
  */
 
 import type { MetaConfig } from '../config/types.ts'
@@ -26,36 +24,36 @@ import { raftSamples } from './raft/status.ts'
 import { type MetaService, serveMeta } from './rpc/serve.ts'
 import type { LeaderLoss, ReplicatorStatus } from './common/types.ts'
 
-/** Calls in flight may end for so long before a stop goes on without them. */
+/** How long a stop waits for calls in flight. */
 const drainMs = 2_000
 const foundRetryMs = 200
-/** A new cluster waits so long to hear what every member supports, before it begins with the oldest version. */
+/** How long a new cluster waits to learn every member's version before it falls back to version 1. */
 const hearMs = 3_000
 
 /** One meta node. `bind`, then `start`, then `stop`. */
 export interface MetaNode {
   /** Registers all services of the node. */
   bind(server: NetServer): void
-  /** Opens the state and joins the cluster (forms it, the first time); resolves when the node takes part. `diedMs` as in Replicator. */
+  /** Opens the state and joins or forms the cluster. For `diedMs` see `Replicator.start`. */
   start(diedMs?: number): Promise<void>
   /** Refuses new calls, hands leadership over, closes the state. */
   stop(): Promise<void>
-  /** True while the node can answer or say who can. */
+  /** True while the node can serve calls or redirect them to the leader. */
   ready(): boolean
-  /** Why it cannot, in a few words; undefined while it can. */
+  /** A short reason why the node is not ready; undefined if it is. */
   notReady(): string | undefined
-  /** Raft's state, and on the leader the cluster's, as gauges, from memory. */
+  /** Gauges for Raft and, on the leader, for the cluster. Reads only memory. */
   samples(): readonly Sample[]
   status(): ReplicatorStatus
   /** Index and digest of what is applied here: equal on all nodes at equal index. */
   applied(): { readonly index: number; readonly digest: number }
   /** The stored value of a key of the state as applied. */
   peek(key: Uint8Array): Uint8Array | undefined
-  /** Called once when the node cannot go on. */
+  /** Called once on a fatal error. */
   onFatal(handler: (reason: Error) => void): void
 }
 
-/** Puts a meta node together; touches nothing before `start`. `limits` overrides Raft's defaults, for tests. */
+/** Creates a meta node, without I/O before `start`. `limits` overrides Raft's defaults, for tests. */
 export function createMetaNode(
   env: Env,
   stores: NodeStores,
@@ -88,7 +86,7 @@ class Node implements MetaNode {
     this.#files = stores.files
     this.#id = config.id
     this.#machine = createMachine(stores, env.clock)
-    // What is committed is stamped, and compared, with one clock.
+    // Commands are stamped, and stamps are compared, with the same cluster clock.
     const times = { wallMs: () => this.#replicator.wallMs(), committedMs: () => this.#machine.applied().timeMs }
     this.#env = { ...env, clock: clusterClock(env.clock, times) }
     this.#witness = config.witness
@@ -118,9 +116,9 @@ class Node implements MetaNode {
   }
 
   async start(diedMs?: number): Promise<void> {
-    // Before anything is made there: the directory may be a disk of a storage node.
+    // Check before creating anything: the directory may be a storage node's disk.
     await readIdentity(this.#files, `start meta node ${this.#id}`)
-    // A witness has no state (docs/RULES.md, rule 8); its calls say who leads.
+    // A witness has no state (docs/RULES.md, rule 8). It only redirects calls to the leader.
     if (!this.#witness) await this.#openState()
     await this.#replicator.start(diedMs)
     this.#started = true
@@ -141,7 +139,7 @@ class Node implements MetaNode {
     await this.#machine.close()
   }
 
-  /** Waits for calls in flight, but not for ever: without a quorum they may never end. */
+  /** Waits for calls in flight, with a timeout: without a quorum they may never end. */
   #drain(): Promise<void> {
     return new Promise((resolve) => {
       const timer = this.#env.clock.after(drainMs, resolve)
@@ -159,7 +157,7 @@ class Node implements MetaNode {
   }
 
   notReady(): string | undefined {
-    if (this.#fatal) return 'the node has failed and stops: its log says why'
+    if (this.#fatal) return 'the node has failed and is stopping: see its log'
     if (this.#stopping) return 'stopping'
     if (!this.#started) return 'starting: its state is not open or the cluster is not formed yet'
     return this.status().leader === undefined ? 'no leader is known: a majority of the meta nodes must run' : undefined
@@ -204,7 +202,7 @@ class Node implements MetaNode {
         if (this.#leads === term) this.#control.become(term, loss)
       },
       (error: unknown) => {
-        const reason = asStoreError(error, 'take office').message
+        const reason = asStoreError(error, 'become leader').message
         this.#env.log.warn('leader could not take office', { term, reason })
       },
     )
@@ -215,7 +213,7 @@ class Node implements MetaNode {
     await this.#tellRecovery(term)
   }
 
-  /** Makes the cluster record of a fresh cluster; returns when it is there or this node leads no more. */
+  /** Creates a new cluster's record. Returns once it exists or this node has stepped down. */
   async #found(term: number): Promise<void> {
     const startedMs = this.#env.clock.monotonicMs()
     while (this.#leads === term && this.#machine.cluster() === undefined) {
@@ -229,14 +227,14 @@ class Node implements MetaNode {
     }
   }
 
-  /** The newest version that every member supports. Undefined: wait until all were heard, unless it is `late`. */
+  /** The newest version that all members support. Undefined while one is unknown, or 1 after the timeout. */
   #versionToFound(late: boolean): number | undefined {
     const versions = this.status().peers.map((peer) => peer.versionMax)
     if (versions.includes(0)) return late ? 1 : undefined
     return Math.min(newestVersion, ...versions)
   }
 
-  /** After `meta recover` the state learns its new incarnation before anything else is done; deletes are held from then. */
+  /** After `meta recover`, records the new incarnation in the state before anything else. That also holds deletes. */
   async #tellRecovery(term: number): Promise<void> {
     for (;;) {
       const cluster = this.#machine.cluster()
@@ -251,7 +249,7 @@ class Node implements MetaNode {
     }
   }
 
-  /** Whether it worked is seen in the state. */
+  /** Ignores failures. The caller checks the state for the result. */
   async #tryPropose(command: Command): Promise<void> {
     try {
       await this.#replicator.propose(encodeCommand(command))
@@ -265,7 +263,7 @@ class Node implements MetaNode {
     const term = this.#leads
     if (term === undefined || cluster.incarnation >= this.#replicator.clusterIncarnation()) return
     this.#tellRecovery(term).catch((error: unknown) => {
-      this.#env.log.error('recovery was not told', { reason: asStoreError(error, 'tell a recovery').message })
+      this.#env.log.error('recovery was not told', { reason: asStoreError(error, 'record the recovery').message })
     })
   }
 

@@ -1,9 +1,8 @@
 /**
- * The time of the cluster, as its leader stamps commands with it and compares stamps to it.
- *
- * Committed time never goes back, so after a leader whose clock was ahead it stands above the clocks of all. Did it wait there for
- * them, no grace, lease or session would end meanwhile, for days or for years: deleted chunks would keep their space. So it goes
- * on from there, at half speed, until the wall clock has caught up.
+ * Cluster time, which the leader uses to stamp commands and to check expiry. Committed time never decreases, so a
+ * leader with a fast clock can leave it ahead of all wall clocks. If cluster time paused until they caught up, no grace
+ * period, lease or session would expire, possibly for years, and deleted chunks would not be reclaimed. So it advances
+ * at half speed instead.
  */
 
 import type { Clock } from '../../ports/clock.ts'
@@ -11,15 +10,15 @@ import type { Clock } from '../../ports/clock.ts'
 const speed = 0.5
 
 interface Times {
-  /** The clock that the members go by. */
+  /** Wall time, checked against the other members' clocks. */
   readonly wallMs: () => number
   /** The time of the last entry that is applied here. */
   readonly committedMs: () => number
 }
 
-/** `clock` with the cluster's time for a wall clock. */
+/** Wraps `clock` so that `wallMs` returns cluster time. */
 export function clusterClock(clock: Clock, times: Times): Clock {
-  /** The committed time that was found ahead last, and when that was. */
+  /** The last committed time seen ahead of the clock, and the monotonic time when it was seen. */
   let ahead = { timeMs: 0, foundMs: 0 }
   const { turn } = clock
   return {

@@ -1,9 +1,6 @@
 /**
- * The identity file of a meta node (docs/formats/raft.md): who it is, which cluster and which incarnation of it the
- * directory belongs to, and how far its making has come.
- *
- * Phases, each durable before the next: `new` (no cluster) -> `formed` -> `ready` (log and hard state exist; if they are
- * missing from then on, they were lost).
+ * A meta node's identity file (docs/formats/raft.md): its id, cluster, incarnations and setup phase. The phases, each
+ * durable before the next: new (no cluster), formed, ready. Once ready, a missing log or hard state means data loss.
  */
 
 import { bool, extended, struct, text, type TypeOf, uint } from '../../base/schema.ts'
@@ -21,7 +18,7 @@ const identityRecord = extended(
     incarnation: text,
     /** Empty until formed. */
     clusterId: text,
-    /** The members the cluster was founded with; for a node that joined later, those it was told of. */
+    /** The founding members or, for a node that joined later, the members at that time. */
     config: clusterConfig,
     /** The log and the hard state were created. */
     ready: bool,
@@ -32,11 +29,11 @@ const identityRecord = extended(
       clusterIncarnation: uint,
       /** The directory is that of a witness. */
       witness: bool,
-      /** It joined a cluster that existed: its log began empty. */
+      /** The node joined an existing cluster, so its log began empty. */
       joined: bool,
-      /** End of the leader's log when it joined: the entry that adds it comes after. */
+      /** The leader's last index when the node joined. The entry that adds the node comes later. */
       joinIndex: uint,
-      /** A recovery that was begun: term and index of the entry that it writes; 0 when there is none. */
+      /** Term and index of the entry that an unfinished recovery writes; otherwise 0. */
       recoveryTerm: uint,
       recoveryIndex: uint,
     }),
@@ -46,7 +43,7 @@ const identityRecord = extended(
         log: uint,
       }),
       struct({
-        /** The incarnation that the recovery makes, which was begun. */
+        /** The cluster incarnation that the unfinished recovery creates. */
         recoveryIncarnation: uint,
       }),
       { recoveryIncarnation: 0 },
@@ -65,13 +62,13 @@ const identityRecord = extended(
   },
 )
 
-/** Ways to store the log: as Holdfast 0.1 does, in LevelDB; and in segment files. */
+/** Log backends: LevelDB, as in Holdfast 0.1, or segment files. */
 export const logFormats = { level: 0, segments: 1 } as const
 export type LogFormat = (typeof logFormats)[keyof typeof logFormats]
 
 export type Identity = Readonly<TypeOf<typeof identityRecord>>
 
-/** What an identity says of a recovery when none was begun. */
+/** The recovery fields when no recovery is in progress. */
 export const noRecovery = { recoveryTerm: 0, recoveryIndex: 0, recoveryIncarnation: 0 } as const
 
 /** The identity of a directory that was never used. */
@@ -81,15 +78,15 @@ export function newIdentity(node: NodeId, incarnation: string, witness: boolean)
   return { node, incarnation, clusterId: '', config, ready: false, clusterIncarnation: 1, witness, ...nothing }
 }
 
-/**
- * The stored identity; undefined in an empty directory. CORRUPT when it is damaged or was lost, WRONG_CLUSTER on a storage node's
- * disk.
- */
+/** Undefined in an empty directory. CORRUPT if damaged or lost, WRONG_CLUSTER on a storage node's disk. */
 export async function readIdentity(files: Files, doing: string): Promise<Identity | undefined> {
   const stored = await files.read(metaIdentityName)
   if (stored === undefined) {
     if ((await files.read(diskIdentityName)) !== undefined) {
-      throw new StoreError('WRONG_CLUSTER', `${doing}: the directory is a disk of a storage node: give each its own`)
+      throw new StoreError(
+        'WRONG_CLUSTER',
+        `${doing}: the directory is a disk of a storage node: give each node its own directory`,
+      )
     }
     if ((await slotOwner(files)) === undefined) return undefined
     throw new StoreError('CORRUPT', `${doing}: ${metaIdentityName} is missing${lostAdvice}`)
@@ -101,13 +98,13 @@ export async function readIdentity(files: Files, doing: string): Promise<Identit
   if (identity.log > logFormats.segments) {
     throw new StoreError(
       'INCOMPATIBLE_VERSION',
-      `${doing}: the raft log is stored in format ${identity.log}, this program knows up to ${logFormats.segments}: run the newer program`,
+      `${doing}: the raft log is stored in format ${identity.log}, but this binary supports up to ${logFormats.segments}: run a newer version`,
     )
   }
   return identity
 }
 
-/** Durable when it resolves; a crash leaves the old one or the new. */
+/** Atomic, and durable when it resolves. */
 export function writeIdentity(files: Files, identity: Identity): Promise<void> {
   return files.write(metaIdentityName, seal(identityRecord, identity))
 }

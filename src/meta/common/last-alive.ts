@@ -1,8 +1,6 @@
 /**
- * When this meta node last ran, kept in a small file while it runs.
- *
- * After a power cut of the whole cluster nobody is left who saw it happen: the nodes that come back find out from this file
- * since when they were gone. A node that is stopped in order removes it.
+ * The last-alive marker: a small file with the time at which this meta node last ran. After a power cut of the whole
+ * cluster, it is the only record of when the outage began. A clean shutdown removes it.
  */
 
 import { fromUtf8, utf8 } from '../../base/bytes.ts'
@@ -10,19 +8,19 @@ import type { Clock, Timer } from '../../ports/clock.ts'
 import type { Files } from '../../ports/files.ts'
 
 const name = 'last-sign'
-/** As exact as the beginning of an outage is known when nobody was writing. */
+/** Sets the precision of an outage's start time when no client was writing. */
 const everyMs = 5000
 
 type SignFiles = Pick<Files, 'read' | 'overwrite' | 'remove'>
 
-/** Wall time at which the process before this one last ran; 0 when there was none, or it was stopped in order. */
+/** Wall time at which the previous process last ran; 0 if there was none or it shut down cleanly. */
 export async function readLastSign(files: SignFiles): Promise<number> {
   const bytes = await files.read(name).catch(() => undefined)
   const atMs = bytes === undefined ? 0 : Number(fromUtf8(bytes))
   return Number.isSafeInteger(atMs) && atMs > 0 ? atMs : 0
 }
 
-/** Writes the time now and then, from `start` to `stop`. Nothing depends on it but a report, so failures are left alone. */
+/** Writes the marker periodically. Only a report depends on it, so failures are ignored. */
 export class LastSign {
   readonly #files: SignFiles
   readonly #clock: Clock

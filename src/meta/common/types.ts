@@ -1,7 +1,4 @@
-/**
- * The two halves of a meta node and the seam between them: the replicator (Raft, its log, its transport) below, the
- * state machine and its controllers above. Neither knows how the other works.
- */
+/** The interfaces between the replicator (Raft, its log and transport) and the state machine with its controllers. */
 
 import type { Effect, Reply } from '../../core/meta/schema/commands.ts'
 import type { NodeId } from '../../model/ids.ts'
@@ -9,7 +6,7 @@ import type { Files } from '../../ports/files.ts'
 import type { KvFactory } from '../../ports/kv.ts'
 import type { Caller } from '../rpc/callers.ts'
 
-/** Where a meta node keeps what must survive: small files and its two key-value stores. */
+/** A meta node's durable storage: small files and key-value stores. */
 export interface MetaStores {
   readonly files: Files
   readonly kv: KvFactory
@@ -27,28 +24,25 @@ export interface StateMachine {
   /** Index of the last entry that was applied. Right after opening it is `durableIndex`. */
   appliedIndex(): number
   /**
-   * Index of the last entry whose effects survive a crash; at most `appliedIndex`. The log is never compacted beyond it,
-   * and a start replays from it. It follows `appliedIndex` by itself, also when nothing more is applied.
+   * Last index whose effects survive a crash. It catches up with `appliedIndex` by itself, even when idle. The log is
+   * never compacted beyond it, and a restart replays from it.
    */
   durableIndex(): number
   /**
-   * Applies entries in order, each exactly once; resolves when reads see them (not: when they are durable). A crash
-   * leaves the state of one index. One call at a time. Any rejection is fatal for the node.
+   * Applies entries in order, each exactly once. Resolves when they are readable, not when they are durable. A crash
+   * leaves the state of some index. One call at a time. Any rejection is fatal for the node.
    */
   apply(entries: readonly AppliedEntry[]): Promise<readonly AppliedReply[]>
   /** Digest of the state at `appliedIndex`, equal on all replicas. */
   digest(): number
-  /**
-   * A consistent image of the state at the index that is applied when called. Never called while `apply` runs, nor is
-   * `apply` while this runs; it runs while the pieces are read.
-   */
+  /** A consistent image of the applied state. Never overlaps `apply`, but `apply` may run while the pieces are read. */
   snapshot(): Promise<StateImage>
   /**
-   * Replaces the state by an image; crash-safe: afterwards either the old state or the new one is there. `ready` is called
-   * when the new one is complete and durable: until it resolves, and when it rejects, the old one stays in place.
+   * Atomically replaces the state with an image. `ready` is called once the new state is complete and durable. The old
+   * state stays active until `ready` resolves, or if it rejects.
    */
   install(index: number, term: number, pieces: AsyncIterable<Uint8Array>, ready?: () => Promise<void>): Promise<void>
-  /** Called once when what was applied cannot be made durable any more: the node must stop. */
+  /** Called once if the applied state can no longer be made durable. The node must then stop. */
   onFailure(handler: (error: unknown) => void): void
 }
 
@@ -71,9 +65,9 @@ export interface PeerStatus {
   readonly reachable: boolean
   /** Highest index known to be replicated there. */
   readonly match: number
-  /** Highest version of commands and formats that it supports; 0 when it was not heard of. */
+  /** Highest cluster version that the peer supports; 0 if unknown. */
   readonly versionMax: number
-  /** Its filesystem has less free than its reserve. */
+  /** The peer's free space is below its reserve. */
   readonly lowSpace: boolean
 }
 
@@ -92,23 +86,23 @@ export interface ReplicatorStatus {
   readonly diverged: readonly NodeId[]
 }
 
-/** Nobody led for a while: monotonic times. */
+/** A period without a leader. Times are monotonic. */
 export interface LeaderLoss {
-  /** Who led until then and fell silent, or lost its majority; undefined when most meta nodes ended at once. */
+  /** The leader that went silent or lost its quorum; undefined if most meta nodes died at once. */
   readonly leader: NodeId | undefined
   readonly lastHeardMs: number
   readonly detectedMs: number
 }
 
 export interface Replicator {
-  /** `diedMs`: wall time at which the process before this one last ran; 0 when it was stopped in order. */
+  /** `diedMs`: wall time at which the previous process last ran; 0 after a clean shutdown. */
   start(diedMs?: number): Promise<void>
   /** Transfers leadership away when leading, then stops. */
   stop(): Promise<void>
   /**
-   * Replicates one command; resolves with its reply once applied here. Rejects with NOT_LEADER (definite, nothing was
-   * appended), OVERLOADED (definite) or UNAVAILABLE with outcome unknown (it may still commit). While leadership is handed over it
-   * is held, and dropped when its `caller` leaves.
+   * Replicates a command, and resolves with its reply once applied locally. Rejects with NOT_LEADER or OVERLOADED
+   * (nothing was appended), or UNAVAILABLE (it may still commit). During a leadership transfer the proposal waits, and
+   * is dropped if `caller` cancels.
    */
   propose(payload: Uint8Array, caller?: Pick<Caller, 'wait'>): Promise<Reply>
   /**
@@ -117,30 +111,30 @@ export interface Replicator {
    */
   barrier(): Promise<void>
   /**
-   * Adds the node that answers at `address` as a learner and promotes it when it has caught up (a witness at once).
-   * Resolves with true when it counts, with false when it is still catching up after the time that was allowed.
-   * Rejects with CONDITION_FAILED or INVALID_ARGUMENT when the change is not possible, or like `propose`.
+   * Adds the node at `address` as a learner and promotes it once it has caught up. A witness votes at once. Resolves
+   * with true when the node votes, or false if it is still catching up at the timeout. Rejects with CONDITION_FAILED or
+   * INVALID_ARGUMENT if the change is not possible, or like `propose`.
    */
   addMember(id: NodeId, address: string): Promise<boolean>
   removeMember(id: NodeId): Promise<void>
-  /** Hands leadership to `to`, or to the voter that has most; resolves with the new leader. TIMEOUT when nobody took it. */
+  /** Transfers leadership to `to`, or to the most up-to-date voter. Resolves with the new leader, or TIMEOUT. */
   transfer(to: NodeId | undefined): Promise<NodeId>
   /** Incarnation of the cluster this node belongs to; 1 unless the metadata was recovered. */
   clusterIncarnation(): number
-  /** The cluster version in force, as the state machine knows it after each change. */
+  /** Passes on the active cluster version whenever the state machine changes it. */
   setVersion(version: number): void
-  /** True while this node's filesystem has less free than the reserve. */
+  /** True while this node's free space is below the reserve. */
   lowSpace(): boolean
-  /** True while the metadata must not grow: this node's filesystem is low on space, or those of too many others are. */
+  /** True while the metadata must not grow, because this node or too many others are low on space. */
   refusesGrowth(): boolean
   status(): ReplicatorStatus
   /**
-   * Called with the term when this node has become leader and has applied its own first entry, and with undefined when
-   * it no longer leads. `loss`: nobody had led for a while, and nobody had asked for that.
+   * Called with the term once this node leads and has applied its first entry, and with undefined when it steps down.
+   * `loss` is set after an unplanned period without a leader.
    */
   onLeadership(handler: (term: number | undefined, loss?: LeaderLoss) => void): void
   /** Called after every applied group, in order, on every node. */
   onApplied(handler: (index: number, results: readonly AppliedReply[]) => void): void
-  /** Called once when the node cannot go on (a write error, a broken log): it has stopped voting and serving. */
+  /** Called once on a fatal error, such as a failed write. The node has stopped voting and serving. */
   onFatal(handler: (reason: Error) => void): void
 }

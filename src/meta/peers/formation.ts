@@ -1,12 +1,11 @@
 /**
- * Who this node is, and how it comes into a cluster (docs/RULES.md, rule 9).
+ * Node identity, cluster formation and joining (docs/RULES.md, rule 9). A node with an empty directory never votes.
  *
- * An empty directory never votes. Formation happens once: every listed peer is reached, all are empty and were started
- * with the same list; then the founder (the lowest id that is no witness) draws the cluster id and tells the others, with
- * every member's incarnation (a random number of its directory). A node with an empty directory that meets a formed
- * cluster waits to be added when the cluster does not know its id, and is refused when the cluster knows the id with
- * another incarnation: it may have voted in an earlier life.
- * A founder's log and those of its peers begin with the same entry; a node that is added later begins with an empty log.
+ * A cluster forms once, when all listed peers are reachable, empty and started with the same list. The founder (the
+ * lowest id that is not a witness) generates the cluster id and sends it with every member's incarnation, a random id
+ * of its directory. Founding members start with the same first log entry; nodes added later start with an empty log. An
+ * empty node that finds a formed cluster waits to be added. If the cluster knows its id with another incarnation, it is
+ * refused, because it may have voted before.
  */
 
 import { toHex } from '../../base/bytes.ts'
@@ -24,13 +23,13 @@ import { mendedFile } from '../state/corruption-check.ts'
 
 const helloTimeoutMs = 2000
 const retryMs = 200
-/** A member whose machine is gone must not hold up the start of another one for long. */
+/** Short, so that a dead member does not delay this node's start. */
 const aloneTimeoutMs = 1000
-/** Questions, `retryMs` apart: the process before this one may count as alive for two seconds when its machine lost its power. */
+/** Attempts, `retryMs` apart. After a power loss, peers consider the previous process alive for two seconds. */
 const aloneTries = 20
-/** Between questions of a node that waits to be added. */
+/** Poll interval of a node that waits to be added. */
 const waitingMs = 1000
-/** A configuration with a witness is of this version. */
+/** Cluster version that a witness needs. */
 const witnessVersion = 2
 
 type Hello = holdfast.v1.HelloReply
@@ -50,14 +49,14 @@ export class Formation {
   readonly #config: MetaConfig
   readonly #versionMax: number
   readonly #peers: readonly PeerAddress[]
-  /** Highest version that the program of each peer was heard to support. */
+  /** Highest cluster version that each peer reported. */
   readonly #heard = new Map<string, number>()
   #identity: Identity | undefined
   #saving: Promise<void> = Promise.resolve()
   #wake: () => void = () => {}
   #stopped = false
   #lastSaid = ''
-  /** Questions of this very directory that reached this process. */
+  /** Hellos received that carry this node's own incarnation. */
   #ownHellos = 0
 
   constructor(env: Env, files: Files, config: MetaConfig, versionMax: number) {
@@ -74,7 +73,7 @@ export class Formation {
     return this.#identity
   }
 
-  /** Reads the identity, or draws a new one and makes it durable. */
+  /** Reads the identity, or generates and stores a new one. */
   async load(): Promise<Identity> {
     const { id, witness } = this.#config
     const doing = `start meta node ${id}`
@@ -93,7 +92,7 @@ export class Formation {
     }
     if (stored.witness !== witness) {
       const command = stored.witness ? 'holdfast witness' : 'holdfast meta'
-      throw new StoreError('USAGE', `${doing}: the directory was made by "${command}": start it with that`)
+      throw new StoreError('USAGE', `${doing}: the directory was created by "${command}": start it with that command`)
     }
     if (stored.recoveryTerm > 0) {
       const command = stored.ready ? 'holdfast meta recover' : 'holdfast restore'
@@ -104,7 +103,7 @@ export class Formation {
         'run it again; if the cluster works without this member, remove it and add it with an empty directory'
       throw new StoreError(
         'CONDITION_FAILED',
-        `${doing}: "holdfast meta recover --drop-damaged" gave up records here and did not finish: ${remedy}`,
+        `${doing}: "holdfast meta recover --drop-damaged" dropped records here and did not finish: ${remedy}`,
       )
     }
     if (stored.clusterId === '') this.#checkPeers()
@@ -112,7 +111,7 @@ export class Formation {
     return stored
   }
 
-  /** Needed to form a cluster; later the cluster's own configuration counts. */
+  /** The peer list is needed only to form a cluster. Afterwards the replicated configuration applies. */
   #checkPeers(): void {
     const ids = this.#peers.map((peer) => peer.id)
     if (new Set(ids).size === ids.length && ids.includes(this.#config.id)) return
@@ -142,7 +141,7 @@ export class Formation {
     await this.#save({ ...this.#current(), ready: true, log })
   }
 
-  /** True when every listed peer was heard to support `version`. */
+  /** True if every listed peer reported support for `version`. */
   allSupport(version: number): boolean {
     const others = this.#peers.filter((peer) => peer.id !== this.#config.id)
     return this.#versionMax >= version && others.every((peer) => (this.#heard.get(peer.id) ?? 0) >= version)
@@ -165,31 +164,31 @@ export class Formation {
       else if (this.#mayFound(others, replies)) await this.#found(others, replies)
       else await this.#pause(retryMs)
     }
-    // How the log is stored depends on all of them, also when this node was told of the cluster before it had asked.
+    // The log backend depends on every peer's version, even if this node was invited before it asked them.
     const unheard = this.#peers.filter((peer) => peer.id !== this.#config.id && !this.#heard.has(peer.id))
     await Promise.all(unheard.map((peer) => this.hello(peer)))
     return this.#current()
   }
 
   /**
-   * Throws LOCKED when another process runs as this member at one of the `addresses` that its cluster knows: from a copy of the
-   * directory, or of the machine. Members would follow it here, where less may be than what it has acknowledged. One with the same
-   * address as this one is known by the `others`, to whom it speaks.
+   * Throws LOCKED if another process runs as this member, from a copied directory or machine. Peers would switch to
+   * this copy, which may lack acknowledged entries. Probes the member's known `addresses`, then asks the `others`,
+   * which detects a process with the same address.
    */
   async checkAlone(addresses: readonly string[], others: readonly PeerAddress[] = []): Promise<void> {
     const { node: from, incarnation, clusterId, clusterIncarnation } = this.#current()
     const elsewhere = addresses.filter((address) => !this.#config.advertise.includes(address))
-    // Without addresses: whoever is told of one may follow this node there.
+    // Send no addresses, or the receiver might switch to them.
     const request = { from, incarnation, clusterId, clusterIncarnation, peers: [], addresses: [] }
     for (const address of elsewhere) {
       const before = this.#ownHellos
       const call = this.#env.net.call(address, raftMethods.hello, request, { timeoutMs: helloTimeoutMs })
       const reply = await call.catch(() => undefined)
-      // An old name of this machine leads back here.
+      // An old name of this machine may lead back to this process.
       if (reply?.incarnation !== incarnation || this.#ownHellos > before) continue
       throw new StoreError(
         'LOCKED',
-        `start meta node ${from}: it runs at ${address}, and this directory is a copy: stop that one first, or start this one as another node with an empty directory`,
+        `start meta node ${from}: it is already running at ${address}, so this directory is a copy: stop that process first, or start this one as another node with an empty directory`,
       )
     }
     const ask = async ({ id, address }: PeerAddress): Promise<string[]> => {
@@ -203,19 +202,19 @@ export class Formation {
       if (tries === aloneTries) {
         throw new StoreError(
           'LOCKED',
-          `start meta node ${from}: it runs already and speaks to ${hearing.join(', ')}: one of the two directories is a copy: find that process and stop it first, or start this one as another node with an empty directory`,
+          `start meta node ${from}: it is already running and connected to ${hearing.join(', ')}: one of the two directories is a copy: find that process and stop it first, or start this one as another node with an empty directory`,
         )
       }
       await this.#pause(retryMs)
     }
   }
 
-  /** The node of that directory asks who this one is. */
+  /** Counts a Hello that carries this node's own identity. */
   asked(node: string, incarnation: string): void {
     if (node === this.#identity?.node && incarnation === this.#identity.incarnation) this.#ownHellos++
   }
 
-  /** Asks a peer who it is; undefined when it does not answer or another one does. */
+  /** Asks a peer for its identity. Undefined if it does not answer, or another node does. */
   async hello(peer: PeerAddress): Promise<Hello | undefined> {
     const { node: from, incarnation, clusterId, clusterIncarnation } = this.#current()
     const request = { from, incarnation, clusterId, clusterIncarnation, peers: this.#peerList() }
@@ -287,7 +286,7 @@ export class Formation {
     await this.#adopt({ clusterId, clusterIncarnation: 1, members, joinIndex: undefined })
     this.#env.log.info('cluster formed', { cluster: clusterId, members: members.map((member) => member.id).join(',') })
     const request = { from: this.#config.id, clusterId, members: members.map(toWire) }
-    // A peer that misses this learns it from anybody's Hello.
+    // A peer that misses this learns of the cluster from any Hello.
     await Promise.all(
       others.map((peer) =>
         this.#env.net
@@ -299,7 +298,9 @@ export class Formation {
     )
   }
 
-  /** A peer belongs to a cluster: so do we if it lists this very directory; else we wait to be added, or are refused. */
+  /**
+   * A peer already belongs to a cluster. Joins if that lists this incarnation; otherwise waits to be added or fails.
+   */
   async #meet(formed: Hello, founders: readonly Member[]): Promise<void> {
     const { node: id, incarnation } = this.#current()
     const { clusterId } = formed
@@ -311,7 +312,7 @@ export class Formation {
     if (!isHexId(clusterId)) {
       await this.#pause(retryMs)
     } else if (members.some(isSelf) && clusterIncarnation === 1 && founders.length === 0) {
-      // Its log begins with the founders' entry, or with nothing: only a founder can tell.
+      // Only a founder knows whether this node's log must start with the founding entry or empty.
       this.#say('info', 'waiting for a founder of the cluster to answer', { cluster: clusterId })
       await this.#pause(waitingMs)
     } else if (members.some(isSelf)) {
@@ -321,7 +322,7 @@ export class Formation {
     } else if (members.some((member) => member.id === id)) {
       throw new StoreError(
         'WRONG_CLUSTER',
-        `start meta node ${id}: its directory is empty, but ${formed.node} belongs to cluster ${clusterId} which knows ${id} with another one: mount its disk if it is not; if that is gone, run "holdfast meta remove ${id}" and then "${add}"`,
+        `start meta node ${id}: its data directory is empty, but ${formed.node} reports that ${id} joined cluster ${clusterId} with a different directory. Mount the original disk. If it is lost, run "holdfast meta remove ${id}" and then "${add}"`,
       )
     } else {
       this.#say('info', 'this node is no member of the cluster: it waits to be added', {
@@ -343,7 +344,7 @@ export class Formation {
       const identity = this.#current()
       const { clusterId, clusterIncarnation, members, joinIndex } = cluster
       if (identity.clusterId === clusterId && identity.clusterIncarnation === clusterIncarnation) {
-        // Invited again before it had anything of the log: that it was removed in between is over.
+        // Invited again while the log was still empty. The new `joinIndex` voids any removal in between.
         if (identity.joined && (joinIndex ?? 0) > identity.joinIndex)
           await this.#save({ ...identity, joinIndex: joinIndex ?? 0 })
         return
@@ -363,13 +364,11 @@ export class Formation {
     return run
   }
 
-  /** This node as it presents itself. */
   #selfMember(): Member {
     const { advertise: addresses, witness, id } = this.#config
     return { id, incarnation: this.#current().incarnation, addresses, role: witness ? 'witness' : 'voter' }
   }
 
-  /** Answers Hello. */
   onHello(running: RunningHello | undefined): holdfast.v1.HelloReply.$Properties {
     const { node, incarnation, clusterId, clusterIncarnation, config, witness, joined, ready } = this.#current()
     const formed = clusterId !== ''
@@ -388,7 +387,7 @@ export class Formation {
     }
   }
 
-  /** Answers Form: accepted when this very directory is a member, and who asks is one that may. */
+  /** Accepts if the request lists this incarnation and comes from the founder or, for a join, from a voter. */
   async onForm(request: holdfast.v1.FormRequest): Promise<{ accepted: boolean }> {
     const { node, incarnation, witness } = this.#current()
     const members = request.members.map(fromWire)
@@ -419,7 +418,7 @@ export class Formation {
     })
   }
 
-  /** Logs a change of what formation waits for, not every round. */
+  /** Logs an event unless it repeats the previous one. */
   #say(level: 'info' | 'warn', event: string, fields: Record<string, string>): void {
     const said = `${event} ${Object.values(fields).join(' ')}`
     if (said === this.#lastSaid) return
@@ -428,7 +427,7 @@ export class Formation {
   }
 }
 
-/** The answer of the peer that knows most of its cluster; undefined when none belongs to one. */
+/** The reply with the newest cluster incarnation and configuration; undefined if no peer is in a cluster. */
 function newestOf(replies: readonly (Hello | undefined)[]): Hello | undefined {
   const formed = replies.filter((reply) => reply !== undefined && reply.clusterId !== '')
   return formed.toSorted(
@@ -437,10 +436,7 @@ function newestOf(replies: readonly (Hello | undefined)[]): Hello | undefined {
   )[0]
 }
 
-/**
- * The members that the cluster of `formed` was founded with; none when nobody who answered knows. Only founders know; at
- * version 1 every member is one.
- */
+/** The founding members, or none if no founder replied. At version 1 every member is a founder. */
 function foundersOf(formed: Hello, replies: readonly (Hello | undefined)[]): readonly Member[] {
   const told = replies.flatMap((reply) => {
     if (reply?.clusterId !== formed.clusterId) return []

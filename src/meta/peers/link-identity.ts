@@ -1,17 +1,15 @@
 /**
- * Who speaks: the head that every frame and every snapshot carries, and whom this node listens to (docs/RULES.md, rule 9).
+ * Checks the sender identity in the header of every frame and snapshot (docs/RULES.md, rule 9).
  *
- * Another cluster, another incarnation of it (after a recovery), another receiver, or a member's id with another
- * incarnation of its directory is refused. A sender that this node does not know as a member is heard: this node may be
- * behind, and the sender added since, or the sender was removed and is told so. A member's id with another incarnation is
- * a `newcomer` when the sender knows a newer configuration: the member was removed and came back with an empty directory.
- * It may lead and ask for votes, but its answers count for nothing here: the questions were meant for another.
+ * A wrong cluster id, cluster incarnation or receiver is refused. Unknown senders are accepted: they may have been
+ * added while this node lagged, or be removed members that must learn of it. A member's id with another incarnation is
+ * refused, unless the sender has a newer configuration. It is then a `newcomer`, re-added with an empty directory. A
+ * newcomer may lead and request votes, but its replies are ignored: the requests were meant for its predecessor.
  */
 
 import { StoreError } from '../../model/errors.ts'
 import { isHexId, type NodeId } from '../../model/ids.ts'
 
-/** Who this node is to its peers. */
 export interface LinkIdentity {
   readonly node: NodeId
   readonly incarnation: string
@@ -32,14 +30,14 @@ export interface LinkHead {
 
 export type Standing = 'member' | 'stranger' | 'newcomer'
 
-/** What a head names as the incarnation of the cluster: 0, which is not sent, while it is the first, as in version 1. */
+/** The first cluster incarnation is sent as 0, which protobuf omits, to match version 1. */
 export function incarnationOnWire(self: LinkIdentity): number {
   return self.clusterIncarnation === 1 ? 0 : self.clusterIncarnation
 }
 
 /**
- * How what comes under `head` is to be taken, or why it is refused. `expected` is the incarnation of the member of that
- * name; `configIndex` is that of this node's newest configuration.
+ * Classifies the sender, or returns why it is refused. `expected` is the incarnation of the member with that id.
+ * `configIndex` is the index of this node's newest configuration.
  */
 export function standingOf(
   self: LinkIdentity,
@@ -58,7 +56,7 @@ export function standingOf(
   }
   if (head.to !== self.node) return refuse('the frame is for another node: check the addresses of --peers')
   if (head.incarnation === expected) return 'member'
-  if (!isHexId(head.incarnation)) return refuse('the sender does not name its incarnation')
+  if (!isHexId(head.incarnation)) return refuse('the sender has no valid incarnation')
   if (expected === undefined) return 'stranger'
   if (head.configIndex > configIndex) return 'newcomer'
   return refuse('the sender has another incarnation than the member of that name: its directory was replaced')

@@ -1,8 +1,6 @@
 /**
- * What a meta node has heard of its peers beside Raft's messages: the version their program supports, whether their disk
- * is almost full, where they are reached, and when they were heard last. Never stored.
- *
- * Invariant: bounded; beyond `peersMax` ids the one that was heard of first is forgotten, strangers before members.
+ * In-memory facts about peers, outside Raft: supported version, low space, addresses and last contact. Holds at most
+ * `peersMax` peers and evicts the oldest, non-members first.
  */
 
 import { isAddress } from '../../model/address.ts'
@@ -11,25 +9,25 @@ import type { Clock } from '../../ports/clock.ts'
 
 const peersMax = 64
 const addressesMax = 8
-/** A peer that speaks at all speaks at least twice in this time. */
+/** A live peer sends at least two frames in this time. */
 const livelyMs = 2000
-/** As far as clocks that are kept may be apart, and what peers say be late. */
+/** Tolerance for clock skew and message delay. */
 const clocksApartMs = 5000
 
 export interface PeerNews {
-  /** Highest version of commands and formats that its program supports. */
+  /** Highest cluster version that the peer supports. */
   readonly versionMax: number
   readonly lowSpace: boolean
-  /** Wall time at which it last ran before its start; 0 when it was stopped in order, or there was a leader by then. */
+  /** Wall time at which its previous process last ran; 0 after a clean shutdown or once a leader has settled. */
   readonly diedMs: number
 }
 
 interface Page {
   news: PeerNews
   heardMs: number | undefined
-  /** Its wall clock when our monotonic one was at 0; undefined when it does not tell. */
+  /** The peer's wall time at our monotonic time 0; undefined if it does not report its clock. */
   epochMs: number | undefined
-  /** Where it said that it is reached. */
+  /** The addresses that the peer advertised. */
   addresses: readonly string[]
   /** The address that worked last. */
   worked: string | undefined
@@ -63,29 +61,29 @@ export class PeerBook {
     return this.#pages.get(id)?.news
   }
 
-  /** `wallMs`: its wall clock, 0 when it does not tell. */
+  /** `wallMs`: the peer's wall clock, or 0 if not reported. */
   heard(id: NodeId, news: PeerNews, wallMs = 0): void {
     const page = this.#page(id)
-    // Told only until it knows of a leader.
+    // The peer reports `diedMs` only until a leader has settled, so keep the old value.
     page.news = { ...news, diedMs: news.diedMs || page.news.diedMs }
     page.heardMs = this.#clock.monotonicMs()
     page.epochMs = wallMs === 0 ? undefined : wallMs - page.heardMs
   }
 
   /**
-   * The wall time that this node goes by: its own, unless that is ahead of what most clocks say. Committed time never goes
-   * back: one entry from next year, and nothing would expire and no space be given back for a year.
+   * The local wall time, or the median of all clocks if the local one is far ahead. Committed time never decreases, so
+   * one entry stamped next year would disrupt expiry and space reclamation long afterwards.
    */
   wallMs(): number {
     const wallMs = this.#clock.wallMs()
     const nowMs = this.#clock.monotonicMs()
-    // Each commit asks, and hardly ever is a clock behind ours by so much.
+    // Fast path: every commit calls this, and clocks are rarely that far apart.
     if (!this.#isAheadOfAny(wallMs - nowMs)) return wallMs
     const epochs = [wallMs - nowMs]
     for (const { epochMs, heardMs } of this.#pages.values()) {
       if (epochMs !== undefined && nowMs - (heardMs ?? 0) <= livelyMs) epochs.push(epochMs)
     }
-    // Of two clocks nobody knows which is right.
+    // Two clocks cannot outvote each other.
     if (epochs.length < 3) return wallMs
     epochs.sort((a, b) => a - b)
     const agreedMs = Math.floor(nowMs + (epochs[(epochs.length - 1) >> 1] as number))
@@ -104,12 +102,12 @@ export class PeerBook {
     page.news = { ...page.news, versionMax }
   }
 
-  /** False for a peer that used to speak and is silent. */
+  /** False for a peer that was heard from before but has gone silent. */
   lively(id: NodeId): boolean {
     return this.#pages.get(id)?.heardMs === undefined || this.hears(id)
   }
 
-  /** True for a peer that speaks now. */
+  /** True if the peer was heard from recently. */
   hears(id: NodeId): boolean {
     const heardMs = this.#pages.get(id)?.heardMs
     return heardMs !== undefined && this.#clock.monotonicMs() - heardMs <= livelyMs
@@ -124,7 +122,7 @@ export class PeerBook {
     this.#page(id).worked = address
   }
 
-  /** Where to try `id`, best first: what worked last, what is `known`, what it said itself. */
+  /** Addresses to try, best first: the last that worked, the `known` ones, then the advertised ones. */
   ordered(id: NodeId, known: readonly string[]): readonly string[] {
     const page = this.#pages.get(id)
     if (page === undefined) return known

@@ -1,10 +1,9 @@
 /**
- * Streams one snapshot of the state machine from the leader to a follower that is too far behind, on a stream of its
- * own so that no heartbeat waits for it.
+ * Streams a snapshot from the leader to a follower, on its own stream so that it does not delay heartbeats.
  *
- * Pieces are numbered without gaps, each with its XXH64; the last one carries the XXH64 over all sums, so an early end
- * is never taken for completion. The receiver checks cluster, sender and incarnation on the first piece, feeds the
- * pieces to the state machine under back-pressure, and answers only when everything is durable.
+ * Pieces are numbered consecutively and carry an XXH64 each. The last holds the XXH64 of all checksums, so truncation
+ * is detected. The receiver checks the sender on the first piece, feeds the state machine with backpressure, and
+ * replies only when everything is durable.
  */
 
 import { concatBytes, copyBytes, equalBytes } from '../../base/bytes.ts'
@@ -35,10 +34,7 @@ function sumOf(hasher: Hasher, bytes: Uint8Array): Uint8Array {
   return out
 }
 
-/**
- * Sends `pieces` to `address`; resolves when the receiver has installed them durably. Rejects with what went wrong; the
- * pieces' iterator is closed in every case.
- */
+/** Resolves when the receiver has durably installed the snapshot. Always closes the `pieces` iterator. */
 export async function sendSnapshot(
   env: Env,
   self: LinkIdentity & { readonly configIndex: number },
@@ -94,7 +90,7 @@ interface Outcome {
   /** Resolves when installed, rejects when refused or broken. */
   readonly done: Promise<void>
   over(): boolean
-  /** Another message was taken by a stream that is not full. */
+  /** Resets the idle timeout after a send that did not fill the stream. */
   progress(): void
   drained(): Promise<void>
   close(): void
@@ -113,7 +109,7 @@ function outcomeOf(env: Env, stream: OutStream, signal: AbortSignal): Outcome {
       else reject(error)
     }
   })
-  // The sender may fail first; the outcome then has nobody waiting.
+  // If the sender fails first, nothing awaits `done`.
   done.catch(() => undefined)
   const abort = (): void => {
     settle(new StoreError('CANCELLED', 'send a snapshot: cancelled'))
@@ -156,14 +152,11 @@ export interface SnapshotReceiver {
   incarnationOf(id: NodeId): string | undefined
   /** Index of the newest configuration here. */
   configIndex(): number
-  /**
-   * Installs; rejects with why not. The pieces must be consumed to the end or given up by throwing; after `giveUp` they throw,
-   * unless all are here.
-   */
+  /** Installs the snapshot. Must consume all pieces or throw. `abortTransfer` makes an incomplete stream throw. */
   install(offer: SnapshotOffer, pieces: AsyncIterable<Uint8Array>, giveUp: (error: StoreError) => void): Promise<void>
 }
 
-/** Serves one incoming snapshot stream; gives up when `signal` aborts. */
+/** Serves one incoming snapshot stream until `signal` aborts. */
 export function receiveSnapshot(env: Env, receiver: SnapshotReceiver, stream: InStream, signal: AbortSignal): void {
   const queue = new PieceQueue(env, stream)
   const abort = (): void => {
@@ -216,21 +209,24 @@ function readOffer(receiver: SnapshotReceiver, piece: Piece): SnapshotOffer | St
       message.index === piece.index &&
       message.indexTerm === piece.indexTerm
     if (fits) return message
-    return new StoreError('INVALID_ARGUMENT', `receive a snapshot from ${piece.from}: its announcement does not fit`)
+    return new StoreError(
+      'INVALID_ARGUMENT',
+      `receive a snapshot from ${piece.from}: the offer does not match the stream header`,
+    )
   } catch (error) {
     if (!(error instanceof SchemaError)) return asStoreError(error, 'receive a snapshot')
     return new StoreError('INVALID_ARGUMENT', `receive a snapshot from ${piece.from}: ${error.message}`)
   }
 }
 
-/** Pieces on their way from the stream to the state machine: checked, in order, bounded by pausing the stream. */
+/** Verifies received pieces and queues them for the state machine. Pauses the stream when full. */
 class PieceQueue {
   readonly #env: Env
   readonly #stream: InStream
   readonly #guard: IdleGuard
   #queue: Uint8Array[] = []
   #next = 0
-  /** Eight bytes for each MiB received: small whatever the size. */
+  /** Eight bytes per piece, so this stays small for any snapshot. */
   readonly #sums: Uint8Array[] = []
   #complete = false
   #failure: StoreError | undefined
@@ -255,7 +251,7 @@ class PieceQueue {
     this.#next++
     if (piece.last) {
       if (!equalBytes(piece.data, sumOf(hasher, concatBytes(this.#sums)))) {
-        this.fail(new StoreError('CORRUPT', 'receive a snapshot: the sum over all pieces does not match'))
+        this.fail(new StoreError('CORRUPT', 'receive a snapshot: the checksum over all pieces does not match'))
         return
       }
       this.#complete = true
@@ -276,7 +272,7 @@ class PieceQueue {
     this.#wake()
   }
 
-  /** Nothing more is awaited of the sender, which may not be there to hear it. */
+  /** Fails an incomplete transfer without waiting for the sender, which may be dead. */
   giveUp(error: StoreError): void {
     if (this.#complete) return
     this.fail(error)

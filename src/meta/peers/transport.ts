@@ -1,11 +1,10 @@
 /**
- * Raft messages between meta nodes: one long-lived outgoing stream per peer, frames of batched messages.
+ * Carries Raft messages in batched frames, on one long-lived outgoing stream per peer. Messages may be lost, but are
+ * never reordered within a stream.
  *
- * Messages may be lost, never reordered within a stream; Raft copes with both. Every frame names cluster, its incarnation,
- * sender, sender's incarnation and receiver; a frame that does not fit ends the stream, so that a wiped or misplaced node
- * cannot take part (link-identity.ts). Streams to all members are kept open, so that an election finds them open, and a
- * connection that breaks is a sign of a dead leader at once. Queues are bounded: when one overflows it is emptied and the
- * peer reported as unreachable, which makes the leader start over from what is known.
+ * A frame with the wrong identity ends the stream, which keeps out wiped or misplaced nodes (link-identity.ts). Streams
+ * to all members stay open, so elections need no connection setup and a dead leader is noticed at once. A queue that
+ * overflows is emptied and its peer reported unreachable, so the leader resends from the match index.
  */
 
 import { SchemaError } from '../../base/schema.ts'
@@ -27,7 +26,7 @@ const frameBytesMax = 1024 * 1024
 const backoffMinMs = 10
 const backoffMaxMs = 1000
 
-/** What this node tells every peer beside messages. */
+/** Status that this node adds to its frames. */
 export interface OwnNews {
   readonly versionMax: number
   readonly lowSpace: boolean
@@ -36,18 +35,18 @@ export interface OwnNews {
 }
 
 export interface TransportHandlers {
-  /** Incarnation of a member, undefined for a stranger. */
+  /** Incarnation of a member; undefined for a non-member. */
   incarnationOf(id: NodeId): string | undefined
   /** Addresses of a member, to be tried in turn. */
   addressesOf(id: NodeId): readonly string[]
   /** Index of the newest configuration here. */
   configIndex(): number
-  /** Cluster version in force. */
+  /** Active cluster version. */
   version(): number
   news(): OwnNews
   onMessages(messages: readonly Message[]): void
   onUnreachable(id: NodeId): void
-  /** The connection from or to `id` was reset or refused, not ended in order. */
+  /** The connection from or to `id` was reset or refused, rather than closed cleanly. */
   onLost(id: NodeId): void
   onCheckpoint(id: NodeId, checkpoint: Checkpoint): void
 }
@@ -62,7 +61,7 @@ interface Link {
   stream: OutStream | undefined
   /** The first frame of the stream was sent. */
   begun: boolean
-  /** The peer has taken our first frame. */
+  /** The peer accepted our first frame. */
   welcome: boolean
   blocked: boolean
   attempts: number
@@ -92,7 +91,7 @@ export class Transport {
     this.#book = new PeerBook(env.clock, (id) => handlers.incarnationOf(id) !== undefined)
   }
 
-  /** The peer has taken our messages on the current stream, and has been heard of lately. */
+  /** True if the peer accepted our current stream and was heard from recently. */
   reachable(id: NodeId): boolean {
     return (
       this.#links.get(id)?.welcome === true && this.#book.lively(id) && !this.#isLeftBehind(this.newsOf(id)?.versionMax)
@@ -100,14 +99,14 @@ export class Transport {
   }
 
   /**
-   * A peer's program is of version 1, and the cluster is not any more. Later programs stop when they meet a raise above
-   * them; this one cannot read it, nor frames with what came after it, and would neither follow nor say why.
+   * True if the peer supports only version 1 and the cluster runs a later one. Newer binaries stop at a version they do
+   * not support. This one cannot decode the raise or later frames, and would fall behind silently.
    */
   #isLeftBehind(versionMax: number | undefined): boolean {
     return versionMax === 1 && this.#handlers.version() > 1
   }
 
-  /** The member speaks to this node now. */
+  /** True if the member has a stream to this node and sent a frame recently. */
   hears(id: NodeId): boolean {
     return this.#senders.has(id) && this.#book.hears(id)
   }
@@ -116,12 +115,12 @@ export class Transport {
     return this.#book.newsOf(id)
   }
 
-  /** Wall time, also when the clock of this machine is far ahead of the others (peer-table.ts). */
+  /** Wall time, corrected if the local clock is far ahead of the others (peer-table.ts). */
   wallMs(): number {
     return this.#book.wallMs()
   }
 
-  /** The program of `id` was heard to support `versionMax`, otherwise than through frames. */
+  /** Records a peer's supported version, learned from Hello. */
   heardVersion(id: NodeId, versionMax: number): void {
     this.#book.heardVersion(id, versionMax)
   }
@@ -149,7 +148,7 @@ export class Transport {
     for (const link of this.#links.values()) if (link.queue.length > 0) this.#flushLink(link)
   }
 
-  /** Keeps streams to `peers` open and tells them what is new; ends those to anybody else. Called now and then. */
+  /** Called periodically. Sends keepalives to `peers`, and closes streams to all other nodes. */
   keep(peers: readonly NodeId[]): void {
     if (this.#stopped) return
     for (const id of peers) {
@@ -207,7 +206,7 @@ export class Transport {
     const { node: from, incarnation, clusterId } = this.#self
     const { versionMax, lowSpace, diedMs, checkpoint } = this.#handlers.news()
     const news = checkpoint?.index === link.told ? undefined : checkpoint
-    // One object with all fields, zeros are not sent: putting it together in steps costs more than encoding it.
+    // One literal with all fields, since zeros are not sent. Building it in steps costs more than encoding it.
     const sent = stream.send({
       clusterId,
       from,
@@ -273,7 +272,7 @@ export class Transport {
     } else if (link.welcome) {
       this.#env.log.info('raft peer disconnected', { peer: link.id, address, reason: error?.message ?? 'closed' })
     }
-    // A peer that cannot be reached from here, but speaks to us, is not dead.
+    // A peer that we cannot reach, but that has a stream to us, is not dead.
     const lost = error !== undefined && !refused && (link.welcome || !this.#senders.has(link.id))
     link.stream = undefined
     link.welcome = false
@@ -315,7 +314,7 @@ export class Transport {
         stream.send({ node: this.#self.node, versionMax: this.#handlers.news().versionMax })
       }
       const { messages, standing } = read
-      // What others tell is theirs: it says nothing of the member whose name they may have.
+      // Only a verified member may update the status stored under its id.
       if (standing === 'member') this.#heard(frame)
       if (messages.length > 0) this.#handlers.onMessages(messages)
     })
@@ -342,7 +341,7 @@ export class Transport {
     if (this.#isLeftBehind(frame.versionMax || 1)) {
       if (standing === 'member') this.#book.heardVersion(frame.from, 1)
       // Version 1 logs the reason of a refusal with this code.
-      const why = `the cluster runs version ${this.#handlers.version()}, the program of ${frame.from} knows 1: upgrade it`
+      const why = `the cluster runs version ${this.#handlers.version()}, but ${frame.from} supports only version 1: upgrade it`
       return new StoreError('INVALID_ARGUMENT', `meta node ${this.#self.node}: ${why}`)
     }
     try {
@@ -368,12 +367,12 @@ export class Transport {
   }
 }
 
-/** The peer answered, and does not want this node. */
+/** True if the peer rejected this node. */
 function isRefusal(error: StoreError | undefined): boolean {
   return error?.code === 'WRONG_CLUSTER' || error?.code === 'INVALID_ARGUMENT'
 }
 
-/** Snapshots are announced on their own stream only; a newcomer is not heard as the member whose name it has. */
+/** Snapshot offers belong on their own stream. A newcomer's replies are dropped (link-identity.ts). */
 function mayCome({ kind }: Message, standing: Standing): boolean {
   if (kind === 'snapshot') return false
   if (standing !== 'newcomer') return true

@@ -1,6 +1,5 @@
 /**
- * Puts the parts of a running replicator together: verified log, core, transport, lanes, snapshots, members. The replicator
- * (host.ts) owns their lives; this file only joins them.
+ * Wires up a running replicator: log, core, transport, pipelines, snapshots, members. host.ts starts and stops them.
  */
 
 import { StoreError } from '../../model/errors.ts'
@@ -26,7 +25,7 @@ import { Transport } from '../peers/transport.ts'
 import type { AppliedEntry, AppliedReply, StateMachine } from '../common/types.ts'
 import { WitnessMachine } from '../state/witness-machine.ts'
 
-/** What exists only while the node runs. */
+/** The parts that exist only while the node runs. */
 export interface Running {
   readonly core: Raft
   readonly store: RaftLog
@@ -37,15 +36,14 @@ export interface Running {
   readonly members: Members
   readonly contact: Contact
   readonly digests: Digests
-  /** The member `id` of the configuration in force. */
+  /** Looks up `id` in the active configuration. */
   memberOf(id: NodeId): Member | undefined
   /** All members but this node. */
   others(): NodeId[]
-  /** Members that hold the state and count. */
+  /** Voters that hold the full state. */
   fullMembers(): NodeId[]
 }
 
-/** What the parts need of the replicator. */
 export interface LaunchHost {
   readonly env: Env
   readonly stores: NodeStores
@@ -61,14 +59,14 @@ export interface LaunchHost {
   pump(): void
   receive(messages: readonly Message[]): void
   applied(entries: readonly AppliedEntry[], results: readonly AppliedReply[]): void
-  /** The node cannot go on. */
+  /** True after a fatal error. */
   failed(): boolean
-  /** The node cannot go on, or was stopped. */
+  /** True after a fatal error or a stop. */
   stopped(): boolean
   fatal(error: unknown): Error
 }
 
-/** Opens the log of a formed node and joins everything that runs on it; nothing moves yet. */
+/** Opens the log of a formed node and creates the parts, without starting them. */
 export async function launch(host: LaunchHost): Promise<Running> {
   const { env, stores, config, limits, formation } = host
   const identity = formedIdentity(formation)
@@ -88,7 +86,7 @@ export async function launch(host: LaunchHost): Promise<Running> {
   const own = newest.members.find((member) => member.id === config.id)
   const others = newest.members.flatMap(({ id, addresses }) => {
     const address = config.peers.find((peer) => peer.id === id)?.address ?? addresses[0]
-    // Of a directory that is used for the first time there is no copy that could be at work.
+    // A directory on its first start cannot have a running copy.
     return id === config.id || address === undefined || !identity.ready ? [] : [{ id, address }]
   })
   await formation.checkAlone(own?.addresses ?? [], others).catch(async (error: unknown) => {
@@ -108,15 +106,15 @@ function formedIdentity(formation: Formation): Identity {
 }
 
 /**
- * How the log is to be stored: in LevelDB as long as a node may have to go back to Holdfast 0.1, which is until the cluster
- * version is 2, or, at its formation, when not every member was heard to know that version.
+ * Chooses the log backend. LevelDB is used while a downgrade to Holdfast 0.1 must stay possible: at cluster version 1,
+ * unless every member reported support for version 2 at formation.
  */
 function logFormat({ version, formation }: LaunchHost, identity: Identity): LogFormat {
   const noWayBack = version() >= 2 || identity.witness || identity.joined
   return noWayBack || (!identity.ready && formation.allSupport(2)) ? logFormats.segments : logFormats.level
 }
 
-/** Version 1 knows voters alone. */
+/** True if all members are voters, which is all that cluster version 1 supports. */
 function isPlain(config: ClusterConfig): boolean {
   return config.outgoing.length === 0 && config.members.every((member) => member.role === 'voter')
 }
@@ -134,7 +132,7 @@ function join(host: LaunchHost, identity: Identity, opened: Opened): Running {
   const memberOf = (id: NodeId): Member | undefined => membersNow().find((member) => member.id === id)
   const others = (): NodeId[] => membersNow().flatMap((member) => (member.id === node ? [] : [member.id]))
   const fullMembers = (): NodeId[] => membersNow().flatMap((member) => (member.role === 'voter' ? [member.id] : []))
-  // The configured address of a peer first: it is the one the operator gave for traffic between meta nodes.
+  // Prefer the configured address: the operator chose it for traffic between meta nodes.
   const addressesOf = (id: NodeId): readonly string[] => {
     const configured = config.peers.filter((peer) => peer.id === id).map((peer) => peer.address)
     return [...new Set([...configured, ...(memberOf(id)?.addresses ?? [])])]

@@ -1,9 +1,7 @@
 /**
- * From what is on disk to what the Raft core starts with: creates the log of a newly formed node, verifies the log and
- * hard state of an old one, finishes or undoes a snapshot install that a crash interrupted.
- *
- * Every check here refuses rather than repairs: a node that starts with less than it acknowledged could vote or lead
- * where it must not.
+ * Loads the Raft core's startup state. Creates the log of a newly formed node, or verifies the existing log and hard
+ * state and resolves an interrupted snapshot install. Checks fail rather than repair, because a node that starts with
+ * less than it acknowledged could vote or lead unsafely.
  */
 
 import { StoreError } from '../../model/errors.ts'
@@ -17,7 +15,6 @@ import { lostAdvice } from '../wal/format.ts'
 import { logName, moveLog, type NodeStores, openPlace } from '../wal/backend.ts'
 import type { LogPlace, RaftLog, RecoveredLog } from '../wal/types.ts'
 
-/** What a boot needs of the formation: who this node is, and how far its making has come. */
 type Formed = Pick<Formation, 'identity' | 'markReady'>
 
 export interface Booted {
@@ -34,9 +31,9 @@ export interface Booted {
 }
 
 /**
- * Opens everything below the core. `durableIndex` is that of the state machine; undefined for a witness, which has no
- * state: there everything that the log knows to be committed counts as applied. `format` is how a log is stored from now
- * on; an old one stays as it is unless it is LevelDB's and segments are asked for. Closes the log again when it throws.
+ * Opens log and hard state, and closes the log again on failure. `durableIndex` is the state machine's. A witness
+ * passes undefined, and all its committed entries count as applied. `format` is the backend for a new log. An existing
+ * log is only ever migrated from LevelDB to segments.
  */
 export async function bootRaft(
   stores: NodeStores,
@@ -61,7 +58,7 @@ export async function bootRaft(
     const { store, recovered, hardState } = opened
     const { base, termRuns, lastIndex, configs, tail, cut } = recovered
     const second = recovered.hardState
-    // A crash came between the two copies. Nothing is said before both know: one slot may yet be lost.
+    // A crash fell between writing the two copies. Sync the second before sending anything: a slot may yet be lost.
     if (second.term !== hardState.term || second.vote !== hardState.vote) {
       await store.note(hardState, recovered.commit, true)
     }
@@ -84,13 +81,13 @@ export async function openVerified(
   cacheBytes: number,
 ): Promise<{ store: RaftLog; recovered: RecoveredLog; hardState: HardState }> {
   const hardState = slots.value
-  if (hardState === undefined) throw lost('the term and vote of this node are gone')
+  if (hardState === undefined) throw lost('the term and vote of this node are missing')
   const opened = await openLog(place, durableIndex, cacheBytes)
   checkHard(opened.recovered, hardState)
   return { ...opened, hardState }
 }
 
-/** Opens the log, settles an install that a crash interrupted, and checks log and state against each other. */
+/** Opens the log, resolves an interrupted snapshot install, and checks log and state against each other. */
 export async function openLog(
   place: LogPlace,
   durableIndex: number | undefined,
@@ -99,7 +96,7 @@ export async function openLog(
   let opened = await place.open(cacheBytes)
   const { installing } = opened.recovered
   if (installing !== undefined) {
-    // A witness takes a snapshot by noting it, so the log is all there is to bring forward.
+    // A witness has no state to replace, so its install is always completed.
     await settleInstall(opened, installing, durableIndex ?? installing.index)
     opened = await place.open(cacheBytes)
   }
@@ -108,7 +105,7 @@ export async function openLog(
   return opened
 }
 
-/** Creates log and hard state once, between formation and the first start; finds both ever after. */
+/** Creates log and hard state on the first start. On later starts, checks that the log exists. */
 async function prepare(
   stores: NodeStores,
   formation: Formed,
@@ -118,10 +115,10 @@ async function prepare(
 ): Promise<HardStateSlots> {
   const slots = await HardStateSlots.open(stores.files, identity)
   if (identity.ready) {
-    if (await place.isEmpty()) throw lost('the raft log of this node is gone')
+    if (await place.isEmpty()) throw lost('the raft log of this node is missing')
     return slots
   }
-  // Whatever an earlier attempt has left: nothing was said on it yet.
+  // Overwrite what an earlier attempt left. No message was sent based on it.
   const { config, joined } = identity
   const first = { index: 1, term: 1, type: 'config', payload: encodeConfig(config) } as const
   await place.create(config, joined ? undefined : first)
@@ -130,7 +127,7 @@ async function prepare(
   return slots
 }
 
-/** A crash hit a snapshot install: the state machine says whether it had been replaced. */
+/** Finishes an interrupted snapshot install if the state machine was already replaced, and otherwise cancels it. */
 async function settleInstall(
   opened: { store: RaftLog; recovered: RecoveredLog },
   mark: NonNullable<RecoveredLog['installing']>,
@@ -151,10 +148,10 @@ function checkHard(recovered: RecoveredLog, hard: HardState): void {
   const second = recovered.hardState
   const ahead =
     second.term > hard.term || (second.term === hard.term && second.vote !== '' && second.vote !== hard.vote)
-  if (hard.term > termMax) throw lost(`the hard state is of term ${hard.term}, which no cluster reaches`)
-  if (ahead) throw lost(`the log knows of term ${second.term} and the hard state only of term ${hard.term}`)
+  if (hard.term > termMax) throw lost(`the hard state has the impossible term ${hard.term}`)
+  if (ahead) throw lost(`the log has term ${second.term}, but the hard state only term ${hard.term}`)
   const lastTerm = recovered.termRuns.at(-1)?.term ?? recovered.base.term
-  if (lastTerm > hard.term) throw lost(`the log ends in term ${lastTerm} and the hard state is of term ${hard.term}`)
+  if (lastTerm > hard.term) throw lost(`the log ends in term ${lastTerm}, but the hard state has term ${hard.term}`)
 }
 
 function checkState(recovered: RecoveredLog, appliedIndex: number): void {

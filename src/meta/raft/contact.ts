@@ -1,10 +1,9 @@
 /**
- * Questions to the other members outside of Raft's messages: who are you (their version, for the rule of upgrades), do you
- * know that I am reached elsewhere now, and, when no leader is heard of, am I still a member?
+ * Polls other members with Hello, outside Raft, to learn their versions for upgrades, to announce a changed address,
+ * and, while there is no leader, to check that this node is still a member.
  *
- * A member that was removed usually learns it from its log, and stops. If it was down then, nobody talks to it any more:
- * it asks, and stops when a committed configuration newer than its own does not list it, or when the cluster was
- * recovered without it.
+ * A removed member normally learns that from its log and stops. One that was down at the time gets no messages. It
+ * stops once a peer reports a newer committed configuration without it, or a recovery of the cluster.
  */
 
 import { StoreError } from '../../model/errors.ts'
@@ -15,27 +14,26 @@ import type { Raft } from '../../core/raft/raft.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import type { Identity } from '../common/identity.ts'
 
-/** Between two rounds of questions while there is something to ask. */
+/** Interval between polls. */
 const askMs = 1000
-/** The same answer so often in a row is believed. */
+/** Consecutive polls that must report this node's removal. */
 const agreeing = 3
 
 type Hello = holdfast.v1.HelloReply
 
-/** What contact needs of the replicator. */
 export interface ContactHost {
   readonly env: Env
   readonly core: Raft
   readonly config: MetaConfig
   readonly identity: Identity
-  /** End of the leader's log when this node was invited last; 0 for a founder. */
+  /** The leader's last index when this node was last invited; 0 for a founder. */
   joinIndex(): number
   addressesOf(id: NodeId): readonly string[]
   hello(peer: { readonly id: NodeId; readonly address: string }): Promise<Hello | undefined>
-  /** Highest version that the program of `id` supports; 0 when it was not heard of. */
+  /** Highest cluster version that `id` supports; 0 if unknown. */
   versionOf(id: NodeId): number
   heardVersion(id: NodeId, versionMax: number): void
-  /** Moves a member; for a leader that is reached elsewhere itself. */
+  /** Changes a member's addresses. A leader uses it for its own. */
   move(id: NodeId, addresses: readonly string[]): void
   fatal(error: unknown): void
 }
@@ -82,7 +80,7 @@ export class Contact {
     return core.config.config.members.map((member) => member.id).filter((id) => id !== config.id)
   }
 
-  /** The cluster knows other addresses of this node than those of this start. */
+  /** True if this node's advertised addresses differ from those in the configuration. */
   get #moved(): boolean {
     const { core, config } = this.#host
     const own = core.config.config.members.find((member) => member.id === config.id)
@@ -115,7 +113,7 @@ export class Contact {
     if (this.#removedSigns >= agreeing) this.#host.fatal(leftBehind(node, 'it was removed from its cluster'))
   }
 
-  /** A committed configuration, newer than all that this node knows, does not list it. */
+  /** True if the peer has a newer committed configuration that does not list this node. */
   #isRemoved(reply: Hello): boolean {
     const { core, identity } = this.#host
     if (core.log.lastIndex === 0) return false

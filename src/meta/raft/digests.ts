@@ -1,17 +1,15 @@
 /**
- * Compares the state of the replicas: each node tells the digest of its state at every checkpoint (an index that is a
- * multiple of `checkpointEntries`) in its frames, and looks at what the others tell.
- *
- * A peer that differs at the same index is reported. A node that differs from more than half of all full members, which
- * agree with each other, is itself the odd one: its state is wrong, and it must not lead or answer reads any more
- * (docs/decisions/2026-11-22-a-diverged-replica-stops-itself.md). At most a minority can find that of itself.
+ * Detects diverged state machines. Each node sends its state digest at every checkpoint (a multiple of
+ * `checkpointEntries`) and compares its peers' digests. A peer that differs is reported. If a majority of full members
+ * agree on another digest, this node's state is wrong, and it must stop leading and serving reads. At most a minority
+ * can stop for this reason (docs/design/metadata.md).
  */
 
 import type { NodeId } from '../../model/ids.ts'
 
 /** Entries between two digests that are compared. */
 export const checkpointEntries = 256
-/** Checkpoints remembered of this node and of each peer: what a slow follower still reports must be among ours. */
+/** Checkpoints kept for this node and for each peer. Ours must reach back to what a slow follower reports. */
 const ownMax = 256
 const peerMax = 8
 
@@ -20,7 +18,7 @@ export interface Checkpoint {
   readonly digest: number
 }
 
-/** Last index of the part of `first..last` that ends at a checkpoint, or `last`. */
+/** The first checkpoint in `first..last`, or `last` if there is none. */
 export function checkpointEnd(first: number, last: number): number {
   return Math.min(last, Math.ceil(first / checkpointEntries) * checkpointEntries)
 }
@@ -31,12 +29,11 @@ export class Digests {
   readonly #peers = new Map<NodeId, Checkpoint[]>()
   #newest: Checkpoint | undefined
 
-  /** This node's newest checkpoint. */
   get newest(): Checkpoint | undefined {
     return this.#newest
   }
 
-  /** The state of this node at a checkpoint. */
+  /** Records this node's digest at a checkpoint. */
   reached(index: number, digest: number): void {
     this.#newest = { index, digest }
     this.#own.set(index, digest)
@@ -44,7 +41,7 @@ export class Digests {
     if (this.#own.size > ownMax && oldest !== undefined) this.#own.delete(oldest)
   }
 
-  /** The state was replaced: what was known of the old one says nothing of the new. */
+  /** A snapshot replaced the state, so the old digests no longer apply. */
   replaced(): void {
     this.#own.clear()
     this.#newest = undefined
@@ -66,10 +63,7 @@ export class Digests {
     })
   }
 
-  /**
-   * The newest checkpoint at which more than half of `members` (this node is one) agree on another digest than ours, and
-   * who they are; undefined when there is none.
-   */
+  /** The newest checkpoint at which a majority of `members` (which include this node) agree on another digest. */
   outvoted(members: readonly NodeId[]): { readonly index: number; readonly by: readonly NodeId[] } | undefined {
     const claims = this.diverged(members).flatMap((id) => this.#peers.get(id) ?? [])
     for (const { index, digest } of claims.toSorted((a, b) => b.index - a.index)) {

@@ -6,7 +6,7 @@ import { StoreError } from '../../model/errors.ts'
 /** `leader`: its addresses; empty when none is known, or when this node is handing leadership over. */
 export function notLeader(self: Pick<MetaConfig, 'id' | 'witness'>, leader: readonly string[]): StoreError {
   const where = leader.length === 0 ? 'no leader is known yet: try again' : `ask ${leader[0]}`
-  const what = self.witness ? 'is a witness and holds no data' : 'does not lead'
+  const what = self.witness ? 'is a witness and holds no data' : 'is not the leader'
   return new StoreError('NOT_LEADER', `meta node ${self.id} ${what}: ${where}`, { details: { leader } })
 }
 
@@ -19,11 +19,11 @@ export function overloaded(): StoreError {
 export function tooLarge(size: number, max: number): StoreError {
   return new StoreError(
     'INVALID_ARGUMENT',
-    `replicate a command: it has ${size} bytes, the most is ${max}: send less at once`,
+    `replicate a command: it has ${size} bytes, the limit is ${max}: send less at once`,
   )
 }
 
-/** A linearizable read that nobody confirmed. Reads change nothing. */
+/** A linearizable read timed out. The outcome is definite, because reads change nothing. */
 export function readExpired(): StoreError {
   return new StoreError(
     'UNAVAILABLE',

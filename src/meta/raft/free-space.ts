@@ -1,6 +1,6 @@
 /**
- * Watches the free space of the filesystem that holds log and state (docs/RULES.md, rule 17). Asked for now and then, not
- * at each write: the reserve is far larger than what is written in between.
+ * Polls the free space of the filesystem with log and state (docs/RULES.md, rule 17). Polling is enough, because the
+ * reserve is far larger than what is written between polls.
  */
 
 import type { Files } from '../../ports/files.ts'
@@ -9,12 +9,12 @@ import { asStoreError } from '../../model/errors.ts'
 import { majority } from '../../model/limits.ts'
 import type { PeerStatus } from '../common/types.ts'
 
-/** Low space ends when this share of the reserve is free on top of it, so that it does not flap. */
+/** Hysteresis: low space ends once the reserve plus this share of it is free. */
 const recoveredShare = 1 / 8
 
 /**
- * True when so many voters have little space left that without them there is no majority: a node whose disk is full stops, and
- * then not even a delete could make room. One that is lost alone costs nothing but its copy.
+ * True if the voters with enough space are no majority. A node with a full disk stops, and without a quorum not even a
+ * delete could free space. Losing a minority only costs redundancy.
  */
 export function isCrowded(peers: readonly Pick<PeerStatus, 'role' | 'lowSpace'>[]): boolean {
   const voters = peers.filter(({ role }) => role !== 'learner')
@@ -35,12 +35,12 @@ export class SpaceWatch {
     this.#reserveBytes = reserveBytes
   }
 
-  /** Less is free than the reserve. */
+  /** Free space is below the reserve. */
   get low(): boolean {
     return this.#low
   }
 
-  /** Looks at the filesystem; resolves when `low` is up to date. Never rejects. */
+  /** Updates `low`. Never rejects. */
   async look(): Promise<void> {
     if (this.#asking || this.#reserveBytes === 0) return
     this.#asking = true

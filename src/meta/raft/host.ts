@@ -1,12 +1,10 @@
 /**
- * The replicator: runs the pure Raft core against disk, network and state machine.
+ * The replicator: drives the pure Raft core with real disk, network and state machine. Messages, ticks and proposals
+ * enter the core synchronously, so no await separates reading the term from stamping an entry. `#pump` then sends the
+ * core's messages and starts its append and apply tasks (pipelines.ts).
  *
- * Messages, ticks and proposals are stepped into the core synchronously; `#pump` then carries out what it asks for, in
- * three lanes: messages at once; one append task at a time (what comes meanwhile gathers for the next: group commit);
- * one apply task at a time. Nothing awaits between reading the core's term and stamping entries, because all of that is
- * inside the core.
- * Invariants: the state machine is used by one task at a time (apply, snapshot, install); any failed write or broken
- * invariant is fatal: the node stops voting and serving and never writes again; every waiter is settled.
+ * Invariants: one task at a time uses the state machine (apply, snapshot, install). A failed write or broken invariant
+ * is fatal: the node stops voting, serving and writing. Every waiter is settled.
  */
 
 import { isStoreError, StoreError } from '../../model/errors.ts'
@@ -38,14 +36,11 @@ export interface RaftReplicator extends Replicator {
   bind(server: NetServer): void
   /** The cluster this node belongs to; undefined until it was formed. Set once `start` has resolved. */
   clusterId(): ClusterId | undefined
-  /** Wall time to go by: that of most members when the clock of this machine is far ahead of them. */
+  /** Wall time: the local clock, or the members' median if the local clock is far ahead of it. */
   wallMs(): number
 }
 
-/**
- * Makes the replicator of one meta node; nothing happens before `start`. `machine` is undefined for a witness. `limits`
- * and `versionMax` override what this program does, for tests.
- */
+/** Creates a replicator, idle until `start`. A witness has no `machine`. `limits` and `versionMax` are for tests. */
 export function createReplicator(
   env: Env,
   stores: NodeStores,
@@ -57,9 +52,9 @@ export function createReplicator(
   return new RaftHost(env, stores, machine, config, { ...defaultRaftLimits, ...limits }, versionMax)
 }
 
-/** Proposals that wait to be applied; beyond it, callers are told to come back. */
+/** Limit on proposals that wait to be applied. Further ones get OVERLOADED. */
 const waitersMax = 32768
-/** Ticks between two looks at free space, and between two signs of life to peers. */
+/** Ticks between free-space checks, and between keepalives to peers. */
 const housekeepingTicks = 20
 
 class RaftHost implements RaftReplicator {
@@ -85,7 +80,7 @@ class RaftHost implements RaftReplicator {
   #fatalReason: Error | undefined
   #version = 1
   #ticks = 0
-  /** Wall time at which this node last ran before this start; 0 when it was stopped in order. */
+  /** Wall time at which the previous process last ran; 0 after a clean shutdown. */
   #diedMs = 0
   readonly #onTurn = (): void => {
     this.#pumpQueued = false
@@ -180,7 +175,7 @@ class RaftHost implements RaftReplicator {
           for (const message of messages) raft.step(message)
         }),
       applied: (entries, results) => this.#applied(entries, results),
-      // What was started before a stop still ends in order.
+      // Tasks that began before a stop still run to completion.
       failed: () => this.#fatalReason !== undefined,
       stopped: () => this.#fatalReason !== undefined || this.#phase === 'stopped',
       fatal: (error) => this.#fatal(error),
@@ -201,15 +196,12 @@ class RaftHost implements RaftReplicator {
     this.#pump()
   }
 
-  /**
-   * Since when the cluster was without a majority, when this node comes up with others and nobody leads: wall time, undefined
-   * when most of them were stopped in order.
-   */
+  /** Wall time at which the cluster lost its majority in a mass crash. Undefined if most nodes shut down cleanly. */
   #outageSince(): number | undefined {
     const { core, transport } = this.#running ?? {}
     const voters = (core?.config.config.members ?? []).filter(({ role }) => role !== 'learner')
     const died = voters.map(({ id }) => (id === this.#config.id ? this.#diedMs : (transport?.newsOf(id)?.diedMs ?? 0)))
-    // Of one that was not heard yet nothing is known: it may have been away for long.
+    // A peer that has not reported yet sorts as the oldest: it may have been down for long.
     return died.sort((a, b) => b - a)[Math.floor(voters.length / 2)] || undefined
   }
 
@@ -230,18 +222,18 @@ class RaftHost implements RaftReplicator {
     this.#crowded = isCrowded(this.status().peers)
   }
 
-  /** How long proposals are held at most while leadership is handed over. */
+  /** Longest time that proposals wait during a leadership transfer. */
   get #handTicks(): number {
     const { electionTicks, electionSpreadTicks } = this.#config.raft
     return 2 * (electionTicks + electionSpreadTicks)
   }
 
-  /** The clock as leases of reads measure it. */
+  /** The monotonic clock in ticks, for the leader lease. */
   #nowTicks(): number {
     return this.#env.clock.monotonicMs() / this.#config.raft.tickMs
   }
 
-  /** Runs `use` on the core and then carries out what it asks for. A broken invariant is fatal. */
+  /** Runs `use` on the core and schedules a pump. An exception is fatal. */
   #core(use: (raft: Raft) => void): void {
     const running = this.#running
     if (running === undefined || this.#fatalReason !== undefined || this.#phase === 'stopped') return
@@ -255,9 +247,8 @@ class RaftHost implements RaftReplicator {
   }
 
   /**
-   * Pumps once after all that happens in this turn: requests that arrived on many connections are one append, one message
-   * to each peer, and one answer of each. A single caller has nobody to be grouped with, and what is sent at the end of a
-   * turn leaves in the next one: for it the pump runs at once.
+   * Pumps once at the end of this event-loop iteration, so that concurrent requests share one append and one message
+   * per peer. A lone caller is pumped at once: it has nothing to batch with, and waiting would cost it an iteration.
    */
   #schedule(): void {
     if (this.#pumpQueued) return
@@ -278,7 +269,7 @@ class RaftHost implements RaftReplicator {
       }
       running.members.notice()
       running.snapshots.notice()
-      // Fails those who wait when leadership is lost, then tells the handlers.
+      // On losing leadership, fail the waiters before the handlers are called.
       this.#leaderWatch.notice(running.core.view, () => {
         this.#waiters.failProposals(unknownOutcome)
         running.members.lost()
@@ -321,7 +312,7 @@ class RaftHost implements RaftReplicator {
       this.#schedule()
       return answer
     }
-    // Whoever takes over is known in a moment: who asks now is told then, instead of looking for it.
+    // The new leader will be known shortly. Waiting lets the caller be redirected instead of having to search.
     if (result.reason === 'transferring') {
       const held = this.#waiters.hold(this.#handTicks)
       return (caller?.wait(held) ?? held).then(() => this.propose(payload, caller))
@@ -407,12 +398,12 @@ class RaftHost implements RaftReplicator {
     })
   }
 
-  /** The node cannot go on. Returns the reason, so that callers can throw it. */
+  /** Stops the node after a fatal error. Returns the reason, so that callers can throw it. */
   #fatal(error: unknown): Error {
     const reason = error instanceof Error ? error : new Error(String(error))
     if (this.#fatalReason !== undefined || this.#phase === 'stopped') return reason
     this.#fatalReason = reason
-    // A member that was removed ends as somebody wished.
+    // A removed member stops by the operator's intent, so that is only a warning.
     const removed = isStoreError(reason) && reason.code === 'WRONG_CLUSTER'
     if (removed) this.#env.log.warn('out of the cluster', { reason: reason.message })
     else this.#env.log.error('raft cannot go on', { reason: reason.message })
@@ -448,7 +439,7 @@ class RaftHost implements RaftReplicator {
   }
 }
 
-/** It is known who leads, and nobody is about to take over. */
+/** True if a leader is known and no transfer is in progress. */
 function isSettled({ role, leader, transferring }: RaftView): boolean {
   return !transferring && (role === 'leader' || leader !== '')
 }

@@ -1,17 +1,16 @@
 /**
- * Who is told that this node leads: handlers hear of a term once the node has applied its own first entry in it, and of
- * the loss exactly once.
+ * Notifies handlers of leadership: once this node has applied its first entry of the term, and once when it is lost.
  */
 
 import type { Env } from '../../ports/env.ts'
 import type { RaftView } from '../../core/raft/raft.ts'
 import type { LeaderLoss } from '../common/types.ts'
 
-/** Without a majority for so long: that is told. */
+/** A shorter loss of quorum is not reported. */
 const blinkMs = 1000
-/** Without a leader for so long, something stands in the way of an election: that is logged. */
+/** After this long without a leader, a warning is logged. */
 const missedMs = 10_000
-/** A leader that has led for so long has recorded what it found: those that come and go after a power cut leave it to the next. */
+/** A leader has recorded the outage after this long. Shorter-lived leaders leave that to their successor. */
 const settledMs = 5000
 
 type Handler = (term: number | undefined, loss?: LeaderLoss) => void
@@ -19,26 +18,26 @@ type Handler = (term: number | undefined, loss?: LeaderLoss) => void
 export class LeaderWatch {
   readonly #env: Pick<Env, 'clock' | 'log' | 'metrics'>
   readonly #handlers: Handler[] = []
-  /** Called after every look at the core; for those who wait for a change. */
+  /** Called after every `notice`. */
   readonly #watchers = new Set<() => void>()
   readonly #tickMs: number
   #term: number | undefined
-  /** Who led last, as far as this node knows. */
+  /** The last known leader. */
   #leader = ''
   #announced = false
   /** The leader that this node follows, or followed last. */
   #followed: { readonly leader: string; readonly heardMs: number } | undefined
   #lostMs: number | undefined
   #isMissed = false
-  /** When this node led last, and lost its majority. */
+  /** When this node last lost leadership. */
   #ledMs: number | undefined
-  /** Since when `#leader` leads without a break. */
+  /** Start of `#leader`'s uninterrupted leadership. */
   #leadsSinceMs: number | undefined
   #settled = false
   readonly #id: string
   readonly #outageSince: () => number | undefined
 
-  /** `outageSince`: wall time since when most members were gone, asked when they come up together. */
+  /** `outageSince`: wall time at which most members crashed, if they are restarting together. */
   constructor(
     env: Pick<Env, 'clock' | 'log' | 'metrics'>,
     id: string,
@@ -59,7 +58,7 @@ export class LeaderWatch {
     this.#watchers.add(watcher)
   }
 
-  /** Since it runs there has been a leader that had the time to record in what state it found the cluster. */
+  /** True once some leader since this node's start has lasted long enough to record an outage. */
   get settled(): boolean {
     return this.#settled
   }
@@ -68,7 +67,7 @@ export class LeaderWatch {
     this.#watchers.delete(watcher)
   }
 
-  /** Compares with what was seen last; `lost` runs before the handlers hear of a loss. */
+  /** Detects changes since the last call. `lost` runs before the handlers are told of lost leadership. */
   notice(view: RaftView, lost: () => void): void {
     const term = view.role === 'leader' ? view.term : undefined
     this.#settle(view.leader)
@@ -97,7 +96,7 @@ export class LeaderWatch {
     this.#tellWatchers()
   }
 
-  /** Compares with `#leader`, which is that of the last look. */
+  /** Must run before `#leader` is updated. */
   #settle(leader: string): void {
     if (this.#settled) return
     const nowMs = this.#env.clock.monotonicMs()
@@ -132,12 +131,12 @@ export class LeaderWatch {
       const { leader, heardMs } = this.#followed
       return { leader, lastHeardMs: heardMs, detectedMs: this.#lostMs ?? nowMs }
     }
-    // One that has its majority back at once was busy, or they were.
+    // A quorum that is back at once means that nodes were only busy.
     if (this.#ledMs === undefined || nowMs - this.#ledMs < blinkMs) return undefined
     return { leader: this.#id, lastHeardMs: this.#ledMs, detectedMs: this.#ledMs }
   }
 
-  /** Leadership ends here and now, whatever the core says. */
+  /** Ends leadership now, regardless of the core's state. */
   withdraw(): void {
     this.#term = undefined
     if (this.#announced) {
@@ -147,7 +146,7 @@ export class LeaderWatch {
     this.#tellWatchers()
   }
 
-  /** Those of now: a watcher that is told may leave, and one that joins meanwhile waits for the next look. */
+  /** Iterates over a copy, because watchers may be added or removed meanwhile. */
   #tellWatchers(): void {
     const watchers = Array.from(this.#watchers)
     for (const watcher of watchers) watcher()

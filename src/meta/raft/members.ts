@@ -1,12 +1,10 @@
 /**
- * Changes of the members as an operator asks for them, and leadership handed over on request.
+ * Runs the operator's membership changes and leadership transfers. The core decides what is legal; this file, when.
  *
- * Adding: the leader asks the node who it is, tells it what it joins (it begins with an empty log), and proposes it as a
- * learner (a witness counts at once). Any leader makes a learner a voter by itself when a round of replication took less
- * than an election timeout, so that a change of leaders in between stops nothing. Removing refuses what would leave the
- * cluster without an answering majority.
- * Invariants: the core decides what is legal, this file only when; whoever waits is answered, at the latest when this node
- * no longer leads or stops.
+ * To add a node, the leader checks its identity, invites it to join with an empty log, and proposes it as a learner. A
+ * witness votes at once. Any leader promotes a learner once a replication round takes less than an election timeout, so
+ * adding survives a leader change. A removal is refused if no responsive majority would remain. Every waiter is
+ * settled, at the latest when this node steps down or stops.
  */
 
 import { isAddress } from '../../model/address.ts'
@@ -24,43 +22,42 @@ import type { LinkIdentity } from '../peers/link-identity.ts'
 import { unknownOutcome } from './waiters.ts'
 
 const callTimeoutMs = 2000
-/** A node that is to be added may take so long to answer; it is asked again in between. */
+/** How long Hello is retried on a node that is being added. */
 const startingMs = 5000
 const helloRetryMs = 200
-/** How long a caller waits for the node it adds to catch up. The catching up itself goes on after that. */
+/** How long the caller waits for a new node to catch up. Catching up continues afterwards. */
 const catchUpMs = 60_000
-/** How long a change waits for another one that is under way. */
+/** How long a change waits for another one to finish. */
 const turnMs = 10_000
-/** A member this many entries behind would hold up all writes while leadership is handed to it. */
+/** A transfer to a member further behind than this would stall all writes. */
 const transferLagMax = 4096
 /** Addresses of one member. */
 const addressesMax = 8
 /** Changes of members need this cluster version (docs/RULES.md, rule 15). */
 const membershipVersion = 2
 
-/** What membership needs of the replicator. */
 export interface MemberHost {
   readonly env: Env
   readonly core: Raft
   readonly self: LinkIdentity
   readonly config: MetaConfig
-  /** Uses the core, then carries out what it asks for. */
+  /** Runs `step` on the core and schedules the resulting work. */
   use(step: (core: Raft) => void): void
   reachable(id: NodeId): boolean
-  /** Cluster version in force. */
+  /** Active cluster version. */
   version(): number
-  /** The program of `id` supports `versionMax`. */
+  /** Records the highest cluster version that `id` supports. */
   heardVersion(id: NodeId, versionMax: number): void
   notLeader(): StoreError
 }
 
-/** Somebody who waits until `look` gives a value or throws. */
+/** A caller that waits for a condition. */
 interface Watch {
   look(): void
   lost(): void
 }
 
-/** A round of replication to a learner: it ends when the learner has what there was at its start. */
+/** A catch-up round. It ends when the learner has all entries that existed at its start. */
 interface Round {
   readonly target: number
   readonly startedMs: number
@@ -94,7 +91,7 @@ export class Members {
     throw new StoreError('NOT_FOUND', `${doing}: ${id} is no member: "holdfast meta ls" lists them`)
   }
 
-  /** True when the configuration in force is committed and no change is under way. */
+  /** True if the active configuration is committed and not joint. */
   get #settled(): boolean {
     const { core } = this.#host
     return this.#config.outgoing.length === 0 && core.view.commit >= core.config.index
@@ -130,7 +127,7 @@ export class Members {
     const { env, self, config } = this.#host
     const { node: from, incarnation, clusterId, clusterIncarnation } = self
     const request = { from, incarnation, clusterId, clusterIncarnation, addresses: [...config.advertise], peers: [] }
-    // Who adds a node has often started it just now.
+    // The operator may have only just started the node.
     const deadlineMs = env.clock.monotonicMs() + startingMs
     for (;;) {
       try {
@@ -149,12 +146,12 @@ export class Members {
     }
   }
 
-  /** The member that answered, after all that can be said against it. */
+  /** Validates the node's Hello and returns the member to add. */
   #candidate(doing: string, id: NodeId, address: string, hello: Hello): Member {
     const { self } = this.#host
     const refuse = (why: string): StoreError => new StoreError('CONDITION_FAILED', `${doing}: ${why}`)
     if (hello.node !== id || !isHexId(hello.incarnation)) {
-      throw new StoreError('INVALID_ARGUMENT', `${doing}: node ${hello.node} answers at ${address}: give its own id`)
+      throw new StoreError('INVALID_ARGUMENT', `${doing}: node ${hello.node} answers at ${address}: use that id`)
     }
     const known = this.#member(id)
     if (known !== undefined && known.incarnation !== hello.incarnation) {
@@ -165,11 +162,11 @@ export class Members {
       throw refuse(`${address} belongs to another cluster: start it with an empty directory`)
     }
     if (known === undefined && ours && !hello.joining) {
-      throw refuse(`its directory is that of an earlier member: start it with an empty one`)
+      throw refuse(`its directory belongs to a former member: start it with an empty one`)
     }
     if ((hello.versionMax || 1) < this.#host.version()) {
       throw refuse(
-        `its program supports version ${hello.versionMax || 1}, the cluster runs ${this.#host.version()}: upgrade it`,
+        `its binary supports version ${hello.versionMax || 1}, the cluster runs ${this.#host.version()}: upgrade it`,
       )
     }
     const { members } = this.#config
@@ -178,10 +175,10 @@ export class Members {
     if (known === undefined && hello.witness && (voters.length !== 2 || members.length !== 2)) {
       throw refuse(`a witness needs exactly two other meta nodes beside it, there are ${members.length}`)
     }
-    // Beside a witness there is one other while a lost one is being replaced.
+    // A cluster with a witness has a single voter while a lost one is being replaced.
     if (known === undefined && witness !== undefined && members.length > 2) {
       throw refuse(
-        `beside witness ${witness.id} there are two meta nodes and no more: remove the one that is replaced first, or the witness`,
+        `a cluster with witness ${witness.id} can have only two other meta nodes: first remove the node being replaced, or the witness`,
       )
     }
     const own = hello.members.find((member) => member.id === id)?.addresses.filter(isAddress) ?? []
@@ -189,7 +186,7 @@ export class Members {
     return { id, incarnation: hello.incarnation, addresses, role: hello.witness ? 'witness' : 'learner' }
   }
 
-  /** Tells the node what it joins; it makes that durable. */
+  /** Invites the node, which durably records the cluster that it joins. */
   async #invite(doing: string, member: Member, address: string): Promise<void> {
     const { env, self, core } = this.#host
     const members = [...this.#config.members, member].toSorted((a, b) => (a.id < b.id ? -1 : 1)).map(toWire)
@@ -202,7 +199,7 @@ export class Members {
     if (!accepted) {
       throw new StoreError(
         'CONDITION_FAILED',
-        `${doing}: the node at ${address} did not join: look at its log, try again`,
+        `${doing}: the node at ${address} did not join: check its log and try again`,
       )
     }
     this.#mustLead()
@@ -217,7 +214,7 @@ export class Members {
     this.#mustHave(id, doing)
     const rest = this.#config.members.filter((one) => one.id !== id && (one.role === 'voter' || one.role === 'witness'))
     if (rest.length === 0) {
-      throw new StoreError('CONDITION_FAILED', `${doing}: no other meta node decides: add one first`)
+      throw new StoreError('CONDITION_FAILED', `${doing}: there is no other voting meta node: add one first`)
     }
     const answering = rest.filter((one) => one.id === self.node || this.#host.reachable(one.id))
     if (answering.length < Math.floor(rest.length / 2) + 1) {
@@ -229,21 +226,18 @@ export class Members {
     await this.#change(doing, { kind: 'remove', id })
     const gone = (): true | undefined => (this.#settled && this.#member(id) === undefined ? true : undefined)
     await this.#until(gone, catchUpMs, () => {
-      throw new StoreError(
-        'TIMEOUT',
-        `${doing}: not decided in ${catchUpMs / 1000} s: "holdfast meta ls" shows how it stands`,
-      )
+      throw new StoreError('TIMEOUT', `${doing}: not committed within ${catchUpMs / 1000} s: check "holdfast meta ls"`)
     })
   }
 
-  /** This node is reached elsewhere: replicates it. Does nothing when another change is under way; the caller comes again. */
+  /** Replicates a member's new addresses. Does nothing during another change; the caller retries. */
   move(id: NodeId, addresses: readonly string[]): void {
     if (this.#mayMove(id, addresses)) this.#host.use((core) => core.change({ kind: 'move', id, addresses }))
   }
 
   /**
-   * Anybody can say that member `id` is reached elsewhere: replicated only when that very member answers `hello` at the
-   * first address. `hello` never rejects. One at a time: the member says it again.
+   * Handles a claim that member `id` has new addresses. Anybody can send one, so it is replicated only if that member
+   * answers at the first address. `hello` must not reject. Concurrent claims are dropped; the member retries.
    */
   async claim(id: NodeId, addresses: readonly string[], hello: AskHello): Promise<void> {
     const address = addresses[0]
@@ -262,10 +256,10 @@ export class Members {
     return this.#host.core.view.role === 'leader' && news && usable && this.#settled
   }
 
-  /** Proposes a change, as soon as no other one is under way. */
+  /** Proposes a change once no other is in progress. */
   async #change(doing: string, change: MemberChange): Promise<void> {
     const attempt = (): true | undefined => {
-      // Straight at the core: a refusal changes nothing, and must not be a reason to look once more.
+      // Bypasses `use`: a refusal changes nothing and must not trigger another check.
       const result = this.#host.core.change(change)
       if (result.ok) {
         this.#host.use(() => undefined)
@@ -277,7 +271,7 @@ export class Members {
       return undefined
     }
     await this.#until(attempt, turnMs, () => {
-      throw new StoreError('CONDITION_FAILED', `${doing}: another change of the members is under way: try again later`)
+      throw new StoreError('CONDITION_FAILED', `${doing}: another membership change is in progress: try again later`)
     })
   }
 
@@ -288,7 +282,7 @@ export class Members {
     const target = to ?? this.#best()
     if (target === self.node) return target
     const refuse = (why: string): StoreError => new StoreError('CONDITION_FAILED', `hand leadership over: ${why}`)
-    if (target === undefined) throw refuse('no other member that may lead answers')
+    if (target === undefined) throw refuse('no other voter is reachable')
     if (this.#mustHave(target, 'hand leadership over').role !== 'voter')
       throw refuse(`${target} is no voting member: "holdfast meta ls" lists them`)
     if (!this.#host.reachable(target)) throw refuse(`${target} does not answer`)
@@ -314,7 +308,7 @@ export class Members {
     return await this.#until(taken, 3 * tickMs * (electionTicks + electionSpreadTicks), late, 'outlive leadership')
   }
 
-  /** The member that has most of those that may lead and answer. */
+  /** The most up-to-date reachable voter. */
   #best(): NodeId | undefined {
     const { core, self } = this.#host
     const able = this.#config.members.filter((one) => one.role === 'voter' && one.id !== self.node)
@@ -322,7 +316,7 @@ export class Members {
     return answering.toSorted((a, b) => core.matchOf(b.id) - core.matchOf(a.id))[0]?.id
   }
 
-  /** For an orderly stop: another one leads when it resolves, if there is one that can. Never rejects. */
+  /** Transfers leadership before a clean shutdown, if a successor exists. Never rejects. */
   async handOver(): Promise<void> {
     if (this.#host.core.view.role !== 'leader' || this.#best() === undefined) return
     await this.transfer(undefined).catch((error: unknown) => {
@@ -331,7 +325,7 @@ export class Members {
     })
   }
 
-  /** Resolves with what `look` gives, or with what `late` gives or throws after `limitMs`. */
+  /** Resolves with the first defined result of `check`. After `limitMs`, settles with `onTimeout` instead. */
   #until<T>(look: () => T | undefined, limitMs: number, late: () => T, outlives?: 'outlive leadership'): Promise<T> {
     return new Promise<T>((resolve, reject) => {
       const settle = (give: () => T): void => {
@@ -369,18 +363,18 @@ export class Members {
     })
   }
 
-  /** Looks again for everybody who waits: called after whatever the core did. */
+  /** Rechecks all waiters. Called after every pump. */
   notice(): void {
     for (const watch of Array.from(this.#watches)) watch.look()
   }
 
-  /** This node leads no more, or stops: nobody is left waiting. */
+  /** This node stepped down or is stopping. Fails the waiters, except those for a transfer. */
   lost(): void {
     this.#rounds.clear()
     for (const watch of Array.from(this.#watches)) watch.lost()
   }
 
-  /** Leader: makes learners that have caught up voters. */
+  /** Leader: promotes learners that have caught up. */
   tick(): void {
     const { core, config, env } = this.#host
     if (core.view.role !== 'leader' || this.#host.version() < membershipVersion) return

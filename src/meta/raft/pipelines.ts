@@ -1,9 +1,9 @@
 /**
- * The lanes that carry out what the Raft core asks for: one append task at a time (what comes meanwhile gathers for the
- * next: group commit), one user of the state machine at a time, reads of old entries, compaction, the idle watermark.
+ * Runs the Raft core's tasks: appends, applies, reads of old entries, compaction and the idle watermark. One append
+ * runs at a time, and later entries accumulate for the next (group commit). One task at a time uses the state machine.
  *
- * Invariants: the hard-state slot is synced before the log's batch and before `appendDone`, a batch with entries before
- * `appendDone`; entries are applied in order, each once; a failed write is fatal and nothing is written after it.
+ * Invariants: the hard-state slot is synced before the log write. Slot and entries are synced before `appendDone`.
+ * Entries are applied in order, each once. A failed write is fatal, and nothing is written after it.
  */
 
 import { emptyBytes } from '../../base/bytes.ts'
@@ -23,13 +23,12 @@ import type { AppliedEntry, AppliedReply, StateMachine } from '../common/types.t
 const idleTicks = 10
 
 /**
- * How many times its usual entries and bytes the log may hold for a member that is being sent a snapshot: 4 million and 4 GiB.
- * When that is too little the snapshot was in vain and another one is sent, and so for ever while the load lasts.
+ * Factors by which the log may exceed its compaction limits during a snapshot transfer: 4 million entries and 4 GiB.
+ * Beyond that the snapshot is outdated on arrival, and is resent for as long as the load lasts.
  */
 const snapshotEntries = 200
 const snapshotBytes = 64
 
-/** What the lanes need of the replicator. */
 export interface LaneHost {
   readonly env: Env
   readonly machine: StateMachine
@@ -39,21 +38,21 @@ export interface LaneHost {
   readonly transport: Transport
   readonly limits: RaftLimits
   readonly tickMs: number
-  /** True while a snapshot is being installed: nothing is compacted then. */
+  /** True while a snapshot is being installed, which suspends compaction. */
   installing(): boolean
-  /** The filesystem has less free than its reserve. */
+  /** Free space is below the reserve. */
   lowSpace(): boolean
-  /** Last entry that members who were sent a snapshot have; what follows it they still need. */
+  /** Lowest index among members that are catching up from a snapshot. They still need the later entries. */
   snapshotsReached(): number
-  /** The state is that of checkpoint `index`, with this digest. */
+  /** Reports the state's digest at checkpoint `index`. */
   checkpoint(index: number, digest: number): void
   /** Called after every applied group, in order. */
   applied(entries: readonly AppliedEntry[], results: readonly AppliedReply[]): void
-  /** Uses the core, then carries out what it asks for. */
+  /** Runs `step` on the core and schedules the resulting work. */
   use(step: (core: Raft) => void): void
-  /** Carries out now what the core asks for. */
+  /** Runs the core's pending work now. */
   pump(): void
-  /** True when the node cannot go on. */
+  /** True after a fatal error. */
   failed(): boolean
   fatal(error: unknown): void
 }
@@ -61,7 +60,7 @@ export interface LaneHost {
 export class Lanes {
   readonly #host: LaneHost
   readonly #appendSeconds: Histogram
-  /** What is under way, to be waited for at stop. */
+  /** Tasks in flight. A stop waits for them. */
   readonly #tasks = new Set<Promise<void>>()
   #machineQueue: Promise<void> = Promise.resolve()
   #compacting = false
@@ -89,14 +88,14 @@ export class Lanes {
     this.#tasks.add(run)
   }
 
-  /** Runs `task` when nobody else uses the state machine. */
+  /** Runs `task` with exclusive use of the state machine. */
   onMachine(task: () => Promise<void>): Promise<void> {
     const run = this.#machineQueue.then(task)
     this.#machineQueue = run.catch(() => undefined)
     return run
   }
 
-  /** Resolves when any lane has made progress, or after a tick: for loops that look again. */
+  /** Resolves when any task ends, or after a tick. For polling loops. */
   progress(): Promise<void> {
     const tick = new Promise<void>((resolve) => {
       this.#host.env.clock.after(this.#host.tickMs, resolve)
@@ -104,7 +103,7 @@ export class Lanes {
     return Promise.race([...this.#tasks, tick])
   }
 
-  /** Resolves when everything under way has ended, and the watermark covers the whole log. */
+  /** Resolves when all tasks have ended and the watermark covers the whole log. */
   async drain(): Promise<void> {
     await Promise.all(this.#tasks)
     await this.#machineQueue
@@ -121,7 +120,7 @@ export class Lanes {
       const { slots, store, env } = this.#host
       const startMs = env.clock.monotonicMs()
       const { hardState, entries, truncateFrom, commit } = task
-      // The slot first: when the two copies differ after a crash, the newer vote must be the one that was acted upon.
+      // Write the slot first. If the two copies differ after a crash, the slot must hold the newer vote.
       if (hardState !== undefined) await slots.save(hardState)
       const voteAlone = entries.length === 0 && truncateFrom === undefined && hardState !== undefined
       // The slot alone makes a vote durable: an election need not wait for the second copy.
@@ -149,7 +148,7 @@ export class Lanes {
     if (core.view.applied >= task.last || this.#host.failed()) return
     let next = task.first
     while (next <= task.last) {
-      // Groups end at checkpoints, where the digest of the state is looked at.
+      // Groups end at checkpoints, where the state digest is taken.
       const end = checkpointEnd(next, task.last)
       const group = task.entries?.slice(next - task.first, end + 1 - task.first)
       const entries = (group ?? (await store.read(next, end, limits.applyBytes))).map(toApplied)
@@ -179,11 +178,11 @@ export class Lanes {
     this.#host.use((raft) => raft.fetched(task.to, entries))
   }
 
-  /** Drops the prefix that is applied, when there is a lot of it; keeps a margin, and what slow followers still need. */
+  /** Compacts the applied prefix of a large log. Keeps a margin, and the entries that slow followers need. */
   #compactIfLarge(): void {
     const { core, store, limits, machine } = this.#host
     const { compactEntries, compactBytes, trailingEntries } = limits
-    // What the state would have to replay after a crash stays.
+    // Keep the entries that the state would replay after a crash.
     const applied = Math.min(core.view.applied, machine.durableIndex())
     const kept = applied - core.log.baseIndex
     const over = Math.max(kept / compactEntries, store.bytes / compactBytes)
@@ -191,7 +190,7 @@ export class Lanes {
     let target = applied - Math.min(trailingEntries, Math.floor(kept / 4))
     // A follower that is merely slow is spared the snapshot, up to four times the size.
     if (over <= 4) target = Math.min(target, core.slowestMatch())
-    // One that is sent a snapshot needs what comes meanwhile, or would never be done: kept as long as disks bear it.
+    // A member that receives a snapshot needs the entries after it, or never catches up. Keep them if space allows.
     const borne = kept <= compactEntries * snapshotEntries && store.bytes <= compactBytes * snapshotBytes
     if (borne && !this.#host.lowSpace()) target = Math.min(target, this.#host.snapshotsReached())
     const term = core.log.term(target)
@@ -205,7 +204,7 @@ export class Lanes {
     })
   }
 
-  /** When nothing was appended for a while, the watermark catches up with the log, so that its end is covered too. */
+  /** Advances the watermark to the end of an idle log. */
   tick(): void {
     // The state may have become durable since the last group.
     this.#compactIfLarge()
@@ -214,14 +213,13 @@ export class Lanes {
     this.run(() => this.#closeWatermark())
   }
 
-  /** The core may know that more is committed, of entries that the log does not have yet: it has others at their places. */
+  /** Caps commit at the durable index. Beyond it, the stored log may still hold entries that are being replaced. */
   #closeWatermark(): Promise<void> {
     const { core, store } = this.#host
     return store.closeWatermark(Math.min(core.view.commit, core.log.durable))
   }
 }
 
-/** An entry as the state machine takes it. */
 export function toApplied(entry: Entry): AppliedEntry {
   const { index, term } = entry
   return { index, term, payload: entry.type === 'command' ? entry.payload : emptyBytes }

@@ -1,4 +1,4 @@
-/** The Raft service of a meta node on the network: who am I, join, messages, snapshots. Not for clients. */
+/** The Raft service between meta nodes: hello, form, messages and snapshots. Not for clients. */
 
 import type { StoreError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
@@ -11,14 +11,13 @@ import type { Formation } from '../peers/formation.ts'
 import type { Running } from './assemble.ts'
 import { receiveSnapshot } from '../peers/snapshot-transfer.ts'
 
-/** What the service needs of the replicator. */
 export interface ServiceHost {
   readonly env: Env
   readonly formation: Formation
   /** Aborts when the node stops. */
   readonly signal: AbortSignal
   running(): Running | undefined
-  /** Why there is nothing to talk to. */
+  /** The error for calls that arrive while the node is starting or stopping. */
   notRunning(): StoreError
 }
 
@@ -47,7 +46,7 @@ export function bindRaft(server: NetServer, host: ServiceHost): void {
   })
 }
 
-/** Says who this node is; a leader also looks whether the member that asks is reached elsewhere now. */
+/** Reports this node's identity. A leader also checks whether the caller's addresses have changed. */
 function answerHello(host: ServiceHost, request: holdfast.v1.HelloRequest): holdfast.v1.HelloReply.$Properties {
   host.formation.asked(request.from, request.incarnation)
   const running = host.running()
@@ -59,7 +58,7 @@ function answerHello(host: ServiceHost, request: holdfast.v1.HelloRequest): hold
   if (isMember) {
     const { from: id, addresses } = request
     const claim = members.claim(id, addresses, (address) => host.formation.hello({ id, address }))
-    // Whoever asks does not wait for it. What can fail there is a broken invariant of the core, which ends the node anyway.
+    // The caller does not wait for this. Only a broken invariant can fail here, and that stops the node anyway.
     claim.catch(() => undefined)
   }
   const { index, config } = core.log.configAt(core.view.commit)

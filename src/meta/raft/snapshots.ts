@@ -1,12 +1,9 @@
 /**
- * Snapshots as the replicator moves them: taken from the state machine and streamed to a follower that is too far
- * behind; received and put in place of the local state and log.
+ * Sends snapshots to followers that are too far behind, and installs received ones.
  *
- * Order of an install: the install record is durable; the state machine builds the new state
- * beside the old one and makes it durable; before it swaps, appends are held and the offer is looked at again; then one
- * batch makes the log match; only then the snapshot is acknowledged. A failure before the swap leaves the old state in
- * place; one that comes later is fatal, whether the swap happened or not: the next start finds out, and finishes or undoes
- * the install.
+ * Install order: write the install record; build the new state durably beside the old; pause appends and recheck the
+ * offer; swap the states; make the log match in one write; acknowledge. A failure before the swap keeps the old state.
+ * Any later failure is fatal, and the next start finishes or rolls back the install.
  */
 
 import { asStoreError, StoreError } from '../../model/errors.ts'
@@ -20,7 +17,6 @@ import { sendSnapshot } from '../peers/snapshot-transfer.ts'
 import type { LinkIdentity } from '../peers/link-identity.ts'
 import type { StateImage, StateMachine } from '../common/types.ts'
 
-/** What snapshots need of the replicator. */
 export interface SnapshotHost {
   readonly env: Env
   readonly machine: StateMachine
@@ -30,34 +26,33 @@ export interface SnapshotHost {
   /** Aborts when the node stops. */
   readonly signal: AbortSignal
   addressOf(id: NodeId): string
-  /** Runs `task` when nobody else uses the state machine. */
+  /** Runs `task` with exclusive use of the state machine. */
   onMachine(task: () => Promise<void>): Promise<void>
-  /** Uses the core, then carries out what it asks for. */
+  /** Runs `step` on the core and schedules the resulting work. */
   use(step: (core: Raft) => void): void
-  /** Carries out now what the core asks for. */
+  /** Runs the core's pending work now. */
   pump(): void
-  /** Resolves when any lane has made progress. */
+  /** Resolves when any pipeline has made progress. */
   progress(): Promise<void>
-  /** True when the node cannot go on or is stopping. */
+  /** True after a fatal error or a stop. */
   failed(): boolean
-  /** The state machine holds another state now. */
+  /** Called after the state machine's state was replaced. */
   replaced(): void
   /** Ends the node; returns the reason. */
   fatal(error: unknown): Error
 }
 
-/** Between a snapshot that was not taken and the next try: each is an image of the state, and the member may be busy. */
+/** Delay before retrying a failed snapshot. Each attempt takes a new image, and the member may be busy. */
 const retryMs = 1000
-/** Who lacks fewer entries than this has caught up. */
+/** A member within this many entries has caught up. */
 const caughtUpEntries = 1024
-/** Who has its snapshot and takes no further entry for so long must not hold the log back any longer. */
+/** A member that makes no progress for this long after its snapshot no longer delays compaction. */
 const stuckMs = 30_000
 
-/** The snapshot that is being installed. */
 interface Installing {
   readonly term: number
   readonly giveUp: (error: StoreError) => void
-  /** Resolves when it was installed or given up. */
+  /** Resolves when the install has finished or was aborted. */
   readonly ended: Promise<void>
 }
 
@@ -74,9 +69,9 @@ async function* noPieces(): AsyncGenerator<Uint8Array> {}
 export class Snapshots {
   readonly #host: SnapshotHost
   #installing: Installing | undefined
-  /** Members that are sent a snapshot, or were and have not caught up since. */
+  /** Members that are receiving a snapshot, or still catching up after one. */
   readonly #sent = new Map<NodeId, Sent>()
-  /** Aborts when this node leads no more. */
+  /** Aborts when this node steps down. */
   #leading = new AbortController()
 
   constructor(host: SnapshotHost) {
@@ -88,8 +83,8 @@ export class Snapshots {
   }
 
   /**
-   * Last entry that every member has who was sent a snapshot and has not caught up since. What follows it must stay in the
-   * log: the snapshot of a large state takes minutes, and without what was appended meanwhile it would be sent for ever.
+   * Lowest index among members that are catching up from a snapshot. Later entries must stay in the log: a large
+   * snapshot takes minutes, and without them it would be resent forever.
    */
   get reached(): number {
     const { core, env } = this.#host
@@ -109,23 +104,17 @@ export class Snapshots {
     return lowest
   }
 
-  /**
-   * This node leads no more: what it still sends would be refused at its end, and keeps the member from taking that of the
-   * next leader.
-   */
+  /** Aborts transfers on stepping down. They would be refused anyway, and would block the next leader's. */
   lost(): void {
     this.#leading.abort()
     this.#leading = new AbortController()
   }
 
-  /**
-   * Looked at after whatever the core did. Who sends the snapshot that is being installed may lead no more, and be gone without a
-   * word: until its transfer is given up nothing is applied here.
-   */
+  /** Called after every pump. Aborts an install from a deposed leader, whose stalled transfer would block apply. */
   notice(): void {
     const installing = this.#installing
     if (installing === undefined || this.#host.core.view.term <= installing.term) return
-    installing.giveUp(new StoreError('UNAVAILABLE', 'install a snapshot: its sender leads no more'))
+    installing.giveUp(new StoreError('UNAVAILABLE', 'install a snapshot: the sender is no longer the leader'))
   }
 
   /** Streams the current state to `to` and tells the core how that went. */
@@ -164,7 +153,7 @@ export class Snapshots {
       this.#sent.delete(to)
       await this.#rest(sent.movedMs + retryMs)
     }
-    // Of another term it says nothing: what is sent in that one has an end of its own.
+    // Ignore the result if the term has changed. Transfers of the new term report their own.
     if (core.view.term === term) this.#host.use((raft) => raft.snapshotSent(to, installed, index))
   }
 
@@ -173,7 +162,7 @@ export class Snapshots {
     while (this.#host.env.clock.monotonicMs() < untilMs && !this.#host.failed()) await this.#host.progress()
   }
 
-  /** The state as of now; for a witness the mark alone. */
+  /** The current state; for a witness, only its index and term. */
   async #imageFor(to: NodeId): Promise<StateImage> {
     const { core, machine } = this.#host
     const member = core.config.config.members.find((item) => item.id === to)
@@ -189,8 +178,7 @@ export class Snapshots {
   }
 
   /**
-   * Receives and installs a snapshot. Rejects, with the old state in place, when it cannot. `giveUp` ends the transfer unless
-   * all of it is here.
+   * Receives and installs a snapshot. On rejection the old state stays. `abortTransfer` ends an incomplete transfer.
    */
   async install(
     offer: SnapshotOffer,
@@ -201,13 +189,13 @@ export class Snapshots {
     const refuse = (why: string): StoreError => new StoreError('UNAVAILABLE', `install a snapshot: ${why}`)
     while (this.#installing !== undefined) {
       if (offer.term <= this.#installing.term) throw refuse('another one is being installed')
-      // Who sent that one leads no more. A leader that froze or lost its power does not end it.
-      this.#installing.giveUp(refuse('another leader sends one'))
+      // The older transfer's sender was deposed. If it froze or lost power, it will never end the transfer itself.
+      this.#installing.giveUp(refuse('a newer leader is sending one'))
       await this.#installing.ended
     }
     if (this.#host.failed()) throw refuse('the node is stopping')
     this.#host.use((raft) => raft.offerSnapshot(offer))
-    if (this.#host.failed() || !core.wantsSnapshot(offer)) throw refuse('it is not wanted any more')
+    if (this.#host.failed() || !core.wantsSnapshot(offer)) throw refuse('it is no longer needed')
     let end = (): void => {}
     const ended = new Promise<void>((resolve) => {
       end = resolve
@@ -251,7 +239,7 @@ export class Snapshots {
     }
   }
 
-  /** Resolves when the log stands still and the snapshot is still wanted. */
+  /** Pauses appends. Throws if the snapshot is no longer needed. */
   async #standStill(offer: SnapshotOffer): Promise<void> {
     const { core } = this.#host
     while (core.hasUnsaved || !core.hold(true)) {
@@ -261,7 +249,7 @@ export class Snapshots {
       await this.#host.progress()
     }
     if (this.#host.failed() || !core.wantsSnapshot(offer)) {
-      throw new StoreError('UNAVAILABLE', 'install a snapshot: it is not wanted any more')
+      throw new StoreError('UNAVAILABLE', 'install a snapshot: it is no longer needed')
     }
   }
 }

@@ -1,4 +1,4 @@
-/** What the replicator tells of itself and its peers, also as metrics; read from the core, never stored. */
+/** The status and metrics of the replicator and its peers, derived from the core. */
 
 import type { MetaConfig } from '../../config/types.ts'
 import type { NodeId } from '../../model/ids.ts'
@@ -8,24 +8,22 @@ import type { Sample } from '../../ports/metrics.ts'
 import type { PeerNews } from '../peers/peer-table.ts'
 import type { PeerStatus, ReplicatorStatus } from '../common/types.ts'
 
-/** What status takes from elsewhere than the core. */
 export interface StatusSource {
   readonly core: Raft
   readonly config: MetaConfig
-  /** What this node says of itself. */
+  /** This node's own version, space and crash time. */
   readonly own: PeerNews
-  /** A peer has taken our messages on its current stream, and speaks. */
+  /** True if the peer accepted our current stream and was heard from recently. */
   reachable(id: NodeId): boolean
   newsOf(id: NodeId): PeerNews | undefined
   readonly diverged: readonly NodeId[]
 }
 
-/** Status of a running node. */
 export function statusOf(source: StatusSource): ReplicatorStatus {
   const { core, config, own, diverged } = source
   const { id } = config
   const { role, term, commit, applied, leader, solo } = core.view
-  // Our own addresses are those of this start; what the cluster knows may be older.
+  // Use this node's advertised addresses, because those in the configuration may be stale.
   const addressesOf = (member: Member): readonly string[] => (member.id === id ? config.advertise : member.addresses)
   const { members } = core.config.config
   const peers = members.map((member): PeerStatus => {
@@ -55,13 +53,13 @@ export function statusOf(source: StatusSource): ReplicatorStatus {
   }
 }
 
-/** A member on its way out still replicates. */
+/** A member that is being removed still replicates. */
 function shownRole(role: MemberRole): PeerStatus['role'] {
   if (role === 'learner') return 'learner'
   return role === 'witness' || role === 'leaving-witness' ? 'witness' : 'follower'
 }
 
-/** For a scrape; what only a leader knows is told by it alone. */
+/** Raft gauges. Only the leader reports those about peers. */
 export function raftSamples({ id, role, term, commit, applied, peers, solo, diverged }: ReplicatorStatus): Sample[] {
   const own: Sample[] = [
     { name: 'holdfast_raft_term', value: term },

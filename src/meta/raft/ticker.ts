@@ -1,8 +1,6 @@
 /**
- * The ticks of Raft: one call a tick, by the monotonic clock.
- *
- * Rules: ticks that were missed are not made up for (a process that was paused must not see its whole pause as silence of
- * the leader); after a late timer, what arrived meanwhile is heard before the tick. Small delays do not add up.
+ * Drives Raft's ticks from the monotonic clock, without drift. Missed ticks are skipped, so that a paused process does
+ * not mistake its pause for leader silence. After a late timer, pending messages are processed before the tick.
  */
 
 import type { Clock, Timer } from '../../ports/clock.ts'

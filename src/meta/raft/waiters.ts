@@ -1,10 +1,9 @@
 /**
- * Callers that wait: for their proposal to be applied, for a linearizable read to be safe, or for the end of a transfer of
- * leadership before they propose.
+ * Callers that wait for a proposal to apply, for a linearizable read, or for a leadership transfer to end.
  *
- * Invariants: every waiter is settled exactly once; a proposal succeeds only when its own (term, index) was applied;
- * when leadership is lost its outcome is unknown, never "failed"; a read is given up after a while, because a follower's
- * leader may be gone. Both tables are bounded by the core's limits.
+ * Invariants: every waiter is settled exactly once. A proposal succeeds only if its own (term, index) was applied. If
+ * leadership is lost, its outcome is unknown, never "failed". Reads time out, because a follower's leader may be dead.
+ * The core's limits cap both tables.
  */
 
 import { PassingMap } from '../../base/churn-map.ts'
@@ -21,14 +20,14 @@ interface Proposal {
 interface Held {
   readonly resolve: () => void
   readonly reject: (error: StoreError) => void
-  /** Tick at which it is let go. */
+  /** Tick at which it is released. */
   readonly expires: number
 }
 
 interface Read {
   readonly resolve: () => void
   readonly reject: (error: StoreError) => void
-  /** Tick at which it is given up. */
+  /** Tick at which it times out. */
   readonly expires: number
 }
 
@@ -50,14 +49,14 @@ export class Waiters {
     return this.#held.length > 0
   }
 
-  /** Resolves when it is known who leads after the transfer, or after `ticks`. */
+  /** Resolves when the leader after the transfer is known, or after `ticks`. */
   hold(ticks: number): Promise<void> {
     return new Promise((resolve, reject) => {
       this.#held.push({ resolve, reject, expires: this.#ticks + ticks })
     })
   }
 
-  /** Lets everybody propose who was held, or learn where the leader is. */
+  /** Releases all held callers, to propose or be redirected. */
   release(): void {
     const held = this.#held
     this.#held = []
@@ -99,12 +98,12 @@ export class Waiters {
     this.#reads.delete(token)
   }
 
-  /** Gives up reads whose time is over, and lets go who was held too long. */
+  /** Times out reads and releases callers that were held too long. */
   tick(expired: () => StoreError): void {
     this.#ticks++
-    // The first one that was held waits longest.
+    // The first caller has waited longest.
     if ((this.#held[0]?.expires ?? Number.POSITIVE_INFINITY) <= this.#ticks) this.release()
-    // Reads are in the order in which they came, and all wait equally long.
+    // Reads are in arrival order and share one timeout.
     for (const [token, read] of this.#reads) {
       if (read.expires > this.#ticks) break
       this.#reads.delete(token)
@@ -139,14 +138,14 @@ export class Waiters {
     this.#confirmed.splice(0, served)
   }
 
-  /** Leadership is lost: what was proposed may still take effect. The core gives up reads by itself. */
+  /** Leadership is lost, but the proposals may still commit. The core cancels reads itself. */
   failProposals(error: () => StoreError): void {
     const proposals = [...this.#proposals.values()]
     this.#proposals.clear()
     for (const proposal of proposals) proposal.reject(error())
   }
 
-  /** The node stops: nobody is left waiting. */
+  /** Rejects all waiters when the node stops. */
   failAll(proposalError: () => StoreError, readError: () => StoreError): void {
     const reads = [...this.#reads.values(), ...this.#confirmed.map((item) => item.read)]
     this.#reads.clear()
@@ -161,7 +160,7 @@ export class Waiters {
 export function unknownOutcome(): StoreError {
   return new StoreError(
     'UNAVAILABLE',
-    'replicate a command: this meta node stopped leading before it was decided: it may still take effect',
+    'replicate a command: this meta node lost leadership before the command was committed: it may still take effect',
     { outcome: 'unknown' },
   )
 }

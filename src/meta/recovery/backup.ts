@@ -1,9 +1,7 @@
 /**
- * Backups of the metadata: a consistent image of the state, streamed as the bytes of a backup file while the node serves.
- *
- * Every node with a state gives one, so that the leader need not; what was acknowledged before the call is in it. The image
- * is read as fast as the caller takes it, and holds a few pieces in memory whatever its size. A caller that takes nothing is
- * left, because an open image keeps the store from giving space back.
+ * Streams a consistent metadata backup while the node keeps serving. Any member with a state can provide one, to spare
+ * the leader, and it includes everything acknowledged before the call. It is read at the caller's pace, in constant
+ * memory. A caller that stops reading is disconnected, because an open image blocks space reclamation.
  */
 
 import { asStoreError, StoreError } from '../../model/errors.ts'
@@ -17,7 +15,7 @@ import { linearizable } from '../rpc/handlers.ts'
 import { IdleGuard, idleMs } from '../peers/idle-guard.ts'
 import type { MetaMachine } from '../state/machine.ts'
 
-/** Images that are open at a time, over all callers. */
+/** Limit on concurrent backups. */
 const backupsMax = 2
 const messageBytesMax: number = 512 * 1024
 
@@ -28,7 +26,7 @@ export interface BackupDeps extends Omit<HandlerDeps, 'env' | 'machine' | 'minZo
   readonly machine: HandlerDeps['machine'] & Pick<MetaMachine, 'image'>
 }
 
-/** Serves backups on `server`. Call what it returns when the node stops: those under way end with an error. */
+/** Serves backups on `server`. Call the returned function on shutdown to fail the backups in progress. */
 export function serveBackups(server: NetServer, deps: BackupDeps): () => void {
   const running = new Set<Outlet>()
   let stopped = false
@@ -41,7 +39,10 @@ export function serveBackups(server: NetServer, deps: BackupDeps): () => void {
       const refusal = stopped
         ? stopping()
         : running.size >= backupsMax
-          ? new StoreError('OVERLOADED', `back up the metadata: this meta node makes ${running.size} backups already`)
+          ? new StoreError(
+              'OVERLOADED',
+              `back up the metadata: this meta node is already running ${running.size} backups`,
+            )
           : undefined
       if (refusal !== undefined) {
         outlet.fail(refusal)
@@ -82,7 +83,7 @@ async function send(deps: BackupDeps, outlet: Outlet): Promise<void> {
   env.log.info('backup sent', { index, tookMs: env.clock.wallMs() - createdMs })
 }
 
-/** The file part by part. The image is begun first, so that it is closed whenever the reader stops. */
+/** Yields the backup file. Starts iterating the image first, so that it is closed whenever the reader stops. */
 async function* fileOf(
   writer: BackupWriter,
   head: BackupHead,
@@ -97,7 +98,7 @@ async function* fileOf(
   yield writer.end()
 }
 
-/** One caller: takes bytes at its pace, and ends once. */
+/** One backup's outgoing stream, with backpressure and an idle timeout. */
 class Outlet {
   readonly #stream: Caller
   readonly #guard: IdleGuard
@@ -108,11 +109,11 @@ class Outlet {
   constructor(stream: Caller, env: Pick<Env, 'clock'>) {
     this.#stream = stream
     this.#guard = new IdleGuard(env.clock, () =>
-      this.fail(new StoreError('TIMEOUT', `back up the metadata: the caller took nothing for ${idleMs} ms`)),
+      this.fail(new StoreError('TIMEOUT', `back up the metadata: the client read nothing for ${idleMs} ms`)),
     )
     stream.onDrain(() => this.#drained())
     stream.onClose((error) => {
-      this.fail(error ?? new StoreError('CANCELLED', 'back up the metadata: the caller went away'))
+      this.fail(error ?? new StoreError('CANCELLED', 'back up the metadata: the client disconnected'))
     })
   }
 

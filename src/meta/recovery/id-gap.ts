@@ -1,12 +1,10 @@
 /**
- * The leap of a state that may be older than what disks and clients have seen (docs/RULES.md, rule 2): chunk ids, disk numbers and
- * versions, which are the indexes of entries, go on beyond all that the lost metadata can have given out after it.
+ * A recovered or restored state may be older than what disks and clients have seen (docs/RULES.md, rule 2). So chunk
+ * ids, disk numbers and object versions (Raft indexes) skip past all that the lost metadata can have allocated.
  *
- * How far depends on the new incarnation of the cluster, which is drawn at random: of two lives that begin with the same state, because
- * the first was lost too, each has numbers of its own. The chance that they are the same incarnation, and begin with the same numbers, is
- * 1 in 65,536; that one comes to versions of the other within 10^9 entries, 1 in 3,000. A higher incarnation has higher numbers.
- *
- * It is written into the state offline, and decided by no entry: the state is the first member's, and the others copy it.
+ * The gap grows with the new, random cluster incarnation, so two recoveries from the same state use different numbers.
+ * They get the same incarnation with a chance of 1 in 65,536, and their versions overlap within 10^9 entries with a
+ * chance of 1 in 3,000. The gap is written into the first member's state offline. Other members copy that state.
  */
 
 import { decode, encode } from '../../base/schema.ts'
@@ -17,23 +15,23 @@ import { StoreError } from '../../model/errors.ts'
 import { chunkIdsEnd, leaseSpan } from '../../model/ids.ts'
 import type { Kv, KvOperation } from '../../ports/kv.ts'
 
-/** What is left out, because it may have been given out after a state. */
+/** How many ids of each kind to skip. */
 export interface Leap {
   readonly leases: number
   readonly disks: number
-  /** A version is the index of its entry, so it shows: decimal, to stay readable. */
+  /** A round decimal number, because users see indexes as object versions. */
   readonly entries: number
 }
 
-/** The least for a survivor. It lacks what came after it was cut off: seconds, or weeks. */
+/** Minimum gap for a survivor, which may have been cut off for seconds or for weeks. */
 export const recoveryLeap: Leap = { leases: 2 ** 20, disks: 128, entries: 10_000_000_000 }
-/** The least for a backup, which may be older than that, and from before a recovery: what was given out after it is left out, too. */
+/** Minimum gap for a backup, which may be older still, and may predate a recovery and its gap. */
 export const restoreLeap: Leap = { leases: 2 ** 24, disks: 1024, entries: 100_000_000_000 }
 
 /**
- * The leap to an incarnation that is `incarnations` higher. There are 2^21 (model/fence.ts), and they end before the numbers do: all
- * together leap over 2^48 chunk ids, 2^17 disk numbers, at every one of which a recovery looks (core/meta/cluster.ts), and 2.1 * 10^14
- * indexes, which stay below 2^48 (core/raft/replication/progress.ts).
+ * The gap for a cluster incarnation that is `incarnations` higher. All 2^21 incarnations (model/fence.ts) together skip
+ * 2^48 chunk ids, 2^17 disk numbers and 2.1 * 10^14 indexes. A recovery scans every disk number (core/meta/cluster.ts),
+ * and indexes must stay below 2^48 (core/raft/replication/progress.ts).
  */
 export function leapOver(least: Leap, incarnations: number): Leap {
   return {
@@ -43,14 +41,13 @@ export function leapOver(least: Leap, incarnations: number): Leap {
   }
 }
 
-/** Without that record a cluster would be founded anew over the old one's data, and give out all its numbers again. */
+/** Without the cluster record, a new cluster would be initialized over the old data and reuse all its ids. */
 export function clusterLost(): StoreError {
-  const text =
-    'the state has lost the record of the cluster, by which numbers are given out: use another survivor or a backup'
+  const text = 'the state has lost the cluster record, which tracks allocated ids: use another survivor or a backup'
   return new StoreError('CONDITION_FAILED', `recover the metadata: ${text}`)
 }
 
-/** Takes the state in `kv` ahead, to a cluster of the id `clusterId` if it is given; on disk when it resolves, to the index that the state is at. */
+/** Durably applies the gap to the state in `kv`, and sets `clusterId` if given. Resolves to the new applied index. */
 export async function leapAhead(kv: Kv, leap: Leap, clusterId?: string): Promise<number> {
   const applied = readApplied(kv)
   const index = applied.index + leap.entries

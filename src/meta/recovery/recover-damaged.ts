@@ -1,8 +1,7 @@
 /**
- * What `meta recover --drop-damaged` makes do with when log or identity of the last copy of the metadata are damaged.
- *
- * The state holds everything that was carried out, so a log can begin anew behind it. What is intact of the old log after that
- * is carried out first: from then on the state has it, and a recovery that is repeated needs the damaged log no more.
+ * `meta recover --drop-damaged`: handles a damaged log or identity in the last copy of the metadata. The state holds
+ * everything applied, so a new log can start after it. The old log's intact later entries are applied first, so that a
+ * repeated recovery no longer needs the damaged log.
  */
 
 import { isStoreError, StoreError } from '../../model/errors.ts'
@@ -19,29 +18,29 @@ import { createMachine, pointerFile } from '../state/machine.ts'
 import { openLog } from '../raft/boot.ts'
 import { toApplied } from '../raft/pipelines.ts'
 
-/** Entries that are carried out at a time. */
+/** Entries applied per batch. */
 const groupEntries = 1024
 
-/** The log of a survivor, as its recovery goes on with it. */
+/** A survivor's log, as recovery sees it. */
 export interface SurvivorLog {
   readonly recovered: RecoveredLog
-  /** What is damaged and given up; undefined when nothing is. */
+  /** Describes the damaged part that is dropped, if any. */
   readonly damage: string | undefined
-  /** The log to write to. A damaged one is replaced before it resolves; `copy` is where it is kept. */
+  /** Returns the log to write to, after replacing a damaged one. `copy` is where the damaged log is kept. */
   readonly renew: () => Promise<{ readonly store: RaftLog; readonly copy: string | undefined }>
 }
 
-/** True when a part of a directory is damaged, of which another may know the same. */
+/** True for errors that mean damaged or missing files. */
 export function isDamage(error: unknown): error is StoreError {
   return isStoreError(error) && (error.code === 'CORRUPT' || error.code === 'DATA_LOST')
 }
 
-/** What an error found, without its advice to remove the member: that would end the last copy. */
+/** The error message without its advice to remove the member, which would destroy the last copy. */
 export function findingOf({ message }: StoreError): string {
   return message.split(': remove this')[0] as string
 }
 
-/** Opens the log behind a state at `applied`. A damaged one is refused unless `dropDamaged`. */
+/** Opens the log of a state at `applied`. A damaged log is refused unless `dropDamaged` is set. */
 export async function openSurvivorLog(
   stores: NodeStores,
   place: LogPlace,
@@ -85,7 +84,7 @@ function keptOf(applied: number, kept: number, last: number): string {
   return `the state has all entries up to ${applied}${intact}; ${lost}`
 }
 
-/** Brings the state forward, by what `from` gives of the entries from `first` on, until there are none; on disk when it resolves. */
+/** Durably applies the entries that `from` returns, until it returns none. */
 export async function carryOut(stores: NodeStores, from: (first: number) => Promise<readonly Entry[]>): Promise<void> {
   const machine = createMachine(stores)
   await machine.open()
@@ -95,14 +94,14 @@ export async function carryOut(stores: NodeStores, from: (first: number) => Prom
       if (entries.length === 0) break
       await machine.apply(entries.map(toApplied))
     }
-    // An image waits until all of it is written.
+    // Taking a snapshot waits for the flush.
     await (await machine.snapshotQueries()).close()
   } finally {
     await machine.close()
   }
 }
 
-/** The newest configuration that can be read of the log, whatever the state is like. */
+/** The newest readable configuration in the log. Does not need the state. */
 export async function newestConfig(stores: NodeStores, log: LogFormat): Promise<ClusterConfig | undefined> {
   const salvage = new Salvage({ index: Number.POSITIVE_INFINITY, term: 0 })
   const place = await openPlace(stores, log)
@@ -114,7 +113,7 @@ export async function newestConfig(stores: NodeStores, log: LogFormat): Promise<
   return salvage.config
 }
 
-/** Throws CONDITION_FAILED when there are states that came by snapshots: to be called when the file that names one of them says nothing. */
+/** Call when the pointer file is missing or damaged. Throws CONDITION_FAILED if a store from a snapshot exists. */
 export async function refuseUnnamedState({ kv }: NodeStores, doing: string): Promise<void> {
   const names = ((await kv.list?.()) ?? []).filter((name) => /^state-[1-9]\d*$/.test(name))
   const [first] = names
@@ -129,8 +128,8 @@ export async function refuseUnnamedState({ kv }: NodeStores, doing: string): Pro
 }
 
 /**
- * The identity that a damaged or missing file had. The slots of the hard state say whose the directory is, the configuration in the log
- * knows the name of that member; what else there was ends with the recovery. Throws CORRUPT when one of the two is silent.
+ * Rebuilds a damaged or missing identity: incarnations from the hard state, the node id from the log's configuration.
+ * Recovery resets the other fields anyway. Throws CORRUPT if either source is unreadable.
  */
 export async function rebuildIdentity(stores: NodeStores, doing: string): Promise<Identity> {
   const owner = await slotOwner(stores.files)
@@ -141,7 +140,7 @@ export async function rebuildIdentity(stores: NodeStores, doing: string): Promis
   if (owner === undefined || config === undefined || self === undefined) {
     throw new StoreError(
       'CORRUPT',
-      `${doing}: ${metaIdentityName} is damaged or missing, and hard state and log do not say any more whose the directory is: restore a backup`,
+      `${doing}: ${metaIdentityName} is damaged or missing, and it cannot be rebuilt from the hard state and log: restore a backup`,
     )
   }
   return { ...newIdentity(self.id, owner.incarnation, isWitness(self.role)), ...owner, config, ready: true, log }

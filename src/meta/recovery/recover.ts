@@ -1,17 +1,16 @@
 /**
- * `holdfast meta recover`: makes a new cluster of one member from the directory of one survivor, when the majority of the
- * old one is gone for good (docs/RULES.md, rule 2). Offline: the stores' locks refuse a node that runs.
+ * `holdfast meta recover`: turns one survivor's directory into a single-member cluster after the majority is
+ * permanently lost (docs/RULES.md, rule 2). It runs offline; the store locks exclude a running node.
  *
- * Everything intact in the survivor's log is kept, whether or not it is known to have been committed; what only the lost
- * members had is lost, and nothing that they may have given out is given out again (id-gap.ts). The cluster's incarnation rises,
- * so that nothing of the old members is heard or believed again, and the term rises, so that no entry of the new cluster can
- * be mistaken for one of theirs.
- * Order, each step durable before the next, and the whole repeatable after a crash anywhere: the intent with term, index and
- * incarnation in the identity; in the state, that it was recovered; of a damaged log, if that is allowed, what is intact of it in
- * the state, then the log out of the way, then a new one that begins behind the state; the rest of the log in the state, then state
- * and log far beyond it; the hard-state slot of the new term and incarnation; a configuration entry with this member alone, in
- * the log; the identity of the new incarnation. A node refuses to start between the first and the last. The slots may be damaged
- * or behind: the new term is above all that is known, and the new incarnation above all terms.
+ * Every intact log entry is kept, committed or not. Entries that only the lost members had are gone, but their ids are
+ * never reused (id-gap.ts). A new cluster incarnation fences the old members, and a new term separates new entries from
+ * theirs. The hard state may be damaged or stale: the new term exceeds all known terms, and incarnations outrank terms.
+ *
+ * Each step is durable before the next. After a crash the command can be repeated; until then the node will not start.
+ * 1. Write the intent (term, index, incarnation) to the identity, and mark the state as recovered.
+ * 2. If the log is damaged and may be dropped: apply its intact entries, move it aside, and start a new log.
+ * 3. Apply the rest of the log, then advance state and log by the id gap.
+ * 4. Write the new hard state, a configuration entry with only this member, and the final identity.
  */
 
 import { emptyBytes, toHex } from '../../base/bytes.ts'
@@ -44,62 +43,62 @@ import {
 } from './recover-damaged.ts'
 import { mendedFile, mendState } from '../state/corruption-check.ts'
 
-/** A process that is paused or busy `does not answer`: it is there, and would go on. */
+/** `does not answer`: the process exists but is paused or busy, and may resume. */
 export type Presence = 'runs' | 'does not answer'
 
-/** What of the cluster is at an address; undefined: nothing. */
+/** Probes an address for a member of the cluster. Undefined if there is none. */
 export type PresenceAt = (address: string, clusterId: string) => Promise<Presence | undefined>
 
 export interface RecoverOptions {
   /** The node whose directory it must be. */
   readonly expect?: NodeId
-  /** Where the node will be reached; what the cluster knew when absent. */
+  /** The node's new addresses. Defaults to those in the configuration. */
   readonly addresses?: readonly string[]
-  /** Looks for the other members; absent: nobody does. */
+  /** Probes the other members. If absent, they are not checked. */
   readonly presenceAt?: PresenceAt
-  /** Called with the addresses of the storage nodes and the id of their cluster before anything is written; may refuse by throwing. */
+  /** Called with the storage nodes' addresses and the cluster id before any write. May throw to refuse. */
   readonly checkStorage?: (addresses: readonly string[], clusterId: string) => Promise<void>
-  /** Goes on without what is damaged of log and identity. (Of the state: `mendMeta`, before.) */
+  /** Drops the damaged parts of log and identity. For a damaged state, call `repairMeta` first. */
   readonly dropDamaged?: boolean
 }
 
-/** What a directory holds, for an operator who has to choose among survivors: the higher (lastTerm, lastIndex) has more. */
+/** Describes a directory, so that an operator can choose the survivor with the highest (lastTerm, lastIndex). */
 export interface SurvivorReport {
   readonly node: NodeId
   readonly clusterId: string
-  /** Incarnation of the cluster, before a recovery or as it made it. */
+  /** The cluster incarnation: the old one when inspecting, the new one after a recovery. */
   readonly clusterIncarnation: number
   readonly term: number
   /** Last entry of the old cluster that is there, and its term. */
   readonly lastIndex: number
   readonly lastTerm: number
-  /** Entries up to here are known to have been committed; later ones are kept too, and may be news to clients. */
+  /** Last index known to be committed. Later entries are kept too, although clients may not expect them. */
   readonly committedIndex: number
   /** Last entry that the state on disk holds; later ones are applied at the next start. */
   readonly appliedIndex: number
-  /** Part this member had in the old cluster: of a learner or a removed member less is known to be complete. */
+  /** This member's role in the old cluster. A learner or removed member is more likely to lack entries. */
   readonly role: MemberRole | 'removed'
   /** The other members of the old cluster, to be left behind. Whatever they acknowledged after `lastIndex` is lost. */
   readonly membersLost: readonly NodeId[]
-  /** What is damaged beside the state and was, or would be, given up: a line each. */
+  /** One line for each damaged part, other than the state, that was or would be dropped. */
   readonly damaged: readonly string[]
-  /** Where that is kept as it was. */
+  /** Where the damaged originals are kept. */
   readonly copies: readonly string[]
 }
 
-/** Everything verified that is in a directory; the log is open. */
+/** The verified contents of a directory, with the log open. */
 interface Survivor {
   readonly identity: Identity
   readonly slots: HardStateSlots
-  /** The identity file as it is, when it is damaged; nothing when it is missing. */
+  /** The contents of a damaged identity file; empty if the file is missing. */
   readonly badIdentity: Uint8Array | undefined
   readonly log: SurvivorLog
-  /** The incarnation of the cluster that the recovery makes, and what it leaves out. */
+  /** The new cluster incarnation, and its id gap. */
   readonly clusterIncarnation: number
   readonly leap: Leap
-  /** Where the entry of the recovery goes. */
+  /** Index of the recovery's configuration entry. */
   readonly index: number
-  /** An earlier attempt has written term, index and incarnation down. */
+  /** An earlier attempt already stored term, index and incarnation. */
   readonly isBegun: boolean
   readonly appliedIndex: number
   /** Addresses of the storage nodes. */
@@ -107,7 +106,7 @@ interface Survivor {
   readonly hardTerm: number
 }
 
-/** What recovery would start from. Changes nothing but a torn tail and a lock that does not open; rejects as `recoverMeta` does. */
+/** Dry run of `recoverMeta`. It only cuts off a torn tail and recreates a damaged lock store. */
 export function inspectMeta(stores: NodeStores, options: RecoverOptions = {}): Promise<SurvivorReport> {
   return withSurvivor(stores, options, async (survivor) => {
     const { identity, hardTerm } = survivor
@@ -116,9 +115,9 @@ export function inspectMeta(stores: NodeStores, options: RecoverOptions = {}): P
 }
 
 /**
- * Recovers the directory behind `stores`. Rejects with LOCKED when its node runs, CONDITION_FAILED when there is nothing
- * to recover or another member runs, DATA_LOST or CORRUPT when log or state are damaged. May be repeated until it resolves; once it has, doing it
- * again starts yet another incarnation.
+ * Recovers the directory. Rejects with LOCKED if its node is running, CONDITION_FAILED if there is nothing to recover
+ * or another member is running, and DATA_LOST or CORRUPT if log or state are damaged. Safe to retry until it resolves.
+ * A call after that creates another incarnation.
  */
 export function recoverMeta(stores: NodeStores, options: RecoverOptions = {}): Promise<SurvivorReport> {
   return withSurvivor(stores, options, async (survivor) => {
@@ -148,8 +147,8 @@ export function recoverMeta(stores: NodeStores, options: RecoverOptions = {}): P
 }
 
 /**
- * Has the state say that it was recovered, before anything more is applied to it: records may be lost, and entries that the log still
- * has must bear that (core/meta/refuse.ts). The incarnation that the recovery makes is higher, and comes by an entry.
+ * Marks the state as recovered before more entries are applied, so that they tolerate lost records
+ * (core/meta/refuse.ts). A later entry sets the real, higher incarnation.
  */
 async function markRecovered(stores: NodeStores): Promise<void> {
   const kv = await stores.kv.open(await currentState(stores))
@@ -164,13 +163,12 @@ async function markRecovered(stores: NodeStores): Promise<void> {
   }
 }
 
-/** Bytes of the log that are carried out at a time. */
+/** Bytes of entries applied per batch. */
 const groupBytes = 1024 * 1024
 
 /**
- * Takes state and log ahead by `leap`, to `mark`. The log is told of it as of an image that is installed, so that whoever opens it after a crash
- * goes on from where the state is. It begins behind the state then: members that come later copy that, with what was written into it
- * offline.
+ * Advances state and log by the id gap, to `mark`. The log treats this as a snapshot install, which makes it
+ * crash-safe. The log then starts after the state, so new members receive the offline changes in a snapshot.
  */
 async function takeAhead(stores: NodeStores, store: RaftLog, leap: Leap, mark: SnapshotMark): Promise<void> {
   if (store.baseIndex === mark.index) return
@@ -186,7 +184,7 @@ async function takeAhead(stores: NodeStores, store: RaftLog, leap: Leap, mark: S
   await store.finishInstall(mark, false)
 }
 
-/** Keeps a damaged identity beside the one that takes its place; where. */
+/** Saves a copy of a damaged identity file and returns its name. */
 async function keepIdentity({ files }: NodeStores, { badIdentity }: Survivor): Promise<string[]> {
   if (badIdentity === undefined || badIdentity.length === 0) return []
   const name = `${metaIdentityName}.damaged`
@@ -195,8 +193,8 @@ async function keepIdentity({ files }: NodeStores, { badIdentity }: Survivor): P
 }
 
 /**
- * Refuses while another member of the cluster is there: storage nodes obey the recovered cluster as soon as they hear of it, and
- * a majority that runs after all would be without them.
+ * Refuses while another member is alive. Storage nodes follow the recovered cluster as soon as they see it, so a
+ * majority that survived after all would lose them.
  */
 async function refuseBeside(
   presenceAt: PresenceAt,
@@ -214,14 +212,14 @@ async function refuseBeside(
   if (found.flat().length === 0) return
   throw new StoreError(
     'CONDITION_FAILED',
-    `${doing}: other members are still there (${found.flat().join(', ')}): start ${node} as it is, or end them first if no majority can be had`,
+    `${doing}: other members are still there (${found.flat().join(', ')}): start ${node} as it is, or stop them first if a majority cannot be restored`,
   )
 }
 
 /**
- * The incarnation that a recovery makes after `before`, by a random step: two recoveries from the same state, by mistake or because
- * the first was lost too, make different ones. Storage nodes obey the higher one alone, and each gives out numbers of its own (id-gap.ts).
- * It is above 2, with which the state is marked meanwhile. All steps being the highest, there is room for 31 recoveries; 64 on average.
+ * Picks the next cluster incarnation by a random step, so that two recoveries from the same state differ. Storage nodes
+ * follow only the higher one, and each allocates its own ids (id-gap.ts). The result is above 2, the value that
+ * `markRecovered` uses. There is room for 31 recoveries at worst, and 64 on average.
  */
 export function drawIncarnation(entropy: Entropy, before: number): number {
   const next = before + 2 + Number.parseInt(toHex(entropy.bytes(2)), 16)
@@ -230,12 +228,12 @@ export function drawIncarnation(entropy: Entropy, before: number): number {
 }
 
 /**
- * Before a recovery from a survivor whose state is damaged: gives up the records that cannot be read, so that it opens; `dry` only says
- * which, and what is damaged beside them. Other records may then name some that are gone, which apply expects of a recovered cluster (core/meta/refuse.ts).
+ * Before recovering from a damaged state: drops its unreadable records, so that it opens. `dry` only lists them and any
+ * log damage. Apply tolerates the resulting dangling references in a recovered cluster (core/meta/refuse.ts).
  */
 export async function mendMeta(stores: NodeStores, options: RecoverOptions, dry: boolean): Promise<KvMended> {
   const { identity } = await survivorIdentity(stores, options)
-  // Who is refused its recovery later starts the node as it is, which a mended state would not bear.
+  // Check now: if recovery is refused later, the operator must be able to start the node with its state unchanged.
   if (!dry && options.presenceAt !== undefined) {
     const { members } = (await newestConfig(stores, identity.log as LogFormat)) ?? identity.config
     await refuseBeside(options.presenceAt, identity, members)
@@ -245,7 +243,7 @@ export async function mendMeta(stores: NodeStores, options: RecoverOptions, dry:
   return { ...mended, lost: [...mended.lost, ...(await faultOfLog(stores, identity))] }
 }
 
-/** What of the log does not open, when the state that it goes with does not either. */
+/** Describes damage to the log, for when the state does not open either. */
 async function faultOfLog(stores: NodeStores, { log }: Identity): Promise<string[]> {
   const place = await openPlace(stores, log as LogFormat)
   try {
@@ -253,7 +251,7 @@ async function faultOfLog(stores: NodeStores, { log }: Identity): Promise<string
     return []
   } catch (error) {
     if (!isDamage(error)) throw error
-    return [`${findingOf(error)}: what came after the state is lost, unless it is intact`]
+    return [`${findingOf(error)}: entries not yet applied to the state are lost unless they are intact`]
   } finally {
     await place.close()
   }
@@ -273,10 +271,12 @@ async function survivorIdentity(
     return rebuildIdentity(stores, doing)
   })
   if (identity === undefined || !identity.ready)
-    throw refuse('the directory holds no member of a cluster: give another')
+    throw refuse('the directory holds no member of a cluster: use another directory')
   if (identity.witness) throw refuse('a witness holds no data: use the directory of a full member')
   if (options.expect !== undefined && options.expect !== identity.node) {
-    throw refuse(`the directory belongs to node ${identity.node}, not ${options.expect}: give its own`)
+    throw refuse(
+      `the directory belongs to node ${identity.node}, not ${options.expect}: use the directory of that node`,
+    )
   }
   await currentState(stores).catch(async (error: unknown) => {
     if (isDamage(error)) await refuseUnnamedState(stores, doing)
@@ -301,7 +301,7 @@ async function withSurvivor<T>(
       const log = await openSurvivorLog(stores, place, identity, applied, dropDamaged)
       const { recovered, damage } = log
       const leap = leapOver(recoveryLeap, clusterIncarnation - identity.clusterIncarnation)
-      // One that a program began before 0.2.0 was released leapt less, or not at all: it begins anew.
+      // A recovery begun by a version before the 0.2.0 release used a smaller gap or none, so it starts over.
       const isBegun = identity.recoveryIncarnation > 0 && damage === undefined
       const index = isBegun ? identity.recoveryIndex : recovered.lastIndex + leap.entries + 1
       const lastTerm = termBefore(recovered, recovered.lastIndex + 1)
@@ -316,15 +316,15 @@ async function withSurvivor<T>(
   }
 }
 
-/** The incarnation that the recovery of this directory makes: the same again when it was begun. */
+/** The new cluster incarnation. A resumed recovery keeps the one it stored. */
 async function incarnationToMake({ files, entropy }: NodeStores, identity: Identity): Promise<number> {
   if (identity.recoveryIncarnation > 0) return identity.recoveryIncarnation
-  // One that did not finish, and is not known any more, may have left a higher one there.
+  // An unfinished recovery whose intent was lost may have left a higher incarnation in the hard state.
   const left = (await slotOwner(files))?.clusterIncarnation ?? 1
   return drawIncarnation(entropy, Math.max(identity.clusterIncarnation, left))
 }
 
-/** What is damaged may be the last copy: then the usual advice, to begin with an empty directory, would end it. */
+/** Replaces the usual advice to start with an empty directory, which could destroy the last copy. */
 function offerDrop(error: StoreError): StoreError {
   const advice = 'use another survivor or a backup; without either, --drop-damaged shows what can be kept of this one'
   return new StoreError(error.code, `${findingOf(error)}: ${advice}`, { cause: error })
@@ -342,7 +342,9 @@ function reportOf(
   const { members } = configBefore(recovered, index).config
   const lastIndex = index - 1 - leap.entries
   const lost =
-    badIdentity === undefined ? [] : [`${metaIdentityName}: hard state and log say the same, nothing is lost`]
+    badIdentity === undefined
+      ? []
+      : [`${metaIdentityName}: can be rebuilt from the hard state and log, nothing is lost`]
   return {
     node,
     clusterId,
@@ -359,7 +361,7 @@ function reportOf(
   }
 }
 
-/** Where a storage node of the cluster is. One that was removed may serve another cluster there by now. */
+/** A storage node's addresses. None for a removed node, which may serve another cluster by now. */
 export function placesOf({ mode, addresses }: Pick<NodeRecord, 'mode' | 'addresses'>): readonly string[] {
   return mode === 'decommissioned' ? [] : addresses
 }
@@ -374,7 +376,7 @@ async function lookAtState(
     if (machine.appliedIndex() === 0) await refuseUnnamedState(stores, doing)
     const { queries } = machine
     const nodes = await queries.nodes()
-    // The first command founds the cluster: whatever else is in a state, its record has to be.
+    // The first command creates the cluster record, so any non-empty state must have it.
     const isFounded = nodes.length > 0 || (await queries.buckets('', 1)).length > 0
     if (isFounded && (await queries.cluster()) === undefined) throw clusterLost()
     return { applied: machine.applied(), storage: nodes.flatMap(({ record }) => placesOf(record)) }
@@ -388,12 +390,12 @@ function termBefore({ termRuns, base }: RecoveredLog, index: number): number {
   return termRuns.findLast((run) => run.first < index)?.term ?? base.term
 }
 
-/** The configuration in force before the recovery's own entry. */
+/** The configuration that was active before the recovery's entry. */
 function configBefore(recovered: RecoveredLog, index: number): ConfigAt {
   return recovered.configs.findLast((item) => item.index < index) ?? recovered.base.config
 }
 
-/** The configuration with the survivor and nobody else. */
+/** The configuration with only the survivor. */
 function alone({ identity, log, index }: Survivor, options: RecoverOptions): ClusterConfig {
   const { node: id, incarnation } = identity
   const known = configBefore(log.recovered, index).config.members.find((member) => member.id === id)?.addresses
@@ -401,7 +403,7 @@ function alone({ identity, log, index }: Survivor, options: RecoverOptions): Clu
   return { members: [{ id, incarnation, addresses, role: 'voter' }], outgoing: [] }
 }
 
-/** Writes the entry unless an earlier attempt has, and has the watermark vouch for it. */
+/** Appends the entry, unless an earlier attempt did, and advances the watermark over it. */
 export async function appendConfig(store: RaftLog, entry: Entry): Promise<void> {
   if (store.lastIndex < entry.index) {
     await store.append(undefined, [entry], { term: entry.term, vote: '' }, entry.index)

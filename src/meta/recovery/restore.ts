@@ -1,12 +1,11 @@
 /**
- * `holdfast restore`: makes the directory of a first meta node out of a backup, when the metadata is gone and the storage
- * nodes are not (docs/RULES.md, rule 2). Offline; the other meta nodes are added to the running one.
+ * `holdfast restore`: creates a first meta node's directory from a backup, offline, when the metadata is lost but the
+ * storage nodes are not (docs/RULES.md, rule 2). Other meta nodes are added once it runs.
  *
- * The disks know more than the backup: whatever was decided after it. So nothing that the lost metadata may have given out is
- * given out again: chunk ids, disk numbers and versions go on beyond a gap, writer leases are over, and the incarnation of the
- * cluster rises, which fences the old meta nodes, makes every disk report in full and holds deletes (core/meta/cluster.ts).
- * Order, each step durable before the next: an identity that says that a restore was begun; state, log and hard state; the
- * identity of a member. A node refuses to start in between, and another restore begins from nothing.
+ * The disks are newer than the backup. So chunk ids, disk numbers and versions skip a gap, and writer leases expire. A
+ * new cluster incarnation fences the old meta nodes, forces full disk reports and holds deletes (core/meta/cluster.ts).
+ * Order, each step durable before the next: an identity marked as restoring; state, log and hard state; the final
+ * identity. In between, the node refuses to start, and another restore starts from scratch.
  */
 
 import { toHex } from '../../base/bytes.ts'
@@ -33,15 +32,14 @@ const leasesAtOnce = 1024
 
 export interface RestoreOptions {
   readonly node: NodeId
-  /** Where the node will be reached. */
   readonly addresses: readonly string[]
   /** An incarnation of the cluster that storage nodes have seen: the new one is above it. */
   readonly seen?: number | undefined
-  /** The result is a cluster of its own, which no storage node of the old one will join. */
+  /** Restore as a separate cluster, which the old cluster's storage nodes will not join. */
   readonly copy?: boolean | undefined
   /** Called before anything is written; may refuse by throwing. */
   readonly check?: (head: BackupHead) => Promise<void>
-  /** Called with the addresses of the storage nodes and the id of their cluster before the node may start; may refuse by throwing. */
+  /** Called with the storage nodes' addresses and the cluster id before the node can start. May throw to refuse. */
   readonly checkStorage?: (addresses: readonly string[], clusterId: string) => Promise<void>
 }
 
@@ -49,7 +47,6 @@ export interface RestoreReport {
   readonly node: NodeId
   readonly clusterId: string
   readonly clusterIncarnation: number
-  /** What was restored. */
   readonly backup: BackupHead
 }
 
@@ -96,13 +93,13 @@ export async function restoreMeta(
   }
 }
 
-/** A directory that was never used, or in which a restore did not finish. */
+/** Throws unless the directory is unused or holds an unfinished restore. */
 async function checkUnused(stores: NodeStores): Promise<void> {
   const identity = await readIdentity(stores.files, 'restore the metadata')
   if (identity === undefined || (!identity.ready && identity.recoveryTerm > 0)) return
   throw new StoreError(
     'CONDITION_FAILED',
-    `restore the metadata: the directory belongs to meta node ${identity.node}: give an empty one`,
+    `restore the metadata: the directory belongs to meta node ${identity.node}: use an empty one`,
   )
 }
 
@@ -110,7 +107,7 @@ function checkVersion({ version }: BackupHead): void {
   if (version <= newestVersion) return
   throw new StoreError(
     'INCOMPATIBLE_VERSION',
-    `restore the metadata: they are of cluster version ${version}, this program knows ${newestVersion}: use a newer one`,
+    `restore the metadata: the backup has cluster version ${version}, but this binary supports ${newestVersion}: use a newer one`,
   )
 }
 
@@ -122,13 +119,13 @@ function identityOf(stores: NodeStores, head: BackupHead, options: RestoreOption
   return { ...newIdentity(id, incarnation, false), clusterId, config }
 }
 
-/** Removes what a restore has left that did not finish. */
+/** Removes the leftovers of an unfinished restore. */
 async function clear(stores: NodeStores): Promise<void> {
   for (const name of await stores.files.list()) await stores.files.remove(name)
   await stores.kv.destroy(stateName)
 }
 
-/** Makes the state; resolves to the index that it is at from now on, and where its storage nodes are. */
+/** Creates the state. Resolves to its new applied index and the storage nodes' addresses. */
 async function restoreState(
   stores: NodeStores,
   backup: Backup,
@@ -158,7 +155,7 @@ async function storageIn(kv: Kv): Promise<string[]> {
   return addresses
 }
 
-/** Whoever writes under a lease from before the backup may name disks by numbers that mean others now. */
+/** Expires all leases. Their writers may use disk numbers that now mean other disks. */
 async function endLeases(kv: Kv): Promise<void> {
   let writes: KvOperation[] = []
   for await (const { key, value } of kv.iterate({ gte: keys.lease(0), lt: prefixEnd('l') })) {
@@ -171,7 +168,7 @@ async function endLeases(kv: Kv): Promise<void> {
   await kv.batch(writes, { sync: true })
 }
 
-/** A backup as it is read: the head first, then the pieces; whole when they end. */
+/** Reads a backup: first the header, then the pieces. It is fully verified once the pieces end. */
 class Backup {
   readonly #bytes: AsyncIterator<Uint8Array>
   readonly #reader: BackupReader

@@ -1,22 +1,20 @@
 /**
- * Which outcomes of commits the state may hold: a filter in memory that answers "certainly not" for almost every new commit,
- * so that apply does not search the store for a record that is not there, for each put on every member.
+ * A Bloom filter over the commit ids with a stored outcome. It spares every member a store lookup for almost every put.
  *
- * It knows the ids of all outcomes written since it began, and of those that were in the store before, once they were read;
- * until then it rules nothing out. They are read when the first thousand lookups show that it pays. Bits are chosen by
- * the id itself, which is random; ids that somebody chose badly make it answer "maybe" more often, and the store is asked.
- * Invariants: an outcome that the state holds is never ruled out; memory is bounded (2.5 MiB, and 2 MiB more until the
- * outcomes from before are forgotten). Outcomes are forgotten in the order in which they were written and at most
- * `outcomesMax` are kept: what so many came after is not in the state any more, and is dropped here.
+ * Ids already in the store are loaded after a thousand lookups; until then nothing is ruled out. The random id is its
+ * own hash, so badly chosen ids only cause more lookups.
+ *
+ * Invariants: no false negatives. Memory is 2.5 MiB, plus 2 MiB until the loaded ids age out. The state evicts outcomes
+ * in write order and keeps at most `outcomesMax`, so older ids can be dropped here.
  */
 
 import { getU32 } from '../../base/bytes.ts'
 import { outcomesMax } from '../../core/meta/objects/outcomes.ts'
 
-/** Ids of one generation. The one that fills and `generationsKept` full ones hold more than the state keeps. */
+/** Ids per generation. The current one and `generationsKept` full ones cover more than the state keeps. */
 const generationIds = 1 << 18
 const generationsKept: number = Math.ceil((outcomesMax + 1) / generationIds)
-/** 16 bits an id, four of them set: one of 400 new ids is not told from the known ones. */
+/** 16 bits per id, four of them set, give one false positive in 400. */
 const bitsPerId = 16
 /** Prefix byte, then the id's four words. */
 const keyBytes = 17
@@ -27,7 +25,7 @@ class Bits {
   readonly #mask: number
   size = 0
 
-  /** For `ids` ids, a power of two. */
+  /** `ids` is the capacity, a power of two. */
   constructor(ids: number) {
     this.#words = new Uint32Array((ids * bitsPerId) / 32)
     this.#mask = ids * bitsPerId - 1
@@ -50,7 +48,7 @@ class Bits {
   }
 }
 
-/** Lookups that are left to the store before the outcomes of earlier are read. */
+/** Lookups before the stored ids are loaded. */
 const lookupsBeforeLoad = 1000
 
 export class KnownOutcomes {
@@ -61,13 +59,13 @@ export class KnownOutcomes {
   #lookups = 0
   /** Newest first. */
   #generations: Bits[] = []
-  /** Outcomes from before this began; undefined until they were all read. */
+  /** Ids loaded from the store; undefined until loading is complete. */
   #earlier: Bits | undefined
   #complete = false
-  /** Outcomes written since those were read. */
+  /** Outcomes written since loading. */
   #since = 0
 
-  /** `read`: the outcomes that the store holds when it is called, or later; `empty`: it holds none now. */
+  /** `read` scans the stored outcomes. `empty` is true if there are none now. */
   constructor(
     read: () => AsyncIterable<{ readonly key: Uint8Array }>,
     empty: boolean,
@@ -78,7 +76,7 @@ export class KnownOutcomes {
     this.#onFailure = onFailure
   }
 
-  /** False only when the state holds no outcome under `key`, the key of its record. */
+  /** False only if the state certainly has no outcome record under `key`. */
   mayHold(key: Uint8Array): boolean {
     if (!this.#complete) {
       if (++this.#lookups === lookupsBeforeLoad) this.#loading = this.#load().catch(this.#onFailure)
@@ -90,7 +88,7 @@ export class KnownOutcomes {
     return false
   }
 
-  /** The outcome under `key` is written. */
+  /** Adds the key of a new outcome. */
   wrote(key: Uint8Array): void {
     let newest = this.#generations[0]
     if (newest === undefined || newest.size === generationIds) {
@@ -111,7 +109,7 @@ export class KnownOutcomes {
     this.#complete = true
   }
 
-  /** Resolves when nothing is read any more. */
+  /** Cancels loading and waits for it to end. */
   async stop(): Promise<void> {
     this.#stopped = true
     await this.#loading

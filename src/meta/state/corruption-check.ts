@@ -1,10 +1,10 @@
 /**
- * Looks for bytes of the state that changed on disk: the newest gigabyte before a node opens it, so that a start takes seconds whatever its
- * size, and then all of it, file by file, while it runs.
+ * Scrubs the state's files: the newest gigabyte before a start, which takes seconds, then all of them in the
+ * background.
  *
- * Why: LevelDB verifies no checksum when it reads, and merges what is damaged into new tables with good ones. The digests
- * that replicas compare cover what is written, so a record that is only read could be wrong for ever. A node that finds damage
- * stops, as one whose state differs from the others' does: it must neither answer from it nor apply over it.
+ * LevelDB verifies no checksums on read, and compaction merges damaged records into new tables. State digests cover
+ * only writes, so a record that is only read could stay wrong forever. A node that finds damage stops, because it must
+ * neither serve nor apply on top of it.
  */
 
 import { fromUtf8, utf8 } from '../../base/bytes.ts'
@@ -14,21 +14,21 @@ import type { KvFactory, KvMended } from '../../ports/kv.ts'
 import { lostAdvice } from '../wal/format.ts'
 import type { MetaStores } from '../common/types.ts'
 
-/** Between two files: about 2 MB a second are read. */
+/** Pause between files, which gives about 2 MB/s. */
 const fileMs = 1000
-/** Between two passes. */
+/** Pause between passes. */
 const restMs = 600_000
 
-/** Files, of 2 MB each, that are looked at before a start. */
+/** Files, of 2 MB each, checked before a start. */
 const startFilesMax = 512
 
-/** Names the store that was found damaged while a node ran: by now a merge may have given the damage good sums. */
+/** Marks a store found damaged at run time. A compaction may since have given the damage valid checksums. */
 const markFile = 'state-rot'
 
-/** There from before records are given up until a recovery has begun: other members have them, so this one must not go on beside them. */
+/** Exists from before records are dropped until recovery begins. It stops this node from rejoining diverged. */
 export const mendedFile = 'state-mended'
 
-/** Notes what was found, so that no later start opens the store. */
+/** Records the damage, so that no later start opens the store. */
 export async function markRot({ files }: MetaStores, name: string, error: StoreError): Promise<void> {
   await files.write(markFile, utf8(`${name}\n${error.message}\n`))
 }
@@ -46,17 +46,17 @@ export async function refuseRot({ files: small, kv }: MetaStores, name: string):
 }
 
 /**
- * Makes a closed store that is damaged one that opens, without the records that cannot be read; `dry` only looks. For a cluster that has
- * no other copy. Throws CORRUPT when the record of what was applied may be an old one: entries would be carried out twice.
+ * Makes a damaged, closed store openable by dropping unreadable records; `dry` only reports. For the last copy of the
+ * metadata. Throws CORRUPT if the applied record may be stale, because entries would be applied twice.
  */
 export async function mendState({ files, kv }: MetaStores, name: string, dry: boolean): Promise<KvMended> {
   await kv.probeLock?.(name)
   const found = await kv.mend?.(name, true)
   if (found === undefined)
-    throw new StoreError('CONDITION_FAILED', 'mend the metadata state: this kind of store cannot be')
+    throw new StoreError('CONDITION_FAILED', 'repair the metadata state: this store does not support repair')
   if (found.firstLost) {
-    const reason = `what says how far the metadata state goes is lost (${found.lost.join('; ')}): restore a backup`
-    throw new StoreError('CORRUPT', `mend the metadata state: ${reason}`)
+    const reason = `the record of the last applied entry is lost (${found.lost.join('; ')}): restore a backup`
+    throw new StoreError('CORRUPT', `repair the metadata state: ${reason}`)
   }
   if (!dry && (found.lost.length > 0 || (await files.read(markFile)) !== undefined))
     await files.write(mendedFile, utf8(name))
@@ -65,11 +65,11 @@ export async function mendState({ files, kv }: MetaStores, name: string, dry: bo
   if (mark === undefined) return mended
   if (!dry) await files.remove(markFile)
   const [, reason = ''] = (fromUtf8(mark) ?? '').split('\n')
-  const seen = `seen while the node ran, and perhaps merged with sound records since: ${reason.split(': remove this')[0]}`
+  const seen = `found while the node was running, and possibly compacted into intact files since: ${reason.split(': remove this')[0]}`
   return { ...mended, lost: [...mended.lost, seen] }
 }
 
-/** Looks through an open store again and again, until it is stopped or has found something. */
+/** Scrubs an open store repeatedly, until it is stopped or finds damage. */
 export class RotWatch {
   readonly #kv: KvFactory
   readonly #name: string
@@ -98,7 +98,7 @@ export class RotWatch {
       this.#pass ??= this.#kv.rot?.(this.#name, true)[Symbol.asyncIterator]()
       this.#pass?.next().then(
         ({ done, value }) => this.#looked(done === true, value),
-        // What cannot be read now, for lack of file handles perhaps, is looked at in the next pass.
+        // After a read error, such as too many open files, retry in the next pass.
         () => this.#looked(true, undefined),
       )
     })

@@ -1,11 +1,10 @@
 /**
- * The image of the metadata state that a snapshot carries: every key and value in key order, packed into pieces, but for
- * the disk -> chunk entries: they repeat what the chunks say and are three of four entries of a large state, so the
- * receiver makes them anew. (An image of a cluster at version 1 has them.)
+ * The state image in a snapshot: all keys and values in key order, packed into pieces. From cluster version 2 it omits
+ * the disk -> chunk index, which is three quarters of a large state's records. The receiver rebuilds that.
  *
- * Format (docs/formats/meta-state.md): a piece is a list of entries, each key length u32, value length u32, key, value.
- * Pieces hold whole entries and are at most 1 MiB long; the transfer adds order, sums and an end. What comes
- * in is not believed: lengths are checked, keys must rise, and the applied record must be the one that was announced.
+ * Format (docs/formats/meta-state.md): a piece holds whole records, at most 1 MiB: key length u32, value length u32,
+ * key, value. The transfer adds ordering, checksums and an end marker. The receiver checks lengths, key order, and that
+ * the applied record matches the offer.
  */
 
 import { compareBytes, copyBytes, getU32, putU32 } from '../../base/bytes.ts'
@@ -17,11 +16,11 @@ import { readApplied } from '../../core/meta/view.ts'
 import { StoreError } from '../../model/errors.ts'
 import type { Kv, KvOperation, KvRange, KvSnapshot } from '../../ports/kv.ts'
 
-/** A piece: well within one transfer message of 1 MiB, and taken in without holding up much else. Every entry fits. */
+/** Well within a 1 MiB transfer message, and quick to process. Every record fits. */
 const pieceBytes: number = 256 * 1024
 
 const headBytes = 8
-/** Writes that are made of a piece before anything else gets its turn. */
+/** Writes per batch before yielding to the event loop. */
 const groupWrites = 1024
 const [clusterPrefix, chunkPrefix, mirrorPrefix] = ['C', 'c', 'd'].map((letter) => letter.charCodeAt(0)) as [
   number,
@@ -29,14 +28,14 @@ const [clusterPrefix, chunkPrefix, mirrorPrefix] = ['C', 'c', 'd'].map((letter) 
   number,
 ]
 
-/** What an image holds of a consistent view: ranges in key order. */
+/** The key ranges that an image includes, in order. */
 async function imageRanges(view: KvSnapshot): Promise<readonly KvRange[]> {
   const cluster = await view.get(keys.cluster())
   if (cluster === undefined || !leavesMirrorsOut(cluster)) return [{}]
   return [{ lt: new Uint8Array([mirrorPrefix]) }, { gte: new Uint8Array([mirrorPrefix + 1]) }]
 }
 
-/** True from cluster version 2 on: nobody is left who needs to be sent the mirrors. */
+/** True from cluster version 2, where every member can rebuild the disk -> chunk index. */
 function leavesMirrorsOut(cluster: Uint8Array): boolean {
   return decode(clusterRecord, cluster).version >= 2
 }
@@ -44,7 +43,7 @@ function leavesMirrorsOut(cluster: Uint8Array): boolean {
 /** The pieces of a consistent view; closes it at the end, also when the reader stops early. */
 export async function* imagePieces(view: KvSnapshot): AsyncGenerator<Uint8Array> {
   try {
-    // Packed entry by entry: a piece at once would hold up everything else for milliseconds.
+    // Pack record by record. Packing a whole piece at once would block the event loop for milliseconds.
     let piece = new Uint8Array(0)
     let length = 0
     for (const range of await imageRanges(view)) {
@@ -68,7 +67,7 @@ export async function* imagePieces(view: KvSnapshot): AsyncGenerator<Uint8Array>
   }
 }
 
-/** Takes an image in: the writes of its pieces, in groups small enough that none holds up anything else for long. */
+/** Turns an image's pieces into batches of writes, small enough not to block the event loop. */
 export class ImageReader {
   #last: Uint8Array | undefined
   #mirrorsLeftOut = false
@@ -84,7 +83,7 @@ export class ImageReader {
     }
   }
 
-  /** Groups of writes of the next piece, which are views on it. CORRUPT when it is no piece or its keys do not rise. */
+  /** The writes of the next piece, as views on it. CORRUPT if it is malformed or its keys are out of order. */
   *writes(piece: Uint8Array): Generator<KvOperation[]> {
     let group: KvOperation[] = []
     for (let at = 0; at < piece.length; ) {
@@ -104,7 +103,7 @@ export class ImageReader {
   }
 }
 
-/** Writes an image into an empty store, durably; answers its applied record. */
+/** Durably writes an image into an empty store and returns its applied record. */
 export async function fillStore(kv: Kv, pieces: AsyncIterable<Uint8Array>): Promise<AppliedRecord> {
   const reader = new ImageReader()
   for await (const piece of pieces) {

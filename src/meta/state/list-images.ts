@@ -1,9 +1,8 @@
 /**
- * Images of the state that lists go on from: all pages of a list are of one index, whatever is put and deleted between them.
+ * Caches state snapshots for paginated lists, so that all pages of a list come from the same index.
  *
- * Invariants: an open image keeps the store from giving space back, so at most `imagesMax` wait for a next page, each for `idleMs`
- * after its last one and none for longer than `lifeMs` after a list began with it, when the state was still the same; one that is being
- * read is not closed.
+ * An open snapshot stops the store from reclaiming space. So at most `imagesMax` are kept, each until `idleMs` after
+ * its last page or `lifeMs` after the last list that began at its index. A snapshot is never closed while it is read.
  */
 
 import type { Clock, Timer } from '../../ports/clock.ts'
@@ -16,14 +15,14 @@ const lifeMs = 600_000
 /** The state at one index, for one page. */
 export interface ListImage {
   readonly queries: MetaQueries
-  /** The page was read, or given up. `more`: another one may be asked for. */
+  /** Releases the image. `more`: another page may be requested. */
   done(more: boolean): void
 }
 
 interface Kept {
   readonly index: number
   readonly image: MetaSnapshot
-  /** Counts the stores: it ends with its own. */
+  /** Generation of the store. The image is valid only for that store. */
   readonly store: number
   readers: number
   idle: Timer | undefined
@@ -34,7 +33,7 @@ interface Kept {
 export class ListImages {
   readonly #open: () => Promise<MetaSnapshot>
   readonly #clock: Pick<Clock, 'after'> | undefined
-  /** By index; the one that was read last is the last. */
+  /** By index, least recently used first. */
   readonly #kept = new Map<number, Kept>()
   #store = 0
 
@@ -44,13 +43,12 @@ export class ListImages {
     this.#clock = clock
   }
 
-  /** The state at `index`; undefined when it is not kept, or not any more. Call `done` in any case. */
+  /** The cached state at `index`, if any. Always call `done` on it. */
   kept(index: number): ListImage | undefined {
     const one = this.#kept.get(index)
     return one === undefined ? undefined : this.#read(one)
   }
 
-  /** The state as it is now. */
   async newest(): Promise<ListImage> {
     const store = this.#store
     const image = await this.#open()
@@ -74,7 +72,7 @@ export class ListImages {
   #keep(one: Kept): void {
     if (one.isOver || one.store !== this.#store) return
     const known = this.#kept.get(one.index)
-    // Of two lists that began at the same index one image is enough: it is there as long as the later one may need it.
+    // Lists that began at the same index share one image. The later list restarts its lifetime.
     const kept = known ?? one
     if (known !== one) {
       kept.life?.cancel()
@@ -87,7 +85,7 @@ export class ListImages {
     if (oldest !== undefined && this.#kept.size > imagesMax) this.#forget(oldest)
   }
 
-  /** Unless somebody reads it, it waits for the next page, or is closed when none can come. */
+  /** Once an image has no readers, starts its idle timer, or closes it if it is not cached. */
   #rest(one: Kept): void {
     if (one.readers > 0) return
     one.idle?.cancel()
@@ -103,7 +101,7 @@ export class ListImages {
     if (one.readers === 0) close(one)
   }
 
-  /** The store is about to be closed, or is another one from now on. */
+  /** Call before the store is closed or replaced. */
   clear(): void {
     this.#store++
     for (const one of this.#kept.values()) this.#forget(one)
@@ -111,6 +109,6 @@ export class ListImages {
 }
 
 function close({ image }: Kept): void {
-  // It fails when the store is closed, and the image with it.
+  // Fails only if the store, and so the image, is already closed.
   image.close().catch(() => undefined)
 }

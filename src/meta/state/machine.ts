@@ -1,11 +1,11 @@
 /**
- * The replicated state machine over a key-value store: carries out committed entries, makes images, installs them.
+ * The replicated state machine on a key-value store: applies committed entries, and takes and installs snapshots.
  *
- * Apply works in memory, over what the store holds (write-back-buffer.ts): it never waits for the store's sync, so the state on disk
- * is that of an older index, and the log brings it forward after a crash. An image is installed into a fresh store beside
- * the old one; a small pointer file, replaced atomically, says which one is the state.
- * Invariants: on disk the state is always that of one index; one call of `apply`, `snapshot` or `install` at a time (the
- * replicator's promise, asserted here); no command of a version that this program does not know is applied.
+ * Apply writes to memory and never waits for a sync (write-back-buffer.ts). After a crash the log replays the rest. A
+ * snapshot is installed into a new store, and an atomically replaced pointer file names the active store.
+ *
+ * Invariants: the state on disk is always that of one index. Only one `apply`, `snapshot` or `install` runs at a time
+ * (asserted). Commands of an unsupported version are never applied.
  */
 
 import { assert } from '../../base/assert.ts'
@@ -26,10 +26,10 @@ import { createPoints, createQueries, type MetaPoints, type MetaQueries, type Me
 import { markRot, refuseRot, RotWatch } from './corruption-check.ts'
 import type { AppliedEntry, AppliedReply, MetaStores, StateImage, StateMachine } from '../common/types.ts'
 
-/** Newest version of commands and formats that this program applies. */
+/** Newest cluster version that this binary can apply. */
 export const commandVersion: number = newestVersion
 
-/** The file that names the store that holds the state. Without it, that is the first one. */
+/** Names the active store. If the file is absent, that is `stateName`. */
 export const pointerFile = 'state-current'
 export const stateName = 'state'
 
@@ -51,31 +51,28 @@ export interface MetaMachine extends StateMachine {
   /** Opens the state. Throws LOCKED, CORRUPT or INCOMPATIBLE_VERSION; nothing else may be called before. */
   open(): Promise<void>
   readonly queries: MetaQueries
-  /** Single records as applied, at once. */
+  /** Synchronous reads of single records. */
   readonly points: MetaPoints
   /** Totals as applied, from memory. */
   applied(): AppliedRecord
-  /** What is in force in the cluster, as applied, from memory; undefined before the cluster is founded. */
+  /** The active cluster settings, from memory; undefined before the cluster is initialized. */
   cluster(): ClusterFacts | undefined
-  /** What `foresee` of core/meta/objects/commit.ts says of a commit on the state as applied. It may block for the disk like `points`. */
+  /** Runs `dryRunCommit` (core/meta/objects/commit.ts) on the applied state. May block on the disk, like `points`. */
   foresee(changes: readonly Change[]): number
   /** Called after these facts changed, also by an installed image. */
   onCluster(handler: (cluster: ClusterFacts) => void): void
   /** The stored value of a key as applied. */
   peek(key: Uint8Array): Uint8Array | undefined
-  /** A consistent image of the state, not older than the call, and what it says of itself. Read it to the end or leave it soon. */
+  /** A consistent image, no older than the call. Read it to the end or abandon it soon. */
   image(): Promise<MetaImage>
-  /** Queries on one image of the state, not older than the call; close it soon, it holds back the store's space. */
+  /** Queries on one consistent image, no older than the call. Close it soon: it blocks space reclamation. */
   snapshotQueries(): Promise<MetaSnapshot>
-  /** The images that lists go on from. */
+  /** Cached images for paginated lists. */
   readonly lists: ListImages
   close(): Promise<void>
 }
 
-/**
- * The state machine of one meta node; nothing is touched before `open`. Without a clock every group is written to the
- * store at once.
- */
+/** Does no I/O before `open`. Without a clock, every apply group is written to the store at once. */
 export function createMachine(stores: MetaStores, clock?: Pick<Clock, 'after'>): MetaMachine {
   return new Machine(stores, clock)
 }
@@ -99,7 +96,7 @@ export async function currentState(stores: MetaStores): Promise<string> {
   return storeName(await readPointer(stores))
 }
 
-/** The store that holds the state, and what is not in it yet. */
+/** The active store and its in-memory layers. */
 interface Opened {
   readonly kv: Kv
   readonly pending: Pending
@@ -146,11 +143,11 @@ class Machine implements MetaMachine {
   async open(): Promise<void> {
     assert(this.#open === undefined, 'the state is opened once')
     this.#number = await readPointer(this.#stores)
-    // What an install left behind that was interrupted, after its switch or before.
+    // Remove the leftovers of an interrupted install: the old store here, a half-built new one below.
     if (this.#number > 0) await this.#stores.kv.destroy(storeName(this.#number - 1))
     await refuseRot(this.#stores, storeName(this.#number))
     this.#use(await this.#stores.kv.open(storeName(this.#number)), storeName(this.#number))
-    // Not beside an empty state: it may be there because the file that names this one was lost.
+    // If this state is empty, the pointer file may have been lost, and the next store may be the real state.
     if (this.#applied.index > 0) await this.#stores.kv.destroy(storeName(this.#number + 1))
     checkVersion(this.#cluster?.version ?? 0, 'open the metadata state')
   }
@@ -269,12 +266,12 @@ class Machine implements MetaMachine {
       this.#number = number
       checkVersion(this.#cluster?.version ?? 0, 'install a snapshot of the metadata state')
       this.#tellCluster()
-      // Who waits for the new state does not wait for the end of the old one.
+      // Discard the old store in the background.
       this.#leaving = this.#discard(old, storeName(number - 1))
     })
   }
 
-  /** Never rejects: when it fails the node stops, and the next start clears away what is left. */
+  /** Never rejects. On failure the node stops, and the next start removes the leftovers. */
   async #discard({ kv, pending }: Opened, name: string): Promise<void> {
     try {
       this.lists.clear()
@@ -296,7 +293,7 @@ class Machine implements MetaMachine {
     const [applied, cluster] = [await queries.applied(), await queries.cluster()]
     if (applied !== undefined && cluster !== undefined) return { applied, cluster, pieces: imagePieces(view) }
     await view.close()
-    throw new StoreError('UNAVAILABLE', 'take an image of the metadata: the cluster is not founded yet: try again')
+    throw new StoreError('UNAVAILABLE', 'take an image of the metadata: the cluster is not initialized yet: try again')
   }
 
   async snapshotQueries(): Promise<MetaSnapshot> {
@@ -309,7 +306,7 @@ class Machine implements MetaMachine {
     if (opened === undefined) return
     this.#watch?.stop()
     this.lists.clear()
-    // What could not be written is in the log.
+    // Anything that could not be written is still in the log.
     await opened.pending.flushed().catch(() => undefined)
     await opened.pending.stop()
     await this.#leaving
@@ -331,11 +328,11 @@ function checkVersion(version: number, doing: string): void {
   if (version <= commandVersion) return
   throw new StoreError(
     'INCOMPATIBLE_VERSION',
-    `${doing}: the cluster runs version ${version}, this program knows ${commandVersion}; upgrade it`,
+    `${doing}: the cluster runs version ${version}, but this binary supports ${commandVersion}; upgrade it`,
   )
 }
 
-/** A node that is left behind by a raise must stop: what comes after it means something to newer programs only. */
+/** Decodes a command. Throws on a raise to an unsupported version, because later commands could be misread. */
 function knownCommand(payload: Uint8Array): Command {
   const command = decodeCommand(payload)
   if (command.kind === 'raiseVersion' || command.kind === 'found') {

@@ -1,10 +1,8 @@
 /**
- * Typed reads of the metadata state: every getter and range scan that handlers and controllers use, over the state's
- * key-value store, so that nobody else decodes its keys and values.
+ * Typed reads of the metadata state, so that handlers and controllers never decode keys and values themselves.
  *
- * Each call reads what is applied here at that moment. Call `replicator.barrier()` first where the answer must be
- * linearizable. Scans are paged (`from` is inclusive, `limit` bounds the page); two pages may be of different indexes
- * unless they come from one `snapshot()`.
+ * Each call reads the locally applied state. For a linearizable read, call `replicator.barrier()` first. Scans are
+ * paged by an inclusive `from` and a `limit`. Pages may come from different indexes unless they share a snapshot.
  */
 
 import { decode, type Schema } from '../../base/schema.ts'
@@ -56,21 +54,21 @@ import { HotRecords, keyName } from '../../core/meta/view.ts'
 import type { ChunkId, CommitId, DiskNumber, LeaseId, NodeId } from '../../model/ids.ts'
 import type { KvEntry, KvRange } from '../../ports/kv.ts'
 
-/** What queries need of a store; `Pending` and a `KvSnapshot` both have it. */
+/** The reads that queries need. `WriteBackBuffer` and `KvSnapshot` both provide them. */
 export interface KvReader {
   get(key: Uint8Array): Promise<Uint8Array | undefined>
   iterate(range: KvRange): AsyncIterable<KvEntry>
-  /** The values of rising keys below `end` that lie close together, read at once. */
+  /** Reads sorted, nearby keys below `end` in one scan. */
   getNear?(sorted: readonly Uint8Array[], end: Uint8Array): Promise<(Uint8Array | undefined)[]>
 }
 
 /**
- * Single records as applied, without waiting: for answers that must fit together, and because one such read costs less
- * than a wait for one. It may block for the disk, so use it for a few records.
+ * Synchronous reads of single records. They are consistent with each other and cheaper than asynchronous reads, but may
+ * block on the disk, so use them for only a few records.
  */
 export interface MetaPoints {
   cluster(): ClusterRecord | undefined
-  /** How often disks ceased to count. */
+  /** The cluster's count of disk losses. */
   losses(): number
   bucket(name: string): BucketRecord | undefined
   object(bucketNumber: number, key: string): ObjectRecord | undefined
@@ -80,14 +78,11 @@ export interface MetaPoints {
   node(id: NodeId): NodeRecord | undefined
   disk(number: DiskNumber): DiskRecord | undefined
   session(id: string): SessionRecord | undefined
-  /** What a recent commit answered. */
+  /** The stored reply of a recent commit. */
   outcome(commitId: CommitId): OutcomeRecord | undefined
 }
 
-/**
- * Single records of whatever `read` reads. `hot` are those of the same state that apply keeps decoded: the same few disks, nodes and
- * buckets are asked for with every object.
- */
+/** `hot` is apply's cache of decoded records for the same state. Every object needs the same few disks and buckets. */
 export function createPoints(
   read: (key: Uint8Array) => Uint8Array | undefined,
   hot: () => HotRecords = () => new HotRecords(),
@@ -120,7 +115,7 @@ export function createPoints(
   }
 }
 
-/** A chunk as the list of one of its disks has it. */
+/** An entry of the disk -> chunk index. */
 export interface DiskEntry {
   readonly chunk: ChunkId
   readonly record: DiskChunkRecord
@@ -144,7 +139,7 @@ export interface MetaQueries {
     limit: number,
   ): Promise<{ key: string; record: ObjectRecord }[]>
   manifest(id: string): Promise<ManifestRecord | undefined>
-  /** Those that the commit made and that are not forgotten. */
+  /** The manifests created by the commit that still exist. */
   manifestsOf(commitId: CommitId): Promise<{ id: string; record: ManifestRecord }[]>
   page(manifest: string, page: number): Promise<readonly PageChunk[] | undefined>
   chunk(id: ChunkId): Promise<ChunkRecord | undefined>
@@ -165,7 +160,7 @@ export interface MetaQueries {
   uploads(lease: LeaseId, limit: number): Promise<string[]>
   /** Chunks with a replica (of any stored state, `deleting` included) on the disk, by id, below `toChunk` when given. */
   diskChunks(disk: DiskNumber, fromChunk: ChunkId, limit: number, toChunk?: ChunkId): Promise<DiskEntry[]>
-  /** The same one by one, of one moment: what has been taken is not kept. */
+  /** Like `diskChunks`, but streamed from one consistent view, without buffering. */
   walkDisk(disk: DiskNumber, fromChunk: ChunkId, limit: number): AsyncIterable<DiskEntry>
   /** Chunks whose stored copies put them in the class (position in `repairClasses`), by id. */
   short(classIndex: number, fromChunk: ChunkId, limit: number): Promise<{ chunk: ChunkId; sinceMs: number }[]>
@@ -180,16 +175,16 @@ export interface MetaQueries {
   /** Corruption findings that are kept, in no particular order of time; at most `findingSlots`. */
   findings(): Promise<FindingRecord[]>
   session(id: string): Promise<SessionRecord | undefined>
-  /** What operators said of repair; undefined when they said nothing. */
+  /** Operator settings for repair, if any. */
   repair(): Promise<RepairRecord | undefined>
   /** Undefined before failures are recorded. */
   incidents(): Promise<IncidentsRecord | undefined>
   incident(id: number): Promise<IncidentRecord | undefined>
-  /** How clients were served when they were last at work. */
+  /** The service level when clients were last active. */
   service(): Promise<ServiceRecord | undefined>
   /** Incidents with ids in [from, to), rising. */
   incidentsFrom(from: number, to: number): Promise<{ id: number; record: IncidentRecord }[]>
-  /** Repaired copies that are to be read again, by chunk and disk, with the incidents that wait for them. */
+  /** Repaired replicas that await verification, by chunk and disk, with their incidents. */
   unverified(
     fromChunk: ChunkId,
     fromDisk: DiskNumber,
@@ -204,7 +199,7 @@ export interface MetaSnapshot extends MetaQueries {
   close(): Promise<void>
 }
 
-/** Queries on whatever `current` gives at each call: the store may be replaced by an installed snapshot. */
+/** `current` is called for each query, because a snapshot install may replace the store. */
 export function createQueries(current: () => KvReader): MetaQueries {
   return { ...singleQueries(current), ...scanQueries(current) }
 }
@@ -280,7 +275,7 @@ function singleQueries(current: () => KvReader): Pick<MetaQueries, Single> {
   }
 }
 
-/** A walk goes on for many seconds, and whatever else the node does waits for a step of it each time. */
+/** Small, because a disk scan runs for many seconds and each step delays the node's other work. */
 const walkedAtOnce = 128
 
 function diskRange(disk: DiskNumber, fromChunk: ChunkId, limit: number, toChunk?: ChunkId): KvRange {
@@ -375,7 +370,7 @@ function scanQueries(current: () => KvReader): Omit<MetaQueries, Single> {
 
 /** One scan beats single reads when at least one id in this many is wanted. */
 const densityMin = 4
-/** Fewer records are read one by one: to begin a scan costs as much as some reads. */
+/** Fewer records are read one by one, because starting a scan costs several reads. */
 const scanMin = 4
 const firstId = '0'.repeat(32)
 

@@ -1,7 +1,6 @@
 /**
- * What a witness has in place of the metadata state (docs/RULES.md, rule 8): the index up to which it has seen entries
- * committed, and nothing else. It needs no store: at a start, what the log knows to be committed counts as applied, and a
- * snapshot is a mark without pieces.
+ * A witness's state machine (docs/RULES.md, rule 8), which holds only the applied index and needs no store. At start,
+ * all entries known to be committed count as applied. Its snapshots have no data.
  */
 
 import { StoreError } from '../../model/errors.ts'
@@ -22,7 +21,7 @@ export class WitnessMachine implements StateMachine {
     return this.#index
   }
 
-  /** Nobody waits for a reply of a witness. */
+  /** A witness produces no replies. */
   async apply(entries: readonly AppliedEntry[]): Promise<readonly AppliedReply[]> {
     this.#index = entries.at(-1)?.index ?? this.#index
     return []

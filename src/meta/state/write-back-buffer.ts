@@ -1,12 +1,10 @@
 /**
- * The state as applied, over a store that lags behind: what apply has written and the store has not synced yet is kept
- * here, and written as one synced batch at a time.
+ * Buffers applied writes in memory and flushes them to the store, one synced batch at a time. The log can rebuild the
+ * state, so replies need not wait for this sync, and many apply groups share one.
  *
- * Why: a reply waits for the log's fsync and the apply. The state can always be rebuilt from the log, so its own sync is
- * on nobody's path, and the syncs of many groups become one.
- * Invariants: on disk the state is always that of one index, because a batch holds every write between two indexes and the
- * next one begins when it is durable; point reads see everything applied; scans wait until what was applied when they
- * began is in the store. A failed write ends it: nothing is written or promised after it.
+ * Invariants: the state on disk is always that of one index, because each batch holds all writes between two indexes
+ * and starts after the previous one is durable. Point reads see everything applied. Scans first wait for a flush. After
+ * a failed write, nothing more is written or reported durable.
  */
 
 import { prefixEnd } from '../../core/meta/schema/keys.ts'
@@ -16,7 +14,7 @@ import type { Clock, Timer } from '../../ports/clock.ts'
 import type { Kv, KvEntry, KvRange, KvSnapshot } from '../../ports/kv.ts'
 import { KnownOutcomes } from './commit-id-filter.ts'
 
-/** Writes gather for so long, unless somebody waits for them. */
+/** Delay before a flush, unless a caller is waiting for it. */
 const gatherMs = 200
 /** A batch this large is written without waiting for more. */
 const gatherBytes = 1024 * 1024
@@ -33,7 +31,7 @@ interface Waiter {
   readonly failed: (error: unknown) => void
 }
 
-/** Writes of one batch, by the names of their keys: only the last one of a key counts. */
+/** The writes of one batch, by key name. The last write of a key wins. */
 class Batch {
   readonly writes = new Map<string, StateWrite>()
   bytes = 0
@@ -58,7 +56,7 @@ export class Pending implements StateReader {
   #waiters: Waiter[] = []
   #failure: { readonly error: unknown } | undefined
 
-  /** `stored`: what the state in `kv` says of itself. Without a clock nothing is gathered: every group is written at once. */
+  /** `stored` is the applied record in `kv`. Without a clock, every group is written at once. */
   constructor(
     kv: Kv,
     stored: Pick<AppliedRecord, 'index' | 'outcomesFrom' | 'outcomesTo'>,
@@ -101,11 +99,11 @@ export class Pending implements StateReader {
     return this.#filling.writes.get(name) ?? this.#writing?.writes.get(name)
   }
 
-  /** The values of keys that rise and lie close together: one scan and not one read each. */
+  /** Reads sorted, nearby keys in one scan. */
   async getNear(sorted: readonly Uint8Array[], end: Uint8Array): Promise<(Uint8Array | undefined)[]> {
     const first = sorted[0]
     if (first === undefined) return []
-    // Before the scan begins: what is written meanwhile is then seen by one or the other.
+    // Check the buffer before the scan starts, so that a concurrent flush cannot hide a write.
     const pending = sorted.map((key) => this.#pending(key))
     if (pending.every((write) => write !== undefined)) return pending.map(valueOf)
     const stored = new Map<string, Uint8Array>()
@@ -116,7 +114,7 @@ export class Pending implements StateReader {
     })
   }
 
-  /** Entries of the state as it is when the first one is asked for, or later. */
+  /** Scans a state no older than the first iteration. */
   async *iterate(range: KvRange): AsyncGenerator<KvEntry> {
     await this.flushed()
     yield* this.#kv.iterate(range)
@@ -128,7 +126,7 @@ export class Pending implements StateReader {
     return this.#kv.snapshot()
   }
 
-  /** Throws what ended the writing. */
+  /** Throws the write failure, if there was one. */
   check(): void {
     if (this.#failure !== undefined) throw this.#failure.error
   }
@@ -164,7 +162,7 @@ export class Pending implements StateReader {
     return done
   }
 
-  /** Nothing is read behind the callers' backs any more; what was begun to be written goes on. */
+  /** Stops background reads. Writes in flight continue. */
   stop(): Promise<void> {
     return this.#outcomes.stop()
   }
@@ -182,7 +180,7 @@ export class Pending implements StateReader {
     const batch = this.#filling
     this.#writing = batch
     this.#filling = new Batch()
-    // In the order of keys, which names have too: each then goes near the last one, through memory that was just used.
+    // Names sort like keys. Sorted inserts have better memory locality in the store.
     const writes = [...batch.writes.values()].sort((a, b) => (a.name < b.name ? -1 : 1))
     this.#kv.batch(writes, { sync: true }).then(
       () => this.#written(batch.index),
@@ -199,7 +197,7 @@ export class Pending implements StateReader {
     this.#schedule()
   }
 
-  /** What was being written stays readable: it was applied, and the log has it. */
+  /** The failed batch stays readable, because it was applied and is in the log. */
   #fail(error: unknown): void {
     this.#failure = { error }
     this.#timer?.cancel()

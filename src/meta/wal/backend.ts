@@ -1,10 +1,9 @@
 /**
- * Where the log of a node lies: in segment files, or still in LevelDB; and the move from one to the other.
+ * Opens the Raft log's backend, segment files or LevelDB, as named by the identity file.
  *
- * The identity says which it is. A log is moved at a start at which the cluster version does not allow anybody to go back
- * to Holdfast 0.1 any more: written whole into segment files, synced, then the identity is changed by one atomic write, and
- * only then the old store goes. A crash before that write leaves the old log in force, and the files are made anew.
- * Invariant: one process has the place at a time: LevelDB locks its directory, and a log in segments has a store for that.
+ * A LevelDB log is migrated at the first start at which a downgrade to Holdfast 0.1 is no longer possible: write and
+ * sync the segments, switch the identity atomically, then delete the old store. A crash before the switch leaves the
+ * old log active. Invariant: one process has the log at a time, by LevelDB's lock. Segments use an empty store for it.
  */
 
 import { isStoreError, StoreError } from '../../model/errors.ts'
@@ -20,26 +19,26 @@ import type { LogPlace, RaftLog, RecoveredLog } from './types.ts'
 import { type LogFormat, logFormats } from '../common/identity.ts'
 import type { MetaStores } from '../common/types.ts'
 
-/** Where a meta node keeps all that must survive, its log too. */
+/** All durable storage of a meta node, including the log. */
 export interface NodeStores extends MetaStores {
   /** The files of the log, whose directory is made when missing. */
   readonly segments: () => Promise<ExtentFiles>
   readonly entropy: Entropy
   readonly segmentSizes?: SegmentSizes
   /**
-   * Gives what is called `name` in the directory of the node another name, to keep it; resolves to where, undefined when there is
-   * nothing. Durable when it resolves. Absent: it cannot be kept.
+   * Durably renames `name` in the node's directory, to keep it for inspection. Resolves to the new location, or
+   * undefined if `name` does not exist. Absent if the platform cannot keep it.
    */
   readonly setAside?: (name: string) => Promise<string | undefined>
 }
 
-/** The store that holds a log in LevelDB, and the one whose lock stands for a log in segments. */
+/** Store names: the LevelDB log, and the empty store whose lock protects the segment files. */
 export const logName = 'raft-log'
 const lockName = 'raft-lock'
 /** The directory of the segment files, below that of the node. */
 export const segmentsName = 'raft-segments'
 
-/** Makes a log in `place` that goes on after `mark`, in place of whatever is there. Opens with the state at `mark` once it resolves. */
+/** Replaces the log with an empty one that starts after `mark`. The state must be at `mark`. */
 export async function beginLog(place: LogPlace, mark: SnapshotMark): Promise<RaftLog> {
   await place.create(mark.config.config)
   const { store } = await place.open(0)
@@ -48,15 +47,15 @@ export async function beginLog(place: LogPlace, mark: SnapshotMark): Promise<Raf
   return store
 }
 
-/** Entries that are moved at a time. */
+/** Bytes of entries migrated per batch. */
 const moveBytes = 1024 * 1024
 
-/** Takes the lock of a log in segments. Nothing is in its store: one that does not open is made anew, unless another process has it. */
+/** Locks a segment log. The lock store is empty, so a damaged one is recreated, unless another process holds it. */
 async function openLock({ kv }: NodeStores): Promise<Kv> {
   try {
     return await kv.open(lockName)
   } catch (error) {
-    // A file that is missing is an error of the disk to LevelDB.
+    // LevelDB reports a missing file as an I/O error.
     if (!isStoreError(error) || (error.code !== 'CORRUPT' && error.code !== 'IO')) throw error
     await kv.probeLock?.(lockName)
     await kv.destroy(lockName)
@@ -64,7 +63,7 @@ async function openLock({ kv }: NodeStores): Promise<Kv> {
   }
 }
 
-/** Takes the log of a node, for this process alone. Rejects with LOCKED when another one has it. */
+/** Opens the backend exclusively. Rejects with LOCKED if another process has it. */
 export async function openPlace(stores: NodeStores, format: LogFormat): Promise<LogPlace> {
   if (format === logFormats.level) return new KvPlace(stores, await stores.kv.open(logName))
   const lock = await openLock(stores)
@@ -179,7 +178,7 @@ class SegmentPlace implements LogPlace {
     await this.#lock.close()
   }
 
-  /** Makes the log what `recovered` says, with its entries out of `from`; on disk when it resolves. */
+  /** Durably copies the log `from` into this backend. */
   async take(from: RaftLog, recovered: RecoveredLog): Promise<void> {
     const { base, baseChain, hardState, commit, lastIndex, installing } = recovered
     if (installing !== undefined) throw new StoreError('INTERNAL', 'move the raft log: an install is under way')
@@ -195,10 +194,7 @@ class SegmentPlace implements LogPlace {
   }
 }
 
-/**
- * Moves a verified log from LevelDB into segment files. `from` is closed when it resolves, and the returned place holds the
- * same log; the old store may still be there.
- */
+/** Migrates a verified log from LevelDB to segment files and closes `from`. The caller deletes the old store. */
 export async function moveLog(
   stores: NodeStores,
   from: LogPlace,

@@ -1,10 +1,9 @@
 /**
- * Bytes that both ways to store the Raft log share (docs/formats/raft.md): entry records with checksum and hash chain,
- * and small sealed records; and the keys of the store over LevelDB, whose own read checks are off.
+ * Formats shared by both log backends (docs/formats/raft.md): hash-chained entry records and small sealed records. Also
+ * the keys of the LevelDB backend, which does not verify checksums on read.
  *
- * Entry record: version u8, type u8, index u64, term u64, previous chain u32, payload length u32, payload, CRC32C u32 of
- * all before it. The chain value of an entry is its CRC32C; since that covers the previous chain value, it stands for
- * the whole log up to there.
+ * Entry record: version u8, type u8, index u64, term u64, previous chain u32, payload length u32, payload, CRC32C u32
+ * of all before it. That CRC is the entry's chain value. It includes the previous one, so it covers the whole log.
  */
 
 import { allocateBytes, concatBytes, getU32, getU64, isSafeU64, putU32, putU64, utf8 } from '../../base/bytes.ts'
@@ -60,7 +59,7 @@ export function encodeEntry(entry: Entry, previousChain: number): { value: Uint8
   return { value, chain: putEntry(value, 0, entry, previousChain) }
 }
 
-/** Length of the record that begins at `at`; undefined when it would end behind `end`. */
+/** Length of the record at `at`; undefined if it would extend past `end`. */
 export function recordLength(bytes: Uint8Array, at: number, end: number): number | undefined {
   if (at + recordOverheadBytes > end) return undefined
   const length = recordOverheadBytes + getU32(bytes, at + 22)
@@ -141,6 +140,6 @@ export function unseal<T>(schema: Schema<T>, sealed: Uint8Array): T | undefined 
   }
 }
 
-/** What to do about a member that lost something. Begins like all such advice, which `meta recover` replaces by its own. */
+/** Advice for a member that lost data. `meta recover` strips it by matching the prefix ": remove this". */
 export const lostAdvice =
   ': remove this member and add it again with an empty directory, or restore a backup if it is the only one (without a backup: holdfast meta recover --drop-damaged)'

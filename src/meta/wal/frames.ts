@@ -1,11 +1,10 @@
 /**
- * Bytes of the Raft log in segment files (docs/formats/raft.md): segment headers, and the frames behind them.
+ * The format of Raft log segment files (docs/formats/raft.md): a segment header, then frames.
  *
- * A frame is one write of the log: it begins on a sector of its own, so that a sector with acknowledged bytes is never
- * written again. Its header carries the chain value of the frame before, so that frames are read in the order in which
- * they were written or not at all, and says up to which frame all was on disk before it was written: damage up to there
- * is a loss, damage beyond it a torn write. Header checksums begin with the nonce that is drawn for each use of a file:
- * nothing that a file held before, and no payload, is ever taken for a frame.
+ * A frame is one write. It starts on a new sector, so acknowledged sectors are never rewritten. Its header holds the
+ * previous frame's chain value, which enforces the order, and the last frame known to be synced. Damage up to that
+ * frame is data loss; damage after it is a torn write. Header checksums are seeded with a nonce drawn for each use of
+ * the file, so neither old contents nor payloads can pass for a frame.
  */
 
 import { fromUtf8, getU32, getU64, isSafeU64, putU32, putU64, utf8 } from '../../base/bytes.ts'
@@ -15,7 +14,7 @@ import type { HardState } from '../../core/raft/types.ts'
 import { baseRecord, installRecord } from './format.ts'
 
 export const sectorBytes = 4096
-/** Two copies of the header, a sector each: one that rots does not take the segment with it. */
+/** Two copies of the header, one sector each, so that one corrupt sector does not lose the segment. */
 export const segmentHeaderBytes: number = 2 * sectorBytes
 export const nonceBytes = 16
 const formatVersion = 1
@@ -25,7 +24,7 @@ const segmentSumAt = 32
 /** magic u32, version u8, sectors of the file u24, number u64, nonce, CRC32C u32. */
 const segmentRecordBytes = 36
 
-/** Writes both copies of the header of segment `number`, a file of `bytes`, to the start of `out`, the rest of which is zero. */
+/** Writes both copies of the header, zero-padded, to the start of `out`. `bytes` is the file size. */
 export function putSegmentHeader(out: Uint8Array, number: number, nonce: Uint8Array, bytes: number): void {
   out.fill(0, 0, segmentHeaderBytes)
   for (const at of [0, sectorBytes]) {
@@ -37,13 +36,13 @@ export function putSegmentHeader(out: Uint8Array, number: number, nonce: Uint8Ar
   }
 }
 
-/** The seed of the frames of segment `number`; undefined when neither copy is the header of a use as that segment. */
+/** The checksum seed for the frames of segment `number`; undefined if no intact header has that number. */
 export function readSegmentHeader(bytes: Uint8Array, number: number): number | undefined {
   const at = headerOf(bytes, number)
   return at === undefined ? undefined : crc32c(bytes, 0, at + 8, at + segmentSumAt)
 }
 
-/** How long the file of segment `number` was when it became that; 0: an older program did not say. */
+/** The file size recorded in the header; 0 if an older version wrote it. */
 export function segmentBytesOf(bytes: Uint8Array, number: number): number {
   const at = headerOf(bytes, number)
   return at === undefined ? 0 : (getU32(bytes, at + 4) % 2 ** 24) * sectorBytes
@@ -60,13 +59,13 @@ function headerOf(bytes: Uint8Array, number: number): number | undefined {
   return undefined
 }
 
-/** `state`: all that is not entries, again. `entries`: replaces the log from `first` on. `note`: hard state alone. */
+/** `state`: a full `stateRecord`. `entries`: replaces the log from `first` on. `note`: only the hard state. */
 const frameKinds = ['state', 'entries', 'note'] as const
 export type FrameKind = (typeof frameKinds)[number]
 
 export interface FrameHeader {
   readonly kind: FrameKind
-  /** Of the frames of a log, from 1. */
+  /** Frame number within the log, from 1. */
   readonly sequence: number
   /** All frames up to this one were on disk before this one was written. */
   readonly synced: number
@@ -94,7 +93,7 @@ export interface Frame extends FrameHeader {
   readonly body: number
   /** Where the next frame of the segment begins. */
   readonly end: number
-  /** CRC32C of the header: the chain value of the frame, because it covers the body by its sum. */
+  /** CRC32C of the header. It is the frame's chain value, because the header includes the body's checksum. */
   readonly chain: number
 }
 
@@ -105,7 +104,7 @@ function toSectors(bytes: number): number {
   return Math.ceil(bytes / sectorBytes) * sectorBytes
 }
 
-/** Bytes of a header with this vote: its body begins behind it. */
+/** Size of a frame header with this vote. */
 export function frameHeaderBytes(vote: string): number {
   return fixedBytes + utf8(vote).length + 4
 }
@@ -115,7 +114,7 @@ export function frameBytes(vote: string, bodyLength: number): number {
   return toSectors(frameHeaderBytes(vote) + bodyLength)
 }
 
-/** Writes a header at `at` and zeros behind the body, which is there already; returns the frame's chain value. */
+/** Writes the header at `at` and zero-pads the body, which must be in place. Returns the frame's chain value. */
 export function putFrameHeader(out: Uint8Array, at: number, header: FrameHeader, seed: number, offset: number): number {
   const vote = utf8(header.hard.vote)
   putU32(out, at, frameMagic)
@@ -144,10 +143,7 @@ export function putFrameHeader(out: Uint8Array, at: number, header: FrameHeader,
   return chain
 }
 
-/**
- * The header at `offset` of `bytes`, which begin at `origin` of the segment; undefined when there is none. Says nothing of
- * the body.
- */
+/** Parses the header at `offset`, if any, without checking the body. `origin` is the file offset of `bytes`. */
 export function readFrameHeader(bytes: Uint8Array, offset: number, seed: number, origin = 0): Frame | undefined {
   if (offset + fixedBytes + 4 > bytes.length || getU32(bytes, offset) !== frameMagic) return undefined
   const sumAt = offset + fixedBytes + (bytes[offset + 6] as number)
@@ -179,14 +175,14 @@ export function readFrameHeader(bytes: Uint8Array, offset: number, seed: number,
   }
 }
 
-/** Body of a state frame: what the log is besides its entries. */
+/** Body of a state frame: the log's metadata. */
 export const stateRecord = struct({
   base: baseRecord,
   /** Chain value of the last entry. */
   lastChain: uint,
   /** A snapshot is being installed. */
   installs: bool,
-  /** Which; the base when none is. */
+  /** The snapshot being installed, or the base if there is none. */
   install: installRecord,
 })
 export type LogState = TypeOf<typeof stateRecord>

@@ -1,10 +1,10 @@
 /**
- * Term and vote in two small slots that are overwritten in turn (docs/formats/raft.md): the first copy of the hard
- * state, written and synced before anything else of a new term or vote; the log's batches carry the second.
+ * Stores term and vote in two slots, written alternately (docs/formats/raft.md). This primary copy is synced before
+ * anything else of a new term or vote. The log holds a second copy.
  *
- * Invariants: a slot is one 512-byte sector with a sequence number and a CRC32C; the older slot is always intact while
- * the newer is written, so a torn write loses only what was never acted upon. When the log is ahead of the slots, or
- * neither slot is intact, the node refuses to start: a vote could be given twice.
+ * Invariants: a slot is one 512-byte sector with a sequence number and a CRC32C. The other slot stays intact during a
+ * write, so a torn write loses only state that was never acted on. If the log is ahead of the slots, or neither slot is
+ * intact, the node refuses to start, because it could vote twice.
  */
 
 import { extended, fixed, struct, text, type TypeOf, uint } from '../../base/schema.ts'
@@ -70,8 +70,8 @@ export class HardStateSlots {
   }
 
   /**
-   * Reads both slots. CORRUPT when slots exist and none is intact; WRONG_CLUSTER when they belong to another life.
-   * `recovering`: they may be damaged, or of an older incarnation of the cluster, which a recovery is about to end.
+   * Reads both slots. CORRUPT if both are damaged; WRONG_CLUSTER if they belong to another incarnation. `recovering`
+   * tolerates damage and an older cluster incarnation.
    */
   static async open(files: Files, owner: SlotOwner, recovering = false): Promise<HardStateSlots> {
     let sequence = 0
@@ -99,17 +99,17 @@ export class HardStateSlots {
       value = { term: record.term, vote: record.vote }
       newest = record.clusterIncarnation
     }
-    // The older slot may be of the incarnation before.
+    // Only the newest slot must match. The other may be from the previous cluster incarnation.
     if (value !== undefined && newest !== owner.clusterIncarnation && !recovering) {
       throw new StoreError(
         'WRONG_CLUSTER',
-        `open the hard state: it is of incarnation ${newest} of the cluster and the directory of ${owner.clusterIncarnation}${lostAdvice}`,
+        `open the hard state: its cluster incarnation is ${newest}, but the data directory's is ${owner.clusterIncarnation}${lostAdvice}`,
       )
     }
     if (seen === slotNames.length && value === undefined && !recovering) {
       throw new StoreError(
         'CORRUPT',
-        `open the hard state: both slots are damaged, so a vote could be given twice${lostAdvice}`,
+        `open the hard state: both slots are damaged, so this node could vote twice${lostAdvice}`,
       )
     }
     return new HardStateSlots(files, owner, sequence, value)
@@ -132,7 +132,7 @@ export class HardStateSlots {
   }
 }
 
-/** Whose directory it is, as the newest intact slot says. */
+/** The directory's owner according to the newest intact slot. */
 export async function slotOwner(files: Files): Promise<SlotOwner | undefined> {
   const slots = await Promise.all(slotNames.map((name) => files.read(name)))
   const records = slots.flatMap((slot) => (slot === undefined ? [] : (decodeSlot(slot) ?? [])))

@@ -1,13 +1,12 @@
 /**
- * The Raft log over the key-value port: how Holdfast 0.1 keeps it, and so how it stays until the cluster version is 2 and
- * no node can go back any more. Then backend.ts moves it into segment files (segments.ts).
+ * The Raft log in LevelDB, as in Holdfast 0.1. At cluster version 2, backend.ts migrates it to segment files.
  *
- * Why not trust the store: LevelDB drops a damaged record of its own log in silence and goes on with later ones, which
- * leaves holes or stale entries. So every entry has a checksum and the chain value of the one before it, everything is
- * verified at open, and a watermark tells a torn tail (never acknowledged: cut off) from lost acknowledged entries
- * (the node must not vote: refused with DATA_LOST).
- * Invariants: one batch is in flight at most; truncation and the entries that replace the tail are one synced batch; the
- * base record moves before the prefix is deleted; after any failed write nothing is written any more.
+ * LevelDB silently skips damaged records of its own log, which leaves holes or stale entries. So entries are
+ * checksummed, chained, and all verified at open. A watermark separates a torn tail, which was never acknowledged and
+ * is cut off, from lost acknowledged entries, which fail with DATA_LOST because the node must not vote.
+ *
+ * Invariants: at most one batch is in flight. A truncation and its replacement entries are one synced batch. The base
+ * record moves before the prefix is deleted. Nothing is written after a failed write.
  */
 
 import { StoreError } from '../../model/errors.ts'
@@ -53,7 +52,7 @@ export class LogStore implements RaftLog {
   readonly #window: LogWindow
   #hard: HardState = { term: 0, vote: '' }
   #commit = 0
-  /** Synced up to here, and what the stored watermark says. */
+  /** The last synced index, and the stored watermark. */
   #synced = 0
   #watermark = 0
   #queue: Promise<void> = Promise.resolve()
@@ -78,10 +77,7 @@ export class LogStore implements RaftLog {
     return this.#watermark < this.#synced
   }
 
-  /**
-   * Creates a log. `first` is entry 1 of a newly formed cluster; without it the log is empty and everything, also the
-   * configuration that `config` stands for until then, comes from the leader.
-   */
+  /** See `LogBackend.create`. */
   static async create(kv: Kv, config: ClusterConfig, first?: Entry): Promise<void> {
     const store = new LogStore(kv, { index: 0, term: 0, config: { index: 0, config } })
     const base = { index: 0, term: 0, chain: 0, configIndex: 0, config }
@@ -96,16 +92,12 @@ export class LogStore implements RaftLog {
     await store.#write(operations)
   }
 
-  /** True when nothing was ever written here. */
   static async isEmpty(kv: Kv): Promise<boolean> {
     for await (const _ of kv.iterate({ limit: 1 })) return false
     return true
   }
 
-  /**
-   * Opens and verifies. `cacheBytes` bounds the tail that is returned. Throws DATA_LOST when acknowledged entries are
-   * missing or damaged, CORRUPT when a record beside them is.
-   */
+  /** See `LogBackend.open`. */
   static async open(kv: Kv, cacheBytes: number): Promise<{ store: LogStore; recovered: RecoveredLog }> {
     const baseValue = await kv.get(baseKey)
     const hardValue = await kv.get(hardKey)
@@ -139,7 +131,7 @@ export class LogStore implements RaftLog {
     return { store, recovered }
   }
 
-  /** Hands everything that is intact to `salvage`, whatever else is damaged. */
+  /** Passes every intact record to `salvage`. */
   static async salvage(kv: Kv, salvage: Salvage): Promise<void> {
     const [baseValue, hardValue] = [await kv.get(baseKey), await kv.get(hardKey)]
     const base = baseValue === undefined ? undefined : unseal(baseRecord, baseValue)
@@ -155,7 +147,7 @@ export class LogStore implements RaftLog {
     salvage.takeEnd(last, hard?.term ?? 0)
   }
 
-  /** Deletes what a compaction that did not finish left before the base. */
+  /** Deletes entries that an interrupted compaction left before the base. */
   async #sweep(): Promise<void> {
     let operations: KvOperation[] = []
     for await (const { key } of this.#kv.iterate({ gte: entryKey(0), lt: entryKey(this.#base.index + 1) })) {
@@ -364,7 +356,7 @@ export class LogStore implements RaftLog {
     try {
       await this.#kv.batch(operations, { sync })
     } catch (error) {
-      // A failed write may be there in part: nothing that this store says can be relied on any more.
+      // The write may have partly succeeded, so the store can no longer be trusted.
       this.#failure = writeFailure(error)
       throw this.#failure
     }

@@ -1,9 +1,8 @@
 /**
- * Reads a Raft log out of its segments: frame after frame, each verified against the one before, until one does not follow.
+ * Reads the Raft log from its segments, verifying each frame against the previous one, until the chain breaks.
  *
- * Where the log ends is told apart by what lies behind: a frame that says that something was on disk which is not there any
- * more proves a loss, and the node must not vote (DATA_LOST); when nothing says so, the end is a torn write that nobody was
- * told of, and it is cut off. Nothing is changed here; what has to be made unreadable is said in the result.
+ * If a frame after the break records that a missing frame was synced, data was lost and the node must not vote
+ * (DATA_LOST). Otherwise the break is an unacknowledged torn write. Read-only: the result lists the sectors to erase.
  */
 
 import { StoreError } from '../../model/errors.ts'
@@ -16,14 +15,14 @@ import { type Frame, type LogState, readFrameHeader, sectorBytes, segmentHeaderB
 import type { FoundSegment } from './segments.ts'
 import { LogWindow } from './window.ts'
 
-/** The log as its frames say it is. */
+/** The log state rebuilt from the frames. */
 export class Replay {
   window = new LogWindow(1)
   state: LogState | undefined
   hard: HardState = { term: 0, vote: '' }
   commit = 0
   watermark = 0
-  /** Of the last frame. */
+  /** Sequence and chain value of the last frame. */
   sequence = 0
   chain = 0
   termRuns: { first: number; term: number }[] = []
@@ -31,7 +30,7 @@ export class Replay {
   /** Chain value before the first entry of the window. */
   #startChain = 0
 
-  /** Takes the next frame; says why not when it is damaged or does not follow. Nothing of such a frame is taken. */
+  /** Applies the next frame. If it is damaged or out of order, applies nothing and returns the reason. */
   take(frame: Frame, bytes: Uint8Array, segment: number): string | undefined {
     const begun = this.state !== undefined
     if (begun && (frame.sequence !== this.sequence + 1 || frame.previous !== this.chain)) {
@@ -81,7 +80,7 @@ export class Replay {
     const records = this.#records(frame, bytes)
     if (typeof records === 'string') return records
     if (first < this.window.first) {
-      // What it follows was in a segment that is gone: everything there was covered by a snapshot later.
+      // The preceding entries were in a released segment. A later snapshot covers them.
       this.window.reset(first)
       this.#startChain = records[0]?.stored.previousChain ?? frame.sum
     } else {
@@ -98,7 +97,7 @@ export class Replay {
     return undefined
   }
 
-  /** The entries of a frame; why not when one is not what it should be. */
+  /** The entries of a frame, or the reason why one is invalid. */
   #records(frame: Frame, bytes: Uint8Array): { stored: StoredEntry; at: number }[] | string {
     const out: { stored: StoredEntry; at: number }[] = []
     const end = frame.body + frame.length
@@ -122,7 +121,7 @@ export class Replay {
   }
 }
 
-/** The body of a state frame; undefined when it is not what `sum` says. */
+/** Decodes a state frame's body; undefined if it is damaged. */
 export function decodeState(body: Uint8Array, sum: number): LogState | undefined {
   if (crc32c(body) !== sum) return undefined
   try {
@@ -138,13 +137,13 @@ export interface Replayed {
   /** How many of the found segments hold the log, and where it ends in the last of them. */
   readonly live: number
   readonly end: number
-  /** Sectors of that segment behind the end in which a torn write left a frame: offsets. */
+  /** Offsets in that segment, past the end, where a torn write left a frame. */
   readonly stale: readonly number[]
-  /** Entries of a torn end, as far as it can be told. */
+  /** Number of entries in the torn tail, as far as known. */
   readonly cut: number
 }
 
-/** Reads and verifies. Throws CORRUPT when there is no log, DATA_LOST when something of it is gone. */
+/** Reads and verifies. Throws CORRUPT if there is no readable log, DATA_LOST if part of it is lost. */
 export async function replaySegments(found: readonly FoundSegment[]): Promise<Replayed> {
   const replay = new Replay()
   let live = 0
@@ -174,7 +173,7 @@ export async function replaySegments(found: readonly FoundSegment[]): Promise<Re
   return { replay, live, end, stale, cut: torn.reduce((sum, frame) => sum + frame.count, 0) }
 }
 
-/** What lay in the part that is gone nobody can tell: frames behind it may have been all that said that it was on disk. */
+/** A truncated segment counts as data loss: the missing part may have held the only proof of what was synced. */
 function cutOff({ number, missing }: FoundSegment): StoreError {
   const what = `the last ${missing} bytes of segment ${number} are gone, and with them perhaps entries that were acknowledged`
   return new StoreError('DATA_LOST', `open the raft log: ${what}${lostAdvice}`)
@@ -185,7 +184,7 @@ export async function contentOf({ file }: FoundSegment): Promise<Uint8Array> {
   return bytes.subarray(0, await file.read(bytes, 0))
 }
 
-/** Takes frames until one does not follow: where that is, and why when it looks like a frame. */
+/** Replays frames until the chain breaks. Returns that offset, and the reason if a frame header is there. */
 function readFrames(
   replay: Replay,
   bytes: Uint8Array,
@@ -202,7 +201,7 @@ function readFrames(
   }
 }
 
-/** Every frame header from `offset` on, whatever is between. */
+/** Finds every intact frame header from `offset` on, skipping damage. */
 export function framesFrom(bytes: Uint8Array, offset: number, seed: number): Frame[] {
   const out: Frame[] = []
   for (let at = offset; at < bytes.length; at += sectorBytes) {
@@ -212,7 +211,7 @@ export function framesFrom(bytes: Uint8Array, offset: number, seed: number): Fra
   return out
 }
 
-/** Throws when a frame behind the end says that more was on disk than there is. */
+/** Throws if a frame past the end proves that synced frames are missing. */
 function refuseLoss(replay: Replay, behind: readonly Frame[], fault: string): void {
   const proof = behind.find((frame) => frame.synced > replay.sequence)
   if (proof === undefined) return

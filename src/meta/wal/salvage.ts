@@ -1,8 +1,6 @@
 /**
- * What is intact of a Raft log that does not open any more, for `meta recover` of the last copy of the metadata.
- *
- * The state has everything up to the entry that it applied last, so only what comes after that one is looked for. Entries are
- * kept as far as they follow each other without a hole; each vouches for the one before by the chain value.
+ * Collects the intact entries of a damaged Raft log, for `meta recover` on the last copy of the metadata. Only entries
+ * after the state's applied index are needed. They are kept up to the first gap or break in the hash chain.
  */
 
 import type { ClusterConfig, ConfigAt, Entry } from '../../core/raft/types.ts'
@@ -26,7 +24,7 @@ export class Salvage {
     this.#after = after
   }
 
-  /** What follows the state. */
+  /** The salvaged entries after the applied index. */
   get entries(): readonly Entry[] {
     return this.#kept.map(({ entry }) => entry)
   }
@@ -43,7 +41,7 @@ export class Salvage {
     return this.#last
   }
 
-  /** The log ended with entry `last` at that moment, and the node knew of `term`. */
+  /** Records that the log ended at `last`, in `term`, at this point of its history. */
   takeEnd(last: number, term: number): void {
     this.#last = last
     this.#term = Math.max(this.#term, term)
@@ -63,13 +61,13 @@ export class Salvage {
     this.#kept.length = position
     const before = position === 0 ? this.#before : this.#kept[position - 1]
     const term = before?.entry.term ?? this.#after.term
-    // Entries of a leader that the state has overtaken may be left behind it.
+    // A deposed leader's entries may remain after the applied index.
     const follows = position > 0 || term === this.#after.term
     if (follows && entry.term >= term && (before?.chain ?? previousChain) === previousChain) this.#kept.push(stored)
   }
 }
 
-/** Reads every frame that is there, whatever is between. */
+/** Reads every intact frame, skipping damage. */
 export async function salvageSegments(found: readonly FoundSegment[], salvage: Salvage): Promise<void> {
   for (const segment of found) {
     if (segment.seed === undefined) continue
@@ -86,7 +84,7 @@ export async function salvageSegments(found: readonly FoundSegment[], salvage: S
   }
 }
 
-/** The entries of a frame that can be read: the length of a damaged one still leads to the next. */
+/** The intact entries of a frame. A damaged entry is skipped by its length field. */
 function* intactIn(frame: Frame, bytes: Uint8Array): Generator<StoredEntry> {
   const end = frame.body + frame.length
   for (let at = frame.body; at < end; ) {

@@ -1,12 +1,11 @@
 /**
- * The durable Raft log in segment files of its own (docs/formats/raft.md): one frame for each append, encoded straight into
- * memory that is written as it is, into space that the filesystem has written before, with one system call.
+ * The durable Raft log in segment files (docs/formats/raft.md). An append is one frame, encoded directly into the write
+ * buffer and written to preallocated space with one system call. LevelDB would copy and sort needlessly, and its
+ * growing log costs a filesystem journal commit per sync (docs/design/metadata.md).
  *
- * Why not LevelDB: it copies and sorts what needs no order, and its log grows with each write, which costs the filesystem
- * a journal commit for each sync (docs/decisions/2026-11-22-raft-log-in-segments.md).
- * Invariants: one write is under way at most; a frame says what was on disk before it; a sector with acknowledged bytes is
- * never written again; what a segment holds is dropped only when a later frame, on disk, says that it is not needed; after
- * any failed write nothing is written any more.
+ * Invariants: at most one write is in flight. Each frame records what was synced before it. Acknowledged sectors are
+ * never rewritten. A segment is released only after a durable frame makes it obsolete. Nothing is written after a
+ * failed write.
  */
 
 import { copyBytes } from '../../base/bytes.ts'
@@ -33,7 +32,7 @@ const frameBodyMax = 1024 * 1024
 /** Bytes of a segment that one read of old entries takes in. */
 const readBytesMax = 1024 * 1024
 
-/** What a log begins as. */
+/** The initial state of a log. */
 export interface LogStart {
   readonly base: SnapshotMark
   readonly baseChain: number
@@ -51,7 +50,7 @@ export class SegmentLog implements RaftLog {
   #window: LogWindow
   #hard: HardState
   #commit: number
-  /** Entries that are on disk, and what the last frame says of them. */
+  /** The last synced index, and the watermark in the last frame. */
   #synced = 0
   #watermark = 0
   #queue: Promise<void> = Promise.resolve()
@@ -179,7 +178,7 @@ export class SegmentLog implements RaftLog {
     const place = await this.#write({
       kind: 'entries',
       hard,
-      // What is committed may be in a later frame of the same append, which a crash can take.
+      // The committed entry may be in a later frame of this append, which a crash could lose.
       commit: Math.min(commit, last),
       watermark,
       first,
@@ -224,7 +223,7 @@ export class SegmentLog implements RaftLog {
     await this.#write({ kind: 'note', hard, commit, watermark, ...place, sync, body: () => 0 })
   }
 
-  /** Writes all that is not entries, as it is from now on. */
+  /** Writes a state frame with `change` applied. */
   async #writeState(
     change: { base?: SnapshotMark; baseChain?: number; installing?: SnapshotMark | undefined } = {},
     log: { commit: number; watermark: number; last: number; lastChain: number } = this.#logNow(),
@@ -244,7 +243,7 @@ export class SegmentLog implements RaftLog {
     this.#watermark = watermark
   }
 
-  /** What a new segment begins with: all that is not entries, as it is now. */
+  /** The state frame that starts a new segment. */
   #state(): Plan {
     const { commit, last, lastChain } = this.#logNow()
     return statePlan({
@@ -273,7 +272,7 @@ export class SegmentLog implements RaftLog {
       this.#commit = plan.commit
       return place
     } catch (error) {
-      // A failed write may be there in part: nothing that this log says can be relied on any more.
+      // The write may have partly succeeded, so the log can no longer be trusted.
       this.#failure = writeFailure(error)
       throw this.#failure
     }
@@ -295,7 +294,7 @@ export class SegmentLog implements RaftLog {
     return out
   }
 
-  /** The entries from `first` to `last` that lie together, in one read; none when `first` is not in the log. */
+  /** Reads entries of one segment from `first` on, in one read. Empty if `first` is not in the log. */
   async #readRange(first: number, last: number): Promise<Entry[]> {
     const window = this.#window
     if (first < window.first || first > last) return []
@@ -351,7 +350,7 @@ export class SegmentLog implements RaftLog {
       else this.#window.reset(mark.index + 1)
       this.#synced = this.lastIndex
     })
-    // Nobody waits for the space; a failure shows at the next write.
+    // Released in the background. A failure surfaces at the next write.
     this.#release().catch(() => undefined)
   }
 
@@ -361,7 +360,7 @@ export class SegmentLog implements RaftLog {
     return first <= last ? this.#window.segmentAt(first) : this.#writer.segment
   }
 
-  /** Gives segments back that hold nothing of the log any more. */
+  /** Releases the segments that hold no live entries. */
   async #release(): Promise<void> {
     try {
       await this.#segments.release(this.#firstNeeded())
@@ -371,7 +370,7 @@ export class SegmentLog implements RaftLog {
     }
   }
 
-  /** Resolves when nothing is in flight any more; then closes the files alone. */
+  /** Waits for writes in flight, then closes the files but keeps the lock. */
   async closeFiles(): Promise<void> {
     await this.#queue
     await this.#segments.close()
@@ -383,7 +382,7 @@ export class SegmentLog implements RaftLog {
   }
 }
 
-/** The first of `entries` that goes into a later frame than the one that begins with `from`. */
+/** End position (exclusive) of the frame that starts at `from`. */
 function frameEnd(entries: readonly Entry[], from: number): number {
   let length = 0
   let to = from

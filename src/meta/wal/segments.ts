@@ -1,12 +1,12 @@
 /**
- * The files of a Raft log: those with frames, in order of their numbers, and behind them the ones that come next.
+ * Manages the Raft log's numbered segment files: the live ones, followed by spares.
  *
- * Space is made before it is needed: the next segment has its header when the active one fills up, and what compaction
- * frees becomes a later segment, so that appends overwrite blocks that the filesystem has written before. Growing a file
- * costs a commit of the filesystem's journal with each sync; overwriting does not. A new file is therefore filled with
- * zeros once, in the background. Sizes double from a small first segment, so that a small cluster stays small.
- * Invariants: numbers only rise; a file gets a new header with a new nonce before its first frame; a segment goes only when
- * nobody reads it, lowest number first, so that what is there is always without a hole.
+ * Growing a file costs a filesystem journal commit per sync; overwriting does not. So the next segment is prepared in
+ * the background, new files are filled with zeros, and compacted segments are recycled. Sizes double from a small first
+ * segment, so that a small cluster uses little space.
+ *
+ * Invariants: numbers only rise. A file gets a new header and nonce before its first frame. Segments are released
+ * lowest first and only without readers, so there is never a gap.
  */
 
 import { isStoreError, StoreError } from '../../model/errors.ts'
@@ -30,16 +30,16 @@ export interface SegmentSizes {
 const MiB = 1024 * 1024
 export const defaultSegmentSizes: SegmentSizes = { first: MiB, max: 16 * MiB }
 
-/** Files kept for later beyond the next one. */
+/** Limit on spare files, not counting the next segment. */
 const sparesMax = 4
-/** Size of a segment on a full filesystem: enough for a while of deletes. */
+/** Segment size on a full filesystem: enough to log deletes for a while. */
 const smallBytes = 64 * 1024
 const fillBytes = 256 * 1024
 
 export interface Segment {
   readonly number: number
   readonly file: ExtentFile
-  /** Where the checksums of its frames begin. */
+  /** Seed of its frame checksums. */
   readonly seed: number
 }
 
@@ -49,12 +49,12 @@ interface Live extends Segment {
   unread: () => void
 }
 
-/** A file as it was found: `seed` is undefined when it was never made the segment of its number. */
+/** A file found at open. `seed` is undefined if it has no header for its number. */
 export interface FoundSegment {
   readonly number: number
   readonly file: ExtentFile
   readonly seed: number | undefined
-  /** Bytes that its file had and has not any more. */
+  /** Bytes by which the file is shorter than its header says. */
   readonly missing: number
 }
 
@@ -64,12 +64,12 @@ export class Segments {
   readonly #sizes: SegmentSizes
   readonly #header: Uint8Array
   readonly #live = new Map<number, Live>()
-  /** Numbers of the files behind the active one that have no header yet, in order. */
+  /** Numbers of the spare files, which have no valid header yet, in order. */
   readonly #spares: number[] = []
   #next: Promise<Segment | undefined> = Promise.resolve(undefined)
-  /** Changes of files, one after the other. */
+  /** Serializes file operations. */
   #work: Promise<unknown> = Promise.resolve()
-  /** Of the segment that is written, and the highest of any file. */
+  /** Number of the active segment, and the highest number of any file. */
   #active = 0
   #highest = 0
 
@@ -84,7 +84,7 @@ export class Segments {
     return this.#files.arena(bytes)
   }
 
-  /** All files in order, open. They are to be handed back to `settle`. */
+  /** Opens all files, in order. Pass the result to `settle`. */
   async find(): Promise<FoundSegment[]> {
     const out: FoundSegment[] = []
     for (const number of await this.#files.list()) {
@@ -97,10 +97,7 @@ export class Segments {
     return out
   }
 
-  /**
-   * The first `live` of the found files hold the log; the rest is for later. What a roll that did not finish may have left
-   * there is made unreadable before anything new is written.
-   */
+  /** Adopts the first `live` files and makes the rest spares. First erases headers left by an interrupted roll. */
   async settle(found: readonly FoundSegment[], live: number): Promise<void> {
     for (const [position, { number, file, seed }] of found.entries()) {
       if (position < live && seed !== undefined) {
@@ -118,7 +115,7 @@ export class Segments {
     this.prepare()
   }
 
-  /** Makes the sectors at `offsets` unreadable, and has all that was written to the file on disk. */
+  /** Zeroes the sectors at `offsets` and syncs the file. */
   async erase({ file }: Pick<Segment, 'file'>, offsets: readonly number[]): Promise<void> {
     const zeros = this.#header.fill(0).subarray(0, sectorBytes)
     for (const offset of offsets) await file.write(zeros, offset)
@@ -137,12 +134,11 @@ export class Segments {
     this.#highest = number
   }
 
-  /** Removes every file. */
   async clear(): Promise<void> {
     for (const number of await this.#files.list()) await this.#files.remove(number)
   }
 
-  /** The segment after the active one, with room for `bytes` of frames. From now on it is the active one. */
+  /** Activates the next segment, with room for `bytes` of frames. */
   async next(bytes: number): Promise<Segment> {
     const number = this.#active + 1
     let segment = await this.#next
@@ -166,7 +162,7 @@ export class Segments {
       try {
         return await this.#make(this.#active + 1, 0)
       } catch (error) {
-        // Not needed yet: it is tried again when it is, and fails the write then.
+        // Not needed yet. `next` retries, and fails the write if there is still no space.
         if (isStoreError(error) && error.code === 'NO_SPACE') return undefined
         throw error
       }
@@ -184,7 +180,7 @@ export class Segments {
     return Math.min(this.#sizes.max, this.#sizes.first * 2 ** Math.min(number - 1, 30))
   }
 
-  /** A segment that a frame waits for: a small one when the filesystem has no room for more, out of what the reserve left. */
+  /** Creates a segment that a write is waiting for. On a full filesystem, falls back to a small one. */
   async #makeNow(number: number, bytesMin: number): Promise<Segment> {
     try {
       return await this.#make(number, bytesMin)
@@ -194,7 +190,7 @@ export class Segments {
     }
   }
 
-  /** File `number` with a new header, out of a spare one when that is large enough. */
+  /** Gives file `number` a new header. Reuses a spare file if it is large enough. */
   async #make(number: number, bytesMin: number, usual = this.#sizeOf(number)): Promise<Segment> {
     if (this.#spares[0] === number) this.#spares.shift()
     const unit = Math.min(usual, fillBytes)
@@ -221,7 +217,7 @@ export class Segments {
       }
       await file.sync()
     } catch (error) {
-      // Where space is taken as it is written, it has taken the last there was, which the state needs more.
+      // Without preallocation, the partial file has used up the last free space, which the state needs more.
       await this.#files.remove(number)
       throw error
     } finally {
@@ -229,7 +225,7 @@ export class Segments {
     }
   }
 
-  /** Fills `into` from a segment with frames; resolves to the bytes read, none when it is gone. */
+  /** Reads from a live segment. Resolves to the bytes read, or 0 if the segment was released. */
   async read(number: number, into: Uint8Array, offset: number): Promise<number> {
     const live = this.#live.get(number)
     if (live === undefined) return 0
@@ -242,7 +238,7 @@ export class Segments {
     }
   }
 
-  /** Nothing below segment `number` is needed any more. */
+  /** Releases all segments below `number`. */
   release(number: number): Promise<void> {
     const gone = [...this.#live.values()].filter((live) => live.number < number)
     for (const live of gone) this.#live.delete(live.number)
@@ -278,7 +274,6 @@ export class Segments {
   }
 }
 
-/** Writes and syncs. */
 async function writeThrough(file: ExtentFile, bytes: Uint8Array, offset: number): Promise<void> {
   await file.write(bytes, offset)
   if (file.durable !== true) await file.sync()

@@ -1,17 +1,16 @@
 /**
- * What the replicator needs of the durable Raft log, whichever way it is stored: in segment files (segments.ts), or
- * in LevelDB (leveldb-log.ts) while the cluster is still at version 1 and a node may have to go back to Holdfast 0.1.
+ * The interface of the durable Raft log. Backends: segment files (segment-log.ts), or LevelDB (leveldb-log.ts) while a
+ * downgrade to Holdfast 0.1 must stay possible.
  *
- * Promises of both: one write is under way at most, and what is asked for later is written later; a truncation and the
- * entries that replace the tail are one write; a write that resolved (but for a `note` without `sync`) is on disk; after
- * a failed write nothing is written any more, and every call rejects with that failure.
+ * Both guarantee: writes run one at a time, in order. A truncation and its replacement entries are one write. A
+ * resolved write is on disk, except a `note` without `sync`. After a failed write, all writes reject with that error.
  */
 
 import { asStoreError, StoreError } from '../../model/errors.ts'
 import type { ClusterConfig, ConfigAt, Entry, HardState, SnapshotMark } from '../../core/raft/types.ts'
 import type { Salvage } from './salvage.ts'
 
-/** What a log held when it was opened, verified: what the core starts from. */
+/** The verified contents of a log at open. */
 export interface RecoveredLog {
   /** The second copy of term and vote. */
   readonly hardState: HardState
@@ -45,7 +44,7 @@ export interface RaftLog {
   ): Promise<void>
   /** Writes the second copy of a term and vote that the slots hold already. */
   note(hard: HardState, commit: number, sync?: boolean): Promise<void>
-  /** Writes the watermark (and the commit hint) when nothing else is written, so that the last write is covered too. */
+  /** Writes the watermark and commit hint on an idle log, so that the watermark covers the last append too. */
   closeWatermark(commit: number): Promise<void>
   /** Entries from `first` to at most `last` and about `bytesMax` bytes, at least one. CORRUPT when one is damaged. */
   read(first: number, last: number, bytesMax: number): Promise<Entry[]>
@@ -53,37 +52,37 @@ export interface RaftLog {
   compact(index: number, term: number, config: ConfigAt): Promise<void>
   /** Notes durably that the state machine is about to be replaced. */
   beginInstall(mark: SnapshotMark): Promise<void>
-  /** The install was given up before the state machine changed. */
+  /** Cancels an install that has not changed the state machine. */
   cancelInstall(): Promise<void>
   /** The state machine holds the snapshot: makes the log match it, in one synced write. */
   finishInstall(mark: SnapshotMark, keepSuffix: boolean): Promise<void>
-  /** Resolves when nothing is in flight any more; then closes the log. */
+  /** Waits for writes in flight, then closes the log. */
   close(): Promise<void>
 }
 
-/** Where the log of one node lies. */
+/** The storage backend of one node's log. */
 export interface LogPlace {
   /** True when nothing was ever written here. */
   isEmpty(): Promise<boolean>
   /**
-   * Creates a log. `first` is entry 1 of a newly formed cluster; without it the log is empty and everything, also the
-   * configuration that `config` stands for until then, comes from the leader.
+   * Creates a log. `first` is entry 1 of a new cluster. Without it the log is empty, and `config` applies until the
+   * leader sends a configuration.
    */
   create(config: ClusterConfig, first?: Entry): Promise<void>
   /**
-   * Opens and verifies. `cacheBytes` bounds the tail that is returned. Throws DATA_LOST when acknowledged entries are
-   * missing or damaged, CORRUPT when a record beside them is. A log that is open already is closed first.
+   * Opens and verifies, closing an already open log first. `cacheBytes` limits the returned tail. Throws DATA_LOST if
+   * acknowledged entries are missing or damaged, CORRUPT if another record is.
    */
   open(cacheBytes: number): Promise<{ store: RaftLog; recovered: RecoveredLog }>
-  /** Hands what is intact of a log that does not open to `salvage`, in the order in which it was written. */
+  /** Passes the intact parts of a damaged log to `salvage`, in write order. */
   salvage(salvage: Salvage): Promise<void>
-  /** Takes a damaged log out of the place, for `create`; resolves to where it is kept, if it can be. */
+  /** Moves a damaged log aside before `create`. Resolves to its new location, if it could be kept. */
   setAside(): Promise<string | undefined>
-  /** Closes the log when it is open, and lets another process have the place. */
+  /** Closes the log and releases the lock. */
   close(): Promise<void>
 }
 
-/** What a failed write means: the node stops, because the write may be there in part. */
+/** The error for a failed write. The node must stop, because the write may have partly succeeded. */
 export function writeFailure(error: unknown): StoreError {
   const cause = asStoreError(error, 'write')
   const advice = cause.code === 'NO_SPACE' ? 'free some space and start the node again' : 'the node stops'

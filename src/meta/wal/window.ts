@@ -1,10 +1,8 @@
 /**
- * Chain value, size and place of every entry between the base of the log and its end, as a window over typed arrays:
- * entries come at the end and go at both ends, and none of that moves what stays.
+ * Index of the stored log: chain value, size and location of every entry after the base. It uses ring buffers, because
+ * dropping the prefix of a plain array would copy tens of thousands of numbers each time.
  *
- * Why not arrays: dropping a prefix of tens of thousands of numbers from an array copies the rest each time.
- * Invariant: the window holds consecutive indexes from `first` on; sizes are kept as running sums, so that dropping any
- * number of entries costs the same.
+ * Invariant: indexes are consecutive from `first`. Sizes are running sums, so a drop takes constant time.
  */
 
 const capacityMin = 1024
@@ -20,7 +18,7 @@ export class LogWindow {
   #sums: Float64Array = new Float64Array(capacityMin)
   /** Sum before the first entry. */
   #sumBefore = 0
-  /** Segment file and offset in it where the record of each entry begins; zeros where entries have no place. */
+  /** Segment and offset of each entry's record. Zero with the LevelDB backend. */
   #segments: Uint32Array = new Uint32Array(capacityMin)
   #offsets: Uint32Array = new Uint32Array(capacityMin)
 
@@ -91,7 +89,7 @@ export class LogWindow {
       chains[i] = this.#chains[slot] as number
       segments[i] = this.#segments[slot] as number
       offsets[i] = this.#offsets[slot] as number
-      // Sums begin anew here, so that they never outgrow what a number holds exactly.
+      // Rebase the sums, so that they stay safe integers.
       sums[i] = (this.#sums[slot] as number) - this.#sumBefore
     }
     this.#chains = chains

@@ -1,9 +1,8 @@
 /**
- * Writes the frames of a Raft log, one after the other: encoded straight into the memory that is written, one system call
- * each, in a new segment when the active one is full.
+ * Writes log frames sequentially, one system call each, and rolls to a new segment when the active one is full.
  *
- * Invariants: a frame says which frames were on disk before it; a sector that was written is not written again; the frame
- * that begins a segment goes with the one that did not fit into the last, in one write.
+ * Invariants: each frame records which frames were synced before it. A written sector is never rewritten. A segment's
+ * opening state frame shares one write with the frame that caused the roll.
  */
 
 import { crc32c } from '../../base/crc32c.ts'
@@ -23,13 +22,13 @@ export interface Plan {
   readonly last: number
   readonly count: number
   readonly length: number
-  /** False: a crash may take it, and nothing rests on it. */
+  /** False if nothing depends on this frame surviving a crash. */
   readonly sync: boolean
-  /** Writes the body at `at` of `out`; returns what the header keeps of it. */
+  /** Writes the body at `at` of `out`. Returns its checksum for the header. */
   body(out: Uint8Array, at: number): number
 }
 
-/** A frame with all that is not entries: `body` is a state. */
+/** A state frame. `body` is an encoded `stateRecord`. */
 export function statePlan(
   state: Pick<Plan, 'hard' | 'commit' | 'watermark' | 'last'> & { readonly body: Uint8Array },
 ): Plan {
@@ -54,7 +53,7 @@ export class FrameWriter {
   #active: Segment | undefined
   /** Where the next frame goes in the active segment. */
   #offset = 0
-  /** Frames that are written, and that are on disk. */
+  /** Number of frames written, and of frames synced. */
   #frames = 0
   #framesSynced = 0
   #frameChain = 0
@@ -69,7 +68,7 @@ export class FrameWriter {
     return this.#active?.number ?? 0
   }
 
-  /** Goes on behind the last frame of a log that was read. */
+  /** Continues after the last frame of a replayed log. */
   resume(at: { segment: Segment; end: number; sequence: number; chain: number }): void {
     this.#active = at.segment
     this.#offset = at.end
@@ -78,7 +77,7 @@ export class FrameWriter {
     this.#frameChain = at.chain
   }
 
-  /** Writes one frame, in a new segment when the active one is full, which begins with `state()`. Resolves to where its body is. */
+  /** Writes one frame and resolves to its body's location. `state()` supplies a new segment's first frame. */
   async write(plan: Plan, state: () => Plan): Promise<{ segment: number; body: number }> {
     const bytes = frameBytes(plan.hard.vote, plan.length)
     let start = 0
@@ -97,7 +96,7 @@ export class FrameWriter {
     return place
   }
 
-  /** Memory of `bytes` bytes to write from, with what is in it already. */
+  /** Grows the write buffer to at least `bytes`, keeping its contents. */
   #room(bytes: number): Uint8Array {
     if (this.#arena.length < bytes) {
       const larger = this.#segments.arena(2 ** Math.ceil(Math.log2(bytes)))
@@ -108,8 +107,8 @@ export class FrameWriter {
   }
 
   /**
-   * Goes on in the next segment, which begins with a state frame, so that it can be the first one some day. That frame is
-   * put at the start of the arena, to be written together with the one of `bytes` bytes that did not fit; returns its size.
+   * Switches to the next segment. That starts with a state frame, so it can later be the log's first. The frame is put
+   * at the start of the buffer, to be written with the pending frame of size `bytes`. Returns the state frame's size.
    */
   async #roll(bytes: number, state: Plan): Promise<number> {
     const size = frameBytes(state.hard.vote, state.length)

@@ -1,14 +1,7 @@
-/**
- * Delays between tries: doubling up to a bound, with jitter so that many who failed together do not come back together.
- *
- * Randomness is an argument, so that the same class serves the simulator.
-
- */
+/** Capped exponential backoff with jitter. The caller supplies the randomness, so the simulator stays deterministic. */
 
 export interface BackoffOptions {
-  /** First delay. */
   readonly firstMs: number
-  /** No delay is longer. */
   readonly maxMs: number
 }
 
@@ -28,7 +21,6 @@ export class Backoff {
     return full / 2 + (full / 2) * unit
   }
 
-  /** Something worked: start again from the first delay. */
   reset(): void {
     this.#failures = 0
   }

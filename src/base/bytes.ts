@@ -1,10 +1,9 @@
 /**
- * Byte helpers shared by every format: allocate, compare, concatenate, hex, big-endian integers.
+ * Byte helpers for all formats. Integers wider than 32 bits are numbers below 2^53; larger ones are rejected, never
+ * rounded.
  *
- * Integers wider than 32 bits are JavaScript numbers below 2^53; a larger one is refused, never rounded.
- *
- * These are the inner loops of everything replicated, so they avoid what V8 does slowly: a backing store for every small
- * array, a message built for an assertion that holds, a regular expression for sixteen bytes, `subarray`.
+ * These are hot loops, so they avoid what is slow in V8: a backing store per small array, messages built for passing
+ * assertions, regular expressions and `subarray`.
  */
 
 import { AssertionError, assert } from './assert.ts'
@@ -14,13 +13,13 @@ const textDecoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 
 export const emptyBytes: Uint8Array = new Uint8Array(0)
 
-/** Small arrays are cut from a slab: one of their own costs about ten times the time, and more to collect. */
+/** Small arrays share a slab. A separate backing store takes about ten times as long, and more to collect. */
 const slabBytes = 64 * 1024
 const slabShareMax = 4 * 1024
 let slab = new ArrayBuffer(slabBytes)
 let slabUsed = 0
 
-/** New bytes, all zero. Small ones share their `buffer` with others, so they are never transferred or resized. */
+/** Allocates zeroed bytes. Small arrays share their `buffer`, so never transfer or resize it. */
 export function allocateBytes(length: number): Uint8Array {
   if (length > slabShareMax) return new Uint8Array(length)
   if (slabUsed + length > slabBytes) {
@@ -33,27 +32,27 @@ export function allocateBytes(length: number): Uint8Array {
 }
 
 /**
- * The `length` bytes from `at` on, which must be there: a view, like that of `subarray`, in less than half its time. The
- * view of a Buffer is a plain array, so that what is made of it has one shape whoever sent it.
+ * Like `subarray` without range checks, in less than half the time. It always returns a plain Uint8Array, even for a
+ * Buffer, so that callers see one object shape.
  */
 export function viewOf(bytes: Uint8Array, at: number, length: number): Uint8Array {
   return new Uint8Array(bytes.buffer, bytes.byteOffset + at, length)
 }
 
-/** A copy in memory of its own, for what is kept long after its neighbours are gone. */
+/** Copies bytes, so that keeping them does not retain a large source buffer. */
 export function copyBytes(bytes: Uint8Array): Uint8Array {
   const out = allocateBytes(bytes.length)
   out.set(bytes)
   return out
 }
 
-/** Text is encoded here first, when its longest encoding fits. */
+/** Scratch buffer for encoding text whose worst-case length fits. */
 const scratch = new Uint8Array(16 * 1024)
 
-/** Text up to this length is written character by character while it is ASCII: a call of the encoder costs more. */
+/** ASCII text up to this length is copied by a loop, which is faster than calling the encoder. */
 const shortText = 48
 
-/** Writes `text` at `at` when it is short and ASCII; false when it is not, and then what is there is undefined. */
+/** Writes short ASCII `text` at `at`. Otherwise returns false, possibly after a partial write. */
 function putShort(out: Uint8Array, at: number, text: string): boolean {
   const { length } = text
   if (length > shortText || at + length > out.length) return false
@@ -65,7 +64,6 @@ function putShort(out: Uint8Array, at: number, text: string): boolean {
   return true
 }
 
-/** UTF-8 bytes of `text`. */
 export function utf8(text: string): Uint8Array {
   if (text.length <= shortText) {
     const out = allocateBytes(text.length)
@@ -78,20 +76,19 @@ export function utf8(text: string): Uint8Array {
   return out
 }
 
-/** How many bytes `utf8(text)` has. */
 export function utf8Length(text: string): number {
   if (putShort(scratch, 0, text)) return text.length
   if (text.length * 3 > scratch.length) return textEncoder.encode(text).length
   return textEncoder.encodeInto(text, scratch).written
 }
 
-/** Writes the UTF-8 bytes of `text` at `at`, where three bytes for each of its UTF-16 units must fit; returns how many. */
+/** Writes `text` at `at` and returns the byte count. `out` needs three bytes per UTF-16 unit. */
 export function putUtf8(out: Uint8Array, at: number, text: string): number {
   if (putShort(out, at, text)) return text.length
   return textEncoder.encodeInto(text, at === 0 ? out : out.subarray(at)).written
 }
 
-/** Text of UTF-8 bytes, or undefined when they are not valid UTF-8. Throws when there is no string of its length. */
+/** Decodes UTF-8; undefined when it is invalid. Throws when the result is too long for a string. */
 export function fromUtf8(bytes: Uint8Array): string | undefined {
   try {
     return textDecoder.decode(bytes)
@@ -115,7 +112,6 @@ export function equalBytes(a: Uint8Array, b: Uint8Array): boolean {
   return a.length === b.length && compareBytes(a, b) === 0
 }
 
-/** One new array that holds `parts` in order. */
 export function concatBytes(parts: readonly Uint8Array[]): Uint8Array {
   let length = 0
   for (const part of parts) length += part.length
@@ -144,11 +140,11 @@ export function toHex(bytes: Uint8Array): string {
   return out
 }
 
-/** Writes the bytes of an even-length hex string at `at`; false when it is none, and then what is there is undefined. */
+/** Writes the bytes of an even-length hex string at `at`. Otherwise returns false, possibly after a partial write. */
 export function putHex(out: Uint8Array, at: number, text: string): boolean {
   if (text.length % 2 !== 0) return false
   for (let i = 0; i < text.length; i += 2) {
-    // A code above 255 has no value, and undefined becomes 0 in the arithmetic: it is looked for first.
+    // A code above 255 gives undefined, which the arithmetic would treat as 0.
     const high = hexValues[text.charCodeAt(i)] ?? notHex
     const low = hexValues[text.charCodeAt(i + 1)] ?? notHex
     if (high === notHex || low === notHex) return false

@@ -1,16 +1,15 @@
 /**
- * A Map and a Set for what comes and goes all the time: operations under way, timers of requests.
+ * A Map and a Set for short-lived entries, such as pending operations.
  *
- * Why: V8 replaces the table of a Map whenever as many entries came as it has places, and the old table keeps its entries and
- * points to the new one. Once one of them is in the old generation, every later one, and with it every entry, looks alive to
- * the collection of young objects: it copies them all, and marks the whole heap again and again to be rid of them. That was
- * a third of what a small get cost the client (bench/README.md). A new Map now and then is linked to none before it.
+ * When V8 rehashes a Map, the old table keeps its entries and points to the new one. Once one table is in the old
+ * generation, the scavenger sees all later tables and their entries as live, which forces repeated full collections.
+ * That was a third of a small get's client cost. Periodically copying to a new Map breaks the chain.
  *
- * Invariant: they behave as their models do, in the order of insertion too. But who adds entries while walking over them may
- * go on over what they held before.
+ * They behave like Map and Set, including insertion order, except that an iteration may miss changes after an
+ * insertion.
  */
 
-/** A new one after so many additions, or four times as many as it holds: copying what it holds is cheap then. */
+/** Copy after this many insertions, or four times the size if that is more, which amortizes the cost. */
 const additionsMin = 256
 const additionsPerEntry = 4
 

@@ -1,8 +1,6 @@
 /**
- * CRC32C (Castagnoli), eight bytes a step with eight tables: about as fast as plain JavaScript gets. It guards our own
- * small records (log entries, hard state, headers); chunk bytes use XXH64.
- *
- * `crc32c(b, crc32c(a))` is the CRC of a followed by b. Check value: "123456789" gives 0xe3069283.
+ * CRC32C (Castagnoli) by slicing-by-8. It protects small records such as log entries and headers; chunk data uses
+ * XXH64. `crc32c(b, crc32c(a))` is the CRC of a followed by b. Check value: "123456789" gives 0xe3069283.
  */
 
 const polynomial = 0x82f63b78

@@ -1,10 +1,7 @@
 /**
- * A min-heap whose items are found by key: the order of deadlines, of repairs, of leases.
+ * A min-heap indexed by key, so that updating or deleting any entry is O(log n).
  *
- * Why indexed: a queue that is re-sorted or scanned for one key on every change costs more than the work it orders.
- *
- * Invariants: one entry per key; `peek` is an entry that no other precedes; of entries that compare equal, the one whose
- * key was put in first comes out first, and changing a value does not change that age. All changes are O(log n).
+ * Invariants: one entry per key. Entries that compare equal leave in insertion order, which updates do not change.
  */
 
 export interface HeapEntry<K, V> {
@@ -41,7 +38,7 @@ export class IndexedHeap<K, V> {
     return this.#byKey.get(key)?.value
   }
 
-  /** Puts a new entry in, or gives the entry of this key another value (in either direction). */
+  /** Inserts an entry or updates its value. */
   set(key: K, value: V): void {
     const known = this.#byKey.get(key)
     if (known !== undefined) {
@@ -55,19 +52,16 @@ export class IndexedHeap<K, V> {
     this.#settle(slot)
   }
 
-  /** The first entry, left where it is. */
   peek(): HeapEntry<K, V> | undefined {
     return this.#slots[0]
   }
 
-  /** Takes the first entry out. */
   pop(): HeapEntry<K, V> | undefined {
     const first = this.#slots[0]
     if (first !== undefined) this.#take(first)
     return first
   }
 
-  /** Takes the entry of `key` out; false when there is none. */
   delete(key: K): boolean {
     const slot = this.#byKey.get(key)
     if (slot === undefined) return false

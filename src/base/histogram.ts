@@ -1,16 +1,14 @@
 /**
- * A histogram over fixed upper bounds: counts per bucket, sum, and quantiles by linear interpolation in a bucket.
- *
- * Why fixed bounds: two histograms of one kind can be added, which is how a monitoring system joins many processes.
- * Invariants: `counts` has one more entry than `bounds` (the last is "above all"); a quantile never leaves its bucket.
+ * A histogram with fixed buckets, so that histograms from many processes can be added. Quantiles are interpolated
+ * linearly within a bucket.
  */
 
 import { assert } from './assert.ts'
 
 export class Histogram {
-  /** Upper bounds of the buckets, rising, inclusive. */
+  /** Inclusive upper bounds of the buckets, ascending. */
   readonly bounds: readonly number[]
-  /** Observations in each bucket, not cumulative; the last counts what is above every bound. */
+  /** Observations per bucket, not cumulative. An extra last entry counts values above all bounds. */
   readonly counts: number[]
   #sum = 0
   #count = 0
@@ -23,12 +21,10 @@ export class Histogram {
     this.counts = Array.from({ length: bounds.length + 1 }, () => 0)
   }
 
-  /** Sum of all observed values. */
   get sum(): number {
     return this.#sum
   }
 
-  /** Number of observed values. */
   get count(): number {
     return this.#count
   }
@@ -54,7 +50,7 @@ export class Histogram {
     this.#count += other.count
   }
 
-  /** The value below which a share `q` (0 to 1) of the observations is; undefined before the first one. */
+  /** The `q` quantile (0 to 1); undefined without observations. */
   quantile(q: number): number | undefined {
     if (this.#count === 0) return undefined
     const rank = q * this.#count
@@ -77,5 +73,5 @@ export const latencyBounds: readonly number[] = [
   0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 100,
 ]
 
-/** Bounds in seconds from 0.1 s to a day: for what takes people's time. */
+/** Bounds in seconds from 0.1 s to a day: for long durations such as incident timelines. */
 export const timelineBounds: readonly number[] = [0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60, 300, 900, 3600, 14_400, 86_400]

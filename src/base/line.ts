@@ -1,11 +1,6 @@
-/**
- * A waiting line: first come first served, and whoever gives up leaves from anywhere in it at once.
- *
- * Why: in an array the first one's turn and a departure from the middle each move all the others, which is what happens
- * most when thousands wait. Here both are O(1). The caller bounds its length.
- */
+/** A FIFO queue as a doubly linked list, with O(1) removal from any position. The caller limits its length. */
 
-/** Where an item stands in a line; made by `push`. */
+/** An item's handle, returned by `push`. */
 export interface Place<T> {
   readonly item: T
   before: Place<T> | undefined
@@ -22,7 +17,6 @@ export class Line<T> {
     return this.#length
   }
 
-  /** Joins the end of the line. */
   push(item: T): Place<T> {
     const place: Place<T> = { item, before: this.#last, after: undefined, waits: true }
     if (this.#last === undefined) this.#first = place
@@ -32,12 +26,10 @@ export class Line<T> {
     return place
   }
 
-  /** The first one, left where it is. */
   peek(): T | undefined {
     return this.#first?.item
   }
 
-  /** Takes the first one out. */
   shift(): T | undefined {
     const first = this.#first
     if (first === undefined) return undefined
@@ -45,7 +37,7 @@ export class Line<T> {
     return first.item
   }
 
-  /** Takes one out of `this` line wherever it stands; false when it has left before. */
+  /** Removes an item of this queue; false if it was already removed. */
   remove(place: Place<T>): boolean {
     if (!place.waits) return false
     place.waits = false
@@ -54,7 +46,7 @@ export class Line<T> {
     else before.after = after
     if (after === undefined) this.#last = before
     else after.before = before
-    // One that left must not keep those alive that came after it: in the old generation it is there for long.
+    // Unlink the node, or a dead one in the old generation would keep its successors alive for a long time.
     place.before = undefined
     place.after = undefined
     this.#length--

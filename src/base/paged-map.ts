@@ -1,6 +1,6 @@
 /**
- * A map from numbers to values in pages of neighbouring keys. A plain Map of a million entries copies them all each time it
- * doubles, which stops everything else for tens of milliseconds; here no copy is larger than a page.
+ * A map with numeric keys, split into pages. A plain Map of a million entries blocks the event loop for tens of
+ * milliseconds when it grows. Here no rehash is larger than a page.
  */
 
 const pageKeys = 4096
@@ -29,7 +29,6 @@ export class PagedMap<V> {
     this.#size += page.size - before
   }
 
-  /** False when there was none. */
   delete(key: number): boolean {
     const number = Math.floor(key / pageKeys)
     const page = this.#pages.get(number)

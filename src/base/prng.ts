@@ -1,9 +1,6 @@
 /**
- * A seeded pseudo-random generator (xoshiro128**): the same numbers for the same seed, everywhere, for ever. For
- * election jitter, sampling and the simulator; never for secrets.
- *
- * `fork(label)` gives an independent stream that depends only on the parent's seed and the label, not on how much was
- * drawn before: removing one user of randomness does not reshuffle the others.
+ * A seeded pseudo-random generator (xoshiro128**) for election jitter, sampling and the simulator. Never use it for
+ * secrets. The sequence for a seed must never change.
  */
 
 const two32 = 0x1_0000_0000
@@ -64,12 +61,11 @@ export class Prng {
     return this.next() / two32
   }
 
-  /** True with the given probability. */
   chance(probability: number): boolean {
     return this.unit() < probability
   }
 
-  /** An independent generator for `label`. */
+  /** An independent generator that depends only on the seed and `label`, so other users' draws do not affect it. */
   fork(label: string): Prng {
     let hash = (this.#seed ^ 0x811c9dc5) >>> 0
     for (let i = 0; i < label.length; i++) hash = Math.imul(hash ^ label.charCodeAt(i), 0x01000193) >>> 0

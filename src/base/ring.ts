@@ -1,9 +1,4 @@
-/**
- * A bounded first-in first-out queue in a circular array: no shifting of elements, no growth beyond its capacity.
- *
- * Why: `Array.shift` moves everything, and a queue without a bound is memory growth under load. The caller decides what
- * a full queue means; `push` only says that it is full.
- */
+/** A fixed-capacity FIFO queue in a circular array. The caller decides what to do when it is full. */
 
 import { assert } from './assert.ts'
 
@@ -25,7 +20,7 @@ export class Ring<T> {
     return this.#length === this.#slots.length
   }
 
-  /** Appends; false, and nothing changed, when full. */
+  /** Appends an item, or returns false when the ring is full. */
   push(item: T): boolean {
     if (this.full) return false
     this.#slots[(this.#first + this.#length) % this.#slots.length] = item
@@ -33,7 +28,6 @@ export class Ring<T> {
     return true
   }
 
-  /** Takes the oldest item out. */
   shift(): T | undefined {
     if (this.#length === 0) return undefined
     const item = this.#slots[this.#first]
@@ -43,7 +37,6 @@ export class Ring<T> {
     return item
   }
 
-  /** The oldest item, left where it is. */
   peek(): T | undefined {
     return this.#length === 0 ? undefined : this.#slots[this.#first]
   }

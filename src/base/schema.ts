@@ -1,20 +1,18 @@
 /**
- * Compact binary codecs from small combinators: the one way our own records, commands and disk headers become bytes.
+ * Combinators for compact binary codecs, used for all records, commands and disk headers. For example, `struct({ id:
+ * uint, name: text })` is a schema for `encode` and `decode`, with the type `TypeOf<typeof schema>`. Integers are
+ * LEB128 varints below 2^53. Text and bytes are length-prefixed.
  *
- * `struct({ id: u64, name: text, replicas: list(replica) })` gives a value with `encode`, `decode` and a TypeScript
- * type (`TypeOf<typeof x>`). Integers are LEB128 varints below 2^53; text and bytes are length-prefixed.
+ * Protobuf is not used because cores may not import the wire layer, and replicated state needs a deterministic
+ * encoding. Formats evolve by a version field, a new union tag or `extended`.
  *
- * Why not protobuf here: cores may not import the wire layer, and replicated state must encode to the same bytes on
- * every replica (protobuf does not promise that). Evolution is by an explicit version field or a new union tag.
- *
- * Invariants: encode(decode(b)) is b for every b that decode accepts up to varint padding; decode is total: bytes
- * that do not fit give `SchemaError`, never a hang or an allocation larger than the input.
- * Ownership: decoded `bytes` are views on the input. Copy them before keeping them longer than the input.
+ * Invariants: encode(decode(b)) equals b, up to varint padding. Invalid bytes give `SchemaError`, never a hang or an
+ * allocation larger than the input. Decoded `bytes` are views on the input: copy them to keep them longer.
  */
 
 import { allocateBytes, equalBytes, fromUtf8, putHex, putUtf8, toHex, viewOf } from './bytes.ts'
 
-/** Bytes that do not fit the schema. Callers turn it into CORRUPT or INVALID_ARGUMENT, whichever it means there. */
+/** Bytes that do not match the schema. Callers convert it to CORRUPT or INVALID_ARGUMENT. */
 export class SchemaError extends Error {
   override readonly name = 'SchemaError'
 }
@@ -38,7 +36,6 @@ export class ByteWriter {
     return this.#length
   }
 
-  /** Forgets what was written after the first `length` bytes. */
   truncate(length: number): void {
     this.#length = length
   }
@@ -81,11 +78,11 @@ export class ByteWriter {
     this.#length += bytes.length
   }
 
-  /** The UTF-8 bytes of `value` after their count. */
+  /** Writes length-prefixed UTF-8. */
   text(value: string): void {
     const units = value.length
     this.#reserve(8 + units * 3)
-    // The count of bytes is guessed to be that of the units, as it is for ASCII, and put right where it is not.
+    // Size the length prefix as if the text were ASCII, and move the bytes if that was wrong.
     const guess = varintBytes(units)
     const start = this.#length + guess
     const written = putUtf8(this.#buffer, start, value)
@@ -95,7 +92,7 @@ export class ByteWriter {
     this.#length += written
   }
 
-  /** The bytes of `count * 2` hex digits; false when `value` is something else. */
+  /** Writes `count * 2` hex digits as bytes; false when `value` is anything else. */
   hex(value: string, count: number): boolean {
     this.#reserve(count)
     if (value.length !== count * 2 || !putHex(this.#buffer, this.#length, value)) return false
@@ -133,7 +130,6 @@ export class ByteReader {
     return this.#bytes.length - this.#at
   }
 
-  /** The next byte, which stays to be read. */
   peek(): number {
     if (this.#at >= this.#bytes.length) throw new SchemaError('bytes end inside a value')
     return this.#bytes[this.#at] as number
@@ -173,7 +169,7 @@ export class ByteReader {
     this.#at += length
   }
 
-  /** What was read since position `from`. */
+  /** The bytes read since position `from`. */
   since(from: number): Uint8Array {
     return viewOf(this.#bytes, from, this.#at - from)
   }
@@ -192,11 +188,10 @@ export interface Schema<T> {
 
 export type TypeOf<S> = S extends Schema<infer T> ? T : never
 
-/** One writer for all, because most values are small and short-lived; a value inside another's encoding gets its own. */
+/** One shared writer, because most values are small and short-lived. A nested `encode` gets its own. */
 let shared: ByteWriter | undefined = new ByteWriter(16 * 1024)
 const sharedBytesMax = 1024 * 1024
 
-/** Bytes of one value. */
 export function encode<T>(schema: Schema<T>, value: T): Uint8Array {
   const writer = shared ?? new ByteWriter()
   shared = undefined
@@ -218,9 +213,8 @@ export function decode<T>(schema: Schema<T>, bytes: Uint8Array): T {
 }
 
 /**
- * A record that grew: `first` as it always was, then `later` when it says anything else than `fallback`. Values that do
- * not use the later fields keep their old bytes, which older programs read. `first` is a struct. Only for whole values,
- * not within others.
+ * Extends the struct `first` with `later` fields, which are written only if they differ from `fallback`. Values that do
+ * not use them keep their old encoding, which older versions can read. Only for top-level values.
  */
 export function extended<First extends object, Later extends object>(
   first: Schema<First>,
@@ -241,8 +235,8 @@ export function extended<First extends object, Later extends object>(
 }
 
 /**
- * Makes one object of the fields of two. Spreading both would give every object a shape of its own, and what V8 compiled
- * for the last one is thrown away with it.
+ * Compiles a function that merges two objects. Spreading would give each result its own V8 shape and cause
+ * deoptimization.
  */
 function joined<First, Later>(
   first: readonly string[],
@@ -321,7 +315,7 @@ export function list<T>(item: Schema<T>): Schema<readonly T[]> {
   }
 }
 
-/** One of a closed list of names; the position in `names` is what is stored, so names are only ever appended. */
+/** An enum stored as its index in `names`, so names may only be appended. */
 export function oneOf<const Names extends readonly string[]>(names: Names): Schema<Names[number]> {
   return {
     write: (writer, value) => {
@@ -337,7 +331,7 @@ export function oneOf<const Names extends readonly string[]>(names: Names): Sche
   }
 }
 
-/** Fields in the order they are named here. */
+/** Fields are stored in declaration order. */
 export function struct<Fields extends Record<string, Schema<unknown>>>(
   fields: Fields,
 ): Schema<{ [K in keyof Fields]: TypeOf<Fields[K]> }> {
@@ -348,13 +342,12 @@ export function struct<Fields extends Record<string, Schema<unknown>>>(
 
 type AnyFields = Readonly<Record<string, Schema<unknown>>>
 
-/** The fields of every struct, for the unions that they are in. */
+/** The fields of every struct, for `union` and `extended`. */
 const fieldsOf = new WeakMap<object, AnyFields>()
 
 /**
- * The codec of a struct as code of its own, as if it were written by hand. A loop over the fields that all structs share
- * looks every field up by its name and calls every schema through the same place, which costs V8 several times what the
- * fields do. The names are ours, never from outside, and still checked; `kind` is a constant that comes first.
+ * Generates a specialized codec for a struct, because a generic loop over fields is several times slower in V8. Field
+ * names never come from outside, but are validated anyway. `kind` is a constant first field.
  */
 function compile(fields: AnyFields, kind?: string): Schema<Record<string, unknown>> {
   const names = Object.keys(fields)
@@ -370,7 +363,7 @@ function compile(fields: AnyFields, kind?: string): Schema<Record<string, unknow
     ) => Schema<Record<string, unknown>>
     return make(...Object.values(fields))
   } catch (error) {
-    // The process may not make code of text (--disallow-code-generation-from-strings): slower, and the same.
+    // Fall back to a slower loop under --disallow-code-generation-from-strings.
     if (error instanceof EvalError) return walk(Object.entries(fields), kind)
     throw error
   }
@@ -416,7 +409,7 @@ export function union<Variants extends Record<string, { tag: number; body: Schem
   }
 }
 
-/** A body that is no struct, as a variant of a union. */
+/** Wraps a non-struct body as a union variant. */
 function kindOf(kind: string, body: Schema<unknown>): Schema<unknown> {
   return { write: body.write, read: (reader) => ({ kind, ...(body.read(reader) as object) }) }
 }

@@ -1,8 +1,6 @@
-/**
- * The name a user most likely meant: smallest edit distance within a third of the length, or nothing.
- */
+/** "Did you mean" suggestions: the name with the smallest edit distance, within a third of the input's length. */
 
-/** Insertions, deletions, substitutions and swaps of neighbours between two short texts. */
+/** Counts insertions, deletions, substitutions and adjacent transpositions. */
 export function editDistance(a: string, b: string): number {
   const rows: number[][] = [Array.from({ length: b.length + 1 }, (_, column) => column)]
   const cell = (row: number, column: number): number => rows[row]?.[column] ?? 0

@@ -1,28 +1,28 @@
 /**
- * Memory for pieces of chunks on their way, used again: fresh memory has to be mapped and collected, and V8 marks its whole heap
- * for every few dozen megabytes of it, which costs more than moving the bytes.
+ * A buffer pool for chunk data in transit. Fresh buffers make V8 mark its whole heap every few dozen megabytes, which
+ * costs more than moving the bytes.
  *
- * Invariants: what is kept for later is bounded; memory is given out to one at a time, however often it is given back. Who
- * keeps a piece, or forgets it, need not give it back: it is collected like any other.
+ * Invariants: the pool's size is limited. A buffer has one user at a time, even if it is returned twice. Returning is
+ * optional: an unreturned buffer is garbage collected.
  */
 
 /** Smaller pieces are left to the allocator. */
 const smallestBytes = 16 * 1024
 const largestBytes = 1024 * 1024
 
-/** `size` bytes with any content, where that can be had; all of them are to be written. */
+/** Allocates `size` bytes, uninitialized where the platform allows. The caller must overwrite all of them. */
 export const unwritten: (size: number) => Uint8Array =
   typeof Buffer === 'undefined' ? (size) => new Uint8Array(size) : (size) => Buffer.allocUnsafeSlow(size)
 
-/** Memory of one size and kind that is free. */
+/** Free buffers of one size and alignment. */
 type Shelf = Uint8Array[]
 
 export class BytePool {
   readonly #keptBytesMax: number
-  /** By the exponent of their size, which is a power of two. */
+  /** Indexed by log2 of the buffer size. */
   readonly #free: Shelf[] = []
   readonly #freeAligned: Shelf[] = []
-  /** Given out and not back yet, with where it belongs. */
+  /** Buffers in use, with their free list. */
   readonly #out = new WeakMap<ArrayBufferLike, { readonly memory: Uint8Array; readonly shelf: Shelf }>()
   #keptBytes = 0
 
@@ -30,13 +30,13 @@ export class BytePool {
     this.#keptBytesMax = keptBytesMax
   }
 
-  /** `length` bytes with any content. */
+  /** Returns `length` uninitialized bytes. */
   take(length: number): Uint8Array {
     if (length < smallestBytes || length > largestBytes) return unwritten(length)
     return this.#take(length, this.#free, unwritten)
   }
 
-  /** The same as a read past the page cache needs it. `make` gives such memory, each with a buffer of its own. */
+  /** Like `take`, but aligned for direct I/O. `make` allocates such memory, each with its own ArrayBuffer. */
   takeAligned(length: number, make: (size: number) => Uint8Array): Uint8Array {
     return this.#take(length, this.#freeAligned, make)
   }
@@ -52,7 +52,7 @@ export class BytePool {
     return new Uint8Array(memory.buffer, memory.byteOffset, length)
   }
 
-  /** The memory that `piece` is a part of is not looked at any more. Memory of another origin is left alone. */
+  /** Returns the whole buffer that contains this piece. Buffers from elsewhere are ignored. */
   giveBack({ buffer }: Uint8Array): void {
     const out = this.#out.get(buffer)
     if (out === undefined) return
@@ -62,7 +62,7 @@ export class BytePool {
     if (this.#keptBytes > this.#keptBytesMax) this.#makeRoom(out.shelf)
   }
 
-  /** Other kinds go first: what one burst has left must not keep out what is in use now. */
+  /** Evicts other sizes first, so that the leftovers of a burst do not displace the size in use. */
   #makeRoom(inUse: Shelf): void {
     const others = [...this.#free, ...this.#freeAligned].filter((shelf) => shelf !== undefined && shelf !== inUse)
     for (const shelf of [...others, inUse]) {
@@ -71,5 +71,5 @@ export class BytePool {
   }
 }
 
-/** The pool of this process: what drivers receive and disks read goes through it. */
+/** The process-wide pool for network receives and disk reads. */
 export const pieceMemory: BytePool = new BytePool(32 * 1024 * 1024)

@@ -1,6 +1,4 @@
-/**
- * Checks of decoded fields, so that no number, id or hash from outside is believed before it was looked at.
- */
+/** Validates decoded fields from untrusted messages. */
 
 import { StoreError } from '../model/errors.ts'
 import { type ChunkId, chunkIdsEnd, isHexId } from '../model/ids.ts'
@@ -13,12 +11,11 @@ export function safeCounter(value: number, field: string, max: number = Number.M
   return value
 }
 
-/** An id that a chunk can have, or 0. */
+/** A valid chunk id, or 0. */
 export function chunkId(value: number): ChunkId {
   return safeCounter(value, 'id', chunkIdsEnd - 1)
 }
 
-/** Bytes of exactly `length`. */
 export function exactBytes(value: Uint8Array, field: string, length: number): Uint8Array {
   if (value.length !== length) {
     throw new StoreError('INVALID_ARGUMENT', `field ${field} has ${value.length} bytes: want ${length}`)
@@ -26,13 +23,11 @@ export function exactBytes(value: Uint8Array, field: string, length: number): Ui
   return value
 }
 
-/** An id of 32 hex digits. */
 export function hexId(value: string, field: string): string {
   if (!isHexId(value)) throw new StoreError('INVALID_ARGUMENT', `field ${field} is not an id of 32 hex digits`)
   return value
 }
 
-/** One of a closed list of names. */
 export function nameOf<const Names extends readonly string[]>(
   value: string,
   names: Names,

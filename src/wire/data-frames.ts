@@ -1,10 +1,8 @@
 /**
- * The two messages that carry bulk bytes, laid by hand: `ChunkRequest{request, put_data{data}}` and
- * `ChunkReply{request, get_data{data}}`. The bytes are exactly what protobuf asks for (a test decodes them with the
- * generated code), so any protobuf client reads them.
+ * Hand-written encoders for the two bulk messages, `ChunkRequest{request, put_data{data}}` and `ChunkReply{request,
+ * get_data{data}}`. The output is standard protobuf; a test decodes it with the generated code.
  *
- * Why: the generated writer grows and copies a buffer before it copies the result, and each of those allocations is
- * external memory that the garbage collector has to chase. Here the exact size is known: one allocation, one copy.
+ * The generated writer grows and copies its buffer, which burdens the garbage collector. These allocate and copy once.
  */
 
 import { unwritten } from './byte-pool.ts'
@@ -57,13 +55,13 @@ function layFrame(request: number, bodyTag: number, payload: Uint8Array): Uint8A
   return out
 }
 
-/** Bytes of a data frame, or undefined when the message is another one. */
+/** Encodes a data frame; undefined for any other message. */
 export function layChunkRequest(message: holdfast.v1.ChunkRequest.$Properties): Uint8Array | undefined {
   if (!message.putData) return undefined
   return layFrame(message.request ?? 0, tagPutData, message.putData.data ?? emptyBytes)
 }
 
-/** Bytes of a data frame, or undefined when the message is another one. */
+/** Encodes a data frame; undefined for any other message. */
 export function layChunkReply(message: holdfast.v1.ChunkReply.$Properties): Uint8Array | undefined {
   if (!message.getData) return undefined
   return layFrame(message.request ?? 0, tagGetData, message.getData.data ?? emptyBytes)
@@ -72,7 +70,7 @@ export function layChunkReply(message: holdfast.v1.ChunkReply.$Properties): Uint
 type RequestIn = ReturnType<typeof v1.ChunkRequest.decode>
 type ReplyIn = ReturnType<typeof v1.ChunkReply.decode>
 
-/** The same messages for drivers that send the bytes past protobuf. */
+/** For drivers that send the payload outside protobuf. */
 export const bulkRequest: BulkCodec<RequestIn, holdfast.v1.ChunkRequest.$Properties> = {
   split: ({ request, putData }) => (putData ? { request: request ?? 0, bytes: putData.data ?? emptyBytes } : undefined),
   join: ({ request, bytes }) => new v1.ChunkRequest({ request, putData: { data: bytes } }) as RequestIn,
@@ -83,7 +81,7 @@ export const bulkReply: BulkCodec<ReplyIn, holdfast.v1.ChunkReply.$Properties> =
   join: ({ request, bytes }) => new v1.ChunkReply({ request, getData: { data: bytes } }) as ReplyIn,
 }
 
-/** False: of a get; undefined: it gives up either. */
+/** True for a put, false for a get, and undefined for a cancel, which may belong to either. */
 export function isOfPut({ putBegin, putData, get }: holdfast.v1.ChunkRequest.$Properties): boolean | undefined {
   if (putBegin || putData) return true
   return get ? false : undefined

@@ -1,9 +1,8 @@
 /**
- * Disk addresses, read once. With every object and chunk meta says where its disks are, and these are the same few again and again:
- * to read their five texts each time was a sixth of what a small get left for the garbage collector.
+ * Caches decoded disk addresses. Meta repeats the same few in every reply, and decoding their strings caused a sixth of
+ * a small get's garbage. The generated code looks up `decode` on each use, so it can be replaced; a test checks that.
  *
- * The generated code looks this function up whenever it reads one, so it can be put in place of its own (a test notices when
- * that ends). Invariants: what is given is what the generated code reads, and is frozen, for it belongs to many.
+ * Invariant: a cached address equals what the generated code decodes, and is frozen because it is shared.
  */
 
 import protobuf from 'protobufjs/minimal.js'
@@ -17,7 +16,7 @@ interface Known {
   readonly address: DiskAddress
 }
 
-/** Disks beyond share a slot, and are read again when they take turns. A power of two. */
+/** Size of the direct-mapped cache, a power of two. Colliding disks evict each other. */
 const slots = 1024
 const bytesMax = 1024
 
@@ -26,7 +25,7 @@ function isAt(bytes: Uint8Array, buffer: Uint8Array, from: number): boolean {
   return true
 }
 
-/** Makes the generated code read each address once, as long as it stays what it is. */
+/** Installs the cache in the generated codec. */
 export function readDiskAddressesOnce(codec: Codec): void {
   const known: (Known | undefined)[] = Array.from({ length: slots })
   const { decode } = codec
@@ -36,7 +35,7 @@ export function readDiskAddressesOnce(codec: Codec): void {
     }
     const { buf, pos } = reader
     if (pos + length > reader.len) return decode(reader, length, ...rest)
-    // It begins with the number of the disk.
+    // The message begins with the disk number.
     const slot = ((buf[pos + 1] as number) + (buf[pos + 2] as number) * 128) % slots
     const before = known[slot]
     if (before !== undefined && before.bytes.length === length && isAt(before.bytes, buf, pos)) {

@@ -1,9 +1,7 @@
 /**
- * The generated messages, as values and as types.
- *
- * `v1.PutBegin` as a type is a decoded message (every field there, unset ones at their defaults);
- * `v1.PutBegin.$Properties` is what may be sent. Decoded `bytes` fields are views on the receive buffer: copy what is
- * kept, or a small field pins a whole frame.
+ * The generated messages, as values and as types. The type `v1.PutBegin` is a decoded message, with defaults for unset
+ * fields. `v1.PutBegin.$Properties` is what may be sent. Decoded `bytes` fields are views on the receive buffer: copy
+ * them before keeping them, or a small field retains a whole frame.
  */
 
 import './setup.ts'

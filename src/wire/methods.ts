@@ -1,6 +1,4 @@
-/**
- * Every remote procedure as a typed descriptor. test/wire/methods.test.ts compares the descriptors with the .proto files.
- */
+/** A typed descriptor for every RPC. test/wire/methods.test.ts compares them with the .proto files. */
 
 import protobuf from 'protobufjs/minimal.js'
 import { asStoreError, type Outcome, StoreError } from '../model/errors.ts'
@@ -16,7 +14,7 @@ interface Codec<In, Out, From = Uint8Array> {
   decode(from: From): In
 }
 
-/** What a request is read from: counts in those that are long enough to have too much in them. */
+/** The decoder input for a request. One long enough to exceed `requestValuesMax` gets a reader that counts values. */
 function requestSource(bytes: Uint8Array): Uint8Array | protobuf.Reader {
   if (bytes.length <= limits.requestValuesMax) return bytes
   const reader = protobuf.Reader.create(bytes)
@@ -39,26 +37,26 @@ function tooManyValues(): StoreError {
   )
 }
 
-/** Decodes with a clear error: a message from outside that does not parse is INVALID_ARGUMENT, never a crash. */
+/** A message that does not parse gives INVALID_ARGUMENT, never a crash. */
 function decodeWith<In, From>(codec: { decode(from: From): In }, path: string, from: From): In {
   try {
     return codec.decode(from)
   } catch (error) {
     if (error instanceof StoreError) throw error
-    throw new StoreError('INVALID_ARGUMENT', `decode a message of ${path}: the bytes are not such a message`, {
+    throw new StoreError('INVALID_ARGUMENT', `decode a message of ${path}: the bytes are malformed`, {
       cause: error,
     })
   }
 }
 
-/** One writer for all messages: a new one grows from nothing by doubling, which is most of what encoding costs. */
+/** One writer for all messages, because growing a new one is most of the cost of encoding. */
 let shared: protobuf.Writer | undefined
 const sharedBytesMax = 1024 * 1024
 
-/** What `write` writes, in bytes of its own. */
+/** Runs `write` on the shared writer and returns a copy of the output. */
 function written(write: (writer: protobuf.Writer) => protobuf.Writer): Uint8Array {
   const writer = shared ?? protobuf.Writer.create()
-  // Not back in its place when `write` throws: it is in an unknown state then.
+  // If `write` throws, the writer's state is unknown and it is not reused.
   shared = undefined
   const bytes = write(writer).finish()
   if (writer.buf.length <= sharedBytesMax) shared = writer.reset()
@@ -100,14 +98,14 @@ const session = method(
   },
 )
 
-/** Throws INVALID_ARGUMENT when the message would break the stream that many calls share. */
+/** Throws INVALID_ARGUMENT for an oversized message, which would break the shared stream. */
 function fitting(bytes: Uint8Array, what: string, outcome: Outcome): Uint8Array {
   if (bytes.length <= limits.messageBytesMax) return bytes
-  const reason = `${what} of ${bytes.length} bytes is larger than ${limits.messageBytesMax}, the most there is`
+  const reason = `${what} of ${bytes.length} bytes is larger than the limit of ${limits.messageBytesMax}`
   throw new StoreError('INVALID_ARGUMENT', `${reason}: ask for less at once`, { outcome })
 }
 
-/** What `read` gives; when that fails, what `refused` makes of the call and the error. Throws when nobody can tell which call it is. */
+/** Decodes a message, or substitutes `refused` so that only its call fails. Throws if the call id is unreadable. */
 function readOrRefused<T>(
   bytes: Uint8Array,
   read: (bytes: Uint8Array) => T,
@@ -126,7 +124,7 @@ function refusedRequest(call: number, refusal: StoreError): SessionRequest {
   return Object.assign(v1.MetaRequest.decode(v1.MetaRequest.encode({ call }).finish()), { refusal })
 }
 
-/** INTERNAL, for nodes do not send such replies: nobody knows what the call has done. */
+/** INTERNAL with an unknown outcome, because a correct node never sends a malformed reply. */
 function refusedReply(call: number, { message }: StoreError): holdfast.v1.MetaReply {
   const error = { code: 'INTERNAL', message: `read an answer: ${message}` }
   return v1.MetaReply.decode(v1.MetaReply.encode({ call, error }).finish())
@@ -201,7 +199,7 @@ export const metaMethods = {
     ...session,
     encodeRequest: (message) => {
       const bytes = fitting(session.encodeRequest(message), 'a request', 'definite')
-      // As the other end would find out, after all of it was sent.
+      // Apply the server's limit on values now, instead of after sending everything.
       if (bytes.length > limits.requestValuesMax) session.decodeRequest(bytes)
       return bytes
     },

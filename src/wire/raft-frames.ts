@@ -1,9 +1,6 @@
 /**
- * Raft frames that carry messages, laid by hand. The bytes are what protobuf asks for (a test decodes them with the
- * generated code).
- *
- * Why: messages are nearly all of a frame. The generated writer grows its buffer in steps and copies it at the end; here
- * the size is known, so that they are copied once.
+ * Hand-written encoder for Raft frames. The output is standard protobuf; a test decodes it with the generated code. The
+ * generated writer grows and copies its buffer, whereas this copies the messages once.
  */
 
 import { type holdfast, v1 } from './messages.ts'
@@ -15,16 +12,15 @@ function lengthBytes(length: number): number {
   return length < 0x80 ? 1 : length < 0x4000 ? 2 : length < 0x20_0000 ? 3 : length < 0x1000_0000 ? 4 : 5
 }
 
-/** Every byte is written below, so the memory need not be zeroed first where that can be chosen. */
+/** Every byte is overwritten below, so the memory need not be zeroed. */
 const allocate: (size: number) => Uint8Array =
   typeof Buffer === 'undefined' ? (size) => new Uint8Array(size) : (size) => Buffer.allocUnsafe(size)
 
-/** Bytes of `frame`. */
 export function layRaftFrame(frame: holdfast.v1.RaftFrame.$Properties): Uint8Array {
   const { clusterId = '', from = '', incarnation = '', to = '', clusterIncarnation = 0, versionMax = 0 } = frame
   const { digestIndex = 0, digest = 0, lowSpace = false, addresses = [], configIndex = 0, diedMs = 0 } = frame
   const { messages = [], wallMs = 0 } = frame
-  // A literal with all of them, zeros too, which are not written: a copy without `messages` costs more than the rest.
+  // Listing every field is cheaper than copying the frame without `messages`. Default values are not encoded.
   const head = v1.RaftFrame.encode({
     clusterId,
     from,

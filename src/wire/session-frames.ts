@@ -1,10 +1,9 @@
 /**
- * Requests and replies of the Session stream, laid and read by hand around the generated code of their bodies. The bytes
- * are those that the generated code would write, and what is read is what it would read (a test compares both).
+ * Hand-written envelope codec for the hot calls of the Session stream. A test checks that it matches the generated
+ * code.
  *
- * Why: the generated code of a message with a `oneof` of forty bodies asks for every one of them before it writes the one
- * that is there, and deletes every other one when it reads it: several times the cost of the body. Only bodies on the hot
- * path are listed; whatever else comes or goes, a message with unknown fields among them, is left to the generated code.
+ * For a `oneof` of forty bodies, the generated code checks every body when encoding and deletes all others when
+ * decoding, at several times the cost of the body itself. Other calls and messages with unknown fields fall back to it.
  */
 
 import protobuf from 'protobufjs/minimal.js'
@@ -15,7 +14,7 @@ import { type holdfast, v1 } from './messages.ts'
 type MetaRequest = holdfast.v1.MetaRequest
 type MetaReply = holdfast.v1.MetaReply
 
-/** A request as a node gets it. Of one that cannot be read there is the number of its call and why it is refused, and no body. */
+/** A received request. An undecodable one has only its call id and a `refusal`. */
 export type SessionRequest = MetaRequest & { readonly refusal?: StoreError | undefined }
 
 interface Codec {
@@ -47,7 +46,7 @@ const byTag: ReadonlyMap<number, Body> = new Map(listed.map((body) => [tagOf(bod
 const tagCall = tagOf(1, varint)
 /** Field 20 of MetaReply (`cluster_id`). */
 const tagClusterId = tagOf(20, lengthDelimited)
-/** Fields 40 to 42 of MetaRequest, the ticket, and 43, 45 and 46. */
+/** Fields 40 to 42 (the ticket), 43, 45 and 46 of MetaRequest. */
 const tagSession = tagOf(40, lengthDelimited)
 const tagSequence = tagOf(41, varint)
 const tagLowest = tagOf(42, varint)
@@ -55,7 +54,7 @@ const tagTrace = tagOf(43, varint)
 const tagTraceContext = tagOf(45, lengthDelimited)
 const tagTimeoutMs = tagOf(46, varint)
 
-/** Fields of a request beside the body. */
+/** Request fields other than the body. */
 const besideBody: ReadonlySet<string> = new Set([
   'call',
   'session',
@@ -66,7 +65,7 @@ const besideBody: ReadonlySet<string> = new Set([
   'timeoutMs',
 ])
 
-/** Writes a request whose body is listed; undefined, with nothing written, when it is another one. */
+/** Encodes a request with a listed body. Otherwise writes nothing and returns undefined. */
 export function layRequest(
   message: holdfast.v1.MetaRequest.$Properties,
   writer: protobuf.Writer,
@@ -91,7 +90,7 @@ export function layRequest(
   return writer
 }
 
-/** Writes a reply whose `body` is listed; undefined, with nothing written, when it is another one. */
+/** Encodes a reply with a listed body. Otherwise writes nothing and returns undefined. */
 export function layReply(
   message: holdfast.v1.MetaReply.$Properties,
   writer: protobuf.Writer,
@@ -109,10 +108,7 @@ function lay(call: number | null | undefined, body: Body, codec: Codec, value: u
   codec.encode(value as never, writer.uint32(tagOf(body.field, lengthDelimited)).fork()).ldelim()
 }
 
-/**
- * What was read: fields of its own for what is on the hot path, so that they are not those that the generated classes
- * guard with accessors; every other field is that of an empty message.
- */
+/** Hot fields are own properties, which bypasses the generated accessors. The rest are inherited defaults. */
 class ReadRequest {
   call = 0
   body: Body['name'] | undefined = undefined
@@ -132,7 +128,7 @@ class ReadReply {
 }
 Object.setPrototypeOf(ReadReply.prototype, v1.MetaReply.prototype)
 
-/** Reads a request whose body is listed; undefined when there is anything else in it. Throws when it is damaged. */
+/** Decodes a request with a listed body; undefined if it contains anything else. Throws if it is malformed. */
 export function readRequest(bytes: Uint8Array): MetaRequest | undefined {
   const reader = protobuf.Reader.create(bytes)
   const out = new ReadRequest()
@@ -150,7 +146,7 @@ export function readRequest(bytes: Uint8Array): MetaRequest | undefined {
   return out.body === undefined ? undefined : (out as unknown as MetaRequest)
 }
 
-/** The same for a reply. */
+/** Like `readRequest`, for a reply. */
 export function readReply(bytes: Uint8Array): MetaReply | undefined {
   const reader = protobuf.Reader.create(bytes)
   const out = new ReadReply()
@@ -163,12 +159,12 @@ export function readReply(bytes: Uint8Array): MetaReply | undefined {
   return out.body === undefined ? undefined : (out as unknown as MetaReply)
 }
 
-/** A number, because there is no Long here (setup.ts), whatever the types say. */
+/** Returns a number despite the declared type, because Long is disabled (setup.ts). */
 function counter(reader: protobuf.Reader): number {
   return reader.uint64() as unknown as number
 }
 
-/** False when it is no listed body, or a second one, which would have to be merged with the first or take its place. */
+/** False for an unlisted body, or for a second body, which would need protobuf's merge rules. */
 function readBody(
   out: ReadRequest | ReadReply,
   body: Body | undefined,
@@ -182,7 +178,7 @@ function readBody(
   return true
 }
 
-/** The number of the call that a message is about, of which the rest may be damaged; undefined when it does not begin with it. */
+/** The call id of a possibly malformed message; undefined if it is not the first field. */
 export function callOf(bytes: Uint8Array): number | undefined {
   const reader = protobuf.Reader.create(bytes)
   try {

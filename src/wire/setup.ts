@@ -1,8 +1,6 @@
 /**
- * protobufjs settings, applied once and before the generated code is loaded.
- *
- * Without a Long implementation, 64-bit fields decode to plain numbers. A number of 2^53 or more would be rounded in
- * silence, so every counter that comes from outside passes `safeCounter` (src/wire/checks.ts).
+ * Configures protobufjs before the generated code loads. Without Long, 64-bit fields decode to plain numbers. Values
+ * from 2^53 would be rounded silently, so every counter from outside must pass `safeCounter` (checks.ts).
  */
 
 import protobuf from 'protobufjs/minimal.js'
@@ -14,8 +12,8 @@ const { prototype } = protobuf.Reader
 const readAny = prototype.uint64
 
 /**
- * Numbers below 2^49 without the object that protobufjs makes of each for its halves: a fifteenth of what a small get left
- * for the garbage collector. All others, and damaged ones, are left to it.
+ * Decodes values below 2^49 without the temporary object that protobufjs allocates, which caused a fifteenth of a small
+ * get's garbage. Larger and malformed values use the original.
  */
 prototype.uint64 = function uint64(this: protobuf.Reader): ReturnType<typeof readAny> {
   const { buf, len } = this

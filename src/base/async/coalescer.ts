@@ -1,8 +1,6 @@
 /**
- * Work whose answer serves everybody who asked before it began: however many ask, and however soon they give up and ask again, one runs at
- * a time and one more waits.
- *
- * Invariant: no answer is older than the question.
+ * Coalesces calls. A run answers all callers that arrived before it started, so a result is never older than the call.
+ * At most one run is active and one queued, even if callers cancel and retry.
  */
 
 export class Joint<T> {

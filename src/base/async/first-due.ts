@@ -1,7 +1,4 @@
-/**
- * One timer for many things that wait, each with a time of its own: it is set for the first that is due, so that what ends before costs no
- * timer. Whoever has the things sees to those that are due.
- */
+/** One timer for many deadlines. It is set for the earliest, so work that finishes in time costs no timer. */
 
 import type { Timer, TimerClock } from './pause-aware-clock.ts'
 
@@ -12,13 +9,13 @@ export class FirstDue {
   #dueMs = Number.POSITIVE_INFINITY
   #stopped = false
 
-  /** `look` sees to what is due at `nowMs` of the monotonic clock, and gives when the next one is; infinite: none. */
+  /** `onDue` handles the items due at `nowMs` (monotonic) and returns the next deadline, or infinity. */
   constructor(clock: TimerClock, look: (nowMs: number) => number) {
     this.#clock = clock
     this.#look = look
   }
 
-  /** Something is due at `dueMs` of the monotonic clock. */
+  /** Registers a deadline on the monotonic clock. */
   watch(dueMs: number): void {
     if (this.#stopped || dueMs >= this.#dueMs) return
     this.#timer?.cancel()

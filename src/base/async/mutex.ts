@@ -1,9 +1,4 @@
-/**
- * One at a time: a semaphore of one permit with a form that cannot forget to release.
- *
- * Invariants: callers run in the order they asked; the next one runs whether the one before succeeded or threw.
- * Not re-entrant: a holder that asks again waits for itself.
- */
+/** A FIFO mutex. It is not re-entrant: a holder that acquires it again deadlocks. */
 
 import { type Release, Semaphore } from './semaphore.ts'
 
@@ -15,7 +10,7 @@ export class Mutex {
     return this.#semaphore.acquire(1, signal)
   }
 
-  /** Runs `work` alone and passes on what it gives or throws. */
+  /** Runs `work` under the lock, and releases the lock even if `work` throws. */
   async run<T>(work: () => Promise<T> | T, signal?: AbortSignal): Promise<T> {
     const release = await this.#semaphore.acquire(1, signal)
     try {

@@ -1,10 +1,6 @@
 /**
- * Listening to an AbortSignal that thousands may listen to.
- *
- * One real listener a signal, however many handlers: hundreds of operations under one signal are normal, Node warns of so many
- * listeners, and looks through all of them for each new one.
- *
- * Invariant: who has stopped listening is forgotten, however long the signal lives.
+ * Fans out one real listener per AbortSignal to many handlers. Hundreds of operations may share a signal, and Node
+ * warns about so many listeners and scans them all for each new one. A removed handler is not retained.
  */
 
 import { PassingSet } from '../churn-map.ts'
@@ -12,8 +8,8 @@ import { PassingSet } from '../churn-map.ts'
 const fanOut = new WeakMap<AbortSignal, PassingSet<() => void>>()
 
 /**
- * The handlers of a signal that nobody listened to yet. By itself, because the listener stays as long as the signal: made where there is
- * a handler, it would keep that one, and with it the bytes of an upload that is long over.
+ * A separate function because the listener lives as long as the signal. A closure created in `onAbort` would retain the
+ * first handler, and with it the bytes of a finished upload.
  */
 function fanOutOf(signal: AbortSignal): PassingSet<() => void> {
   const handlers = new PassingSet<() => void>()
@@ -25,7 +21,7 @@ function fanOutOf(signal: AbortSignal): PassingSet<() => void> {
   return handlers
 }
 
-/** Calls `handler` when the signal aborts (not when it has already); returns how to stop listening. */
+/** Calls `handler` when the signal aborts, but not if it already has. Returns a function that unsubscribes. */
 export function onAbort(signal: AbortSignal, handler: () => void): () => void {
   const handlers = fanOut.get(signal) ?? fanOutOf(signal)
   // Two registrations of one function are two entries.

@@ -1,15 +1,14 @@
 /**
- * Counted permits, given out first come first served: bounds how much of something runs at once.
+ * A FIFO counting semaphore. A small request never overtakes a large one, so no waiter starves. An aborted waiter
+ * leaves the queue and rejects with an `AbortError`.
  *
- * A waiter that asks for many permits is not overtaken by one that asks for few, so nobody starves.
- * Invariants: permits out plus permits left (fewer than none when overdrawn) equals the count; a release function acts once.
- * Waiting may be aborted by a signal: the promise rejects with an `AbortError` and the waiter leaves the queue.
+ * Invariant: held plus free permits equals the total. Free permits are negative when overdrawn.
  */
 
 import { assert } from '../assert.ts'
 import { abortErrorFor, WaitQueue } from './wait-queue.ts'
 
-/** Gives the permits back; further calls do nothing. */
+/** Releases the permits. Further calls do nothing. */
 export type Release = () => void
 
 export class Semaphore {
@@ -24,7 +23,6 @@ export class Semaphore {
     this.#left = permits
   }
 
-  /** Waiters in the queue. */
   get waiting(): number {
     return this.#waiters?.length ?? 0
   }
@@ -34,12 +32,12 @@ export class Semaphore {
     return this.#left === this.#total
   }
 
-  /** One permit at once, or undefined when none is free or others wait. */
+  /** Takes one permit immediately; undefined when none is free or others wait. */
   tryAcquire(): Release | undefined {
     return this.waiting === 0 ? this.#tryTake(1) : undefined
   }
 
-  /** One permit at once, also when none is left: then that many more come back before the next one is given out. */
+  /** Takes one permit even if none is free. Waiters are served only after the overdraft is repaid. */
   overdraw(): Release {
     return this.#take(1)
   }

@@ -4,6 +4,6 @@
 export interface CallLimits {
   /** Cancels the call, which rejects with CANCELLED. */
   readonly signal?: AbortSignal | undefined
-  /** Overall timeout, including retries; the call rejects with TIMEOUT. By default only a stalled call times out.  */
+  /** Overall timeout, including retries; the call rejects with TIMEOUT. By default only a stalled call times out. */
   readonly timeoutMs?: number | undefined
 }

@@ -92,7 +92,7 @@ export function sleep(clock: Pick<Clock, 'after'>, delayMs: number, signal: Abor
 
 /**
  * Settles like `work`, or rejects as soon as the signal aborts. `work` keeps running. On a timeout, the error from
- * `obstacle` is preferred because it is more informative.
+ * `lastFailure` is preferred because it is more informative.
  */
 export function withSignal<T>(
   work: Promise<T>,

@@ -7,7 +7,7 @@
  * times as loaded. Small reads that start together go to one disk if possible, which batches them and saves a sixth of
  * the cost.
  *
- * A disk that fails or goes silent is marked unavailable (`away`) and tried last. One background probe at a time
+ * A disk that fails or goes silent is marked unavailable and tried last. One background probe at a time
  * detects its return. Invariant: the state is a few numbers per disk ever read.
  */
 

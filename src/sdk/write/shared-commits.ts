@@ -66,7 +66,7 @@ export class SharedCommits {
   readonly #places: Semaphore
   #waiting: Waiting[] = []
 
-  /** `places` limits the commits in flight. */
+  /** `slots` limits the commits in flight. */
   constructor(deps: SharedDeps, places: Semaphore) {
     this.#deps = deps
     this.#places = places

@@ -325,7 +325,7 @@ export class Members {
     })
   }
 
-  /** Resolves with the first defined result of `check`. After `limitMs`, settles with `onTimeout` instead. */
+  /** Resolves with the first defined result of `poll`. After `limitMs`, settles with `onTimeout` instead. */
   #until<T>(look: () => T | undefined, limitMs: number, late: () => T, outlives?: 'outlive leadership'): Promise<T> {
     return new Promise<T>((resolve, reject) => {
       const settle = (give: () => T): void => {

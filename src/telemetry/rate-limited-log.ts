@@ -1,7 +1,4 @@
-/**
- * Events about single requests: worth a line each while they are few, and no more than a few lines a second when everything
- * fails at once. What was left out is counted on the next line.
- */
+/** Logs per-request events at a few lines a second at most. The next line reports how many were dropped. */
 
 import type { Clock } from '../ports/clock.ts'
 import type { Log, LogFields } from '../ports/log.ts'

@@ -1,16 +1,16 @@
-/** Spans of what clients ask of a node, below the client's own span, when it has one and somebody records here. */
+/** Server spans for client requests. Recorded only if the client sent a trace context and this node has a tracer. */
 
 import { asStoreError, errorTable } from '../model/errors.ts'
 import { formatTrace } from '../model/ids.ts'
 import type { Span, Tracer } from '../ports/tracer.ts'
 
-/** What a request tells of the operation that it is part of. */
+/** The trace fields of a request. */
 export interface Traced {
   readonly trace: number
   readonly traceContext: Uint8Array
 }
 
-/** `method`: the procedure that was called, or that does the same for clients without streams. */
+/** `method`: the RPC that was called, or the unary equivalent of a stream call. */
 export function beginSpan(
   tracer: Tracer | undefined,
   method: { readonly path: string },
@@ -22,7 +22,7 @@ export function beginSpan(
   return span
 }
 
-/** gRPC statuses that OpenTelemetry counts as failures of who was asked. The others are the caller's affair. */
+/** gRPC statuses that OpenTelemetry counts as server errors. */
 const ownFailures: ReadonlySet<number> = new Set([2, 4, 12, 13, 14, 15])
 
 /** Ends the span of a request that was refused or failed. */

@@ -1,9 +1,7 @@
 /**
- * Judges the addresses that storage nodes advertise. A node reaches the leader over a connection that it opens itself, so its
- * heartbeats do not show that clients can reach it. Pure.
+ * Checks the addresses that storage nodes advertise. Heartbeats use an outbound connection, so they prove nothing here.
  *
- * A node may advertise several addresses for several networks, and one that works is enough. A loopback address beside a routable one
- * is meant for clients on the node's own machine, so it is not judged.
+ * One working address is enough. A loopback address next to a routable one serves local clients and is not checked.
  */
 
 import type { NodeId } from '../../model/ids.ts'
@@ -14,7 +12,7 @@ export interface Advertiser {
   readonly addresses: readonly string[]
   /** Empty when it is not known. */
   readonly machine: string
-  /** Why the leader did not find the node at its addresses; empty when it did, or has not tried. */
+  /** Why the leader's probe failed. Empty if it succeeded or has not run. */
   readonly probeFailure: string
 }
 

@@ -1,22 +1,20 @@
 /**
- * What the operator's own health command says of a storage node, result by result.
+ * Tracks the results of the operator's health command on a storage node.
  *
- * A node turns suspect, or fine again, only after `resultsInRow` equal results: one reading of a sensor proves nothing. A
- * command that cannot tell (any other exit code, a time-out) is shown and changes nothing: a missing program on every
- * machine must not take the cluster out of service. Pure.
+ * The state changes only after `resultsInRow` equal results, so one bad sensor reading does nothing. An inconclusive
+ * result is shown but changes nothing: a program missing on every machine must not take the cluster out of service.
  */
 
 export type CheckOutcome = 'fine' | 'suspect' | 'unknown'
 
 export interface CheckResult {
   readonly outcome: CheckOutcome
-  /** Its last line, or what kept it from having one. */
+  /** The last line of output, or why there is none. */
   readonly line: string
 }
 
 const resultsInRow = 2
 
-/** 0: fine. 1: suspect. Any other code, or none: it cannot tell. */
 export function outcomeOf(exitCode: number | undefined): CheckOutcome {
   return exitCode === 0 ? 'fine' : exitCode === 1 ? 'suspect' : 'unknown'
 }
@@ -28,7 +26,7 @@ export class CheckWatch {
 
   feed({ outcome, line }: CheckResult): void {
     if (outcome === 'unknown') {
-      // What it was suspected for stays the reason.
+      // A suspect node keeps its original reason.
       if (!this.#suspect) this.#line = line
       return
     }
@@ -41,7 +39,7 @@ export class CheckWatch {
     else if (!this.#suspect) this.#line = ''
   }
 
-  /** True while the last result spoke against what holds: it is worth asking again soon. */
+  /** True while the last result contradicts the current state, so the command should run again soon. */
   get undecided(): boolean {
     return this.#inRow > 0
   }
@@ -50,7 +48,7 @@ export class CheckWatch {
     return this.#suspect
   }
 
-  /** Why it is suspect, or what else the command had to say; empty when all is fine. */
+  /** Why the node is suspect, or why the result was inconclusive. Empty otherwise. */
   get reason(): string {
     return this.#line
   }

@@ -1,56 +1,53 @@
 /**
- * Health of one disk from what its I/O does: results, errors, how long the oldest one in flight has been waiting.
+ * Derives a disk's health from its I/O: latencies, errors and the age of the oldest pending operation.
  *
- * ok -> suspect: `errorsSuspect` different places could not be read within `errorWindowMs`, or an I/O took longer than
- * `suspectMs`. suspect -> ok: no error left in the window, no slow I/O for `calmMs` (two thresholds, so that it cannot
- * flap). Anything -> read-only: the filesystem refuses writes (EROFS), or a sync or a write of the index found it full,
- * which cannot be taken back, or the process had no descriptors left for the index until that was given up. Anything ->
- * failed: a write or a sync failed otherwise, an I/O did not return within `failMs`, or what was synced reads back wrong.
+ * - ok -> suspect: reads failed at `errorsSuspect` locations within `errorWindowMs`, or an I/O exceeded `suspectMs`.
+ * - suspect -> ok: no error in the window and no slow I/O for `calmMs`. The hysteresis prevents flapping.
+ * - any -> read-only: EROFS; a sync or index write hit a full filesystem, which cannot be rolled back; or the index ran
+ *   out of file descriptors for too long.
+ * - any -> failed: any other write or sync error, an I/O that exceeds `failMs`, or synced data that reads back wrong.
  *
- * Why read errors never make a disk failed: a failed disk is not read any more, and a dying one may hold the last copy of
- * something. What it cannot read is quarantined and repaired chunk by chunk; it gets nothing new. Why one failed sync
- * does: the kernel reports it once and drops the pages, so the next one succeeds and proves nothing. Why a full filesystem
- * is no state at all: puts are refused, the rest goes on, and it ends by itself.
- *
- * Pure: time is an argument. Out of read-only and failed leads nothing but a new start of the process.
+ * Only a restart leaves read-only or failed. Read errors never fail a disk: failed disks are not read, and a dying one
+ * may hold a last replica. Its unreadable chunks are quarantined and repaired. One failed sync does fail a disk,
+ * because the kernel reports it once and drops the pages. A full filesystem is not a state: it only refuses puts.
  */
 
 import { Histogram, latencyBounds } from '../../base/histogram.ts'
 import type { DiskState } from '../../model/states.ts'
 
-/** What an I/O was: of the extent log, or a read (`lookup`) or write (`index`) of the index, which syncs when it pleases. */
+/** Operations on the extent log, or an index read (`lookup`) or write (`index`). The index syncs on its own. */
 export type IoKind = 'read' | 'write' | 'sync' | 'lookup' | 'index'
 
-/** What an I/O error means. `other`: not the disk's doing (no memory, no descriptors left). */
+/** `other`: not the disk's fault, such as lack of memory or file descriptors. */
 export type IoErrorClass = 'full' | 'read-only' | 'io' | 'other'
 
 export interface DiskHealthTimes {
   /** An I/O that takes longer makes the disk suspect. */
   readonly suspectMs: number
-  /** An I/O that has not returned after so long never will, as far as we are concerned. */
+  /** An I/O that takes this long fails the disk. */
   readonly failMs: number
 }
 
-/** 30 s is the time after which Linux itself takes a command of a disk for lost and resets it. */
+/** 30 s is also Linux's timeout for a disk command. */
 export const diskHealthTimes: DiskHealthTimes = { suspectMs: 5000, failMs: 30_000 }
 
-/** Read errors are forgotten after so long. */
+/** Read errors expire after this time. */
 export const errorWindowMs: number = 10 * 60_000
-/** One or two places that cannot be read are what any large disk has; a third within the window is a pattern. */
+/** Any large disk has one or two unreadable locations. A third within the window is a pattern. */
 export const errorsSuspect = 3
-/** Quiet time after which a disk that was slow is ok again. */
+/** Time without slow I/O after which a disk is ok again. */
 export const calmMs = 60_000
-/** Places kept: what is more changes nothing. */
+/** Maximum number of error locations tracked. */
 const placesMax = 64
 /**
- * Latency figures are of the last 20 seconds, in slices. Whoever compares disks looks every 10 seconds and wants four bad looks: one
- * slow read of a quiet disk must not be all that it sees for a minute.
+ * Latencies cover the last 20 s. The leader samples every 10 s and needs four bad samples, so one slow read on an idle
+ * disk must expire before it fills them.
  */
 const sliceMs = 10_000
 const slices = 2
 const figureQuantile = 0.9
 
-/** What the node tells of a disk's speed, in milliseconds: nine in ten were quicker; 0 when there were none. */
+/** A disk's p90 latencies in milliseconds. 0 without samples. */
 export interface DiskFigures {
   readonly syncMs: number
   readonly readMs: number
@@ -58,7 +55,7 @@ export interface DiskFigures {
   readonly errors: number
 }
 
-/** What the system calls an error, by its code or its words: LevelDB gives only words. */
+/** Classifies an error by its code or its message. LevelDB provides only a message. */
 export function ioErrorClass(error: unknown): IoErrorClass {
   for (let at: unknown = error, depth = 0; at instanceof Error && depth < 5; at = at.cause, depth++) {
     const code = (at as { code?: unknown }).code
@@ -111,9 +108,9 @@ export class DiskHealth {
   readonly #times: DiskHealthTimes
   readonly #syncs = new Latencies()
   readonly #reads = new Latencies()
-  /** When each place could not be read last, oldest first. */
+  /** The time of the last read error at each location, oldest first. */
   readonly #places = new Map<string, number>()
-  /** When errors of other kinds came. */
+  /** The times of other errors. */
   #otherErrors: number[] = []
   #erring = false
   #slowUntilMs = Number.NEGATIVE_INFINITY
@@ -132,20 +129,20 @@ export class DiskHealth {
     if (this.#places.size >= errorsSuspect) this.#erring = true
     if (this.#erring) {
       const minutes = Math.round(errorWindowMs / 60_000)
-      return { state: 'suspect', reason: `${this.#places.size} places could not be read within ${minutes} minutes` }
+      return { state: 'suspect', reason: `${this.#places.size} locations could not be read within ${minutes} minutes` }
     }
     if (nowMs < this.#slowUntilMs) return { state: 'suspect', reason: this.#slowReason }
     return fine
   }
 
-  /** An I/O came back after `ms`. */
+  /** Records a completed I/O. */
   done(kind: IoKind, ms: number, nowMs: number): void {
     if (kind === 'sync') this.#syncs.add(ms, nowMs)
     if (kind === 'read') this.#reads.add(ms, nowMs)
     if (ms > this.#times.suspectMs) this.#slow(kind, ms, nowMs)
   }
 
-  /** The oldest I/O in flight has been waiting for `ms` of the process's running time. */
+  /** The oldest pending I/O has waited `ms`, excluding process pauses. */
   waiting(kind: IoKind, ms: number, nowMs: number): void {
     if (ms >= this.#times.failMs) this.fail(`${doing[kind]}: no answer within ${seconds(ms)}`)
     else if (ms > this.#times.suspectMs) this.#slow(kind, ms, nowMs)
@@ -156,7 +153,7 @@ export class DiskHealth {
     this.#slowReason = `${doing[kind]} took ${seconds(ms)}`
   }
 
-  /** An I/O failed. `place` tells one spot of the disk from another. */
+  /** Records a failed I/O. `place` identifies its location on the disk. */
   error(kind: IoKind, error: IoErrorClass, words: string, place: string, nowMs: number): void {
     this.#forget(nowMs)
     if (kind === 'read' || kind === 'lookup') {
@@ -165,7 +162,7 @@ export class DiskHealth {
       if (this.#places.size < placesMax) this.#places.set(place, nowMs)
       return
     }
-    // What such a write of the log was to be is taken back, and nothing is wrong with the disk.
+    // Such a log write is rolled back, and the disk is fine.
     if (kind === 'write' && (error === 'full' || error === 'other')) return
     if (this.#otherErrors.length < placesMax) this.#otherErrors.push(nowMs)
     const why = `${doing[kind]}: ${words}`
@@ -174,12 +171,12 @@ export class DiskHealth {
     else this.fail(why)
   }
 
-  /** The disk takes no changes any more; what it holds is served. */
+  /** Makes the disk read-only. */
   refuseWrites(reason: string): void {
     this.#final ??= { state: 'read-only', reason }
   }
 
-  /** The disk is finished, whatever it was before. */
+  /** Fails the disk, from any state. */
   fail(reason: string): void {
     if (this.#final?.state !== 'failed') this.#final = { state: 'failed', reason }
   }
@@ -193,7 +190,7 @@ export class DiskHealth {
     }
   }
 
-  /** Runs with every I/O, nearly always with nothing to forget. */
+  /** Runs on every I/O, so the empty case must be fast. */
   #forget(nowMs: number): void {
     if (this.#places.size === 0 && this.#otherErrors.length === 0) return
     for (const [place, atMs] of this.#places) {

@@ -1,25 +1,23 @@
 /**
- * Nodes that go away and come back again and again. Each unexpected absence raises a node's score by one, and time halves it.
+ * Detects flapping nodes. Each unexpected outage adds one to a node's score, which decays exponentially.
  *
- * The first absence costs nothing. After a later one the node has to stay for a while before it gets new chunks as the others
- * do, twice as long each time, so that what it takes with it when it goes again is little. Its old chunks count and are read
- * all the while. Pure; known to one leader, so that a new one starts without a grudge.
+ * The first outage is free. After each later one, placement avoids the node for a time that doubles, which limits the
+ * data affected by its next outage. Its existing replicas stay valid. Scores reset when the leader changes.
  */
 
 import type { NodeId } from '../../model/ids.ts'
 
 const minuteMs = 60_000
-/** In this time half of what a node did is forgotten. */
 export const flapHalfLifeMs = 30 * minuteMs
-/** After the second absence in a short time. */
+/** The penalty after the second outage. */
 export const steadyFirstMs = minuteMs / 2
 export const steadyMaxMs = 30 * minuteMs
-/** Scores below it are of one absence. */
+/** A lower score means a single outage. */
 const scoreFree = 1.5
 
 interface Flapping {
   score: number
-  /** When the score was as it is. */
+  /** When `score` was computed. */
   atMs: number
   away: boolean
   steadyAtMs: number
@@ -28,7 +26,7 @@ interface Flapping {
 export class FlapWatch {
   readonly #nodes = new Map<NodeId, Flapping>()
 
-  /** It went away, and nobody had said so before. Said again while it is away, it counts once. */
+  /** Records an unexpected outage. Repeated calls during one outage count once. */
   gone(node: NodeId, nowMs: number): void {
     const known = this.#nodes.get(node)
     if (known?.away === true) return
@@ -43,7 +41,7 @@ export class FlapWatch {
     known.steadyAtMs = nowMs + waitOf(known.score)
   }
 
-  /** When a node that is back gets new chunks like any other, and how often it was away lately; undefined when it does now. */
+  /** The end of the node's penalty and its number of recent outages. Undefined if it has no penalty. */
   unsteady(node: NodeId, nowMs: number): { readonly steadyAtMs: number; readonly absences: number } | undefined {
     const known = this.#nodes.get(node)
     if (known === undefined || known.away || known.steadyAtMs <= nowMs) return undefined

@@ -1,16 +1,14 @@
 /**
- * Health of storage nodes from evidence: heartbeats, broken streams, probes, silence.
+ * The failure detector for storage nodes. Its inputs are heartbeats, broken streams, probes and timeouts.
  *
- * up -> suspected: the stream broke, or nothing was heard for `suspectMs`. suspected -> down: `refusalsDown` probes in
- * a row were refused (nothing listens there), or nothing was heard for `downMs`. Anything -> up: the node is attached
- * and was heard. Why a refusal counts for more than silence: a refused connection is an answer by the machine that the
- * process is gone, silence may be a slow network. A node that said goodbye is not probed: it is restarting, and only
- * its silence can make it down.
+ * - up -> suspected: the stream broke, or no message arrived for `suspectMs`.
+ * - suspected -> down: `refusalsDown` consecutive probes were refused, or no message arrived for `downMs`. A refusal
+ *   proves that the process is gone, whereas silence may be a slow network.
+ * - any -> up: the node is attached and sent a message. A down node stays down until it attaches again.
  *
- * A node that is heard and that clients cannot reach is probed, too: after `missesSuspected` probes in a row without an answer it
- * is suspected though it speaks, and up again after `answersUp` in a row that were answered. It is never down for that alone.
- *
- * Pure: time comes with each event; `nextMs` says when `time` has to be fed. A node is down until it attaches again.
+ * A node that shut down gracefully is probably restarting, so it is not probed and can only time out.
+ * A node that sends heartbeats but is unreachable for clients is probed too. It is suspected after `missesSuspected`
+ * consecutive misses and up after `answersUp` replies, but never down for that alone.
  */
 
 import { IndexedHeap } from '../../base/heap.ts'
@@ -20,7 +18,7 @@ import type { Health } from '../../model/states.ts'
 export interface HealthTimes {
   readonly suspectMs: number
   readonly downMs: number
-  /** Probes in a row that must be refused; 3 unless it is given. */
+  /** Consecutive refused probes that mark a node down. Default: 3. */
   readonly refusalsDown?: number
 }
 
@@ -28,21 +26,21 @@ export type ProbeOutcome = 'alive' | 'refused' | 'silent'
 
 export type HealthEvent =
   /**
-   * The node is known from the metadata: taken as just heard, so that a new leader gives everyone time to attach. `dial`: it is probed
-   * unless it does so at once, for it may have died with the leader of before.
+   * A node from the metadata. It counts as just heard, which gives it time to attach to a new leader. `dial`: probe it
+   * unless it attaches at once, since it may have died with the previous leader.
    */
   | { readonly kind: 'known'; readonly node: NodeId; readonly health: Health; readonly dial?: boolean }
   /** The node registered on a stream. */
   | { readonly kind: 'attached'; readonly node: NodeId }
   /** Any message of an attached node. */
   | { readonly kind: 'heard'; readonly node: NodeId }
-  /** Its stream is gone; `orderly` when it said goodbye first. */
+  /** Its stream closed. `orderly`: after a graceful shutdown. */
   | { readonly kind: 'lost'; readonly node: NodeId; readonly orderly: boolean }
   /** `alive`: it answered anything. `refused`: nothing listens. `silent`: no answer in time. */
   | { readonly kind: 'probed'; readonly node: NodeId; readonly outcome: ProbeOutcome }
   /** A client could not reach it. */
   | { readonly kind: 'accused'; readonly node: NodeId }
-  /** Whoever watches did not run for a while, and could hear nobody: all silence so far is its own. */
+  /** The leader itself was paused, so the silence so far says nothing about the nodes. */
   | { readonly kind: 'overslept' }
   | { readonly kind: 'time' }
 
@@ -55,7 +53,7 @@ const refusalsDownDefault = 3
 const missesSuspected = 3
 const answersUp = 2
 const refusedProbeMs = 300
-/** Most nodes are with a new leader by then. */
+/** Most nodes attach to a new leader within this time. */
 const dialMs = 200
 const otherProbeMs = 1000
 
@@ -66,14 +64,14 @@ interface Watched {
   orderly: boolean
   heardMs: number
   refusals: number
-  /** It speaks to meta and does not answer at its address. */
+  /** The node sends heartbeats but does not answer at its address. */
   deaf: boolean
-  /** Probes in a row that speak against what `deaf` says. */
+  /** Consecutive probes that contradict `unreachable`. */
   against: number
   probing: boolean
-  /** When a probe of a node that is heard was answered last. */
+  /** When the node last answered a probe while attached. */
   answeredMs: number
-  /** When to probe next; infinite while there is no reason to. */
+  /** When to probe next. Infinite if no probe is due. */
   probeMs: number
 }
 
@@ -91,7 +89,7 @@ export class HealthWatch {
     return this.#nodes.get(node)?.health ?? 'down'
   }
 
-  /** It said goodbye, and has not attached since. */
+  /** True if the node shut down gracefully and has not attached since. */
   orderly(node: NodeId): boolean {
     return this.#nodes.get(node)?.orderly === true
   }
@@ -181,7 +179,7 @@ export class HealthWatch {
     verdicts.push({ kind: 'probe', node: watched.id })
   }
 
-  /** One probe for many clients: until it has ended, and for a moment after. */
+  /** Coalesces client reports: no new probe while one runs, or shortly after. */
   #accused(watched: Watched, nowMs: number, verdicts: HealthVerdict[]): void {
     if (watched.health !== 'up' || !watched.attached || watched.probing) return
     if (watched.probeMs !== Number.POSITIVE_INFINITY) return
@@ -190,7 +188,7 @@ export class HealthWatch {
     this.#probeIfDue(watched, nowMs, verdicts)
   }
 
-  /** What a probe says of a node that is heard. */
+  /** Handles a probe result for a node whose heartbeats arrive. */
   #reached(watched: Watched, alive: boolean, nowMs: number, verdicts: HealthVerdict[]): void {
     if (alive) watched.answeredMs = nowMs
     watched.against = alive === watched.deaf ? watched.against + 1 : 0
@@ -212,7 +210,7 @@ export class HealthWatch {
       return
     }
     if (watched.health === 'up') {
-      // It never was with this leader: a refusal says that it is gone, anything else no more than its silence.
+      // The node never attached to this leader. Only a refusal is evidence that it is gone.
       if (outcome !== 'refused') return
       watched.health = 'suspected'
       verdicts.push({ kind: 'suspected', node: watched.id, reason: 'nothing listens at its address' })
@@ -258,7 +256,7 @@ export class HealthWatch {
       return
     }
     const silenceMs = watched.heardMs + (watched.health === 'up' ? this.#times.suspectMs : this.#times.downMs)
-    // A probe under way ends with its outcome; its due time must not come again meanwhile, or time would stand still.
+    // Ignore the due time of a running probe, or the timer would fire in an endless loop.
     const probeMs = watched.probing ? Number.POSITIVE_INFINITY : watched.probeMs
     this.#deadlines.set(watched.id, Math.min(silenceMs, probeMs))
   }
@@ -277,7 +275,7 @@ function learn(
 }
 
 function heard(watched: Watched, nowMs: number, verdicts: HealthVerdict[]): void {
-  // A fenced node must register again before anything it says counts.
+  // A fenced node must register again before its messages count.
   if (!watched.attached || watched.health === 'down') return
   watched.heardMs = nowMs
   if (watched.health === 'up' || watched.deaf) return

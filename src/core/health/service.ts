@@ -1,13 +1,13 @@
 /**
- * Whether clients are served as well after a failure as before it, by what traffic.ts has kept. Waits do not depend on how much
- * clients ask for, so the figures of one minute compare with those of another. Pure: time is an argument.
+ * Compares client service before and after a failure, using the samples of traffic.ts. Latency does not depend on
+ * client demand, so different minutes are comparable.
  */
 
 import type { ServiceLevel } from '../meta/schema/records.ts'
 import type { CheckVerdict, ServiceFigure } from '../../model/states.ts'
 import { sumOf, type TrafficMeter } from './traffic.ts'
 
-/** What may change: `responseTime` and `throughput` as shares of what was before, the others in the figure's own unit. */
+/** Allowed changes. `responseTime` and `throughput` are fractions of the baseline. The others are absolute. */
 export interface ServiceTolerances {
   readonly responseTime: number
   readonly throughput: number
@@ -17,10 +17,10 @@ export interface ServiceTolerances {
 
 export const tolerancesDefault: ServiceTolerances = { responseTime: 0.25, throughput: 0.1, errorRate: 0.01, cpu: 0.2 }
 
-/** Waits below it are as good as none. */
+/** Latencies below this always pass. */
 const noticedUs = 5000
 
-/** Over the whole seconds of [fromMs, toMs); undefined when no client called then. */
+/** The service level over the whole seconds of [fromMs, toMs). Undefined without client calls. */
 export function serviceLevel(meter: TrafficMeter, fromMs: number, toMs: number): ServiceLevel | undefined {
   const seconds = [...meter.between(fromMs, toMs)]
   const { puts, gets, failures, cpuMs, elapsedMs } = sumOf(seconds)
@@ -35,7 +35,7 @@ export function serviceLevel(meter: TrafficMeter, fromMs: number, toMs: number):
   }
 }
 
-/** End of the last second since `fromMs` in which calls waited too long beside `before`; undefined when there was none. */
+/** The end of the last second in which latency exceeded the tolerance over `before`, if any. */
 export function lastSlowMs(
   meter: TrafficMeter,
   fromMs: number,
@@ -64,7 +64,7 @@ export interface ComparedFigure {
   readonly verdict: CheckVerdict
 }
 
-/** Undefined: no client was at work then, so there is nothing to compare. */
+/** An undefined level means that there was no client traffic to compare. */
 export function compareService(
   before: ServiceLevel | undefined,
   after: ServiceLevel | undefined,

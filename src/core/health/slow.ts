@@ -1,25 +1,23 @@
 /**
- * Which disks are slow against their peers: median and median absolute deviation (MAD), window by window.
+ * Finds disks that are slower than their peers, using the median and the median absolute deviation (MAD) per window.
  *
- * A disk is over in a window when a figure of it is beyond the median of the others by `madFactor` MADs and by
- * `medianFactor`, and beyond `floorMs`: MADs alone call a disk slow that is 2 ms behind peers which are all alike, a factor
- * alone calls one slow that is 3 ms against 1. It is slow after `windowsSlow` of the last `windowsKept` windows, and
- * quick again after `windowsKept` in a row in which it was not even half way there. At most a quarter of the disks are
- * slow at once, and a window in which more are over counts for none: then it is the load and not the disk.
+ * A disk is over the limit when its latency exceeds all of: the peers' median plus `madFactor` MADs, `medianFactor`
+ * times that median, and `floorMs`. MADs alone would flag 2 ms behind identical peers; a factor alone, 3 ms against 1.
+ * It becomes slow after `windowsSlow` of the last `windowsKept` windows, and recovers after `windowsKept` windows below
+ * half the limit. At most a quarter of the disks are slow. A window with more is load, and counts for none.
  *
- * Needs `peersMin` disks with figures; with fewer nothing is slow. Slow is not dead: it is a reason to put nothing new on
- * a disk and to read elsewhere, never one to copy what it holds. Pure.
+ * A slow disk gets no new replicas and is read last, but its data is never re-replicated.
  */
 
 import type { DiskNumber } from '../../model/ids.ts'
 
-/** Disks, the compared one too, below which a median says nothing. */
+/** The minimum number of measured disks, including the compared one. With fewer, no disk is slow. */
 const peersMin = 4
 /** Makes a MAD comparable to a standard deviation. */
 const madScale = 1.4826
 const madFactor = 6
 const medianFactor = 3
-/** No figure below it is slow: a hard disk under load has syncs of this length. */
+/** A lower latency is never slow: a busy hard disk's syncs take this long. */
 export const floorMs = 100
 export const windowsKept = 6
 export const windowsSlow = 4
@@ -31,13 +29,13 @@ export interface SpeedFigures {
 }
 
 interface Distance {
-  /** Of the way to the limit: above 1 it is over. */
+  /** Latency as a fraction of the limit. */
   readonly share: number
   readonly words: string
 }
 
 interface Watched {
-  /** How the last windows went, oldest first. */
+  /** Recent window results, oldest first. */
   readonly windows: ('over' | 'between' | 'normal')[]
   slow: string | undefined
 }
@@ -48,7 +46,7 @@ function median(sorted: readonly number[]): number {
   return sorted.length % 2 === 1 ? high : ((sorted[middle - 1] ?? 0) + high) / 2
 }
 
-/** What a figure must not exceed, from those of the other disks. */
+/** The latency limit for a disk, given its peers' latencies. */
 export function slowLimit(others: readonly number[]): { readonly median: number; readonly limit: number } {
   const middle = median([...others].sort((a, b) => a - b))
   const deviations = others.map((value) => Math.abs(value - middle)).sort((a, b) => a - b)
@@ -59,7 +57,7 @@ export function slowLimit(others: readonly number[]): { readonly median: number;
 export class SlowWatch {
   readonly #disks = new Map<DiskNumber, Watched>()
 
-  /** Takes the figures of one window; gives the slow disks with the reason in words. Disks without figures are forgotten. */
+  /** Takes one window's latencies and returns the slow disks with reasons. Forgets disks that have no entry. */
   window(figures: ReadonlyMap<DiskNumber, SpeedFigures>): Map<DiskNumber, string> {
     for (const disk of this.#disks.keys()) if (!figures.has(disk)) this.#disks.delete(disk)
     const syncs = sortedOf(figures, (one) => one.syncMs)
@@ -96,7 +94,7 @@ function turnsSlow({ slow, windows }: Watched): boolean {
   )
 }
 
-/** What was measured, rising. */
+/** The measured values, ascending. */
 function sortedOf(figures: ReadonlyMap<DiskNumber, SpeedFigures>, of: (one: SpeedFigures) => number): number[] {
   return [...figures.values()]
     .map(of)
@@ -104,13 +102,13 @@ function sortedOf(figures: ReadonlyMap<DiskNumber, SpeedFigures>, of: (one: Spee
     .sort((a, b) => a - b)
 }
 
-/** `all`: the figures of all disks with `own` among them, rising. */
+/** `all`: the latencies of all disks, including `own`, ascending. */
 function compare(what: string, own: number, all: readonly number[]): Distance {
-  // Not half way to any limit: most disks are done here, and a thousand of them cost no more than a thousand looks.
+  // Fast path for most disks: below half of any possible limit. It keeps a window linear in the number of disks.
   if (own <= floorMs / 2 || all.length < peersMin) return { share: 0, words: '' }
   const { median: middle, limit } = slowLimit(all.toSpliced(all.indexOf(own), 1))
   return {
     share: own / limit,
-    words: `slow against its peers: nine in ten ${what} take up to ${Math.round(own)} ms, theirs ${Math.round(middle)} ms`,
+    words: `slower than its peers: p90 of ${what} is ${Math.round(own)} ms, peer median ${Math.round(middle)} ms`,
   }
 }

@@ -1,9 +1,6 @@
 /**
- * What clients do now, over all storage nodes: how much they write and read, and how long they wait for it.
- *
- * Summed by whole seconds from what heartbeats say, so that the figures are steady though nodes report at different moments. Kept for
- * ten minutes, for what is compared before and after a failure (service.ts).
- * Pure: time is an argument.
+ * Client throughput and latency over all storage nodes. Heartbeats are summed per second, which smooths out their
+ * different timing. Ten minutes are kept for the comparison around a failure (service.ts).
  */
 
 /** Calls of one kind since a node's last heartbeat. */
@@ -18,7 +15,7 @@ export interface TrafficSample {
   readonly puts: CallSums
   readonly gets: CallSums
   readonly failures: number
-  /** Processor time of the node's process, and over how long. */
+  /** CPU time of the node's process during `elapsedMs`. */
   readonly cpuMs: number
   readonly elapsedMs: number
 }
@@ -34,20 +31,20 @@ export interface Traffic {
   readonly windowMs: number
   readonly puts: CallRates
   readonly gets: CallRates
-  /** Share of the calls that failed for a reason of the nodes' own. */
+  /** The fraction of calls that failed through a node's fault. */
   readonly errorRate: number
   /** Share of a core that a node's process uses, mean over the nodes. */
   readonly cpu: number
 }
 
-/** What was summed of one second; `endMs`: when it was over. */
+/** The sums of one second, which ended at `endMs`. */
 export interface TrafficSecond extends TrafficSample {
   readonly endMs: number
 }
 
-/** Heartbeats of up to so many seconds show as steady figures. */
+/** Rates are steady for heartbeat intervals up to this. */
 const windowSeconds = 5
-/** What is remembered: a minute before a failure, and the longest time that clients are waited for after it. */
+/** Covers the minute before a failure and the longest wait for recovery after it. */
 const secondsKept = 600
 const secondMs = 1000
 
@@ -86,7 +83,7 @@ export class TrafficMeter {
     this.#seconds[slot] = sums
   }
 
-  /** The whole seconds of [fromMs, toMs) in which some node told something, as far back as is kept. */
+  /** The retained whole seconds of [fromMs, toMs) that have samples. */
   *between(fromMs: number, toMs: number): Iterable<TrafficSecond> {
     const end = Math.floor(toMs / secondMs)
     for (let second = Math.max(Math.floor(fromMs / secondMs), end - secondsKept + 1, 0); second < end; second++) {

@@ -1,10 +1,9 @@
 /**
- * How full disks are beside each other, and how much would have to move to even them out. Pure.
+ * Plans how many bytes to move off each disk to even out usage. Takes a few passes over the disks.
  *
- * A disk is too full when its share in use is more than the tolerance above the common one; what is above that is then moved to disks
- * below it. So a round ends with every disk near the common share, and within the tolerance nothing moves at all.
- * The common share is that of all disks together, as far as chunks can stay spread over as many zones: where every zone has a copy of each
- * chunk, nothing leaves a zone, and each has a share of its own. Cost: a few passes over the disks.
+ * A disk is too full when its usage exceeds the target by more than the tolerance. Its whole excess over the target
+ * then moves to disks below it. The target is the cluster's mean usage, as far as zone spread allows: if every zone
+ * holds a replica of each chunk, nothing leaves a zone and each has its own target.
  */
 
 import type { DiskNumber, NodeId, ZoneId } from '../../model/ids.ts'
@@ -13,31 +12,31 @@ export interface DiskFill {
   readonly disk: DiskNumber
   readonly node: NodeId
   readonly zone: ZoneId
-  /** False: it gives and takes nothing now, and what it holds says only how much is in its zone. */
+  /** An inactive disk neither gives nor takes, but its data counts toward its zone. */
   readonly active: boolean
   readonly capacityBytes: number
   readonly usedBytes: number
-  /** Of them, what can be moved: the rest is other programs', or space that is still to come back. */
+  /** The chunk data within `usedBytes`. The rest is other programs' files, or space not yet reclaimed. */
   readonly movableBytes: number
 }
 
 export interface BalancePlan {
-  /** Part in use of all disks together, 0 to 1. */
+  /** The used fraction of all disks together. */
   readonly share: number
   /** Bytes to move off each disk that is too full, the fullest first. */
   readonly moves: readonly { readonly disk: DiskNumber; readonly bytes: number }[]
-  /** Disks that may take what is moved. */
+  /** The target disks. */
   readonly takers: readonly DiskNumber[]
 }
 
-/** Disks among which chunks move freely, and what may leave them all, or come to them from others. */
+/** Disks among which chunks move freely, and how many bytes may leave or enter the group. */
 interface Group {
   readonly disks: readonly DiskFill[]
   readonly giveBytes: number
   readonly takeBytes: number
 }
 
-/** `tolerance`: 0 to 1. `copies`: of each chunk; where they differ, the least, and the plan is an estimate. */
+/** `tolerance`: 0 to 1. `copies`: the lowest replication factor. With mixed factors the plan is an estimate. */
 export function planBalance(disks: readonly DiskFill[], tolerance: number, copies: number): BalancePlan {
   const known = disks.filter(takesPart)
   const share = shareOf(known)
@@ -58,7 +57,7 @@ export function planBalance(disks: readonly DiskFill[], tolerance: number, copie
   }
 }
 
-/** The common share of each disk's group: as near to that of all as what may leave and come allows. */
+/** Each disk's target usage: as close to the cluster mean as its group's limits allow. */
 function sharesWithin(groups: readonly Group[], share: number): ReadonlyMap<DiskFill, number> {
   const drawn = groups.map(({ disks, giveBytes, takeBytes }) => {
     const known = disks.filter(takesPart)
@@ -83,14 +82,14 @@ function sharesWithin(groups: readonly Group[], share: number): ReadonlyMap<Disk
   return shares
 }
 
-/** Zones; and nodes, in a zone whose nodes all have a copy of each chunk. */
+/** One group per zone, or per node in a zone where every node holds a replica of each chunk. */
 function groupsOf(disks: readonly DiskFill[], copies: number): Group[] {
   const zones = apart(disks, ({ zone }) => zone).map((inZone) => ({ inZone, nodes: apart(inZone, ({ node }) => node) }))
   const bounds = copiesInZones(
     zones.map(({ nodes }) => nodes.length),
     copies,
   )
-  /** One copy of everything. */
+  /** The size of one replica of all data. */
   const onceBytes = sumOf(disks, ({ movableBytes }) => movableBytes) / Math.max(1, copies)
   return zones.flatMap(({ inZone, nodes }, i) => {
     const { least, most } = bounds[i] ?? { least: 0, most: 0 }
@@ -107,7 +106,7 @@ function groupsOf(disks: readonly DiskFill[], copies: number): Group[] {
   })
 }
 
-/** How many copies of a chunk each zone has, by its number of nodes: as even as these allow, one on a node. */
+/** The range of a chunk's replicas per zone, given each zone's node count: spread evenly, at most one per node. */
 function copiesInZones(nodes: readonly number[], copies: number): { readonly least: number; readonly most: number }[] {
   let left = copies
   let level = 0

@@ -1,19 +1,17 @@
 /**
- * Limited scatter width: each node shares chunks with few others, so that nodes that fail together rarely hold all copies of
- * anything.
+ * Copyset placement (Cidon et al., USENIX ATC 2013) makes it unlikely that simultaneous failures lose a chunk.
  *
- * Copies that are placed freely soon stand on every possible set of three nodes; then any three that fail at once lose
- * something. Here the nodes are put in line several times, each time in another order, and each line is cut into groups; all
- * copies of a chunk stay in one group. A node then has about `scatterWidth` partners, which also bounds how many nodes help when it is
- * rebuilt: that is the price. (The method is that of "Copysets", Cidon and others, USENIX ATC 2013.)
+ * With random placement, every set of three nodes soon holds all replicas of some chunk. Here several permutations of
+ * the nodes are each cut into groups, and a chunk's replicas stay in one group. The cost: a node has only about
+ * `scatterWidth` partners to rebuild from.
  *
- * Invariants: every node is in one group of each line; a group has `copies` nodes or more, of as many zones as there are up to
- * `copies`; the same nodes give the same groups, whoever computes them. Pure.
+ * Invariants: every node is in one group per permutation; a group has at least `copies` nodes, in as many zones as
+ * possible up to `copies`; the result depends only on the set of nodes.
  */
 
 import type { NodeId, ZoneId } from '../../model/ids.ts'
 
-/** Copies that groups are made for; a chunk that wants more is placed beyond its group. */
+/** The group size. Additional replicas are placed outside the group. */
 const copies = 3
 
 export interface Member {
@@ -21,7 +19,7 @@ export interface Member {
   readonly zone: ZoneId
 }
 
-/** The groups of each node, one of each line. */
+/** Each node's groups, one per permutation. */
 export function copysetsOf(
   members: readonly Member[],
   scatterWidth: number,
@@ -40,7 +38,7 @@ function linesOf(scatterWidth: number): number {
   return Math.max(1, Math.ceil(scatterWidth / (copies - 1)))
 }
 
-/** An order that depends on the names alone, so that a node that comes or goes moves few others. */
+/** Orders by a hash of the name, so that adding or removing a node displaces few others. */
 function inLine(members: readonly Member[], line: number): Member[] {
   const rank = new Map(members.map(({ node }) => [node, mix(`${line}/${node}`)]))
   return [...members].sort((a, b) => (rank.get(a.node) ?? 0) - (rank.get(b.node) ?? 0) || (a.node < b.node ? -1 : 1))
@@ -59,13 +57,13 @@ function groupsOf(line: readonly Member[]): Member[][] {
   const left = [...line]
   const groups: Member[][] = []
   while (left.length >= 2 * copies || (groups.length === 0 && left.length > 0)) groups.push(takeGroup(left))
-  // What is left is too few for two groups: one larger one.
+  // The remainder is too small for two groups, so it forms one larger group.
   if (left.length >= copies) groups.push(left.splice(0))
   else groups.at(-1)?.push(...left)
   return groups
 }
 
-/** Takes the first node and the next ones of other zones; of the same zones only when there are no others. */
+/** Takes the first node, then the next nodes from other zones. Repeats a zone only if it must. */
 function takeGroup(left: Member[]): Member[] {
   const group: Member[] = []
   while (group.length < copies && left.length > 0) {
@@ -77,8 +75,8 @@ function takeGroup(left: Member[]): Member[] {
 }
 
 /**
- * Chance, 0 to 1, that `failed` nodes that fail for good at the same moment hold all copies of some chunk, in a cluster with
- * very many chunks of three copies. `scatterWidth` 0: placed freely.
+ * The probability that `failed` simultaneous permanent failures lose some chunk, given very many chunks with three
+ * replicas. `scatterWidth` 0: random placement.
  */
 export function lossChance(nodes: number, failed: number, scatterWidth: number): number {
   if (failed < copies || nodes < copies) return 0

@@ -1,13 +1,12 @@
 /**
- * Where new copies go: a random choice of disks, weighted (by free space and load, as the caller sees it), on distinct
- * nodes and spread over zones.
+ * Chooses disks for new replicas: weighted random, on distinct nodes, spread over zones. O(copies x log nodes).
  *
- * Invariants of a choice: no node twice; no disk of weight 0, none that is excluded, none on a node that already has a
- * copy; a zone gets its next copy only when every zone that still has an eligible node has as many, so copies stand in
- * min(copies, zones) zones; fewer disks than wanted only when there are no more eligible nodes.
- * With a scatter width, all copies of a chunk stay in one group of nodes (copysets.ts) as far as these take any.
- * A disk that shares its filesystem with another copy is exchanged for an independent one, unless that costs a zone.
- * Cost: O(copies x log nodes) per choice, whatever the number of nodes. Randomness is an argument.
+ * Invariants:
+ * - No node gets two replicas. Excluded disks and disks of weight 0 get none.
+ * - Zones with eligible nodes fill evenly, so the replicas span min(copies, zones) zones.
+ * - Fewer disks than requested are returned only when no eligible node is left.
+ * - With a scatter width, the replicas stay in one copyset (copysets.ts) while it has capacity.
+ * - A disk that shares a filesystem with another replica is swapped for an independent one, unless that costs a zone.
  */
 
 import { assert } from '../../base/assert.ts'
@@ -19,18 +18,17 @@ export interface DiskWeight {
   readonly disk: DiskNumber
   readonly node: NodeId
   readonly zone: ZoneId
-  /** Relative chance to be chosen; 0: takes no new copies. */
+  /** Relative probability. 0: accepts no new replicas. */
   readonly weight: number
   /** Disks with the same id fail together. Empty or absent: the disk counts as independent. */
   readonly filesystem?: string
 }
 
 export interface Choice {
-  /** Copies still to place. */
+  /** Replicas still to place. */
   readonly copies: number
-  /** Disks not to use. */
   readonly exclude: readonly DiskNumber[]
-  /** Disks that have a copy: their nodes are not used, and their zones count as served. Unknown numbers are ignored. */
+  /** Disks that already have a replica. Their nodes are skipped and their zones counted. Unknown disks are ignored. */
   readonly have: readonly DiskNumber[]
 }
 
@@ -50,7 +48,7 @@ interface ZoneEntry {
   readonly freeIndexes: number[]
 }
 
-/** All disks with their weights; changed as the cluster changes, asked for every chunk. */
+/** All disks with their weights, updated incrementally. */
 export class PlacementTable {
   readonly #zones: ZoneEntry[] = []
   readonly #zoneById = new Map<ZoneId, ZoneEntry>()
@@ -60,7 +58,7 @@ export class PlacementTable {
   readonly #filesystemOf = new Map<DiskNumber, string>()
   readonly #disksOn = new Map<string, Set<DiskNumber>>()
   readonly #scatterWidth: number
-  /** Made when it is asked for; forgotten when a node comes, goes or moves. */
+  /** Computed lazily, and reset when a node joins, leaves or changes zone. */
   #copysets: ReadonlyMap<NodeId, readonly (readonly NodeId[])[]> | undefined
 
   /** `scatterWidth` 0: every node may share chunks with every other. */
@@ -100,7 +98,7 @@ export class PlacementTable {
     this.#nodes.delete(node.id)
   }
 
-  /** Zones that accept new copies. */
+  /** Zones that accept new replicas. */
   get openZones(): number {
     return this.#zones.filter(({ tree }) => tree.total > 0).length
   }
@@ -116,7 +114,6 @@ export class PlacementTable {
     this.#disksOn.set(filesystem, (this.#disksOn.get(filesystem) ?? new Set<DiskNumber>()).add(disk))
   }
 
-  /** Zone of a known disk. */
   zoneOf(disk: DiskNumber): ZoneId | undefined {
     return this.#nodeOfDisk.get(disk)?.zone.id
   }
@@ -155,12 +152,12 @@ export class PlacementTable {
     const group = this.#chooseBeside([...choice.have, ...first], exclude, copies - first.length, unit)
     const chosen = [...first, ...group]
     if (chosen.length === copies) return chosen
-    // The group is full or down: better beyond it than too few copies.
+    // The copyset is full or down. Leaving it is better than too few replicas.
     const have = [...choice.have, ...chosen]
     return [...chosen, ...this.#chooseFreely({ copies: copies - chosen.length, exclude, have }, unit)]
   }
 
-  /** Disks of one group with the nodes of `have`, under the same constraints; fewer when the group takes no more. */
+  /** Chooses from a copyset shared with the nodes of `have`. May return fewer disks than requested. */
   #chooseBeside(
     have: readonly DiskNumber[],
     exclude: readonly DiskNumber[],
@@ -184,7 +181,7 @@ export class PlacementTable {
         (one) => sumOf(one.disks, excluded),
         unit(),
       )
-      // A zone outside the group may have no copy yet: zones come before groups.
+      // Zone spread takes priority over the copyset.
       if (node === undefined || this.#isOpenZone(used, least)) break
       used.push(node)
       chosen.push(drawDisk(node.disks, excluded, unit()))
@@ -192,13 +189,13 @@ export class PlacementTable {
     return chosen
   }
 
-  /** True when some zone that takes copies has fewer of these nodes than `copies`. */
+  /** True when a writable zone contains fewer than `copies` of these nodes. */
   #isOpenZone(used: readonly NodeEntry[], copies: number): boolean {
     if (copies === 0) return false
     return this.#zones.some((zone) => zone.tree.total > 0 && used.filter((node) => node.zone === zone).length < copies)
   }
 
-  /** Groups with all of these nodes; with the first one when there is no such group. */
+  /** The copysets that contain all these nodes, or failing that, the first node. */
   #groupsWith(nodes: readonly NodeEntry[]): readonly (readonly NodeId[])[] {
     this.#copysets ??= copysetsOf(
       [...this.#nodes.values()].map(({ id, zone }) => ({ node: id, zone: zone.id })),
@@ -251,7 +248,7 @@ export class PlacementTable {
     return chosen
   }
 
-  /** Opens the zones with at most `level` copies, closes those with more. Zones without a copy are always open. */
+  /** Opens the zones with at most `level` replicas and closes the others. */
   #closeZones(copiesIn: ReadonlyMap<ZoneEntry, number>, level: number): void {
     for (const [zone, copies] of copiesIn) this.#zoneTree.set(zone.index, copies <= level ? zone.tree.total : 0)
   }
@@ -294,7 +291,7 @@ function sumOf(disks: ReadonlyMap<DiskNumber, number>, excluded?: ReadonlySet<Di
 function drawNode(zone: ZoneEntry, unit: number): NodeEntry {
   const index = zone.tree.choose(unit)
   const node = index === undefined ? undefined : zone.nodes[index]
-  assert(node !== undefined, 'a zone that weighs something has a node that does')
+  assert(node !== undefined, 'a zone with positive weight has a node with positive weight')
   return node
 }
 
@@ -307,7 +304,7 @@ function drawOne<T>(from: readonly T[], weight: (one: T) => number, unit: number
   return from.at(-1)
 }
 
-/** A node has few disks: a walk over them is cheaper than a tree. */
+/** A node has few disks, so a linear scan is cheaper than a tree. */
 function drawDisk(disks: ReadonlyMap<DiskNumber, number>, excluded: ReadonlySet<DiskNumber>, unit: number): DiskNumber {
   let rest = unit * sumOf(disks, excluded)
   let last: DiskNumber | undefined
@@ -317,6 +314,6 @@ function drawDisk(disks: ReadonlyMap<DiskNumber, number>, excluded: ReadonlySet<
     if (rest < weight) return disk
     rest -= weight
   }
-  assert(last !== undefined, 'a node that weighs something has a disk that does')
+  assert(last !== undefined, 'a node with positive weight has a disk with positive weight')
   return last
 }

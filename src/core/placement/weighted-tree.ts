@@ -1,9 +1,8 @@
 /**
- * Weighted random choice among changing weights: a tree of sums. Choosing and changing one weight are O(log n), so that
- * a placement among 1,000 nodes looks at ten of them.
+ * A sum tree for weighted random choice. Choosing and updating a weight are O(log n).
  *
- * Invariants: every inner sum is recomputed from its two children, never adjusted by a difference, so that rounding
- * does not build up; `total` is 0 exactly when every weight is 0; an index of weight 0 is never chosen.
+ * Invariants: inner sums are recomputed from their children, never adjusted by a difference, so rounding errors do not
+ * accumulate; `total` is 0 exactly when every weight is 0; an index of weight 0 is never chosen.
  */
 
 import { assert } from '../../base/assert.ts'

@@ -1,13 +1,10 @@
 /**
- * How many bytes per second repair may move at one storage node: additive increase, multiplicative decrease (AIMD) on how
- * long clients wait there.
+ * One storage node's repair rate limit: additive increase, multiplicative decrease (AIMD) on client latency.
  *
- * Without clients there is no bound. With them the rate starts from what is under way, rises by a step each second, and is
- * halved by every sample in which they wait longer than they do without repair, by the factor of the preset. It never falls
- * below the preset's floor, or repair would not end while clients are at work.
- *
- * What they wait without repair is learned while nothing is copied, and taken as lower whenever it is lower during copies.
- * Waits below `noticedMs` are never too long. Pure: a sample is what one heartbeat says.
+ * Without clients there is no limit. With clients, the rate starts at the current throughput and rises by a step each
+ * second. It halves whenever latency exceeds both `noticedMs` and the baseline times the preset's factor. It never
+ * falls below the preset's floor, so that repair finishes under load.
+ * The baseline is learned while nothing is copied, and can only fall during copies. A sample is one heartbeat.
  */
 
 import type { RepairPreset } from '../../model/states.ts'
@@ -27,10 +24,10 @@ export interface BudgetSample extends ClientLoad {
 }
 
 export interface BudgetRules {
-  /** Clients may wait so many times as long as without repair. */
+  /** Allowed client latency, as a multiple of the baseline. */
   readonly slowdown: number
   readonly floor: number
-  /** Bytes per second that are added in a second. */
+  /** Rate increase per second, in bytes per second. */
   readonly step: number
 }
 
@@ -43,16 +40,16 @@ export const budgetRules: Readonly<Record<RepairPreset, BudgetRules>> = {
 }
 
 const noticedMs = 5
-/** Samples without clients after which there is no bound. */
+/** Samples without clients after which the limit is lifted. */
 export const idleSamples = 2
-/** Weight of a new sample in what clients wait without repair. */
+/** Weight of a new sample in the baseline. */
 const learning = 0.2
 
-/** What clients wait for one kind of call. */
+/** The latency baseline for one kind of call. */
 class Wait {
   #quietMs: number | undefined
 
-  /** True when they wait too long. */
+  /** Returns true if latency is too high. */
   feed(count: number, ms: number, copying: boolean, slowdown: number): boolean {
     if (count === 0) return false
     const before = this.#quietMs ?? ms
@@ -65,7 +62,7 @@ class Wait {
 export class NodeBudget {
   /** Bytes per second; infinite without clients. */
   rate = Number.POSITIVE_INFINITY
-  /** Clients waited too long in the last sample. */
+  /** Client latency was too high in the last sample. */
   slowed = false
   readonly #puts = new Wait()
   readonly #gets = new Wait()
@@ -86,7 +83,7 @@ export class NodeBudget {
     const slowGets = this.#gets.feed(gets, getMs, copying, slowdown)
     this.slowed = slowPuts || slowGets
     const before = Math.max(floor, this.rate === Number.POSITIVE_INFINITY ? used : this.rate)
-    // A rate that is not used is no reason to go on as before.
+    // Halve the rate actually used: halving an unused allowance would change nothing.
     this.rate = this.slowed
       ? Math.max(floor, Math.min(before, Math.max(used, floor)) / 2)
       : before + (step * elapsedMs) / 1000

@@ -1,32 +1,29 @@
 /**
- * How urgent a chunk is, from the copies that count now (docs/ARCHITECTURE.md, "Failure and repair"), how long it may wait, and
- * which copy goes first when there are too many.
+ * Decides a chunk's repair priority, its repair delay, and which surplus replica to trim (docs/design/repair.md).
  *
- * The wait gives a node that restarts the time to come back, so only a shortfall that such a return would heal waits:
- * a corrupt or missing replica never heals by itself. All pure functions.
+ * The delay lets a restarting node return. It does not apply to corrupt or missing replicas, which never come back.
  */
 
 import type { DiskNumber, ZoneId } from '../../model/ids.ts'
 import { majority } from '../../model/limits.ts'
 import type { RepairClass } from '../../model/states.ts'
 
-/** A copy that counts now. */
+/** A valid, available replica. */
 export interface CountedCopy {
   readonly disk: DiskNumber
   readonly zone: ZoneId
-  /** False on a suspected or draining node: it counts, but may be gone soon. */
+  /** False on a suspected or draining node: the replica is valid, but may be gone soon. */
   readonly firm: boolean
-  /** On a draining node: it counts until another copy has taken its place. */
+  /** On a draining node, or being moved by the balancer. Valid until replaced. */
   readonly leaving: boolean
 }
 
-/** `none`: as wanted. `lost`: no copy is there now; it heals when a disk returns. */
+/** `none`: fully replicated. `lost`: no replica is available until a disk returns. */
 export type RepairNeed = RepairClass | 'lost' | 'none'
 
 /**
- * `zones`: failure domains with a disk that may hold copies. `wanted` 0 (nothing refers to the chunk) needs nothing. A copy
- * that leaves is replaced first and then surplus, so it is `misplaced`: nothing is at risk while its node is up. `spared`: a copy is there
- * that was to be deleted, which is the last one when no other counts.
+ * `zones`: the number of usable zones. `wanted` is 0 for an unreferenced chunk. `spared`: a replica pending deletion
+ * exists, and serves as the last one. A leaving replica is replaced before it is trimmed, so it is only `misplaced`.
  */
 export function classify(wanted: number, counted: readonly CountedCopy[], zones: number, spared = false): RepairNeed {
   if (wanted === 0) return 'none'
@@ -41,7 +38,7 @@ export function classify(wanted: number, counted: readonly CountedCopy[], zones:
   return counted.length > wanted ? 'surplus' : 'none'
 }
 
-/** Without a set: there are a few copies, and it is asked for every chunk of the cluster. */
+/** Avoids allocating a Set: the list is short, and this runs for every chunk. */
 export function zonesOf(copies: readonly CountedCopy[]): number {
   return copies.filter(({ zone }, i) => copies.findIndex((copy) => copy.zone === zone) === i).length
 }
@@ -52,8 +49,8 @@ export interface RepairWaits {
 }
 
 /**
- * How long after the shortfall began the repair starts. `returnable`: copies on disks that are away and may come back.
- * A fully replicated chunk in a single zone does not wait.
+ * The delay between the loss of a replica and its repair. `returnable`: replicas on disks that may come back. A fully
+ * replicated chunk in a single zone does not wait.
  */
 export function waitMs(
   need: RepairClass,
@@ -68,18 +65,12 @@ export function waitMs(
   return need === 'at-risk' ? waits.waitAtRiskMs : waits.waitDegradedMs
 }
 
-/**
- * True when a declared absence (maintenance, a stop in order) holds the repair back: a majority is up, and with those that are
- * expected back nothing is short.
- */
+/** True when repair waits out planned downtime: a majority is up, and the `expected` replicas complete the chunk. */
 export function waitsForReturn(wanted: number, counted: readonly CountedCopy[], expected: number): boolean {
   return expected > 0 && counted.length >= majority(wanted) && counted.length + expected >= wanted
 }
 
-/**
- * The copy to give up when more than wanted count: one that leaves, else one whose zone keeps another copy if there is such a
- * one, from the zone with the most copies, from the fullest disk; ties by the highest number. Undefined when there is no copy.
- */
+/** Picks the replica to trim: a leaving one, then by most replicas in its zone, fullest disk, highest disk number. */
 export function surplusCopy(
   counted: readonly CountedCopy[],
   fullness: (disk: DiskNumber) => number,

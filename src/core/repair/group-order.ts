@@ -1,15 +1,14 @@
 /**
- * Which lot comes next: those whose wait is over by class, attempts, age and id; beside them those that wait for their time, and those
- * that are parked, by reason.
+ * Orders repair groups. Ready groups sort by class, attempts, age and id. Delayed and parked ones have their own heaps.
  *
- * What woke up stays in the heap that it was parked in, so that to wake a million of them costs as much as one.
+ * Woken groups stay in the heap that they were parked in, so waking any number of them is O(1).
  */
 
 import { IndexedHeap } from '../../base/heap.ts'
 import { type ParkReason, type RepairClass, repairClasses } from '../../model/states.ts'
 import type { Lot, LotFacts, LotHeap, LotState } from './group.ts'
 
-/** Heaps of lots that woke up; the smallest is poured into that of the others when there are more. */
+/** Maximum number of woken heaps. Beyond it, the smallest is merged into the ready heap. */
 const awakeMax = 8
 
 export class LotOrder<F> {
@@ -18,7 +17,7 @@ export class LotOrder<F> {
   #awake: LotHeap<F>[] = []
   readonly #parked = new Map<ParkReason, LotHeap<F>>()
 
-  /** The lot that comes next; undefined when all wait or are parked. */
+  /** The next group. Undefined if all are delayed or parked. */
   get first(): Lot<F> | undefined {
     if (this.#awake.some((heap) => heap.size === 0)) this.#awake = this.#awake.filter((heap) => heap.size > 0)
     let first = this.#ready.peek()?.key
@@ -29,17 +28,17 @@ export class LotOrder<F> {
     return first
   }
 
-  /** When the next wait is over; undefined when none waits. */
+  /** When the next delay ends, if any. */
   get nextMs(): number | undefined {
     return this.#waiting.peek()?.value.readyMs
   }
 
-  /** The lot comes up when its time has come. */
+  /** Delays the group until its `readyMs`. */
   wait(lot: Lot<F>): void {
     this.#move(lot, 'waiting', this.#waiting)
   }
 
-  /** The waits that are over by now end. */
+  /** Makes the groups ready whose delay has ended. */
   ripen(nowMs: number): void {
     for (;;) {
       const lot = this.#waiting.peek()?.key
@@ -57,7 +56,7 @@ export class LotOrder<F> {
     this.#move(lot, reason, parked)
   }
 
-  /** What is parked for the reason comes up again, in its order. */
+  /** Wakes all groups parked for the reason. */
   wake(reason: ParkReason): void {
     const parked = this.#parked.get(reason)
     if (parked === undefined || parked.size === 0) return
@@ -75,7 +74,7 @@ export class LotOrder<F> {
     return (this.#parked.get(reason)?.size ?? 0) > 0
   }
 
-  /** A parked lot of the class that comes first among those parked for its reason. */
+  /** A group of this class that is first among those parked for its reason. */
   parkedOf(of: RepairClass): Lot<F> | undefined {
     for (const parked of this.#parked.values()) {
       const lot = parked.peek()?.key
@@ -84,12 +83,12 @@ export class LotOrder<F> {
     return undefined
   }
 
-  /** The first chunk of the lot may be another one. */
+  /** Reorders the group after its first chunk may have changed. */
   changed(lot: Lot<F>): void {
     lot.heap?.set(lot, lot)
   }
 
-  /** The lot is in no order any more: before its class or its time changes, and when it is empty. */
+  /** Removes the group from its heap. Call this before changing its class or time, and when it is empty. */
   leave(lot: Lot<F>): void {
     lot.heap?.delete(lot)
     lot.heap = undefined

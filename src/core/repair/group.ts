@@ -1,10 +1,9 @@
 /**
- * Chunks that are alike for repair: the same class, wait, age and attempts, the same copies on the same disks. What can be
- * said of one of them can be said of all, so a million chunks of a dead node wait, start to wait for something else, or are
- * no longer needed in one step.
+ * A repair group holds chunks with the same class, delay, age, attempts and replicas. One decision covers them all, so
+ * a dead node's million chunks are delayed, parked or dropped in one step.
  *
- * The ids are a heap of plain numbers. One that was taken out stays in it until it comes up, or until as many such have
- * gathered as there ever were good ones: who is in is known by `has`, which the owner answers.
+ * The ids are a min-heap with lazy deletion. A removed id stays until it reaches the top, or until the heap is twice
+ * its peak live size. The owner's `has` decides membership.
  */
 
 import { assert } from '../../base/assert.ts'
@@ -18,21 +17,20 @@ export interface LotFacts<F> {
   readonly sinceMs: number
   readonly readyMs: number
   readonly facts: F
-  /** Equal for chunks whose `facts` say the same. */
+  /** Equal for chunks with equal `facts`. */
   readonly kind: string
 }
 
-/** `gone`: nothing in it is needed any more. */
+/** `gone`: no chunk in the group needs repair any more. */
 export type LotState = 'waiting' | 'ready' | 'gone' | ParkReason
 
-/** A lot as others see it. */
 export interface LotView<F> extends LotFacts<F> {
   readonly state: LotState
   readonly size: number
   chunks(): Iterable<ChunkId>
 }
 
-/** Lots in the order of their heap, each under itself. */
+/** A heap of groups, each both key and value. */
 export type LotHeap<F> = IndexedHeap<Lot<F>, Lot<F>>
 
 const spareIds = 64
@@ -45,13 +43,12 @@ export class Lot<F> implements LotView<F> {
   class: RepairClass
   readyMs: number
   state: LotState = 'waiting'
-  /** The heap that it is in. */
   heap: LotHeap<F> | undefined
   size = 0
-  /** Where it is in the lots of its class. */
+  /** Its index in its class's `GroupList`. */
   position = 0
   #ids: ChunkId[] = []
-  /** Largest size since the ids were tidied. */
+  /** Peak size since the heap was last compacted. */
   #sizeMax = 0
   readonly #has: (chunk: ChunkId) => boolean
 
@@ -80,7 +77,7 @@ export class Lot<F> implements LotView<F> {
     ids[at] = chunk
   }
 
-  /** The owner's `has` says no from now on. */
+  /** Call this once the owner's `has` returns false for a chunk. */
   removed(): void {
     this.size--
   }
@@ -95,7 +92,7 @@ export class Lot<F> implements LotView<F> {
     }
   }
 
-  /** An id that is not among the first, unless there are few; 0 when there is none. */
+  /** An id from the back of the heap. 0 if the group is empty. */
   get late(): ChunkId {
     for (;;) {
       const last = this.#ids.at(-1)
@@ -105,26 +102,26 @@ export class Lot<F> implements LotView<F> {
     }
   }
 
-  /** All that are in it; one that left it and came back may come twice. */
+  /** A chunk that was removed and added again may be yielded twice. */
   *chunks(): Generator<ChunkId> {
     for (const chunk of this.#ids) if (this.#has(chunk)) yield chunk
   }
 
-  /** About: ids that left it count until they come up. */
+  /** Approximate, because it includes lazily deleted ids. */
   countBelow(chunk: ChunkId): number {
     let count = 0
     for (const id of this.#ids) if (id < chunk) count++
     return Math.min(count, this.size)
   }
 
-  /** Takes up to `count` ids out of a lot that is gone; some of them may have left it before. */
+  /** Takes up to `count` ids from a `gone` group. Some may have been removed already. */
   takeRest(count: number): ChunkId[] {
     return this.#ids.splice(-count)
   }
 
   #tidy(): void {
     const sorted = Float64Array.from(this.#ids.filter((chunk) => this.#has(chunk))).sort()
-    // Sorted is a heap, too.
+    // A sorted array is a valid heap.
     this.#ids = [...sorted].filter((chunk, i) => chunk !== sorted[i - 1])
     this.#sizeMax = this.size
   }
@@ -147,8 +144,7 @@ export class Lot<F> implements LotView<F> {
 }
 
 /**
- * The lots of a class. All changes cost the same however many there are, and so does `late`: a set walks over everything that ever left it
- * to find one.
+ * The groups of one class. All operations are O(1). A Set would have to skip its deleted entries to find an element.
  */
 export class Lots<F> {
   readonly #lots: Lot<F>[] = []
@@ -157,7 +153,7 @@ export class Lots<F> {
     return this.#lots.length
   }
 
-  /** One that is not among those that came first, unless there are few. */
+  /** A group from the back of the list. */
   get late(): Lot<F> | undefined {
     return this.#lots.at(-1)
   }
@@ -166,9 +162,8 @@ export class Lots<F> {
     lot.position = this.#lots.push(lot) - 1
   }
 
-  /** It must be in. */
   delete(lot: Lot<F>): void {
-    assert(this.#lots[lot.position] === lot, 'a lot leaves the class that it is in')
+    assert(this.#lots[lot.position] === lot, 'a repair group is removed from its own class')
     const last = this.#lots.pop()
     if (last === undefined || last === lot) return
     this.#lots[lot.position] = last

@@ -1,6 +1,6 @@
 /**
- * Lets bytes through at a rate, a whole chunk at a time: after each it is shut for as long as the chunk takes at that rate.
- * In any stretch of time at most `rate` times its length and one chunk get through.
+ * A rate limiter for whole chunks. After each chunk it closes for as long as that chunk takes at the rate.
+ * In any interval, at most `rate` times its length, plus one chunk, gets through.
  */
 export class Pacer {
   #rate: number
@@ -10,18 +10,18 @@ export class Pacer {
     this.#rate = rate
   }
 
-  /** Bytes per second; infinite: no bound. */
+  /** Bytes per second. Infinite: no limit. */
   get rate(): number {
     return this.#rate
   }
 
-  /** What is still owed takes its time at the new rate. */
+  /** Rescales the outstanding debt to the new rate. */
   setRate(rate: number, nowMs: number): void {
     if (rate !== this.#rate && this.#openMs > nowMs) this.#openMs = nowMs + ((this.#openMs - nowMs) * this.#rate) / rate
     this.#rate = rate
   }
 
-  /** From when on something may go through. */
+  /** When the pacer next opens. */
   get openMs(): number {
     return this.#openMs
   }
@@ -30,13 +30,13 @@ export class Pacer {
     return this.#openMs <= nowMs
   }
 
-  /** It went through, whether or not it was open. Less than nothing: a part of it did not after all. */
+  /** Charges bytes, even while closed. A negative amount is a refund. */
   charge(bytes: number, nowMs: number): void {
     if (this.rate === Number.POSITIVE_INFINITY) return
     this.#openMs = Math.max(this.#openMs, nowMs) + (bytes * 1000) / this.rate
   }
 
-  /** It went through and could not have waited. Others wait while such go through, and no longer: they owe nothing for them. */
+  /** Charges an urgent copy. It blocks others for its own duration, but accumulates no debt. */
   overrun(bytes: number, nowMs: number): void {
     this.#openMs = Math.max(this.#openMs, nowMs + (bytes * 1000) / this.#rate)
   }

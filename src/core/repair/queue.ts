@@ -1,15 +1,13 @@
 /**
- * The repair queue: which chunk is copied next, under slots on both sides.
+ * The repair queue: decides which chunk is copied next, within the slot limits of sources and targets.
  *
- * Order (group-order.ts): class, then attempts so far, then age, then id. Chunks that are alike are kept together (group.ts) and
- * wait, park, wake and leave together, so that what a million of them cost does not grow with their number. An item whose wait is
- * not over is not in the order yet; one that cannot start is parked under a named reason and blocks nobody behind it. A full queue
- * gives up an item of a lower class for one of a higher class, or a parked one for one that is not, and remembers that it
- * `overflowed`: whoever fills it scans again later.
+ * Priority is by class, then attempts, age and id (group-order.ts). Similar chunks form a repair group (group.ts) and
+ * change state together, so the cost does not grow with their number. A chunk that cannot start is parked with a reason
+ * and blocks nothing behind it. A full queue evicts a less urgent or parked chunk and sets `overflowed`, which tells
+ * the owner to scan again later.
  *
- * Invariants: an item starts only when no ready item before it could have started; no node exceeds its source or target
- * slots, nor all together `copiesMax`; nothing of a held class starts; a chunk is in the queue at most once.
- * Pure: time is an argument, where to copy from and to is asked of `plan`.
+ * Invariants: an item starts only if no ready item before it can; no node exceeds its slots, nor the cluster
+ * `copiesMax`; nothing in a held class starts; a chunk is queued at most once.
  */
 
 import { assert } from '../../base/assert.ts'
@@ -20,39 +18,37 @@ import { Lot, type LotFacts, Lots, type LotState, type LotView } from './group.t
 import { byRank, LotOrder } from './group-order.ts'
 import { type CopyPlan, type RepairSlots, Slots, type SlotView } from './slots.ts'
 
-/** `kind` is equal for chunks whose `facts` say the same: `plan` is asked about one of them for all. */
+/** Chunks with the same `kind` have equal `facts`, so `plan` is called once for all of them. */
 export interface RepairItem<F> extends LotFacts<F> {
   readonly chunk: ChunkId
-  /** When the shortfall began, as far as is known. */
+  /** When the chunk became under-replicated, as far as is known. */
   readonly sinceMs: number
-  /** Not started before this. */
+  /** The earliest start time. */
   readonly readyMs: number
-  /** What `plan` needs to know of the chunk. */
   readonly facts: F
 }
 
-/** What is known of a chunk when it is put in. */
 export type RepairEntry<F> = Omit<RepairItem<F>, 'chunk' | 'attempts'>
 
 export type PlanAnswer<P extends CopyPlan> =
   | { readonly kind: 'start'; readonly plan: P }
-  /** It cannot start, nor can any like it; `alone`: the reason is the chunk's own. */
+  /** The group cannot start. `alone`: the reason applies only to this chunk. */
   | { readonly kind: 'park'; readonly reason: ParkReason; readonly alone?: boolean }
-  /** Not needed any more, nor is any like it. */
+  /** The group no longer needs repair. */
   | { readonly kind: 'drop' }
-  /** It and those like it are of another class now, or have to wait longer: they go back into the order. */
+  /** The group's class or delay changed, so it is requeued. */
   | { readonly kind: 'again'; readonly class: RepairClass; readonly readyMs: number }
 
 export interface RunningCopy<P, F> {
-  /** Its class and facts follow the news while it runs. */
+  /** Its class and facts are updated while it runs. */
   readonly item: RepairItem<F>
   readonly plan: P
   readonly startedMs: number
-  /** It is on its target, and holds no slot any more. */
+  /** The replica is on its target and awaits its commit. It holds no slot. */
   readonly landed: boolean
 }
 
-/** The same as the queue itself has it. */
+/** The queue's mutable version of RunningCopy. */
 interface Running<P, F> extends RunningCopy<P, F> {
   readonly item: { -readonly [K in keyof RepairItem<F>]: RepairItem<F>[K] }
   landed: boolean
@@ -64,13 +60,13 @@ export interface QueuePlace<P, F> {
   readonly running: RunningCopy<P, F> | undefined
 }
 
-/** Lots looked at in one call of `start`; what is behind them is of lower priority and is looked at by the next call. */
+/** Groups examined per call of `start`. The rest have lower priority and wait for the next call. */
 const looksMax = 512
-/** What a lot costs in memory, in items. */
+/** The memory cost of a group, in items. */
 const lotCost = 8
-/** Ids of lots that are gone which are forgotten in one call of `start`. */
+/** Ids of dropped groups that are released per call of `start`. */
 const forgetMax = 8192
-/** Copies that are made and do not count yet, without a slot: what a new leader may have to look at again. */
+/** Limits uncommitted copies that hold no slot, since a new leader may have to redo them. */
 export const landedMax = 256
 
 export class RepairQueue<P extends CopyPlan, F> {
@@ -78,7 +74,7 @@ export class RepairQueue<P extends CopyPlan, F> {
   readonly #capacity: number
   readonly #leftOut: (facts: F) => void
   readonly #where = new PagedMap<Lot<F> | Running<P, F>>()
-  /** By kind: those that take further items. */
+  /** The groups that accept more items, by kind. */
   readonly #lots = new Map<string, Lot<F>[]>()
   readonly #byClass = repairClasses.map(() => new Lots<F>())
   readonly #order = new LotOrder<F>()
@@ -87,14 +83,14 @@ export class RepairQueue<P extends CopyPlan, F> {
   readonly #running = new Map<ChunkId, Running<P, F>>()
   #size = 0
   #landed = 0
-  /** The last `start` looked at as many lots as it may and left some. */
+  /** The last `start` stopped early and left work. */
   #unfinished = false
-  /** Nothing of this class or a lower one starts; undefined: everything may. */
+  /** No copy of this class or a less urgent one starts. Undefined: nothing is held. */
   heldFrom: RepairClass | undefined
-  /** True when an item was given up or refused for lack of room since it was last set to false. */
+  /** Set when an item is evicted or rejected for lack of space. The owner resets it. */
   overflowed = false
 
-  /** `capacity`: items, where a lot of any size counts as eight more. `leftOut`: an item was given up or refused for lack of room. */
+  /** `capacity` is in items, and each group costs eight more. `leftOut` is called for each evicted or rejected item. */
   constructor(slots: RepairSlots, capacity: number, leftOut: (facts: F) => void = () => undefined) {
     assert(capacity > 0, 'queue capacity is positive')
     this.#slots = new Slots(slots)
@@ -106,7 +102,7 @@ export class RepairQueue<P extends CopyPlan, F> {
     return this.#size
   }
 
-  /** Of the capacity, from 0 to about 1. */
+  /** The used fraction of the capacity, from 0 to about 1. */
   get fill(): number {
     let lots = 0
     for (const { size } of this.#byClass) lots += size
@@ -118,7 +114,7 @@ export class RepairQueue<P extends CopyPlan, F> {
     return this.#running.size - this.#landed
   }
 
-  /** Those that have landed too. */
+  /** Includes landed copies. */
   runningCopies(): RunningCopy<P, F>[] {
     return [...this.#running.values()]
   }
@@ -128,12 +124,12 @@ export class RepairQueue<P extends CopyPlan, F> {
     return this.#counts[repairClasses.indexOf(of)] ?? 0
   }
 
-  /** Items with fewer copies than wanted, running ones included. */
+  /** Under-replicated items, running ones included. */
   get short(): number {
     return shortClasses.reduce((sum, name) => sum + this.count(name), 0)
   }
 
-  /** Reasons that some item is parked for, with their number. */
+  /** The number of parked items by reason. */
   parkedCounts(): ReadonlyMap<ParkReason, number> {
     const counts = new Map<ParkReason, number>()
     for (const { state, size } of this.#allLots()) {
@@ -142,18 +138,18 @@ export class RepairQueue<P extends CopyPlan, F> {
     return counts
   }
 
-  /** Chunks of a class, running ones included. One may come twice; and not at all, when the queue changes before the last is taken. */
+  /** Chunks of a class, running ones included. If the queue changes meanwhile, some may repeat or be skipped. */
   *chunksOf(of: RepairClass): Generator<ChunkId> {
     for (const { item } of this.runningCopies()) if (item.class === of) yield item.chunk
     for (const lot of this.#lotsOf(of)) yield* lot.chunks()
   }
 
-  /** All that does not run, by what is alike in it, the most urgent class first. */
+  /** All repair groups, most urgent class first. Running copies belong to none. */
   get lots(): readonly LotView<F>[] {
     return this.#allLots()
   }
 
-  /** Items that are parked and of which `test` is true. It looks at every lot. */
+  /** Counts the parked items that pass `test`. Visits every group. */
   countParked(test: (reason: ParkReason, like: LotFacts<F>) => boolean): number {
     let count = 0
     for (const lot of this.#allLots()) {
@@ -162,12 +158,10 @@ export class RepairQueue<P extends CopyPlan, F> {
     return count
   }
 
-  /** True when nothing of the class starts. */
   isHeld(of: RepairClass): boolean {
     return this.heldFrom !== undefined && repairClasses.indexOf(of) >= repairClasses.indexOf(this.heldFrom)
   }
 
-  /** True when some item is parked for the reason. */
   isParked(reason: ParkReason): boolean {
     return this.#order.isParked(reason)
   }
@@ -179,7 +173,7 @@ export class RepairQueue<P extends CopyPlan, F> {
     return place.state === 'gone' ? undefined : { item: itemOf(place, chunk), at: place.state, running: undefined }
   }
 
-  /** Ready items that come before this one; about, where lots interleave. It looks at every lot. */
+  /** Counts the ready items ahead of this one, approximately where groups interleave. Visits every group. */
   ahead(chunk: ChunkId): number {
     const own = this.#where.get(chunk)
     if (!(own instanceof Lot)) return 0
@@ -194,8 +188,8 @@ export class RepairQueue<P extends CopyPlan, F> {
   }
 
   /**
-   * Adds a chunk or changes its class and wait; its age and attempts stay. A running copy goes on, and counts in its new class: whoever
-   * finishes it looks at the chunk again.
+   * Adds a chunk, or updates its class and delay while keeping its age and attempts. A running copy continues in the
+   * new class, and the caller rechecks the chunk when it finishes.
    */
   put(chunk: ChunkId, entry: RepairEntry<F>): void {
     const place = this.#where.get(chunk)
@@ -209,36 +203,36 @@ export class RepairQueue<P extends CopyPlan, F> {
     if (known === undefined && !this.#makeRoom(entry)) return
     const attempts = known?.attempts ?? 0
     const sinceMs = known === undefined ? entry.sinceMs : Math.min(entry.sinceMs, known.sinceMs)
-    // A backoff after a failed attempt outlives the news that the chunk is still short, unless it became worse.
+    // A retry backoff survives an update, unless the class changed.
     const backoffMs = known !== undefined && attempts > 0 && known.class === entry.class ? known.readyMs : 0
     const readyMs = Math.max(entry.readyMs, backoffMs)
-    // Named one by one: a spread costs more than all the rest.
+    // No spread here: it would cost more than the rest of this method.
     const wanted = { class: entry.class, attempts, sinceMs, readyMs, facts: entry.facts, kind: entry.kind }
     const lot = this.#lotLike(wanted)
-    // A chunk that is parked for a reason of its own is in another lot, and is tried again when there are news of it.
+    // A chunk that was parked alone is in a closed group, so an update moves it and retries it.
     if (known !== undefined && lot === known) return
     this.#remove(chunk)
     this.#add(chunk, wanted, lot)
   }
 
-  /** Forgets a chunk. A running copy goes on, and will be one too many. */
+  /** Removes a chunk. A running copy continues as surplus. */
   drop(chunk: ChunkId): void {
     const place = this.#where.get(chunk)
     if (place instanceof Lot) this.#remove(chunk)
     else if (place !== undefined) this.#reclass(place, 'surplus')
   }
 
-  /** The reason may be gone: what is parked for it is tried again, in its order. The cost does not depend on how many there are. */
+  /** Retries the items parked for this reason, in priority order. O(1). */
   wake(reason: ParkReason): void {
     this.#order.wake(reason)
   }
 
-  /** Something in the cluster changed: everything that is parked is tried again. */
+  /** Retries all parked items. */
   wakeParked(): void {
     for (const reason of parkReasons) this.wake(reason)
   }
 
-  /** Chunks may be of another class though their copies are the same: what does not run is judged anew. It looks at every lot. */
+  /** Recomputes the class of every group. A class can change although the replicas did not. */
   reclassify(judge: (like: LotFacts<F>) => Pick<LotFacts<F>, 'class' | 'readyMs'> | undefined): void {
     for (const lot of this.#allLots()) {
       const now = judge(lot)
@@ -246,14 +240,14 @@ export class RepairQueue<P extends CopyPlan, F> {
     }
   }
 
-  /** Copies have about so many bytes: of small ones more run at once. */
+  /** Sets the expected chunk size. More small copies can run at once. */
   expect(bytes: number): void {
     this.#slots.expect(bytes)
   }
 
   /**
-   * Starts what can start, first things first. `isLong`: this call has had its time, and leaves the rest to the next (`nextMs`). Not before it
-   * has started a copy, or what wakes up and is parked again could take all of that time, each time.
+   * Starts copies in priority order. Stops early when `isLong` returns true, and `nextMs` then asks for another call.
+   * `isLong` applies only after one copy has started, or groups that wake and park again could starve the rest.
    */
   start(
     nowMs: number,
@@ -278,7 +272,7 @@ export class RepairQueue<P extends CopyPlan, F> {
         this.#remove(item.chunk)
         this.#order.park(this.#newLot(item, item.chunk), answer.reason)
       } else {
-        // By itself already: closed, or news of the chunk would find it where it belongs and leave it parked.
+        // Close the group, or an update of the chunk would find it already there and leave it parked.
         if (answer.kind === 'park' && answer.alone === true) this.#close(lot)
         if (answer.kind === 'park') this.#order.park(lot, answer.reason)
         else if (answer.kind === 'drop') this.#dropLot(lot)
@@ -289,7 +283,7 @@ export class RepairQueue<P extends CopyPlan, F> {
     return started
   }
 
-  /** The copy of `chunk` is made and has yet to count: its nodes are free for the next one, unless too many wait like that. */
+  /** The copy reached its target but is not committed. Frees its slots, unless `landedMax` copies already wait. */
   land(chunk: ChunkId): void {
     const running = this.#running.get(chunk)
     assert(running?.landed === false, 'only a running copy lands, and once')
@@ -299,7 +293,7 @@ export class RepairQueue<P extends CopyPlan, F> {
     this.#release(running.plan, true)
   }
 
-  /** The copy of `chunk` ended. `retryMs`: it failed and is tried again at that time; undefined: it leaves the queue. */
+  /** Ends the copy. With `retryMs` it failed and is requeued for that time. */
   finish(chunk: ChunkId, retryMs: number | undefined): void {
     const running = this.#running.get(chunk)
     assert(running !== undefined, 'only a running copy finishes')
@@ -321,7 +315,7 @@ export class RepairQueue<P extends CopyPlan, F> {
     this.wake('target-busy')
   }
 
-  /** When `start` may have something new to do without any event; undefined when only an event can. */
+  /** When to call `start` next if no event occurs. Undefined: only after an event. */
   nextMs(nowMs: number): number | undefined {
     return this.#unfinished ? nowMs : this.#order.nextMs
   }
@@ -349,7 +343,7 @@ export class RepairQueue<P extends CopyPlan, F> {
     return undefined
   }
 
-  /** `alike`: the lot that it belongs to, when there is one. */
+  /** `alike`: the chunk's group, if one exists. */
   #add(chunk: ChunkId, facts: LotFacts<F>, alike: Lot<F> | undefined): void {
     if (alike === undefined) {
       const lot = this.#newLot(facts, chunk)
@@ -363,7 +357,7 @@ export class RepairQueue<P extends CopyPlan, F> {
     this.#settle(alike)
   }
 
-  /** It takes further items. */
+  /** Lets the group accept more items. */
   #take(lot: Lot<F>): void {
     const lots = this.#lots.get(lot.kind)
     if (lots === undefined) this.#lots.set(lot.kind, [lot])
@@ -387,7 +381,7 @@ export class RepairQueue<P extends CopyPlan, F> {
 
   #lotsOf(of: RepairClass): Lots<F> {
     const lots = this.#byClass[repairClasses.indexOf(of)]
-    assert(lots !== undefined, 'every class has its lots')
+    assert(lots !== undefined, 'every class has a group list')
     return lots
   }
 
@@ -395,7 +389,7 @@ export class RepairQueue<P extends CopyPlan, F> {
     return this.#byClass.flatMap((lots) => [...lots])
   }
 
-  /** What comes first in it may have changed. */
+  /** Reorders or removes the group after its members changed. */
   #settle(lot: Lot<F>): void {
     if (lot.size > 0) this.#order.changed(lot)
     else this.#forgetLot(lot)
@@ -407,7 +401,7 @@ export class RepairQueue<P extends CopyPlan, F> {
     this.#close(lot)
   }
 
-  /** It takes no further items. */
+  /** Stops the group from accepting more items. */
   #close(lot: Lot<F>): void {
     const lots = this.#lots.get(lot.kind) ?? []
     const at = lots.indexOf(lot)
@@ -435,7 +429,7 @@ export class RepairQueue<P extends CopyPlan, F> {
     this.#gone.push(lot)
   }
 
-  /** Forgets a part of what is gone; true when some is left. */
+  /** Releases some ids of dropped groups. Returns true if more remain. */
   #forget(): boolean {
     const lot = this.#gone[0]
     if (lot === undefined) return false
@@ -455,7 +449,7 @@ export class RepairQueue<P extends CopyPlan, F> {
     this.#settle(lot)
   }
 
-  /** False when the queue is full of what is as urgent as `entry`. */
+  /** Evicts until `entry` fits. Returns false if nothing less urgent is left. */
   #makeRoom(entry: RepairEntry<F>): boolean {
     while (this.fill >= 1) {
       this.overflowed = true
@@ -467,7 +461,7 @@ export class RepairQueue<P extends CopyPlan, F> {
     return true
   }
 
-  /** A lot of the lowest class below that of `entry`; else a parked one of its class, unless `entry` would be parked, too. */
+  /** The group to evict from: the least urgent class, else a parked one of the same class unless `entry` would park. */
   #lessUrgent(entry: RepairEntry<F>): Lot<F> | undefined {
     const own = repairClasses.indexOf(entry.class)
     for (let index = repairClasses.length - 1; index > own; index--) {

@@ -1,32 +1,30 @@
 /**
- * Copies that may run at once: in the cluster, from a node and to a node.
+ * Limits concurrent copies: cluster-wide, per source node and per target node.
  *
- * Of small chunks more may: what a copy of one waits for is syncs and answers, which cost the same for many. A node gets one more of
- * them for each copy that it made, so that one which answers nothing holds no more than it would of large ones.
+ * The limits are higher for small chunks, whose cost is mostly syncs and round trips. A target earns each extra slot
+ * with a successful copy, so an unresponsive node holds no more than the base limit.
  */
 
 import { assert } from '../../base/assert.ts'
 import type { NodeId } from '../../model/ids.ts'
 
 export interface RepairSlots {
-  /** Copies that run at once in the cluster, where chunks are large. */
+  /** The cluster-wide limit for large chunks. */
   readonly copiesMax: number
-  /** Copies that run at once from one node, and to one node. */
+  /** The limit per source node, and per target node. */
   readonly copiesPerNode: number
 }
 
-/** Nodes of one copy. */
 export interface CopyPlan {
   readonly source: NodeId
   readonly target: NodeId
 }
 
-/** A copy of so many bytes or more takes a whole slot. */
+/** A copy of at least this size takes a whole slot. */
 const wholeBytes = 1024 * 1024
-/** Copies in the place of one, at most. */
+/** Maximum number of small copies per slot. */
 const timesMax = 16
 
-/** What a plan may use. */
 export interface SlotView {
   sourceFree(node: NodeId): boolean
   targetFree(node: NodeId): boolean
@@ -39,7 +37,7 @@ export class Slots implements SlotView {
   readonly #sources = new Map<NodeId, number>()
   readonly #targets = new Map<NodeId, number>()
   readonly #busyTargets = new Set<NodeId>()
-  /** Copies that a node made since it last failed to make one, up to what counts. */
+  /** Consecutive successful copies per target, capped. */
   readonly #made = new Map<NodeId, number>()
   #taken = 0
   #times = 1
@@ -52,7 +50,7 @@ export class Slots implements SlotView {
     return this.#taken < this.#bounds.copiesMax * this.#times
   }
 
-  /** Copies have about so many bytes. Those that run are left alone when there are more of them than may be now. */
+  /** Sets the expected chunk size. Running copies continue even if the limit drops. */
   expect(bytes: number): void {
     const times = Math.min(timesMax, Math.max(1, Math.floor(wholeBytes / Math.max(1, bytes))))
     if (times === this.#times) return
@@ -83,7 +81,7 @@ export class Slots implements SlotView {
     if (!this.targetFree(target)) this.#busyTargets.add(target)
   }
 
-  /** `made`: the copy is there. */
+  /** `made`: the copy succeeded. */
   release({ source, target }: CopyPlan, made: boolean): void {
     if (!made) this.#made.delete(target)
     else this.#made.set(target, Math.min(this.#bounds.copiesPerNode * timesMax, (this.#made.get(target) ?? 0) + 1))

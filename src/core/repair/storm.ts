@@ -1,8 +1,8 @@
 /**
- * The storm brake: when much is gone at once it is a switch, a rack or a power line rather than disks, and copying it all
- * elsewhere would load what is left for something that comes back by itself.
+ * The storm brake holds non-urgent repair when many nodes fail at once. The cause is then likely a switch, rack or
+ * power line, and re-replicating would overload the remaining nodes for data that will return.
  *
- * A function of the committed records alone, so that every leader sees the same storm with the same end.
+ * It depends only on committed records, so every leader computes the same storm and the same end.
  */
 
 import type { ZoneId } from '../../model/ids.ts'
@@ -10,7 +10,7 @@ import type { ZoneId } from '../../model/ids.ts'
 export interface StormNode {
   readonly id: string
   readonly zone: ZoneId
-  /** When it went down; undefined for a node that is not down or that people took away. */
+  /** When it went down. Undefined if it is up or in planned downtime. */
   readonly downMs: number | undefined
 }
 
@@ -19,16 +19,16 @@ export interface Storm {
   readonly reason: string
 }
 
-/** What goes within this time went at once. */
+/** Failures within this time count as simultaneous. */
 export const togetherMs = 300_000
 const nodesMin = 3
 const shareMin = 0.25
-/** A zone of one node is a node. */
+/** The failure of a single-node zone counts as a node failure. */
 const zoneNodesMin = 2
 
 /**
- * The storm that is on. `resumedMs`: somebody looked and said to go on, so what went before does not count. It ends `holdMs`
- * after the last node of it went (a node of another zone that goes with a whole zone is of it), or when enough of them are back.
+ * The active storm, if any. Failures before `resumedMs`, when an operator resumed repair, are ignored. A storm ends
+ * when enough nodes return, or `holdMs` after its last failure, which may be outside the failed zone.
  */
 export function stormOf(
   nodes: readonly StormNode[],

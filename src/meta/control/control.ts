@@ -1,6 +1,6 @@
 /**
- * Starts the controllers when this meta node becomes leader, stops them when it resigns, and hands them to the call
- * handlers. All their state is derived; a node that does not lead holds none of it.
+ * Starts the controllers when this meta node becomes leader and stops them when it steps down. Controller state is
+ * derived, and exists only on the leader.
  */
 
 import type { MetaConfig } from '../../config/types.ts'
@@ -41,13 +41,13 @@ export class Control {
     })
   }
 
-  /** This node leads in `term`, after the `loss` of another leader. The state of earlier terms is dropped. */
+  /** Starts the controllers for `term` and drops the state of earlier terms. `loss`: how the last leader was lost. */
   become(term: number, loss?: LeaderLoss): void {
     this.resign()
     if (this.#stopped) return
     this.#env.log.info('controllers take office', { term })
     const leadership = new Leadership(new Term(term, this.#env, this.#deps, this.#config), loss)
-    // Whoever needs it awaits it; a term that ends before anyone does is no error.
+    // Callers await `loaded` when they need it. A term that ends before then is not an error.
     leadership.loaded.catch(() => undefined)
     this.#leadership = leadership
   }
@@ -81,17 +81,14 @@ export class Control {
     return this.#leadership
   }
 
-  /**
-   * Like `leader`, but waits until the view of the nodes is loaded. The view is empty right after a leader change, and no
-   * answer or decision may rest on it then.
-   */
+  /** Like `leader`, but waits for the topology to load. It is empty right after a leader change, and unsafe to use. */
   async loadedLeader(): Promise<Leadership> {
     const leadership = this.leader()
     await leadership.loaded
     return leadership
   }
 
-  /** Sorted by disk number, without unknown disks. This lookup and the next two throw NOT_LEADER once the node resigns. */
+  /** Sorted by disk number, without unknown disks. This and the next two methods throw NOT_LEADER on a follower. */
   diskAddresses(disks: Iterable<DiskNumber>): holdfast.v1.DiskAddress.$Properties[] {
     return this.leader().topology.addresses(disks)
   }

@@ -1,9 +1,10 @@
 /**
- * One term of office: makes the controllers, rebuilds what they derive from the state, and carries events between them.
+ * One leader term: creates the controllers, rebuilds their state from the metadata, and routes events between them.
  *
- * Start: the view of nodes and the leases first (then placements are answered and nodes may register), then what is
- * short, then a walk over every disk, those that are away first. Safe mode: deletes and trims need a node that attached
- * in this term, and only last copies are repaired until every node that should be up has attached, for 10 s at most.
+ * Startup order: load topology and leases (placement and registration can then proceed), find under-replicated chunks,
+ * then scan every disk, unavailable ones first.
+ * Safe mode: deletes and trims need a node that attached in this term. Only last replicas are repaired until every
+ * expected node has attached, for at most 10 s.
  */
 
 import { Joint } from '../../base/async/coalescer.ts'
@@ -50,9 +51,9 @@ import { Topology } from './nodes/topology.ts'
 import { Trim } from './gc/trim.ts'
 import type { DiskView, NodeView } from './nodes/views.ts'
 
-/** Repairs are looked at again for what disks are worth at most once in this time: room comes and goes with every heartbeat. */
+/** Minimum interval between reclassifications of the repair queue. Free space changes with every heartbeat. */
 const worthMs = 1000
-/** Of the repair queue: below it disks are walked again whose chunks found no room. */
+/** Once the repair queue is less full than this, disks whose chunks did not fit are scanned again. */
 const roomMin = 0.5
 
 type LeaderStatus = ControlStatus & Pick<holdfast.v1.StatusReply.$Properties, 'incidents' | 'service'>
@@ -75,7 +76,7 @@ export class Leadership {
   readonly nodeDirector: NodeDirector
   /** Concurrent callers share a run: the status may read many chunks, and callers that time out ask again. */
   readonly status = new Joint(() => this.#readStatus())
-  /** Resolves when the view of the nodes is loaded; rejects with NOT_LEADER when the term ended first. */
+  /** Resolves when the topology is loaded. Rejects with NOT_LEADER if the term ends first. */
   readonly loaded: Promise<void>
   readonly #addresses: AddressWatch
   readonly #changes: Changes
@@ -91,23 +92,23 @@ export class Leadership {
   readonly #rereads: Rereads
   readonly #loss: LeaderLoss | undefined
   readonly #worthAlarm: Alarm
-  /** Disks whose new state is on its way into the log. */
+  /** Disks with a state change being proposed. */
   readonly #diskStates = new Set<number>()
-  /** What the cluster record said last. */
+  /** The last seen value of `deletesHeld`. */
   #held: boolean
   #incarnation: number
 
-  /** `loss`: the leader before this one fell silent. */
+  /** `loss`: set if the previous leader stopped responding. */
   constructor(term: Term, loss?: LeaderLoss) {
     this.term = term
     this.#loss = loss
     this.topology = new Topology(term, {
       disk: (before, after) => this.#diskChanged(before, after),
       node: (after, before) => this.#nodeChanged(after, before),
-      // What it held waits for it no more.
+      // Its chunks no longer wait for the disk to return.
       gone: (disk) => this.#scan.add(disk, true),
       worth: () => this.#worthAlarm.setEarlier(this.term.nowMs() + worthMs),
-      // What was stored while a zone was away is on none of its disks.
+      // Chunks written while a zone was down have no replica there, so every disk is scanned.
       zones: () => this.#walkAll(),
     })
     this.#worthAlarm = new Alarm(term, () => this.repair.reconsider())
@@ -172,10 +173,10 @@ export class Leadership {
     this.nodeDirector = new NodeDirector(term, topology)
     this.#held = term.deletesHeld
     this.#incarnation = term.toldIncarnation
-    this.term.run('take office', () => this.#start())
+    this.term.run('become leader', () => this.#start())
   }
 
-  /** True when what is short of copies is known. */
+  /** True when all under-replicated chunks are known. */
   get #scanned(): boolean {
     return this.#scan.complete && this.repair.isClear
   }
@@ -195,7 +196,7 @@ export class Leadership {
     return placeChunks(this.term, this.topology, request)
   }
 
-  /** Gauges from memory, with these totals of the state. */
+  /** Gauges from memory and from the given metadata totals. */
   samples(totals: Totals): readonly Sample[] {
     return [
       ...clusterSamples(this.topology, this.repair, this.term.config.placement, totals),
@@ -204,7 +205,7 @@ export class Leadership {
     ]
   }
 
-  /** SessionEvents. */
+  /** Implements SessionEvents. */
   keeps(disk: string): boolean {
     return this.topology.keeps(disk)
   }
@@ -219,15 +220,14 @@ export class Leadership {
 
   attached(session: Session): void {
     if (this.#isOld(session)) {
-      // It was fenced between its registration and its first heartbeat.
-      this.sessions.fence(session.node, 'it was fenced while it attached')
+      this.sessions.fence(session.node, 'it was fenced before its first heartbeat')
       return
     }
     const disks = session.disks.map((disk) => disk.number)
     this.term.log.info('node attached', { node: session.node, disks: disks.join(',') })
     this.health.feed({ kind: 'attached', node: session.node })
     this.#restart.heard(session.node)
-    // Where an older stream is still open, comparisons under way there end with it.
+    // Closing the node's older stream, if any, aborts the comparisons that run on it.
     this.#recompare.lost(session)
     this.reconcile.attached(session)
     for (const disk of disks) {
@@ -262,7 +262,7 @@ export class Leadership {
     return this.#changes.add(changes)
   }
 
-  /** A client could not read a replica: bad bytes are looked at where they are, a node that it did not reach is probed. */
+  /** A client failed to read a replica. Verifies the replica, and probes its node if that was unreachable. */
   reported(chunk: ChunkId, disk: DiskNumber, code: string): void {
     const node = this.topology.nodeOf(disk)?.id
     if (code === 'UNAVAILABLE' && node !== undefined) this.health.feed({ kind: 'accused', node })
@@ -276,12 +276,12 @@ export class Leadership {
     this.repair.budget.lost(session.node)
     this.health.feed({ kind: 'lost', node: session.node, orderly })
     if (!orderly) return
-    // Its disks are not fenced yet, so that no change of their records tells of what is short.
+    // Its disks are not fenced yet, so no record change would trigger this scan.
     for (const { number } of session.disks) this.#scan.add(number, true)
     this.#modes.stopped(session.node)
   }
 
-  /** LeaseParts. */
+  /** Implements LeaseParts. */
   unknown(disk: number, chunks: readonly number[]): Promise<number> {
     return this.reconcile.strays.unknown(disk, chunks)
   }
@@ -316,10 +316,10 @@ export class Leadership {
   }
 
   #clusterChanged(): void {
-    // The version that incidents need may be in force now.
+    // The cluster version that incidents need may have become active.
     this.term.run('begin to record incidents', () => this.incidents.load(undefined))
     if (this.term.toldIncarnation > this.#incarnation) {
-      // It fenced every disk: all nodes register again and report.
+      // The recovery fenced every disk, so all nodes must register and report again.
       this.#incarnation = this.term.toldIncarnation
       this.sessions.fenceAll('the metadata was recovered')
     }
@@ -339,7 +339,9 @@ export class Leadership {
     for (const disk of this.topology.disks.keys()) this.#scan.add(disk, false)
   }
 
-  /** By preference the disk that others with the same trouble are on: few are to be walked again. */
+  /**
+   * Schedules a rescan for a chunk that did not fit the queue. Prefers a troubled disk, which many such chunks share.
+   */
   #leftOut(replicas: readonly ReplicaRecord[]): void {
     const disks = replicas.map(({ disk }) => disk)
     this.#scan.leftOut(disks, (disk) => !this.topology.eligible(disk))
@@ -381,9 +383,9 @@ export class Leadership {
       reading: () => this.repair.reading(),
       look: (disk, chunk, record, overtaken) => {
         const own = record.replicas.find((replica) => replica.disk === disk)
-        // Looked at once more before the order; and nothing leads out of `deleting`, so nobody else may find it.
+        // Safe on a stale entry: `deleting` is final and is rechecked before the delete. Nothing else may find it.
         if (own?.state === 'deleting') this.#deleting(disk, chunk)
-        // Left to those who look at changes: judging by this entry would undo theirs.
+        // The change handler deals with a stale entry. Using it here would undo the newer result.
         if (!overtaken) this.repair.consider(chunk, { wanted: record.copies, replicas: record.replicas })
       },
       looked: () => this.repair.schedule(),
@@ -447,7 +449,7 @@ export class Leadership {
     this.#modes.changed(after, before)
     this.incidents.nodeChanged(after, before)
     if (before === undefined || before.mode === after.record.mode) return
-    // What its copies are worth, and how long their repair waits, is another matter now.
+    // The mode affects the redundancy of the node's chunks and their repair delay.
     for (const disk of after.record.disks) this.#scan.add(disk, false)
     this.repair.unpark()
   }
@@ -464,14 +466,14 @@ export class Leadership {
     if (counts && !counted) this.#modes.counts()
     const session = this.sessions.ofDisk(after.number)
     if (after.record.live && session !== undefined && this.#isOld(session)) {
-      this.sessions.fence(session.node, 'its disks were registered anew')
+      this.sessions.fence(session.node, 'its disks were registered again')
     }
     this.incidents.diskChanged(after, before)
     this.leases.wake()
     this.repair.unpark()
   }
 
-  /** True when a disk of the session has a later generation: what it says under its own would count for nothing. */
+  /** True when a disk of the session has a newer generation, so the session's acknowledgements would be ignored. */
   #isOld(session: Session): boolean {
     return session.disks.some(
       ({ number, generation }) => (this.topology.disks.get(number)?.record.generation ?? 0) > generation,

@@ -1,12 +1,9 @@
 /**
- * Who waits for the answer to a call, so that nothing is done for somebody who has left: whose stream is over, who cancelled the call,
- * or whose time is over.
+ * Call cancellation: stops work for a caller that disconnected, cancelled or timed out.
  *
- * A read that waits is let go at once, with its memory and its place among the calls in flight; what has not begun is not begun.
- * Commands are on their way into the log when they have come: nobody can take them back from there, and who repeats one is told its first
- * answer (docs/RULES.md, rule 14). Only those that are held while leadership is handed over are dropped like reads.
- *
- * A call costs an entry here. There is no timer for each, one looks after all deadlines of a stream, and no signal.
+ * A waiting read is released at once, with its memory and its slot. A proposed command cannot be withdrawn, and a retry
+ * gets its original reply (docs/RULES.md, rule 14). Only commands queued during a leadership transfer are dropped.
+ * To keep calls cheap, each stream has one timer for all deadlines, and no call has an AbortSignal.
  */
 
 import { FirstDue } from '../../base/async/first-due.ts'
@@ -17,16 +14,16 @@ import type { Clock } from '../../ports/clock.ts'
 import type { CallContext } from '../../ports/net.ts'
 
 function gone(why: string): StoreError {
-  return new StoreError('CANCELLED', `nobody waits for the answer any more: ${why}`, { outcome: 'definite' })
+  return new StoreError('CANCELLED', `the request was abandoned: ${why}`, { outcome: 'definite' })
 }
 
 function late(): StoreError {
-  const reason = 'the time that the caller gave it is over: allow more time or look at the status'
-  return new StoreError('TIMEOUT', `the answer is not there yet and ${reason}`, { outcome: 'definite' })
+  const reason = 'increase the timeout or check the cluster status'
+  return new StoreError('TIMEOUT', `the request timed out on the meta node: ${reason}`, { outcome: 'definite' })
 }
 
 export class Caller {
-  /** When it waits no longer, on the monotonic clock; infinite when it did not say. */
+  /** The monotonic deadline. Infinite if the caller set none. */
   readonly dueMs: number
   #left: StoreError | undefined
   #letGo: ((reason: StoreError) => void) | undefined
@@ -35,12 +32,12 @@ export class Caller {
     this.dueMs = dueMs
   }
 
-  /** Throws why nobody waits any more: to be asked before more is done for the answer. */
+  /** Throws if the caller has left. Call this before doing more work. */
   check(): void {
     if (this.#left !== undefined) throw this.#left
   }
 
-  /** Settles like `waiting`, or rejects as soon as the caller leaves. For one wait at a time; what is waited for goes on. */
+  /** Settles like `waiting`, or rejects when the caller leaves. One wait at a time. `waiting` is not cancelled. */
   wait<T>(waiting: Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
       waiting.then(resolve, reject)
@@ -57,7 +54,7 @@ export class Caller {
   }
 }
 
-/** The caller of a unary method. Its signal is asked for when there is something to wait for: one is made for who asks. */
+/** The caller of a unary method. The signal is created lazily, so it is requested only at the first wait. */
 export class UnaryCaller extends Caller {
   readonly #context: CallContext
   #listens = false
@@ -71,7 +68,7 @@ export class UnaryCaller extends Caller {
     if (!this.#listens) {
       this.#listens = true
       const { signal } = this.#context
-      const leave = (): void => this.leave(gone('the call was cancelled, or its time is over'))
+      const leave = (): void => this.leave(gone('the call was cancelled or timed out'))
       if (signal.aborted) leave()
       else onAbort(signal, leave)
     }
@@ -90,7 +87,7 @@ export class Callers {
     this.#due = new FirstDue(clock, (nowMs) => this.#dropLate(nowMs))
   }
 
-  /** A call has come. `timeoutMs`: how long its caller waits; 0: as long as it takes. */
+  /** Registers a call. `timeoutMs` 0: no deadline. */
   enter(call: number, timeoutMs: number): Caller {
     const caller = new Caller(timeoutMs > 0 ? this.#clock.monotonicMs() + timeoutMs : undefined)
     this.#waiting.set(call, caller)
@@ -98,22 +95,20 @@ export class Callers {
     return caller
   }
 
-  /** The call is over. */
   answered(call: number): void {
     this.#waiting.delete(call)
   }
 
   cancel(call: number): void {
-    this.#waiting.get(call)?.leave(gone('the caller gave up'))
+    this.#waiting.get(call)?.leave(gone('the caller cancelled it'))
   }
 
-  /** The stream is over. */
   close(): void {
     this.#due.stop()
     for (const caller of this.#waiting.values()) caller.leave(gone('the client closed the session'))
   }
 
-  /** Gives when the next one is late. */
+  /** Times out overdue callers and returns the next deadline. */
   #dropLate(nowMs: number): number {
     let nextMs = Number.POSITIVE_INFINITY
     for (const caller of this.#waiting.values()) {

@@ -8,7 +8,7 @@ import type { MetaMachine } from '../state/machine.ts'
 import type { DiskLookup } from './data/reads.ts'
 import type { Replicator } from '../common/types.ts'
 
-/** A call's place in its client session. */
+/** A call's position in its client session. */
 export interface Ticket {
   readonly session: string
   readonly sequence: number
@@ -25,7 +25,6 @@ export type MetaCalls = {
   [Name in keyof Table]: Handler<ReturnType<Table[Name]['decodeRequest']>, Parameters<Table[Name]['encodeReply']>[0]>
 }
 
-/** What the calls work with. */
 export interface HandlerDeps {
   readonly env: Pick<Env, 'clock' | 'metrics' | 'hasher'>
   readonly machine: Pick<

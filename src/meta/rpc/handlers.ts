@@ -1,10 +1,9 @@
 /**
  * The handlers of the Meta service, one for each row of the call table (`metaCalls` in wire/methods.ts).
  *
- * Writes are answered by the leader; the others say NOT_LEADER with its addresses. They are proposed one by one and
- * gathered by the replicator into groups. Reads pass a barrier first and are linearizable on every node (since cluster
- * version 2; before, the leader alone answers them); placement and status the leader answers from memory. Calls in flight
- * are bounded: beyond the bound OVERLOADED is the answer.
+ * Only the leader accepts writes; other nodes answer NOT_LEADER with its addresses. Reads pass a barrier and are
+ * linearizable on every node (before cluster version 2, only on the leader). Placement and status come from the
+ * leader's memory.
  */
 
 import { grantedTtlMs } from '../../core/meta/objects/leases.ts'
@@ -51,12 +50,12 @@ import { createWriteCalls } from './data/write-calls.ts'
 /** Reads are answered by every node from this cluster version on. */
 const followerReadsVersion = 2
 
-/** Writer leases that may be open: each costs the leader memory, and clients that died keep theirs until its time is over. */
+/** Maximum open writer leases. Each costs the leader memory, and a dead client's lease stays until it expires. */
 const leasesMax = 65_536
 const leasesRetryMs = 1000
-/** Placements in one answer. */
+/** Maximum placements per reply. */
 const placeChunksMax = 256
-/** Disks that a writer may rule out. */
+/** Maximum length of `exclude` and `have`. */
 const placeListMax = 1_024
 
 /** Every handler rejects with a StoreError. */
@@ -82,7 +81,7 @@ export function createCalls(deps: HandlerDeps): MetaCalls {
     },
     renewLease: async (request, ticket, caller) =>
       toLease(await write(toRenewLease(request, now()), ticket, caller), request.ttlMs),
-    // Who gives back what it had may well be on its way out.
+    // Not cancellable, because a client that releases its lease is often about to disconnect.
     releaseLease: (request, ticket) => finish(write(toExpireLease(request, now()), ticket)),
     place: async (request, _ticket, caller) => {
       checkPlace(request)
@@ -131,10 +130,7 @@ function readCalls(deps: HandlerDeps): ReadCalls {
       await linearizable(deps, caller)
       return openObject(view, await disksOf(deps, caller), request)
     },
-    /**
-     * Pages of a committed manifest never change, so what this node has applied is as good as what is committed. That the
-     * manifest is in another state, or that there is no such page, is believed only after a barrier: this node may be late.
-     */
+    /** Committed pages never change, so they need no barrier. Any other answer does, because this node may lag. */
     manifestPage: async (request, _ticket, caller) => {
       if (!followersRead(deps)) mustLead(deps)
       const disks = await disksOf(deps, caller)
@@ -164,7 +160,7 @@ function readCalls(deps: HandlerDeps): ReadCalls {
   }
 }
 
-/** This node may have been replaced as leader: that a commit would pass is no promise, but a refusal is believed only after a barrier. */
+/** A pass is only advisory. A refusal is confirmed after a barrier, because this node may no longer be the leader. */
 async function checkCommit(
   deps: HandlerDeps,
   request: holdfast.v1.CheckCommitRequest,
@@ -190,7 +186,7 @@ function followersRead(deps: Pick<HandlerDeps, 'machine'>): boolean {
   return (deps.machine.cluster()?.version ?? 0) >= followerReadsVersion
 }
 
-/** Resolves when everything that was acknowledged before the call is applied here; rejects as soon as the caller leaves. */
+/** Resolves when everything acknowledged before the call is applied locally. Rejects if the caller leaves. */
 export async function linearizable(
   deps: Pick<HandlerDeps, 'machine' | 'replicator' | 'control'>,
   caller?: Caller,
@@ -204,7 +200,7 @@ export async function linearizable(
   }
 }
 
-/** The leader knows its disks by their heartbeats, the others by the state's records. */
+/** The leader uses its topology. A follower has only the committed records. */
 async function disksOf(deps: HandlerDeps, caller: Caller): Promise<DiskLookup> {
   if (deps.control.current !== undefined) {
     try {
@@ -217,10 +213,10 @@ async function disksOf(deps: HandlerDeps, caller: Caller): Promise<DiskLookup> {
   return recordDisks(deps.machine.points)
 }
 
-/** An image of the state with everything that was acknowledged before the call. */
+/** A snapshot that includes everything acknowledged before the call. */
 async function newestImage(deps: HandlerDeps, caller: Caller): Promise<ListImage> {
   await linearizable(deps, caller)
-  // It may wait for the disk.
+  // Opening it may wait for the disk.
   const opening = deps.machine.lists.newest()
   return caller.wait(opening).catch((error: unknown) => {
     opening.then((late) => late.done(false)).catch(() => undefined)
@@ -229,8 +225,8 @@ async function newestImage(deps: HandlerDeps, caller: Caller): Promise<ListImage
 }
 
 /**
- * The first page of a list is of the state as it is, the others of that same state for as long as it is kept. Only the leader answers: a
- * client that asks another node for one page and the leader for the next would see two states.
+ * The first page uses the current state, and later pages the same snapshot while it is kept. Only the leader answers,
+ * because pages from different nodes would show different states.
  */
 async function listPage(
   deps: HandlerDeps,
@@ -245,7 +241,7 @@ async function listPage(
     more = request.goesOn && page.next !== ''
     return page
   } catch (error) {
-    // It may have become a follower that was sent another state, and closed this one.
+    // This node may have stepped down and installed a snapshot, which closes this one.
     mustLead(deps)
     throw error
   } finally {
@@ -271,14 +267,14 @@ function checkPlace(request: holdfast.v1.PlaceRequest): void {
     ['chunk_bytes', request.chunkBytes, limits.chunkBytesMax],
   ] as const) {
     if (safeCounter(value, field, max) === 0) {
-      throw new StoreError('INVALID_ARGUMENT', `field ${field} is 0: want 1 to ${max}`)
+      throw new StoreError('INVALID_ARGUMENT', `field ${field} is 0: expected 1 to ${max}`)
     }
   }
   for (const [field, list] of Object.entries({ exclude: request.exclude, have: request.have })) {
     if (list.length > placeListMax) {
       throw new StoreError(
         'INVALID_ARGUMENT',
-        `field ${field} has ${list.length} entries: want at most ${placeListMax}`,
+        `field ${field} has ${list.length} entries: expected at most ${placeListMax}`,
       )
     }
     for (const disk of list) diskNumber(disk, field)

@@ -1,8 +1,6 @@
 /**
- * Replies that clients have not taken yet, bounded over all sessions.
- *
- * A session whose client does not read is asked nothing more, but what it asked before is answered: a thousand lists, and as many on
- * the next session. When too much waits, the session that most of it waits on is cut off.
+ * Limits the total size of unsent replies. A session whose client stops reading is paused, but its earlier calls,
+ * perhaps a thousand listings, are still answered. Above the limit, the session with the largest backlog is closed.
  */
 
 import { StoreError } from '../../model/errors.ts'
@@ -13,15 +11,14 @@ const queuedBytesMax = 128 * 1024 * 1024
 type Session = Pick<Duplex<never, never>, 'traffic' | 'destroy'>
 
 export class Outbox {
-  /** Bytes that waited on each session when it was looked at last: after each of its replies. */
+  /** Each session's backlog as of its last reply. */
   readonly #queued = new Map<Session, number>()
   #bytes = 0
 
-  /** A reply was sent on the session. */
   sent(session: Session): void {
     this.#look(session)
     if (this.#bytes <= queuedBytesMax) return
-    // Most of it may have gone since.
+    // The recorded backlogs may be stale.
     for (const one of this.#queued.keys()) this.#look(one)
     while (this.#bytes > queuedBytesMax) this.#cutOff()
   }
@@ -41,6 +38,11 @@ export class Outbox {
     const [[session, bytes] = []] = [...this.#queued].sort(([, a], [, b]) => b - a)
     if (session === undefined) return
     this.closed(session)
-    session.destroy(new StoreError('OVERLOADED', `session: ${bytes} bytes of replies wait here: read them`))
+    session.destroy(
+      new StoreError(
+        'OVERLOADED',
+        `session: ${bytes} bytes of replies are unread: read replies before sending more requests`,
+      ),
+    )
   }
 }

@@ -1,30 +1,28 @@
 /**
- * What may be proposed now: one place that every command passes on its way into the log.
- *
- * The leader proposes nothing above the cluster version (docs/RULES.md, rule 15), and nothing that grows the metadata
- * while its disk is almost full (rule 17). Upkeep, deletes and changes of the cluster itself go on. After `meta recover`
- * nothing is proposed before the state was told: until then ids would be handed out that the lost members may have handed
- * out before (rules 1 and 2).
+ * The admission check that every command passes before it is proposed (docs/RULES.md). It rejects:
+ * - commands above the cluster version (rule 15);
+ * - commands that grow the metadata while its disk is almost full (rule 17);
+ * - everything after `meta recover` until the recovery is applied, because lost members may already have allocated the
+ *   next ids (rules 1 and 2).
  */
 
 import { type Command, versionOf } from '../../core/meta/schema/commands.ts'
 import { StoreError } from '../../model/errors.ts'
 
-/** What decides it. */
 export interface ProposalRules {
-  /** Cluster version in force; undefined before the cluster is founded. */
+  /** The active cluster version. Undefined before the cluster is bootstrapped. */
   readonly version: number | undefined
   readonly lowSpace: boolean
-  /** Incarnation of the cluster that the state was told of; 1 before the cluster is founded. */
+  /** The cluster incarnation recorded in the state machine. 1 before bootstrap. */
   readonly told: number
-  /** Incarnation of the cluster that this node is of. */
+  /** This node's cluster incarnation. */
   readonly own: number
 }
 
 /** Throws INCOMPATIBLE_VERSION, NO_SPACE or UNAVAILABLE (the recovery is not applied yet), all definite. */
 export function checkProposal(command: Command, rules: ProposalRules): void {
   if (rules.own > rules.told && command.kind !== 'recovered') {
-    throw new StoreError('UNAVAILABLE', 'the metadata was recovered and does not serve yet: try again in a moment', {
+    throw new StoreError('UNAVAILABLE', 'the metadata was recovered and is not available yet: try again in a moment', {
       outcome: 'definite',
     })
   }
@@ -39,7 +37,7 @@ export function checkProposal(command: Command, rules: ProposalRules): void {
   if (rules.lowSpace && grows(command)) {
     throw new StoreError(
       'NO_SPACE',
-      'the disk of the metadata is almost full: remove objects, or make room on the meta nodes',
+      'the metadata disk is almost full: remove objects, or free up space on the meta nodes',
       { outcome: 'definite' },
     )
   }

@@ -1,7 +1,6 @@
 /**
- * From a call to its place in the log: who may propose, what may be proposed, and what the answer means.
- *
- * A call of a client session is wrapped with its number, so that the log carries it out once (docs/RULES.md, rule 14).
+ * Proposes a call's command and converts the reply. A command from a client session carries its sequence number, so
+ * that it is applied exactly once (docs/RULES.md, rule 14).
  */
 
 import { type Command, encodeCommand, type Reply } from '../../core/meta/schema/commands.ts'
@@ -17,7 +16,6 @@ import type { Replicator } from '../common/types.ts'
 
 export type Accepted = Extract<Reply, { ok: true }>
 
-/** What a write needs of the node. */
 export type WriteDeps = Pick<HandlerDeps, 'replicator' | 'machine' | 'control'>
 
 /** The ticket of a request on the Session stream; undefined when it has none. */
@@ -30,7 +28,7 @@ export function ticketOf(request: holdfast.v1.MetaRequest): Ticket | undefined {
   }
 }
 
-/** Refused here, before anything is asked of the log, when this node does not lead. */
+/** Throws NOT_LEADER unless this node is the leader. */
 export function mustLead(deps: Pick<WriteDeps, 'replicator' | 'control'>): void {
   if (deps.control.current !== undefined) return
   const status = deps.replicator.status()
@@ -39,18 +37,18 @@ export function mustLead(deps: Pick<WriteDeps, 'replicator' | 'control'>): void 
 
 function notLeader(leader: readonly string[]): StoreError {
   const where = leader.length > 0 ? `ask ${leader[0]}` : 'no leader is known yet; try again'
-  return new StoreError('NOT_LEADER', `this meta node does not lead: ${where}`, { details: { leader } })
+  return new StoreError('NOT_LEADER', `this meta node is not the leader: ${where}`, { details: { leader } })
 }
 
-/** A NOT_LEADER that does not say where the leader is, told anew with what is known now. */
+/** Adds the current leader's addresses to a NOT_LEADER error that has none. */
 export function withLeader(replicator: Pick<Replicator, 'status'>, error: unknown): unknown {
   if (!isStoreError(error) || error.code !== 'NOT_LEADER' || error.details.leader?.length) return error
   return notLeader(replicator.status().leaderAddresses)
 }
 
 /**
- * Proposes a command and resolves with its reply; a refusal rejects. With a `caller` it is dropped when that one leaves before the
- * command can be on its way into the log.
+ * Proposes a command and resolves with its reply, or rejects if it is refused. The command is dropped if `caller`
+ * leaves before it is submitted to the log.
  */
 export async function proposeTo(
   deps: WriteDeps,
@@ -69,7 +67,7 @@ export async function proposeTo(
   checkProposal(command, rules)
   let logged = command
   if (ticket !== undefined) {
-    // The time is that of the call as a whole: a repeated one carries the same body.
+    // The timestamp goes on the wrapper, so that a retry has an identical body.
     const body = encodeCommand({ ...command, nowMs: 0 })
     logged = { kind: 'inSession', nowMs: command.nowMs, ...ticket, body }
     checkProposal(logged, rules)
@@ -82,14 +80,14 @@ export async function proposeTo(
   }
   if (reply.ok) return reply
   if (reply.code === 'NOT_FOUND') await suggestBucket(deps.machine.queries, changesOf(command))
-  // Of a session that is gone nobody knows what its calls did.
+  // The outcome of an expired session's calls is unknown.
   if (reply.code === 'SESSION_EXPIRED') throw new StoreError(reply.code, reply.message)
   throw new StoreError(reply.code, reply.message, { outcome: 'definite' })
 }
 
 type Named = { readonly bucket: string; readonly fromBucket?: string }
 
-/** When a bucket was what was not found, says so with a close name. */
+/** If one of the buckets does not exist, throws NOT_FOUND with a suggested name. */
 export async function suggestBucket(queries: MetaQueries, changes: readonly Named[]): Promise<void> {
   const names = changes.flatMap(({ bucket, fromBucket }) =>
     fromBucket === undefined ? [bucket] : [fromBucket, bucket],
@@ -99,7 +97,7 @@ export async function suggestBucket(queries: MetaQueries, changes: readonly Name
   }
 }
 
-/** What names buckets in the command. */
+/** The parts of the command that name buckets. */
 function changesOf(command: Command): readonly Named[] {
   if (command.kind === 'deleteBucket') return [{ bucket: command.name }]
   if (command.kind === 'setQuota') return [command]

@@ -1,8 +1,6 @@
 /**
- * Requests of the Meta service as commands: every field is checked here before anything is proposed, so that garbage is
- * answered at once and never becomes a log entry. Apply checks again what the state depends on.
- *
- * Byte fields of a request are views on its frame; encoding the command copies them.
+ * Validates Meta requests and converts them to commands, so that invalid input never reaches the log. `apply` rechecks
+ * whatever depends on the state. Byte fields are views on the request's frame until the command is encoded.
  */
 
 import { fromHex, utf8 } from '../../base/bytes.ts'
@@ -23,9 +21,8 @@ import type { holdfast } from '../../wire/messages.ts'
 
 type Of<Kind extends Command['kind']> = Extract<Command, { kind: Kind }>
 
-/** Largest content type. */
 const contentTypeBytesMax = 255
-/** Disk numbers fit 32 bits: they are parts of keys. */
+/** Disk numbers are parts of keys, and must fit 32 bits. */
 const diskNumberMax = 0xffff_fffe
 
 /** A chunk or lease id. */
@@ -37,28 +34,27 @@ export function chunkId(value: number, field: string): number {
 
 function bounded(value: number, field: string, min: number, max: number): number {
   if (safeCounter(value, field, max) < min) {
-    throw new StoreError('INVALID_ARGUMENT', `field ${field} is ${value}: want ${min} to ${max}`)
+    throw new StoreError('INVALID_ARGUMENT', `field ${field} is ${value}: expected ${min} to ${max}`)
   }
   return value
 }
 
 export function boundedCount(values: readonly unknown[], field: string, min: number, max: number): void {
   if (values.length < min || values.length > max) {
-    throw new StoreError('INVALID_ARGUMENT', `field ${field} has ${values.length} entries: want ${min} to ${max}`)
+    throw new StoreError('INVALID_ARGUMENT', `field ${field} has ${values.length} entries: expected ${min} to ${max}`)
   }
 }
 
-/** How long an operator wants something to last: the refusal is read by people. */
+/** Validates a duration that an operator chose, with an error meant for people. */
 export function chosenTime(forMs: number, what: string, maxMs: number): number {
   if (safeCounter(forMs, 'for_ms') >= 1000 && forMs <= maxMs) return forMs
   const hours = maxMs / 3_600_000
   throw new StoreError(
     'INVALID_ARGUMENT',
-    `${what} lasts from 1s to ${hours}h, not ${forMs / 1000}s; it can be repeated`,
+    `${what} must last from 1s to ${hours}h, not ${forMs / 1000}s; it can be repeated`,
   )
 }
 
-/** A disk number. */
 export function diskNumber(value: number, field: string): number {
   return bounded(value, field, 1, diskNumberMax)
 }
@@ -114,7 +110,7 @@ export function toSetQuota(request: holdfast.v1.SetQuotaRequest, nowMs: number):
   return { kind: 'setQuota', nowMs, bucket, bytesMax, objectsMax: safeCounter(request.objectsMax, 'objects_max') }
 }
 
-/** Anything from 1 s on; 0: as long as is allowed. */
+/** Accepts durations from 1 s. 0 means the maximum. */
 export function toPauseRepair(request: holdfast.v1.PauseRepairRequest, nowMs: number): Of<'pauseRepair'> {
   const { forMs, all } = request
   return {
@@ -259,7 +255,7 @@ function toPut(put: holdfast.v1.PutObject, sumInto: SumInto): Operation {
 /** Sorted by name, so that the same metadata is the same command. */
 function toMetadata(metadata: Readonly<Record<string, string>>): { name: string; value: string }[] {
   const pairs = Object.entries(metadata).map(([name, value]) => ({ name, value }))
-  // Before they are sorted, which takes long for very many. One name may be empty.
+  // Check the count first, since sorting very many is slow. One name may be empty.
   boundedCount(pairs, 'metadata', 0, limits.userMetadataBytesMax + 1)
   pairs.sort((a, b) => (a.name < b.name ? -1 : 1))
   const length = pairs.reduce((sum, { name, value }) => sum + utf8(name).length + utf8(value).length, 0)

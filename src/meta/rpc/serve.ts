@@ -1,9 +1,8 @@
 /**
- * The Meta service on the network: binds the table of calls to unary methods and to the Session stream, with one bound on
- * calls in flight over all of them, a drain for an orderly stop, and counters.
+ * Serves the Meta call table as unary methods and on the Session stream, with one limit on calls in flight, metrics,
+ * and a drain for graceful shutdown.
  *
- * A session whose client does not take its replies is paused, so replies wait in the client's window and not here; what it had
- * asked before is bounded over all sessions (outbox.ts). Nothing is read for a client that has left (callers.ts).
+ * A session whose client stops reading is paused. See outbox.ts for its backlog, and callers.ts for cancellation.
  */
 
 import type { Histogram } from '../../base/histogram.ts'
@@ -27,7 +26,7 @@ const callsMax = 4_096
 const sessionCallsMax = 1_024
 const overloadedRetryMs = 50
 
-/** What clients ask in vain, or ask elsewhere: no trouble of this node. */
+/** Errors that are routine for clients and indicate no problem on this node. */
 const routine: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'ALREADY_EXISTS',
   'CANCELLED',
@@ -42,21 +41,19 @@ const routine: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
 type AnyHandler = Handler<unknown, unknown>
 type SessionStream = Duplex<holdfast.v1.MetaReply.$Properties, SessionRequest>
 
-/** The bound service. */
 export interface MetaService {
   /** From now on every call is refused with SHUTTING_DOWN; resolves when none is in flight. */
   drain(): Promise<void>
 }
 
-/** What the service asks of its node, and tells it. */
 export interface ServeHost {
   /** Undefined until the node belongs to a cluster. */
   clusterId(): string | undefined
-  /** A client has its answer after it had waited for so long, elsewhere or for a leader, before it asked here. */
+  /** A client was answered after it had spent `waitedMs` looking for the leader. */
   waited(waitedMs: number): void
 }
 
-/** What clients wait for; who looks after the cluster or at it is none. */
+/** Calls that count as client traffic. Admin and monitoring calls do not. */
 const clientCalls: ReadonlySet<SessionCall> = new Set<SessionCall>([
   'createBucket',
   'deleteBucket',
@@ -75,7 +72,6 @@ const clientCalls: ReadonlySet<SessionCall> = new Set<SessionCall>([
   'unpinChunk',
 ])
 
-/** Registers the Meta service. */
 export function serveMeta(
   server: NetServer,
   calls: MetaCalls,
@@ -89,11 +85,11 @@ export function serveMeta(
   return { drain: () => gate.drain() }
 }
 
-/** Admission of calls, and their counting. */
+/** Admission control and metrics for calls. */
 class Gate {
   readonly #env: Pick<Env, 'clock' | 'metrics' | 'log'>
   readonly #troubles: SparingLog
-  /** By call. */
+  /** Latency by call name. */
   readonly #seconds = new Map<string, Histogram>()
   #running = 0
   #idle: (() => void)[] = []
@@ -104,7 +100,7 @@ class Gate {
     this.#troubles = new SparingLog(env.log, env.clock)
   }
 
-  /** Carries out one call, which may also throw at once; what it fails with is a StoreError. */
+  /** Runs one call. Any failure, even a synchronous one, becomes a rejection with a StoreError. */
   run<T>(name: string, work: () => Promise<T>, trace = 0): Promise<T> {
     const refusal = this.#refusal()
     if (refusal !== undefined) return Promise.reject(refusal)
@@ -192,7 +188,7 @@ function serveSession(
   let running = 0
   let ended = false
   let closed = false
-  // The object is made here field by field: spreading bodies of every kind into one costs more than encoding it.
+  // Built field by field, because a polymorphic spread costs more than the encoding.
   const reply = (call: number, body: SessionCall | 'error', value: unknown): void => {
     if (closed) return
     const message: Record<string, unknown> = { call, body, clusterId: host.clusterId() ?? '' }
@@ -236,7 +232,7 @@ function serveSession(
           try {
             reply(call, body, value)
           } catch (cause) {
-            // An answer that is too large, for one: the others on the stream have nothing to do with it.
+            // For example, the reply is too large. That must not affect other calls on the stream.
             fail(call, asStoreError(cause, `answer ${body}`))
           }
           if (request.waitedMs > 0 && clientCalls.has(body)) host.waited(request.waitedMs)
@@ -255,11 +251,10 @@ function unknownCall(): StoreError {
   return new StoreError('INVALID_ARGUMENT', 'a session request without a known call: use proto/holdfast/v1/meta.proto')
 }
 
-/** An error as a session's reply carries it. */
 function errorDetail(error: StoreError): holdfast.v1.ErrorDetail.$Properties {
   return {
     code: error.code,
-    // Half a surrogate pair, of a name that was cut short, would make the whole answer unreadable.
+    // A lone surrogate, from a truncated name, would make the whole reply undecodable.
     message: error.message.toWellFormed(),
     definite: error.outcome === 'definite',
     leader: [...(error.details.leader ?? [])],

@@ -1,8 +1,8 @@
 /**
- * Client sessions whose time is over, forgotten by entries (docs/RULES.md, rule 14).
+ * Expires client sessions through the log (docs/RULES.md, rule 14).
  *
- * A call puts its session's end off without a word to this file: a session is looked at when the end that was known last
- * has come, and then either forgotten or looked at later. So a call costs nothing here.
+ * Calls extend a session without notifying this controller, so they cost nothing here. A session is checked at its last
+ * known expiry, and is then either expired or rescheduled.
  */
 
 import { IndexedHeap } from '../../../base/heap.ts'
@@ -11,12 +11,12 @@ import { Alarm, Pump, type Term } from '../runtime/leader-context.ts'
 
 const pageSessions = 1024
 const firstId = '0'.repeat(32)
-/** A session that was to be forgotten and is still there is asked for again after this time. */
+/** Retry delay for a session that survived its expiry command. */
 const lookAgainMs = 1000
 
 export class ClientSessions {
   readonly #term: Term
-  /** By the end that was known last (wall). */
+  /** Ordered by last known expiry, in wall time. */
   readonly #ends = new IndexedHeap<string, number>((a, b) => a - b)
   readonly #pump: Pump
   readonly #alarm: Alarm
@@ -61,7 +61,7 @@ export class ClientSessions {
     this.#schedule()
   }
 
-  /** Some sessions whose time is over by what is applied; moves those that were used since to their new end. */
+  /** Returns a batch of expired sessions, and reschedules those that were extended. */
   async #due(): Promise<string[]> {
     const nowMs = this.#term.env.clock.wallMs()
     const over: string[] = []
@@ -72,7 +72,7 @@ export class ClientSessions {
       if (record === undefined) this.#ends.delete(first.key)
       else if (record.expiresMs > nowMs) this.#ends.set(first.key, record.expiresMs)
       else {
-        // It may be used at the last moment; forgotten here when the entry says so.
+        // A last-moment call may still extend it, so keep it until the entry is applied.
         this.#ends.set(first.key, nowMs + lookAgainMs)
         over.push(first.key)
       }
@@ -81,7 +81,7 @@ export class ClientSessions {
   }
 }
 
-/** The id that follows; undefined after the last there can be. */
+/** The next possible id. Undefined after the last. */
 function after(id: string): string | undefined {
   const next = (BigInt(`0x${id}`) + 1n).toString(16).padStart(32, '0')
   return next.length > 32 ? undefined : next

@@ -1,14 +1,12 @@
 /**
- * Physical deletes: what a committed entry moved to `deleting` (or what is an orphan) is ordered away, disk by disk.
+ * Physically deletes replicas in state `deleting`, and orphans, with one outstanding command per disk.
  *
- * An order is given only for what the state still says is to go at that moment, and what can be missed (pending-deletion.ts): what was queued may
- * be out of date, and a replica that was deleted and forgotten may have been copied to the same disk again. `pending` is true from before
- * that look until the answer, and no copy of the chunk to the disk starts meanwhile; so what is found to go stays so.
- * One order is outstanding for a disk. Only nodes that attached in this term get orders, and none while deletes are held.
+ * The queue may be stale: a deleted replica may since have been copied to the same disk again. So each command is
+ * preceded by a check of the state and of redundancy (pending-deletion.ts). `pending` is true from before that check
+ * until the reply, which blocks copies of the chunk to the disk. No command is sent while deletes are held.
  *
- * What waits is bounded over all disks. Nothing of a node that is away takes room, for the walk over its disks when it is back finds
- * what is in `deleting`, and its report the orphans once it was fenced; so does a walk over the disks for which there was none, once
- * there is.
+ * The queue has a total size limit and drops the entries of detached nodes. Disk scans find `deleting` replicas again,
+ * after a reattach or an overflow. A fenced disk's report finds its orphans.
  */
 
 import type { ChunkRecord } from '../../../core/meta/schema/records.ts'
@@ -20,15 +18,15 @@ import { Alarm, Pump, type Term } from '../runtime/leader-context.ts'
 
 export interface DeleteParts {
   readonly sessions: Sessions
-  /** Those of `given`, whose copy on the disk is in `deleting`, that can be missed now. */
+  /** The subset of `marked` that is safe to delete from the disk now. */
   mayGo(disk: DiskNumber, given: readonly GivenUp[]): Promise<ReadonlySet<ChunkId>>
-  /** Those of `chunks` that are orphans on the disk now, after a barrier; none that is being copied there. */
+  /** The subset of `chunks` that are orphans on the disk after a barrier, excluding in-flight copies. */
   orphans(disk: DiskNumber, chunks: readonly ChunkId[]): Promise<ChunkId[]>
-  /** True for a disk that says anew all that it holds before it counts again. */
+  /** True if the disk must send a full report before it is valid again. */
   fenced(disk: DiskNumber): boolean
-  /** The deletion of these was carried out or given up: they may be copied to the disk again. */
+  /** These deletions finished or were abandoned, so the chunks may be copied to the disk again. */
   ended(chunks: readonly ChunkId[]): void
-  /** There is room for what was not taken of the disk: its entries are to be walked. */
+  /** The queue has space again after an overflow, so the disk should be scanned. */
   room(disk: DiskNumber): void
 }
 
@@ -36,21 +34,21 @@ interface DiskQueue {
   readonly chunks: Set<ChunkId>
   readonly orphans: Set<ChunkId>
   readonly outstanding: Set<ChunkId>
-  /** In `deleting`, and not to be missed when they were looked at last. */
+  /** In `deleting`, but still needed at the last check. */
   readonly needed: Set<ChunkId>
   readonly pump: Pump
 }
 
-/** Ids of one order: well below the 4,096 it may hold, so that a node answers within the deadline. */
+/** Ids per command: well below the limit of 4,096, so that a node answers within the deadline. */
 const batchMax = 1000
-/** Chunks that one entry notes as deleted: with 8 replicas each it touches less than 4,096 records. */
+/** Chunks per `deleted` entry. With 8 replicas each, it touches fewer than 4,096 records. */
 const notedMax = 400
 const pendingMax = 262_144
 const deadlineMs = 20_000
 const neededMs = 5000
-/** The more there are, the later they are looked at again. */
+/** Extra recheck delay per waiting chunk. */
 const neededEachMs = 1
-/** Of a disk. What is beyond is found when the disk is walked again. */
+/** Per disk. The next disk scan finds the rest. */
 const neededMax = 65_536
 
 export class Deletes {
@@ -58,7 +56,7 @@ export class Deletes {
   readonly #sessions: Sessions
   readonly #parts: DeleteParts
   readonly #disks = new Map<DiskNumber, DiskQueue>()
-  /** Disks for which something was not taken for lack of room. */
+  /** Disks that had entries dropped for lack of space. */
   readonly #overflowed = new Set<DiskNumber>()
   readonly #neededAlarm: Alarm
   #pending = 0
@@ -75,7 +73,7 @@ export class Deletes {
     this.#put(disk, chunk, this.#queue(disk).chunks)
   }
 
-  /** Chunks that the disk holds and nobody refers to; looked at once more before the order. */
+  /** Queues orphans. They are checked again before deletion. */
   addOrphans(disk: DiskNumber, chunks: readonly ChunkId[]): void {
     for (const chunk of chunks) this.#put(disk, chunk, this.#queue(disk).orphans)
   }
@@ -92,7 +90,7 @@ export class Deletes {
     for (const { pump } of this.#disks.values()) pump.kick()
   }
 
-  /** Its node attached, or it was fenced. */
+  /** Called when the disk's node attached or the disk was fenced. */
   wake(disk: DiskNumber): void {
     this.#disks.get(disk)?.pump.kick()
   }
@@ -124,7 +122,7 @@ export class Deletes {
       if (this.#sessions.ofDisk(disk) === undefined) {
         const away = [...queue.chunks]
         queue.chunks.clear()
-        // Where only the stream broke nobody would name them again.
+        // Keep the orphans if only the stream broke, since no report would find them again.
         if (this.#parts.fenced(disk)) {
           for (const id of queue.orphans) away.push(id)
           queue.orphans.clear()
@@ -152,7 +150,7 @@ export class Deletes {
     try {
       const ids = committed ? await this.#deleting(disk, chosen) : await this.#parts.orphans(disk, chosen)
       if (ids.length === 0) return
-      // A look at the state takes a while: what it says now is what counts.
+      // Deletes may have been held during the check.
       if (this.#term.deletesHeld) throw new StoreError('UNAVAILABLE', 'delete replicas: deletes are held')
       const done = await session.orders.give({ delete: { disk, generation, ids } }, deadlineMs)
       const kept = new Set(done.ids)
@@ -161,8 +159,8 @@ export class Deletes {
       if (!committed) this.#term.log.info('orphans deleted', { disk, chunks: gone.length })
       this.#term.env.metrics.count('holdfast_deleted_replicas_total', gone.length)
     } catch (error) {
-      // Of a node that is away a replica in `deleting` is found again by the scan of its disk. An orphan is not where only the stream
-      // broke, for then nothing is reported anew; after a hold of deletes all is. A failed disk does nothing more before it is registered.
+      // Retry only what will not be found again. A disk scan finds `deleting` replicas, and a full report follows a
+      // hold of deletes or a disk failure. Nothing reports an orphan again after a broken stream.
       const found = committed || this.#term.deletesHeld
       const over = !isStoreError(error) || error.code === 'DISK_FAILED' || (error.code === 'UNAVAILABLE' && found)
       if (!over) this.#term.after(1000, () => chosen.forEach((id) => this.#put(disk, id, from)))
@@ -173,7 +171,7 @@ export class Deletes {
     }
   }
 
-  /** So many wait no more. */
+  /** Accounts for dequeued entries, and rescans overflowed disks once the queue is half empty. */
   #left(count: number): void {
     this.#pending -= count
     if (this.#pending > pendingMax / 2) return
@@ -183,7 +181,7 @@ export class Deletes {
     }
   }
 
-  /** Those of `chunks` whose replica on the disk is in `deleting` still, from where it never returns, and can be missed. */
+  /** The chunks whose replica on the disk is still in `deleting`, a final state, and is safe to delete. */
   async #deleting(disk: DiskNumber, chunks: readonly ChunkId[]): Promise<ChunkId[]> {
     const records = await this.#term.queries.chunks(chunks)
     const isGivenUp = (record: ChunkRecord): boolean =>

@@ -1,11 +1,9 @@
 /**
- * Garbage: chunks that nothing refers to, reclaimed once their grace is over, and manifests in the trash, whose
- * references are dropped one page at a time, after the same grace (readers of the old version still fetch its pages).
+ * Garbage collection after the grace period: reclaims unreferenced chunks, and drops the references of trashed
+ * manifests page by page. Manifests wait too, because readers of the old version may still fetch their pages.
  *
- * Time is the only reason to wake up: both ranges are ordered by it, so one alarm at the first entry of each is enough.
- *
- * A list begins where the first entry is known to be (`Front`): LevelDB walks over what was removed as long as no merge has taken
- * it away, and from the very beginning that would be all that was removed lately, again for each list.
+ * Both key ranges are ordered by time, so each needs one alarm. Scans start at the first known entry (`RangeStart`),
+ * because LevelDB would otherwise step over all uncompacted tombstones each time.
  */
 
 import { StoreError } from '../../../model/errors.ts'
@@ -15,23 +13,21 @@ import { Alarm, Pump, type Term } from '../runtime/leader-context.ts'
 /** With 8 replicas each, an entry touches less than 4,096 records. */
 const reclaimMax = 400
 /**
- * Pages that are dropped at once: twice as many after a round that was short, half as many after a long one. Those of small
- * objects are entries like any other, and one by one they would be dropped more slowly than clients delete; one of 512
- * chunks is work, and clients wait while it is done.
+ * Maximum pages dropped at once. The batch doubles after a fast round and halves after a slow one: small objects need
+ * batching to keep up with client deletes, but a page of 512 chunks delays clients.
  */
 const pagesMax = 64
 const roundMs = 50
 
-/** In the trash, with the page that is dropped next. */
 interface TrashedManifest {
   readonly manifest: string
   readonly nextPage: number
 }
 
-/** A time before which a range that is ordered by time has nothing. */
+/** A lower bound on the timestamps in a time-ordered key range. */
 class Front {
   #ms = 0
-  /** Earliest entry that came since the last list was asked for, which may not have seen it. */
+  /** The earliest entry added since the last scan began, which that scan may have missed. */
   #newMs = Number.POSITIVE_INFINITY
 
   added(sinceMs: number): void {
@@ -39,7 +35,7 @@ class Front {
     this.#newMs = Math.min(this.#newMs, sinceMs)
   }
 
-  /** Gives what `list` finds from here on, and moves to the first of it. */
+  /** Runs `list` from the bound, and advances the bound to its first result. */
   async list<T extends { readonly sinceMs: number }>(list: (fromMs: number) => Promise<T[]>): Promise<T[]> {
     this.#newMs = Number.POSITIVE_INFINITY
     const found = await list(this.#ms)
@@ -85,7 +81,7 @@ export class Garbage {
     this.#trashAlarm.setEarlier(this.#overMs(sinceMs))
   }
 
-  /** When the grace that began at `sinceMs` (wall) is over; a past one is not taken up more than 20 times a second. */
+  /** When the grace period from `sinceMs` (wall) ends. At least 50 ms ahead, which limits passes to 20 a second. */
   #overMs(sinceMs: number): number {
     const overMs = this.#term.fromWallMs(sinceMs + this.#term.config.gcGraceMs) + 1
     return Math.max(overMs, this.#term.nowMs() + 50)
@@ -96,7 +92,7 @@ export class Garbage {
     const list = (beforeMs: number, limit: number): Promise<{ chunk: ChunkId; sinceMs: number }[]> =>
       this.#front.list((fromMs) => this.#term.queries.garbage(beforeMs, limit, fromMs))
     for (;;) {
-      // Taken up again by `start`.
+      // `start` resumes this.
       if (this.#term.deletesHeld) return
       const beforeMs = this.#term.env.clock.wallMs() - graceMs
       const due = beforeMs < 0 ? [] : await list(beforeMs, reclaimMax)
@@ -105,7 +101,7 @@ export class Garbage {
       if (!reply.ok) throw new StoreError(reply.code, `reclaim ${due.length} chunks: ${reply.message}`)
       this.#term.log.info('unreferenced chunks reclaimed', { chunks: due.length })
       const first = (await list(beforeMs, 1))[0]
-      // Entries that stay although they were named are not asked for again at once.
+      // Back off if the entry survived its reclaim.
       if (first !== undefined && first.chunk === due[0]?.chunk) {
         this.#alarm.setEarlier(this.#term.nowMs() + 1000)
         return
@@ -119,7 +115,7 @@ export class Garbage {
     const list = (beforeMs: number, limit: number): Promise<(TrashedManifest & { readonly sinceMs: number })[]> =>
       this.#trashFront.list((fromMs) => this.#term.queries.trash(beforeMs, limit, fromMs))
     for (;;) {
-      // What is in it may be wanted back. Taken up again by `start`.
+      // Trashed objects may have to be restored. `start` resumes this.
       if (this.#term.deletesHeld) return
       const beforeMs = this.#term.env.clock.wallMs() - this.#term.config.gcGraceMs
       const trashed = beforeMs < 0 ? [] : await list(beforeMs, this.#pages)

@@ -1,9 +1,8 @@
 /**
- * Writer leases: expired when their time is over, then swept off the disks.
+ * Expires writer leases, then sweeps their uncommitted chunks off the disks.
  *
- * The expiry is a committed, irreversible entry; only after it, and after a barrier, are the lease's ids looked for on
- * every live disk and those that no commit named deleted. The lease is forgotten when a sweep of every live disk found
- * nothing more; a disk that is away reports in full when it returns.
+ * The sweep starts only after the irreversible expiry entry and a barrier. A lease is forgotten once a sweep of every
+ * live disk finds nothing. A disk that is down sends a full report when it returns.
  */
 
 import { IndexedHeap } from '../../../base/heap.ts'
@@ -16,7 +15,7 @@ import type { Topology } from '../nodes/topology.ts'
 export interface LeaseParts {
   readonly topology: Topology
   readonly sessions: Sessions
-  /** Handles ids a disk holds and has no entry for; resolves with the number of orphans. */
+  /** Handles ids that a disk holds without an entry. Resolves with the number of orphans. */
   unknown(disk: DiskNumber, chunks: readonly ChunkId[]): Promise<number>
 }
 
@@ -26,25 +25,25 @@ interface Range {
   readonly leases: LeaseId[]
 }
 
-/** Cluster version from which on a lease that is renewed in time outlives its expiry. */
+/** From this cluster version on, a timely renewal wins over a proposed expiry. */
 const lapseVersion = 2
 const pageLeases = 512
 const sweepMax = 256
 const reportDeadlineMs = 30_000
 const againMs = 5000
-/** While deletes are held nothing can be cleaned up, and each look lists all that the disks have in the range. */
+/** Sweep interval while deletes are held. Nothing can be deleted then, and each sweep lists the whole range. */
 const heldMs = 600_000
 
 export class Leases {
   readonly #term: Term
   readonly #parts: LeaseParts
-  /** No id from here on was given out. */
+  /** The first id that was never leased. */
   idsEnd: ChunkId = 0
   /** Open leases by id (a multiple of `leaseSpan`), with the end of their range. */
   readonly #open = new Map<LeaseId, { end: ChunkId }>()
   readonly #expiry = new IndexedHeap<LeaseId, number>((a, b) => a - b)
   readonly #toSweep = new Set<LeaseId>()
-  /** Those that were not clean when they were swept: once more after a while. */
+  /** Leases whose sweep must be repeated later. */
   readonly #later = new Set<LeaseId>()
   readonly #expiryPump: Pump
   readonly #sweepPump: Pump
@@ -65,7 +64,7 @@ export class Leases {
   }
 
   async load(): Promise<void> {
-    // Leases that are cleaned up are forgotten.
+    // The remaining leases do not give this value, because swept ones are forgotten.
     this.idsEnd = (await this.#term.queries.cluster())?.nextChunk ?? 0
     let from = 0
     for (;;) {
@@ -84,7 +83,7 @@ export class Leases {
     this.#schedule()
   }
 
-  /** Nodes came, disks changed, or deletes are no longer held: a sweep that had to wait may go on. */
+  /** Retries waiting sweeps after a node attached, a disk changed or deletes resumed. */
   wake(): void {
     if (this.#later.size > 0) this.#sweepAlarm.setEarlier(this.#term.nowMs() + 100)
   }
@@ -131,7 +130,7 @@ export class Leases {
         this.#expiry.set(id, record.expiresMs)
         continue
       }
-      // A renewal may be on its way into the log: then the lease is looked at again when its new time is over.
+      // If a renewal commits first, the lease is checked again at its new expiry.
       await this.#term.propose({ kind: this.#term.version >= lapseVersion ? 'lapseLease' : 'expireLease', id })
       if (!this.#open.has(id)) this.#term.log.debug('writer lease expired', { lease: formatChunkId(id) })
     }
@@ -160,7 +159,7 @@ export class Leases {
     this.#sweepAlarm.setEarlier(this.#term.nowMs() + (this.#term.deletesHeld ? heldMs : againMs))
   }
 
-  /** Expired leases as ranges; leases side by side are one range. */
+  /** Merges adjacent expired leases into ranges. */
   async #ranges(ids: readonly LeaseId[]): Promise<Range[]> {
     const ranges: Range[] = []
     for (const id of ids) {
@@ -175,7 +174,7 @@ export class Leases {
     return ranges
   }
 
-  /** True when every live disk was asked and held nothing that is not accounted for. */
+  /** True when every live disk answered and held no orphan. */
   async #sweep(range: Range): Promise<boolean> {
     for (const lease of range.leases) await this.#abortUploads(lease)
     const live = [...this.#parts.topology.disks.values()].filter((disk) => disk.record.live)

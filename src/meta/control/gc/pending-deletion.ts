@@ -1,9 +1,9 @@
 /**
- * Copies in `deleting` are looked at once more before each order to delete them. They were too many when their entry was written, and the
- * others may have been lost since, while the node was away or busy: then the one that is to go may be the last good one.
+ * Rechecks replicas in `deleting` before each delete command. They were surplus when marked, but the others may have
+ * been lost since, so one may now be the last intact replica.
  *
- * It stays, and never counts again, until there are enough others; where none counts a new one is made of it (meta/control/repair/salvage.ts). An order
- * that is on its way may still be carried out, which is why nothing is built on such a copy but a further one.
+ * Such a replica is kept until there are enough others, and can be a repair source (repair/salvage.ts). It never
+ * becomes valid again, because an earlier delete command may still be in flight.
  */
 
 import { isHeld } from '../../../core/meta/replicas/chunks.ts'
@@ -18,9 +18,9 @@ export interface GivenUpParts {
   readonly topology: Topology
   readonly sessions: Sessions
   readonly evidence: Pick<Evidence, 'missing' | 'examine'>
-  /** True when the other copies were read just now, for the entry that gave this one up; once, for the first order. */
+  /** True, once, if the trim that marked this replica has just verified the others. */
   takeProof(disk: DiskNumber, chunk: ChunkId): boolean
-  /** True when a copy of the chunk is wanted and no node there is can take it. */
+  /** True when the chunk needs a replica and no node can take it. */
   isPlaceless(chunk: ChunkId): boolean
 }
 
@@ -29,12 +29,12 @@ export interface GivenUp {
   readonly record: ChunkRecord
 }
 
-/** A chunk whose other copies are enough if they are intact. */
+/** A chunk with enough other replicas, provided that they pass verification. */
 interface Doubted extends Kept {
   readonly enough: number
 }
 
-/** Those whose copy on the disk may be deleted now. */
+/** The chunks whose replica on the disk is safe to delete now. */
 export async function mayGo(
   term: Term,
   parts: GivenUpParts,
@@ -46,7 +46,7 @@ export async function mayGo(
   const doubted: Doubted[] = []
   for (const { chunk, record } of given) {
     const keepers = keepersOf(parts, record)
-    // One is enough where there is no place for more: it may be this disk that has to take the next.
+    // Without another target, one replica is enough: this disk may have to take the next.
     const enough = parts.isPlaceless(chunk) ? 1 : record.copies
     if (!isHeld(record)) go.add(chunk)
     else if (keepers.length < enough) needed.push(chunk)
@@ -58,14 +58,14 @@ export async function mayGo(
     for (const one of doubted) if (provenOf(one, proofs).length >= one.enough) go.add(one.chunk)
   }
   if (needed.length > 0) {
-    // Where an earlier order was carried out there is nothing to keep, and its entry would stay for ever.
+    // An earlier command may already have deleted the replica. Its entry would otherwise stay forever.
     const { missing, quarantined } = await parts.evidence.missing(disk, needed)
     for (const chunk of missing) if (!quarantined.includes(chunk)) go.add(chunk)
   }
   return go
 }
 
-/** Disks with other copies that count and do not seem to be gone soon. */
+/** Healthy, attached disks with a valid replica. */
 function keepersOf({ topology, sessions }: GivenUpParts, { replicas }: ChunkRecord): DiskNumber[] {
   const isThere = (disk: DiskNumber): boolean =>
     topology.disks.get(disk)?.firm === true && sessions.ofDisk(disk) !== undefined

@@ -1,9 +1,8 @@
 /**
- * Surplus copies, and corrupt ones beside enough good ones, given up with proof: first the victim is decided, then every other
- * copy is read and verified on its disk, then a `trim` entry names the ones that were intact (docs/RULES.md, rule 4 a). `apply`
- * checks it again.
+ * Trims surplus replicas, and corrupt ones once enough good ones exist. It picks a victim, verifies every other
+ * replica, then proposes a `trim` with the intact ones as proof, which `apply` rechecks (docs/RULES.md, rule 4 a).
  *
- * A chunk is left alone while a holder is suspected or not attached in this term: there is no hurry to delete.
+ * Deleting is never urgent, so a chunk is skipped while one of its nodes is suspected or detached.
  */
 
 import { isHeld } from '../../../core/meta/replicas/chunks.ts'
@@ -26,11 +25,11 @@ interface Decision extends Kept {
 const batchMax = 32
 const chunksMax = 65_536
 const retryMs = 5000
-/** The more wait, the later: a disk may be suspect for days, and its chunks are not to be looked up all the time. */
+/** Extra retry delay per waiting chunk. A disk may stay suspect for days, and retries must remain cheap. */
 const retryEachMs = 1
-/** So long the proof of a trim stands for the first order to delete, too. */
+/** For this long, a trim's proof also covers the first delete command. */
 const provenMs = 10_000
-/** Chunks that the state lists as surplus, read at once. */
+/** Page size for the stored index of surplus chunks. */
 const pageChunks = 512
 const surplusIndex = repairClasses.indexOf('surplus')
 
@@ -39,16 +38,16 @@ export class Trim {
   readonly #topology: Topology
   readonly #sessions: Sessions
   readonly #evidence: Evidence
-  /** Disk that a copy of the chunk is to leave, for balance. */
+  /** The disk that the balancer is moving the chunk off. */
   readonly #moving: (chunk: ChunkId) => DiskNumber | undefined
   readonly #chunks = new Set<ChunkId>()
   readonly #later = new Set<ChunkId>()
-  /** From here on chunks are left that there was no room for; undefined: none. */
+  /** The lowest chunk id dropped for lack of space, if any. */
   #leftFrom: ChunkId | undefined
-  /** Bytes that go from each disk by what was decided in this round: their space comes back only with compaction. */
+  /** Bytes trimmed per disk in this round. Reported usage drops only after compaction. */
   readonly #going = new Map<DiskNumber, number>()
   #roundEndMs = 0
-  /** Chunks whose copies were read for a trim of late, oldest first, and the session of the node that is to delete its own. */
+  /** Recently verified chunks, oldest first, with the session of the victim's node. */
   readonly #proven = new Map<ChunkId, { readonly atMs: number; readonly session: Session | undefined }>()
   readonly #pump: Pump
   readonly #alarm: Alarm
@@ -65,7 +64,7 @@ export class Trim {
     this.#topology = topology
     this.#sessions = sessions
     this.#evidence = evidence
-    this.#pump = new Pump(term, 'trim surplus copies', () => this.#pass())
+    this.#pump = new Pump(term, 'trim surplus replicas', () => this.#pass())
     this.#alarm = new Alarm(term, () => {
       for (const chunk of this.#later) this.#chunks.add(chunk)
       this.#later.clear()
@@ -77,7 +76,7 @@ export class Trim {
     return this.#chunks.size + this.#later.size
   }
 
-  /** The chunk has more copies than wanted. When too many wait, it is taken up again from what the state lists as surplus. */
+  /** Queues an over-replicated chunk. After an overflow, it is found again in the stored index. */
   add(chunk: ChunkId): void {
     if (this.#later.has(chunk)) return
     if (this.size < chunksMax) this.#chunks.add(chunk)
@@ -85,7 +84,7 @@ export class Trim {
     this.#pump.kick()
   }
 
-  /** True when the copies that stay were read just now for giving up the one on the disk, and no order was given for that yet. */
+  /** Consumes the proof of a recent trim of this replica. Returns false if there is none. */
   takeProof(disk: DiskNumber, chunk: ChunkId): boolean {
     const proven = this.#proven.get(chunk)
     this.#proven.delete(chunk)
@@ -124,7 +123,7 @@ export class Trim {
     if (size > 0) this.#alarm.setEarlier(this.#term.nowMs() + retryMs + size * retryEachMs)
   }
 
-  /** Takes up a page of what was left; false when there is none, or no room for it as yet. */
+  /** Requeues a page of dropped chunks. Returns false if there are none, or no space yet. */
   async #takeLeft(): Promise<boolean> {
     const from = this.#leftFrom
     if (from === undefined || this.size > chunksMax - pageChunks) return false
@@ -160,7 +159,7 @@ export class Trim {
     this.#going.set(disk, (this.#going.get(disk) ?? 0) + bytes)
   }
 
-  /** Before the fullest disk comes one whose node comes and goes: what stays there is copied again each time it is away. */
+  /** Victim rank: the disk's fullness. A flapping node ranks highest, since each outage re-replicates its data. */
   #burden(disk: DiskNumber): number {
     const node = this.#topology.nodeOf(disk)
     return node === undefined || this.#topology.isSteady(node)

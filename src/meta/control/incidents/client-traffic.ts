@@ -1,9 +1,8 @@
 /**
- * What clients do at the storage nodes, as the heartbeats of this term tell it: the `service` part of the status, and what incidents
- * compare.
+ * Client traffic as reported by heartbeats. Feeds the `service` status and the before/after check of incidents.
  *
- * While there are clients it is written into the state now and then: the leader that comes after one that fell silent, or after a power
- * cut, was told nothing of the time before, and has to compare with it.
+ * While clients are active, the service level is committed periodically. A new leader needs that baseline after a
+ * leader failure or a power cut.
  */
 
 import { serviceLevel } from '../../../core/health/service.ts'
@@ -14,9 +13,9 @@ import type { ServiceLevel } from '../../../core/meta/schema/records.ts'
 import type { ClientFacts } from '../nodes/heartbeat.ts'
 import { Alarm, type Term } from '../runtime/leader-context.ts'
 
-/** What is compared with the time after a failure is the service of a minute before it. */
+/** The length of the baseline before a failure. */
 export const beforeMs = 60_000
-/** An entry in so long is nothing beside what clients write. */
+/** One entry per interval is negligible next to client writes. */
 const noteEveryMs = 10_000
 
 export class ClientTraffic {
@@ -30,7 +29,7 @@ export class ClientTraffic {
     this.#noting = new Alarm(term, () => this.#note())
   }
 
-  /** What clients met at a node since its last heartbeat; undefined from a node that does not measure it. */
+  /** Takes a node's client load since its last heartbeat. Undefined if the node does not measure it. */
   heard(node: NodeId, clients: ClientFacts | undefined): void {
     if (clients === undefined) return
     const nowMs = this.#term.nowMs()
@@ -42,7 +41,7 @@ export class ClientTraffic {
         puts: { calls: puts, bytes: putBytes, waitMs: puts * putMs },
         gets: { calls: gets, bytes: getBytes, waitMs: gets * getMs },
         failures,
-        // Of the first heartbeat nobody knows how long its figures took.
+        // The interval that the first heartbeat covers is unknown.
         cpuMs: beforeMs === undefined ? 0 : cpuMs,
         elapsedMs: beforeMs === undefined ? 0 : nowMs - beforeMs,
       },
@@ -55,12 +54,12 @@ export class ClientTraffic {
     const nowMs = this.#term.nowMs()
     const level = serviceLevel(this.meter, nowMs - beforeMs, nowMs)
     if (level === undefined || this.#term.version < 2) return
-    this.#term.run('note how clients are served', async () => {
+    this.#term.run('record the service level', async () => {
       await this.#term.propose({ kind: 'noteService', level })
     })
   }
 
-  /** How clients were served in the minute before, by whoever led then; undefined when there were none. */
+  /** The service level committed in the minute before `wallMs`. Undefined if there were no clients. */
   async noted(wallMs: number): Promise<ServiceLevel | undefined> {
     const noted = await this.#term.queries.service()
     return noted === undefined || noted.atMs < wallMs - beforeMs ? undefined : noted.level

@@ -1,9 +1,9 @@
 /**
- * Opens an incident for every failure and writes its timeline into the state (core/meta/replicas/incidents.ts), so that whoever
- * leads next goes on with it. What an open one has reached, and when it is over, is judged in progress.ts.
+ * Opens an incident for each failure and commits its timeline (core/meta/replicas/incidents.ts), so that the next
+ * leader can continue it. progress.ts decides when it closes.
  *
- * T0 is the last good sign, T1 the detection, T2 the first copy that is ordered. What people announce (maintenance, an orderly
- * stop) is no incident. Invariant: a failure that is told twice, or again to the next leader, is one incident.
+ * T0 is the last sign of health, T1 the detection, T2 the first scheduled copy. Maintenance and graceful shutdowns are
+ * not incidents. Invariant: a failure reported twice, even to different leaders, is one incident.
  */
 
 import type { Histogram } from '../../../base/histogram.ts'
@@ -36,10 +36,10 @@ interface IncidentTimes {
 }
 
 const lookMs = 1000
-/** While nothing is stored, leaders of a cluster this young come and go because its processes have only just started. */
+/** In an empty cluster younger than this, leader changes are part of startup and not incidents. */
 const startingMs = 30_000
 const pageEntries = 4096
-/** A zone of one node is a node. */
+/** The failure of a single-node zone is a node incident. */
 const zoneNodesMin = 2
 
 export class Incidents {
@@ -51,15 +51,15 @@ export class Incidents {
   /** The latest incident of each node and zone, by kind and subject. */
   readonly #latest = new Map<string, Pick<IncidentRecord, 'lastGoodMs' | 'detectedMs'>>()
   readonly #progress: IncidentProgress
-  /** Those whose first repair was ordered. */
+  /** Incidents whose first repair has been scheduled. */
   readonly #decided = new Set<number>()
-  /** Those that are being recorded, by kind and subject, with the first repair that was ordered meanwhile. */
+  /** Incidents being proposed, by kind and subject, with the first repair scheduled meanwhile. */
   readonly #opening = new Map<string, Pick<IncidentRecord, 'kind' | 'disks'> & { decision: Note | undefined }>()
   readonly #stale = new Set<number>()
   readonly #reload: Pump
   readonly #look: Pump
   readonly #alarm: Alarm
-  /** Shown from the start, so that the first incident counts in a rate. */
+  /** Created up front, so that the first incident shows in a rate. */
   readonly #times: Readonly<Record<IncidentKind, IncidentTimes>>
   #loaded = false
 
@@ -93,7 +93,7 @@ export class Incidents {
     })
   }
 
-  /** Takes up what the last leader left, and what went while nobody led. Does nothing below cluster version 2. */
+  /** Loads open incidents and records failures that happened without a leader. Needs cluster version 2. */
   async load(loss: LeaderLoss | undefined): Promise<void> {
     if (this.#loaded || this.#term.version < 2) return
     const head = await this.#term.queries.incidents()
@@ -114,17 +114,16 @@ export class Incidents {
     return (await queries.applied())?.chunks === 0 && (await queries.buckets('', 1)).length === 0
   }
 
-  /** A client got its answer after it had waited for so long before it asked this node. */
+  /** A client was answered after it had spent `waitedMs` looking for the leader. */
   waited(waitedMs: number): void {
     this.#progress.waited(waitedMs)
   }
 
-  /** What was to be copied is copied: an incident may be whole now. */
+  /** Repair became idle, so an incident may have reached full redundancy. */
   repairRested(): void {
     this.#look.kick()
   }
 
-  /** The committed incident changed. */
   changed(id: number): void {
     this.#stale.add(id)
     this.#reload.kick()
@@ -132,7 +131,7 @@ export class Incidents {
 
   nodeChanged(node: NodeView, before?: NodeRecord): void {
     this.#look.kick()
-    // Taken back by somebody who had removed it: it is down until it registers, and that is no failure.
+    // A reactivated node is down until it registers, which is not a failure.
     if (before?.mode === 'decommissioned') return
     const { id, record } = node
     if (!this.#loaded || !isGone(node) || this.#wasClosed('node', id, record.sinceMs)) return
@@ -144,20 +143,19 @@ export class Incidents {
     }
   }
 
-  /** `before`: what was known of it in this term. */
+  /** `before`: the disk's previous record in this term. */
   diskChanged(disk: DiskView, before?: DiskRecord): void {
     this.#look.kick()
     const { number, record, reason } = disk
     const subject = `${record.node}/${number}`
     if (!this.#loaded || record.state !== 'failed' || record.removed) return
-    // Records do not say since when it has failed: what this term did not see happen may be the failure that was recorded.
+    // Records have no failure time, so a failure that this term did not observe may already be recorded.
     if ((before === undefined || before.state === 'failed') && this.#wasClosed('disk', subject, 0)) return
     const nowMs = this.#term.nowMs()
     const went = { lastGoodMs: nowMs, detectedMs: nowMs, reason: reason === '' ? 'the disk failed' : reason }
     this.#opens('disk', subject, [number], went, 'its copies count as lost; the other disks of the node go on')
   }
 
-  /** A replica with wrong bytes was found. */
   corrupt(disk: DiskNumber, finding: string): void {
     const node = this.#parts.topology.nodeOf(disk)?.id
     if (!this.#loaded || node === undefined) return
@@ -170,7 +168,7 @@ export class Incidents {
     this.#opens('corruption', `${node}/${disk}`, [disk], went, 'quarantined: it is replaced from a verified copy')
   }
 
-  /** A copy of a chunk with these replicas was ordered. */
+  /** A copy was scheduled for a chunk with these replicas. */
   ordered(replicas: readonly ReplicaRecord[], need: RepairClass, from: NodeId, to: NodeId): void {
     const decision = (): Note => ({
       decidedMs: this.#term.env.clock.wallMs(),
@@ -187,8 +185,8 @@ export class Incidents {
   }
 
   /**
-   * Wall time of the last sign of a node that is recorded as down. The record holds the later time at which it was declared down,
-   * which serves when no incident belongs to this absence.
+   * Wall time at which a down node was last heard from, according to its incident. Without one, the time at which it
+   * was declared down.
    */
   lastSignMs({ id, record: { zone, sinceMs } }: NodeView): number {
     const earliestMs = sinceMs - 2 * this.#term.config.health.downMs
@@ -198,7 +196,7 @@ export class Incidents {
     return Math.min(sinceMs, incident?.lastGoodMs ?? sinceMs)
   }
 
-  /** When and why it went; of one that was gone before this term only its record tells. */
+  /** When and why the node went down. Falls back on its record if that was before this term. */
   #wentAt(node: NodeId, sinceMs: number): Absence {
     const known = this.#parts.absence(node)
     if (known !== undefined) return known
@@ -211,7 +209,7 @@ export class Incidents {
     return closedMs !== undefined && closedMs >= sinceMs
   }
 
-  /** The nodes of the zone when all are gone, and they are at least two. */
+  /** The zone's nodes, if there are at least two and all are down. */
   #darkZone(zone: string): readonly NodeView[] | undefined {
     const nodes = [...this.#parts.topology.nodes.values()].filter(
       ({ record }) => record.zone === zone && record.mode !== 'decommissioned',
@@ -222,7 +220,7 @@ export class Incidents {
   #zoneGone(zone: string, nodes: readonly NodeView[]): void {
     const sinceMs = Math.max(...nodes.map(({ record }) => record.sinceMs))
     if (this.#wasClosed('zone', zone, sinceMs)) return
-    // One that went alone, and whose chunks were whole again, is no part of it.
+    // Exclude nodes whose own, earlier incident is already closed.
     const together = nodes.filter(({ id, record }) => !this.#wasClosed('node', id, record.sinceMs))
     const went = (together.length > 0 ? together : nodes).map(({ id, record }) => this.#wentAt(id, record.sinceMs))
     const names = nodes.map(({ id }) => id).join(', ')
@@ -264,7 +262,7 @@ export class Incidents {
     })
   }
 
-  /** As their node said last; of one that never spoke to this leader the state tells. */
+  /** Uses the last heartbeat, or the metadata if the node has not reported in this term. */
   async #chunksOn(disks: readonly DiskNumber[]): Promise<number> {
     let chunks = 0
     for (const disk of disks) {
@@ -285,7 +283,7 @@ export class Incidents {
     return listed
   }
 
-  /** Nobody led for a while before this leader. */
+  /** Records the leaderless period before this term. */
   async #leaderLost({ leader, lastHeardMs, detectedMs }: LeaderLoss): Promise<void> {
     const own = this.#term.config.id
     const what =
@@ -303,7 +301,7 @@ export class Incidents {
             disks: [],
           }
     const lastGoodMs = this.#term.toWallMs(lastHeardMs)
-    // Told again by a leader that came soon after the one that recorded it.
+    // A previous leader may already have recorded it.
     if (this.#wasClosed(what.of, what.subject, lastGoodMs)) return
     const level = await this.#parts.traffic.noted(lastGoodMs)
     await this.#term.propose({
@@ -340,7 +338,7 @@ export class Incidents {
       const record = await this.#term.queries.incident(id)
       if (record === undefined) continue
       const { kind, subject, cause, closedMs } = record
-      // Two changes may be read as one, and then once more.
+      // Two changes can be read together, and the record then read again.
       if (closedMs > 0 && this.#closed.get(`${kind} ${subject}`) === closedMs) continue
       const isNew = !this.#open.has(id)
       this.#know(id, record)
@@ -354,7 +352,7 @@ export class Incidents {
     this.#look.kick()
   }
 
-  /** What opens and what closes is counted by whoever leads then; who scrapes all meta nodes has the sum. */
+  /** The current leader counts each opening and closing. Sum over all meta nodes for the total. */
   #measure({ kind, lastGoodMs, detectedMs, verifiedMs, closedMs }: IncidentRecord, isNew: boolean): void {
     if (isNew) {
       this.#term.env.metrics.count('holdfast_incidents_opened_total', 1, { kind })
@@ -363,7 +361,7 @@ export class Incidents {
     if (closedMs > 0 && verifiedMs > 0) this.#times[kind].recover.observe((verifiedMs - lastGoodMs) / 1000)
   }
 
-  /** Repair does not wait until the incident is recorded. */
+  /** Records a repair that started before the incident was committed. */
   #opened(id: number, name: string): void {
     const decision = this.#opening.get(name)?.decision
     this.#opening.delete(name)
@@ -393,7 +391,7 @@ export class Incidents {
     })
   }
 
-  /** Looks at every open incident; again in a second while there is one. */
+  /** Checks all open incidents, and repeats every second while there are any. */
   async #follow(): Promise<void> {
     for (const [id, record] of this.#open) {
       const note = await this.#progress.next(id, record)
@@ -403,7 +401,7 @@ export class Incidents {
   }
 }
 
-/** Down, and nobody said that it would be. */
+/** True when the node is down unexpectedly. */
 function isGone({ record }: NodeView): boolean {
   return record.health === 'down' && (record.mode === 'active' || record.mode === 'draining')
 }

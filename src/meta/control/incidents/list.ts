@@ -1,6 +1,4 @@
-/**
- * Answers about incidents: single ones, pages of them newest first, and what they did to the service over a time.
- */
+/** Incident queries: one incident, pages of them (newest first), and an availability summary. */
 
 import { compareService, tolerancesDefault } from '../../../core/health/service.ts'
 import type { IncidentRecord, IncidentsRecord } from '../../../core/meta/schema/records.ts'
@@ -10,7 +8,7 @@ import type { Term } from '../runtime/leader-context.ts'
 
 export type IncidentsReply = holdfast.v1.IncidentsReply.$Properties
 
-/** In one answer. */
+/** Maximum per reply. */
 export const incidentsMax = 256
 const incidentsDefault = 20
 const latestMax = 8
@@ -27,7 +25,10 @@ export async function listIncidents(term: Term, request: holdfast.v1.IncidentsRe
   if (request.id > 0) {
     const record = await queries.incident(request.id)
     if (record === undefined) {
-      const known = head === undefined || head.next === head.from ? 'there is none' : `${head.from} to ${head.next - 1}`
+      const known =
+        head === undefined || head.next === head.from
+          ? 'there are no incidents'
+          : `the recorded ids are ${head.from} to ${head.next - 1}`
       throw new StoreError('NOT_FOUND', `incident ${request.id} is not recorded: ${known}`)
     }
     return { incidents: [told({ id: request.id, record }, true)] }
@@ -40,7 +41,7 @@ export async function listIncidents(term: Term, request: holdfast.v1.IncidentsRe
   return { incidents: page.map((known) => told(known, false)), summary }
 }
 
-/** For the status: those that are open, and the newest closed ones. */
+/** The open incidents and the newest closed ones, for the status. */
 export async function latestIncidents(term: Term): Promise<holdfast.v1.Incident.$Properties[]> {
   const head = await term.queries.incidents()
   if (head === undefined) return []
@@ -109,7 +110,7 @@ function mean(values: readonly number[]): number {
   return values.length === 0 ? 0 : Math.round(values.reduce((sum, value) => sum + value, 0) / values.length)
 }
 
-/** Outages of several incidents at the same time are one outage. Chunks that are lost now are an outage that goes on. */
+/** Total outage time, with overlaps counted once. Chunks that are still lost are an ongoing outage. */
 function outageOf(incidents: readonly Known[], fromMs: number, nowMs: number): number {
   const spans = incidents
     .map(({ record: { lastGoodMs, outageMs, chunksLost, closedMs } }) => {

@@ -1,11 +1,9 @@
 /**
- * What an open incident has reached, and when it is over.
+ * Tracks the progress of open incidents and decides when they close.
  *
- * T3: every chunk has all its copies (or as many as it had, where more are wanted than there are places for) and each repaired
- * one has been read again. T4: clients wait no longer than before. An incident closes when it has both, or T3 and clients
- * that have not been served as before for `serviceMaxMs`.
- *
- * Whether chunks are whole is known for the cluster, not for one failure: of several at once, each ends when all are healed.
+ * T3: every chunk is fully replicated, as far as there are nodes for it, and each repaired replica is verified.
+ * T4: client latency is back at its baseline. An incident closes at T4, or `serviceMaxMs` after T3.
+ * Redundancy is known only cluster-wide, so concurrent incidents all end when the last is repaired.
  */
 
 import { lastSlowMs, serviceLevel, tolerancesDefault } from '../../../core/health/service.ts'
@@ -19,18 +17,18 @@ import type { Topology } from '../nodes/topology.ts'
 export interface ProgressParts {
   readonly topology: Topology
   readonly traffic: Pick<ClientTraffic, 'meter' | 'noted'>
-  /** The disk's node has spoken to this leader. */
+  /** True when the disk's node is attached. */
   attached(disk: DiskNumber): boolean
-  /** True when nothing is left to be looked at: what is short is known. */
+  /** True when all under-replicated chunks are known. */
   scanned(): boolean
-  /** Chunks that lack copies which they had or could have, and those among them without any. */
+  /** Under-replicated chunks, except those that never had enough nodes. */
   missed(): number
   lost(): number
-  /** New objects are refused, because too few nodes have room for them. */
+  /** True while writes are refused because too few nodes have space. */
   refuses(): boolean
 }
 
-/** What is added to an incident's record. */
+/** An update to an incident's record. */
 export type Note = Partial<Omit<Extract<Proposal, { kind: 'noteIncident' }>, 'kind' | 'id'>>
 
 const stillSlow: Note = {
@@ -38,26 +36,26 @@ const stillSlow: Note = {
   decisions: ['clients still wait longer than before: closed without a fourth time'],
 }
 
-/** Clients are served as before for so long: then it is over. */
+/** Latency must stay at its baseline for this long. */
 const steadyMs = 3000
-/** Clients are compared over so long after it. */
+/** Minimum measurement time after T3. */
 const afterMs = 5000
 const serviceMaxMs = 300_000
-/** An answer that a client waited longer for than it takes to find the leader. */
+/** A client that waited longer than this was delayed by more than normal leader discovery. */
 const gapWaitMs = 100
 
 export class IncidentProgress {
   readonly #term: Term
   readonly #parts: ProgressParts
-  /** Those whose chunks were whole at the last look. */
+  /** Incidents that had full redundancy at the last check. */
   readonly #whole = new Set<number>()
-  /** Verified ones on whose disk more was found since. */
+  /** Verified incidents whose disk has shown new corruption since. */
   readonly #again = new Set<number>()
-  /** Since when chunks have had no copy or new ones were refused, as this leader saw it; wall clock. */
+  /** Wall time since which chunks have been lost or writes refused, as seen by this leader. */
   readonly #outSinceMs = new Map<number, number>()
-  /** When this term's first entry was committed: from then on clients could write. */
+  /** When this term's first entry was committed, so that clients could write again. */
   readonly #inOfficeMs: number
-  /** When a client had its answer that had waited long before it found this leader. */
+  /** When a client that was delayed by the leader change was last answered. */
   #waitedMs: number | undefined
 
   constructor(term: Term, parts: ProgressParts) {
@@ -66,29 +64,28 @@ export class IncidentProgress {
     this.#inOfficeMs = term.env.clock.wallMs()
   }
 
-  /** An open incident is met for the first time, perhaps one that the last leader left. */
+  /** Starts tracking an open incident, possibly one from an earlier term. */
   begin(id: number, { chunksLost, detectedMs }: IncidentRecord): void {
     if (chunksLost > 0) this.#outSinceMs.set(id, detectedMs)
   }
 
-  /** It is closed. */
   forget(id: number): void {
     this.#whole.delete(id)
     this.#again.delete(id)
     this.#outSinceMs.delete(id)
   }
 
-  /** More wrong bytes were found on the disk of an incident that was verified: it is not done. */
+  /** Reopens the verification of an incident after more corruption was found on its disk. */
   foundMore(id: number): void {
     this.#again.add(id)
   }
 
-  /** A client got its answer after it had waited for so long before it asked this node. */
+  /** A client was answered after it had spent `waitedMs` looking for the leader. */
   waited(waitedMs: number): void {
     if (waitedMs >= gapWaitMs) this.#waitedMs = this.#term.nowMs()
   }
 
-  /** What is to be noted of the incident now; undefined: nothing new. */
+  /** The next update to the incident, if any. */
   async next(id: number, record: IncidentRecord): Promise<Note | undefined> {
     const isDone = record.verifiedMs > 0 && !this.#again.has(id)
     return isDone ? this.#afterwards(record) : await this.#repaired(id, record)
@@ -107,7 +104,7 @@ export class IncidentProgress {
     const lostNow = lost === record.chunksLost ? {} : { chunksLost: [lost] }
     const isOut = lost > 0 || this.#parts.refuses()
     if (isOut && !this.#outSinceMs.has(id)) this.#outSinceMs.set(id, wallMs)
-    // For whoever wanted to read or write then it was an outage.
+    // Lost chunks and refused writes count as outage time.
     const sinceMs = isOut ? undefined : this.#outSinceMs.get(id)
     const outage = sinceMs === undefined ? {} : { outageMs: record.outageMs + Math.max(1, wallMs - sinceMs) }
     if (sinceMs !== undefined) this.#outSinceMs.delete(id)
@@ -132,9 +129,9 @@ export class IncidentProgress {
       const own = findings.filter(({ disk }) => disks.includes(disk))
       return (await openOf(this.#term.queries, own)).size === 0
     }
-    // Its nodes are taken for up until they have been silent for a while.
+    // After a cluster restart, nodes count as up until they time out.
     if (kind === 'cluster' && !disks.every((disk) => this.#parts.attached(disk) || !this.#isUp(disk))) return false
-    // The view of a disk may be a moment behind that of its node, and the walk over its chunks not begun.
+    // A disk's view may lag behind its node's, and its scan may not have begun.
     const { topology } = this.#parts
     return disks.every((disk) => {
       const record = topology.disks.get(disk)?.record
@@ -146,17 +143,17 @@ export class IncidentProgress {
     return this.#parts.topology.nodeOf(disk)?.health === 'up'
   }
 
-  /** Everything is whole and verified; are clients served as before? */
+  /** After T3, checks whether client latency is back at its baseline. */
   #afterwards(record: IncidentRecord): Note | undefined {
     const { meter } = this.#parts.traffic
     const nowMs = this.#term.nowMs()
     const verifiedMs = this.#term.fromWallMs(record.verifiedMs)
     if (nowMs < verifiedMs + afterMs) return undefined
     const isGap = record.kind === 'meta-leader' || record.kind === 'cluster'
-    // Those who waited for a leader waited elsewhere than at storage nodes, and say for how long.
+    // Storage nodes do not see the wait for a leader, so clients report it themselves.
     const waitedMs = isGap ? this.#waitedMs : undefined
     const [before] = record.before
-    // Without clients there is nothing to know.
+    // Without clients there is nothing to compare.
     if (before === undefined && waitedMs === undefined) return { close: true }
     const fromMs = this.#term.fromWallMs(record.lastGoodMs)
     const slowMs = before === undefined ? undefined : lastSlowMs(meter, fromMs, nowMs, before, tolerancesDefault)

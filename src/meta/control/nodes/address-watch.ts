@@ -41,7 +41,7 @@ export class AddressWatch {
   readonly #watched = new WeakMap<Session, Watched>()
   readonly #alarm: Alarm
 
-  /** `speaks`: the node's heartbeats arrive. */
+  /** `speaks`: true while the node's heartbeats arrive. */
   constructor(term: Term, topology: Topology, sessions: Sessions, speaks: (node: NodeId) => boolean) {
     this.#term = term
     this.#topology = topology

@@ -1,18 +1,18 @@
 /**
- * A restart of the whole cluster, as its new leader sees it: storage nodes start one after the other, and those that have not yet look
- * like dead ones. What they hold is not made again meanwhile, though it may seem to be at its last copy.
+ * Delays repair after a full cluster restart, when storage nodes that have not started yet look dead.
  *
- * Waited for are nodes that were up before this leader took office and that it has not heard, and only while others come that were started
- * anew. After a mere change of the leader none does: then a node that is missing is dead, and its last copies are made at once.
+ * The leader waits for nodes that were up before its term and have not attached, but only while other nodes keep
+ * registering with new processes. After a plain leader change none does, so a missing node is dead and its last
+ * replicas are repaired at once.
  */
 
 import type { NodeId } from '../../../model/ids.ts'
 import type { Term } from '../runtime/leader-context.ts'
 import type { NodeView } from './views.ts'
 
-/** After each node that started, the next one has so long. */
+/** Each node that starts extends the wait by this much. */
 const nextMs = 10_000
-/** From the beginning of the term: a node that starts again and again does not hold up the copies of others. */
+/** Limit from the start of the term, so that a crash-looping node cannot delay repair indefinitely. */
 const allMs = 60_000
 
 export class ClusterRestart {
@@ -26,7 +26,7 @@ export class ClusterRestart {
     this.#endMs = term.nowMs() + allMs
   }
 
-  /** The nodes as they are when the term begins. */
+  /** Takes the nodes at the start of the term. */
   expect(nodes: Iterable<NodeView>): void {
     for (const { id, record } of nodes) if (record.health !== 'down') this.#awaited.add(id)
   }
@@ -40,7 +40,7 @@ export class ClusterRestart {
     this.#awaited.delete(node)
   }
 
-  /** Until when the node is waited for; 0 when it is not. */
+  /** Until when to wait for the node. 0: do not wait. */
   awaitedMs(node: NodeId): number {
     return this.#awaited.has(node) ? this.#untilMs : 0
   }

@@ -1,9 +1,8 @@
 /**
- * How the leader sees the health of disks: what their nodes report, and which are slow against their peers.
+ * The leader's view of disk health: the states that nodes report, and which disks are slower than their peers.
  *
- * The states are in the metadata (`diskState`); reasons and figures are as of the last heartbeat and are heard anew by the
- * next leader. Slowness is this leader's judgement alone (src/core/health/slow.ts): it keeps new copies and reads away and
- * changes nothing that is stored.
+ * States are stored in the metadata (`diskState`). Reasons and latencies come from the last heartbeat. Slowness
+ * (core/health/slow.ts) is not stored: it only steers new replicas and reads away from a disk.
  */
 
 import { type SpeedFigures, SlowWatch } from '../../../core/health/slow.ts'
@@ -14,9 +13,9 @@ import type { Term } from '../runtime/leader-context.ts'
 import type { Topology } from './topology.ts'
 import type { DiskView, NodeView } from './views.ts'
 
-/** Figures are of the last 20 seconds; this often they are compared. */
+/** Interval between comparisons. The latencies cover the last 20 s. */
 const windowMs = 10_000
-/** Disks that one line of the status names. */
+/** Maximum number of disks named in one status line. */
 const namedMax = 3
 const runbook = 'docs/operating/replace-a-disk.md'
 const restart = 'restart the node, which rebuilds the index from the log'
@@ -30,7 +29,7 @@ export function shownHealth(disk: DiskView): { readonly state: DiskState; readon
   return { state, reason: disk.reason }
 }
 
-/** Compares the speed of all disks, window by window, until the term is over. */
+/** Periodically compares the latency of all disks until the term ends. */
 export class SlowDisks {
   readonly #term: Term
   readonly #topology: Topology
@@ -75,7 +74,7 @@ function listed(lines: readonly string[]): string {
   return `${lines.slice(0, namedMax).join('; ')}${more}`
 }
 
-/** The named findings about disks. One that its node runs without was taken out by someone: what it held is named elsewhere. */
+/** Health codes for disks. An absent disk was taken out on purpose, and its chunks are reported elsewhere. */
 export function diskCodes(disks: Iterable<DiskView>, nodes: Iterable<NodeView>): HealthFinding[] {
   const here = [...disks].filter((disk) => !disk.absent).sort((a, b) => a.number - b.number)
   const inState = (state: DiskState): string[] =>
@@ -83,7 +82,7 @@ export function diskCodes(disks: Iterable<DiskView>, nodes: Iterable<NodeView>):
   const isMendable = (disk: DiskView): boolean => disk.restartMends && disk.record.state === 'failed'
   const mendable = here.filter(isMendable).map((disk) => nameOf(disk, disk.reason))
   const faults = [...nodes].flatMap((node) =>
-    node.faults.map(({ path, reason }) => `${path} of ${node.id} does not open: ${reason}`),
+    node.faults.map(({ path, reason }) => `${path} of ${node.id} cannot be opened: ${reason}`),
   )
   const broken = here.filter((disk) => disk.record.state === 'failed' && !disk.restartMends)
   const failed = broken.map((disk) => nameOf(disk))
@@ -92,16 +91,16 @@ export function diskCodes(disks: Iterable<DiskView>, nodes: Iterable<NodeView>):
   const codes: HealthFinding[] = []
   const failures: string[] = []
   if (failed.length > 0) failures.push(`failed: ${listed(failed)}; replace the disk: ${runbook}`)
-  // The reason says what to do: it may be a sound disk that was given twice.
+  // Do not advise replacement: a healthy disk may have been configured twice. The reason says what to do.
   if (faults.length > 0) failures.push(`${listed(faults)}; see ${runbook}`)
   if (mendable.length > 0) failures.push(`failed: ${listed(mendable)}; ${restart}`)
   if (failures.length > 0) codes.push({ code: 'DISK_FAILED', severity: 'warning', summary: failures.join('; ') })
   if (readOnly.length > 0) {
-    const summary = `read-only: ${listed(readOnly)}; mend the filesystem, then restart the node: ${runbook}`
+    const summary = `read-only: ${listed(readOnly)}; repair the filesystem, then restart the node: ${runbook}`
     codes.push({ code: 'DISK_READ_ONLY', severity: 'warning', summary })
   }
   if (suspect.length > 0) {
-    const summary = `suspect, gets nothing new: ${listed(suspect)}; see ${runbook}`
+    const summary = `suspect, receives no new data: ${listed(suspect)}; see ${runbook}`
     codes.push({ code: 'DISK_SUSPECT', severity: 'warning', summary })
   }
   return codes

@@ -1,10 +1,9 @@
 /**
- * Health of nodes, carried out: feeds the pure core with what sessions and probes show, dials nodes when it asks for a
- * probe, and fences a node that is down by a committed entry.
+ * Runs the failure detector (core/health): feeds it session events, probes nodes, and fences those that are down.
  *
- * Invariant: a node is treated as down by others only once `nodeDown` is committed (the disk records say so); until then
- * it is at most suspected, which only moves load away. One that said goodbye is shown as down at once, for nothing on it can be
- * read; it is fenced, and its copies are made elsewhere, only if it does not start again in the time of a silent one.
+ * Invariant: a node is treated as down only once `nodeDown` is committed. Until then it is at most suspected, which
+ * only moves load away. A node that shut down gracefully is shown as down at once, since it serves no reads, but is
+ * fenced and repaired only after the usual timeout.
  */
 
 import { FlapWatch } from '../../../core/health/flaps.ts'
@@ -19,12 +18,12 @@ import type { Topology } from './topology.ts'
 import type { NodeView } from './views.ts'
 
 const probeTimeoutMs = 500
-/** A timer that is so late was not held up by other work. */
+/** A timer this late means that the process was paused, not merely busy. */
 const oversleptMs = 1000
 
-/** How a node went: monotonic times. */
+/** How a node went down. Times are monotonic. */
 export interface Absence {
-  /** It was last heard of then. */
+  /** When it was last heard from. */
   readonly lastGoodMs: number
   readonly detectedMs: number
   readonly reason: string
@@ -37,11 +36,11 @@ export class HealthControl {
   readonly #watch: HealthWatch
   readonly #alarm: Alarm
   readonly #flaps = new FlapWatch()
-  /** Nodes that are not up, as this leader saw them go. */
+  /** Nodes that this leader saw go down. */
   readonly #absences = new Map<NodeId, Absence>()
   readonly #loss: LeaderLoss | undefined
 
-  /** `loss`: the leader before this one fell silent. Nodes that never come here were heard until then. */
+  /** `loss`: set if the previous leader stopped responding. Nodes that never attach count as last seen then. */
   constructor(term: Term, topology: Topology, sessions: Sessions, loss?: LeaderLoss) {
     this.#loss = loss
     this.#term = term
@@ -51,16 +50,16 @@ export class HealthControl {
     this.#alarm = new Alarm(term, () => this.feed({ kind: 'time' }))
   }
 
-  /** Every node of the metadata gets the time a new one has to be heard. */
+  /** Starts a fresh timeout for every known node. */
   start(): void {
-    // After a restart of the whole cluster nodes still start, and refuse connections meanwhile.
+    // Do not probe after a full cluster restart: nodes that are still starting refuse connections.
     const ranOn = this.#loss?.leader !== undefined
     for (const node of this.#topology.nodes.values()) this.#known(node, ranOn && node.record.mode !== 'maintenance')
   }
 
   #known(node: NodeView, dial = false): void {
     const health = node.record.health === 'down' ? 'down' : 'up'
-    // The watch gives no verdict about what it is told, so the view is told here as well.
+    // The detector emits no verdict for a `known` event, so update the topology here.
     this.#topology.setHealth(node.id, health)
     this.feed({ kind: 'known', node: node.id, health, dial: dial && health === 'up' })
   }
@@ -68,7 +67,7 @@ export class HealthControl {
   feed(event: HealthEvent): void {
     const nowMs = this.#term.nowMs()
     const dueMs = this.#watch.nextMs()
-    // A process or machine that was stopped wakes up with its timers first: heartbeats that came meanwhile are still unread.
+    // After a process or machine pause, timers fire before the pending heartbeats are read.
     if (dueMs !== undefined && nowMs - dueMs > oversleptMs) {
       this.#term.log.info('this leader did not run for a while', { lateMs: Math.round(nowMs - dueMs) })
       this.#watch.feed({ kind: 'overslept' }, nowMs)
@@ -81,7 +80,7 @@ export class HealthControl {
     return this.#watch.silentMs(node, this.#term.nowMs()) ?? 0
   }
 
-  /** Nodes whose disks count and that do not speak to this leader, yet or any more: they may be dead, and are known to be soon. */
+  /** Nodes with live disks whose heartbeats are not arriving. They may be dead, which will be known soon. */
   unheard(): NodeId[] {
     const counts = ({ health, record }: NodeView): boolean =>
       health !== 'down' && record.disks.some((disk) => this.#topology.disks.get(disk)?.record.live === true)
@@ -89,18 +88,18 @@ export class HealthControl {
     return nodes.map(({ id }) => id).sort()
   }
 
-  /** Undefined for a node that is up, or that was gone before this leader took office. */
+  /** Undefined if the node is up, or went down before this term. */
   absence(node: NodeId): Absence | undefined {
     return this.#absences.get(node)
   }
 
-  /** The committed record of a node changed: it may be new, and a session that a fence overtook must register again. */
+  /** Handles a committed change of a node's record. If the node was fenced, its session must register again. */
   recordChanged(node: NodeView): void {
     const down = node.record.health === 'down'
     if (this.#watch.silentMs(node.id, this.#term.nowMs()) === undefined) this.#known(node)
     else if (down !== (this.#watch.health(node.id) === 'down') && this.#sessions.of(node.id) === undefined) {
-      // It registered after it was down, or was declared down after it came back, and has no stream that speaks for it.
-      // One that registered is up with its first heartbeat; until then its silence counts.
+      // The record and the detector disagree, and the node has no session. A node that registered is suspected until
+      // its first heartbeat.
       const health = down ? 'down' : 'suspected'
       this.feed({ kind: 'known', node: node.id, health })
       this.#topology.setHealth(node.id, health)
@@ -141,12 +140,12 @@ export class HealthControl {
     this.#topology.setHealth(node, stopped ? 'down' : verdict.kind, verdict.reason)
   }
 
-  /** It is not gone, whether clients reach it or not. */
+  /** True while the node's heartbeats arrive, whether or not clients can reach it. */
   speaks(node: NodeId): boolean {
     return this.#sessions.of(node) !== undefined && this.silentMs(node) < this.#term.config.health.suspectMs / 2
   }
 
-  /** What was announced, by a goodbye or an operator, is no flapping. */
+  /** A graceful shutdown or maintenance does not count as flapping. */
   #noteAbsence(node: NodeId, kind: 'up' | 'suspected'): void {
     const nowMs = this.#term.nowMs()
     const view = this.#topology.nodes.get(node)
@@ -165,7 +164,7 @@ export class HealthControl {
     if (incarnation === undefined) return
     const reply = await this.#term.propose({ kind: 'nodeDown', node, incarnation })
     if (!reply.ok) this.#term.log.warn('node was not fenced', { node, code: reply.code, reason: reply.message })
-    // The effect of the entry refreshes the view, but a node that never registered here has no session to end.
+    // Refresh explicitly: a node that never registered in this term has no session to end.
     this.#topology.nodeChanged(node)
   }
 
@@ -179,7 +178,7 @@ export class HealthControl {
     if (!this.#term.over) this.feed({ kind: 'probed', node, outcome })
   }
 
-  /** Any answer means that the process lives, whatever it thinks of chunk 0. */
+  /** Any reply, even an error about chunk 0, shows that the process is alive. */
   async #dial(address: string): Promise<ProbeOutcome> {
     try {
       const request = { id: 0, offset: 0, length: 0, disk: 0 }

@@ -1,6 +1,4 @@
-/**
- * What storage nodes say of themselves, checked at the door: fields are bounded, of a known kind, and text is fit to be shown.
- */
+/** Validates storage node heartbeats: limits sizes, checks enumerations, and sanitizes text for display. */
 
 import type { SpeedFigures } from '../../../core/health/slow.ts'
 import type { ClientLoad } from '../../../core/repair/budget.ts'
@@ -10,21 +8,21 @@ import { type DiskState, diskStates, scrubStates } from '../../../model/states.t
 import { nameOf, safeCounter } from '../../../wire/checks.ts'
 import type { holdfast } from '../../../wire/messages.ts'
 
-/** What is said of a disk at its registration and with every heartbeat. */
+/** A disk's report, sent at registration and with every heartbeat. */
 export interface DiskFacts {
   readonly state: DiskState
   readonly capacityBytes: number
   readonly usedBytes: number
   readonly freeForNewBytes: number
   readonly chunks: number
-  /** Why it is in its state. */
+  /** The reason for `state`. */
   readonly reason: string
-  /** Its index is damaged: a restart of the node brings back what it held. */
+  /** The index is damaged, and a node restart rebuilds it. */
   readonly restartMends: boolean
   readonly speed: SpeedFigures
 }
 
-/** What a heartbeat said, checked. */
+/** A validated heartbeat. */
 export interface HeartbeatFacts {
   readonly inflightBytes: number
   readonly disks: readonly (DiskFacts & {
@@ -32,9 +30,9 @@ export interface HeartbeatFacts {
     readonly generation: number
     /** Undefined from a node that does not scrub. */
     readonly scrub: ScrubStatus | undefined
-    /** Rises when the disk may lack what it cannot name. */
+    /** Increases when the disk may have lost chunks that it cannot identify. */
     readonly unnamedLosses: number
-    /** Bytes in use that are chunks. */
+    /** The part of `usedBytes` that is chunk data. */
     readonly liveBytes: number
     /** Empty when it is not known. */
     readonly filesystem: string
@@ -42,13 +40,13 @@ export interface HeartbeatFacts {
   readonly corrupt: readonly { readonly chunk: number; readonly disk: DiskNumber; readonly finding: string }[]
   /** Directories that the node could not open. */
   readonly faults: readonly { readonly path: string; readonly reason: string }[]
-  /** The node has no other disks than these, and none that may open yet. */
+  /** The disk list is final: no disk is still opening. */
   readonly complete: boolean
   /** Id of the node's machine. Empty from an older node. */
   readonly machine: string
-  /** What the operator's health command says; undefined without one. */
+  /** The result of the operator's health command, if one is configured. */
   readonly check: NodeCheck | undefined
-  /** What clients met there since the last one; undefined from a node that does not measure it. */
+  /** Client load since the last heartbeat. Undefined if the node does not measure it. */
   readonly clients: ClientFacts | undefined
 }
 
@@ -60,19 +58,18 @@ export interface ClientFacts extends ClientLoad {
   readonly cpuMs: number
 }
 
-/** The word of a health command: `reason` is empty when all is fine. */
+/** The result of a health command. `reason` is empty on success. */
 export interface NodeCheck {
   readonly suspect: boolean
   readonly reason: string
 }
 
-/** A node may have so many disks. */
 export const disksPerNodeMax = 256
 const findingBytesMax = 500
 const reasonBytesMax = 300
 const notesMax = 16
 
-/** `known`: the node's disks in the order of its registration, undefined for those that are none any more. Throws INVALID_ARGUMENT. */
+/** `known`: the node's disks in registration order, undefined for removed ones. Throws INVALID_ARGUMENT. */
 export function heartbeatFacts(
   known: readonly ({ readonly number: DiskNumber; readonly generation: number } | undefined)[],
   heartbeat: holdfast.v1.Heartbeat,
@@ -106,7 +103,7 @@ export function heartbeatFacts(
   return { inflightBytes, disks, corrupt, faults, complete, machine, check, clients: clientLoad(heartbeat.clients) }
 }
 
-/** A node that does not tell it is taken to have nothing but chunks on its disks. */
+/** If a node does not report live bytes, all its used bytes count as chunk data. */
 function liveBytes({ liveBytes: told, chunks, usedBytes }: holdfast.v1.DiskReport): number {
   return told === 0 && chunks > 0 ? safeCounter(usedBytes, 'used_bytes') : safeCounter(told, 'live_bytes')
 }
@@ -125,12 +122,12 @@ function clientLoad(load: holdfast.v1.ClientLoad | null | undefined): ClientFact
   }
 }
 
-/** The beginning of a text, never with half a character at its end: nobody could read the answer that it stands in. */
+/** Truncates without splitting a surrogate pair, which would make the enclosing reply undecodable. */
 function cut(text: string, lengthMax: number): string {
   return text.slice(0, lengthMax).toWellFormed()
 }
 
-/** Text of a node's as it may be shown. */
+/** Sanitizes a node's text for display. */
 function oneLine(text: string): string {
   return cut(text, reasonBytesMax).replace(/[\p{Cc}\p{Cf}]/gu, ' ')
 }

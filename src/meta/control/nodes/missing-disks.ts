@@ -1,10 +1,9 @@
 /**
- * A node that comes with an empty disk while one of its own is missing: most often the missing one is not mounted, and the
- * empty one is the directory below it. Taken for a new disk, it would fill the system's disk with copies.
+ * Rejects an empty disk while another disk of the node is missing. The usual cause is an unmounted disk: accepting its
+ * empty mount point would fill the system disk with replicas.
  *
- * So an empty disk is refused as long as copies on the missing one are needed. They are not when every chunk that it held has its
- * copies without it: who waited for that, as one does to replace a disk, is not asked anything. The node is about to be back with
- * its other disks, so copies on those are there. Metadata keeps no paths, so the missing disk is named by its number.
+ * The disk is accepted once every chunk of the missing disk is fully replicated without it, as after a planned
+ * replacement. Replicas on the node's other disks count. Metadata has no paths, so the error gives the disk number.
  */
 
 import type { DiskChunkRecord } from '../../../core/meta/schema/records.ts'
@@ -16,10 +15,10 @@ import type { DiskView } from './views.ts'
 
 /** Read in a few milliseconds. */
 const pageEntries = 2048
-/** A node waits 10 s for the answer to its registration. What could not be looked at by then is needed. */
+/** A node waits 10 s for its registration. If the check takes longer than this, the disk counts as needed. */
 const lookMs = 5000
 
-/** True when a chunk would have fewer copies than wanted with the disks `here` and without those that are away. */
+/** True when a chunk is under-replicated, counting its available replicas and those on the disks `here`. */
 function isShort(topology: Topology, here: ReadonlySet<string>, { copies, replicas }: DiskChunkRecord): boolean {
   const there = new Set(topology.counted(replicas).map(({ disk }) => disk))
   for (const { disk, state } of replicas) {
@@ -29,7 +28,7 @@ function isShort(topology: Topology, here: ReadonlySet<string>, { copies, replic
   return there.size < copies
 }
 
-/** True when copies on `missing` would be missed. */
+/** True when replicas on `missing` are still needed. */
 async function isNeeded(
   term: Term,
   topology: Topology,
@@ -39,7 +38,7 @@ async function isNeeded(
   const untilMs = term.nowMs() + lookMs
   for (let from = 0; ; ) {
     const page = await term.queries.diskChunks(missing.number, from, pageEntries)
-    // A disk that was not given up yet is missed by nobody so far.
+    // The disk is not fenced yet, so its replicas have not been repaired.
     if (missing.record.live && page.length > 0) return true
     if (page.some(({ record }) => isShort(topology, here, record))) return true
     const last = page.at(-1)
@@ -49,7 +48,7 @@ async function isNeeded(
   }
 }
 
-/** Throws CONDITION_FAILED when `node`, which comes with `disks`, lacks one that is needed. */
+/** Throws CONDITION_FAILED if `node` registers with `disks` and a needed disk is missing. */
 export async function checkMissing(
   term: Term,
   topology: Topology,
@@ -63,7 +62,7 @@ export async function checkMissing(
     if (!(await isNeeded(term, topology, view, here))) continue
     throw new StoreError(
       'CONDITION_FAILED',
-      `it is empty, while disk ${number} of node ${node} is missing and its copies are needed: mount that one and start the node again; if it is gone for good, start the node once with --empty-disk accept`,
+      `it is empty, but disk ${number} of node ${node} is missing and its replicas are still needed: mount that disk and restart the node; if it is permanently lost, start the node once with --empty-disk accept`,
     )
   }
 }

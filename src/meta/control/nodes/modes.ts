@@ -1,9 +1,8 @@
 /**
- * What people say of nodes, carried on by the leader: a maintenance ends by itself, a node that stops in order gets a
- * short one, and what is removed is followed until nothing is listed on it any more.
+ * Drives node modes: ends an expired maintenance, grants a short one on graceful shutdown, and tracks removed disks
+ * until no replica is listed on them.
  *
- * The modes themselves are in the replicated state, so a new leader goes on where the last one was. What a mode means for
- * copies is decided where they are judged (core/repair/class.ts).
+ * Modes are replicated state, so a new leader resumes this work. core/repair/class.ts has their effect on repair.
  */
 
 import type { DiskChunkRecord, NodeRecord } from '../../../core/meta/schema/records.ts'
@@ -13,15 +12,12 @@ import { Alarm, Pump, type Term } from '../runtime/leader-context.ts'
 import type { Topology } from './topology.ts'
 import type { NodeView } from './views.ts'
 
-/** Entries of a removed disk looked at, and named in one command, at once. */
+/** Entries per page of a removed disk, and chunks per `forgetReplicas` command. */
 const pageEntries = 512
 const forgetMax = 256
-/** Chunks remembered one by one; beyond, the disk is walked again. */
+/** Chunks tracked individually. Beyond this, the disk is scanned again. */
 const goneMax = 65_536
-/**
- * How often a removed disk is asked for a first entry that is left: most go with the copies that replace them, which nobody
- * reports by disk, and one look at one key is cheaper than to follow each.
- */
+/** How often to check whether a removed disk is empty. Reading one key is cheaper than tracking each repair. */
 const lookMs = 2_000
 /** Commands and fields of this file need this cluster version. */
 const modesVersion = 2
@@ -29,13 +25,13 @@ const modesVersion = 2
 export class Modes {
   readonly #term: Term
   readonly #topology: Topology
-  /** No node there is can take another copy of the chunk. */
+  /** True when no node can take another replica of the chunk. */
   readonly #placeless: (chunk: ChunkId) => boolean
   readonly #maintenance: Alarm
   readonly #removed = new Set<DiskNumber>()
-  /** Removed disks whose entries are to be walked: at first, and when other copies may count that did not. */
+  /** Removed disks to scan: initially, and whenever replicas elsewhere become valid. */
   readonly #toWalk = new Set<DiskNumber>()
-  /** Chunks whose replica on the removed disk was ordered away: nobody will delete it there, so it is only forgotten. */
+  /** Replicas pending deletion on removed disks. No node will delete them, so they are only forgotten. */
   readonly #gone = new Map<DiskNumber, Set<ChunkId>>()
   readonly #removal: Pump
   readonly #look: Alarm
@@ -54,7 +50,6 @@ export class Modes {
     for (const disk of this.#topology.disks.values()) if (disk.record.removed) this.removed(disk.number)
   }
 
-  /** The record of a node changed. */
   changed(node: NodeView, before: NodeRecord | undefined): void {
     this.#watch(node)
     if (before !== undefined && before.mode !== node.record.mode) {
@@ -62,7 +57,6 @@ export class Modes {
     }
   }
 
-  /** A disk is known to be removed. */
   removed(disk: DiskNumber): void {
     if (this.#removed.has(disk)) return
     this.#removed.add(disk)
@@ -70,21 +64,21 @@ export class Modes {
     this.#removal.kick()
   }
 
-  /** A disk is not removed: if it was, its node was taken back, and what is given up on it is deleted there again. */
+  /** The disk is not removed. If its node was reactivated, deletions on it are carried out normally again. */
   kept(disk: DiskNumber): void {
     if (!this.#removed.delete(disk)) return
     this.#toWalk.delete(disk)
     this.#gone.delete(disk)
   }
 
-  /** A disk counts that did not: what was kept for want of it may go now. */
+  /** Another disk became valid, so more replicas on removed disks may be dispensable. */
   counts(): void {
     if (this.#removed.size === 0) return
     for (const disk of this.#removed) this.#toWalk.add(disk)
     this.#removal.kick()
   }
 
-  /** A replica was ordered away. False when its disk is not removed: then it is deleted there. */
+  /** A replica was marked for deletion. Returns false if its disk is not removed, so its node must delete it. */
   deleting(disk: DiskNumber, chunk: ChunkId): boolean {
     if (!this.#removed.has(disk)) return false
     const gone = this.#gone.get(disk) ?? new Set()
@@ -95,13 +89,13 @@ export class Modes {
     return true
   }
 
-  /** The node said that it stops: it gets the time of a restart before its copies are made elsewhere. */
+  /** Gives a node that shut down gracefully time to restart before repair begins. */
   stopped(node: NodeId): void {
     const { stopGraceMs } = this.#term.config.repair
     if (stopGraceMs === 0 || this.#term.version < modesVersion) return
     if (this.#topology.nodes.get(node)?.record.mode !== 'active') return
     const untilMs = this.#term.env.clock.wallMs() + stopGraceMs
-    this.#term.run('note a stop in order', async () => {
+    this.#term.run('record a graceful shutdown', async () => {
       await this.#term.propose({ kind: 'maintain', node, untilMs, stopped: true })
     })
   }
@@ -133,19 +127,19 @@ export class Modes {
       await this.#forgetReplicas(disk, gone)
       const [first] = await this.#term.queries.diskChunks(disk, 0, 1)
       if (first !== undefined) {
-        // What repair waited for may have turned out to have no place: then others like it can go, too.
+        // Repair may have found no target for this chunk. Then similar chunks can be forgotten too.
         if (this.#isMissable(disk, first)) this.#toWalk.add(disk)
         continue
       }
       this.#removed.delete(disk)
-      // Taken back meanwhile: it is no longer removed, and apply leaves it alone.
+      // If the disk was reactivated meanwhile, `apply` ignores this.
       await this.#term.propose({ kind: 'forgetDisk', disk })
       this.#term.log.info('removed disk forgotten: nothing is listed on it', { disk })
     }
     if (this.#removed.size > 0) this.#look.setEarlier(this.#term.nowMs() + lookMs)
   }
 
-  /** What can be missed now; the rest goes with the copies that take its place. */
+  /** Forgets the replicas that are dispensable now. The rest go as repair replaces them. */
   async #walk(disk: DiskNumber): Promise<void> {
     let from: ChunkId = 0
     for (;;) {
@@ -162,8 +156,8 @@ export class Modes {
   }
 
   /**
-   * True when nobody has to know any more that the removed disk had the chunk: it has its copies, or a majority of them and no
-   * node for a further one, which may be so for ever. Should the disk come back, what it holds is found and counts again.
+   * True when the removed disk's replica can be forgotten: the chunk is fully replicated, or has a majority and no
+   * target for more, which may never change. If the disk returns, reconciliation finds its replicas again.
    */
   #isMissable(
     disk: DiskNumber,

@@ -1,11 +1,10 @@
 /**
- * The leader's end of one node's stream: orders down, results up.
+ * The leader's end of a storage node's stream: sends commands ("orders") and matches their results.
  *
- * Every order carries the fence, a number that is unique in the term, and a deadline that is shorter on the node than
- * here, so that an order is never given up here while the node may still carry it out. A result is matched by order
- * number on the stream the order went out on; anything else is ignored, so a late result of an old stream means nothing.
- * Bounds: `ordersMax` orders outstanding on a stream, `pagesMax` pages of a report that are not looked at yet. The stream
- * itself is never paused: whoever looks at a page may need an answer that comes behind the next pages, and heartbeats do.
+ * Each command carries the fencing token, a number unique in the term, and a deadline. The leader waits longer than
+ * that deadline, so it never abandons a command that the node may still run. Results match only on the same stream.
+ * The stream is never paused, because heartbeats and replies that a page's consumer needs arrive behind report pages.
+ * `ordersMax` limits outstanding commands and `pagesMax` unprocessed pages instead.
  */
 
 import type { SpanDigest } from '../../../core/chunk/span-digest.ts'
@@ -24,31 +23,31 @@ export type OrderBody = Pick<
 >
 
 export interface OrderDone {
-  /** Generation of the disk that the result was reached under. */
+  /** The disk generation under which the node produced the result. */
   readonly generation: number
   readonly ids: readonly ChunkId[]
-  /** Those of `ids` that are not held because their bytes are in quarantine. */
+  /** The subset of `ids` that is missing because it is quarantined. */
   readonly quarantined: readonly ChunkId[]
   readonly bytes: number
-  /** Disk that a copy came from; 0: from none, or the node is too old to say. */
+  /** The source disk of a copy. 0: none, or an older node did not report it. */
   readonly source: DiskNumber
   readonly digests: readonly SpanDigest[]
   /** The span to ask for next; 0: there are no more. */
   readonly digestsUntil: ChunkId
 }
 
-/** One page of held ids: all that the disk holds in [from, until). */
+/** All chunk ids that the disk holds in [from, until). */
 export interface ReportPage {
   readonly from: ChunkId
   readonly until: ChunkId
   readonly ids: readonly ChunkId[]
 }
 
-/** How far one order of a report came. */
+/** The progress made by one report command. */
 interface ReportPart {
   readonly until: ChunkId
   readonly ids: number
-  /** More pages came than were taken in. */
+  /** Pages beyond `pagesMax` were dropped. */
   readonly cut: boolean
 }
 
@@ -60,9 +59,9 @@ interface Outstanding {
 }
 
 const ordersMax = 256
-/** As many full pages as one lease's ids can fill. */
+/** Enough for all ids of one lease. */
 const pagesMax = 16
-/** Ids that one order of a report is meant to bring. */
+/** Target number of ids per report command. */
 const partIds = (pagesMax / 2) * limits.reportPageMax
 const spanGrowthMax = 1024
 
@@ -82,8 +81,8 @@ export class Orders {
   }
 
   /**
-   * Gives one order. Rejects with what the node answered, TIMEOUT when it did not answer, UNAVAILABLE when the stream
-   * went away (the order may have been carried out), OVERLOADED when too many orders are outstanding.
+   * Sends one command. Rejects with the node's error, TIMEOUT, OVERLOADED if too many are outstanding, or UNAVAILABLE
+   * if the stream closed (the command may have run).
    */
   give(body: OrderBody, deadlineMs: number): Promise<OrderDone> {
     return new Promise((resolve, reject) => {
@@ -93,9 +92,8 @@ export class Orders {
   }
 
   /**
-   * Asks for the ids that a disk holds in [from, to). `take` gets the pages in order, one at a time. The range is asked
-   * for in parts that fit `pagesMax`, as far as can be guessed; what comes beyond that is dropped and asked for again.
-   * Resolves after the last page was taken. `deadlineMs` is that of each part.
+   * Lists the ids that a disk holds in [from, to), passing pages to `take` in order, one at a time. Requests parts
+   * estimated to fit `pagesMax`; excess pages are dropped and requested again. `deadlineMs` applies to each part.
    */
   async report(
     disk: DiskNumber,
@@ -165,7 +163,7 @@ export class Orders {
     if (waiting === undefined) return
     if (result.code !== '') {
       const code = isErrorCode(result.code) ? result.code : 'INTERNAL'
-      waiting.fail(new StoreError(code, result.message === '' ? `node ${this.node} failed an order` : result.message))
+      waiting.fail(new StoreError(code, result.message === '' ? `node ${this.node} failed a command` : result.message))
       return
     }
     const { generation, ids, quarantined, bytes, source, digests, digestsUntil } = result
@@ -198,7 +196,7 @@ export class Orders {
     return waiting
   }
 
-  /** The number of the order; 0 when it was refused. */
+  /** Returns the command's number, or 0 if it was rejected. */
   #send(
     body: Omit<holdfast.v1.MetaOrder.$Properties, 'body'>,
     deadlineMs: number,
@@ -209,12 +207,12 @@ export class Orders {
       return 0
     }
     if (this.#outstanding.size >= ordersMax) {
-      waiting.fail(new StoreError('OVERLOADED', `node ${this.node} has ${ordersMax} orders to do already`))
+      waiting.fail(new StoreError('OVERLOADED', `node ${this.node} already has ${ordersMax} outstanding commands`))
       return 0
     }
     const order = this.#nextOrder()
     const timer = this.#term.after(deadlineMs * 1.5 + 1000, () => {
-      this.#take(order)?.fail(new StoreError('TIMEOUT', `node ${this.node} did not answer an order in time`))
+      this.#take(order)?.fail(new StoreError('TIMEOUT', `node ${this.node} did not answer a command in time`))
     })
     this.#outstanding.set(order, { ...waiting, timer })
     this.#stream.send({ ...body, order, term: this.#term.fence, deadlineMs })
@@ -222,13 +220,13 @@ export class Orders {
   }
 }
 
-/** Ids to ask for next, when the last `span` of them held `ids`. */
+/** The size of the next id range, given that the last `span` contained `ids` chunks. */
 function nextSpan(span: number, ids: number): number {
   const growth = Math.min(spanGrowthMax, partIds / Math.max(1, ids))
   return Math.min(Math.max(leaseSpan, Math.floor(span * growth)), Number.MAX_SAFE_INTEGER)
 }
 
-/** Undefined when the page does not go on where the last one ended, or its ids are not sorted within it. */
+/** Undefined if the page does not continue the previous one, or its ids are unsorted or out of range. */
 function pageOf(report: holdfast.v1.RangeReport, from: ChunkId, to: ChunkId): ReportPage | undefined {
   if (report.ids.length > limits.reportPageMax || report.until <= from || report.until > to) return undefined
   let last = from - 1

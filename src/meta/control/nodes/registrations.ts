@@ -1,8 +1,7 @@
 /**
- * Registration of storage nodes: who may speak for a node and its disks, and what of it goes into the log.
+ * Registers storage nodes: checks that a process may represent a node and its disks, and commits the registration.
  *
- * Registrations of one node may overtake each other, on the way and here. The later one must be the last in the log: what
- * the one of before does not name would be fenced.
+ * One node's registrations can be reordered. The newest must commit last, or disks only it names would be fenced.
  */
 
 import { Mutex } from '../../../base/async/mutex.ts'
@@ -20,36 +19,33 @@ import { diskFacts, disksPerNodeMax } from './heartbeat.ts'
 import type { NodeStream } from './orders.ts'
 import { notLeader, type Term } from '../runtime/leader-context.ts'
 
-/** A process that speaks for a node now. */
+/** The process that currently represents a node. */
 interface Speaker {
   readonly node: NodeId
   readonly incarnation: string
   readonly disks: readonly { readonly id: string }[]
   readonly address: string
-  /** When it said something last. */
+  /** When its last message arrived. */
   readonly heardMs: number
 }
 
 export interface RegistrationHost {
   /** The disk is known, and was not removed. */
   keeps(disk: string): boolean
-  /** The process that speaks for the node, when one is attached. */
+  /** The node's attached process, if any. */
   of(node: NodeId): Speaker | undefined
   all(): readonly Speaker[]
   isOpen(stream: NodeStream): boolean
-  /**
-   * A node comes with these disks; what it gives is called when they are not registered. Throws OVERLOADED when with the new ones
-   * among them there were too many.
-   */
+  /** Reserves slots for new disks. Returns a function that releases them. Throws OVERLOADED at the disk limit. */
   coming(disks: readonly string[]): () => void
-  /** A node comes with disks made of empty directories. Throws CONDITION_FAILED when they are not to be taken for new. */
+  /** Checks a node that has newly formatted disks. Throws CONDITION_FAILED if they must not be accepted. */
   blank(node: NodeId, disks: readonly string[]): Promise<void>
 }
 
-/** What is in the log of a node that has registered. */
+/** The result of a committed registration. */
 interface Registered {
   readonly cluster: ClusterRecord
-  /** In the order of Register, without those that are left out. */
+  /** In the order of Register, without the omitted disks. */
   readonly disks: Extract<Reply, { kind: 'registered' }>['disks']
   readonly address: string
 }
@@ -59,14 +55,14 @@ interface Latest {
   readonly stream: NodeStream
   readonly incarnation: string
   readonly sequence: number
-  /** Its registrations go into the log one after the other. */
+  /** Serializes the node's proposals. */
   readonly turns: Mutex
 }
 
-/** What a process had sent before its end is read within this, and the end of its stream. */
+/** The last messages of a dead process, and the end of its stream, arrive within this time. */
 const remnantMs = 500
 const lookMs = 100
-/** Who says nothing for so long gives way, however patient the cluster is: the new one waits 10 s for its answer. */
+/** A process silent for this long is replaced whatever `suspectMs` is, because the new one waits only 10 s. */
 const silentMaxMs = 5000
 
 export class Registrations {
@@ -75,7 +71,7 @@ export class Registrations {
   readonly #latest = new Map<NodeId, Latest>()
   /** Known nodes that follow a later incarnation of the cluster, and which. */
   readonly #gone = new Map<NodeId, number>()
-  /** The latest of these incarnations, of any node. */
+  /** The highest such incarnation seen from any node. */
   #incarnationSeen = 0
 
   constructor(term: Term, host: RegistrationHost) {
@@ -83,7 +79,7 @@ export class Registrations {
     this.#host = host
   }
 
-  /** The later incarnation of the cluster that the node follows, so that it will not come back here; undefined: none. */
+  /** The later cluster incarnation that the node follows, if any. Such a node never returns here. */
   laterOf(node: NodeId): number | undefined {
     return this.#gone.get(node)
   }
@@ -93,7 +89,7 @@ export class Registrations {
     return this.#latest.get(node)?.stream === stream
   }
 
-  /** Registers the node that speaks on the stream. Throws why it may not speak for the node or its disks, or what is wrong in the request. */
+  /** Registers the stream's node. Throws if the request is invalid, or the process may not represent the node. */
   async register(stream: NodeStream, request: holdfast.v1.Register): Promise<Registered> {
     this.#term.check()
     const cluster = await this.#term.queries.cluster()
@@ -116,7 +112,7 @@ export class Registrations {
     }
     const told = registration(request)
     await this.#checkAlone(stream, request)
-    // A node names a failed disk for as long as its process runs: one that was removed meanwhile would be back, as a new one.
+    // A node reports a failed disk until it restarts. Omit a removed one, which would otherwise return as new.
     const disks = told.disks.filter(({ id, state }) => state !== 'failed' || this.#host.keeps(id))
     const proposal = { ...told, disks }
     const ids = disks.map((disk) => disk.id)
@@ -138,10 +134,7 @@ export class Registrations {
     }
   }
 
-  /**
-   * Two processes with one name, or with one disk, would take each other's place for ever, and the disks of neither would count: the one
-   * that speaks stays. Throws LOCKED.
-   */
+  /** Throws LOCKED if another live process has the same node id or disk. The two would replace each other endlessly. */
   async #checkAlone(stream: NodeStream, request: holdfast.v1.Register): Promise<void> {
     const { node } = request
     const sinceMs = this.#term.nowMs()
@@ -152,7 +145,7 @@ export class Registrations {
       if (there.heardMs - sinceMs > remnantMs) {
         const why =
           there.node === node
-            ? `node ${node} runs at ${there.address} already: give this one another --id and a disk of its own, or stop that one`
+            ? `node ${node} is already running at ${there.address}: give this node a different --id and its own disk, or stop the other one`
             : `a disk of node ${node} is a copy of one that node ${there.node} at ${there.address} uses: give this node an empty directory`
         throw new StoreError('LOCKED', why)
       }
@@ -162,7 +155,7 @@ export class Registrations {
     throw wentAway(node)
   }
 
-  /** Another process that speaks for the node, or for one of its disks: a directory that was copied before any cluster had it. */
+  /** Another process with this node id or one of its disk ids, as when a directory was cloned before first use. */
   #rivalOf({ node, incarnation, disks }: holdfast.v1.Register): Speaker | undefined {
     const there = this.#host.of(node)
     if (there !== undefined && there.incarnation !== incarnation) return there
@@ -170,23 +163,23 @@ export class Registrations {
     return this.#host.all().find((other) => other.node !== node && other.disks.some(({ id }) => ids.has(id)))
   }
 
-  /** Notes the registration as the latest of its node. Throws when a later one of the same process came before it. */
+  /** Records the node's latest registration. Throws if a newer one from the same process has already arrived. */
   #comes(stream: NodeStream, { node, incarnation, sequence }: holdfast.v1.Register): Mutex {
     const before = this.#latest.get(node)
-    // Of a program that does not count them, the one that comes last is the latest.
+    // Older versions send no sequence number, so the last to arrive wins.
     if (before?.incarnation === incarnation && sequence < before.sequence) throw overtaken(node)
     const turns = before?.turns ?? new Mutex()
     this.#latest.set(node, { stream, incarnation, sequence, turns })
     return turns
   }
 
-  /** A node that has followed a later leader obeys this one no more; after a recovery or a restore it never will again. */
+  /** Rejects a node that has seen a later leader. After a recovery or restore, that is permanent. */
   #checkFence({ node, termSeen }: holdfast.v1.Register, isKnown: boolean): void {
     if (termSeen <= this.#term.fence) return
     const [seen, own] = [incarnationOf(termSeen), incarnationOf(this.#term.fence)]
     if (seen <= own) throw notLeader(this.#term.replicator)
-    const why = `node ${node} has followed incarnation ${seen} of the cluster and this is ${own}: stop these meta nodes, or if they were recovered last, recover again until it is above that; if restored, restore again with --seen ${seen}`
-    // Nodes come back every second.
+    const why = `node ${node} has followed cluster incarnation ${seen}, but these meta nodes have ${own}: stop them; if they are the latest recovery, recover again until their incarnation is higher; if they are the latest restore, restore again with --seen ${seen}`
+    // Log only once: nodes retry every second.
     if (seen > this.#incarnationSeen)
       this.#term.log.warn('a storage node follows a later incarnation', { node, seen, own, reason: why })
     this.#incarnationSeen = Math.max(this.#incarnationSeen, seen)
@@ -195,8 +188,8 @@ export class Registrations {
   }
 
   /**
-   * A disk that holds an id beyond every one that was handed out is newer than this metadata: its ids must not be handed
-   * out again, and nothing may be deleted until someone has looked (docs/RULES.md, rule 2).
+   * A disk with a chunk id that was never allocated is newer than this metadata. Its ids must not be reused, and
+   * deletes are held until an operator has checked (docs/RULES.md, rule 2).
    */
   async #reserveIds(request: holdfast.v1.Register, nextChunk: number): Promise<void> {
     let highest = 0
@@ -212,13 +205,13 @@ export class Registrations {
   }
 }
 
-/** Not FENCED: to a node that would mean that these meta nodes are outdated. When it comes again it hears who has its name. */
+/** Not FENCED, which a node takes to mean that these meta nodes are outdated. Its retry reveals any id conflict. */
 export function overtaken(node: NodeId): StoreError {
   return new StoreError('UNAVAILABLE', `node ${node} has registered again on another stream`)
 }
 
 export function wentAway(node: NodeId): StoreError {
-  return new StoreError('CANCELLED', `node ${node} went away`)
+  return new StoreError('CANCELLED', `node ${node} disconnected`)
 }
 
 function registration(request: holdfast.v1.Register): {

@@ -1,10 +1,8 @@
 /**
- * Attached storage nodes: heartbeats, and the one live stream per node that orders go out on.
+ * The sessions of attached storage nodes. Each node has one live stream for heartbeats and commands.
  *
- * A stream's first message is Register (registrations.ts). The node is attached with its first heartbeat after the registration was
- * committed and answered: before it, the node may still be writing its new identity and cannot take orders. A second
- * stream of the same node takes the place of the first. Nothing that comes on a stream is believed before its
- * registration, and fields are checked at the door (heartbeat.ts).
+ * The first message is Register (registrations.ts), and nothing is trusted before it. The node attaches with its first
+ * heartbeat after that, because until then it may still be writing its identity. A new stream replaces the old.
  */
 
 import { asStoreError, StoreError } from '../../../model/errors.ts'
@@ -25,12 +23,11 @@ export interface Session {
   readonly node: NodeId
   readonly incarnation: string
   readonly disks: readonly SessionDisk[]
-  /** The same in the order of Register and of every heartbeat; undefined for one that was removed. */
+  /** The disks in the order of Register and of heartbeats. Undefined for a removed disk. */
   readonly told: readonly (SessionDisk | undefined)[]
   readonly orders: Orders
-  /** Where its process is. */
   readonly address: string
-  /** When it said something last. */
+  /** When its last message arrived. */
   heardMs: number
 }
 
@@ -40,7 +37,7 @@ export interface SessionEvents extends Pick<RegistrationHost, 'keeps' | 'coming'
   /** The answer to the heartbeat is sent when the promise resolves, and not at all when it rejects. */
   heartbeat(session: Session, facts: HeartbeatFacts): Promise<void> | undefined
   lost(session: Session, orderly: boolean): void
-  /** No chunk id from here on was given out in a writer lease. */
+  /** The first chunk id that no writer lease has covered. */
   readonly idsEnd: ChunkId
 }
 
@@ -55,7 +52,7 @@ export class Sessions {
   readonly #registrations: Registrations
   #orders = 0
 
-  /** Registrations wait for `loaded`: the view of the nodes they are about. */
+  /** Registrations wait for `loaded`, because they need the topology. */
   constructor(term: Term, events: SessionEvents, loaded: Promise<void>) {
     this.#term = term
     this.#events = events
@@ -83,17 +80,16 @@ export class Sessions {
     return [...this.#byNode.values()]
   }
 
-  /** Highest version that the node's program supports; 0 when it did not register in this term. */
+  /** The highest version that the node's binary supports. 0 if it has not registered in this term. */
   versionOf(node: NodeId): number {
     return this.#versions.get(node) ?? 0
   }
 
-  /** The later incarnation of the cluster that the node follows, so that it will not come back here; undefined: none. */
+  /** The later cluster incarnation that the node follows, if any. Such a node never returns here. */
   laterOf(node: NodeId): number | undefined {
     return this.#registrations.laterOf(node)
   }
 
-  /** Takes a new stream. */
   accept(stream: NodeStream): void {
     let session: Session | undefined
     let registering = false
@@ -208,7 +204,7 @@ export class Sessions {
     }
   }
 
-  /** Where the meta nodes say that they are reached; the configured addresses until they have told. */
+  /** The meta nodes' advertised addresses, or the configured ones until those are known. */
   #metaAddresses(): string[] {
     const told = this.#term.replicator.status().peers.flatMap((peer) => peer.addresses)
     return told.length > 0 ? told : this.#term.config.peers.map((peer) => peer.address)

@@ -1,12 +1,11 @@
 /**
- * The leader's view of nodes and disks: the committed records, what heartbeats add to them, and the placement table.
+ * The leader's in-memory view of nodes and disks: committed records, heartbeat data and the placement table. It lags
+ * slightly behind the committed state, so `apply` rechecks every decision based on it.
  *
- * Kept in memory because a put's placement and a reader's list of copies are answered from it. It follows the committed
- * records by effects, a moment behind; nothing is decided by it alone that `apply` does not check again.
- * Invariants: a disk weighs something in the placement only while its node is up and active and the disk is live, ok and
- * not slow, and its node not suspect by its own health command (meta/control/placement/place-chunks.ts says when a put takes suspect ones all the same);
- * it weighs nothing while it fails to say what it holds, for no copy on it would count;
- * a replica counts only while its disk is live and reconciled and its node not known to be gone.
+ * Invariants:
+ * - A disk has placement weight only while its node is up, active and not suspect, and the disk is live, ok, not slow
+ *   and able to list its chunks. placement/place-chunks.ts has the exception for suspect disks.
+ * - A replica is valid only while its disk is live and reconciled, and its node is not known to be down.
  */
 
 import { withRoom } from '../../../core/meta/replicas/chunks.ts'
@@ -34,37 +33,34 @@ import {
   shownReplicaState,
 } from './views.ts'
 
-/** Told after the view has changed. */
+/** Called after the view has changed. */
 export interface TopologyEvents {
   disk(before: DiskRecord | undefined, after: DiskView): void
   node(after: NodeView, before: NodeRecord | undefined): void
   /** Its node runs without the disk. */
   gone(disk: DiskNumber): void
-  /** A disk takes new copies, or what is moved, that did not before; or what it holds is firm that was not, or no longer so. */
+  /** A disk began to accept new replicas or moves, or its `healthy` flag changed. */
   worth(): void
-  /** There are more zones than before: what stands in too few of them may be spread. */
+  /** The number of zones grew, so chunks in too few zones can be spread. */
   zones(): void
 }
 
-/** How long a disk whose node had no room for a copy is left alone: heartbeats may be a moment behind its puts. */
+/** How long to avoid a disk after NO_SPACE. Its heartbeats may lag behind its writes. */
 const refusalMs = 30_000
 const inflightHalvingBytes = 64 * 1024 * 1024
-/** What moves that can wait leave to clients' puts: this share of a disk within these bounds. Large disks may be full of other files. */
+/** Space that non-urgent moves leave for client writes. Capped, since a large disk may be full of other files. */
 const keptShare = 0.05
 const keptBytesMin = 4 * limits.chunkBytesMax
 const keptBytesMax = 8 * 2 ** 30
-/**
- * Until a heartbeat tells, a copy is taken to need so many times its length: where it does not fit the rest of an extent, that rest, which
- * may be nearly as long, is no room any more.
- */
+/** Until the next heartbeat, a copy counts at twice its length: if it does not fit an extent, the rest is wasted. */
 const unheardCopyFactor = 2
-/** What the room of an unsteady node is worth: less than that of any other, and more than none. */
+/** Weight factor of a flapping node: the last choice, but still usable. */
 const unsteadyShare = 1 / 1024
 
 export class Topology {
   readonly nodes = new Map<NodeId, NodeView>()
   readonly disks = new Map<DiskNumber, DiskView>()
-  /** Where wrong bytes were found: of what was given up there, nobody knows any more whether it is good. */
+  /** Disks on which corruption was found. Their replicas pending deletion can no longer be assumed intact. */
   readonly rotten = new Set<DiskNumber>()
   readonly filesystems = new SharedFilesystems()
   readonly placement: PlacementTable
@@ -106,7 +102,6 @@ export class Topology {
     })
   }
 
-  /** Its committed record changed. */
   nodeChanged(node: NodeId): void {
     this.#staleNodes.add(node)
     if (this.#loaded) this.#refresh.kick()
@@ -117,10 +112,7 @@ export class Topology {
     if (this.#loaded) this.#refresh.kick()
   }
 
-  /**
-   * Keeps room for those of `ids` that are new, until they are here or what it gives is called. Throws OVERLOADED when the cluster
-   * would have too many disks with them.
-   */
+  /** Reserves slots for new disk ids, and returns a function that releases them. Throws OVERLOADED at the limit. */
   expect(ids: readonly string[]): () => void {
     const max = limits.disksMax
     if (this.disks.size + this.#expected.size + ids.length > max) {
@@ -130,7 +122,7 @@ export class Topology {
       if (fresh > 0 && all.size + fresh > max) {
         throw new StoreError(
           'OVERLOADED',
-          `the cluster has ${all.size} disks, of ${max} at most, and ${fresh} more would join: remove nodes and disks that are gone for good ("holdfast node remove")`,
+          `the cluster has ${all.size} disks, and ${fresh} more would exceed the limit of ${max}: remove nodes and disks that are permanently lost ("holdfast node remove")`,
         )
       }
     }
@@ -145,7 +137,7 @@ export class Topology {
     return [...this.disks.values()].some(({ record }) => record.id === id && !record.removed)
   }
 
-  /** `reason`: empty when nothing new is known. */
+  /** An empty `reason` keeps the previous one. */
   setHealth(node: NodeId, health: Health, reason = ''): void {
     const view = this.nodes.get(node)
     if (view === undefined) return
@@ -156,7 +148,7 @@ export class Topology {
     this.#reweighNode(view)
   }
 
-  /** The leader finds the disk slow, for this reason, or no longer. */
+  /** Marks the disk as slow. An undefined `reason` clears the mark. */
   setSlow(disk: DiskNumber, reason: string | undefined): void {
     const view = this.disks.get(disk)
     if (view === undefined) return
@@ -164,7 +156,7 @@ export class Topology {
     this.#reweigh(view)
   }
 
-  /** The disk does not say what it holds, however often it is asked. */
+  /** Marks a disk that repeatedly failed to list its chunks. */
   setUnlisted(disk: DiskNumber): void {
     const view = this.disks.get(disk)
     if (view === undefined || view.record.reconciled) return
@@ -172,7 +164,6 @@ export class Topology {
     this.#reweigh(view)
   }
 
-  /** What a heartbeat says of the disks, by number. */
   heartbeat(
     node: NodeId,
     inflightBytes: number,
@@ -211,12 +202,12 @@ export class Topology {
     this.#reweighNode(view)
   }
 
-  /** It has not come and gone lately, or has stayed for long enough since. */
+  /** True unless the node has been flapping recently. */
   isSteady({ unsteady }: NodeView): boolean {
     return (unsteady?.steadyAtMs ?? 0) <= this.#term.nowMs()
   }
 
-  /** The node had no room for a copy on this disk. Heartbeats after the pause bring the disk back. */
+  /** The disk rejected a copy for lack of space. The first heartbeat after `refusalMs` restores its weight. */
   refused(disk: DiskNumber): void {
     const view = this.disks.get(disk)
     if (view === undefined) return
@@ -229,7 +220,7 @@ export class Topology {
     return view === undefined ? undefined : this.nodes.get(view.record.node)
   }
 
-  /** The replicas that count now. `moving`: disk that its copy is to leave, though the node stays. */
+  /** The valid, available replicas. `moving`: the disk that the balancer is moving a replica off. */
   counted(replicas: readonly ReplicaRecord[], moving?: DiskNumber): CountedCopy[] {
     const out: CountedCopy[] = []
     for (const replica of replicas) {
@@ -249,7 +240,7 @@ export class Topology {
     return out
   }
 
-  /** Disks whose copies would count again if they came back. */
+  /** Unavailable disks whose replicas become valid again if they return. */
   returnable(replicas: readonly ReplicaRecord[]): DiskNumber[] {
     const disks: DiskNumber[] = []
     for (const replica of replicas) {
@@ -261,12 +252,12 @@ export class Topology {
     return disks
   }
 
-  /** True when a chunk with these replicas can list a copy on one more disk. */
+  /** True when the replica list has a free slot. */
   hasRoom(replicas: readonly ReplicaRecord[]): boolean {
     return withRoom(replicas, (disk) => this.disks.get(disk)?.record.live === true) !== undefined
   }
 
-  /** Copies that are away by intent, and the wall time by which the last of them is expected back. */
+  /** Counts the replicas in planned downtime, with the wall time by which all should be back. */
   expected(replicas: readonly ReplicaRecord[]): { copies: number; untilMs: number } {
     let copies = 0
     let untilMs = 0
@@ -283,12 +274,12 @@ export class Topology {
     return { copies, untilMs }
   }
 
-  /** Zones with a live disk that stays. */
+  /** Zones with a live disk on a node that is not draining. */
   get zones(): number {
     return (this.#zones ??= this.#countZones(({ live }) => live))
   }
 
-  /** Zones with a disk that stays, whether it is up or down. */
+  /** Like `zones`, but includes zones that are down. */
   get memberZones(): number {
     return (this.#memberZones ??= this.#countZones(({ removed }) => !removed))
   }
@@ -302,7 +293,7 @@ export class Topology {
     return zones.size
   }
 
-  /** Share of the disk that is in use; `lessBytes`: once so many bytes have gone. */
+  /** The used fraction of the disk, after subtracting `lessBytes`. */
   fullness(disk: DiskNumber, lessBytes = 0): number {
     const view = this.disks.get(disk)
     return view === undefined || view.capacityBytes === 0 ? 1 : (view.usedBytes - lessBytes) / view.capacityBytes
@@ -313,13 +304,13 @@ export class Topology {
     return sumSpace([...this.disks.values()].filter(({ heard, record }) => heard && record.live))
   }
 
-  /** True when the disk may take new copies now. */
+  /** True when the disk accepts new replicas. */
   eligible(disk: DiskNumber): boolean {
     const view = this.disks.get(disk)
     return view !== undefined && this.#weight(view) > 0
   }
 
-  /** Zones of disks that take new copies as soon as their nodes, which are suspected, are up again. */
+  /** Zones of disks that would accept new replicas if their nodes were not suspected. */
   suspectedWithRoom(): ZoneId[] {
     return [...this.disks.values()].flatMap((disk) => {
       const node = this.nodes.get(disk.record.node)
@@ -356,7 +347,7 @@ export class Topology {
     return out
   }
 
-  /** A chunk of so many bytes was given a place here: until the next heartbeat others are turned to emptier disks. */
+  /** Accounts for a placed chunk, which steers placement to emptier disks until the next heartbeat. */
   placed(disk: DiskNumber, bytes: number): void {
     const view = this.disks.get(disk)
     if (view === undefined) return
@@ -364,7 +355,7 @@ export class Topology {
     this.#reweigh(view)
   }
 
-  /** A copy of so many bytes is ordered here. */
+  /** Accounts for a scheduled copy to the disk. */
   copying(disk: DiskNumber, bytes: number): void {
     const view = this.disks.get(disk)
     if (view === undefined) return
@@ -372,7 +363,7 @@ export class Topology {
     this.#reweigh(view)
   }
 
-  /** That order is over, made or not: the next heartbeat says what room it took. */
+  /** The copy succeeded or failed. The next heartbeat reports the space that it used. */
   copied(disk: DiskNumber, bytes: number): void {
     const view = this.disks.get(disk)
     if (view === undefined) return
@@ -380,20 +371,19 @@ export class Topology {
     view.copiedBytes += bytes
   }
 
-  /** What the room of the disk is worth, whatever the disk's state; 0: it takes nothing. */
+  /** The placement weight by free space, ignoring the disk's state. 0: the disk accepts nothing. */
   roomWeight(disk: DiskView, node: NodeView): number {
     if (node.health !== 'up' || node.record.mode !== 'active' || !disk.record.live || disk.unlisted) return 0
     if (disk.refusedUntilMs > this.#term.nowMs()) return 0
-    // Less than one chunk of the largest size: the next one might be refused.
+    // The next chunk might not fit.
     if (disk.freeForNewBytes < limits.chunkBytesMax) return 0
-    // Clients ask for places ahead, and mostly use few of them: that turns others to emptier disks, and refuses nobody. A
-    // disk that is full says so itself.
+    // Clients prefetch placements and use few of them, so placed bytes lower the weight but never to zero.
     const shareBytes = disk.freeForNewBytes / this.filesystems.groupOf(disk).length
     const freeBytes = Math.max(shareBytes - disk.placedBytes, limits.chunkBytesMax)
     return ((this.isSteady(node) ? 1 : unsteadyShare) * freeBytes) / (1 + node.inflightBytes / inflightHalvingBytes)
   }
 
-  /** Bytes that the disk takes of what is moved though nothing is short. */
+  /** Bytes that the disk accepts for drains and rebalancing. */
   roomForMoves(disk: DiskView): number {
     const { weight, capacityBytes, freeForNewBytes } = disk
     const keptBytes = Math.min(keptBytesMax, Math.max(keptBytesMin, keptShare * capacityBytes))

@@ -1,7 +1,4 @@
-/**
- * What the leader knows of a node and of a disk: the committed record, and what heartbeats and its own judgement add to it.
- * Topology keeps them; whoever is told of a change is given one.
- */
+/** The leader's view of one node or disk: the committed record, heartbeat data and derived state. See topology.ts. */
 
 import type { SpeedFigures } from '../../../core/health/slow.ts'
 import type { DiskRecord, NodeRecord, StoredReplicaState } from '../../../core/meta/schema/records.ts'
@@ -14,41 +11,41 @@ export interface DiskView {
   record: DiskRecord
   capacityBytes: number
   usedBytes: number
-  /** Bytes that its node will take, as of the last heartbeat; before the first, what the record lets us expect. */
+  /** Writable bytes as of the last heartbeat. Estimated from the record before the first. */
   freeForNewBytes: number
-  /** A node refused a copy for want of room: nothing is placed here until then. */
+  /** Set after NO_SPACE: nothing is placed here until then. */
   refusedUntilMs: number
   chunks: number
-  /** Bytes in use that are chunks. */
+  /** The part of `usedBytes` that is chunk data. */
   liveBytes: number
   /** Id of its filesystem; empty when it is not known. */
   filesystem: string
-  /** Its node has told this leader of it: before, `chunks` is not known, and `usedBytes` is what it was when the node started. */
+  /** Reported in this term. Until then `chunks` is unknown, and `usedBytes` dates from the node's start. */
   heard: boolean
-  /** Why the disk is in its state, as its node said last. */
+  /** The reported reason for the disk's state. */
   reason: string
-  /** Its node said last that its index is damaged, which a restart mends. */
+  /** The node reports a damaged index, which a restart rebuilds. */
   restartMends: boolean
   speed: SpeedFigures
-  /** Set while the leader finds it slow against its peers: the reason in words. */
+  /** Set to the reason while the disk is slower than its peers. */
   slow: string | undefined
   /** Its node is attached and does not have it. */
   absent: boolean
-  /** Nor will it without a new start, for all its directories are open: nobody waits for the disk. */
+  /** Absent, and the node has opened all its directories. Only a restart can bring it back, so repair does not wait. */
   gone: boolean
-  /** It failed again and again to say what it holds, and has not done so since. */
+  /** The disk has repeatedly failed to list its chunks. */
   unlisted: boolean
   /** Bytes placed here since its last heartbeat. */
   placedBytes: number
-  /** Bytes of the copies that repair ordered here and that are under way: a heartbeat may not know of them yet. */
+  /** Bytes of in-flight repair copies to this disk, which heartbeats may not include yet. */
   copyingBytes: number
-  /** The same of those that ended since its last heartbeat. */
+  /** Bytes of copies that ended since the last heartbeat. */
   copiedBytes: number
-  /** As `isFirm` said last. */
+  /** The last result of `isHealthy`. */
   firm: boolean
-  /** In the placement table; 0: takes no new copies. */
+  /** Placement weight. 0: accepts no new replicas. */
   weight: number
-  /** It takes what is moved though nothing is short. */
+  /** Has space for drains and rebalancing. */
   takesMoves: boolean
 }
 
@@ -56,7 +53,7 @@ export interface NodeView {
   readonly id: NodeId
   record: NodeRecord
   health: Health
-  /** When that changed last, or this leader learned of the node; monotonic. */
+  /** When `health` last changed or this leader learned of the node. Monotonic. */
   turnedMs: number
   /** Why it is not up. */
   healthReason: string
@@ -65,17 +62,17 @@ export interface NodeView {
   inflightBytes: number
   /** Directories that it could not open. */
   faults: readonly { readonly path: string; readonly reason: string }[]
-  /** What its health command says; undefined without one. */
+  /** The result of its health command, if one is configured. */
   check: NodeCheck | undefined
-  /** Set when it came back once too often: until then new copies go to others where they can. */
+  /** Set for a flapping node. Until `steadyAtMs`, placement prefers other nodes. */
   unsteady: { readonly steadyAtMs: number; readonly absences: number } | undefined
-  /** Wall time that it had to come back when it last stopped in order: a disk that takes long to open has the rest of it. */
+  /** Wall time at which the grace of its last graceful shutdown ends. Disks that open slowly get the remainder. */
   graceUntilMs: number
-  /** Monotonic time at which it said goodbye; undefined when it did not, or is back. */
+  /** Monotonic time of its graceful shutdown. Undefined if there was none, or the node is back. */
   stoppedMs: number | undefined
 }
 
-/** What is known of a disk before its node has told of it. */
+/** The initial view of a disk, before its first heartbeat. */
 export function diskView(number: DiskNumber, record: DiskRecord): DiskView {
   const { capacityBytes, usedBytes } = record
   const freeForNewBytes = Math.max(0, capacityBytes - usedBytes)
@@ -106,13 +103,13 @@ export function diskView(number: DiskNumber, record: DiskRecord): DiskView {
   }
 }
 
-/** It takes nothing new and is read last, and what it holds counts. */
+/** A suspect disk gets no new replicas and is read last, but its replicas are valid. */
 export function isSuspect(disk: DiskView, node: NodeView): boolean {
   const { state } = disk.record
   return state === 'suspect' || (state === 'ok' && (disk.slow !== undefined || node.check?.suspect === true))
 }
 
-/** Nothing says that what it holds may be gone soon. */
+/** True when nothing suggests that the disk will fail soon. */
 export function isFirm(disk: DiskView, node: NodeView): boolean {
   return node.health === 'up' && disk.record.state === 'ok' && !isSuspect(disk, node)
 }
@@ -122,12 +119,12 @@ export function comesBack({ record, gone }: DiskView): boolean {
   return record.state !== 'failed' && !record.removed && !gone
 }
 
-/** What it holds cannot be read: it is fenced, or its node said goodbye and is fenced only if it does not come back. */
+/** True when the disk is unreadable: it is fenced, or its node shut down gracefully and is not fenced yet. */
 export function isAway(disk: DiskRecord, node: NodeView | undefined): boolean {
   return !disk.live || node?.health === 'down'
 }
 
-/** What a stored replica is worth now, by its disk. */
+/** The effective state of a replica, given its stored state and its disk. */
 export function shownReplicaState(
   disk: DiskRecord | undefined,
   stored: StoredReplicaState,

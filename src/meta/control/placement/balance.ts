@@ -1,13 +1,12 @@
 /**
- * Moves chunks from disks that are fuller than the others to emptier ones, when an operator has switched that on.
+ * The balancer: when enabled, moves chunks from fuller disks to emptier ones.
  *
- * A move is a repair: the copy on the full disk is marked as leaving, so another one is made, verified and committed, and only
- * then the surplus one is given up with proof. Budget, slots, pauses and the storm brake hold for it as for any other.
+ * A move is a repair. The replica is marked as leaving, a new one is committed, and the surplus one is trimmed after
+ * verification. Rate limits, slots, pauses and the storm brake all apply.
+ * Each round fixes the bytes to move, and the next starts only after the freed space could be reclaimed. Targets are
+ * recomputed on every pass, so that a stuck round can use a new node.
  *
- * It goes in rounds: what is to move is decided once, from what the disks report, and the next round begins only after the
- * space of what moved had time to come back. A round in which nothing can move has no end, so where to is asked anew each time: a
- * node that comes meanwhile is what it waits for. Invariants: at most `marksMax` chunks are on the move; nothing moves while anything
- * is short of copies; no chunk is to move that would stand in fewer zones.
+ * Invariants: at most `marksMax` chunks move at once; none while any is under-replicated; no move loses a zone.
  */
 
 import { isHeld } from '../../../core/meta/replicas/chunks.ts'
@@ -21,18 +20,18 @@ import type { Topology } from '../nodes/topology.ts'
 
 const marksMax = 64
 const pageEntries = 256
-/** Looked through on a disk at a time: where few chunks may go, the others wait for no more than that. */
+/** Pages per disk and pass, so that a disk with few movable chunks does not delay the others. */
 const pagesMax = 16
-/** Moves are looked at this often: they end one by one, and nobody waits for them. */
+/** Polling interval. Moves are not urgent. */
 const lookMs = 2_000
-/** Compaction gives the space of moved chunks back within this time, on a disk with little else to do. */
+/** On a mostly idle disk, compaction reclaims the space of moved chunks within this time. */
 export const restMs: number = 30 * 60_000
 
 export class Balance {
   readonly #term: Term
   readonly #topology: Topology
   readonly #repair: () => Repair
-  /** Copies that leave, by chunk. */
+  /** Replicas marked as leaving, by chunk. */
   readonly #marks = new Map<ChunkId, { readonly disk: DiskNumber; readonly bytes: number }>()
   /** Bytes that are still to be moved off each disk in this round. */
   readonly #left = new Map<DiskNumber, number>()
@@ -54,25 +53,24 @@ export class Balance {
     this.#alarm = new Alarm(term, () => this.#pump.kick())
   }
 
-  /** The settings were read or have changed. */
   settingsChanged(): void {
     this.#restUntilMs = 0
     this.#pump.kick()
   }
 
-  /** Disk that a copy of the chunk is to leave. */
+  /** The disk that the chunk is being moved off. */
   leaving(chunk: ChunkId): DiskNumber | undefined {
     return this.#marks.get(chunk)?.disk
   }
 
-  /** True for a disk that may take what is moved. */
+  /** True if the disk is a target for moves. */
   takes(disk: DiskNumber): boolean {
     return this.#takers.has(disk)
   }
 
-  /** `planned`: the tolerance to plan by; 0: the one that is set. */
+  /** `planned`: the tolerance to preview. 0: the configured one. */
   async status(planned: number): Promise<holdfast.v1.BalanceReply.$Properties> {
-    // Not what the last pass went by: whoever has just switched it on or off is told so.
+    // Read the committed setting, which may be newer than the last pass.
     const tolerance = await this.#toleranceSet()
     const plan = await this.#plan(planned || tolerance || toleranceDefault)
     const moves = new Map(plan.moves.map(({ disk, bytes }) => [disk, bytes]))
@@ -142,7 +140,7 @@ export class Balance {
     this.#alarm.setEarlier(this.#term.nowMs() + lookMs)
   }
 
-  /** Lets go of chunks whose copy has left, or cannot. */
+  /** Unmarks chunks that have moved or cannot move. */
   async #settle(): Promise<void> {
     const chunks = [...this.#marks.keys()]
     const records = await this.#term.queries.chunks(chunks)
@@ -150,7 +148,7 @@ export class Balance {
       const mark = this.#marks.get(chunk)
       const record = records[i]
       const own = record?.replicas.find((replica) => replica.disk === mark?.disk)
-      // Deleted meanwhile: it goes by itself, and was not moved.
+      // Deleted meanwhile, which does not count as a move.
       if (record === undefined || !isHeld(record)) this.#marks.delete(chunk)
       else if (mark !== undefined && (own === undefined || own.state !== 'current')) {
         this.#movedBytes += mark.bytes
@@ -170,7 +168,7 @@ export class Balance {
     if (this.#left.size === 0) {
       if (nowMs < this.#restUntilMs) return
       const plan = await this.#plan(this.#tolerance)
-      // Nothing has moved, so no space is to come back: disks may be uneven by the next look.
+      // No pause is needed, since nothing moved. Check again on the next pass.
       if (plan.moves.length === 0) return
       for (const { disk, bytes } of plan.moves) this.#left.set(disk, bytes)
       this.#setTakers(plan)
@@ -184,7 +182,7 @@ export class Balance {
     if (this.#left.size === 0) this.#restUntilMs = nowMs + restMs
   }
 
-  /** The round under way, by what the disks report now: who takes chunks, and that no disk gives more than it has too much. */
+  /** Updates the round from current usage: refreshes the targets, and caps each disk at its excess. */
   async #adapt(): Promise<void> {
     const { moves, takers } = await this.#plan(0)
     const over = new Map(moves.map(({ disk, bytes }) => [disk, bytes]))
@@ -197,14 +195,14 @@ export class Balance {
     this.#takerZones = new Set(takers.map((disk) => this.#zoneOf(disk)))
   }
 
-  /** True when the chunk stands in as many zones once some taker has the copy instead. */
+  /** True when some target can take the replica without reducing the chunk's zones. */
   #mayLeave(disk: DiskNumber, replicas: readonly ReplicaRecord[]): boolean {
     const own = this.#zoneOf(disk)
     const others = new Set(replicas.filter((one) => one.disk !== disk).map((one) => this.#zoneOf(one.disk)))
     return others.has(own) || this.#takerZones.has(own) || [...this.#takerZones].some((zone) => !others.has(zone))
   }
 
-  /** Marks whole chunks of the disk up to so many bytes, in the next pages of what it has; false when none of the rest may go. */
+  /** Marks up to `bytes` of healthy chunks, from the disk's cursor on. Returns false when no more can move. */
   async #markOn(disk: DiskNumber, bytes: number): Promise<boolean> {
     let left = bytes
     for (let pages = 0; pages < pagesMax && left > 0 && this.#marks.size < marksMax; pages++) {
@@ -238,5 +236,5 @@ export class Balance {
 
 /** Percent, for a preview while it is off. */
 const toleranceDefault = 5
-/** Where a chunk waits that cannot move: another one is taken. */
+/** Park reasons for which the balancer picks another chunk. */
 const stuck: ReadonlySet<string> = new Set(['no-target', 'no-better-zone', 'no-space', 'being-deleted', 'list-full'])

@@ -1,9 +1,8 @@
 /**
- * Whether what a drain moves finds room: chunk after chunk is given to the node with the most room of those that have no copy of it,
- * which is where placement sends most.
+ * Simulates a drain to check that the data fits. Like placement, it prefers the eligible node with the most space.
  *
- * A sum of what is free would not do: in a cluster of four nodes a chunk of three copies has one place to go to. Disks on one
- * filesystem draw from the same free space.
+ * Summing free space is not enough: with four nodes and three replicas, each chunk has only one possible target. Disks
+ * on one filesystem share their free space.
  */
 
 import type { NodeId } from '../../../model/ids.ts'
@@ -16,12 +15,12 @@ interface Pool {
 }
 
 export class DrainRoom {
-  /** Bytes that are to move, and those of them that find room. */
+  /** Bytes to move, and how many of them fit. */
   moveBytes = 0
   roomBytes = 0
   readonly #pools: (readonly [NodeId, Pool])[] = []
 
-  /** `takers`: nodes that take copies. `leaving`: others that are being drained, whose chunks go there, too. */
+  /** `takers`: the target nodes. `leaving`: other draining nodes, which compete for the same space. */
   constructor(topology: Topology, takers: readonly NodeView[], leaving: readonly NodeView[]) {
     const disksOf = (nodes: readonly NodeView[]): DiskView[] =>
       nodes.flatMap(({ record }) => record.disks.flatMap((number) => topology.disks.get(number) ?? []))
@@ -39,7 +38,7 @@ export class DrainRoom {
     for (const pool of pools.values()) pool.freeBytes *= Math.max(0, 1 - claimed / freeBytes)
   }
 
-  /** A chunk leaves, and is copied until it has `wanted` copies again. `keepers`: nodes that have one and keep it. */
+  /** Places replicas until the chunk has `wanted` again. `keepers`: the nodes that keep theirs. */
   move(bytes: number, wanted: number, keepers: readonly NodeId[]): void {
     const holders = [...keepers]
     this.moveBytes += (wanted - keepers.length) * bytes

@@ -1,10 +1,9 @@
 /**
- * What an operator asks of a storage node, and first what it would do to redundancy.
+ * Admin actions on a storage node, with a preview of their impact on redundancy.
  *
- * The impact is counted over the entries of the node's disks: each repeats its chunk's replicas, so one range scan says
- * what every chunk has left (docs/RULES.md, rule 12). An action that takes chunks below their floor (a majority of the wanted
- * copies, and what --min-copies and --min-zones ask for) or has puts refused is carried out only when it is forced, and so is a
- * drain that could not end.
+ * Each disk entry repeats its chunk's replicas, so one range scan gives the impact (docs/RULES.md, rule 12). An action
+ * needs `force` if it would take chunks below their minimum (a majority, --min-copies, --min-zones), cause puts to be
+ * refused, or start a drain that cannot finish.
  */
 
 import { Mutex } from '../../../base/async/mutex.ts'
@@ -36,7 +35,7 @@ export interface NodeDirection {
   readonly force: boolean
 }
 
-/** What it takes away counts for the next decision, so these are taken one after the other. */
+/** Such an action changes the impact of the next, so they are serialized. */
 function takesAway(action: NodeAction): boolean {
   return action !== 'show' && action !== 'activate'
 }
@@ -47,10 +46,10 @@ type Count = 'chunks' | 'lost' | 'lastCopy' | 'belowFloor' | 'fewerZones' | 'stu
 
 const pageEntries = 1024
 const examplesMax = 10
-/** Counted without chunks that only deleted objects have; beyond, only whether there is any other. */
+/** Counts up to this exclude the chunks of deleted objects. Beyond it they are approximate. */
 const exactMax = 4096
 
-/** Shows, and carries out unless it hurts. Throws NOT_FOUND, CONDITION_FAILED. */
+/** Computes the impact, and performs the action if it is safe or forced. Throws NOT_FOUND, CONDITION_FAILED. */
 async function directNode(
   term: Term,
   topology: Topology,
@@ -62,7 +61,7 @@ async function directNode(
     throw new StoreError('NOT_FOUND', `${action} node ${id}: it is not registered: "holdfast node ls" lists them`)
   }
   const impact = action === 'activate' ? noImpact() : await impactOf(term, topology, node, direction)
-  // What still counts on a node that is up is to be moved off first. Nothing counts on a single disk that may be removed: it is not in use.
+  // A running node must be drained before removal. A single removable disk is not in use, so it needs no drain.
   const unmoved = action === 'remove' && disk === 0 && node.health !== 'down' && impact.chunks > 0
   const cannotEnd = impact.stuck > 0 || impact.roomBytes < impact.moveBytes
   const isHarmful = action === 'drain' ? cannotEnd : impact.belowFloor > 0 || unmoved
@@ -87,16 +86,16 @@ function noImpact(): Impact {
   return { ...counts, putsRefused: '', moveBytes: 0, roomBytes: 0, examples: [] }
 }
 
-/** What the fate of a chunk depends on. */
+/** The inputs to `impactOnChunk`. */
 interface Around {
   readonly topology: Topology
   readonly modes: ModeByNode
   readonly floors: Floors
-  /** Disks that go. */
+  /** The disks being taken out of service. */
   readonly disks: readonly DiskNumber[]
-  /** They are drained: what is on them is copied elsewhere first. */
+  /** Their replicas are copied elsewhere first. */
   readonly drains: boolean
-  /** Other nodes that take copies, and their zones. */
+  /** Other nodes that accept replicas, and their zones. */
   readonly others: ReadonlySet<NodeId>
   readonly zones: ReadonlySet<ZoneId>
 }
@@ -109,7 +108,7 @@ async function impactOf(
 ): Promise<Impact> {
   const impact = noImpact()
   const worst: Ranked[] = []
-  // The topology follows the state a moment behind, and the last decision may have been made in this moment.
+  // Read the modes from the state, because the topology may not show the previous action yet.
   const modes = new Map((await term.queries.nodes()).map(({ id, record }) => [id, record.mode]))
   const floors = term.config.placement
   const disks = only === 0 ? node.record.disks : [only]
@@ -141,12 +140,12 @@ async function impactOf(
   }
   const { moveBytes, roomBytes } = room
   const active = ({ id }: NodeView): boolean => modes.get(id) === 'active'
-  // A single disk that may be removed is not in use, and took nothing.
+  // A single removable disk is not in use, so writes are unaffected.
   const putsRefused = only === 0 ? refusedWithout(topology, floors, active, node) : ''
   return { ...impact, putsRefused, moveBytes, roomBytes, examples: worst.map(({ chunk }) => chunk) }
 }
 
-/** Other nodes that take copies. */
+/** Other nodes that accept replicas. */
 function nodesBeside(topology: Topology, modes: ModeByNode, node: NodeView): NodeView[] {
   return [...topology.nodes.values()].filter((other) => {
     if (other === node || modes.get(other.id) !== 'active') return false
@@ -160,8 +159,8 @@ function meanBytesOn(topology: Topology, disk: DiskNumber): number {
 }
 
 /**
- * Chunks that no object needs stay on a node until their grace is over: they are no reason to keep it. To look all of them up takes
- * long where there are millions, so that is done for some only, and the lengths of the others are not known.
+ * Finds the chunks of deleted objects, which must not block an action, and chunk lengths. This is too slow for millions
+ * of chunks, so the caller passes only some.
  */
 async function lookUp(
   term: Term,
@@ -173,21 +172,21 @@ async function lookUp(
   return { unused, lengths: new Map(entries.map(({ chunk, record }) => [chunk, record?.length ?? 0])) }
 }
 
-/** What becomes of a chunk with a copy on a disk that goes. */
+/** The action's impact on one chunk. */
 interface Fate {
   readonly chunk: ChunkId
-  /** What it counts as. */
+  /** The counters that it increments. */
   readonly counts: readonly Count[]
-  /** The lower the worse; undefined when nothing is lacking. */
+  /** Lower is worse. Undefined if the chunk stays fully replicated. */
   readonly rank: number | undefined
-  /** Its copy has to go to another node, and may. */
+  /** The replica must move to another node, and can. */
   readonly moves: boolean
   readonly wanted: number
-  /** Other nodes that have a copy and keep it. */
+  /** Other nodes that keep a replica. */
   readonly keepers: readonly NodeId[]
 }
 
-/** Undefined when `disk` has no good copy, nor one that was given up and is all that is left. */
+/** Undefined unless `disk` has a current replica, or the chunk's only remaining one is pending deletion there. */
 function fateOf(around: Around, chunk: ChunkId, record: DiskChunkRecord, disk: DiskNumber): Fate | undefined {
   const { topology, modes, floors, disks, drains } = around
   const { copies: wanted, replicas } = record
@@ -198,14 +197,14 @@ function fateOf(around: Around, chunk: ChunkId, record: DiskChunkRecord, disk: D
     const node = topology.nodeOf(copy.disk)?.id ?? ''
     return { node, zone: copy.zone, mode: modes.get(node), goes: disks.includes(copy.disk) }
   })
-  // Those on other nodes in maintenance may go at any moment, and then both would be away.
+  // Ignore replicas on other nodes in maintenance, which may go down at any moment.
   const now = counted.filter(({ goes, mode }) => goes || (mode !== 'maintenance' && mode !== 'decommissioned'))
   const left = now.filter(({ goes }) => !goes)
-  // What a node had that is down is lacking already: to remove it takes nothing below the floors that were set.
+  // A down node's replicas are already unavailable, so removing it cannot violate --min-copies.
   const isBelow = left.length < Math.max(majority(wanted), Math.min(floors.minCopies, wanted, now.length))
   const kept = counted.filter(({ goes, mode }) => !goes && mode !== 'draining')
   const places = placesFor(around, kept)
-  // With as many copies as there may be, there is no place in its list for one more before another has gone.
+  // A full replica list has no slot for the new replica before the old one is gone.
   const isStuck = places.nodes < wanted || wanted >= limits.replicasMax
   const zonesNow = distinct((drains ? counted : now).map(({ zone }) => zone))
   const zonesThen = drains ? places.zones : distinct(left.map(({ zone }) => zone))
@@ -221,15 +220,15 @@ function fateOf(around: Around, chunk: ChunkId, record: DiskChunkRecord, disk: D
   return { chunk, counts, rank, moves, wanted, keepers: kept.map(({ node }) => node) }
 }
 
-/** True when the node does not have what was on the disk: it failed, or another one is in its place. */
+/** True when the disk's data is gone: the disk failed or was replaced. */
 function isGone({ disks, nodes }: Topology, disk: DiskNumber): boolean {
   const view = disks.get(disk)
   if (view === undefined || comesBack(view)) return false
-  // A removed node may be taken back with all that it has.
+  // A removed node can be reactivated with all its data.
   return !view.record.removed || nodes.get(view.record.node)?.record.mode !== 'decommissioned'
 }
 
-/** Where copies can be once the disks have none: on other nodes that take some, and on those that keep one though they may take no more. */
+/** Counts the nodes and zones that can hold the chunk afterwards: targets, and nodes that keep a replica. */
 function placesFor(
   { others, zones }: Around,
   kept: readonly { readonly node: NodeId; readonly zone: ZoneId }[],

@@ -1,9 +1,8 @@
 /**
- * Places for the chunks of a put: which disks a client is to write to.
+ * Chooses the disks for a client's new chunks. Answers in batches from memory, so that no put waits for Raft.
  *
- * Answered from the leader's memory for many chunks at once, so that no put waits for a Raft entry. Invariant: suspect disks
- * are named only when a chunk would else get too few copies, because a slow copy is better than none; repair, which can wait,
- * never takes them. Where places are lacking, the answer tells those that are expected soon from those that are not.
+ * Invariant: suspect disks are used only if a chunk would otherwise get too few replicas. Repair can wait, so it never
+ * uses them. If disks are lacking, the reply says whether more are expected soon.
  */
 
 import { PlacementTable } from '../../../core/placement/placement.ts'
@@ -34,7 +33,7 @@ export function placeChunks(
     if (disks.length === 0 && exclude.length === 0) {
       throw withHope(noRoom(topology), roomSoon(topology, term.nowMs()), copies + have.length, term.config.placement)
     }
-    // A writer that looks for a replacement and gets none decides by its own concern.
+    // A client that gets no replacement disk decides by its own write concern.
     if (disks.length > 0) checkFloors(term, topology, [...have, ...disks], copies + have.length)
     for (const disk of disks) {
       used.add(disk)
@@ -50,13 +49,13 @@ export function placeChunks(
   return { placements, disks: topology.addresses(used), minZones, zonesUp, zonesAway, ...others }
 }
 
-/** Nodes that take no chunk now: those that are full, and those that are expected to take some soon. */
+/** Counts the nodes that accept no chunks now: full ones, and ones expected back soon. */
 function othersOf(term: Term, topology: Topology): { full: number; away: number } {
   const { now, emptied } = roomsIn(topology)
   return { full: emptied.nodes - now.nodes, away: roomSoon(topology, term.nowMs()).nodes - now.nodes }
 }
 
-/** Throws NO_SPACE or NO_PLACEMENT when a chunk of so many wanted copies would stand on fewer nodes or zones than is allowed. */
+/** Throws NO_SPACE or NO_PLACEMENT if the placement violates --min-copies or --min-zones. */
 function checkFloors(term: Term, topology: Topology, disks: readonly DiskNumber[], wanted: number): void {
   const zones = new Set(disks.map((disk) => topology.nodeOf(disk)?.record.zone)).size
   const { minCopies, minZones } = term.config.placement

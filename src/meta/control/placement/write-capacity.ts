@@ -1,7 +1,4 @@
-/**
- * Whether new chunks find places, judged once for the puts that are refused and for the status that has to say so before
- * anybody's put fails.
- */
+/** Decides whether new chunks can be placed. Puts and `status` share this, so `status` warns before a put fails. */
 
 import type { MetaConfig } from '../../../config/types.ts'
 import { StoreError } from '../../../model/errors.ts'
@@ -10,29 +7,29 @@ import { copiesDefault, limits, majority } from '../../../model/limits.ts'
 import type { Topology } from '../nodes/topology.ts'
 import { comesBack, type DiskView, isSuspect, type NodeView } from '../nodes/views.ts'
 
-/** Places that ordinary puts need at once. */
+/** Nodes that a default put needs. */
 const ordinaryLeast = majority(copiesDefault)
-/** A node that went is expected back for so long: a machine has started again by then. */
+/** A down node is expected back for this long, which covers a reboot. */
 const returnMs = 5 * 60_000
-/** When to ask again for places that are expected. */
+/** Retry delay while nodes are expected back. */
 const againMs = 300
 
 export type Floors = Pick<MetaConfig['placement'], 'minCopies' | 'minZones'>
 
-/** Nodes that could each take one copy of a chunk, and the zones they stand in. */
+/** The number of nodes that can each take a replica, and of their zones. */
 export interface Room {
   readonly nodes: number
   readonly zones: number
 }
 
 export interface Rooms {
-  /** Where a put would find places now, suspect disks included. */
+  /** Writable now, including suspect disks. */
   readonly now: Room
   /** The same if no disk were full. */
   readonly emptied: Room
 }
 
-/** `among`: nodes that are looked at. */
+/** `among` selects the nodes to count. */
 export function roomsIn(topology: Topology, among: (node: NodeView) => boolean = () => true): Rooms {
   const now = new Set<NodeView>()
   const emptied = new Set<NodeView>()
@@ -46,7 +43,7 @@ export function roomsIn(topology: Topology, among: (node: NodeView) => boolean =
   return { now: roomOf(now), emptied: roomOf(emptied) }
 }
 
-/** Where a put would find places once the nodes are back that are expected. */
+/** The write capacity once the expected nodes are back. */
 export function roomSoon(topology: Topology, nowMs: number): Room {
   const soon = new Set<NodeView>()
   for (const disk of topology.disks.values()) {
@@ -61,7 +58,7 @@ function hasRoom(topology: Topology, disk: DiskView, node: NodeView): boolean {
   return disk.weight > 0 || (isSuspect(disk, node) && topology.roomWeight(disk, node) > 0)
 }
 
-/** It takes chunks as soon as its node, which went a moment ago, is back, or has opened it, which came a moment ago. */
+/** True if the disk should be writable soon: its node went down recently, or came up recently and is opening it. */
 function isExpected(disk: DiskView, { health, turnedMs, record }: NodeView, nowMs: number): boolean {
   if (nowMs - turnedMs >= returnMs || (record.mode !== 'active' && !record.stopped)) return false
   if (health === 'up' && disk.record.live && !disk.absent) return false
@@ -72,7 +69,7 @@ function roomOf(nodes: ReadonlySet<NodeView>): Room {
   return { nodes: nodes.size, zones: new Set([...nodes].map(({ record }) => record.zone)).size }
 }
 
-/** It takes no chunk now, and nothing but room is lacking. */
+/** True when only lack of space keeps the disk from accepting chunks. */
 function isFull(disk: DiskView, node: NodeView): boolean {
   if (node.health !== 'up' || node.record.mode !== 'active' || !disk.record.live) return false
   return disk.heard && !disk.absent && !disk.unlisted && (disk.record.state === 'ok' || disk.record.state === 'suspect')
@@ -84,13 +81,13 @@ function adviceFor(isForRoom: boolean): string {
 
 interface Lack {
   readonly of: keyof Room
-  /** `1 zone`. */
+  /** For example, `1 zone`. */
   readonly found: string
   readonly least: number
   readonly option: string
 }
 
-/** What a chunk of so many wanted copies lacks to keep the floors; undefined when it keeps them. */
+/** How `found` falls short of --min-copies or --min-zones, if it does. */
 function lackOf(found: Room, wanted: number, floors: Floors): Lack | undefined {
   const check = (of: keyof Room, floor: number, option: string): Lack | undefined => {
     const least = Math.min(floor, wanted)
@@ -100,7 +97,7 @@ function lackOf(found: Room, wanted: number, floors: Floors): Lack | undefined {
   return check('nodes', floors.minCopies, '--min-copies') ?? check('zones', floors.minZones, '--min-zones')
 }
 
-/** The refusal of a chunk that lacks something of that; undefined when it does not. `emptied`: if no disk were full. */
+/** The error for such a shortfall, if any. `emptied`: the capacity if no disk were full. */
 export function belowFloors(room: Room, emptied: Room, wanted: number, floors: Floors): StoreError | undefined {
   const lack = lackOf(room, wanted, floors)
   if (lack === undefined) return undefined
@@ -108,24 +105,24 @@ export function belowFloors(room: Room, emptied: Room, wanted: number, floors: F
   const isForRoom = emptied[of] >= least
   return new StoreError(
     isForRoom ? 'NO_SPACE' : 'NO_PLACEMENT',
-    `place a chunk: only ${found} can take it now, ${option} asks for ${least}: ${adviceFor(isForRoom)}`,
+    `place a chunk: only ${found} can take it now, but ${option} requires ${least}: ${adviceFor(isForRoom)}`,
   )
 }
 
-/** The same refusal; where what it lacks is expected soon, it says when to ask again. */
+/** Adds a retry delay to the error if the missing nodes are expected back soon. */
 export function withHope(refusal: StoreError, soon: Room, wanted: number, floors: Floors): StoreError {
   if (soon.nodes === 0 || lackOf(soon, wanted, floors) !== undefined) return refusal
   return new StoreError(refusal.code, refusal.message, { details: { retryAfterMs: againMs } })
 }
 
-/** What a disk says that takes nothing although it has bytes free, in brackets; empty when none does. */
+/** A healthy disk's reason for refusing writes despite free space, in parentheses. Empty if there is none. */
 function obstacleOf(disks: Iterable<DiskView>): string {
   for (const { number, record, reason } of disks)
     if (record.live && record.state === 'ok' && reason !== '') return ` (disk ${number} of ${record.node}: ${reason})`
   return ''
 }
 
-/** Why no disk at all takes a chunk. */
+/** The error for when no disk accepts a chunk. */
 export function noRoom({ disks, nodes }: Pick<Topology, 'disks' | 'nodes'>): StoreError {
   let broken = 0
   let inactive = 0
@@ -140,7 +137,7 @@ export function noRoom({ disks, nodes }: Pick<Topology, 'disks' | 'nodes'>): Sto
   }
   if (inactive > 0) {
     const message =
-      'place a chunk: the nodes that could take it are in maintenance or leave; see status, and "holdfast node activate"'
+      'place a chunk: the nodes that could take it are in maintenance, draining or removed; see status, and "holdfast node activate"'
     return new StoreError('NO_PLACEMENT', message)
   }
   if (broken > 0) {
@@ -150,7 +147,7 @@ export function noRoom({ disks, nodes }: Pick<Topology, 'disks' | 'nodes'>): Sto
   return new StoreError('NO_PLACEMENT', 'place a chunk: no storage node is up; start storage nodes and try again')
 }
 
-/** The finding that ordinary puts, those of three copies acknowledged by two, are refused now. */
+/** Reports PUTS_REFUSED if default puts (three replicas, two acknowledgements) cannot be placed. */
 export function putCodes(topology: Topology, floors: Floors): HealthFinding[] {
   const { now, emptied } = roomsIn(topology)
   const found = (why: string): HealthFinding[] => [
@@ -159,20 +156,20 @@ export function putCodes(topology: Topology, floors: Floors): HealthFinding[] {
   const whyOf = ({ message }: StoreError): string => message.replace(/^place a chunk: /, '')
   if (now.nodes === 0) return found(whyOf(noRoom(topology)))
   const below = belowFloors(now, emptied, copiesDefault, floors)
-  if (below !== undefined) return found(`a chunk needs places, and ${whyOf(below)}`)
+  if (below !== undefined) return found(`a new chunk cannot be placed: ${whyOf(below)}`)
   if (!isTooFew(now, topology)) return []
   return found(
-    `${now.nodes} node can take a chunk now, and ordinary puts need ${ordinaryLeast} at once: ${adviceFor(emptied.nodes >= ordinaryLeast)}`,
+    `${now.nodes} node can take a chunk now, but a default put needs ${ordinaryLeast}: ${adviceFor(emptied.nodes >= ordinaryLeast)}`,
   )
 }
 
 function isTooFew({ nodes }: Room, topology: Topology): boolean {
-  // Who runs a single node has asked for it, and for objects of one copy.
+  // A single-node cluster is intentional, and is meant for single-replica objects.
   const members = [...topology.nodes.values()].filter(({ record }) => record.mode !== 'decommissioned').length
   return nodes < ordinaryLeast && members >= ordinaryLeast
 }
 
-/** Why ordinary puts would be refused if one of the `active` nodes took no chunks; empty when they would not, or are refused now. */
+/** Why default puts would be refused without this node. Empty if they would not be, or already are. */
 export function refusedWithout(
   topology: Topology,
   floors: Floors,
@@ -182,8 +179,10 @@ export function refusedWithout(
   const whyWith = (among: (node: NodeView) => boolean): string => {
     const { now } = roomsIn(topology, among)
     const lack = lackOf(now, copiesDefault, floors)
-    if (lack !== undefined) return `only ${lack.found} could take chunks, and ${lack.option} asks for ${lack.least}`
-    return isTooFew(now, topology) ? `only ${now.nodes} node could take chunks, and they need ${ordinaryLeast}` : ''
+    if (lack !== undefined) return `only ${lack.found} could take chunks, but ${lack.option} requires ${lack.least}`
+    return isTooFew(now, topology)
+      ? `only ${now.nodes} node could take chunks, but a default put needs ${ordinaryLeast}`
+      : ''
   }
   return whyWith(active) === '' ? whyWith((node) => node !== without && active(node)) : ''
 }

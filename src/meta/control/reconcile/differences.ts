@@ -1,9 +1,8 @@
 /**
- * Where a disk and the metadata differ: ranges of ids that have to be listed to know how.
+ * Finds the id ranges in which a disk differs from the metadata, by comparing a digest per span of ids.
  *
- * The node tells a digest of the ids it holds in each span, the leader makes its own from the disk's entries. A disk that comes back
- * as it went is compared by a few kilobytes, whatever it holds. A span with an entry that is not `current` differs always: what
- * becomes of it depends on what the disk has. A node that knows no digests is listed in full.
+ * An unchanged disk costs a few kilobytes, whatever it holds. A span with an entry that is not `current` always
+ * differs, because its outcome depends on what the disk has. An older node without digests is listed in full.
  */
 
 import { type SpanDigest, SpanDigester } from '../../../core/chunk/span-digest.ts'
@@ -17,7 +16,7 @@ export interface IdRange {
   readonly to: ChunkId
 }
 
-/** What the metadata says that a disk holds in a span. */
+/** The metadata's digest of one span. */
 interface KnownSpan extends SpanDigest {
   readonly allCurrent: boolean
 }
@@ -25,7 +24,7 @@ interface KnownSpan extends SpanDigest {
 const entriesPage = 1024
 const everything: IdRange = { from: 0, to: Number.MAX_SAFE_INTEGER }
 
-/** `deadlineMs` is that of each order; `progress` is called after each step. */
+/** `deadlineMs` applies to each command. `progress` is called after each step. */
 export async function* differences(
   term: Term,
   orders: Pick<Orders, 'give'>,
@@ -42,7 +41,7 @@ export async function* differences(
     return
   }
   let at = 0
-  /** Neighbours that differ are listed together; what lies between them holds nothing. */
+  /** Adjacent differing spans are merged. The gaps between them are empty. */
   let open: IdRange | undefined
   for await (const known of knownSpans(term, disk, progress)) {
     for (let held = digests[at]; held !== undefined && held.from < known.from; held = digests[++at]) {
@@ -62,7 +61,7 @@ function joined(open: IdRange | undefined, { from }: SpanDigest): IdRange {
   return { from: open?.from ?? from, to: from + leaseSpan }
 }
 
-/** 16 bytes a span here, one for 65,536 ids that were ever given out: a few thousand. */
+/** The disk's digests. At 16 bytes per 65,536 leased ids, a few thousand spans fit in memory easily. */
 async function heldSpans(
   orders: Pick<Orders, 'give'>,
   disk: DiskNumber,

@@ -1,8 +1,7 @@
 /**
- * Reconciling: what a disk holds against what the metadata says it holds, page by page of what it lists where they differ.
+ * Reconciliation: compares a disk's chunks with the metadata. Until it ends, the disk's replicas are not valid or read.
  *
- * Until it is done the disk's replicas do not count and readers are not sent there. A replica that is gone is asked for
- * by a definite lookup before it is called missing. What becomes of a copy that is not listed: strays.ts.
+ * An absent replica is confirmed by a lookup before it is marked missing. strays.ts handles unlisted replicas.
  */
 
 import type { ReplicaRecord } from '../../../core/meta/schema/records.ts'
@@ -17,30 +16,29 @@ import { type StrayParts, Strays } from './strays.ts'
 import type { Term } from '../runtime/leader-context.ts'
 
 export interface ReconcileParts extends StrayParts {
-  /** The chunk is to be looked at. */
+  /** Asks repair to recheck the chunk. */
   changed(chunk: ChunkId): void
 }
 
-/** What an order of a comparison may take at first, and at most. */
+/** Initial and maximum timeout of each command. */
 const deadlineFirstMs = 15_000
 const deadlineMaxMs = 300_000
 const retryMs = 2000
-/** Comparisons that failed in a row before repair no longer waits for the disk, and nothing new is placed on it. */
+/** After this many consecutive failures, repair stops waiting for the disk and placement avoids it. */
 const triesMax = 3
 const settleMs = 10_000
-/** After its attachment: so long last copies wait at most for a disk that is saying that it holds them. */
+/** The longest that last-replica repair waits for a disk's report after it attached. */
 const lastCopyMs = 30_000
 const entriesPage = 1024
 
-/** A disk that the metadata knows and that did not say in full what it holds since deletes are held. */
+/** A known disk that has not sent a full report since deletes were held. */
 export interface AwaitedDisk {
   readonly disk: DiskNumber
   readonly node: NodeId
-  /** Its node is there: it is being compared, or will be soon. */
+  /** Its node is attached, so the report is under way or imminent. */
   readonly attached: boolean
 }
 
-/** What a page of a report showed. */
 interface Findings {
   readonly absent: ChunkId[]
   readonly returned: ChunkId[]
@@ -58,14 +56,14 @@ export class Reconcile {
   readonly strays: Strays
   readonly #term: Term
   readonly #parts: ReconcileParts
-  /** Disks that attached and whose report is awaited or under way: when they did, and when a page of it last came. */
+  /** Attached disks with a pending or running report: when they attached, and when the last page arrived. */
   readonly #reporting = new Map<DiskNumber, Reporting>()
   readonly #leases: ReportLeases
-  /** Disks that are compared though they count; true: once more after that. */
+  /** Reconciled disks that are being compared again. True: another run is queued. */
   readonly #again = new Map<SessionDisk, boolean>()
-  /** Disks that were compared in full since deletes are held. */
+  /** Disks fully compared since deletes were held. */
   #compared = new Set<DiskNumber>()
-  /** Disks that may hold what was held back: not compared since deletes go on. */
+  /** Disks not compared since deletes resumed, which may still hold orphans. */
   readonly #toClear = new Set<DiskNumber>()
 
   constructor(term: Term, parts: ReconcileParts) {
@@ -75,12 +73,12 @@ export class Reconcile {
     this.strays = new Strays(term, parts)
   }
 
-  /** A node registered: compares the disks that are not reconciled, one after the other. */
+  /** Reconciles the disks of a newly attached node, one at a time. */
   attached(session: Session): void {
     const awaited = new Map<DiskNumber, Reporting>()
     for (const disk of session.disks) {
       const record = this.#parts.topology.disks.get(disk.number)?.record
-      // While deletes are held it is compared again only to know what they hold back.
+      // A reconciled disk is compared again only if a hold of deletes may have left orphans on it.
       if (record?.reconciled === true && record.generation === disk.generation) {
         if (this.#toClear.has(disk.number)) this.again(session, disk.number)
         continue
@@ -92,7 +90,7 @@ export class Reconcile {
     this.#term.run('reconcile the disks of a node', () => this.#untilDone(session, awaited))
   }
 
-  /** A disk that counts may lack something: it is compared once more, and counts on meanwhile. */
+  /** Compares a reconciled disk again. Its replicas stay valid meanwhile. */
   again(session: Session, number: DiskNumber): void {
     const disk = session.disks.find((one) => one.number === number)
     if (disk === undefined) return
@@ -114,18 +112,18 @@ export class Reconcile {
     }
   }
 
-  /** Deletes are held from now on: what they hold back on the disks that were compared before is not known. */
+  /** Deletes are now held. Compares all disks again to count the orphans that this preserves. */
   hold(sessions: readonly Session[]): void {
     this.#compared = new Set()
     for (const session of sessions) for (const { number } of session.disks) this.again(session, number)
   }
 
-  /** True when all that the disk holds was looked at since deletes are held. */
+  /** True when the disk has been fully compared since deletes were held. */
   isCompared(disk: DiskNumber): boolean {
     return this.#compared.has(disk)
   }
 
-  /** Deletes are no longer held: what was only counted is looked for again, where a node is away when it is back. */
+  /** Deletes resumed. Compares all disks again to delete their orphans; detached ones when they return. */
   resume(sessions: readonly Session[]): void {
     this.strays.resume()
     for (const disk of this.#parts.topology.disks.keys()) this.#toClear.add(disk)
@@ -133,21 +131,20 @@ export class Reconcile {
   }
 
   /**
-   * Repair waits until then for the disk's copies to count again; 0 when it does not wait. It does as long as the report waits for its
-   * turn or goes on; a last copy only while the report goes on, and not beyond `lastCopyMs`. One that fails again and again is not
-   * waited for.
+   * Until when repair waits for the disk's report, or 0. It waits while the report is queued or progressing. A last
+   * replica waits only for progress, and at most `lastCopyMs`. A repeatedly failing report is not awaited.
    */
   settledMs(disk: DiskNumber, need: RepairClass): number {
     const report = this.#reporting.get(disk)
     if (report === undefined) return 0
     const { attachedMs, pageMs } = report
     if (need !== 'last-copy') return attachedMs + quietFor((pageMs ?? this.#term.nowMs()) - attachedMs, settleMs)
-    // A report takes seconds for what takes minutes to copy, and copies beyond the clients' budget would hold up both.
+    // Reporting takes seconds where copying takes minutes, and urgent copies would slow both it and the clients.
     const untilMs = pageMs === undefined ? 0 : quietFor(pageMs - attachedMs, settleMs / 2)
     return attachedMs + Math.min(lastCopyMs, Math.max(settleMs, untilMs))
   }
 
-  /** One disk after the other, in turns: a disk that cannot be compared does not keep the others from counting. */
+  /** Tries the disks round-robin, so that a failing one does not block the others. */
   async #untilDone(session: Session, awaited: ReadonlyMap<DiskNumber, Reporting>): Promise<void> {
     let left = session.disks
     for (let tries = 1; left.length > 0; tries++) {
@@ -156,9 +153,9 @@ export class Reconcile {
         const done = await this.#reconcile(session, disk, tries)
         if (!done) again.push(disk)
         if (!done && tries >= triesMax) this.#parts.topology.setUnlisted(disk.number)
-        // No report comes of a disk that failed, whose node is gone, or whose index cannot be read: repair does not wait for it.
+        // Repair must not keep waiting for a disk that cannot report.
         const over = done || tries >= triesMax
-        // A later one is another's.
+        // A newer entry belongs to a later session.
         if (over && this.#reporting.get(disk.number) === awaited.get(disk.number)) this.#reporting.delete(disk.number)
       }
       left = again
@@ -166,7 +163,7 @@ export class Reconcile {
     }
   }
 
-  /** False when it is to be tried again. */
+  /** Returns false if it must be retried. */
   async #reconcile(session: Session, disk: SessionDisk, tries: number, again = false): Promise<boolean> {
     this.#term.check()
     const record = await this.#term.queries.disk(disk.number)
@@ -174,7 +171,7 @@ export class Reconcile {
     try {
       if (again || !record.reconciled || this.#term.deletesHeld) await this.#compare(session, disk, deadlineOf(tries))
     } catch (error) {
-      // Without a session the node has to attach again anyway; with one, it gets another order.
+      // A detached node reconciles when it attaches again. Other errors are retried.
       if (isStoreError(error) && error.code === 'UNAVAILABLE') return true
       this.#term.report('reconcile a disk', error)
       return false
@@ -258,7 +255,7 @@ export class Reconcile {
     else if (own.state === 'copying') this.#parts.changed(chunk)
   }
 
-  /** Acts on what was found and empties the lists. */
+  /** Acts on the findings and clears their lists. */
   async #settle(disk: SessionDisk, findings: Findings): Promise<void> {
     const absent = findings.absent.splice(0)
     if (absent.length > 0) findings.missing += await this.#parts.evidence.miss(disk.number, absent)
@@ -267,12 +264,12 @@ export class Reconcile {
   }
 }
 
-/** A node that left an order unanswered is asked again soon; a disk that is only slow gets the time that it needs. */
+/** Starts short, to retry a lost command soon, and doubles, so that a slow disk gets enough time. */
 function deadlineOf(tries: number): number {
   return Math.min(deadlineMaxMs, deadlineFirstMs * 2 ** (tries - 1))
 }
 
-/** When a report is quiet for a step that last went on at `pageMs`. In whole steps, so that chunks that wait for the same one are alike. */
+/** At least `stepMs` after `pageMs`, rounded up to a step so that the waiting chunks share a repair group. */
 function quietFor(pageMs: number, stepMs: number): number {
   return Math.ceil((pageMs + stepMs) / stepMs) * stepMs
 }

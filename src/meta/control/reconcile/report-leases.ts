@@ -1,8 +1,8 @@
 /**
- * Leases on full reports: after a restart of the whole cluster every disk reports in full, and comparing a report costs the
- * leader a scan. Few are compared at once, so that each is done soon and its copies count again, rather than all at the end.
+ * Limits concurrent full reports. After a cluster restart every disk reports, and each report costs the leader a scan.
+ * Running a few at a time makes the first disks valid early.
  *
- * A lease is lost by whoever makes no progress for `idleMs`: its report may go on, but the next disk no longer waits for it.
+ * A report that makes no progress for `idleMs` loses its lease. It may continue, but no longer blocks the next disk.
  */
 
 import type { Timer } from '../../../ports/clock.ts'
@@ -12,7 +12,7 @@ const leasesMax = 4
 const idleMs = 15_000
 
 export interface ReportLease {
-  /** The report came a step further. */
+  /** Renews the lease. */
   progress(): void
   /** Idempotent. */
   end(): void

@@ -1,11 +1,10 @@
 /**
- * Strays: copies that a disk holds and that the metadata does not list there.
+ * Handles strays: replicas that a disk holds but the metadata does not list there.
  *
- * One is deleted only when, after a barrier, it belongs to no open lease, has no entry for this disk, and no copy to the disk is under
- * way (docs/RULES.md, rules 1 and 3); if something holds its chunk, only when enough of the listed copies were read and are intact
- * (rule 4), for they may have gone bad unnoticed. One whose chunk lacks copies is taken in. Ids above every lease ever granted are left
- * alone: they are newer than this metadata. A copy that was given up without an answer may have arrived all the same: the disk is asked
- * later, and what is there is taken in or deleted.
+ * A stray is deleted only if, after a barrier, it is in no open lease, has no entry and is not being copied
+ * (docs/RULES.md, rules 1 and 3). If its chunk is referenced, enough listed replicas must first pass verification (rule
+ * 4). A stray of an under-replicated chunk is adopted. Ids above every granted lease are newer than this metadata, and
+ * are kept. The target of an abandoned copy is checked later, since the copy may have arrived.
  */
 
 import { isHeld } from '../../../core/meta/replicas/chunks.ts'
@@ -24,18 +23,18 @@ export interface StrayParts {
   readonly deletes: Deletes
   /** True when the chunk's id is in a lease that is open now. */
   inOpenLease(chunk: ChunkId): boolean
-  /** True while a repair copy of the chunk to the disk is ordered. */
+  /** True while a repair copy of the chunk to the disk is in flight. */
   copying(disk: DiskNumber, chunk: ChunkId): boolean
 }
 
 const doubtsMax = 65_536
-/** Beyond it the count is a lower bound. */
+/** Beyond this, the count is a lower bound. */
 const heldBackMax = 65_536
 const doubtMs = 5000
-/** Copies that are not listed whose others are read at once: a few seconds, so that other deletes of the disk get their turn. */
+/** Surplus strays verified per batch. That takes a few seconds, so the disk's other deletes are not starved. */
 const sparesMax = 32
 
-/** Replicas on one disk that nobody knows, which stay because deletes are held. */
+/** Orphans on one disk that are kept because deletes are held. */
 export interface HeldBack {
   readonly node: NodeId
   readonly disk: DiskNumber
@@ -44,17 +43,17 @@ export interface HeldBack {
   readonly highest: ChunkId
 }
 
-/** A copy that is not listed, of a chunk that has enough others: those are to be read before it goes. */
+/** A stray whose chunk has enough other replicas. Those must be verified before it is deleted. */
 interface Spare extends Kept {
   readonly copies: number
 }
 
-/** What becomes of copies that are not listed. */
+/** Strays, classified. */
 interface Sorted {
-  /** Nothing holds their chunks. */
+  /** Unreferenced chunks. */
   readonly orphans: ChunkId[]
   readonly spares: Spare[]
-  /** Their chunks lack copies. */
+  /** Under-replicated chunks. */
   readonly wanted: ChunkId[]
   readonly newer: number
 }
@@ -62,24 +61,24 @@ interface Sorted {
 export class Strays {
   readonly #term: Term
   readonly #parts: StrayParts
-  /** Replicas that are read right now and count when they are intact. */
+  /** Replicas being verified for adoption. */
   readonly #welcoming = new Set<string>()
-  /** Where copies were given up that may have arrived. */
+  /** Abandoned copies that may have arrived, by disk. */
   readonly #doubts = new Map<DiskNumber, Set<ChunkId>>()
   readonly #doubtPump: Pump
   readonly #doubtAlarm: Alarm
   #doubtsCount = 0
-  /** Replicas nobody knows, by disk, that were seen while deletes are held; at most `heldBackMax` of a disk. */
+  /** Orphans seen while deletes are held, by disk. */
   readonly #heldBack = new Map<DiskNumber, Set<ChunkId>>()
 
   constructor(term: Term, parts: StrayParts) {
     this.#term = term
     this.#parts = parts
-    this.#doubtPump = new Pump(term, 'look for copies that were given up', () => this.#lookAtDoubts())
+    this.#doubtPump = new Pump(term, 'check abandoned copies', () => this.#lookAtDoubts())
     this.#doubtAlarm = new Alarm(term, () => this.#doubtPump.kick())
   }
 
-  /** A copy to the disk was given up without an answer. Dropped when too many are waiting: the next report finds it. */
+  /** Records an abandoned copy. Dropped if too many wait, since the next report finds it. */
   doubt(disk: DiskNumber, chunk: ChunkId): void {
     if (this.#doubtsCount >= doubtsMax) return
     const chunks = this.#doubts.get(disk) ?? new Set<ChunkId>()
@@ -88,7 +87,7 @@ export class Strays {
     this.#doubtAlarm.setEarlier(this.#term.nowMs() + doubtMs)
   }
 
-  /** Replicas nobody knows that stay because deletes are held, by disk, as far as disks have reported. */
+  /** The orphans kept because deletes are held, for the disks that have reported. */
   get heldBack(): HeldBack[] {
     const held: HeldBack[] = []
     for (const [disk, chunks] of this.#heldBack) {
@@ -104,7 +103,7 @@ export class Strays {
     return held.sort((a, b) => a.disk - b.disk)
   }
 
-  /** The disk is compared from the start: what is held back there is counted anew. */
+  /** Resets the disk's count at the start of a comparison. */
   recount(disk: DiskNumber): void {
     this.#heldBack.delete(disk)
   }
@@ -114,14 +113,13 @@ export class Strays {
     this.#heldBack.clear()
   }
 
-  /** No copy of the chunk counts any more: one that was too many while others did, and stays because deletes are held, is wanted. */
+  /** The chunk has no valid replica left, so a held-back stray of it should be adopted. */
   lost(chunk: ChunkId): void {
     for (const [disk, held] of this.#heldBack) if (held.has(chunk)) this.doubt(disk, chunk)
   }
 
   /**
-   * Looks at ids that the disk holds and has no entry for; resolves with the number of orphans, which are ordered deleted
-   * unless deletes are held.
+   * Handles ids that the disk holds without an entry. Returns the number of orphans, queued unless deletes are held.
    */
   async unknown(disk: DiskNumber, chunks: readonly ChunkId[]): Promise<number> {
     if (chunks.length === 0) return 0
@@ -135,7 +133,7 @@ export class Strays {
     return orphans.length
   }
 
-  /** Counted, not queued: nothing may be copied to where a deletion waits, and this one may wait for days. */
+  /** Counts without queueing: a queued delete blocks copies to the disk, and a hold may last days. */
   #holdBack(disk: DiskNumber, orphans: readonly ChunkId[]): void {
     const held = this.#heldBack.get(disk) ?? new Set<ChunkId>()
     for (const chunk of orphans) if (held.size < heldBackMax) held.add(chunk)
@@ -143,12 +141,12 @@ export class Strays {
   }
 
   /**
-   * Those of `chunks` that may be deleted on the disk now; the others are seen to later. Nothing starts to copy them there while the
-   * caller says so.
+   * The chunks that are safe to delete from the disk now. The others are handled later. The caller must block copies of
+   * them to the disk meanwhile.
    */
   async orphans(disk: DiskNumber, chunks: readonly ChunkId[]): Promise<ChunkId[]> {
     const { orphans, spares, wanted } = await this.#sort(disk, chunks)
-    // Copies were lost since they were found: these may be the last ones, and nobody else knows of them.
+    // Other replicas were lost since these were found. They may be the last, and nothing else tracks them.
     for (const chunk of wanted) this.doubt(disk, chunk)
     const read = spares.splice(0, sparesMax)
     this.#parts.deletes.addOrphans(
@@ -158,10 +156,10 @@ export class Strays {
     return read.length === 0 ? orphans : [...orphans, ...(await this.#spared(disk, read))]
   }
 
-  /** Those whose other copies were read just now, and are intact and as many as wanted. */
+  /** Verifies the listed replicas, and returns the strays that are then safe to delete. */
   async #spared(disk: DiskNumber, spares: readonly Spare[]): Promise<ChunkId[]> {
     const proofs = await proveKept(this.#term, this.#parts.evidence, spares)
-    // What was found bad is committed: it counts no more.
+    // Classify again, because the verification may have invalidated replicas.
     const now = await this.#sort(
       disk,
       spares.map(({ chunk }) => chunk),
@@ -177,7 +175,7 @@ export class Strays {
     return [...gone]
   }
 
-  /** What the state says, after a barrier, of chunks that the disk holds; those it lists there are in no list. */
+  /** Classifies the disk's chunks after a barrier. Chunks that are listed on the disk are omitted. */
   async #sort(disk: DiskNumber, chunks: readonly ChunkId[]): Promise<Sorted> {
     await this.#term.barrier()
     const { topology, inOpenLease, copying } = this.#parts
@@ -191,7 +189,7 @@ export class Strays {
         newer++
         continue
       }
-      // Before the record is read: what ended meanwhile is in it.
+      // Check this before reading the record, so that a copy that ends in between is in the record.
       if (copying(disk, chunk) || this.#welcoming.has(`${disk}/${chunk}`)) continue
       const isOpen = inOpenLease(chunk)
       const record = await this.#term.queries.chunk(chunk)
@@ -202,7 +200,7 @@ export class Strays {
       }
       const { copies } = record
       const keepers = topology.counted(record.replicas).map((copy) => copy.disk)
-      // A chunk that was committed and is short does not wait for the end of its writer's lease.
+      // A committed, under-replicated chunk is adopted even while its lease is open.
       if (keepers.length < copies) wanted.push(chunk)
       else if (!isOpen) spares.push({ chunk, copies, keepers })
     }
@@ -215,7 +213,7 @@ export class Strays {
       this.#doubts.delete(disk)
       this.#doubtsCount -= chunks.length
       const record = this.#parts.topology.disks.get(disk)?.record
-      // Otherwise its full report is to come.
+      // A fenced or unreconciled disk will send a full report anyway.
       if (record?.live !== true || !record.reconciled) continue
       try {
         const { missing } = await this.#parts.evidence.missing(disk, chunks)
@@ -227,14 +225,14 @@ export class Strays {
       } catch (error) {
         this.#term.check()
         if (!isStoreError(error) || error.code !== 'UNAVAILABLE') {
-          this.#term.report('look for copies that were given up', error)
+          this.#term.report('check abandoned copies', error)
         }
         for (const chunk of chunks) this.doubt(disk, chunk)
       }
     }
   }
 
-  /** Replicas that did not count and are there: they count once they are read and found intact. */
+  /** Verifies replicas that are present but not valid, and commits the intact ones. */
   async welcome(disk: DiskNumber, returned: readonly ChunkId[]): Promise<void> {
     const { deletes, evidence, changes } = this.#parts
     const chunks = returned.filter((chunk) => !deletes.pending(disk, chunk))

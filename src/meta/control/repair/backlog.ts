@@ -1,8 +1,7 @@
 /**
- * What is left for repair to do and how long that takes, with the time that it gives nodes to come back.
+ * Estimates the remaining repair work and its duration, including the delay that lets nodes return.
  *
- * Bytes at one copy are the sum of their lengths (meta/control/status/last-copy-bytes.ts). Where more is still to be copied than was measured there, the rest
- * is told by the mean size of chunks: the entries that are scanned for what is short do not carry lengths.
+ * Sizes come from status/last-copy-bytes.ts. Unmeasured chunks count at the mean size: scan entries have no length.
  */
 
 import type { AppliedRecord } from '../../../core/meta/schema/records.ts'
@@ -19,20 +18,19 @@ import { concernsClass } from './holds.ts'
 import type { Term } from '../runtime/leader-context.ts'
 import type { Topology } from '../nodes/topology.ts'
 
-/** What is parked for these is not copied until a node comes. */
+/** Chunks parked for these reasons stay parked until a node joins or returns. */
 const hopeless: readonly ParkReason[] = [...placeless, 'source-away']
 const examplesMax = 10
 
-/** Of the state as applied. */
 export type Stored = Pick<AppliedRecord, 'chunks' | 'bytes'>
 export const nothingStored: Stored = { chunks: 0, bytes: 0 }
 
-/** Of a chunk. Pinned ones are in no object: where there are no others, it is what was copied that tells. */
+/** Mean chunk size. Pinned chunks belong to no object, so without objects this uses the mean size of past copies. */
 function meanBytes({ meter }: Repair, { chunks, bytes }: Stored): number {
   return bytes === 0 ? meter.meanBytes : Math.min(limits.chunkBytesMax, bytes / chunks)
 }
 
-/** Still to be copied until nothing is short: a chunk that lacks two copies is copied twice. */
+/** Bytes to copy until no chunk is under-replicated. A chunk that lacks two replicas counts twice. */
 export function remainingBytes(
   repair: Repair,
   stored: Stored,
@@ -46,8 +44,8 @@ export function remainingBytes(
 }
 
 /**
- * Until nothing is short of copies; where nothing is, until nothing is misplaced that can be moved. 0 when there is nothing to do, or a
- * part of it is not done as things are.
+ * Time until no chunk is under-replicated or, if none is, until all movable misplaced chunks have moved. Returns 0 when
+ * there is no work, or when some of it is blocked.
  */
 export function etaSeconds(
   repair: Repair,
@@ -72,9 +70,9 @@ export function etaSeconds(
   const count = repair.short > 0 ? queue.short : queue.count('misplaced') - countParked(['no-better-zone'])
   const bytes = repair.short > 0 ? remainingBytes(repair, stored, lastCopies.short) : count * meanBytes(repair, stored)
   let seconds = bytes / pace
-  // Where many are not back when their maintenance is over, what can wait is held.
+  // If many nodes miss the end of their maintenance, the storm brake holds non-urgent repair.
   const storm = repair.holds.stormAt(waiting[0]?.readyMs ?? nowMs)
-  // What waits longest is copied last, and not before its wait is over.
+  // The group with the longest delay is copied last, and not before its delay ends.
   let after = 0
   for (const { class: need, readyMs, size } of waiting) {
     after += size
@@ -85,8 +83,8 @@ export function etaSeconds(
 }
 
 /**
- * Bytes per second that repair moves when it works. Before the first copy it is taken for the least that each node gives it while
- * clients wait, and a copy takes two nodes.
+ * Repair throughput in bytes per second. Before the first copy, assumes the minimum rate per node, and two nodes per
+ * copy.
  */
 function paceOf({ meter, budget, holds }: Repair, nodes: number): number {
   const { bytesPerSecond } = budget.view()
@@ -94,18 +92,18 @@ function paceOf({ meter, budget, holds }: Repair, nodes: number): number {
   return bytesPerSecond === 0 ? pace : Math.min(pace, bytesPerSecond)
 }
 
-/** Nodes that take copies. */
+/** Nodes that accept new replicas. */
 function takersOf({ disks }: Topology): ReadonlySet<NodeId> {
   return new Set([...disks.values()].filter(({ weight }) => weight > 0).map(({ record }) => record.node))
 }
 
-/** True when there are nodes for all copies of such a chunk, also if none comes back. */
+/** True when there are enough nodes to fully replicate such a chunk, even if no down node returns. */
 function canBeFull(topology: Topology, takers: ReadonlySet<NodeId>, { wanted, replicas }: ChunkFacts): boolean {
   const holders = topology.counted(replicas).map(({ disk }) => topology.nodeOf(disk)?.id ?? '')
   return holders.length + [...takers].filter((node) => !holders.includes(node)).length >= wanted
 }
 
-/** The nodes that repair waits for. What is tried again after a failure waits for none. */
+/** The nodes that repair is waiting for. Chunks in retry backoff wait for no node. */
 export function waitsOf(term: Term, { queue }: Repair, topology: Topology): holdfast.v1.RepairWait.$Properties[] {
   const waits = new Map<NodeId, { chunks: number; readyMs: number }>()
   for (const { state, attempts, size, readyMs, facts } of queue.lots) {
@@ -130,7 +128,7 @@ export interface BelowFloor {
   readonly belowFloorExamples: ChunkId[]
 }
 
-/** Chunks of the class `from` and less urgent ones that have fewer copies than their floor, and some of them. */
+/** Counts chunks below their minimum replicas, in class `from` and less urgent classes, with examples. */
 export function belowFloorOf({ queue }: Repair, topology: Topology, from: RepairClass = 'last-copy'): BelowFloor {
   const isBelow = (need: RepairClass, { wanted, replicas }: ChunkFacts): boolean =>
     repairClasses.indexOf(need) >= repairClasses.indexOf(from) && topology.counted(replicas).length < majority(wanted)

@@ -1,9 +1,8 @@
 /**
- * How much repair may move now: a budget for each node that follows what clients meet there, and the operator's cap for all.
+ * Rate-limits repair: a per-node budget that follows client latency, and the operator's cluster-wide cap.
  *
- * It lies with the leader and not with the nodes, for a copy costs two of them, and only the leader knows both and how urgent
- * the copy is. A copy is charged to both when it is ordered. What is urgent enough goes through all the same, and keeps the others waiting
- * while it does.
+ * The leader keeps the budget, because only it knows both nodes of a copy and the copy's urgency. Both nodes are
+ * charged when the copy is scheduled. Urgent copies bypass the limit and delay the others.
  */
 
 import { type BudgetRules, budgetRules, type ClientLoad, NodeBudget } from '../../../core/repair/budget.ts'
@@ -20,21 +19,21 @@ interface NodePace {
   copiedBytes: number
 }
 
-/** What the budget allows now, and why. */
+/** The current rate limit and its cause. */
 export interface BudgetView {
-  /** Bytes per second over the nodes that clients use; 0: no bound but the nodes' own speed. */
+  /** Sum over the nodes that serve clients. 0: no limit. */
   readonly bytesPerSecond: number
   readonly reason: string
 }
 
 const namedMax = 5
-/** What a copy costs a node at least, however small the chunk is. */
+/** The minimum charge per copy, however small the chunk. */
 const copyBytesMin = 128 * 1024
 
 export class RepairBudget {
   readonly #term: Term
   readonly #nodes = new Map<NodeId, NodePace>()
-  /** Nodes that were shut when they were last charged: a plan looks at these and not at all nodes. */
+  /** Nodes that were throttled at their last charge. Planning checks only these. */
   readonly #shut = new Set<NodeId>()
   readonly #all = new Pacer(Number.POSITIVE_INFINITY)
   #rules: BudgetRules = budgetRules.balanced
@@ -49,7 +48,7 @@ export class RepairBudget {
     this.#all.setRate(rateMax === 0 ? Number.POSITIVE_INFINITY : rateMax, this.#term.nowMs())
   }
 
-  /** A heartbeat told what clients met; undefined from a node that does not measure it. */
+  /** Takes the client load from a heartbeat. Undefined if the node does not measure it. */
   heard(node: NodeId, clients: ClientLoad | undefined): void {
     if (clients === undefined) return
     const nowMs = this.#term.nowMs()
@@ -65,7 +64,7 @@ export class RepairBudget {
     this.#shut.delete(node)
   }
 
-  /** Whatever the nodes, there is nothing left of the operator's cap. */
+  /** True while the operator's cluster-wide cap is exhausted. */
   get capped(): boolean {
     return !this.#all.isOpen(this.#term.nowMs())
   }
@@ -74,13 +73,13 @@ export class RepairBudget {
     return this.#nodes.get(node)?.pacer.isOpen(this.#term.nowMs()) ?? true
   }
 
-  /** Nodes that had their share. */
+  /** Nodes whose budget is exhausted. */
   get spent(): NodeId[] {
     for (const node of this.#shut) if (this.isFree(node)) this.#shut.delete(node)
     return [...this.#shut]
   }
 
-  /** When the first of what is shut now opens; undefined when all is open. */
+  /** When the next exhausted budget reopens. Undefined if none is exhausted. */
   get nextMs(): number | undefined {
     const nowMs = this.#term.nowMs()
     const shut = this.spent.flatMap((node) => this.#nodes.get(node)?.pacer ?? [])
@@ -88,7 +87,7 @@ export class RepairBudget {
     return shut.length === 0 ? undefined : Math.min(...shut.map(({ openMs }) => openMs))
   }
 
-  /** A copy of so many bytes is ordered between these nodes; `charged`: it was taken for one of so many. */
+  /** Charges a copy to both nodes. `charged`: the estimate that was already charged for it. */
   charge({ source, target, urgent }: CopyPlan & { readonly urgent: boolean }, bytes: number, charged?: number): void {
     const nowMs = this.#term.nowMs()
     if (urgent) this.#all.overrun(bytes, nowMs)
@@ -110,14 +109,14 @@ export class RepairBudget {
     const cap = this.#all.rate
     const sum = bound.reduce((total, [, { budget }]) => total + budget.rate, 0)
     if (cap < (bound.length === 0 ? Number.POSITIVE_INFINITY : sum)) {
-      return { bytesPerSecond: Math.round(cap), reason: 'the cap that an operator set' }
+      return { bytesPerSecond: Math.round(cap), reason: 'set by an operator' }
     }
-    if (bound.length === 0) return { bytesPerSecond: 0, reason: 'no client is at work: as fast as the nodes can' }
+    if (bound.length === 0) return { bytesPerSecond: 0, reason: 'no client traffic' }
     const more = slowed.length > namedMax ? ` and ${slowed.length - namedMax} more` : ''
     const reason =
       slowed.length === 0
-        ? `clients are at work on ${bound.length} nodes and do not wait longer than usual`
-        : `clients wait longer than usual on ${slowed.slice(0, namedMax).join(', ')}${more}`
+        ? `client traffic on ${bound.length} nodes, latency is normal`
+        : `client latency is elevated on ${slowed.slice(0, namedMax).join(', ')}${more}`
     return { bytesPerSecond: Math.round(sum), reason }
   }
 

@@ -1,12 +1,11 @@
-/** The facts about a chunk that repair decides by. */
+/** The inputs to repair decisions about a chunk. */
 
 import type { ReplicaRecord } from '../../../core/meta/schema/records.ts'
 import type { DiskNumber } from '../../../model/ids.ts'
 
-/** What the queue knows of a chunk. */
 export interface ChunkFacts {
   readonly wanted: number
   readonly replicas: readonly ReplicaRecord[]
-  /** Disk that its copy is to leave, for balance. */
+  /** The disk that the balancer is moving a replica off. */
   readonly moving?: DiskNumber | undefined
 }

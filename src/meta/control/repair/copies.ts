@@ -1,7 +1,7 @@
 /**
- * The copies that repair has ordered: gives the order to the target's node, commits what it made, and remembers what went wrong.
+ * Runs repair copies: sends the command to the target node, commits the result, and records failures.
  *
- * Invariant: a copy counts only by a committed `copied` or `repaired` with the generation that its node acknowledged under.
+ * Invariant: a new replica is valid only after `copied` or `repaired` commits with the acknowledged disk generation.
  */
 
 import { isHeld } from '../../../core/meta/replicas/chunks.ts'
@@ -18,25 +18,24 @@ import type { Term } from '../runtime/leader-context.ts'
 import type { Topology } from '../nodes/topology.ts'
 import { worthOf } from './redundancy.ts'
 
-/** What went wrong with the copies of a chunk since it became short. */
+/** A chunk's failed copies since it became under-replicated. */
 export interface CopyFailures {
   readonly attempts: number
   readonly lastError: string
-  /** Nodes that did not make a copy in time, the latest last. */
+  /** Target nodes that timed out, most recent last. */
   readonly late: readonly NodeId[]
 }
 
-/** What is to be copied. */
 type CopyItem = Pick<RepairItem<ChunkFacts>, 'chunk' | 'class' | 'attempts'>
 
-/** How an ordered copy ended. `over`: with the leadership, so nobody waits for it. */
+/** `over`: the leader term ended, so the result is irrelevant. */
 export type CopyOutcome =
   | { readonly kind: 'made'; readonly bytes: number }
   | { readonly kind: 'unneeded' }
   | { readonly kind: 'failed'; readonly retryMs: number }
   | { readonly kind: 'over' }
 
-/** A copy of so many bytes is on its target, and has yet to count. */
+/** Called when the replica is on its target, but not yet committed. */
 type Landed = (bytes: number) => void
 
 export interface CopyParts {
@@ -44,21 +43,21 @@ export interface CopyParts {
   readonly sessions: Sessions
   readonly changes: Changes
   readonly evidence: Evidence
-  /** Disk that a copy of the chunk is to leave, for balance. */
+  /** The disk that the balancer is moving the chunk off. */
   moving(chunk: ChunkId): DiskNumber | undefined
-  /** A copy took the place of the corrupt replicas on `disks`, or of one of them. It came from the disk `source`; 0: not known. */
+  /** A copy replaced one or all of the corrupt replicas on `disks`. `source` is 0 if unknown. */
   repaired(chunk: ChunkId, disks: readonly DiskNumber[], source: DiskNumber): void
-  /** A copy to the disk was given up without an answer: it may have arrived. */
+  /** A copy to the disk was abandoned without a reply, so the replica may exist. */
   doubt(disk: DiskNumber, chunk: ChunkId): void
 }
 
 const copyDeadlineMs = 30_000
 /**
- * Each try has twice the time of the one before, up to this: as long as 8 MiB take when eight copies share a line of 128 KB/s. A node that
- * answers nothing holds a copy up for no longer than the first.
+ * The timeout doubles per attempt up to this: the time for 8 MiB when eight copies share a 128 KB/s link. A node that
+ * does not respond at all delays a copy by the first timeout only.
  */
 const copyDeadlineMaxMs = 600_000
-/** After these the chunk is not on the target, or was there before. */
+/** Error codes that guarantee that the copy wrote no replica. */
 const copyNotMade: readonly string[] = ['CORRUPT', 'CONFLICT', 'NOT_FOUND', 'NO_SPACE', 'DISK_FAILED']
 const replaceMax = 4096
 const failuresMax = 4096
@@ -73,7 +72,7 @@ export class RepairCopies {
   readonly #budget: RepairBudget
   readonly #running = new Set<string>()
   readonly #replaceNext = new Set<string>()
-  /** The latest of them, oldest first. */
+  /** Recent failures, oldest first. */
   readonly #failures = new Map<ChunkId, CopyFailures>()
 
   constructor(term: Term, parts: CopyParts, budget: RepairBudget) {
@@ -82,7 +81,7 @@ export class RepairCopies {
     this.#budget = budget
   }
 
-  /** True while a copy of the chunk to the disk is ordered. */
+  /** True while a copy of the chunk to the disk is in flight. */
   has(disk: DiskNumber, chunk: ChunkId): boolean {
     return this.#running.has(`${disk}/${chunk}`)
   }
@@ -91,7 +90,7 @@ export class RepairCopies {
     return this.#failures.get(chunk)
   }
 
-  /** `expectedBytes`: what the budget was charged for it. */
+  /** `expectedBytes`: the amount already charged to the budget. */
   async make(item: CopyItem, plan: Plan, expectedBytes: number, landed?: Landed): Promise<CopyOutcome> {
     const { chunk } = item
     const key = `${plan.targetDisk}/${chunk}`
@@ -108,7 +107,7 @@ export class RepairCopies {
     }
   }
 
-  /** Bytes of the copy; undefined when the chunk is not needed any more. */
+  /** Returns the bytes copied, or undefined if the copy is no longer needed. */
   async #order(
     item: CopyItem,
     plan: Plan,
@@ -120,13 +119,13 @@ export class RepairCopies {
     const record = await this.#term.queries.chunk(chunk)
     if (record === undefined || !isHeld(record)) return undefined
     const stored = record.replicas.find((replica) => replica.disk === plan.targetDisk)?.state
-    // The plan was made from what was known then: a copy that counts, or that is to go, is no target.
+    // The plan may be stale. Never overwrite a valid replica or one pending deletion.
     if (stored === 'current' || stored === 'deleting') return undefined
-    // And the chunk may have become whole meanwhile.
+    // The chunk may have become healthy meanwhile.
     const facts = { wanted: record.copies, replicas: record.replicas, moving: this.#parts.moving(chunk) }
     const { need } = worthOf(topology, facts)
     if (need === 'none' || need === 'surplus') return undefined
-    // Copies that were planned with this one may have been larger than they were taken for.
+    // Other copies of the same round may have been larger than estimated.
     if (item.class === 'misplaced' && topology.disks.get(plan.targetDisk)?.takesMoves === false) return undefined
     const session = sessions.ofDisk(plan.targetDisk)
     if (session === undefined) return undefined
@@ -139,14 +138,14 @@ export class RepairCopies {
     topology.copying(plan.targetDisk, length)
     const done = await session.orders.give({ copy }, deadlineMs).finally(() => topology.copied(plan.targetDisk, length))
     for (const disk of done.ids) if (plan.sourceDisks.includes(disk)) this.#parts.evidence.report(chunk, disk)
-    // Members of cluster version 1 know no `repaired`.
+    // Cluster version 1 has no `repaired`.
     const news = this.#term.version >= 2 ? 'repaired' : 'copied'
     const counts = changes.gather([change(chunk, plan.targetDisk, done.generation, news, '')])
-    // Its chunk is in danger, or lacks another copy, which is planned when this one counts.
+    // Commit at once: the chunk is at risk, or its next copy is planned only after this commit.
     if (item.class === 'last-copy' || item.class === 'at-risk') changes.flush()
     landed?.(length)
     await counts
-    // Its node has registered anew meanwhile: the copy does not count then, and the report passed it over as one under way.
+    // The node registered again meanwhile. The commit was ignored, and reconciliation skipped this in-flight copy.
     if (topology.disks.get(plan.targetDisk)?.record.generation !== done.generation)
       this.#parts.doubt(plan.targetDisk, chunk)
     const corrupt = record.replicas.flatMap(({ disk, state }) => (state === 'corrupt' ? [disk] : []))
@@ -158,7 +157,7 @@ export class RepairCopies {
     return length
   }
 
-  /** When to try again. */
+  /** Records the failure and returns the retry time. */
   #failed(item: CopyItem, plan: Plan, error: unknown): number {
     const { chunk } = item
     const code = isStoreError(error) ? error.code : 'INTERNAL'

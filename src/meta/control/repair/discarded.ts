@@ -1,8 +1,8 @@
 /**
- * Chunks that no object refers to, though their records still count references: those of a deleted object, or of an upload that was
- * given up, are dropped when the grace is over. Losing such a chunk is no loss.
+ * Finds chunks that only deleted objects or abandoned uploads refer to. Their reference counts drop only after the
+ * grace period, but losing them is not data loss.
  *
- * A chunk is called discarded only when each of its references was found in the trash: another object may name it.
+ * A chunk is discarded only if all its references are found in the trash, because objects can share chunks.
  */
 
 import { isHeld } from '../../../core/meta/replicas/chunks.ts'
@@ -13,11 +13,11 @@ import { Pump, type Term } from '../runtime/leader-context.ts'
 
 interface Entry {
   readonly chunk: ChunkId
-  /** Undefined: it is forgotten. */
+  /** Undefined if the record has been removed. */
   readonly record: Pick<ChunkRecord, 'commitId' | 'references' | 'pinned'> | undefined
 }
 
-/** Those of the chunks that no object refers to. All are asked for at once, so at most a few hundred. */
+/** Returns the chunks that no live object refers to. The lookups run concurrently, so pass a few hundred at most. */
 export async function discardedOf(queries: MetaQueries, entries: readonly Entry[]): Promise<Set<ChunkId>> {
   const trash = new Trash(queries)
   const isDiscarded = async ({ chunk, record }: Entry): Promise<boolean> => {
@@ -27,15 +27,15 @@ export async function discardedOf(queries: MetaQueries, entries: readonly Entry[
   return new Set(entries.flatMap(({ chunk }, i) => (discarded[i] ? [chunk] : [])))
 }
 
-/** References that manifests in the trash still have to what a commit brought. */
+/** References from manifests in the trash to the chunks of one commit. */
 interface Trashed {
-  /** To each of its chunks. */
+  /** References to every chunk of the commit. */
   readonly uploaded: number
-  /** To single ones. */
+  /** References to individual chunks. */
   readonly named: ReadonlyMap<ChunkId, number>
 }
 
-/** Chunks of one object came with one commit, so what is read for one of them is kept for the others. */
+/** Caches trash lookups by commit, since the chunks of an object share one. */
 class Trash {
   readonly #queries: MetaQueries
   readonly #first = new Map<CommitId, Promise<Trashed>>()
@@ -50,7 +50,7 @@ class Trash {
     chunk: ChunkId,
     { commitId, references }: Pick<ChunkRecord, 'commitId' | 'references'>,
   ): Promise<boolean> {
-    // Most commits put one object. Others are looked for under each id that they may have.
+    // Most commits have one object, so try that first. Otherwise read all manifests of the commit.
     const first = this.#first.get(commitId) ?? this.#readFirst(commitId)
     this.#first.set(commitId, first)
     if (referencesTo(chunk, await first) === references) return true
@@ -70,10 +70,10 @@ class Trash {
     const named = new Map<ChunkId, number>()
     for (const { id, record } of await manifests) {
       if (record.state !== 'dropping') continue
-      // Pages go from the first one on: while that is there, the others are.
+      // Pages are removed in order, so if the first exists, all do.
       const first = await this.#queries.page(id, 0)
       if (first === undefined) continue
-      // What has more pages was uploaded alone, so all that the commit brought is in it.
+      // A multi-page manifest is committed alone, so it contains all chunks of the commit.
       if (record.pages > 1) uploaded++
       else for (const { id: chunk } of first) named.set(chunk, (named.get(chunk) ?? 0) + 1)
     }
@@ -92,7 +92,9 @@ interface RepairView {
   changed(chunk: ChunkId): void
 }
 
-/** Has the chunks of deleted objects looked at again while some are lost: their records do not change before the grace is over. */
+/**
+ * While chunks are lost, rechecks the chunks of deleted objects. Their records stay unchanged during the grace period.
+ */
 export class Discards {
   readonly #term: Term
   readonly #repair: RepairView
@@ -102,7 +104,7 @@ export class Discards {
   constructor(term: Term, repair: RepairView) {
     this.#term = term
     this.#repair = repair
-    this.#pump = new Pump(term, 'look at the chunks of deleted objects', () => this.#look())
+    this.#pump = new Pump(term, 'recheck the chunks of deleted objects', () => this.#look())
   }
 
   /** The manifest went to the trash. */

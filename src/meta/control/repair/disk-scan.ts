@@ -1,13 +1,11 @@
 /**
- * Walks the chunks of disks: when a disk went (what is short now?), when it came back (what is whole or surplus now?),
- * and once over every disk when a leadership starts (what is misplaced, what is still to be deleted?).
+ * Scans the chunks of a disk when it goes down or returns, and of every disk at the start of a leader term. This finds
+ * under-replicated, surplus and misplaced chunks, and pending deletions.
  *
- * One page at a time, urgent disks first. Each read waits until what was applied is in the store, so pages of an urgent disk grow:
- * the first ones are there at once, and a million chunks do not wait for two thousand syncs. They are looked at as they are read, in
- * slices between which everything else runs: a page that is kept whole grows old, and the collector stops everything for it.
- * What is not urgent takes a share of the time only, so that clients hardly notice
- * a new leader that walks over millions of chunks. While the repair queue has overflowed, a disk is walked again after the queue
- * has emptied by half.
+ * Urgent disks go first. Each page read waits for a store sync, so urgent scans use growing pages: a million chunks
+ * would otherwise need two thousand syncs. Pages are streamed in slices, because a retained page would be promoted and
+ * cause GC pauses. Background scans use only a share of the time, to keep client latency low.
+ * After a repair queue overflow, the disk is scanned again once the queue is half empty.
  */
 
 import type { DiskChunkRecord } from '../../../core/meta/schema/records.ts'
@@ -16,27 +14,27 @@ import type { Reading } from '../runtime/stale-read-tracker.ts'
 import { Alarm, Pump, type Term } from '../runtime/leader-context.ts'
 
 export interface DiskScanParts {
-  /** A page is about to be read; says which chunks change while it is. */
+  /** Starts tracking the chunks that change while a page is read. */
   reading(): Reading
-  /** One entry of the walk. `overtaken`: the chunk changed while it was read. */
+  /** Handles one entry. `overtaken`: the chunk changed during the read. */
   look(disk: DiskNumber, chunk: ChunkId, record: DiskChunkRecord, overtaken: boolean): void
   /** After each slice of a page. */
   looked(): void
-  /** True when entries were given up for lack of room since the last call. */
+  /** True if the queue has dropped entries since the last call. */
   overflowed(): boolean
-  /** True when there is room to walk again what overflowed. */
+  /** True when the queue has space for a rescan. */
   room(): boolean
 }
 
 const pageEntries = 512
 const pageEntriesMax = 8192
-/** Looked at without a pause, at most. The time ends a slice while the code is not compiled yet, or the machine is busy. */
+/** Limits of one slice. The time limit applies before JIT warm-up and on a busy machine. */
 const sliceEntries = 1024
 const sliceMs = 2
-/** Entries between two looks at the clock. */
+/** Entries between two clock reads. */
 const stepEntries = 32
 const roomRetryMs = 1000
-/** Pause after a page of a calm walk, in times of what the page took. */
+/** A background scan pauses after each page for this multiple of the page's duration. */
 const calmPauses = 3
 
 export class DiskScan {
@@ -53,11 +51,11 @@ export class DiskScan {
   constructor(term: Term, parts: DiskScanParts) {
     this.#term = term
     this.#parts = parts
-    this.#pump = new Pump(term, 'walk the chunks of a disk', () => this.#pass())
+    this.#pump = new Pump(term, 'scan the chunks of a disk', () => this.#pass())
     this.#alarm = new Alarm(term, () => this.#retry())
   }
 
-  /** True once every disk that was asked for has been walked. */
+  /** True once all requested scans have finished. */
   get complete(): boolean {
     return this.#done && !this.#walking && this.#urgent.size + this.#calm.size + this.#again.size === 0
   }
@@ -70,10 +68,7 @@ export class DiskScan {
     this.#pump.kick()
   }
 
-  /**
-   * A chunk that was found on these disks, by whichever walk, was given up for lack of room: one of them is walked again when there is
-   * some, best one that is `preferred`.
-   */
+  /** A chunk on these disks did not fit the queue. Schedules a rescan of one of them, a `preferred` one if possible. */
   leftOut(disks: readonly DiskNumber[], preferred: (disk: DiskNumber) => boolean): void {
     if (disks.some((disk) => this.#again.has(disk))) return
     const disk = disks.find(preferred) ?? disks[0]
@@ -102,7 +97,7 @@ export class DiskScan {
     }
   }
 
-  /** A walk failed: it is made again when the pump tries again. */
+  /** Requeues a failed scan for the worker's retry. */
   #keep(list: Set<DiskNumber>, disk: DiskNumber, error: unknown): never {
     list.add(disk)
     throw error
@@ -128,7 +123,7 @@ export class DiskScan {
     if (this.#parts.overflowed()) this.#again.add(disk)
   }
 
-  /** Answers where the next page begins; undefined when this was the last. */
+  /** Returns the start of the next page, or undefined after the last. */
   async #page(disk: DiskNumber, from: ChunkId, limit: number): Promise<ChunkId | undefined> {
     const reading = this.#parts.reading()
     let last = from

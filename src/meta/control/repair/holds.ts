@@ -1,8 +1,8 @@
 /**
- * What holds classes of repair back, and until when: the safe mode of a new leader, the storm brake, a pause.
+ * Holds suspend classes of repair: a new leader's safe mode, the storm brake, and an operator's pause.
  *
- * Safe mode ends when almost all disks that should be there have attached, after `safeMs` at the latest. Storm and pause
- * follow from committed records, so a new leader finds them as they were, with the same end. Every hold ends by itself.
+ * Every hold expires. Safe mode ends when almost all expected disks have attached, or after `safeMs`. The storm brake
+ * and the pause derive from committed records, so they survive a leader change with the same expiry.
  */
 
 import { repairDefault, type RepairRecord } from '../../../core/meta/schema/records.ts'
@@ -16,14 +16,13 @@ export interface ActiveHold {
   readonly hold: RepairHold
   /** This class and everything less urgent is held. */
   readonly from: RepairClass
-  /** When it ends by itself. */
   readonly untilMs: number
   readonly reason: string
 }
 
-/** A new leader waits so long for nodes at most. */
+/** The longest that a new leader waits for nodes. */
 const safeMs = 10_000
-/** Of the disks that should be there, so many are enough: one node that is away must not hold the others' repair up. */
+/** The share of expected disks that ends safe mode. One missing node must not delay all repair. */
 const coverageMin = 0.99
 
 /** The most urgent class that a pause holds. */
@@ -31,13 +30,13 @@ export function pausedFrom(all: boolean): RepairClass {
   return all ? 'last-copy' : 'at-risk'
 }
 
-/** True when the hold is one for what is repaired in the class `need`. */
+/** True when the hold applies to the class `need`. */
 export function concernsClass({ from }: ActiveHold, need: RepairClass): boolean {
   return repairClasses.indexOf(from) <= repairClasses.indexOf(need)
 }
 
 export class RepairHolds {
-  /** What operators said. */
+  /** The operator's settings. */
   settings: RepairRecord = repairDefault
   readonly #term: Term
   readonly #topology: Topology
@@ -48,7 +47,7 @@ export class RepairHolds {
   #safeUntilMs: number
   #active: readonly ActiveHold[] = []
 
-  /** `changed`: other classes are held now, or the settings are others. */
+  /** `changed` is called when the held classes or the settings change. */
   constructor(term: Term, topology: Topology, sessions: Sessions, changed: () => void) {
     this.#term = term
     this.#topology = topology
@@ -74,12 +73,11 @@ export class RepairHolds {
     this.#changed()
   }
 
-  /** The committed settings changed. */
   settingsChanged(): void {
     this.#reload.kick()
   }
 
-  /** Nodes went or came, or time passed. */
+  /** Recomputes the holds after a node change or an expiry. */
   update(): void {
     const before = this.from
     const known = new Set(this.#active.map(({ hold }) => hold))
@@ -88,7 +86,7 @@ export class RepairHolds {
     )
     for (const { hold, from, reason } of this.#active) {
       if (known.delete(hold)) continue
-      // A pause is what an operator said, and safe mode is over in seconds.
+      // Only a storm is a warning: a pause is intentional, and safe mode lasts seconds.
       if (hold === 'storm') this.#term.log.warn('repair is held by a storm', { from, reason })
       else this.#term.log.info('repair is held', { hold, from, reason })
     }
@@ -114,7 +112,7 @@ export class RepairHolds {
     return { hold: 'safe-mode', from: 'at-risk', untilMs: this.#safeUntilMs, reason }
   }
 
-  /** The storm that is on at `atMs` when nobody comes back until then: a node in maintenance is gone from the end of that on. */
+  /** The storm brake at `atMs`, assuming that no node returns. A node counts as down once its maintenance ends. */
   stormAt(atMs: number): ActiveHold | undefined {
     const { stormMs } = this.#term.config.repair
     if (stormMs === 0) return undefined
@@ -134,7 +132,9 @@ export class RepairHolds {
     const { pausedUntilMs, pausedAll } = this.settings
     if (pausedUntilMs <= this.#term.env.clock.wallMs()) return undefined
     const from = pausedFrom(pausedAll)
-    const reason = pausedAll ? 'an operator paused all repair' : 'an operator paused it; last copies are repaired'
+    const reason = pausedAll
+      ? 'an operator paused all repair'
+      : 'an operator paused repair, except for chunks with one replica left'
     return { hold: 'paused', from, untilMs: this.#term.fromWallMs(pausedUntilMs), reason }
   }
 }

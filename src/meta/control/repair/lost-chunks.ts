@@ -1,22 +1,21 @@
 /**
- * Chunks without any copy that counts now: counted, and looked at again when a disk returns.
+ * The set of chunks that have no available replica. They are rechecked when a disk returns.
  *
- * Bounded. What finds no room is left out and looked for again when there is some: otherwise nothing would be told of it once the
- * others are back.
+ * The set has a size limit. After an overflow, a rescan finds the omitted chunks, which would otherwise go unreported.
  */
 
 import type { ReplicaRecord } from '../../../core/meta/schema/records.ts'
 import type { ChunkId, DiskNumber } from '../../../model/ids.ts'
 import { lostCountedMax } from '../../../model/lost.ts'
 
-/** Whether the index of a disk is damaged, as far as it is known here. */
+/** Tells whether a disk's index is known to be damaged. */
 export interface IndexLookup {
   restartMends(disk: DiskNumber): boolean
 }
 
 /**
- * True when a disk that is away may still have a good copy, be it one that was to be deleted, or one whose index is damaged: a copy is called
- * corrupt there when only its record in the index is, and a restart takes it from the log.
+ * True when an intact replica may reappear: one on an unavailable disk, even if pending deletion, or a "corrupt" one on
+ * a disk with a damaged index, which a restart rebuilds from the log.
  */
 export function mayReturn(replicas: readonly ReplicaRecord[], disks: IndexLookup): boolean {
   return replicas.some(({ disk, state }) => {
@@ -27,13 +26,13 @@ export function mayReturn(replicas: readonly ReplicaRecord[], disks: IndexLookup
 
 export class LostChunks {
   readonly #chunks = new Set<ChunkId>()
-  /** Those of them that no disk has a good copy of. */
+  /** The subset with no intact replica on any disk. */
   readonly #ruined = new Set<ChunkId>()
   readonly #max: number
   readonly #lookAgain: () => void
   #leftOut = false
 
-  /** `lookAgain`: there is room for those that were left out. */
+  /** `lookAgain` is called when there is space for the omitted chunks. */
   constructor(lookAgain: () => void, max = lostCountedMax) {
     this.#lookAgain = lookAgain
     this.#max = max
@@ -47,17 +46,16 @@ export class LostChunks {
     return this.#ruined.size
   }
 
-  /** One more is left out if it is added. */
   get isFull(): boolean {
     return this.#chunks.size >= this.#max
   }
 
-  /** A chunk is lost that is not added. */
+  /** Records an overflow. */
   leaveOut(): void {
     this.#leftOut = true
   }
 
-  /** True when it is news. */
+  /** Returns true if the chunk was newly added. */
   add(chunk: ChunkId, returns = true): boolean {
     const known = this.#chunks.has(chunk)
     if (!known && this.isFull) {

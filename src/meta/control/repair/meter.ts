@@ -1,7 +1,4 @@
-/**
- * What repair has done, for `status` and for the timeline: chunks, bytes, the rate of the last 10 s, how fast it is while it works,
- * and one log event when repair starts and one when everything that was found is whole again.
- */
+/** Repair statistics: chunks, bytes and throughput. Also logs when a repair starts and finishes. */
 
 import { Ring } from '../../../base/ring.ts'
 import type { RepairQueue } from '../../../core/repair/queue.ts'
@@ -13,20 +10,20 @@ type AnyQueue = Pick<RepairQueue<never, unknown>, 'count' | 'running' | 'size'>
 
 const windowMs = 10_000
 const samplesMax = 4096
-/** The first copies are done after less, and that says little. */
+/** A lower limit on the measured time, because the first copies finish too fast to give a meaningful rate. */
 const workedMinMs = 100
 
 export class RepairMeter {
   repaired = 0
   repairedBytes = 0
-  /** Bytes per second of the last copies, without the time before them in which there were none; 0: nothing was copied yet. */
+  /** Recent bytes per second, excluding the idle time before. 0 until the first copy. */
   pace = 0
   readonly #term: Term
   readonly #samples = new Ring<{ atMs: number; bytes: number }>(samplesMax)
   #windowBytes = 0
-  /** When copies began after 10 s without any. */
+  /** When copying resumed after at least 10 s idle. */
   #workingSinceMs = 0
-  /** When the running repair started; undefined while there is nothing to do. */
+  /** When the current repair started. Undefined while idle. */
   #sinceMs: number | undefined
   #before = { chunks: 0, bytes: 0 }
 
@@ -34,12 +31,12 @@ export class RepairMeter {
     this.#term = term
   }
 
-  /** Of a chunk, as far as is known. */
+  /** Mean size of the repaired chunks. */
   get meanBytes(): number {
     return this.repaired === 0 ? limits.chunkBytesDefault : this.repairedBytes / this.repaired
   }
 
-  /** The same of the last 10 s, where there were any. */
+  /** Mean size over the last 10 s, or `meanBytes` if nothing was copied. */
   get recentBytes(): number {
     this.#expire()
     return this.#samples.length === 0 ? this.meanBytes : this.#windowBytes / this.#samples.length
@@ -56,7 +53,7 @@ export class RepairMeter {
     this.#term.log.info('repair started', counts)
   }
 
-  /** A copy is on its target. */
+  /** A copy reached its target. */
   landed(bytes: number): void {
     this.#expire()
     if (this.#samples.full) this.#windowBytes -= this.#samples.shift()?.bytes ?? 0
@@ -66,7 +63,7 @@ export class RepairMeter {
     this.pace = (this.#windowBytes * 1000) / Math.min(workedMs, this.#spanMs)
   }
 
-  /** It counts. */
+  /** A copy was committed. */
   copied(bytes: number): void {
     this.repaired++
     this.repairedBytes += bytes
@@ -85,14 +82,14 @@ export class RepairMeter {
     this.#sinceMs = undefined
   }
 
-  /** Mean of the last 10 s, or since it began to work, at least of a second. */
+  /** Mean rate over the last 10 s, or since copying resumed, but over at least one second. */
   bytesPerSecond(): number {
     this.#expire()
     const workedMs = Math.max(1000, this.#term.nowMs() - this.#workingSinceMs)
     return Math.round((this.#windowBytes * 1000) / Math.min(workedMs, this.#spanMs))
   }
 
-  /** The time that the samples are of: less than the window when more was copied in it than there is room for. */
+  /** The time that the samples cover. Shorter than the window if the ring overflowed. */
   get #spanMs(): number {
     const first = this.#samples.full ? this.#samples.peek() : undefined
     return first === undefined ? windowMs : Math.max(workedMinMs, this.#term.nowMs() - first.atMs)

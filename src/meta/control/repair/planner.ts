@@ -1,8 +1,7 @@
 /**
- * One copy planned: is it still needed, may it start now, from where, to where; or why not.
+ * Plans one copy: picks the source and target, or says why the copy cannot start or is not needed.
  *
- * Everything but `beingDeleted` follows from the disks that hold the chunk, so the answer for one chunk is the answer for all
- * with the same replicas.
+ * Except for `beingDeleted`, a plan depends only on the chunk's disks, so it holds for the whole repair group.
  */
 
 import type { ReplicaRecord } from '../../../core/meta/schema/records.ts'
@@ -19,7 +18,7 @@ import type { Topology } from '../nodes/topology.ts'
 import { type Worth, worthOf } from './redundancy.ts'
 
 export interface Plan extends CopyPlan {
-  /** It does not wait for the budget. */
+  /** Bypasses the rate limit. */
   readonly urgent: boolean
   readonly targetDisk: DiskNumber
   /** Best first. */
@@ -34,23 +33,23 @@ interface Judgement extends Worth {
 export interface PlannerParts {
   readonly topology: Topology
   readonly sessions: Sessions
-  /** Ids whose deletion on the disk is under way: no copy may go there. */
+  /** True while the chunk is being deleted from the disk, which rules it out as a target. */
   beingDeleted(disk: DiskNumber, chunk: ChunkId): boolean
-  /** Until when the report of a disk that just attached is waited for; 0 when it is not. */
+  /** Until when to wait for the report of a newly attached disk. 0: do not wait. */
   settledMs(disk: DiskNumber, need: RepairClass): number
-  /** Until when the node may still start after a restart of the whole cluster; 0 when it is not waited for. */
+  /** Until when to wait for the node after a full cluster restart. 0: do not wait. */
   awaitedMs(node: NodeId): number
-  /** Disks that take what is moved for balance. */
+  /** True if the disk is a target of the balancer. */
   takesMoved(disk: DiskNumber): boolean
 }
 
 type Source = Pick<CountedCopy, 'disk' | 'firm'>
 type Target = DiskNumber | { readonly reason: ParkReason; readonly alone?: boolean }
 
-/** Ages are told apart by this much, so that chunks that became short together are alike. */
+/** Ages are rounded to this, so that chunks that lost a replica together share a repair group. */
 const ageMs = 1000
 
-/** The same text for chunks with the same facts. */
+/** A key that is equal for chunks with the same facts. */
 export function kindOf({ wanted, replicas, moving = 0 }: ChunkFacts): string {
   const sorted = [...replicas].sort((a, b) => a.disk - b.disk)
   let kind = `${wanted} ${moving}`
@@ -63,15 +62,15 @@ export class Planner {
   readonly #parts: PlannerParts
   readonly #budget: RepairBudget
   readonly #lateFor: (chunk: ChunkId) => readonly NodeId[]
-  /** Since when nodes are down: read once, for the two clocks never show quite the same difference. */
+  /** When each node went down. Converted once, because the offset between the two clocks jitters. */
   readonly #down = new Map<NodeId, { readonly wallMs: number; readonly sinceMs: number }>()
-  /** Nodes that had their share of bytes, and nodes without room: as of this round. */
+  /** Nodes with no budget left, and nodes with no free space. Cached for one round. */
   #spent: readonly NodeId[] | undefined
   #full: ReadonlySet<NodeId> | undefined
-  /** Disks that have room, and leave it to clients' puts where a copy can wait. */
+  /** Disks whose remaining space is reserved for client writes and urgent copies. */
   #kept: readonly DiskNumber[] | undefined
 
-  /** `lateFor`: nodes that did not make a copy of the chunk in time. */
+  /** `lateFor`: the target nodes that timed out for the chunk. */
   constructor(term: Term, parts: PlannerParts, budget: RepairBudget, lateFor: (chunk: ChunkId) => readonly NodeId[]) {
     this.#term = term
     this.#parts = parts
@@ -87,8 +86,8 @@ export class Planner {
   }
 
   /**
-   * Since when the copies are away that are waited for; now when none is. A node that is gone for good stays listed with what it held, so
-   * of more copies than are lacking it is those that went last.
+   * When the awaited replicas became unavailable, or now if there are none. A permanently dead node stays listed, so if
+   * more replicas are unavailable than are lacking, only the most recent ones count.
    */
   since({ wanted, replicas }: ChunkFacts, counted: readonly CountedCopy[]): number {
     const nowMs = coarse(this.#term.nowMs())
@@ -113,18 +112,18 @@ export class Planner {
     const { topology, settledMs, awaitedMs } = this.#parts
     const returnable = topology.returnable(facts.replicas)
     let readyMs = sinceMs + waitMs(need, facts.wanted, counted, returnable.length, this.#term.config.repair)
-    // Not even a last copy is made again while a node only restarts, or the whole cluster does.
+    // Even a last replica waits while a node or the whole cluster restarts.
     for (const disk of returnable) {
       const { stoppedMs } = topology.nodeOf(disk) ?? {}
       if (stoppedMs !== undefined) readyMs = Math.max(readyMs, stoppedMs + this.#term.config.health.downMs)
       readyMs = Math.max(readyMs, awaitedMs(this.#node(disk)))
     }
     const expected = topology.expected(facts.replicas)
-    // Last copies may be gone before those are back that said when. Nor does a drain stand still for so long: it ends only when there are
-    // enough copies without both.
+    // A last replica does not wait for maintenance to end, since it may be lost first. Nor does a drain, which needs
+    // enough replicas without either node.
     const isDrained = counted.some((copy) => copy.leaving && copy.disk !== facts.moving)
     if (need !== 'last-copy' && !isDrained && waitsForReturn(facts.wanted, counted, expected.copies)) {
-      // In whole steps: the clocks never show quite the same difference, and chunks that wait for the same node are alike.
+      // Rounded, so that clock jitter does not split up the chunks that wait for the same node.
       readyMs = Math.max(readyMs, coarse(this.#term.fromWallMs(expected.untilMs)) + ageMs)
     }
     for (const replica of facts.replicas) {
@@ -133,7 +132,7 @@ export class Planner {
     return readyMs
   }
 
-  /** The class and the wait that chunks like this have by now; undefined when no copy is to be made. */
+  /** The group's current class and start time. Undefined if no copy is needed. */
   judge({ facts, sinceMs }: Pick<RepairItem<ChunkFacts>, 'facts' | 'sinceMs'>): Judgement | undefined {
     const worth = worthOf(this.#parts.topology, facts)
     const { need, counted } = worth
@@ -161,7 +160,7 @@ export class Planner {
     }
   }
 
-  /** Disks to copy from, firm ones first; those that are as good take turns. */
+  /** Source disks, healthy ones first. The chunk id spreads the load over equally good ones. */
   #sources(
     chunk: ChunkId,
     copies: readonly Source[],
@@ -179,7 +178,7 @@ export class Planner {
     return [first.disk, ...firmFirst.map((copy) => copy.disk).filter((disk) => disk !== first.disk)]
   }
 
-  /** A node that did not make a copy of the chunk in time is asked again only where no other can take it, be it later. */
+  /** A node that timed out for this chunk is used again only if no other node can take it, even later. */
   #targetFor(item: RepairItem<ChunkFacts>, counted: readonly CountedCopy[], slots: SlotView, urgent: boolean): Target {
     const late = this.#lateFor(item.chunk)
     const target = this.#target(item, counted, slots, urgent, late)
@@ -188,7 +187,7 @@ export class Planner {
     return isBusy ? target : this.#target(item, counted, slots, urgent, [])
   }
 
-  /** The disk whose replica went bad when it can take the chunk again, else one by placement; none of the nodes `avoided`. */
+  /** Prefers the disk of a corrupt or missing replica, and otherwise uses placement. Skips the `avoided` nodes. */
   #target(
     item: RepairItem<ChunkFacts>,
     counted: readonly CountedCopy[],
@@ -199,7 +198,7 @@ export class Planner {
     const { topology, sessions, beingDeleted } = this.#parts
     const isFree = (node: NodeId): boolean => slots.targetFree(node) && (urgent || this.#budget.isFree(node))
     const staying = counted.filter((copy) => !copy.leaving)
-    // Where a copy leaves, its zone is to be served anew; its node takes none, for it is draining.
+    // A departing replica's zone needs a new one. Its node is draining, so it is excluded anyway.
     const nodes = new Set(counted.map((copy) => this.#node(copy.disk)))
     const moves = item.class === 'misplaced' && staying.length >= item.facts.wanted
     const { moving } = item.facts
@@ -220,14 +219,14 @@ export class Planner {
         exclude.push(disk)
       } else if (!bad) exclude.push(disk)
     }
-    // A copy on a further disk would count for nothing, and be made again and again.
+    // The replica list is full. A replica on another disk could not be recorded, and would be copied endlessly.
     if (!topology.hasRoom(item.facts.replicas)) {
       if (deleting) return { reason: 'being-deleted', alone: true }
       return { reason: !returns ? 'list-full' : slots.busyTargets.length > 0 ? 'target-busy' : 'budget' }
     }
     this.#spent ??= this.#budget.spent
     const busy = [...slots.busyTargets, ...(urgent ? [] : this.#spent)]
-    // A few tries: one may fall on a disk whose node is just not attached, or which still deletes the chunk.
+    // Retry a few times: the chosen disk may be detached, or may still be deleting the chunk.
     const without = [...exclude, ...this.#disksOf(busy)]
     for (let tries = 0; tries < 3; tries++) {
       const disk = this.#choose(staying, moves, without)
@@ -236,7 +235,7 @@ export class Planner {
       if (moving !== undefined && zonesWith(staying, zone) < zonesWith(counted)) return { reason: 'no-better-zone' }
       const goes = beingDeleted(disk, item.chunk)
       if (sessions.ofDisk(disk) !== undefined && !goes) {
-        // A copy in a zone that has one would be moved again. A last copy does not wait for a better place.
+        // A second replica in a zone would have to move again, so wait for a better target, unless urgent.
         if (!urgent && busy.length > 0 && has(staying, zone) && this.#isBetterBusy(staying, exclude)) {
           return { reason: slots.busyTargets.length > 0 ? 'target-busy' : 'budget' }
         }
@@ -250,14 +249,14 @@ export class Planner {
       return { reason: slots.busyTargets.length > 0 ? 'target-busy' : 'budget' }
     }
     if (moves) return { reason: 'no-better-zone', alone: this.#hasSpare(item.facts, counted, staying) }
-    // Nor can it take one where its own is to go.
+    // A node with a replica pending deletion cannot take a new one either.
     for (const { disk, state } of item.facts.replicas) if (state === 'deleting') nodes.add(this.#node(disk))
     return { reason: this.#isFullBeside(nodes) ? 'no-space' : 'no-target' }
   }
 
   /**
-   * True when one copy can go though the others are to be spread better, of which enough stay. Where a zone goes with it, a drain asks for
-   * that and balance does not; and it waits for a node that may take its place as soon as it is known to be up.
+   * True when one replica can be trimmed although the rest are still misplaced. Only a drain, never the balancer, may
+   * lose a zone that way, and it first waits for any suspected node that could take the replica.
    */
   #hasSpare({ wanted, moving }: ChunkFacts, counted: readonly CountedCopy[], staying: readonly CountedCopy[]): boolean {
     if (counted.length <= wanted) return false
@@ -266,13 +265,13 @@ export class Planner {
     return moving === undefined && !topology.suspectedWithRoom().some((zone) => !has(staying, zone))
   }
 
-  /** True when a node in a further zone would take the copy if it were not busy. */
+  /** True when a busy node in an additional zone could take the replica. */
   #isBetterBusy(staying: readonly CountedCopy[], exclude: readonly DiskNumber[]): boolean {
     const disk = this.#choose(staying, false, exclude)
     return disk !== undefined && !has(staying, this.#parts.topology.placement.zoneOf(disk))
   }
 
-  /** A disk by placement for one more copy beside `staying`; for one that `moves`, only in a further zone. */
+  /** Picks a disk for one more replica besides `staying`. With `moves`, only a disk in an additional zone. */
   #choose(staying: readonly CountedCopy[], moves: boolean, exclude: readonly DiskNumber[]): DiskNumber | undefined {
     const { placement } = this.#parts.topology
     const have = staying.map((copy) => copy.disk)
@@ -287,7 +286,7 @@ export class Planner {
     return this.#kept
   }
 
-  /** True when a node that has no copy would take one if it had room. */
+  /** True when a node without a replica is ruled out only by lack of space. */
   #isFullBeside(holders: ReadonlySet<NodeId>): boolean {
     const { topology } = this.#parts
     this.#full ??= new Set(
@@ -312,7 +311,7 @@ export class Planner {
   }
 }
 
-/** What was given up is good as a rule; where it is not, a copy is made of the blocks that are good in any. */
+/** Sources of last resort. Replicas pending deletion are usually intact; corrupt ones allow block salvage. */
 function withBad(spared: readonly DiskNumber[], replicas: readonly ReplicaRecord[]): Source[] {
   const bad = replicas.filter(({ state }) => state === 'corrupt')
   return [...spared.map((disk) => ({ disk, firm: true })), ...bad.map(({ disk }) => ({ disk, firm: false }))]

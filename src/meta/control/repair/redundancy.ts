@@ -1,8 +1,8 @@
 /**
- * What the copies of a chunk are worth together: decided here for whoever repairs, counts or explains.
+ * Computes a chunk's redundancy, for repair, status counts and `chunk why` alike.
  *
- * A copy that was given up counts for nothing that is trimmed or deleted (meta/control/gc/pending-deletion.ts), and is a copy all the same while no other is left:
- * it is read and copied from. So a chunk that has one is at its last copy, and not lost.
+ * A replica pending deletion never justifies a trim or delete (gc/pending-deletion.ts). But if no other is left, it is
+ * still read and copied, so the chunk is at its last replica and not lost.
  */
 
 import type { ReplicaRecord } from '../../../core/meta/schema/records.ts'
@@ -16,7 +16,7 @@ import { isAway } from '../nodes/views.ts'
 export interface Worth {
   readonly need: RepairNeed
   readonly counted: readonly CountedCopy[]
-  /** Disks with copies that were given up and are all that is left; none while another counts. */
+  /** Disks with replicas pending deletion. Empty unless the chunk has no valid replica. */
   readonly spared: readonly DiskNumber[]
 }
 
@@ -27,7 +27,10 @@ export function worthOf(topology: Topology, { wanted, replicas, moving }: ChunkF
   return { need: need === 'none' && isSingleZone(topology, wanted, counted) ? 'misplaced' : need, counted, spared }
 }
 
-/** Disks that still have a copy that was given up, and was good then as far as is known: bad ones are given up like surplus ones. */
+/**
+ * Available disks with a replica pending deletion. Skips disks with corruption, since corrupt replicas get that state
+ * too.
+ */
 function givenUpOn({ disks, nodes, rotten }: Topology, replicas: readonly ReplicaRecord[]): DiskNumber[] {
   return replicas.flatMap(({ disk, state }) => {
     const record = state === 'deleting' ? disks.get(disk)?.record : undefined

@@ -1,9 +1,8 @@
 /**
- * Repair: finds what is short, in order of risk, and has it copied.
+ * The repair controller: queues under-replicated chunks in order of risk and schedules their copies.
  *
- * Chunks come in by effects of committed entries, by the scan of a disk that went or came, and by the range of short
- * chunks when a leadership starts. Classes follow from the copies that count now and are looked at again at the moment
- * of starting, so a queue entry may be stale but a copy never starts because of one (copies.ts has it made).
+ * Chunks arrive from committed entries, from disk scans, and from the stored index of under-replicated chunks at the
+ * start of a term. A queue entry may be stale, so its class is recomputed just before the copy starts (copies.ts).
  */
 
 import { IndexedHeap } from '../../../base/heap.ts'
@@ -30,19 +29,19 @@ import { Alarm, Pump, type Term } from '../runtime/leader-context.ts'
 import { type Worth, worthOf } from './redundancy.ts'
 
 export interface RepairParts extends PlannerParts, CopyParts {
-  /** A chunk has more copies than wanted. */
+  /** A chunk is over-replicated. */
   surplus(chunk: ChunkId): void
-  /** A chunk has no copy any more that counts. */
+  /** A chunk has no valid replica left. */
   lost(chunk: ChunkId): void
-  /** All disks are to be walked again: chunks without a copy were left out. */
+  /** Requests a rescan of all disks, because the set of lost chunks overflowed. */
   walkAgain(): void
-  /** A chunk with these replicas is short, and there was no room to remember it. */
+  /** An under-replicated chunk did not fit the queue. */
   leftOut(replicas: readonly ReplicaRecord[]): void
-  /** A copy of a chunk with these replicas was ordered. */
+  /** A copy was scheduled for a chunk with these replicas. */
   ordered(replicas: readonly ReplicaRecord[], need: RepairClass, from: NodeId, to: NodeId): void
-  /** Copies were made or given up, and others were begun in their place. */
+  /** Copies finished or failed, and their slots have been refilled. */
   copyEnded(): void
-  /** Copies were made, and what became of their chunks is known: none that is short is copied now. */
+  /** All finished copies have been processed, and no under-replicated chunk is being copied. */
   rested(): void
 }
 
@@ -51,9 +50,9 @@ const queueMax = 1_048_576
 const dirtyMax = 65_536
 const shortPage = 512
 const dirtyPage = 64
-/** Of a round of plans, after which others have their turn. */
+/** Time limit of one planning round, after which the controller yields. */
 const roundMs = 2
-/** What is parked for these has no place for another copy. */
+/** Park reasons that mean that no target exists. */
 export const placeless: readonly ParkReason[] = ['no-target', 'no-space', 'list-full']
 
 export class Repair {
@@ -67,22 +66,22 @@ export class Repair {
   readonly #term: Term
   readonly #parts: RepairParts
   readonly #dirty = new Set<ChunkId>()
-  /** Those of them that may lack copies, and are in no queue. */
+  /** Dirty chunks that may be under-replicated and are not queued yet. */
   readonly #unclear = new Set<ChunkId>()
   readonly #dirtyPump: Pump
   readonly #planner: Planner
   readonly #alarm: Alarm
   readonly #budgetAlarm: Alarm
-  /** Chunks whose `copying` replicas are waited for, by the end of the wait. */
+  /** Chunks that wait for their `copying` replicas, by deadline. */
   readonly #deferred = new IndexedHeap<ChunkId, number>((a, b) => a - b)
   readonly #deferredAlarm: Alarm
   readonly #copies: RepairCopies
   readonly #ruined: RuinedChunks
   readonly #readings = new Readings(dirtyMax, (chunk) => this.changed(chunk))
   #dirtyOverflow = false
-  /** Since it last rested. */
+  /** A copy has ended since the last `rested` call. */
   #hasCopied = false
-  /** Copies have ended in this turn of the event loop. */
+  /** Copies have ended in this event-loop iteration. */
   #isReplacing = false
 
   constructor(term: Term, parts: RepairParts) {
@@ -98,7 +97,7 @@ export class Repair {
     this.#copies = new RepairCopies(term, parts, this.budget)
     this.#planner = new Planner(term, parts, this.budget, (chunk) => this.#copies.failuresOf(chunk)?.late ?? [])
     this.#ruined = new RuinedChunks(term, parts, this.#copies, () => this.holds.from === 'last-copy')
-    this.#dirtyPump = new Pump(term, 'look at changed chunks', () => this.#lookAtDirty())
+    this.#dirtyPump = new Pump(term, 'check changed chunks', () => this.#lookAtDirty())
     this.#alarm = new Alarm(term, () => this.schedule())
     this.#budgetAlarm = new Alarm(term, () => {
       this.queue.wake('budget')
@@ -115,17 +114,17 @@ export class Repair {
     this.#dirtyPump.kick()
   }
 
-  /** Begins a read that changes may overtake; end it. */
+  /** Starts tracking the changes during a read. The caller must call `end`. */
   reading(): Reading {
     return this.#readings.begin()
   }
 
-  /** Chunks that have fewer copies than wanted, as far as was looked. */
+  /** Known under-replicated chunks, including lost ones. */
   get short(): number {
     return this.lost.size + this.queue.short
   }
 
-  /** Copies that those of them lack that have one. It looks at every lot. */
+  /** Missing replicas of all queued chunks. Visits every repair group. */
   get copiesMissing(): number {
     const lacks = ({ wanted, replicas }: ChunkFacts): number =>
       Math.max(1, wanted - this.#parts.topology.counted(replicas).length)
@@ -136,14 +135,14 @@ export class Repair {
     return missing
   }
 
-  /** True while copies are made of chunks that have too few. */
+  /** True while an under-replicated chunk is being copied. */
   get copiesShort(): boolean {
     return this.queue.runningCopies().some(({ item }) => shortClasses.includes(item.class))
   }
 
   /**
-   * Those of them that lack something they had, or that can be had: not what was always short, because more copies are wanted than
-   * there are places for them. All that are short while copies of such are made: it is asked after each, and would look at every lot.
+   * Under-replicated chunks, except those that always wanted more replicas than there are nodes for. While copies run,
+   * returns all of them: this is called after each copy, and the exact count visits every repair group.
    */
   get missed(): number {
     if (this.copiesShort) return this.short
@@ -155,38 +154,35 @@ export class Repair {
     return this.short - asBefore
   }
 
-  /** True when a copy of the chunk is wanted and no node there is can take it. */
+  /** True when the chunk needs a replica and no node can take it. */
   isPlaceless(chunk: ChunkId): boolean {
     const at = this.queue.get(chunk)?.at
     return placeless.some((reason) => reason === at)
   }
 
-  /** Chunks of these classes for which that is so. It looks at every lot. */
+  /** Counts the chunks of these classes that have no target. Visits every repair group. */
   stuck(classes: readonly RepairClass[]): number {
     return this.queue.countParked((reason, { class: need }) => placeless.includes(reason) && classes.includes(need))
   }
 
-  /** True when each copy that is listed counts, or there is one on each of the nodes. */
+  /** True when every listed replica is valid, or every node has one. */
   #hasAll({ replicas }: ChunkFacts, nodes: number): boolean {
     const counted = new Set(this.#parts.topology.counted(replicas).map(({ disk }) => disk))
     if (counted.size === 0) return false
     return counted.size >= nodes || replicas.every(({ disk, state }) => state === 'deleting' || counted.has(disk))
   }
 
-  /** True when every chunk that seemed to lack copies was looked at. */
+  /** True when every possibly under-replicated chunk has been checked. */
   get isClear(): boolean {
     return this.#unclear.size === 0
   }
 
-  /** True while a copy of the chunk to the disk is ordered: what arrives there is not an orphan. */
+  /** True while a copy of the chunk to the disk is in flight, so the replica there is not an orphan. */
   copying(disk: DiskNumber, chunk: ChunkId): boolean {
     return this.#copies.has(disk, chunk)
   }
 
-  /**
-   * Older copies of these are no longer being deleted. Of an orphan no committed entry tells, so whoever waits for it would
-   * wait until something else changes.
-   */
+  /** Wakes the chunks that waited for these deletions. Deleting an orphan commits no entry, so nothing else would. */
   deleted(chunks: readonly ChunkId[]): void {
     for (const chunk of chunks) if (this.queue.get(chunk)?.at === 'being-deleted') this.changed(chunk)
   }
@@ -195,20 +191,20 @@ export class Repair {
     return this.#copies.failuresOf(chunk)
   }
 
-  /** Something in the cluster changed: what could not start is tried again. */
+  /** Retries the parked chunks after a change in the cluster. */
   unpark(): void {
     this.queue.wakeParked()
     this.#ruined.wake()
     this.schedule()
   }
 
-  /** The copies that count are worth more or less than before, or there is room: what waits may be of another class, and start. */
+  /** Reclassifies the queue after a change in replica health or free space. */
   reconsider(): void {
     this.queue.reclassify((like) => this.#planner.judge(like))
     this.unpark()
   }
 
-  /** Chunks that the state keeps as short, most urgent class first. */
+  /** Scans the stored index of under-replicated chunks, most urgent class first. */
   async scanShort(): Promise<void> {
     for (const index of repairClasses.keys()) {
       let from: ChunkId | undefined = 0
@@ -217,7 +213,7 @@ export class Repair {
     }
   }
 
-  /** Looks at one page of short chunks; answers where the next one begins. */
+  /** Scans one page, and returns the start of the next. */
   async #scanShortPage(classIndex: number, from: ChunkId): Promise<ChunkId | undefined> {
     const reading = this.reading()
     try {
@@ -233,7 +229,7 @@ export class Repair {
     }
   }
 
-  /** True when the queue has no room for the class and nothing in it that would make room: a walk brings nothing more. */
+  /** True when the queue is full and holds nothing less urgent to evict, so further scanning is useless. */
   #fullDownTo(classIndex: number): boolean {
     if (this.queue.fill < 1) return false
     if (repairClasses.some((name, index) => index > classIndex && this.queue.count(name) > 0)) return false
@@ -241,18 +237,15 @@ export class Repair {
     return true
   }
 
-  /**
-   * A chunk as a disk's entry shows it. The entry does not say whether anything refers to the chunk, so one that seems
-   * lost is looked up: it may be on its way out.
-   */
+  /** Checks a chunk from a disk scan. The entry has no reference count, so a chunk that seems lost is looked up. */
   consider(chunk: ChunkId, facts: ChunkFacts): void {
     const known = { ...facts, moving: this.#parts.moving(chunk) }
-    // Once for each chunk: a new leader does this for every copy in the cluster.
+    // Computed only once: a new leader does this for every replica in the cluster.
     const worth = worthOf(this.#parts.topology, known)
     const copying = facts.replicas.some((replica) => replica.state === 'copying')
     const none = facts.wanted > 0 && worth.counted.length === 0
     if (worth.need === 'lost' && this.lost.isFull) this.lost.leaveOut()
-    // Its disk is walked again: what is short for want of disks is in no other list.
+    // Forces a rescan of the disk, since no other index lists chunks whose disks are down.
     else if (none && this.#dirty.size >= dirtyMax) this.queue.overflowed = true
     else if (copying || none) {
       if (none) this.#unclear.add(chunk)
@@ -260,7 +253,7 @@ export class Repair {
     } else this.#judge(chunk, known, worth, undefined)
   }
 
-  /** Starts what can start; called when anything changed that may allow more. */
+  /** Starts all copies that can start. Called after any change that may allow more. */
   schedule(): void {
     if (this.#term.over) return
     const nowMs = this.#term.nowMs()
@@ -270,7 +263,7 @@ export class Repair {
     const planOf = (item: RepairItem<ChunkFacts>, slots: SlotView): PlanAnswer<Plan> => {
       const answer = this.#planner.plan(item, slots)
       if (answer.kind === 'start') this.budget.charge(answer.plan, expectedBytes)
-      // It has enough copies without the one that is too many, and waits for a better place: that may be for ever.
+      // Trim the surplus replica now, because a better placement may never appear.
       else if (answer.kind === 'park' && answer.reason === 'no-better-zone' && answer.alone === true) {
         this.#parts.surplus(item.chunk)
       }
@@ -286,7 +279,7 @@ export class Repair {
       })
     }
     this.#alarm.set(this.queue.nextMs(nowMs))
-    // At once when all is open by now: the alarm that was to say so is replaced here and must not be lost.
+    // If all budgets are open by now, fire at once: this call replaces the alarm that would have woken the queue.
     this.#budgetAlarm.set(this.queue.isParked('budget') ? (this.budget.nextMs ?? this.#term.nowMs()) : undefined)
     this.meter.settled(this.queue)
   }
@@ -332,7 +325,7 @@ export class Repair {
     }
   }
 
-  /** Undefined for one that is lost and that no object refers to: nobody misses it. */
+  /** Reads chunk records. A lost chunk that no object refers to yields undefined. */
   async #records(chunks: readonly ChunkId[]): Promise<(ChunkRecord | undefined)[]> {
     const { queries } = this.#term
     const records = await queries.chunks(chunks)
@@ -355,7 +348,7 @@ export class Repair {
     this.#judge(chunk, facts, worthOf(this.#parts.topology, facts), sinceMs)
   }
 
-  /** True while copies that a commit left behind may still answer and would make the chunk whole. */
+  /** True while in-flight client writes may still complete the chunk's replicas. */
   #stillCopying(chunk: ChunkId, record: ChunkRecord): boolean {
     const copying = record.replicas.filter((replica) => replica.state === 'copying')
     if (copying.length === 0) return false
@@ -398,7 +391,7 @@ export class Repair {
       counted.length >= facts.wanted &&
       facts.wanted > 0 &&
       facts.replicas.some((replica) => replica.state === 'corrupt')
-    // One too many may take the place that a copy in another zone needs.
+    // A surplus replica may occupy the list slot that a replica in another zone needs.
     const inTheWay = need === 'misplaced' && counted.length > facts.wanted && !topology.hasRoom(facts.replicas)
     if (need === 'surplus' || quarantined || inTheWay) this.#parts.surplus(chunk)
     if (need === 'none' || need === 'lost' || need === 'surplus') {
@@ -413,7 +406,7 @@ export class Repair {
     this.queue.put(chunk, { class: need, sinceMs: since, readyMs, facts, kind: kindOf(facts) })
   }
 
-  /** The next copy need not wait until this one counts. It is committed with those that follow, if any do. */
+  /** Frees the copy's slot before its commit, which is batched with those of later copies. */
   #landed(chunk: ChunkId, bytes: number): void {
     this.meter.landed(bytes)
     this.queue.land(chunk)
@@ -425,16 +418,16 @@ export class Repair {
     this.#hasCopied = true
     if (outcome.kind === 'made') this.meter.copied(outcome.bytes)
     this.queue.finish(chunk, outcome.kind === 'failed' ? outcome.retryMs : undefined)
-    // It may have been shorter than it was taken for.
+    // The copy may have been smaller than estimated.
     this.queue.wake('budget')
-    // However many wait: it is in no other list when what it still lacks is away with its disk.
+    // Bypasses `dirtyMax`: no other index lists the chunk if its missing replicas are on down disks.
     this.#dirty.add(chunk)
     this.#unclear.add(chunk)
     this.changed(chunk)
     this.#replace()
   }
 
-  /** Starts copies in the place of those that end in this turn: an entry makes hundreds count at once, and each round looks at all that is parked. */
+  /** Refills slots once per event-loop iteration. One entry commits hundreds of copies, and each round is costly. */
   #replace(): void {
     if (this.#isReplacing) return
     this.#isReplacing = true

@@ -1,11 +1,10 @@
 /**
- * Chunks of which only bad copies are left, in quarantine on their disks, or one that was to be deleted: has one good copy made of the blocks
- * that are good in any of them. The others are made from that one, like all copies.
+ * Salvages chunks that have only quarantined replicas or replicas pending deletion left. The target node assembles one
+ * intact replica from the good blocks of all of them, and normal repair then copies it.
  *
- * Such an order names these copies as sources, and first those that were given up, which are good as a rule. It is given again later and
- * later, for a block may be bad everywhere, a node away, or too old to give what is in quarantine; and soon when there is news of the
- * chunk, or of one of its disks, or when no disk took a copy, or a pause held it, and that may be over.
- * Bounded: what finds no room is looked at when its disks are walked again.
+ * Retries back off exponentially: a block may be bad everywhere, or a node may be down or too old to serve quarantined
+ * data. The backoff resets when the chunk or one of its disks changes, or when a missing target or a pause may have
+ * been resolved. Chunks beyond the size limit are found by the next disk scan.
  */
 
 import { IndexedHeap } from '../../../base/heap.ts'
@@ -19,15 +18,15 @@ import { worthOf } from './redundancy.ts'
 
 interface Waiting {
   readonly dueMs: number
-  /** Orders that came to nothing. */
+  /** Failed attempts. */
   readonly attempts: number
 }
 
 const chunksMax = 65_536
 const atOnce = 8
-/** A disk that attaches has its copies back by then. */
+/** Enough time for the replicas of an attaching disk to become valid again. */
 const firstMs = 1000
-/** So many times longer it waits after each try, up to `longestMs`. */
+/** Backoff multiplier. */
 const factor = 8
 const longestMs = 6 * 3_600_000
 
@@ -37,12 +36,12 @@ export class RuinedChunks {
   readonly #copies: RepairCopies
   readonly #isPaused: () => boolean
   readonly #waiting = new IndexedHeap<ChunkId, Waiting>((a, b) => a.dueMs - b.dueMs)
-  /** No disk took a copy of these, or none was asked to because of a pause. */
+  /** Chunks that had no target, or were held by a pause. */
   readonly #placeless = new Set<ChunkId>()
   readonly #pump: Pump
   readonly #alarm: Alarm
 
-  /** `isPaused`: not even last copies are made now. */
+  /** `isPaused`: true while even last replicas are not repaired. */
   constructor(
     term: Term,
     parts: Pick<PlannerParts, 'topology' | 'sessions' | 'beingDeleted'>,
@@ -53,16 +52,16 @@ export class RuinedChunks {
     this.#parts = parts
     this.#copies = copies
     this.#isPaused = isPaused
-    this.#pump = new Pump(term, 'make a copy of bad ones', () => this.#pass())
+    this.#pump = new Pump(term, 'salvage chunks', () => this.#pass())
     this.#alarm = new Alarm(term, () => this.#pump.kick())
   }
 
-  /** No copy of a chunk with these replicas counts. */
+  /** Adds a chunk that has no valid replica. */
   add(chunk: ChunkId, replicas: readonly ReplicaRecord[]): void {
     if (this.#sources(replicas).length > 0) this.#wait(chunk, 0)
   }
 
-  /** Something in the cluster changed: there may be a place. */
+  /** Retries the chunks that had no target, after a change in the cluster. */
   wake(): void {
     for (const chunk of this.#placeless) this.#wait(chunk, 0)
     this.#placeless.clear()
@@ -105,11 +104,11 @@ export class RuinedChunks {
       if (kind !== 'failed') return
     }
     if (targetDisk === undefined && this.#placeless.size < chunksMax) this.#placeless.add(chunk)
-    // There was news of it meanwhile.
+    // If the chunk was added again meanwhile, keep that earlier retry.
     if (!this.#waiting.has(chunk)) this.#wait(chunk, attempts + 1)
   }
 
-  /** Disks with copies that do not count and can be asked for them. */
+  /** Attached source disks. Replicas pending deletion come first, because they are usually intact. */
   #sources(replicas: readonly ReplicaRecord[]): DiskNumber[] {
     return [...this.#disksWith('deleting', replicas), ...this.#disksWith('corrupt', replicas)]
   }
@@ -119,7 +118,7 @@ export class RuinedChunks {
     return replicas.filter(({ disk, state }) => state === wanted && isThere(disk)).map(({ disk }) => disk)
   }
 
-  /** The disk of a bad copy if one takes it, else one by placement. */
+  /** Prefers the disk of a corrupt replica, and otherwise uses placement. */
   #target(chunk: ChunkId, replicas: readonly ReplicaRecord[]): DiskNumber | undefined {
     const { topology, sessions, beingDeleted } = this.#parts
     const takes = (disk: DiskNumber): boolean =>

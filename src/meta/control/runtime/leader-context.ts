@@ -1,9 +1,8 @@
 /**
- * One leadership: what every controller gets to work with, and what ends when the node stops leading.
+ * The environment that all controllers share during one leader term.
  *
- * Controllers hold derived state only. They are made when leadership starts and forgotten when it ends, so none of them
- * can carry something over from another term. Timers made here do not fire afterwards, and a proposal or a read of a
- * past term rejects with NOT_LEADER, which ends the activity that made it.
+ * Controllers hold only derived state and are recreated each term, so nothing carries over. After the term ends, timers
+ * made here do not fire, and proposals and reads reject with NOT_LEADER, which ends their task.
  */
 
 import { onAbort } from '../../../base/async/on-abort.ts'
@@ -20,7 +19,7 @@ import type { MetaQueries } from '../../state/queries.ts'
 import type { Replicator } from '../../common/types.ts'
 
 type WithoutNow<C> = C extends unknown ? Omit<C, 'nowMs'> : never
-/** A command as controllers write it: the term stamps the time. */
+/** A command without its timestamp, which `propose` adds. */
 export type Proposal = WithoutNow<Command>
 
 export interface ControlDeps {
@@ -51,27 +50,27 @@ export class Term {
     this.#machine = deps.machine
   }
 
-  /** Cluster version in force. */
+  /** The active cluster version. */
   get version(): number {
     return this.#machine.cluster()?.version ?? 0
   }
 
-  /** Of the cluster, as the state has been told. */
+  /** The cluster incarnation as recorded in the state machine. */
   get toldIncarnation(): number {
     return this.#machine.cluster()?.incarnation ?? 1
   }
 
-  /** Rises with every recovery of the metadata, whether or not the state has been told already. */
+  /** Increases with every metadata recovery, even before the state machine has recorded it. */
   get incarnation(): number {
     return Math.max(this.toldIncarnation, this.replicator.clusterIncarnation())
   }
 
-  /** What every order carries; nodes refuse what is lower than they have seen. */
+  /** The fencing token sent with every command. Storage nodes reject tokens lower than one they have seen. */
   get fence(): number {
     return fenceOf(this.number, this.incarnation)
   }
 
-  /** No replica is deleted physically, nor given up for deletion (docs/RULES.md, rule 2). */
+  /** While true, no replica is deleted or marked for deletion (docs/RULES.md, rule 2). */
   get deletesHeld(): boolean {
     const cluster = this.#machine.cluster()
     return cluster === undefined || cluster.deletesHeld || this.incarnation > cluster.incarnation
@@ -88,30 +87,30 @@ export class Term {
     this.#timers.clear()
   }
 
-  /** Monotonic milliseconds: deadlines and waits. */
+  /** Monotonic time, for deadlines and delays. */
   nowMs(): number {
     return this.env.clock.monotonicMs()
   }
 
-  /** The monotonic time at which the wall clock showed (or will show) `wallMs`; never later than now for the past. */
+  /** Converts wall time to monotonic time. A past wall time never maps to the future. */
   fromWallMs(wallMs: number): number {
     return this.nowMs() + (wallMs - this.env.clock.wallMs())
   }
 
-  /** What the wall clock showed at a monotonic time, by what it shows now. */
+  /** Converts monotonic time to wall time, using the current offset between the clocks. */
   toWallMs(monotonicMs: number): number {
     return Math.round(this.env.clock.wallMs() - (this.nowMs() - monotonicMs))
   }
 
   /**
-   * Replicates a command and resolves with its reply. Tries again while the outcome is unknown or the log is full, for
-   * every command of a controller may safely be applied twice; rejects with NOT_LEADER when the term is over.
+   * Replicates a command and resolves with its reply. Retries while the outcome is unknown or the log is full, which is
+   * safe because controller commands are idempotent. Rejects with NOT_LEADER when the term ends.
    */
   async propose(proposal: Proposal): Promise<Reply> {
     for (;;) {
       this.check()
       try {
-        // The union loses its members' identity in the spread; the fields are those of `proposal`.
+        // The cast is needed because the spread loses the union's discriminant.
         const command = { ...proposal, nowMs: this.env.clock.wallMs() } as Command
         const own = this.replicator.clusterIncarnation()
         checkProposal(command, { version: this.version, lowSpace: false, told: this.toldIncarnation, own })
@@ -123,7 +122,7 @@ export class Term {
     }
   }
 
-  /** Everything committed before the call is applied here when it resolves. */
+  /** Resolves when everything committed before the call has been applied locally. */
   async barrier(): Promise<void> {
     for (;;) {
       this.check()
@@ -143,7 +142,7 @@ export class Term {
     if (this.over) throw notLeader(this.replicator)
   }
 
-  /** Runs an activity whose end nobody awaits. It may fail: that is logged, except for the end of the term. */
+  /** Runs a background task. Logs its failure, unless the cause is the end of the term. */
   run(what: string, work: () => Promise<void>): void {
     if (this.over) return
     work().catch((error: unknown) => this.report(what, error))
@@ -153,7 +152,7 @@ export class Term {
     if (this.over || (isStoreError(error) && error.code === 'NOT_LEADER')) return
     const reason = error instanceof Error ? error.message : String(error)
     if (!isStoreError(error)) this.log.error('control activity failed', { what, reason })
-    // A node may leave at any time: that it is away is told elsewhere, and the activity goes on when it is back.
+    // Nodes may go down at any time. That is logged elsewhere, and the task resumes when the node returns.
     else if (error.code === 'UNAVAILABLE') this.log.info('control activity put off', { what, reason })
     else this.log.warn('control activity failed', { what, code: error.code, reason })
   }
@@ -175,7 +174,7 @@ export class Term {
     return timer
   }
 
-  /** Resolves when all that has arrived by now was handled. Rejects with NOT_LEADER when the term is over then. */
+  /** Yields for one event-loop iteration. Rejects with NOT_LEADER if the term has ended by then. */
   async turn(): Promise<void> {
     const { clock } = this.env
     await new Promise<void>((resolve) => (clock.turn === undefined ? resolve() : clock.turn(resolve)))
@@ -200,16 +199,15 @@ export class Term {
   }
 }
 
-/** NOT_LEADER with the addresses of the leader, as far as they are known. */
+/** NOT_LEADER with the leader's addresses, if known. */
 export function notLeader(replicator: Replicator): StoreError {
   const leader = replicator.status().leaderAddresses
-  return new StoreError('NOT_LEADER', 'this meta node does not lead: ask the leader', { details: { leader } })
+  return new StoreError('NOT_LEADER', 'this meta node is not the leader: send the request to the leader', {
+    details: { leader },
+  })
 }
 
-/**
- * A worker that is kicked by events and runs one pass at a time; kicks during a pass cause exactly one more. A pass that
- * fails is tried again after a second.
- */
+/** Runs one pass at a time. Kicks during a pass cause exactly one more. A failed pass is retried after a second. */
 export class Pump {
   readonly #term: Term
   readonly #what: string
@@ -247,7 +245,7 @@ export class Pump {
   }
 }
 
-/** One timer that is moved to whatever deadline is next. */
+/** A single timer that can be rescheduled. */
 export class Alarm {
   readonly #term: Term
   readonly #ring: () => void
@@ -259,7 +257,7 @@ export class Alarm {
     this.#ring = ring
   }
 
-  /** Rings at `atMs` (monotonic) and at no other time; undefined: not at all. */
+  /** Replaces the deadline with `atMs` (monotonic). Undefined cancels it. */
   set(atMs: number | undefined): void {
     const wanted = atMs ?? Number.POSITIVE_INFINITY
     if (wanted === this.#atMs) return

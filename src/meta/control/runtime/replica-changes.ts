@@ -1,10 +1,9 @@
 /**
- * What was learned of replicas, on its way into the log: changes gather while one proposal is in flight and go out
- * together with the next (group commit), so that a thousand finished copies are a few entries. What is in no hurry also
- * waits a moment for company: an entry costs every member a sync and an apply, however little is in it.
+ * Batches replica changes into Raft entries (group commit). Changes accumulate while a proposal is in flight, and
+ * non-urgent ones also wait briefly, because even a small entry costs every member a sync and an apply.
  *
- * They are applied in the order in which they were added. What takes long to learn may be out of date by then: a verification reads
- * a replica, and a copy has taken its place before the answer is there. So whoever looks says so first.
+ * Changes are applied in the order added. A slow verification can be stale on arrival, if a copy has replaced the
+ * replica meanwhile. A verifier therefore registers a watch before it reads.
  */
 
 import type { ReplicaChange } from '../../../core/meta/schema/commands.ts'
@@ -18,9 +17,9 @@ interface Waiting {
   failed(error: unknown): void
 }
 
-/** A look at replicas of one disk. */
+/** Detects whether replicas on one disk are replaced during a verification. */
 export interface Look {
-  /** True while the replica of the chunk is the one that was there when the look began. */
+  /** True if the chunk's replica has not been replaced since the watch began. */
   isOf(chunk: ChunkId): boolean
   end(): void
 }
@@ -28,17 +27,17 @@ export interface Look {
 const batchMax = 256
 const waitingMax = 65_536
 const gatherMs = 200
-/** An entry is applied in one turn of the event loop: it is larger only while the log is behind. */
+/** Batch size that triggers a flush. An entry is applied synchronously, so it grows only while the log lags. */
 const gatheredMax = 32
 
 export class Changes {
   readonly #term: Term
   readonly #pump: Pump
   readonly #alarm: Alarm
-  /** What waits is to be proposed, and not only gathered. */
+  /** A flush has been requested. */
   #due = false
   #waiting: Waiting[] = []
-  /** For each look, the replicas that no copy has replaced since. */
+  /** For each watch, the replicas that have not been replaced. */
   readonly #looks = new Set<{ readonly disk: DiskNumber; readonly chunks: Set<ChunkId> }>()
 
   constructor(term: Term) {
@@ -47,26 +46,26 @@ export class Changes {
     this.#alarm = new Alarm(term, () => this.flush())
   }
 
-  /** Begins a look at these replicas; end it. */
+  /** Starts watching these replicas. The caller must call `end`. */
   look(disk: DiskNumber, chunks: readonly ChunkId[]): Look {
     const look = { disk, chunks: new Set(chunks) }
     this.#looks.add(look)
     return { isOf: (chunk) => look.chunks.has(chunk), end: () => void this.#looks.delete(look) }
   }
 
-  /** Resolves when the changes are applied (which may mean dropped: apply checks the generation of each). */
+  /** Resolves when the changes are applied. `apply` drops any with an outdated generation. */
   add(changes: readonly ReplicaChange[]): Promise<void> {
     const applied = this.gather(changes)
     this.flush()
     return applied
   }
 
-  /** The same for changes that may wait for others: for a fifth of a second, or until `flush`. */
+  /** Like `add`, but waits up to 200 ms, or until `flush`, to batch with other changes. */
   async gather(changes: readonly ReplicaChange[]): Promise<void> {
     this.#term.check()
     if (changes.length === 0) return
     if (this.#waiting.length + changes.length > waitingMax) {
-      throw new StoreError('OVERLOADED', 'too many replica changes wait for the log')
+      throw new StoreError('OVERLOADED', 'too many replica changes are waiting to be committed')
     }
     const applied = changes.map((change) => this.#one(change))
     if (this.#waiting.length >= gatheredMax) this.flush()
@@ -74,7 +73,6 @@ export class Changes {
     await Promise.all(applied)
   }
 
-  /** Proposes what has gathered. */
   flush(): void {
     if (this.#waiting.length === 0) return
     this.#due = true

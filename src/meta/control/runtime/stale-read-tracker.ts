@@ -1,12 +1,9 @@
-/**
- * Reads of the state that take a while, and the chunks that changed while they ran: what was read of those is out of date
- * by the time it is looked at.
- */
+/** Tracks chunks modified during a long metadata read. The read's results for those chunks are stale. */
 
 import type { ChunkId } from '../../../model/ids.ts'
 
 export interface Reading {
-  /** True when the chunk changed since: what was read of it may be out of date, and it is looked at anyway. */
+  /** True if the chunk changed since the read began. The change handler rechecks such a chunk. */
   overtaken(chunk: ChunkId): boolean
   end(): void
 }
@@ -16,7 +13,7 @@ export class Readings {
   readonly #lookAgain: (chunk: ChunkId) => void
   readonly #running = new Set<Set<ChunkId>>()
 
-  /** At most `max` changes are kept for each read; beyond it, every chunk that it asks about is looked at again. */
+  /** Keeps at most `max` changes per read. Beyond that, every chunk is treated as stale and rechecked. */
   constructor(max: number, lookAgain: (chunk: ChunkId) => void) {
     this.#max = max
     this.#lookAgain = lookAgain
@@ -27,7 +24,6 @@ export class Readings {
     this.#running.add(changed)
     return {
       overtaken: (chunk) => {
-        // More changes than are kept: any chunk may be one of them.
         if (changed.size > this.#max) this.#lookAgain(chunk)
         return changed.size > this.#max || changed.has(chunk)
       },

@@ -1,8 +1,8 @@
 /**
- * What the controllers know of the cluster's state, verdict first: the parts of `Meta.Status` that are theirs.
+ * Builds the controllers' part of `Meta.Status`: verdict, summary, health codes, nodes and chunk counts.
  *
- * Counts of short chunks are those the repair queue knows of: exact once the first walk over the disks is done, a lower
- * bound before it and when the queue has overflowed. `canLose` is 0 until that walk is done, for it promises something.
+ * Under-replicated counts come from the repair queue. They are a lower bound until the first disk scan completes, and
+ * after a queue overflow. `canLose` is a guarantee, so it is 0 until that scan completes.
  */
 
 import type { HealthCodeName, HealthFinding } from '../../../model/health-codes.ts'
@@ -27,7 +27,6 @@ import type { Topology } from '../nodes/topology.ts'
 import type { Trim } from '../gc/trim.ts'
 import type { NodeView } from '../nodes/views.ts'
 
-/** The parts of a StatusReply that the controllers give. */
 export type ControlStatus = Required<
   Pick<
     holdfast.v1.StatusReply.$Properties,
@@ -43,12 +42,12 @@ export interface StatusSources {
   readonly scrub: ScrubControl
   readonly sessions: Pick<Sessions, 'laterOf'>
   readonly trim: Pick<Trim, 'size'>
-  /** True when what is short of copies is known. */
+  /** True when all under-replicated chunks are known. */
   readonly scanned: () => boolean
 }
 
 const corruptionsMax = 20
-/** Nodes that one line names with their reasons. */
+/** Maximum number of nodes named in one line. */
 const namedMax = 3
 
 export interface Counts {
@@ -89,7 +88,7 @@ export async function controlStatus(term: Term, sources: StatusSources): Promise
     nodes: nodesStatus(term, sources),
     chunks: {
       total,
-      // Any of the others may be lost as well.
+      // The lost count is capped, so any other chunk may be lost too.
       full: counts.lost >= lostCountedMax ? 0 : Math.max(0, total - counts.short),
       degraded: counts.short,
       lastCopy: counts.lastCopy,
@@ -104,7 +103,7 @@ export async function controlStatus(term: Term, sources: StatusSources): Promise
       found: applied?.findings ?? 0,
       open: open.size,
     },
-    // What was deleted is neither repaired nor to be; the status of the scrub names it.
+    // Deleted chunks need no repair. The scrub status lists them.
     corruptions: newest
       .filter(({ state }) => state !== 'deleted')
       .map(({ finding, state }) => ({
@@ -127,7 +126,7 @@ async function canLose(sources: StatusSources, counts: Counts): Promise<number> 
   if (!sources.scanned() || counts.lost > 0 || counts.lastCopy > 0) return 0
   const wanted = await sources.repair.leastWanted.find()
   if (wanted === undefined) return sources.topology.nodes.size
-  // At least two copies of every short chunk are left when none is at its last one.
+  // No chunk is at its last replica, so every under-replicated one has at least two.
   return Math.max(0, counts.short > 0 ? Math.min(1, wanted - 1) : wanted - 1)
 }
 
@@ -140,28 +139,28 @@ function verdictOf(counts: Counts, codes: readonly HealthFinding[]): string {
 function summaryOf(verdict: string, counts: Counts, codes: readonly HealthFinding[], etaSeconds: number): string {
   if (verdict === 'healthy') return 'healthy'
   if (codes[0]?.code === 'META_OUTDATED') {
-    return `${verdict}: the cluster was restored elsewhere, and these are the meta nodes of before`
+    return `${verdict}: the cluster was restored elsewhere, and these meta nodes are outdated`
   }
   const parts: string[] = []
-  if (counts.lost > 0) parts.push(`${lostChunks(counts.lost)} without a copy now`)
+  if (counts.lost > 0) parts.push(`${lostChunks(counts.lost)} with no available replica`)
   if (counts.singleZone > 0) parts.push(`${plural(counts.singleZone, 'chunk')} in one zone only`)
-  // Those without any copy are not among them, here and in fsck and the status of repair.
+  // Lost chunks are not counted as under-replicated, here or in fsck and the repair status.
   const short = counts.short - counts.lost
-  if (short > 0 && counts.lastCopy === short) parts.push(`${plural(short, 'chunk')} at 1 copy`)
-  else if (short > 0) parts.push(`${plural(short, 'chunk')} short of copies`)
-  if (counts.lastCopy > 0 && counts.lastCopy < short) parts.push(`${counts.lastCopy} of them at 1 copy`)
+  if (short > 0 && counts.lastCopy === short) parts.push(`${plural(short, 'chunk')} with one replica left`)
+  else if (short > 0) parts.push(`${plural(short, 'chunk')} under-replicated`)
+  if (counts.lastCopy > 0 && counts.lastCopy < short) parts.push(`${counts.lastCopy} of them with one replica left`)
   if (parts.length === 0) parts.push(...codes.slice(0, 2).map((code) => code.summary))
   else if (codes.some(({ code }) => code === 'PUTS_REFUSED')) parts.push('new objects are refused')
   if (counts.short > 0 && etaSeconds > 0) parts.push(`${duration(etaSeconds)} to full redundancy`)
   return `${verdict}: ${parts.join(', ')}`
 }
 
-/** These meta nodes are those of before a restore: whatever else they say of the nodes is beside the point. */
+/** These meta nodes predate a restore. This finding comes first, because it makes the others irrelevant. */
 function outdatedCodes({ topology, sessions }: StatusSources, own: number): HealthFinding[] {
   const gone = [...topology.nodes.keys()].filter((id) => sessions.laterOf(id) !== undefined).sort()
   if (gone.length === 0) return []
   const later = Math.max(...gone.map((id) => sessions.laterOf(id) ?? 0))
-  const summary = `these meta nodes are of incarnation ${own} of the cluster, and storage ${gone.join(', ')} follows ${later}, which was recovered or restored since: stop these meta nodes`
+  const summary = `these meta nodes belong to cluster incarnation ${own}, but storage ${gone.join(', ')} follows incarnation ${later} from a later recovery or restore: stop these meta nodes`
   return [{ code: 'META_OUTDATED', severity: 'critical', summary }]
 }
 
@@ -169,14 +168,14 @@ function chunkCodes(repair: Repair, { lost, lastCopy, atRisk, degraded, singleZo
   const codes: HealthFinding[] = []
   const helpFor = (...classes: readonly RepairClass[]): string => {
     const stuck = repair.stuck(classes)
-    return stuck === 0 ? '' : `; for ${stuck} no node can take another copy: add one, or bring one back`
+    return stuck === 0 ? '' : `; no node can take another replica for ${stuck} of them: add a node or bring one back`
   }
   if (lost > 0) {
-    const summary = `${lostChunks(lost)} without a copy now: ${lostAdvice(lost, repair.lost.ruined)}`
+    const summary = `${lostChunks(lost)} with no available replica: ${lostAdvice(lost, repair.lost.ruined)}`
     codes.push({ code: 'CHUNKS_LOST', severity: 'critical', summary })
   }
   if (lastCopy > 0) {
-    const summary = `${plural(lastCopy, 'chunk')} with one copy left${helpFor('last-copy')}`
+    const summary = `${plural(lastCopy, 'chunk')} with one replica left${helpFor('last-copy')}`
     codes.push({ code: 'CHUNKS_LAST_COPY', severity: 'critical', summary })
   }
   if (singleZone > 0) {
@@ -185,7 +184,7 @@ function chunkCodes(repair: Repair, { lost, lastCopy, atRisk, degraded, singleZo
   }
   const rest = atRisk + degraded
   if (rest > 0) {
-    const summary = `${plural(rest, 'chunk')} short of copies, with more than one left${helpFor('at-risk', 'degraded')}`
+    const summary = `${plural(rest, 'chunk')} under-replicated, with at least two replicas left${helpFor('at-risk', 'degraded')}`
     codes.push({ code: 'CHUNKS_DEGRADED', severity: 'warning', summary })
   }
   return codes
@@ -202,13 +201,17 @@ function codesOf(term: Term, sources: StatusSources, counts: Counts, open: numbe
     codes.push({ code, severity, summary })
   }
   if (down.length > 0) add('NODE_DOWN', 'warning', `storage ${down.join(', ')} down`)
-  if (maintained.length > 0) add('NODE_MAINTENANCE', 'warning', `storage ${maintained.join(', ')} away for maintenance`)
+  if (maintained.length > 0) add('NODE_MAINTENANCE', 'warning', `storage ${maintained.join(', ')} down for maintenance`)
   if (suspected.length > 0) add('NODE_SUSPECTED', 'warning', `storage ${suspected.join(', ')} suspected`)
   const warned = nodes.filter(({ health, check }) => health !== 'down' && check?.suspect === true)
   if (warned.length > 0) {
     const lines = warned.slice(0, namedMax).map(({ id, check }) => `${id}: ${check?.reason ?? ''}`)
     const more = warned.length > namedMax ? `; and ${warned.length - namedMax} more` : ''
-    add('NODE_SUSPECT', 'warning', `suspect by its health command, gets nothing new: ${lines.join('; ')}${more}`)
+    add(
+      'NODE_SUSPECT',
+      'warning',
+      `marked suspect by the health command, receives no new data: ${lines.join('; ')}${more}`,
+    )
   }
   codes.push(...diskCodes(sources.topology.disks.values(), nodes))
   for (const hold of sources.repair.holds.active) codes.push(...holdCode(hold, term.nowMs()))
@@ -218,34 +221,34 @@ function codesOf(term: Term, sources: StatusSources, counts: Counts, open: numbe
     add(
       'DRAIN_STUCK',
       'warning',
-      `the drain of ${drained.join(', ')} waits: no other node takes ${plural(stuck, 'chunk')}`,
+      `the drain of ${drained.join(', ')} is stuck: no other node can take ${plural(stuck, 'chunk')}`,
     )
   }
   if (open > 0) add('CORRUPTION_FOUND', 'warning', `${plural(open, 'corrupt replica')} not repaired yet`)
   return codes
 }
 
-/** Repair cannot help here, because every copy of a chunk needs a node of its own. */
+/** Repair cannot help here, because each replica of a chunk needs its own node. */
 async function replicaCodes({ topology, repair }: StatusSources, { short }: Counts): Promise<HealthFinding[]> {
   if (short === 0) return []
   const nodes = [...topology.nodes.values()].filter(({ record }) => record.mode !== 'decommissioned').length
   const wanted = await repair.leastWanted.mostAbove(nodes)
   if (wanted === undefined) return []
-  const summary = `data was stored with ${wanted} replicas, which cannot be met: each needs a node of its own, and the cluster has ${plural(nodes, 'storage node')}`
+  const summary = `data was stored with ${wanted} replicas, but each replica needs its own node and the cluster has only ${plural(nodes, 'storage node')}`
   return [{ code: 'REPLICAS_UNMET', severity: 'warning', summary }]
 }
 
-/** A hold that somebody has to know of; the safe mode of a new leader is over before anyone has read of it. */
+/** Safe mode is not reported, because it ends within seconds. */
 function holdCode({ hold, reason, untilMs }: ActiveHold, nowMs: number): HealthFinding[] {
   if (hold === 'safe-mode') return []
   const ends = `ends in ${duration(Math.ceil((untilMs - nowMs) / 1000))} or with "holdfast repair resume"`
   if (hold === 'paused') return [{ code: 'REPAIR_PAUSED', severity: 'warning', summary: `${reason}; ${ends}` }]
-  const summary = `${reason}: copies that can wait are held; ${ends}`
+  const summary = `${reason}: non-urgent repair is on hold; ${ends}`
   return [{ code: 'STORM_BRAKE', severity: 'critical', summary }]
 }
 
 function nodesStatus(term: Term, sources: StatusSources): holdfast.v1.NodeStatus.$Properties[] {
-  // A removed node is shown for as long as something is listed on its disks.
+  // A removed node is shown while replicas are still listed on its disks.
   const nodes = [...sources.topology.nodes.values()]
     .filter(({ record }) => record.mode !== 'decommissioned' || record.disks.length > 0)
     .sort((a, b) => (a.id < b.id ? -1 : 1))
@@ -276,7 +279,7 @@ function nodesStatus(term: Term, sources: StatusSources): holdfast.v1.NodeStatus
   }))
 }
 
-/** The leader's own timer starts when it becomes leader, so what is known from before its term counts too. */
+/** Time since the node was last heard from. The leader's timer starts with its term, so older records count too. */
 function silentMsOf(term: Term, { health, incidents }: StatusSources, node: NodeView): number {
   const ownMs = health.silentMs(node.id)
   if (node.health === 'up' || health.speaks(node.id)) return ownMs
@@ -285,23 +288,23 @@ function silentMsOf(term: Term, { health, incidents }: StatusSources, node: Node
   return Math.max(ownMs, term.nowMs() - lastSignMs)
 }
 
-/** What speaks against a node, or how long it is still in its mode. */
+/** Explains the node's health, and how long its mode lasts. */
 function reasonOf(term: Term, { record, healthReason, check, unsteady }: NodeView, later: number | undefined): string {
   const nowMs = term.nowMs()
   if (later !== undefined) return `follows incarnation ${later} of the cluster, not these meta nodes`
   if (record.mode === 'decommissioned')
-    return 'removed: listed until a majority of the copies of all it held is elsewhere'
+    return 'removed: listed until each of its chunks has a majority of its replicas elsewhere'
   const parts = healthReason === '' ? [] : [healthReason]
   if (record.mode === 'maintenance') {
     const leftMs = Math.max(0, term.fromWallMs(record.maintenanceUntilMs) - nowMs)
     parts.push(`maintenance ends in ${duration(Math.ceil(leftMs / 1000))}`)
   }
   if (check !== undefined && (check.suspect || check.reason !== '')) {
-    parts.push(`health command: ${check.suspect ? 'suspect' : 'cannot tell'}: ${check.reason}`)
+    parts.push(`health command: ${check.suspect ? 'suspect' : 'inconclusive'}: ${check.reason}`)
   }
   if (unsteady !== undefined && unsteady.steadyAtMs > nowMs) {
     const wait = duration(Math.ceil((unsteady.steadyAtMs - nowMs) / 1000))
-    parts.push(`away ${unsteady.absences} times lately: new copies go to others for ${wait}`)
+    parts.push(`flapping (down ${unsteady.absences} times recently): new replicas go to other nodes for ${wait}`)
   }
   return parts.join('; ')
 }

@@ -1,7 +1,8 @@
 /**
- * How many bytes the chunks at one copy have. Chunks differ too much in size for a mean to tell it, and the entries that a disk's walk
- * finds do not carry lengths: they are read when somebody asks. A chunk never changes its length, so each is read once. Of the others that
- * are short some are measured: that is all of them where a mean would say little, because they are few.
+ * Measures the total size of chunks that have one replica left.
+ *
+ * Chunk sizes vary too much to use a mean, and disk scan entries have no length. Lengths are read on demand and cached,
+ * since they never change. Other under-replicated chunks are sampled, which is exact when they are few.
  */
 
 import type { RepairQueue } from '../../../core/repair/queue.ts'
@@ -10,11 +11,11 @@ import type { RepairClass } from '../../../model/states.ts'
 import type { Term } from '../runtime/leader-context.ts'
 
 export interface LastCopySize {
-  /** Of those at one copy whose length is known. */
+  /** Total size of the last-replica chunks whose length is known. */
   readonly bytes: number
-  /** True when these are all. */
+  /** True when all their lengths are known. */
   readonly exact: boolean
-  /** All whose length is known, whatever they have left. */
+  /** All measured under-replicated chunks, of any class. */
   readonly short: MeasuredChunks
 }
 
@@ -23,24 +24,24 @@ export interface MeasuredChunks {
   readonly bytes: number
 }
 
-/** One answer in the making. */
+/** The state of one measurement. */
 interface Round {
   readonly known: ReadonlyMap<ChunkId, number>
   readonly lengths: Map<ChunkId, number>
-  /** Lengths that may still be read. */
+  /** Remaining read budget. */
   reads: number
 }
 
-/** Lengths that are kept. */
+/** Maximum number of cached lengths. */
 const knownMax = 65_536
-/** Lengths read for one question. */
+/** Maximum reads per measurement. */
 const readMax = 16_384
-/** In one turn of the event loop: lengths that are read, and chunks that are looked up. */
+/** Per event-loop iteration: lengths read, and chunks looked up in the cache. */
 const readAtOnce = 512
 const sliceChunks = 4096
-/** So many are looked up without a pause, in which the queue would change. */
+/** Up to this many chunks are looked up without yielding, so that the queue cannot change meanwhile. */
 const atOnceMax = 16_384
-/** Chunks of each other class that are measured. */
+/** Sample size for each other class. */
 const othersMax = 1024
 
 export class LastCopyBytes {
@@ -56,7 +57,7 @@ export class LastCopyBytes {
   async measure(): Promise<LastCopySize> {
     const round = this.#round(readMax)
     const size = await this.#sum(round)
-    // Repair went on while lengths were read: what is known now is summed again, as of one moment.
+    // Repair continued during the reads. Sum again from the cache to get a consistent snapshot.
     const isSummedAgain = round.reads < readMax && this.#queue.count('last-copy') <= atOnceMax
     return isSummedAgain ? this.#sum(this.#round(0)) : size
   }
@@ -75,7 +76,7 @@ export class LastCopyBytes {
     return { bytes: last.bytes, exact: last.chunks === count && count === this.#queue.count('last-copy'), short }
   }
 
-  /** Of the first `limit` chunks of the class: all whose length is known, and as many others as may still be read. */
+  /** Sums the first `limit` chunks of the class: those with a cached length, plus others within the read budget. */
   async #measure(of: RepairClass, limit: number, round: Round): Promise<MeasuredChunks> {
     const sum = { chunks: 0, bytes: 0 }
     const add = (chunk: ChunkId, length: number): void => {
@@ -98,7 +99,7 @@ export class LastCopyBytes {
       if (at > 0) await this.#term.turn()
       const page = unknown.slice(at, at + readAtOnce)
       const records = await this.#term.queries.chunks(page)
-      // One without a record was deleted meanwhile.
+      // A chunk without a record was deleted meanwhile.
       for (const [i, chunk] of page.entries()) add(chunk, records[i]?.length ?? 0)
     }
     return sum

@@ -1,4 +1,4 @@
-/** What the controllers know, for a scrape: from memory, without a look at the state. */
+/** The controllers' metrics. They come from memory, so a scrape reads no metadata. */
 
 import type { AppliedRecord } from '../../../core/meta/schema/records.ts'
 import { parkReasons, repairClasses, repairHolds } from '../../../model/states.ts'
@@ -9,10 +9,9 @@ import type { Repair } from '../repair/repair.ts'
 import { remainingBytes } from '../repair/backlog.ts'
 import type { Topology } from '../nodes/topology.ts'
 
-/** Of the state as applied. */
 export type Totals = Pick<AppliedRecord, 'chunks' | 'objects' | 'bytes'>
 
-/** Nodes and what they hold; chunks by redundancy as far as the repair queue knows. */
+/** Nodes, capacity, and chunks by redundancy as known to the repair queue. */
 export function clusterSamples(
   topology: Topology,
   repair: Repair,
@@ -40,7 +39,7 @@ export function clusterSamples(
   ]
 }
 
-/** What repair has to do, does, and is kept from. `surplus`: chunks with a copy too many. */
+/** Repair backlog, activity and holds. `surplus`: the number of over-replicated chunks. */
 export function repairSamples(repair: Repair, surplus: number, totals: Totals): Sample[] {
   const { queue, holds, budget } = repair
   const parked = queue.parkedCounts()

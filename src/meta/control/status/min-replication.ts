@@ -1,18 +1,18 @@
 /**
- * The least copies that are wanted of any chunk which some object needs: it says how many nodes may be lost.
+ * Tracks the lowest replication factor of any referenced chunk, which determines how many nodes may be lost.
  *
- * Every chunk that is seen stands for its number, as far as there is room. Whether it is still needed is looked up when somebody asks:
- * the chunks of a deleted object keep their records until the grace is over. Of a number that more chunks have than are remembered it is
- * not known when the last one goes: it counts on, which promises too little and never too much.
+ * Each factor keeps a limited set of chunks. Their references are checked on demand, because a deleted object's chunks
+ * keep their records until the grace period ends. A factor whose set overflowed counts as in use for the rest of the
+ * term. That can understate the fault tolerance, but never overstates it.
  */
 
 import type { ChunkId } from '../../../model/ids.ts'
 import { discardedOf } from '../repair/discarded.ts'
 import type { Term } from '../runtime/leader-context.ts'
 
-/** Remembered of each number. */
+/** Chunks remembered per replication factor. */
 const chunksMax = 16_384
-/** Looked up at once: few at first, for nearly always the first one is needed. */
+/** The first page is small, because the first chunk is nearly always referenced. */
 const pageFirst = 4
 const pageMax = 512
 
@@ -31,7 +31,6 @@ export class LeastWanted {
     this.#max = max
   }
 
-  /** `wanted` copies are wanted of the chunk. */
   saw(chunk: ChunkId, wanted: number): void {
     let group = this.#groups.get(wanted)
     if (group === undefined) {
@@ -42,12 +41,11 @@ export class LeastWanted {
     else if (!group.leftOut && !group.chunks.has(chunk)) group.leftOut = true
   }
 
-  /** Nothing needs the chunk any more. */
   forget(chunk: ChunkId): void {
     for (const { chunks } of this.#groups.values()) chunks.delete(chunk)
   }
 
-  /** Undefined when no chunk is needed. */
+  /** Undefined when no chunk is referenced. */
   async find(): Promise<number | undefined> {
     for (const wanted of [...this.#groups.keys()].sort((a, b) => a - b)) {
       const group = this.#groups.get(wanted)
@@ -56,7 +54,7 @@ export class LeastWanted {
     return undefined
   }
 
-  /** The largest number of copies above `floor` that a needed chunk wants; undefined when there is none. */
+  /** The highest replication factor above `floor` of any referenced chunk, if there is one. */
   async mostAbove(floor: number): Promise<number | undefined> {
     for (const [wanted, group] of [...this.#groups].sort(([a], [b]) => b - a)) {
       if (wanted > floor && (await this.#isNeeded(group))) return wanted

@@ -1,6 +1,4 @@
-/**
- * Answers about repair: what it does and how fast it may go, and for one chunk what its copies are worth and what it waits for.
- */
+/** Builds the replies for `repair status` and `chunk why`. */
 
 import { isHeld } from '../../../core/meta/replicas/chunks.ts'
 import type { ChunkRecord, ReplicaRecord } from '../../../core/meta/schema/records.ts'
@@ -32,30 +30,29 @@ import { isAway } from '../nodes/views.ts'
 import { worthOf } from '../repair/redundancy.ts'
 
 type Status = Required<holdfast.v1.RepairStatus.$Properties>
-/** What the controllers say of a chunk; the rest of the answer is that of StatChunk. */
+/** The controllers' part of the reply. The rest comes from StatChunk. */
 export type WhyPart = Omit<holdfast.v1.WhyChunkReply.$Properties, 'stat'>
-/** What has to be known of the chunk for that. */
 export type AskedChunk = Pick<ChunkRecord, 'copies' | 'replicas' | 'references' | 'pinned' | 'commitId'>
 
-/** Copies that are listed. */
+/** Maximum number of running copies listed. */
 const copiesMax = 256
 
 export const parkTexts: Readonly<Record<ParkReason, string>> = {
-  'source-busy': 'every node with a good copy gives as many copies as it may',
-  'target-busy': 'every node that could take a copy takes as many as it may',
-  budget: 'repair had its share of bytes for now',
-  'source-away': 'no node with a good copy is attached to the leader',
-  'no-target': 'no further node may hold a copy: add one, or bring one back',
-  'no-space': 'the nodes that could take a copy are full: add disks or remove objects',
-  'no-better-zone': 'no disk of another zone can take a copy',
-  'being-deleted': 'an older copy is still being deleted where the new one is to go',
-  'list-full': `it lists ${limits.replicasMax} copies, the most there may be: stop the node that one is to leave`,
+  'source-busy': 'all source nodes are at their limit of concurrent copies',
+  'target-busy': 'all target nodes are at their limit of concurrent copies',
+  budget: 'waiting for the repair rate limit',
+  'source-away': 'no node with a valid replica is connected to the leader',
+  'no-target': 'no other node can hold a replica: add a node or bring one back',
+  'no-space': 'the nodes that could take a replica are full: add disks or remove objects',
+  'no-better-zone': 'no disk in another zone can take a replica',
+  'being-deleted': 'an older replica is still being deleted from the target disk',
+  'list-full': `the chunk already has the maximum of ${limits.replicasMax} replicas: stop the node that a replica is being moved off`,
 }
 
 const unneeded =
-  'nothing refers to it any more: its copies are deleted when its grace is over, those on nodes that are away when they are back'
+  'unreferenced: its replicas are deleted after the grace period, or when their nodes return if those are down'
 
-/** The part of the cluster's status. */
+/** The repair section of the cluster status. */
 export function repairSummary(
   term: Term,
   topology: Topology,
@@ -125,7 +122,7 @@ async function repairDetails(
   }
 }
 
-/** `record` is as of now; the queue may be a moment behind it. */
+/** `record` is current. The queue may lag slightly behind it. */
 async function whyChunk(
   term: Term,
   topology: Topology,
@@ -134,7 +131,7 @@ async function whyChunk(
   record: AskedChunk,
 ): Promise<WhyPart> {
   const { copies, replicas } = record
-  // What was deleted is repaired like any other while its grace lasts, but it is no loss.
+  // A deleted chunk is repaired during its grace period, but is never reported as lost.
   const hasCopy = topology.counted(replicas).length > 0
   const isNeeded = hasCopy ? isHeld(record) : !(await discardedOf(term.queries, [{ chunk, record }])).has(chunk)
   const { need, counted } = worthOf(topology, { wanted: isNeeded ? copies : 0, replicas })
@@ -173,19 +170,19 @@ function stateOf(place: Place): { readonly state: string; readonly reason: strin
 }
 
 function lostSummary(replicas: readonly ReplicaRecord[], topology: Topology, held: ActiveHold | undefined): string {
-  if (held !== undefined)
-    return `no copy counts now, and none is made of what is good in those that are left: ${held.reason}`
-  if (mayReturn(replicas, topology)) return 'no copy counts now: it is back as soon as one of its disks is'
-  return 'no disk has a good copy any more: put the object again, from wherever else it is'
+  if (held !== undefined) return `no valid replica, and salvage from the remaining ones is on hold: ${held.reason}`
+  if (mayReturn(replicas, topology))
+    return 'no available replica: the chunk is readable again when one of its disks returns'
+  return 'no disk has an intact replica: upload the object again from another source'
 }
 
-/** What keeps a copy from being made of bad ones and of those that were given up. */
+/** The hold that blocks salvage from corrupt replicas and replicas pending deletion. */
 function holdOfLost({ holds }: Repair, replicas: readonly ReplicaRecord[]): ActiveHold | undefined {
   if (!replicas.some(({ state }) => state === 'corrupt' || state === 'deleting')) return undefined
   return holds.active.find((hold) => concernsClass(hold, 'last-copy'))
 }
 
-/** What keeps a chunk from being copied for longer than it waits anyway. */
+/** The hold that delays the chunk's repair beyond its own repair delay. */
 function holdOf({ holds }: Repair, place: Place): ActiveHold | undefined {
   if (place === undefined || place.at === 'running') return undefined
   const { class: need, readyMs } = place.item
@@ -196,50 +193,51 @@ function holdOf({ holds }: Repair, place: Place): ActiveHold | undefined {
 
 function summaryOf(need: string, place: Place, held: ActiveHold | undefined, ahead: number, readyInMs: number): string {
   if (place === undefined) {
-    if (need === 'none') return 'it has all its copies'
+    if (need === 'none') return 'fully replicated'
     return need === 'surplus'
-      ? 'it has a copy too many, which is given up when the others are proven'
-      : 'it is looked at next'
+      ? 'over-replicated: the surplus replica is deleted once the others are verified'
+      : 'about to be queued for repair'
   }
   const { at, item, running } = place
-  if (running !== undefined) return `it is copied from ${running.plan.source} to ${running.plan.target}`
-  if (held !== undefined) return `repair of ${item.class} is held: ${held.reason}`
+  if (running !== undefined) return `copying from ${running.plan.source} to ${running.plan.target}`
+  if (held !== undefined) return `repair of ${item.class} chunks is on hold: ${held.reason}`
   if (at === 'waiting') {
     const seconds = Math.ceil(readyInMs / 1000)
     return item.attempts > 0
-      ? `the last copy failed: it is tried again in ${seconds} s`
-      : `its copies may come back by themselves: it is repaired in ${seconds} s if they do not`
+      ? `the last copy failed: retrying in ${seconds} s`
+      : `waiting for unavailable replicas: repair starts in ${seconds} s unless they return`
   }
-  if (at === 'ready') return ahead === 0 ? 'it is next' : `about ${ahead} chunks are copied before it`
-  return at === 'running' ? 'it is copied' : parkTexts[at]
+  if (at === 'ready')
+    return ahead === 0 ? 'next in the repair queue' : `about ${ahead} chunks are ahead of it in the repair queue`
+  return at === 'running' ? 'copying' : parkTexts[at]
 }
 
-/** What one replica is worth now, in a few words. `needed`: no copy of the chunk counts. */
+/** Describes one replica's state. `needed`: the chunk is referenced and has no valid replica. */
 function reasonOf(topology: Topology, { disk, state }: ReplicaRecord, needed: boolean): string {
-  if (state === 'copying') return 'its writer may still send it'
-  if (state === 'corrupt') return 'its bytes are not intact: kept aside until enough others are proven'
-  if (state === 'missing') return 'its node does not have it'
+  if (state === 'copying') return 'the client may still be writing it'
+  if (state === 'corrupt') return 'corrupt: quarantined until enough other replicas are verified'
+  if (state === 'missing') return 'missing from its node'
   const view = topology.disks.get(disk)
   const node = topology.nodeOf(disk)
   if (state === 'deleting') {
-    if (!needed) return 'given up: it is being deleted'
+    if (!needed) return 'pending deletion'
     return view === undefined || isAway(view.record, node)
-      ? 'given up, and out of reach: one is made of it when its disk is back'
-      : 'given up, and kept until there are enough others: one is made of it'
+      ? 'pending deletion and unavailable: used as a repair source when its disk returns'
+      : 'pending deletion: kept as a repair source until there are enough other replicas'
   }
-  if (view === undefined || node === undefined) return 'its disk is not known'
+  if (view === undefined || node === undefined) return 'its disk is unknown'
   if (view.record.removed) {
     return node.record.mode === 'decommissioned'
-      ? `removed with ${node.id}: it counts again only after "holdfast node activate ${node.id}"`
-      : 'removed with its disk: it counts again only when that is put back'
+      ? `removed with ${node.id}: valid again only after "holdfast node activate ${node.id}"`
+      : 'removed with its disk: valid again only if the disk is put back'
   }
   if (view.record.state === 'failed') return 'its disk failed'
-  if (view.gone) return `${node.id} runs without this disk: it counts again only when that is put back`
-  if (isAway(view.record, node)) return `${node.id} is down: it counts again when that is back`
-  if (!view.record.reconciled) return `${node.id} is back and still reports what it has`
-  if (node.health !== 'up') return `it counts; ${node.id} is ${node.health}`
-  if (node.record.mode !== 'active') return `it counts; ${node.id} is in mode ${node.record.mode}`
-  return view.record.state === 'ok' && view.slow === undefined ? 'it counts' : 'it counts; its disk is suspect'
+  if (view.gone) return `${node.id} runs without this disk: valid again only if the disk is put back`
+  if (isAway(view.record, node)) return `${node.id} is down: available again when the node returns`
+  if (!view.record.reconciled) return `${node.id} is back and is still reporting its replicas`
+  if (node.health !== 'up') return `valid; ${node.id} is ${node.health}`
+  if (node.record.mode !== 'active') return `valid; ${node.id} is in mode ${node.record.mode}`
+  return view.record.state === 'ok' && view.slow === undefined ? 'valid' : 'valid; its disk is suspect'
 }
 
 /** Answers operators' questions about repair in one term. */

@@ -1,8 +1,8 @@
 /**
- * What became of corrupt replicas that were found.
+ * Determines the current state of corruption findings.
  *
- * A finding says whether its replica was repaired, but not when the replica left its chunk in another way, as with a disk that
- * was removed. So the chunk's record is asked: a finding is open for as long as it lists the replica as corrupt.
+ * A finding records a repair, but not other ways in which a replica can go, such as a disk removal. So a finding is
+ * open only while the chunk's record lists the replica as corrupt.
  */
 
 import { storedCopies } from '../../../core/meta/replicas/chunks.ts'
@@ -13,11 +13,10 @@ import { discardedOf } from '../repair/discarded.ts'
 
 interface JudgedFinding {
   readonly finding: FindingRecord
-  /** `deleted`: nobody needs its chunk, or the replica went with its disk and the chunk lacks copies. */
+  /** `deleted`: the chunk is unreferenced, or the replica was removed with its disk and not yet replaced. */
   readonly state: 'quarantined' | 'repaired' | 'deleted'
 }
 
-/** The findings in their order, each with its state. */
 export async function judge(queries: MetaQueries, findings: readonly FindingRecord[]): Promise<JudgedFinding[]> {
   if (findings.length === 0) return []
   const records = await queries.chunks(findings.map(({ chunk }) => chunk))
@@ -35,7 +34,7 @@ export async function judge(queries: MetaQueries, findings: readonly FindingReco
   })
 }
 
-/** The nodes that had disks which are forgotten, as far as an incident on them is kept. */
+/** Recovers the nodes of forgotten disks from the retained incidents. */
 export async function formerNodes(
   queries: MetaQueries,
   disks: ReadonlySet<DiskNumber>,
@@ -45,14 +44,14 @@ export async function formerNodes(
   if (head === undefined) return nodes
   for (const { record } of await queries.incidentsFrom(head.from, head.next)) {
     const [disk] = record.disks
-    // That of a node or a zone may name disks of others.
+    // A node or zone incident may list the disks of other nodes.
     if (disk === undefined || !disks.has(disk) || (record.kind !== 'corruption' && record.kind !== 'disk')) continue
     nodes.set(disk, record.subject.slice(0, record.subject.lastIndexOf('/')))
   }
   return nodes
 }
 
-/** Those of the findings whose replica is still to be replaced. */
+/** The findings whose replica has not been replaced yet. */
 export async function openOf(
   queries: MetaQueries,
   findings: readonly FindingRecord[],

@@ -1,10 +1,8 @@
 /**
- * The check of everything that is stored, a page at a time: what every chunk has left, and which objects, down to the byte
- * range, are touched by what has no copy. With `deep` the nodes read every copy and compare it with its sums first; what
- * they find bad is quarantined and repaired like any other finding.
+ * The leader's side of fsck: checks each chunk's redundancy, and finds the objects and byte ranges that lost chunks
+ * affect. With `deep`, nodes first verify every replica, and corrupt ones are quarantined and repaired as usual.
  *
- * The client walks and keeps the place, so a check of any length holds nothing here, and a change of the leader costs one
- * page. Chunks that nothing refers to are on their way out and pass.
+ * The client holds the cursor, so the leader keeps no state and a failover costs one page. Unreferenced chunks pass.
  */
 
 import { isHeld } from '../../../core/meta/replicas/chunks.ts'
@@ -27,15 +25,15 @@ import type { Topology } from '../nodes/topology.ts'
 import type { NodeView } from '../nodes/views.ts'
 import { worthOf } from '../repair/redundancy.ts'
 
-/** Chunks in one answer: a look at the records, or a read of every copy. */
+/** Chunks per reply, for a metadata check and for a deep check. */
 const chunksMax = 2048
 const deepChunksMax = 48
 const objectsMax = 512
-/** Chunks of small objects that are looked up at once. */
+/** Chunks of small objects that are looked up concurrently. */
 const togetherChunks = 64
 const bucketsAtOnce = 1
 const unheardRetryMs = 200
-/** Nodes that an error names. */
+/** Maximum number of nodes named in an error. */
 const namedMax = 8
 
 type Problem = holdfast.v1.ChunkProblem.$Properties & { readonly chunk: ChunkId }
@@ -47,25 +45,26 @@ export interface FsckParts {
   readonly health: Pick<HealthControl, 'unheard'>
   readonly sessions: Pick<Sessions, 'ofDisk'>
   readonly reconcile: Pick<Reconcile, 'settledMs'>
-  /** Who asked: nothing is read for who has left. */
+  /** Work stops when the caller cancels. */
   readonly caller?: Caller | undefined
 }
 
 /**
- * Throws OVERLOADED while nodes are silent that may have died, as with the leader of before: what they hold would be called whole.
- * Clients ask again by themselves.
+ * Throws OVERLOADED, which clients retry, while a silent node may be dead. Its replicas would be reported as healthy.
  */
 function checkHeard({ health }: FsckParts): void {
   const nodes = health.unheard()
   if (nodes.length === 0) return
   const more = nodes.length > namedMax ? ` and ${nodes.length - namedMax} more` : ''
   const named = `${nodes.slice(0, namedMax).join(', ')}${more}`
-  throw notYet(`the meta leader does not hear storage ${named}, and will know in a few seconds whether that is down`)
+  throw notYet(
+    `the meta leader has no heartbeat from storage ${named}, and will know in a few seconds whether it is down`,
+  )
 }
 
 /**
- * The same for a chunk that seems lost while a node that came back still says whether it has it: after a restart of the whole cluster
- * that is so for every chunk. Such a report is waited for as long as the repair of last copies waits.
+ * Likewise for a chunk that seems lost while its disk is reconciling, as all are after a cluster restart. Waits as long
+ * as last-replica repair does.
  */
 function checkReported({ term, topology, sessions, reconcile }: FsckParts, { replicas }: ChunkRecord): void {
   for (const { disk, state } of replicas) {
@@ -73,17 +72,17 @@ function checkReported({ term, topology, sessions, reconcile }: FsckParts, { rep
     if ((state !== 'current' && state !== 'deleting') || view?.record.live !== true) continue
     if (view.record.reconciled || view.unlisted || sessions.ofDisk(disk) === undefined) continue
     const untilMs = reconcile.settledMs(disk, 'last-copy')
-    // Without an end it is just done, and the view a moment behind.
+    // 0: the report just finished, and the topology lags behind.
     if (untilMs === 0 || untilMs > term.nowMs())
-      throw notYet(`storage ${view.record.node} is back and says what it has`)
+      throw notYet(`storage ${view.record.node} is back and is still reporting its replicas`)
   }
 }
 
 function notYet(why: string): StoreError {
-  return new StoreError('OVERLOADED', `not known yet: ${why}: ask again`, { details: { retryAfterMs: unheardRetryMs } })
+  return new StoreError('OVERLOADED', `not known yet: ${why}: try again`, { details: { retryAfterMs: unheardRetryMs } })
 }
 
-/** Looks at the chunks from `from` on. */
+/** Checks one page of chunks, starting at `from`. */
 export async function checkChunks(
   parts: FsckParts,
   from: ChunkId,
@@ -114,7 +113,7 @@ export async function checkChunks(
   const spoiled = new Set(badCopies.map(({ chunk }) => chunk))
   const harmed = checked.filter(({ chunk, counted }) => counted.length === 0 || spoiled.has(chunk))
   const discarded = await discardedOf(term.queries, harmed)
-  // Nobody misses these, and one of which all copies are bad would be named until its grace is over.
+  // Skip deleted chunks, which would otherwise be reported until their grace period ends.
   const problems = badCopies.filter(({ chunk }) => !discarded.has(chunk))
   for (const { chunk, record, counted, lost } of checked) {
     reply.bytes += record.length
@@ -141,10 +140,7 @@ export async function checkChunks(
   return { ...reply, copiesRead: read.copies, copiesUnread: read.unread, problems, next }
 }
 
-/**
- * The incidents that are kept, newest first, when one of the chunks has no copy: a node knows since when it is down, a disk and a
- * bad copy do not.
- */
+/** If any chunk is lost, the retained incidents, newest first. Only they record when a disk or replica failed. */
 async function failuresFor(
   term: Term,
   topology: Topology,
@@ -156,7 +152,7 @@ async function failuresFor(
   return (await term.queries.incidentsFrom(head.from, head.next)).map(({ record }) => record).reverse()
 }
 
-/** When the last disk that had a copy stopped to count, by the committed time; 0 when that is not known. */
+/** Wall time at which the chunk last lost a replica. 0 if unknown. */
 function awaySince(
   term: Term,
   topology: Topology,
@@ -177,7 +173,7 @@ function awaySince(
   return sinceMs
 }
 
-/** The record of one that said goodbye tells of it later, and only if it stays away. */
+/** After a graceful shutdown, the node's record is updated only if and when it times out. */
 function wentAt(term: Term, { record, stoppedMs }: NodeView): number {
   return stoppedMs === undefined ? record.sinceMs : term.toWallMs(stoppedMs)
 }
@@ -188,7 +184,7 @@ interface CopiesRead {
   readonly bad: Problem[]
 }
 
-/** Copies that were found corrupt before, and are still kept: they do not count, so they are not read again. */
+/** Replicas already known to be corrupt. They are reported without being read again. */
 function knownBad(
   topology: Topology,
   page: readonly { readonly chunk: ChunkId; readonly record: ChunkRecord }[],
@@ -200,7 +196,7 @@ function knownBad(
   )
 }
 
-/** Has every copy that counts read where it is, or what was given up and is all that is left; all disks at once. */
+/** Verifies every valid replica, or those pending deletion if no other is left. All disks run in parallel. */
 async function readCopies(
   { term, topology, evidence }: FsckParts,
   page: readonly { readonly chunk: ChunkId; readonly record: ChunkRecord }[],
@@ -237,7 +233,7 @@ async function readCopies(
   return { copies, unread, bad }
 }
 
-/** Looks at the objects after a place, or at a further page of a large one. */
+/** Checks the objects after the cursor, or the next pages of a large object. */
 export async function checkObjects(
   parts: FsckParts,
   place: holdfast.v1.FsckPlace | null | undefined,
@@ -291,7 +287,7 @@ export async function checkObjects(
   return { objects: checked, damage, uses, next: { bucket: `${name}\0` } }
 }
 
-/** Of the objects from `at` on those to look at together, one at least: each waits for three lookups, one after the other. */
+/** The next batch of objects to check concurrently, at least one. Each needs three sequential lookups. */
 function smallOnes<T extends { readonly record: ObjectRecord }>(objects: readonly T[], at: number): readonly T[] {
   let end = at
   for (let chunks = 0; end < objects.length; end++) {
@@ -302,7 +298,7 @@ function smallOnes<T extends { readonly record: ObjectRecord }>(objects: readonl
 }
 
 interface Walk extends FsckParts {
-  /** Chunks whose objects are to be named. */
+  /** Chunks whose objects the caller wants listed. */
   readonly named: ReadonlySet<ChunkId>
 }
 
@@ -312,7 +308,7 @@ interface PagePlace {
 }
 
 interface ObjectRead extends Omit<PageRead, 'end'> {
-  /** Where to go on, when there was more than one answer holds. */
+  /** Where to continue if the object did not fit one reply. */
   readonly next?: PagePlace
 }
 
@@ -345,13 +341,13 @@ interface PageRead {
   readonly chunks: number
   readonly end: number
   readonly damage: { offset: number; length: number; sinceMs: number; chunk: ChunkId }[]
-  /** Chunks of it that are to be named. */
+  /** The page's chunks that are in `Walk.named`. */
   readonly named: readonly ChunkId[]
 }
 
 async function checkPage(walk: Walk, object: ObjectRecord, page: number, from: number): Promise<PageRead> {
   const { term, topology, named } = walk
-  // Gone meanwhile: the object was replaced or removed, and what replaced it is looked at in its turn or is new.
+  // The page is missing if the object was replaced or deleted meanwhile.
   const entries = (await term.queries.page(object.manifest, page)) ?? []
   const ids = entries.map(({ id }) => id)
   const records = await term.queries.chunks(ids)

@@ -1,9 +1,8 @@
 /**
- * Reads repaired copies again where they lie: an incident is over when what it made necessary is proven, not when it was written.
+ * Verifies repaired replicas. An incident ends only when its repairs have been read back.
  *
- * Which copies are left is in the state, so a new leader goes on where the last one was. Copies that are still to be made come
- * first: they need the same disks, and what is short of copies is in danger, what was copied is not. One batch at a time for each
- * disk, which leaves the disk to clients; a copy that is not intact is condemned like any other, and repaired anew.
+ * The unverified list is replicated state, so a new leader resumes it. Pending repairs go first, because they need the
+ * same disks and are more urgent. Each disk runs one batch at a time. A bad replica is repaired again.
  */
 
 import type { ChunkId, DiskNumber } from '../../../model/ids.ts'
@@ -19,16 +18,15 @@ interface Copy {
 export interface RereadParts {
   readonly topology: Pick<Topology, 'disks'>
   readonly evidence: Pick<Evidence, 'examine'>
-  /** True while the node of the disk takes orders. */
+  /** True while the disk's node is attached. */
   attached(disk: DiskNumber): boolean
-  /** Copies are being made of chunks that have too few. */
+  /** True while under-replicated chunks are being copied. */
   repairing(): boolean
 }
 
 const pageCopies = 256
-/** A repair that takes longer has what it made so far read meanwhile. */
+/** Verification waits at most this long for running repairs. */
 const heldMaxMs = 600_000
-/** A node that did not answer is asked again after it. */
 const retryMs = 5000
 
 export class Rereads {
@@ -36,22 +34,22 @@ export class Rereads {
   readonly #parts: RereadParts
   readonly #pump: Pump
   readonly #alarm: Alarm
-  /** Since when repair comes first; undefined while nothing waits for it. */
+  /** When verification began to wait for repair. Undefined if it is not waiting. */
   #heldSinceMs: number | undefined
 
   constructor(term: Term, parts: RereadParts) {
     this.#term = term
     this.#parts = parts
-    this.#pump = new Pump(term, 'read repaired copies again', () => this.#pass())
+    this.#pump = new Pump(term, 'verify repaired replicas', () => this.#pass())
     this.#alarm = new Alarm(term, () => this.#pump.kick())
   }
 
-  /** Copies were repaired, or a node is back. */
+  /** Called when replicas were repaired or a node attached. */
   wake(): void {
     this.#pump.kick()
   }
 
-  /** A repair copy was made, or could not be. */
+  /** Called when a repair copy succeeded or failed. */
   copyEnded(): void {
     if (this.#heldSinceMs !== undefined && !this.#parts.repairing()) this.#pump.kick()
   }
@@ -78,17 +76,17 @@ export class Rereads {
   }
 
   async #read(disk: DiskNumber, chunks: readonly ChunkId[]): Promise<void> {
-    // What lay on a disk that is gone is repaired elsewhere, and read there.
+    // Replicas on a fenced disk are repaired elsewhere, and verified there.
     if (this.#parts.topology.disks.get(disk)?.record.live !== true) return this.#tell(disk, [], chunks)
     if (!this.#parts.attached(disk)) return
     try {
       const { intact, missing, corrupt, replaced } = await this.#parts.evidence.examine(disk, chunks)
-      // Those are listed anew, and read in another pass.
+      // A replaced replica is listed again, and verified in a later pass.
       const stays = (chunk: ChunkId): boolean => !replaced.includes(chunk)
       await this.#tell(disk, intact.filter(stays), [...missing, ...corrupt].filter(stays))
     } catch (error) {
       if (this.#term.over) return
-      this.#term.report('read repaired copies again', error)
+      this.#term.report('verify repaired replicas', error)
       this.#alarm.setEarlier(this.#term.nowMs() + retryMs)
     }
   }

@@ -1,9 +1,8 @@
 /**
- * Looking at replicas where they are: nobody's word about a copy is acted on before the node that holds it has looked.
+ * Verifies replicas on their nodes. The leader acts on a claim about a replica only after its node has checked.
  *
- * `prove` asks for a definite lookup and then a full read with every block checked. Both compare the root with that of
- * the metadata: other content under the same id, left over from before a recovery, is no copy. Findings of nodes and reports of
- * clients end here; so do the replicas that a commit left as `copying` and whose time is over.
+ * `prove` does a lookup and then a full read that checks every block. Both compare the root with the metadata, because
+ * an id from before a recovery may hold other content. Client reports and overdue `copying` replicas are resolved here.
  */
 
 import { IndexedHeap } from '../../../base/heap.ts'
@@ -17,7 +16,7 @@ import type { Sessions } from '../nodes/sessions.ts'
 import { Alarm, Pump, type Term } from '../runtime/leader-context.ts'
 
 interface Verdict {
-  /** Generation of the disk that the reads were done under. */
+  /** The disk generation under which the reads ran. */
   readonly generation: number
   readonly missing: readonly ChunkId[]
   readonly corrupt: readonly ChunkId[]
@@ -28,9 +27,9 @@ export interface Proof extends Verdict {
 }
 
 export interface Examination extends Proof {
-  /** Those that copies took the place of meanwhile: nothing is known of the copies. */
+  /** Replicas that were replaced during the check, so the result does not apply. */
   readonly replaced: readonly ChunkId[]
-  /** Those missing or corrupt whose copies were to go by then, as surplus for example: that they are not there is in order. */
+  /** Missing or corrupt replicas that were already pending deletion or unlisted. Their absence is expected. */
   readonly givenUp: readonly ChunkId[]
 }
 
@@ -38,15 +37,15 @@ export interface Examination extends Proof {
 interface Lookup {
   readonly generation: number
   readonly missing: readonly ChunkId[]
-  /** Those of them whose bytes it keeps in quarantine: its finding may not be here yet. */
+  /** The subset that is quarantined. The node's finding may not have arrived yet. */
   readonly quarantined: readonly ChunkId[]
 }
 
-/** A commit's `copying` replicas have this long (docs/RULES.md, rule 10). */
+/** The time that a commit's `copying` replicas have to arrive (docs/RULES.md, rule 10). */
 export const copyingMs = 10_000
-/** A straggler is usually done at once: a first look makes it count early, and says nothing if it is not there. */
+/** Stragglers usually finish quickly, so an early check makes them valid sooner. A miss then is ignored. */
 const firstLookMs = 1000
-/** The entry's time is the leader's wall clock: a little later, so that it agrees that the deadline is over. */
+/** A margin, so that the entry's wall-clock timestamp is past the deadline too. */
 const slackMs = 100
 const lookMs = 10_000
 const checkBatch = 1024
@@ -59,7 +58,7 @@ interface Copying {
   readonly chunk: ChunkId
   readonly disk: DiskNumber
   readonly dueMs: number
-  /** The replica is given up at this time. */
+  /** The replica is abandoned at this time. */
   readonly endMs: number
 }
 
@@ -77,18 +76,18 @@ export class Evidence {
     this.#term = term
     this.#sessions = sessions
     this.#changes = changes
-    this.#copyingPump = new Pump(term, 'look for late copies', () => this.#lookForCopies())
+    this.#copyingPump = new Pump(term, 'check pending replicas', () => this.#lookForCopies())
     this.#copyingAlarm = new Alarm(term, () => this.#copyingPump.kick())
-    this.#reportPump = new Pump(term, 'look at reported replicas', () => this.#lookAtReports())
+    this.#reportPump = new Pump(term, 'verify reported replicas', () => this.#lookAtReports())
   }
 
-  /** What the chunks must hold to be copies; empty for those that nobody knows. */
+  /** The expected root of each chunk. Empty for unknown chunks. */
   async #roots(chunks: readonly ChunkId[]): Promise<Uint8Array[]> {
     const records = await this.#term.queries.chunks(chunks)
     return records.map((record) => record?.root ?? new Uint8Array(0))
   }
 
-  /** Ids of `chunks` that the disk does not hold, or with other content, by lookup. Rejects when the node is not attached or does not answer. */
+  /** Finds the chunks that the disk lacks or holds with another root. Rejects if the node is detached or silent. */
   async missing(disk: DiskNumber, chunks: readonly ChunkId[]): Promise<Lookup> {
     const asked = new Set(chunks)
     const missing: ChunkId[] = []
@@ -105,7 +104,7 @@ export class Evidence {
     return { generation, missing, quarantined }
   }
 
-  /** The same with what is in quarantine apart: such a copy is not gone, and not repaired. */
+  /** Like `missing`, but reports quarantined replicas as corrupt. */
   async #look(disk: DiskNumber, chunks: readonly ChunkId[]): Promise<Verdict> {
     const { generation, missing, quarantined } = await this.missing(disk, chunks)
     const kept = new Set(quarantined)
@@ -133,16 +132,16 @@ export class Evidence {
     return { generation, intact, missing, corrupt: [...corrupt, ...held.filter((chunk) => bad.has(chunk))] }
   }
 
-  /** The same, and commits what it says against replicas that were believed good. */
+  /** Like `prove`, and commits the missing and corrupt replicas that it finds. */
   examine(disk: DiskNumber, chunks: readonly ChunkId[]): Promise<Examination> {
     return this.#condemn(disk, chunks, async () => {
       const proof = await this.prove(disk, chunks)
-      // Before the finding is committed: a copy that is noted as missing may leave the record, too.
+      // Read this before the commit, which may remove a missing replica from the record.
       return { ...proof, givenUp: await this.#givenUp(disk, [...proof.missing, ...proof.corrupt]) }
     })
   }
 
-  /** Those of which the disk is to have no copy any more. */
+  /** The chunks whose replica on the disk is pending deletion or unlisted. */
   async #givenUp(disk: DiskNumber, chunks: readonly ChunkId[]): Promise<ChunkId[]> {
     if (chunks.length === 0) return []
     const records = await this.#term.queries.chunks(chunks)
@@ -152,13 +151,13 @@ export class Evidence {
     })
   }
 
-  /** Looks up replicas that were believed good and do not seem to be there; commits which are not, and gives their number. */
+  /** Confirms by lookup that replicas are missing or corrupt, commits that, and returns their number. */
   async miss(disk: DiskNumber, chunks: readonly ChunkId[]): Promise<number> {
     const { missing, corrupt } = await this.#condemn(disk, chunks, () => this.#look(disk, chunks))
     return missing.length + corrupt.length
   }
 
-  /** What is found of a replica that was replaced meanwhile is not held against the one in its place. */
+  /** Commits the results of `find`, except for replicas that were replaced while it ran. */
   async #condemn<T extends Verdict>(
     disk: DiskNumber,
     chunks: readonly ChunkId[],
@@ -179,14 +178,14 @@ export class Evidence {
     }
   }
 
-  /** A client met a bad replica. Looked at behind; dropped when too many are waiting, for readers will tell again. */
+  /** Queues a reported bad replica for verification. Dropped if the queue is full, since readers report it again. */
   report(chunk: ChunkId, disk: DiskNumber): void {
     if (this.#reports.size >= reportsMax) return
     this.#reports.set(`${disk}/${chunk}`, { chunk, disk })
     this.#reportPump.kick()
   }
 
-  /** Notes the `copying` replicas of a chunk; `committedMs` is monotonic. */
+  /** Tracks the `copying` replicas of a chunk. `committedMs` is monotonic. */
   watchCopying(chunk: ChunkId, replicas: readonly ReplicaRecord[], committedMs: number): void {
     for (const replica of replicas) {
       const key = `${replica.disk}/${chunk}`
@@ -239,9 +238,9 @@ export class Evidence {
       }
       await this.#changes.add(changes)
     } catch (error) {
-      // A node that is away is scanned when it attaches again; one that is busy is asked again.
+      // A detached node is scanned when it attaches again. A busy one is retried.
       if (this.#sessions.ofDisk(disk) === undefined) return
-      this.#term.report('look for late copies', error)
+      this.#term.report('check pending replicas', error)
       for (const copying of looked) this.#again(copying, this.#term.nowMs() + lookMs)
     }
   }
@@ -262,7 +261,7 @@ export class Evidence {
       try {
         await this.examine(disk, [chunk])
       } catch (error) {
-        this.#term.report('look at a reported replica', error)
+        this.#term.report('verify a reported replica', error)
       }
     }
   }
@@ -278,13 +277,13 @@ export class Evidence {
   }
 }
 
-/** A chunk, and the disks whose copies of it are to stay. */
+/** A chunk and the disks that keep their replicas. */
 export interface Kept {
   readonly chunk: ChunkId
   readonly keepers: readonly DiskNumber[]
 }
 
-/** Reads the copies that are to stay, on all their disks at once. A disk that does not answer proves nothing. */
+/** Verifies the replicas to be kept, on all disks in parallel. A disk that fails to answer yields no proof. */
 export async function proveKept(
   term: Term,
   evidence: Pick<Evidence, 'examine'>,
@@ -301,14 +300,14 @@ export async function proveKept(
       try {
         proofs.set(disk, await evidence.examine(disk, chunks))
       } catch (error) {
-        term.report('verify the copies that stay', error)
+        term.report('verify the remaining replicas', error)
       }
     }),
   )
   return proofs
 }
 
-/** The copies of the chunk that were found intact, with the generation of the disk that each was read under. */
+/** The chunk's verified replicas, each with the disk generation under which it was read. */
 export function provenOf(
   { chunk, keepers }: Kept,
   proofs: ReadonlyMap<DiskNumber, Proof>,

@@ -1,9 +1,8 @@
 /**
- * The scrub of all disks, as the leader sees it: what nodes report of theirs with each heartbeat, orders to begin, pause or
- * go on, and the list of findings with what became of them.
+ * The leader's side of scrubbing: progress from heartbeats, start, pause and resume commands, and the findings.
  *
- * Kept in memory: a new leader has it again with the first heartbeats. Findings are committed state (a ring of the newest);
- * only where a repair came from is known to this term alone.
+ * A new leader relearns the progress from heartbeats. Findings are committed state (a ring of the newest), but the
+ * source of each repair is known only within one term.
  */
 
 import type { FindingRecord } from '../../../core/meta/schema/records.ts'
@@ -22,9 +21,9 @@ export type ScrubAction = (typeof scrubActions)[number]
 type ScrubReply = Required<holdfast.v1.ScrubStatusReply.$Properties>
 
 const findingsMax = 256
-/** Repairs whose source is remembered. */
+/** Maximum number of repair sources remembered. */
 const sourcesMax = 1024
-/** The node only notes it. */
+/** Short, because the node only records the command. */
 const orderMs = 5000
 
 function keyOf({ chunk, disk, foundMs }: FindingRecord): string {
@@ -36,9 +35,9 @@ export class ScrubControl {
   readonly #sessions: Sessions
   readonly #topology: Topology
   readonly #reports = new Map<DiskNumber, ScrubStatus>()
-  /** By finding: a later repair of the same chunk is another one's. */
+  /** Keyed by finding, since a chunk can be repaired more than once. */
   readonly #sources = new Map<string, NodeId>()
-  /** Of disks with findings that are forgotten: their nodes, empty where that is not known. */
+  /** The former nodes of forgotten disks with findings. Empty string if unknown. */
   #former: ReadonlyMap<DiskNumber, NodeId> = new Map()
 
   constructor(term: Term, sessions: Sessions, topology: Topology) {
@@ -47,26 +46,25 @@ export class ScrubControl {
     this.#topology = topology
   }
 
-  /** A node reported how the scrub of a disk stands. */
   reported(disk: DiskNumber, facts: ScrubStatus | undefined): void {
     if (facts === undefined) this.#reports.delete(disk)
     else this.#reports.set(disk, facts)
   }
 
-  /** The node is away: what it said is out of date. */
+  /** Drops the reports of a node that detached. */
   lost(session: Session): void {
     for (const { number } of session.disks) this.#reports.delete(number)
   }
 
-  /** Replicas of the chunk on `disks`, whose newest findings are meant, were repaired from the disk `source`; 0: not known. */
+  /** Records the repair source for the chunk's newest finding on each of `disks`. `source` is 0 if unknown. */
   repaired(chunk: ChunkId, disks: readonly DiskNumber[], source: DiskNumber): void {
     const node = this.#topology.nodeOf(source)?.id
     if (node === undefined || disks.length === 0) return
-    this.#term.run('note where a repair came from', async () => {
+    this.#term.run('record the source of a repair', async () => {
       const findings = (await this.#term.queries.findings()).sort((a, b) => b.foundMs - a.foundMs)
       for (const disk of disks) {
         const finding = findings.find((one) => one.chunk === chunk && one.disk === disk)
-        // What was read from there was intact: its finding is a later one.
+        // The source was intact when read, so its finding came later.
         if (finding === undefined || disk === source) continue
         this.#sources.set(keyOf(finding), node)
         const oldest = this.#sources.keys().next().value
@@ -75,7 +73,7 @@ export class ScrubControl {
     })
   }
 
-  /** The disks that report, and sums over them; no findings. */
+  /** Per-disk reports and their totals, without findings. */
   summary(): ScrubReply {
     const disks = [...this.#reports]
       .map(([disk, report]) => ({ node: this.#topology.nodeOf(disk)?.id ?? '', disk, report }))
@@ -95,7 +93,7 @@ export class ScrubControl {
     return { ...reply, disks: told, found: 0, open: 0, findings: [], $unknowns: [] }
   }
 
-  /** The same with the findings and how many there ever were. */
+  /** Like `summary`, plus the findings and their all-time count. */
   async status(): Promise<ScrubReply> {
     const applied = await this.#term.queries.applied()
     const findings = await this.#term.queries.findings()
@@ -106,7 +104,7 @@ export class ScrubControl {
     return { ...this.summary(), found: applied?.findings ?? 0, open, findings: listed }
   }
 
-  /** The nodes that have or had the disks. `findings`: all that are kept. */
+  /** The current or former node of each finding's disk. Pass all retained findings. */
   async nodesOf(findings: readonly FindingRecord[]): Promise<ReadonlyMap<DiskNumber, NodeId>> {
     const nodes = new Map<DiskNumber, NodeId>()
     const gone = new Set<DiskNumber>()
@@ -123,7 +121,6 @@ export class ScrubControl {
     return nodes
   }
 
-  /** What became of the findings. */
   async #judge(
     findings: readonly FindingRecord[],
     nodes: ReadonlyMap<DiskNumber, NodeId>,
@@ -132,12 +129,12 @@ export class ScrubControl {
     return judged.map(({ finding, state }) => {
       const source = finding.repaired ? (this.#sources.get(keyOf(finding)) ?? '') : ''
       const node = nodes.get(finding.disk) ?? ''
-      // What was repaired stays so when its chunk goes later.
+      // A repaired finding stays repaired if its chunk is deleted later.
       return { finding: { ...finding, node }, state: source === '' ? state : 'repaired', source }
     })
   }
 
-  /** Directs the scrub of one node, or of all that are attached. NOT_FOUND for a node that is not. */
+  /** Sends the action to one node, or to all attached nodes if `node` is empty. Throws NOT_FOUND if none matches. */
   async direct(action: ScrubAction, node: NodeId): Promise<{ disks: number; refused: string[] }> {
     const asked = this.#sessions.all().filter((session) => node === '' || session.node === node)
     if (asked.length === 0) {

@@ -1,8 +1,6 @@
 /**
- * Calls about the cluster itself: quotas, members of the meta group, versions, physical deletes.
- *
- * Members and versions are the replicator's and the controllers' business; what is checked here is what an operator must
- * be told before anything is changed. A call that takes long answers before its caller gives up, and goes on behind.
+ * Admin calls for quotas, meta membership, cluster versions and held deletes. The handlers check preconditions, and the
+ * replicator and controllers do the work. A slow change answers before the caller times out, and continues.
  */
 
 import { bucketsMax } from '../../../core/meta/objects/buckets.ts'
@@ -20,9 +18,9 @@ import { finish, mustLead, proposeTo } from '../propose.ts'
 import { checkNode, toSetQuota } from '../requests.ts'
 import { membersStatus, storageVersions } from './status.ts'
 
-/** Disks that an error names. */
+/** Maximum number of disks named in an error. */
 const namedMax = 8
-/** A caller waits this long for a change of members; the change itself goes on. */
+/** A caller waits this long for a membership change. The change itself continues. */
 const memberChangeMs = 40_000
 
 export function createAdminCalls(deps: HandlerDeps) {
@@ -105,21 +103,21 @@ async function removeMember(
   const doing = `remove meta node ${id}`
   const leaving = peers.find((peer) => peer.id === id)
   if (leaving === undefined) {
-    throw new StoreError('NOT_FOUND', `${doing}: it is no member: "holdfast meta ls" lists them`)
+    throw new StoreError('NOT_FOUND', `${doing}: it is not a member: "holdfast meta ls" lists them`)
   }
   const voting = peers.filter((peer) => peer.role !== 'learner' && peer.id !== id)
   if (leaving.role !== 'learner' && voting.length < 3 && !force) {
     throw new StoreError(
       'CONDITION_FAILED',
-      `${doing}: the remaining ${voting.length} could not lose one more: add another first, or force it`,
+      `${doing}: the remaining ${voting.length} would not tolerate a failure: add another meta node first, or force it`,
     )
   }
-  const late = new StoreError('TIMEOUT', `${doing}: not decided yet: "holdfast meta ls" shows how it stands`)
+  const late = new StoreError('TIMEOUT', `${doing}: not committed yet: "holdfast meta ls" shows the progress`)
   await within(deps, deps.replicator.removeMember(id), late)
   return { members: membersStatus(deps.replicator.status()), catchingUp: false }
 }
 
-/** What `change` resolves with; after the time a caller waits, `late`, which is thrown when it is an error. */
+/** Resolves like `change`. After `memberChangeMs`, resolves with `late` instead, or rejects if that is an error. */
 function within<T>(deps: HandlerDeps, change: Promise<T>, late: T | StoreError): Promise<T> {
   return new Promise((resolve, reject) => {
     const timer = deps.env.clock.after(memberChangeMs, () => {
@@ -140,7 +138,7 @@ async function transfer(
   const startedMs = deps.env.clock.monotonicMs()
   const { id } = deps.replicator.status()
   const leader = await deps.replicator.transfer(to === '' ? undefined : to)
-  // Who leads already had nothing to wait for.
+  // A transfer to the current leader takes no time.
   return { leader, tookMs: leader === id ? 0 : Math.round(deps.env.clock.monotonicMs() - startedMs) }
 }
 
@@ -162,19 +160,19 @@ async function raiseVersion(
 ): Promise<holdfast.v1.VersionStatusReply.$Properties> {
   const wanted = safeCounter(request.version, 'version')
   mustLead(deps)
-  // A storage node that is not known yet would have no say in what all of them support.
+  // Wait for the topology, or storage nodes would be missing from the version check.
   await deps.control.loadedLeader()
   const status = versionStatus(deps)
   const version = wanted === 0 ? newestVersion : wanted
   const doing = `raise the cluster version to ${version}`
   if (version > newestVersion) {
-    throw new StoreError('INVALID_ARGUMENT', `${doing}: this program knows up to ${newestVersion}`)
+    throw new StoreError('INVALID_ARGUMENT', `${doing}: this binary supports versions up to ${newestVersion}`)
   }
   if (version <= (status.version ?? 0)) return status
   const old = (status.nodes ?? []).filter((node) => (node.versionMax ?? 0) < version)
   if (old.length > 0) {
     const named = old.map(({ id, kind, versionMax }) =>
-      versionMax === 0 ? `${kind} ${id} was not heard of` : `${kind} ${id} supports ${versionMax}`,
+      versionMax === 0 ? `${kind} ${id} has not reported its version` : `${kind} ${id} supports ${versionMax}`,
     )
     throw new StoreError('CONDITION_FAILED', `${doing}: ${named.join(', ')}: start and upgrade every node first`)
   }
@@ -204,8 +202,8 @@ export function awaitedDisks({ topology, reconcile, sessions }: Leadership): Awa
 }
 
 /**
- * Throws CONDITION_FAILED while a disk that is known has not said what it holds: nobody can have looked at what it holds back, and
- * all of it would be deleted when it returns.
+ * Throws CONDITION_FAILED while a known disk has not reported. No operator can have reviewed its orphans, and they
+ * would all be deleted when it returns.
  */
 function checkReported(deps: HandlerDeps): void {
   const { awaited = [] } = deletesStatus(deps)
@@ -214,6 +212,6 @@ function checkReported(deps: HandlerDeps): void {
   const more = awaited.length > namedMax ? ` and ${awaited.length - namedMax} more` : ''
   throw new StoreError(
     'CONDITION_FAILED',
-    `resume deletes: ${named.join(', ')}${more} did not say yet what they hold, which may be the only copies of what this metadata does not know: start their nodes and wait, or, if they will never return, give --give-up`,
+    `resume deletes: ${named.join(', ')}${more} did not report yet, and may hold the only replicas of chunks that this metadata does not know: start their nodes and wait, or pass --give-up if they will never return`,
   )
 }

@@ -1,9 +1,4 @@
-/**
- * Calls about the upkeep of what is stored: scrub, repair, storage nodes and their modes, balance, fsck, incidents.
- *
- * The leader's controllers do the work (control/); what is asked is checked here first, so that nothing of a call that is
- * wrong in itself reaches them.
- */
+/** Admin calls for scrub, repair, node modes, balancing, fsck and incidents. Validates, then calls the controllers. */
 
 import type { Command } from '../../../core/meta/schema/commands.ts'
 import { limits } from '../../../model/limits.ts'
@@ -49,7 +44,7 @@ export function createUpkeepCalls(deps: HandlerDeps) {
       if (request.force) return changeRepair(command)
       mustLead(deps)
       const held = (await control.loadedLeader()).repairReport.heldByPause(request.all)
-      // Where last copies are held, what gets there meanwhile stays there, too.
+      // A pause of all repair always needs `force`: a chunk that drops to its last replica would stay there.
       if (!request.all && held.belowFloor === 0) return changeRepair(command)
       return { ...(await repairStatus()), ...held, refused: true }
     },
@@ -60,7 +55,7 @@ export function createUpkeepCalls(deps: HandlerDeps) {
       const direction = {
         node: request.node,
         action: nameOf(request.action, nodeActions, 'action'),
-        forMs: request.forMs === 0 ? 0 : chosenTime(request.forMs, 'a maintenance', maintenanceMaxMs),
+        forMs: request.forMs === 0 ? 0 : chosenTime(request.forMs, 'maintenance', maintenanceMaxMs),
         disk: safeCounter(request.disk, 'disk', 0xffff_ffff),
         force: request.force,
       }

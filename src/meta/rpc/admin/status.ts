@@ -1,7 +1,4 @@
-/**
- * The answer to "how is the cluster": verdict first, then what it rests on. Answered by the leader, from what it knows now;
- * the control part (nodes, redundancy, repair) comes from the controllers, the rest from Raft and the state's counters.
- */
+/** Composes the cluster status on the leader, from the controllers' part, Raft's status and the metadata counters. */
 
 import type { HealthCodeName, HealthFinding } from '../../../model/health-codes.ts'
 import { newestVersion } from '../../../model/version.ts'
@@ -11,7 +8,6 @@ import type { MetaMachine } from '../../state/machine.ts'
 import { isCrowded } from '../../raft/free-space.ts'
 import type { PeerStatus, Replicator, ReplicatorStatus } from '../../common/types.ts'
 
-/** The controllers' share of the status. */
 export type ControlPart = Pick<
   holdfast.v1.StatusReply.$Properties,
   | 'verdict'
@@ -28,7 +24,6 @@ export type ControlPart = Pick<
   | 'service'
 >
 
-/** What the status is made of beside the controllers' share. */
 export interface StatusSources {
   readonly machine: Pick<MetaMachine, 'applied' | 'cluster'>
   readonly replicator: Pick<Replicator, 'status' | 'clusterIncarnation'>
@@ -36,7 +31,7 @@ export interface StatusSources {
 }
 
 const verdicts = ['healthy', 'degraded', 'at-risk', 'data-lost'] as const
-/** Told, and nothing to worry about. */
+/** Codes that are reported but do not degrade the verdict. */
 const notices: ReadonlySet<string> = new Set<HealthCodeName>(['VERSION_BEHIND', 'META_LEARNER'])
 
 export function composeStatus(sources: StatusSources, control: ControlPart): holdfast.v1.StatusReply.$Properties {
@@ -85,8 +80,8 @@ function metaCodes(raft: ReplicatorStatus, version: number): HealthFinding[] {
     const spare = Math.ceil(voters.length / 2) - 1 - gone
     const old = namesOf(raft, ({ id, versionMax }) => silent.includes(id) && versionMax > 0 && versionMax < version)
     const remedy =
-      old.length > 0 ? `the program of ${old.join(', ')} is too old for version ${version}: upgrade it` : 'restart it'
-    const margin = spare > 0 ? `${spare} more may fail` : 'none more may fail'
+      old.length > 0 ? `the binary on ${old.join(', ')} is too old for version ${version}: upgrade it` : 'restart it'
+    const margin = spare > 0 ? `${spare} more may fail` : 'no further failure can be tolerated'
     add(
       'META_DOWN',
       spare > 0 ? 'warning' : 'critical',
@@ -100,17 +95,23 @@ function metaCodes(raft: ReplicatorStatus, version: number): HealthFinding[] {
   }
   if (raft.diverged.length > 0) {
     const who = raft.diverged.join(', ')
-    add('META_DIVERGED', 'critical', `meta ${who} holds another state than ${raft.id}: replace the one that is wrong`)
+    add(
+      'META_DIVERGED',
+      'critical',
+      `meta ${who} has a state that differs from ${raft.id}: replace the one that is wrong`,
+    )
   }
   const low = namesOf(raft, (peer) => peer.lowSpace)
   if (low.length > 0) {
     const isRefused = low.includes(raft.id) || isCrowded(raft.peers)
-    const effect = isRefused ? 'growth is refused' : 'it stops when its disk is full, and growth is refused if it leads'
-    add('META_LOW_SPACE', 'critical', `the disk of meta ${low.join(', ')} is almost full: ${effect}; make room`)
+    const effect = isRefused
+      ? 'new writes are refused'
+      : 'it stops when its disk is full, and refuses new writes if it becomes leader'
+    add('META_LOW_SPACE', 'critical', `the disk of meta ${low.join(', ')} is almost full: ${effect}; free up space`)
   }
   const learners = namesOf(raft, (peer) => peer.role === 'learner')
   if (learners.length > 0) {
-    add('META_LEARNER', 'warning', `meta ${learners.join(', ')} is catching up and does not count yet`)
+    add('META_LEARNER', 'warning', `meta ${learners.join(', ')} is catching up and does not vote yet`)
   }
   return codes
 }
@@ -121,14 +122,14 @@ function clusterCodes({ machine, replicator, control }: StatusSources, raft: Rep
   if (cluster === undefined) return codes
   const incarnation = Math.max(cluster.incarnation, replicator.clusterIncarnation())
   if (cluster.deletesHeld || incarnation > cluster.incarnation) {
-    const why = incarnation > 1 ? 'after a recovery of the metadata' : 'for a disk that is newer than the metadata'
-    const summary = `deletes are held ${why}: look, then "holdfast deletes resume"`
+    const why = incarnation > 1 ? 'after a metadata recovery' : 'because a disk is newer than the metadata'
+    const summary = `deletes are held ${why}: check that no data is missing, then run "holdfast deletes resume"`
     codes.push({ code: 'DELETES_HELD', severity: 'warning', summary })
   }
   const versions = [...raft.peers, ...storageVersions(control.current)].map((node) => node.versionMax)
   const possible = Math.min(newestVersion, ...versions)
   if (possible > cluster.version) {
-    const summary = `every node supports version ${possible}, ${cluster.version} is in force: "holdfast upgrade" raises it`
+    const summary = `every node supports version ${possible}, but ${cluster.version} is active: "holdfast upgrade" raises it`
     codes.push({ code: 'VERSION_BEHIND', severity: 'warning', summary })
   }
   return codes

@@ -1,9 +1,8 @@
 /**
- * Reads of names and manifests for clients: buckets, lists, objects, manifest pages, chunks.
+ * Client reads of buckets, listings, objects, manifest pages and chunks.
  *
- * Each answer comes from one consistent image of the state. The caller makes it linearizable by a barrier before. Replicas
- * carry their effective state, which combines what is stored with what the controllers know of the disk; usable ones
- * come first, and a copy on a disk that is not reconciled is never called current.
+ * Each reply comes from one consistent state, and the caller passes a barrier first. Replicas carry their effective
+ * state, usable ones first. A replica on an unreconciled disk is never shown as current.
  */
 
 import { compareBytes, toHex, utf8 } from '../../../base/bytes.ts'
@@ -25,20 +24,19 @@ import { bucketNotFound } from './suggest.ts'
 import type { MetaPoints, MetaQueries } from '../../state/queries.ts'
 import { chunkId } from '../requests.ts'
 
-/** What reads look up of disks, as they are now; the controllers know it. */
+/** The current state of disks, as reads need it. */
 export interface DiskLookup extends IndexLookup {
   diskAddresses(numbers: readonly DiskNumber[]): holdfast.v1.DiskAddress.$Properties[]
   replicaState(disk: DiskNumber, stored: StoredReplicaState): ReplicaState
 }
 
-/** The state as applied. */
 export interface ReadView {
-  /** For what must fit together: the object, its manifest, the page. */
+  /** Synchronous reads, for records that must be consistent: the object, its manifest and the page. */
   readonly points: MetaPoints
   readonly queries: MetaQueries
 }
 
-/** Chunk records that are read at once; more are waited for, so that nobody else waits. */
+/** Up to this many chunk records are read synchronously. More would block the event loop. */
 const chunksAtOnce = 16
 /** Most objects read at once in a list that folds prefixes. */
 const foldingBatch = 128
@@ -55,14 +53,14 @@ export async function listBuckets(view: MetaQueries): Promise<holdfast.v1.ListBu
   }
 }
 
-/** `bucket` and `metadata` are told of an object that was asked for by its name. */
+/** `bucket` and `metadata` are set only for an object that was opened by name. */
 function toEntry(
   key: string,
   record: ObjectRecord,
   bucket = '',
   metadata: Record<string, string> = {},
 ): holdfast.v1.ObjectEntry.$Properties {
-  // In one literal: what V8 makes of a spread with more behind it takes several times as long to make and to encode.
+  // One literal, because V8 is several times slower to build and encode a spread with extra fields.
   return {
     bucket,
     metadata,
@@ -76,7 +74,7 @@ function toEntry(
   }
 }
 
-/** An object's record, and its first manifest page when wanted; little more than a yes to who knows the version already. */
+/** Returns an object's record and optionally its first page, or `unchanged` if the client has this version. */
 export async function openObject(
   view: ReadView,
   disks: DiskLookup,
@@ -97,7 +95,7 @@ export async function openObject(
   const object = toEntry(key, record, name, metadata)
   const chunks = chunksOf(points, record, request.withChunks)
   if (chunks === undefined) {
-    throw new StoreError('DATA_LOST', `the record of the chunks of ${quote(`${name}/${key}`)} is lost: put it again`)
+    throw new StoreError('DATA_LOST', `the manifest of ${quote(`${name}/${key}`)} is lost: upload the object again`)
   }
   const { pages, chunkBytes, page } = chunks
   const first = await toPage(view, disks, page)
@@ -108,15 +106,15 @@ interface FirstChunks {
   readonly pages: number
   /** As in OpenObjectReply. */
   readonly chunkBytes: number
-  /** The first one; empty when it is not wanted. */
+  /** The first page. Empty unless requested. */
   readonly page: readonly PageChunk[]
 }
 
-/** What the manifest of an object says first; undefined when it is lost. */
+/** The manifest's summary and first page. Undefined if the manifest is lost. */
 function chunksOf(points: MetaPoints, record: ObjectRecord, wanted: boolean): FirstChunks | undefined {
   if (!hasManifest(record)) return { pages: 0, chunkBytes: 0, page: [] }
   if (wanted && record.chunks > 0 && record.chunks <= limits.pageChunksMax) {
-    // All of them are on one page: there is nothing to ask the manifest's own record, and most objects are so.
+    // Most objects have a single page, which makes reading the manifest record unnecessary.
     const page = points.page(record.manifest, 0)
     if (page?.length === record.chunks) return { pages: 1, chunkBytes: 0, page }
   }
@@ -127,12 +125,11 @@ function chunksOf(points: MetaPoints, record: ObjectRecord, wanted: boolean): Fi
   return page === undefined ? undefined : { pages, chunkBytes, page }
 }
 
-/** True when the manifest is known here with all its pages. */
+/** True when this node has applied the manifest's commit. */
 export function isCommitted({ points }: ReadView, request: holdfast.v1.ManifestPageRequest): boolean {
   return points.manifest(hexId(request.manifest, 'manifest'))?.state === 'committed'
 }
 
-/** A further page of an object that was opened. */
 export async function manifestPage(
   view: ReadView,
   disks: DiskLookup,
@@ -163,7 +160,7 @@ async function toPage(
   const named = new Set<DiskNumber>()
   for (const [i, { id, length, root }] of page.entries()) {
     const record = records[i]
-    // A chunk that is no longer known was overwritten and collected: its page is about to go too.
+    // An unknown chunk was overwritten and collected, and its page is about to be dropped too.
     const replicas = record === undefined ? [] : toReplicas(disks, record)
     for (const replica of replicas) named.add(replica.disk)
     chunks.push({ id, length, root, replicas })
@@ -208,7 +205,7 @@ export async function statChunk(
   }
 }
 
-/** One page of a bucket's objects in byte order, folded at the delimiter, consistent with one index. Ends when the caller leaves. */
+/** One page of a bucket's objects in byte order, folded at the delimiter. Stops if the caller leaves. */
 export async function listObjects(
   view: MetaQueries,
   request: holdfast.v1.ListObjectsRequest,
@@ -235,7 +232,7 @@ export async function listObjects(
   return { entries: page, next: more ? (page.at(-1)?.key ?? '') : '', index: applied?.index ?? 0 }
 }
 
-/** The first key bytes to look at: after `after`, past all of it when it is a folded prefix. */
+/** The first key to read: past `after`, and past all its keys if it is a folded prefix. */
 function startKey(request: holdfast.v1.ListObjectsRequest): Uint8Array | undefined {
   const { prefix, after, delimiter } = request
   const start = utf8(prefix)
@@ -248,14 +245,14 @@ function startKey(request: holdfast.v1.ListObjectsRequest): Uint8Array | undefin
   return compareBytes(next, start) < 0 ? start : next
 }
 
-/** A walk over a bucket's keys that steps past everything below a folded prefix with one seek. */
+/** Iterates over a bucket's keys, and skips each folded prefix with one seek. */
 class ListWalk {
   readonly #view: MetaQueries
   readonly #bucket: number
   readonly #prefix: string
   readonly #prefixBytes: Uint8Array
   readonly #delimiter: string
-  /** Objects to read next while prefixes are folded: one after a prefix, for another one is likely, and more as objects follow. */
+  /** Batch size while folding. Resets to 1 after a prefix, since another is likely, and doubles otherwise. */
   #batch = 1
 
   constructor(view: MetaQueries, bucket: number, prefix: string, delimiter: string) {
@@ -280,7 +277,7 @@ class ListWalk {
     return out
   }
 
-  /** Reads one batch from `from` on; answers where to go on, undefined at the end. */
+  /** Reads one batch. Returns the next key, or undefined at the end. */
   async #step(
     from: Uint8Array,
     count: number,

@@ -1,6 +1,6 @@
 /**
- * Disks as the state's records show them: what reads use on a node that does not lead. It knows no heartbeats, so a node
- * is up until the leader has declared it down; a reader that meets one that is not asks the next copy.
+ * The disk lookup for reads on a follower, from committed records alone. A node counts as up until the leader declares
+ * it down, and a client that cannot reach it tries the next replica.
  */
 
 import type { StoredReplicaState } from '../../../core/meta/schema/records.ts'
@@ -24,7 +24,7 @@ export function recordDisks(points: MetaPoints): DiskLookup {
     diskAddresses: (numbers) => numbers.flatMap(addressOf),
     replicaState: (number: DiskNumber, stored: StoredReplicaState): ReplicaState =>
       shownReplicaState(points.disk(number), stored),
-    // Only heartbeats say so.
+    // Only heartbeats carry this.
     restartMends: () => false,
   }
 }

@@ -1,9 +1,7 @@
 /**
- * The leader's part in the commit of a staged upload: when a disk was lost since its pages were counted, or too few copies are known, it
- * counts them anew before it proposes the commit (core/meta/objects/losses.ts).
- *
- * A page is read at a time, beside everything else that the node does. Nobody relies on what
- * is found here but the entry that says for which state of the cluster it was.
+ * Recounts a staged upload's replicas before its commit, if a disk was lost since staging or too few replicas are known
+ * (core/meta/objects/losses.ts). It reads one page at a time. The result is valid only for the loss count that its
+ * entry names.
  */
 
 import { copiesNeeded, countsOn } from '../../../core/meta/objects/acks.ts'
@@ -13,13 +11,13 @@ import type { ChunkRecord } from '../../../core/meta/schema/records.ts'
 import type { HandlerDeps } from '../deps.ts'
 import { mustLead, proposeTo } from '../propose.ts'
 
-/** Times that all is counted for one call while more is being lost; then the commit is refused, and its writer comes again. */
+/** Maximum recounts per call while losses continue. After that the commit is refused, and the client retries. */
 const roundsMax = 4
 
 type Put = Extract<Operation, { kind: 'put' }>
 export type Staged = Pick<Put, 'copies' | 'concern'> & { readonly manifest: string }
 
-/** The put of a commit whose chunks were staged: it is alone. */
+/** The commit's staged put, if any. It is always the only operation. */
 export function stagedPut({ operations }: Extract<Command, { kind: 'commit' }>): Put | undefined {
   const [operation] = operations
   return operation?.kind === 'put' && operation.stagedPages > 0 ? operation : undefined
@@ -31,7 +29,7 @@ function isDue({ points }: HandlerDeps['machine'], staged: Staged): boolean {
   return cluster !== undefined && record?.state === 'staging' && isRecountDue(cluster, points.losses(), record, staged)
 }
 
-/** Counts the replicas of an upload again if that is due. Rejects when this node stops leading. */
+/** Counts the replicas of an upload again if that is due. Rejects when this node steps down. */
 export async function recount(deps: HandlerDeps, staged: Staged): Promise<void> {
   const { points } = deps.machine
   const { manifest, concern, copies } = staged
@@ -42,17 +40,17 @@ export async function recount(deps: HandlerDeps, staged: Staged): Promise<void> 
     const durable = await leastCopies(deps, manifest, pages)
     const nowMs = deps.env.clock.wallMs()
     await proposeTo(deps, { kind: 'recountUpload', nowMs, manifest, losses, counts, durable })
-    // When there are too few, more of them is not to be had by counting.
+    // Counting again cannot find more replicas.
     if (durable < copiesNeeded(concern, copies) && losses === points.losses()) return
   }
 }
 
-/** The fewest copies that a chunk of the upload has now, without those that may be trimmed. */
+/** The lowest replica count of any chunk in the upload, excluding surplus replicas. */
 async function leastCopies(deps: HandlerDeps, manifest: string, pages: number): Promise<number> {
   const { points, queries } = deps.machine
   const copiesOf = (chunk: ChunkRecord | undefined): number => {
-    // One that came with another commit, as was possible at cluster version 1, would not tell this upload of its losses. And a damaged state may
-    // have an older page, whose chunks were replaced and are about to be deleted.
+    // A chunk from another commit (possible at cluster version 1) would not report its losses to this upload. A damaged
+    // state may have an old page whose chunks are about to be deleted.
     if (chunk?.commitId !== manifest || chunk.references === 0) return 0
     const counted = chunk.replicas.filter((replica) => countsOn(points.disk(replica.disk), replica))
     return Math.min(counted.length, chunk.copies)

@@ -1,14 +1,12 @@
-/**
- * "Did you mean": the close name for one that was not found. Computed where the answer is made, never in apply.
- */
+/** "Did you mean" suggestions for bucket names. They are computed in the handler, never in `apply`. */
 
 import { StoreError } from '../../../model/errors.ts'
 import { quote } from '../../../model/names.ts'
 import type { MetaQueries } from '../../state/queries.ts'
 
-/** Buckets that are looked at; more would cost more than the hint is worth. */
+/** Maximum number of buckets compared, to keep the hint cheap. */
 const lookedAtMax = 1_000
-/** Most changed letters between a name and its suggestion. */
+/** Maximum edit distance of a suggestion. */
 const changesMax = 2
 
 /** The NOT_FOUND of a bucket, with the closest existing name in its message and details when there is one. */
@@ -22,15 +20,15 @@ export async function bucketNotFound(queries: MetaQueries, name: string): Promis
     best = bucket.name
     bestChanges = changes
   }
-  const hint = best === undefined ? 'make it with "mb", or see "ls" for what there is' : `did you mean ${quote(best)}?`
+  const hint = best === undefined ? 'create it with "mb", or list buckets with "ls"' : `did you mean ${quote(best)}?`
   return new StoreError('NOT_FOUND', `bucket ${quote(name)} does not exist: ${hint}`, {
     details: best === undefined ? {} : { suggestion: best },
   })
 }
 
 /**
- * Letters to insert, remove or replace to turn `a` into `b` (Levenshtein), `changesMax` + 1 when they are more. Only places that
- * so few changes can reach are looked at: anybody may ask for what is not there, and each time a thousand names are compared.
+ * The Levenshtein distance, or more than `changesMax` if it exceeds that. Computes only a band of the matrix, because
+ * any client can trigger a thousand comparisons.
  */
 export function changedLetters(a: string, b: string): number {
   const tooMany = changesMax + 1

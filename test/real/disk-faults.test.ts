@@ -1,11 +1,11 @@
-/** The calls that acknowledgements wait for fail, one by one: see test/support/disk/fault-run.ts. test/long has every call. */
+/** The calls that acknowledgements wait for fail, one by one: see test/support/disk/fault-run.ts. test/long has every call and fault. */
 
 import { failEach, systemFaults } from '../support/disk/fault-run.ts'
 import { mayTrace } from '../support/disk/strace.ts'
 
 if (mayTrace()) {
   describe('real disk: system calls that fail, one by one', () => {
-    for (const fault of systemFaults.filter(({ call }) => call === 'fdatasync')) {
+    for (const fault of systemFaults.filter((one) => one.call === 'fdatasync' && one.fault === 'EIO')) {
       it(`${fault.call}: ${fault.fault} loses nothing acknowledged, and is told`, () => failEach(fault, false))
     }
   })

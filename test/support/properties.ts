@@ -7,10 +7,13 @@
 import { randomUUID } from 'node:crypto'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { config } from 'chai'
 import fc from 'fast-check'
+import { deepEqual } from './equal-bytes.ts'
 import { endFileTime, startFileTime } from './file-times.ts'
 
 fc.configureGlobal({ seed: Number(process.env['HOLDFAST_SEED'] ?? 1) })
+config.deepEqual = deepEqual
 
 // The developer's own profiles name real clusters. No test, and no process that a test starts, may see them.
 process.env['XDG_CONFIG_HOME'] = join(tmpdir(), `holdfast-no-config-${randomUUID()}`)

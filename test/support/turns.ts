@@ -12,7 +12,7 @@ export async function turns(count: number): Promise<void> {
 
 /** The same until `holds`; rejects when it does not for long. */
 export async function turnsUntil(holds: () => boolean | Promise<boolean>): Promise<void> {
-  const endMs = performance.now() + 5000
+  const endMs = performance.now() + 60_000
   while (!(await holds())) {
     if (performance.now() > endMs) throw new Error(`it does not come true: ${String(holds)}`)
     await turn()

@@ -1,6 +1,6 @@
 /** The test runner leaves nothing out, keeps its limits, and reports every failure. */
 
-import { mkdtemp, rm } from 'node:fs/promises'
+import { mkdtemp, readFile, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect } from 'chai'
@@ -11,13 +11,21 @@ import { summary } from '../../tools/suite/report.ts'
 import { type Result, runPart } from '../../tools/suite/run-part.ts'
 import { schedule } from '../../tools/suite/schedule.ts'
 import { parseSlice, partsOfSlice, shardOf, sliceOfCommit } from '../../tools/suite/slices.ts'
+import { procedures } from '../support/crash-procedures.ts'
 import { turn } from '../support/turns.ts'
 
 const newFiles = ['long/install-new', 'long/new', 'long/new/nested', 'new/folder', 'real/new', 'sim/new']
 const inputs: Inputs = { files: [...findTestFiles('.'), ...newFiles], costs: readCosts(), cores: 2, mochaArgs: [] }
 
+function shardText({ command }: Part): string | undefined {
+  return command.find((arg) => arg.startsWith('TEST_SHARD='))?.slice('TEST_SHARD='.length)
+}
+
+/** A file in several shards counts once. */
 function filesOf(parts: readonly Part[]): string[] {
-  return parts.flatMap(({ command }) => command.flatMap((arg) => /^dist\/test\/(.*)\.test\.js$/.exec(arg)?.[1] ?? []))
+  return parts
+    .filter((part) => parseSlice(shardText(part) ?? '1/1').index === 1)
+    .flatMap(({ command }) => command.flatMap((arg) => /^dist\/test\/(.*)\.test\.js$/.exec(arg)?.[1] ?? []))
 }
 
 function flagOf({ command }: Part, flag: string): string {
@@ -58,6 +66,11 @@ describe('test runner: slices', () => {
   it('together cover every mutant once', () => {
     const shards = all.filter(({ command }) => command.includes('--shard'))
     expect(shards.flatMap((part) => shardOf(mutants, parseSlice(flagOf(part, '--shard'))))).to.have.members(mutants)
+  })
+
+  it('together cover every crash procedure once', () => {
+    const shards = all.flatMap((part) => shardText(part) ?? [])
+    expect(shards.flatMap((text) => shardOf(procedures, parseSlice(text)))).to.have.members([...procedures])
   })
 
   it('together cover the simulator seeds from 1 to 1,000 once', () => {
@@ -127,6 +140,14 @@ describe('test runner: results', () => {
     expect(summary([bad, good], 1)).to.match(
       /^== part failed\n {2}2 failing\n {2}1\) the reason\n.*\n115 passed, 2 failed$/s,
     )
+  })
+
+  it('show the stack traces of a failed part with positions in the sources', async () => {
+    const script = "import('./dist/tools/suite/slices.js').then(({ parseSlice }) => parseSlice('0/1'))"
+    const { output } = await run('real', process.execPath, '--eval', script)
+    const line = Number(/at parseSlice \(tools\/suite\/slices\.ts:(\d+):\d+\)/.exec(output)?.[1])
+    const source = await readFile('tools/suite/slices.ts', 'utf8')
+    expect(source.split('\n')[line - 1], output).to.contain('is not K/N')
   })
 
   it('fail a part that exits with an error, is killed or cannot start, whatever it printed', async () => {

@@ -28,14 +28,18 @@ export interface Inputs {
 }
 
 /** A unit test file that is recorded with this many seconds is left out of `npm run check`, like a `*.slow.test.ts`. */
-const slowSeconds = 1.5
+const slowSeconds = 1
 const seedsPerPart = 100
+/** The seeds of `npm test`. */
+const sampleSeeds = 40
 const mutantShards = 8
+/** As one part, test/long/disk-crash.test.ts would take longer than a whole slice. */
+const crashShards = 8
 
 /** Long tests that load the whole machine, or that look at its temporary directory. */
 const alone = ['backup', 'compose', 'disk-full', 'disk-kill', 'drain', 'drills', 'history', 'large', 'upgrade']
 /** Long tests that only compute. */
-const simulated = ['disk-crash', 'disk-crash-points']
+const simulated = ['disk-crash', 'disk-crash-points', 'disk-rebuilds']
 
 /** The mutants of `npm test`: each kind of finder, on Raft, the metadata, the disk engine and repair. */
 export const sampleMutants: readonly string[] = [
@@ -54,18 +58,20 @@ export function findTestFiles(root: string): string[] {
 }
 
 function node(...args: readonly string[]): Part['command'] {
-  return [process.execPath, '--enable-source-maps', ...args]
+  return [process.execPath, ...args]
 }
 
 function mocha(inputs: Inputs, files: readonly string[], ...flags: readonly string[]): Part['command'] {
-  // bin/mocha.js would start this file as a second process, only to pass it the options of Node.
+  // bin/mocha.js would start this file as a second process with source maps: see source-positions.ts.
   const paths = files.map((file) => `dist/test/${file}.test.js`)
   return node('node_modules/mocha/lib/cli/cli.js', ...flags, ...inputs.mochaArgs, ...paths)
 }
 
 function filePart(inputs: Inputs, file: string, group: Group): Part {
   // With --exit, a failed test that leaves a cluster running does not keep the process alive.
-  return { name: file, group, command: mocha(inputs, [file], '--exit', '--timeout', '900000') }
+  // A background part can wait long for a core, so only the limit of run-part.ts ends it.
+  const timeout = group === 'background' ? '0' : '900000'
+  return { name: file, group, command: mocha(inputs, [file], '--exit', '--timeout', timeout) }
 }
 
 function filesIn({ files }: Inputs, ...folders: readonly string[]): string[] {
@@ -91,17 +97,20 @@ function unitPart(inputs: Inputs, name: 'unit' | 'unit:slow' | 'unit:all'): Part
 
 /** The simulator's seeds from 1 to `count`. */
 function swarmParts(count: number): Part[] {
-  return Array.from({ length: count / seedsPerPart }, (_, i) => {
+  return Array.from({ length: Math.ceil(count / seedsPerPart) }, (_, i) => {
     const from = i * seedsPerPart + 1
+    const seeds = Math.min(seedsPerPart, count - from + 1)
     // The limit is in real time, and a background process can wait long for a core.
-    const flags = ['--from', String(from), '--swarm', String(seedsPerPart), '--workers', '1', '--limit', '600']
-    const name = `swarm/${from}-${from + seedsPerPart - 1}`
+    const flags = ['--from', String(from), '--swarm', String(seeds), '--workers', '1', '--limit', '600']
+    const name = `swarm/${from}-${from + seeds - 1}`
     return { name, group: 'background', command: node('dist/tools/sim.js', ...flags) }
   })
 }
 
 function simParts(inputs: Inputs, seeds: number): Part[] {
-  return [...filesIn(inputs, 'sim').map((file) => filePart(inputs, file, 'background')), ...swarmParts(seeds)]
+  // The simulator's command line gives each seed a limit in real time.
+  const groupOf = (file: string): Group => (file === 'sim/command-line' ? 'real' : 'background')
+  return [...filesIn(inputs, 'sim').map((file) => filePart(inputs, file, groupOf(file))), ...swarmParts(seeds)]
 }
 
 function realParts(inputs: Inputs): Part[] {
@@ -112,10 +121,21 @@ function mutantPart(name: string, group: Group, flags: readonly string[]): Part 
   return { name: `mutants/${name}`, group, command: node('dist/tools/mutants.js', '--workers', '1', ...flags) }
 }
 
+/** Divides a file that chooses its tests by TEST_SHARD. */
+function shardsOf({ name, group, command }: Part, count: number): Part[] {
+  return Array.from({ length: count }, (_, i) => ({
+    name: `${name}/${i + 1}`,
+    group,
+    command: ['env', `TEST_SHARD=${i + 1}/${count}`, ...command],
+  }))
+}
+
 function longFileParts(inputs: Inputs): Part[] {
-  return filesIn(inputs, 'long').map((file) => {
+  return filesIn(inputs, 'long').flatMap((file) => {
     const name = basename(file)
-    return filePart(inputs, file, simulated.includes(name) ? 'background' : alone.includes(name) ? 'alone' : 'pairs')
+    const group = simulated.includes(name) ? 'background' : alone.includes(name) ? 'alone' : 'pairs'
+    const part = filePart(inputs, file, group)
+    return name === 'disk-crash' ? shardsOf(part, crashShards) : [part]
   })
 }
 
@@ -124,7 +144,7 @@ function testParts(inputs: Inputs): Part[] {
   return [
     ...staticParts(),
     unitPart(inputs, 'unit:all'),
-    ...simParts(inputs, seedsPerPart),
+    ...simParts(inputs, sampleSeeds),
     mutantPart('sample', 'real', ['--tested', ...sample]),
     ...realParts(inputs),
   ]

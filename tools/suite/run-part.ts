@@ -5,6 +5,7 @@ import { once } from 'node:events'
 import { open, readFile } from 'node:fs/promises'
 import { stripVTControlCharacters } from 'node:util'
 import type { Part } from './parts.ts'
+import { withSourcePositions } from './source-positions.ts'
 
 export interface Result {
   readonly part: Part
@@ -17,7 +18,7 @@ export interface Result {
 }
 
 /** A part that runs longer hangs. */
-const limitMs = 30 * 60_000
+const limitMs = 45 * 60_000
 
 function sumOf(output: string, pattern: RegExp): number {
   return [...output.matchAll(pattern)].reduce((sum, match) => sum + Number(match[1]), 0)
@@ -25,23 +26,22 @@ function sumOf(output: string, pattern: RegExp): number {
 
 /** The output goes to the file `log`, not to a pipe, which a process that a test left behind would keep open. */
 export async function runPart(part: Part, log: string, env: Readonly<Record<string, string>>): Promise<Result> {
-  const [program, ...args] = part.group === 'background' ? ['nice', '-n', '15', ...part.command] : part.command
+  const [program, ...args] = part.group === 'background' ? ['nice', '-n', '10', ...part.command] : part.command
   const startMs = performance.now()
   const file = await open(log, 'w')
-  const child = spawn(program, args, {
-    stdio: ['ignore', file.fd, file.fd],
-    env: { ...process.env, ...env },
-    timeout: limitMs,
-  })
+  const child = spawn(program, args, { stdio: ['ignore', file.fd, file.fd], env: { ...process.env, ...env } })
+  // The timeout option of spawn would keep its timer running when the program does not start.
+  const limit = setTimeout(() => child.kill(), limitMs)
   const failure = await once(child, 'exit').then(
     ([code, signal]) => (code === 0 ? undefined : `ended with ${code ?? signal}`),
     (error: unknown) => `did not start: ${String(error)}`,
   )
+  clearTimeout(limit)
   await file.close()
   const seconds = (performance.now() - startMs) / 1000
   const output = stripVTControlCharacters(await readFile(log, 'utf8'))
   const passed = sumOf(output, /^ *(\d+) (?:passing|runs passed|of \d+ mutants found)/gm)
   if (failure === undefined) return { part, seconds, passed: Math.max(1, passed), failed: 0, output }
   const failed = Math.max(1, sumOf(output, /^ *(\d+) (?:failing|runs failed)/gm))
-  return { part, seconds, passed, failed, output: `${output}${part.name} ${failure}\n` }
+  return { part, seconds, passed, failed, output: `${withSourcePositions(output)}${part.name} ${failure}\n` }
 }

@@ -17,9 +17,10 @@ export const testHasher = await createXxHasher()
 
 /** A small seeded generator of numbers in [0, 1): mulberry32. */
 export function seeded(seed: number): () => number {
-  let state = seed >>> 0
+  // Signed, because V8 allocates a number above 2^31 on the heap.
+  let state = seed | 0
   return () => {
-    state = (state + 0x6d2b79f5) >>> 0
+    state = (state + 0x6d2b79f5) | 0
     let t = state
     t = Math.imul(t ^ (t >>> 15), t | 1)
     t ^= t + Math.imul(t ^ (t >>> 7), t | 61)

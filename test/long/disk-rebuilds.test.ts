@@ -4,11 +4,11 @@
  * the index or the process knew then shows. Seeded: a failing case names its seed.
  */
 
-import { devicePace, explained } from '../../support/disk/crash-driver.ts'
-import { DiskJournal, Image, kept, lost } from '../../support/disk/journal.ts'
-import { Life } from '../../support/disk/lifecycle.ts'
-import { seeded } from '../../support/disk/world.ts'
-import { recycleExtents } from '../../support/disk/extent-turnover.ts'
+import { devicePace, explained } from '../support/disk/crash-driver.ts'
+import { DiskJournal, Image, kept, lost } from '../support/disk/journal.ts'
+import { Life } from '../support/disk/lifecycle.ts'
+import { seeded } from '../support/disk/world.ts'
+import { recycleExtents } from '../support/disk/extent-turnover.ts'
 
 const cases = 20
 const rounds = 14

@@ -122,4 +122,6 @@ async function main(): Promise<number> {
   return await execute(run, directory)
 }
 
+// A closed pipe, as in `--list | head`, must not end the runner while its parts go on.
+process.stdout.on('error', () => undefined)
 process.exitCode = await main()

@@ -5,8 +5,8 @@ import { mkdtemp, readFile, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect } from 'chai'
-import type { ClusterFile } from '../../src/main/cluster-file.ts'
-import type { ClusterStatus } from '../../src/sdk/admin-types.ts'
+import type { ClusterFile } from '../../src/main/local/cluster-file.ts'
+import type { ClusterStatus } from '../../src/sdk/api/admin-types.ts'
 import { freePort, type Running, runCli, spawnCli, until } from '../support/processes.ts'
 
 describe('long: holdfast up', () => {

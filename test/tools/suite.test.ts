@@ -11,7 +11,7 @@ import { summary } from '../../tools/suite/report.ts'
 import { type Result, runPart } from '../../tools/suite/run-part.ts'
 import { schedule } from '../../tools/suite/schedule.ts'
 import { parseSlice, partsOfSlice, shardOf, sliceOfCommit } from '../../tools/suite/slices.ts'
-import { procedures } from '../support/crash-procedures.ts'
+import { procedures } from '../support/disk/crash-procedures.ts'
 import { turn } from '../support/turns.ts'
 
 const newFiles = ['long/install-new', 'long/new', 'long/new/nested', 'new/folder', 'real/new', 'sim/new']

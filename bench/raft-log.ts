@@ -15,7 +15,7 @@ import { parseArgs } from 'node:util'
 import { defaultRaftLimits, type Entry } from '../src/core/raft/types.ts'
 import { metaStores } from '../src/main/node/meta-stores.ts'
 import { type LogFormat, logFormats } from '../src/meta/common/identity.ts'
-import { openPlace } from '../src/meta/wal/backend.ts'
+import { openBackend } from '../src/meta/wal/backend.ts'
 import { median, say } from './lib/figures.ts'
 import { countsOf } from './lib/words.ts'
 
@@ -31,7 +31,7 @@ const warmEntries = 3 * compactEntries
 const warmBatch = 16
 
 async function run(directory: string, format: LogFormat, batch: number, size: number, ms: number): Promise<Figures> {
-  const place = await openPlace(metaStores(directory), format)
+  const place = await openBackend(metaStores(directory), format)
   await place.create(config)
   const { store } = await place.open(0)
   const payload = new Uint8Array(randomBytes(size))

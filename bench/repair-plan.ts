@@ -27,7 +27,7 @@ import {
 import { createNodeClock } from '../src/drivers/system/clock.ts'
 import { createLevelFactory } from '../src/drivers/leveldb/kv.ts'
 import { createTextMetrics } from '../src/drivers/telemetry/metrics-text.ts'
-import { compileByWork, tellV8 } from '../src/drivers/system/v8-compiler.ts'
+import { adaptCompileMode, tuneV8 } from '../src/drivers/system/v8-compiler.ts'
 import { metaStores } from '../src/main/node/meta-stores.ts'
 import { nodeSettings } from '../src/main/node/node-settings.ts'
 import { leaseSpan } from '../src/model/ids.ts'
@@ -112,8 +112,8 @@ const standIns = (count: number, copy: CopyWork): StandInNode[] =>
 
 async function lead(directory: string, { chunks, nodes: nodeCount, seconds }: Plan) {
   const metrics = createTextMetrics()
-  tellV8()
-  compileByWork((name) => metrics.total(name))
+  tuneV8()
+  adaptCompileMode((name) => metrics.total(name))
   const ordered: number[] = []
   const copy: CopyWork = (_copy, _to, done) => {
     ordered.push(performance.now())
@@ -141,7 +141,7 @@ async function lead(directory: string, { chunks, nodes: nodeCount, seconds }: Pl
     longestTurn: turns.take(),
     heapMiB: Math.round(process.memoryUsage().heapUsed / 2 ** 20),
   })
-  leader.control.become(1)
+  leader.control.becomeLeader(1)
   for (const node of nodes) leader.attach(node)
   const beats = setInterval(() => nodes.forEach((node) => node.beat()), 500)
   await pause(2000)

@@ -156,7 +156,7 @@ class Cluster {
     const { copiesMax } = this.#plan
     const config = { ...leaderConfig, repair: { ...leaderConfig.repair, copiesMax, stormMs } }
     this.leader = new OneLeader(this.#env, machine, config, () => this.#wait(logMs))
-    this.leader.control.become(1)
+    this.leader.control.becomeLeader(1)
     for (const [i, node] of this.nodes.entries()) {
       this.leader.attach(node)
       this.world.after((beatMs * i) / this.nodes.length, 'beat', undefined, () => this.#beat(node))

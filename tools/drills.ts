@@ -10,7 +10,7 @@ import { join } from 'node:path'
 import { renderHtml, renderMarkdown } from '../src/drills/report.ts'
 import { scenarios } from '../src/drills/scenarios.ts'
 import type { DrillReport } from '../src/drills/types.ts'
-import { drillOnLiveCluster, drillOnOwnCluster } from '../src/main/drill/runner.ts'
+import { drillOnLiveCluster, drillOnTemporaryCluster } from '../src/main/drill/runner.ts'
 
 const directory = 'docs/drills'
 const onCompose = process.argv[2] === '--compose'
@@ -51,7 +51,7 @@ ${rows.join('\n')}
 
 async function drill(scenario: string): Promise<DrillReport> {
   const ignore = (): void => undefined
-  if (!onCompose) return drillOnOwnCluster({ scenario }, ignore)
+  if (!onCompose) return drillOnTemporaryCluster({ scenario }, ignore)
   return drillOnLiveCluster({ scenario }, { compose: true }, ignore, new AbortController().signal)
 }
 

@@ -45,8 +45,8 @@ export const engine: readonly Mutant[] = [
     'const nonce = new Uint8Array(16)',
   ]),
   mutant('engine: a disk in use says that it was stopped in order', 'storage/engine/open.js', crashes, [
-    'await books.checkpointer.save(false)',
-    'void books',
+    'await accounting.checkpointer.save(false)',
+    'void accounting',
   ]),
   mutant(
     'engine: the index is repeated from a log that is not on the disk',
@@ -90,15 +90,15 @@ export const engine: readonly Mutant[] = [
     "await this.#disk.parts.log.append({ record: { kind: 'delete', id: 0, frees: [{ extent, payload: 0, span: ledger.liveBytes(extent), held: false }] }, move: true })",
   ]),
   mutant('engine: a quarantine is lost with the extent that says so', 'storage/engine/space/mover.js', compaction, [
-    'return this.#sayAgain(record, location.extent);',
+    'return this.#repeatQuarantine(record, location.extent);',
     'return;',
   ]),
   mutant('engine: space is given back under a reader', 'storage/engine/space/hole-puncher.js', compaction, [
-    'parts.table.isAlone(extent) && !replicas.isLooking',
+    'parts.table.hasSingleHolder(extent) && !replicas.hasPendingLookup',
     'true',
   ]),
   mutant('engine: a rebuild takes what was given back for a chunk', 'storage/engine/recovery/replay.js', compaction, [
-    'large && (await isGivenBack(held, record, location.payload, sum))',
+    'large && (await isPunched(held, record, location.payload, sum))',
     'large && held === undefined',
   ]),
   mutant('engine: an extent with holes is kept to be written again', 'storage/engine/log/free-extents.js', compaction, [

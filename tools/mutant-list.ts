@@ -37,7 +37,7 @@ const elections: readonly Mutant[] = [
     '',
   ]),
   mutant('a slow disk that saves a vote tells others to stand', 'core/raft/election.js', electionTest, [
-    ' || isGiving(state, request)',
+    ' || isSavingVote(state, request)',
     '',
   ]),
   mutant('a shorter log wins votes', 'core/raft/election.js', raft, [
@@ -158,7 +158,7 @@ const reads: readonly Mutant[] = [
     'state.confirmedReads.push({ token, index: state.log.commit })',
   ]),
   mutant('an answer to an earlier life confirms a read', 'core/raft/reads.js', scenario('answers-to-an-earlier-life'), [
-    'this.#context = seed * contextsPerLife',
+    'this.#context = seed * contextsPerRun',
     'this.#context = 0',
   ]),
   mutant('a lease never runs out', 'core/raft/lease.js', raft, [
@@ -169,7 +169,7 @@ const reads: readonly Mutant[] = [
     'a lease outlives the handing over of leadership',
     'core/raft/membership/transfer.js',
     scenario('late-word-to-take-over'),
-    ['state.lease.giveUp();', ''],
+    ['state.lease.disable();', ''],
   ),
   mutant(
     'a failed transfer of leadership never ends',
@@ -378,8 +378,8 @@ const sharedTest: Finder = { by: 'test', file: 'test/sdk/write/shared-commits.te
 
 const clients: readonly Mutant[] = [
   mutant('client: what may have been committed is committed again', 'sdk/write/shared-commits.js', sharedTest, [
-    "if (outcome !== 'definite' || worthRetry(code))",
-    'if (worthRetry(code))',
+    "if (outcome !== 'definite' || isRetryable(code))",
+    'if (isRetryable(code))',
   ]),
   mutant('client: two puts of one name share a commit', 'sdk/write/shared-commits.js', sharedTest, [
     '!keys.has(key)',
@@ -390,7 +390,7 @@ const clients: readonly Mutant[] = [
     'if (request !== undefined)',
   ]),
   mutant('client: one refused put fails those that share its commit', 'sdk/write/shared-commits.js', sharedTest, [
-    "if (outcome !== 'definite' || worthRetry(code))",
+    "if (outcome !== 'definite' || isRetryable(code))",
     'if (true)',
   ]),
 ]

@@ -13,15 +13,15 @@ export const repair: readonly Mutant[] = [
     'return a.attempts',
   ]),
   mutant('repair: what is held starts all the same', 'core/repair/queue.js', queueTest, [
-    'lot === undefined || this.isHeld(lot.class)',
-    'lot === undefined',
+    'group === undefined || this.isHeld(group.class)',
+    'group === undefined',
   ]),
   mutant('repair: what waits for a slot is not woken when one is free', 'core/repair/queue.js', queueTest, [
     "this.wake('source-busy');",
     '',
   ]),
   mutant('repair: a node gives as many copies as it is asked for', 'core/repair/slots.js', queueTest, [
-    'return (this.#sources.get(node) ?? 0) < this.#bounds.copiesPerNode * this.#times;',
+    'return (this.#sources.get(node) ?? 0) < this.#limits.copiesPerNode * this.#times;',
     'return true;',
   ]),
   mutant('repair: clients that wait do not slow it down', 'core/repair/budget.js', budgetTest, [
@@ -33,7 +33,7 @@ export const repair: readonly Mutant[] = [
     "hold: 'storm', from: 'last-copy'",
   ]),
   mutant('repair: a pause ends with the leader', 'meta/control/repair/holds.js', holdsTest, [
-    'this.settings = (await this.#term.queries.repair()) ?? repairDefault;',
+    'this.settings = (await this.#context.queries.repair()) ?? repairDefault;',
     'this.settings = repairDefault;',
   ]),
   mutant('repair: it does not wait for nodes that may come back', 'core/repair/class.js', seedsTest, [

@@ -10,7 +10,7 @@ import { randomBytes } from 'node:crypto'
 import { join } from 'node:path'
 import { Readable } from 'node:stream'
 import { closedLoop } from '../../src/cli/bench/closed-loop.ts'
-import { appendFloor } from '../../src/cli/bench/baselines.ts'
+import { appendBaseline } from '../../src/cli/bench/baselines.ts'
 import type { Store } from '../../src/main/index.ts'
 import type { Incident } from '../../src/sdk/api/incident-types.ts'
 import { bareCopies } from './disk-floors.ts'
@@ -76,7 +76,7 @@ export function repairSteps(directory: string, gib: number) {
     const incident = await incidentOf(store, node, ({ verifiedMs }) => verifiedMs !== null)
     const { detectedMs, decidedMs, wholeMs, verifiedMs, bytesRepaired } = incident
     const [decided, whole, verified] = [decidedMs ?? Number.NaN, wholeMs ?? Number.NaN, verifiedMs ?? Number.NaN]
-    const floor = await appendFloor(directory, floorBytes, copies, chunkBytes)
+    const floor = await appendBaseline(directory, floorBytes, copies, chunkBytes)
     const copyFloor = await bareCopies(join(directory, 'copies'), floorBytes, chunkBytes, floorLanes)
     const megabytesPerSecond = bytesRepaired / 1000 / (detectedMs - killedMs + whole - decided)
     const putFloor = floor.megabytesPerSecond / copies

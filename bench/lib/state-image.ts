@@ -33,7 +33,7 @@ import { metaStores } from '../../src/main/node/meta-stores.ts'
 import { leaseSpan } from '../../src/model/ids.ts'
 import type { Kv, KvOperation } from '../../src/ports/kv.ts'
 import { type LogFormat, readIdentity } from '../../src/meta/common/identity.ts'
-import { openPlace } from '../../src/meta/wal/backend.ts'
+import { openBackend } from '../../src/meta/wal/backend.ts'
 import { pause } from './figures.ts'
 
 const stateName = 'state'
@@ -218,7 +218,7 @@ async function cutLog(directory: string, index: number): Promise<void> {
   const stores = metaStores(directory)
   const identity = await readIdentity(stores.files, 'cut the log')
   // A node moves its log into segment files some time after the cluster was founded.
-  const place = await openPlace(stores, identity?.log as LogFormat)
+  const place = await openBackend(stores, identity?.log as LogFormat)
   const { store, recovered } = await place.open(0)
   const config = recovered.configs.at(-1) ?? recovered.base.config
   const term = recovered.termRuns.at(-1)?.term ?? recovered.base.term

@@ -9,7 +9,7 @@ import { createTextMetrics } from '../../src/drivers/telemetry/metrics-text.ts'
 import type { Metrics } from '../../src/ports/metrics.ts'
 import { ClientTraffic } from '../../src/meta/control/incidents/client-traffic.ts'
 import { Incidents } from '../../src/meta/control/incidents/incidents.ts'
-import { LastSign } from '../../src/meta/common/last-alive.ts'
+import { LastAliveMarker } from '../../src/meta/common/last-alive.ts'
 import { ClientLoad } from '../../src/storage/rpc/client-load.ts'
 
 const nothing = (): void => undefined
@@ -27,4 +27,4 @@ Object.assign(metrics, {
 Object.assign(ClientLoad.prototype, { put: nothing, get: nothing, take: () => ({}) })
 Object.assign(ClientTraffic.prototype, { heard: nothing })
 Object.assign(Incidents.prototype, { load: () => Promise.resolve(), waited: nothing })
-Object.assign(LastSign.prototype, { start: nothing })
+Object.assign(LastAliveMarker.prototype, { start: nothing })

@@ -13,7 +13,7 @@
 const additionsMin = 256
 const additionsPerEntry = 4
 
-export class PassingMap<K, V> {
+export class ChurnMap<K, V> {
   #entries = new Map<K, V>()
   #additionsLeft = additionsMin
 
@@ -58,8 +58,8 @@ export class PassingMap<K, V> {
   }
 }
 
-export class PassingSet<T> {
-  readonly #items = new PassingMap<T, true>()
+export class ChurnSet<T> {
+  readonly #items = new ChurnMap<T, true>()
 
   get size(): number {
     return this.#items.size

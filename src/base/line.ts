@@ -1,29 +1,29 @@
 /** A FIFO queue as a doubly linked list, with O(1) removal from any position. The caller limits its length. */
 
 /** An item's handle, returned by `push`. */
-export interface Place<T> {
+export interface QueueNode<T> {
   readonly item: T
-  before: Place<T> | undefined
-  after: Place<T> | undefined
-  waits: boolean
+  before: QueueNode<T> | undefined
+  after: QueueNode<T> | undefined
+  isQueued: boolean
 }
 
-export class Line<T> {
-  #first: Place<T> | undefined
-  #last: Place<T> | undefined
+export class LinkedQueue<T> {
+  #first: QueueNode<T> | undefined
+  #last: QueueNode<T> | undefined
   #length = 0
 
   get length(): number {
     return this.#length
   }
 
-  push(item: T): Place<T> {
-    const place: Place<T> = { item, before: this.#last, after: undefined, waits: true }
-    if (this.#last === undefined) this.#first = place
-    else this.#last.after = place
-    this.#last = place
+  push(item: T): QueueNode<T> {
+    const node: QueueNode<T> = { item, before: this.#last, after: undefined, isQueued: true }
+    if (this.#last === undefined) this.#first = node
+    else this.#last.after = node
+    this.#last = node
     this.#length++
-    return place
+    return node
   }
 
   peek(): T | undefined {
@@ -38,17 +38,17 @@ export class Line<T> {
   }
 
   /** Removes an item of this queue; false if it was already removed. */
-  remove(place: Place<T>): boolean {
-    if (!place.waits) return false
-    place.waits = false
-    const { before, after } = place
+  remove(node: QueueNode<T>): boolean {
+    if (!node.isQueued) return false
+    node.isQueued = false
+    const { before, after } = node
     if (before === undefined) this.#first = after
     else before.after = after
     if (after === undefined) this.#last = before
     else after.before = before
     // Unlink the node, or a dead one in the old generation would keep its successors alive for a long time.
-    place.before = undefined
-    place.after = undefined
+    node.before = undefined
+    node.after = undefined
     this.#length--
     return true
   }

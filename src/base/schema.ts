@@ -364,12 +364,15 @@ function compile(fields: AnyFields, kind?: string): Schema<Record<string, unknow
     return make(...Object.values(fields))
   } catch (error) {
     // Fall back to a slower loop under --disallow-code-generation-from-strings.
-    if (error instanceof EvalError) return walk(Object.entries(fields), kind)
+    if (error instanceof EvalError) return interpret(Object.entries(fields), kind)
     throw error
   }
 }
 
-function walk(fields: readonly (readonly [string, Schema<unknown>])[], kind?: string): Schema<Record<string, unknown>> {
+function interpret(
+  fields: readonly (readonly [string, Schema<unknown>])[],
+  kind?: string,
+): Schema<Record<string, unknown>> {
   return {
     write: (writer, value) => {
       for (const [name, schema] of fields) schema.write(writer, value[name])

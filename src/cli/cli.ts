@@ -22,7 +22,7 @@ import { addIncidentCommands } from './admin/incidents.ts'
 import { addMetaCommands } from './admin/meta.ts'
 import { addNodeCommands } from './admin/nodes.ts'
 import { addObjectCommands } from './data/objects.ts'
-import { addOperateCommands } from './admin/cluster.ts'
+import { addClusterCommands } from './admin/cluster.ts'
 import { addRepairCommands } from './admin/repair.ts'
 import { addScrubCommands } from './admin/scrub.ts'
 import { addCompletionCommand, answerCompletion, completionRequest } from './shell/completion-command.ts'
@@ -129,7 +129,7 @@ function createProgram(surroundings: Surroundings, options: CliOptions): Command
   addFsckCommand(program, surroundings)
   addBalanceCommands(program, surroundings)
   addMetaCommands(program, surroundings)
-  addOperateCommands(program, surroundings)
+  addClusterCommands(program, surroundings)
   addScrubCommands(program, surroundings)
   addRepairCommands(program, surroundings)
   addIncidentCommands(program, surroundings)

@@ -8,10 +8,10 @@ import { quote } from '../model/names.ts'
 import { showName } from './format.ts'
 
 /** Maximum number of failures that are reported individually. */
-const toldMax = 50
+const reportedMax = 50
 
 /** Errors that affect only one file or object. */
-const ownTrouble: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
+const perFileErrors: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'INVALID_ARGUMENT',
   'NOT_FOUND',
   'CHANGED',
@@ -23,28 +23,28 @@ const ownTrouble: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
 
 export class Failures {
   readonly #doing: string
-  readonly #tell: (text: string) => void
+  readonly #report: (text: string) => void
   count = 0
   /** The first failure, which determines the exit code. */
   first: StoreError | undefined
 
   /** `doing` is the command's name, such as "sync". */
-  constructor(doing: string, tell: (text: string) => void) {
+  constructor(doing: string, report: (text: string) => void) {
     this.#doing = doing
-    this.#tell = tell
+    this.#report = report
   }
 
   /** Records a failure of `name`. Rethrows if the error is not specific to that file or `signal` has aborted. */
   add(name: string, error: unknown, signal: AbortSignal): void {
     const failure = asStoreError(error, `${this.#doing} ${quote(name)}`)
-    if (signal.aborted || !ownTrouble.has(failure.code)) throw failure
+    if (signal.aborted || !perFileErrors.has(failure.code)) throw failure
     this.record(name, failure)
   }
 
   /** Reports and counts a failure of any kind. */
   record(name: string, failure: StoreError): void {
     this.first ??= failure
-    if (++this.count <= toldMax) this.#tell(`${showName(name)}: ${failure.message}`)
-    if (this.count === toldMax) this.#tell('further failures are only counted')
+    if (++this.count <= reportedMax) this.#report(`${showName(name)}: ${failure.message}`)
+    if (this.count === reportedMax) this.#report('further failures are only counted')
   }
 }

@@ -14,7 +14,7 @@ import type { ConfigOption } from './options.ts'
 import { type ConfigValues, parseOption, unitWarning } from './values.ts'
 
 /** Values allowed only as flags. If `empty-disk: accept` persisted, a later start could format an empty mount point. */
-const once: Readonly<Record<string, string>> = { 'empty-disk': 'accept' }
+const flagOnlyValues: Readonly<Record<string, string>> = { 'empty-disk': 'accept' }
 
 export interface ConfigSources {
   /** Flags that were given, by option name. */
@@ -24,7 +24,7 @@ export interface ConfigSources {
   readonly file?: string | undefined
 }
 
-function sayMissing(missing: readonly ConfigOption[]): string {
+function missingMessage(missing: readonly ConfigOption[]): string {
   const names = missing.map(({ name }) => name).join(', ')
   const flags = missing.map(({ name, value }) => `--${name} ${value}`).join(' ')
   const variables = missing.map(({ name }) => environmentName(name)).join(', ')
@@ -65,8 +65,8 @@ export function loadConfig(options: readonly ConfigOption[], sources: ConfigSour
   const set = (option: ConfigOption, written: unknown, source: string): void => {
     const { name } = option
     values[name] = parseOption(option, written, source)
-    if (values[name] === once[name] && source !== `--${name}`) {
-      const advice = `remove it and start the node once with --${name} ${once[name]}`
+    if (values[name] === flagOnlyValues[name] && source !== `--${name}`) {
+      const advice = `remove it and start the node once with --${name} ${flagOnlyValues[name]}`
       throw new StoreError(
         'USAGE',
         `${source}: ${name}: ${quote(String(written))} is only allowed as a flag: ${advice}`,
@@ -91,6 +91,6 @@ export function loadConfig(options: readonly ConfigOption[], sources: ConfigSour
     if (flag !== undefined) set(option, flag, `--${option.name}`)
   }
   const missing = options.filter((option) => option.required === true && values[option.name] === undefined)
-  if (missing.length > 0) throw new StoreError('USAGE', sayMissing(missing))
+  if (missing.length > 0) throw new StoreError('USAGE', missingMessage(missing))
   return { byName: values, places, warnings: [...warnings.values()] }
 }

@@ -4,20 +4,20 @@ import { defaultPorts, portOf, withDefaultPort } from '../model/address.ts'
 import { isNodeId } from '../model/ids.ts'
 import { quote } from '../model/names.ts'
 import type { MetaConfig, PeerAddress, RaftTimes, ScrubConfig, StorageConfig } from './types.ts'
-import { choiceOf, type ConfigValues, listOf, numberOf, switchOf, textOf, wrong } from './values.ts'
+import { choiceOf, type ConfigValues, listOf, numberOf, switchOf, textOf, invalidValue } from './values.ts'
 
 /** `text` as `host:port`. Throws USAGE. */
 function addressOf(values: ConfigValues, name: string, text: string, defaultPort: number): string {
   const address = withDefaultPort(text, defaultPort)
   if ((portOf(address) ?? Number.NaN) <= 64_535) return address
   const ipv6 = text.split(':').length > 2 ? ': write an IPv6 address in brackets, as in [::1]:7400' : ''
-  throw wrong(values, name, `${quote(text)} is not host:port with a port up to 64535${ipv6}`)
+  throw invalidValue(values, name, `${quote(text)} is not host:port with a port up to 64535${ipv6}`)
 }
 
 function checkId(values: ConfigValues, name: string, id = textOf(values, name)): string {
   if (isNodeId(id)) return id
   const rule = 'use a-z, 0-9, ".", "_" and "-", at most 63'
-  throw wrong(values, name, `${quote(id)} is not a node name: ${rule}`)
+  throw invalidValue(values, name, `${quote(id)} is not a node name: ${rule}`)
 }
 
 function isWildcard(address: string): boolean {
@@ -30,14 +30,14 @@ function advertised(values: ConfigValues, listen: string): readonly string[] {
     const addresses = listOf(values, 'advertise').map((address) => addressOf(values, 'advertise', address, port))
     const wildcard = addresses.find(isWildcard)
     if (wildcard === undefined) return addresses
-    throw wrong(
+    throw invalidValue(
       values,
       'advertise',
       `${wildcard} is a wildcard address: give an address at which others can reach this node`,
     )
   }
   if (isWildcard(listen)) {
-    throw wrong(
+    throw invalidValue(
       values,
       'advertise',
       `the listen address ${listen} is a wildcard: give the host:port at which others can reach this node`,
@@ -47,7 +47,7 @@ function advertised(values: ConfigValues, listen: string): readonly string[] {
 }
 
 /** The listen and advertised addresses. Throws USAGE. */
-export function placeOfNode(
+export function nodeAddresses(
   values: ConfigValues,
   defaultPort: number = defaultPorts.meta,
 ): { listen: string; advertise: readonly string[] } {
@@ -57,7 +57,7 @@ export function placeOfNode(
 
 function peerOf(values: ConfigValues, text: string): PeerAddress {
   const at = text.indexOf('=')
-  if (at < 1) throw wrong(values, 'peers', `${quote(text)} is not id=host:port`)
+  if (at < 1) throw invalidValue(values, 'peers', `${quote(text)} is not id=host:port`)
   const address = addressOf(values, 'peers', text.slice(at + 1), defaultPorts.meta)
   return { id: checkId(values, 'peers', text.slice(0, at)), address }
 }
@@ -66,7 +66,7 @@ function raftTimes(values: ConfigValues): RaftTimes {
   const heartbeatTicks = numberOf(values, 'raft-heartbeat-ticks')
   const electionTicks = numberOf(values, 'raft-election-ticks')
   if (electionTicks <= heartbeatTicks) {
-    throw wrong(
+    throw invalidValue(
       values,
       'raft-election-ticks',
       `the election timeout (${electionTicks} ticks) must exceed the heartbeat interval (${heartbeatTicks} ticks)`,
@@ -84,15 +84,16 @@ function raftTimes(values: ConfigValues): RaftTimes {
 /** Checked configuration of a meta node or a witness. Throws USAGE. */
 export function metaConfig(values: ConfigValues, witness = false): MetaConfig {
   const id = checkId(values, 'id')
-  const place = placeOfNode(values)
+  const place = nodeAddresses(values)
   const peers = listOf(values, 'peers').map((peer) => peerOf(values, peer))
-  if (new Set(peers.map((peer) => peer.id)).size !== peers.length) throw wrong(values, 'peers', 'a node is named twice')
+  if (new Set(peers.map((peer) => peer.id)).size !== peers.length)
+    throw invalidValue(values, 'peers', 'a node is named twice')
   if (!peers.some((peer) => peer.id === id))
-    throw wrong(values, 'peers', `this node, ${id}, is not in the list: name every meta node`)
+    throw invalidValue(values, 'peers', `this node, ${id}, is not in the list: name every meta node`)
   const raft = raftTimes(values)
   const suspectMs = numberOf(values, 'suspect-after')
   const downMs = numberOf(values, 'down-after')
-  if (downMs <= suspectMs) throw wrong(values, 'down-after', 'must be longer than suspect-after')
+  if (downMs <= suspectMs) throw invalidValue(values, 'down-after', 'must be longer than suspect-after')
   return {
     id,
     ...place,
@@ -129,7 +130,7 @@ function scrubConfig(values: ConfigValues): ScrubConfig {
   const periodMs = numberOf(values, 'scrub-period')
   const rateMin = numberOf(values, 'scrub-rate-min')
   const rateMax = numberOf(values, 'scrub-rate-max')
-  if (rateMin > rateMax) throw wrong(values, 'scrub-rate-min', 'must not exceed scrub-rate-max')
+  if (rateMin > rateMax) throw invalidValue(values, 'scrub-rate-min', 'must not exceed scrub-rate-max')
   return { on, periodMs, rateMin, rateMax }
 }
 
@@ -137,12 +138,13 @@ function scrubConfig(values: ConfigValues): ScrubConfig {
 export function storageConfig(values: ConfigValues): StorageConfig {
   const diskSuspectMs = numberOf(values, 'disk-suspect-after')
   const diskFailMs = numberOf(values, 'disk-fail-after')
-  if (diskFailMs <= diskSuspectMs) throw wrong(values, 'disk-fail-after', 'must be longer than disk-suspect-after')
+  if (diskFailMs <= diskSuspectMs)
+    throw invalidValue(values, 'disk-fail-after', 'must be longer than disk-suspect-after')
   const disks = listOf(values, 'disk')
-  if (new Set(disks).size !== disks.length) throw wrong(values, 'disk', 'a directory is named twice')
+  if (new Set(disks).size !== disks.length) throw invalidValue(values, 'disk', 'a directory is named twice')
   return {
     id: checkId(values, 'id'),
-    ...placeOfNode(values, defaultPorts.storage),
+    ...nodeAddresses(values, defaultPorts.storage),
     disks,
     acceptsEmpty: choiceOf(values, 'empty-disk', ['accept', 'refuse']),
     zone: checkId(values, 'zone'),

@@ -37,7 +37,7 @@ function usage(source: string, message: string): StoreError {
 }
 
 /** A USAGE error that names the source of the value. */
-export function wrong({ places }: ConfigValues, name: string, message: string): StoreError {
+export function invalidValue({ places }: ConfigValues, name: string, message: string): StoreError {
   return usage(places[name] ?? `--${name}`, message)
 }
 
@@ -109,13 +109,13 @@ export function listOf(values: ConfigValues, name: string): readonly string[] {
 export function switchOf(values: ConfigValues, name: string): boolean {
   const text = textOf(values, name)
   const value = parseBoolean(text)
-  if (value === undefined) throw wrong(values, name, `${quote(text)} is neither on nor off`)
+  if (value === undefined) throw invalidValue(values, name, `${quote(text)} is neither on nor off`)
   return value
 }
 
 /** True for the first of two words, false for the second; anything else is refused. */
 export function choiceOf(values: ConfigValues, name: string, [yes, no]: readonly [string, string]): boolean {
   const value = textOf(values, name)
-  if (value !== yes && value !== no) throw wrong(values, name, `${quote(value)} is neither ${yes} nor ${no}`)
+  if (value !== yes && value !== no) throw invalidValue(values, name, `${quote(value)} is neither ${yes} nor ${no}`)
   return value === yes
 }

@@ -14,14 +14,14 @@ const chunksMax = 100
 
 export type BrowsedStore = Pick<Store, 'buckets' | 'list' | 'stat' | 'chunks' | 'admin'>
 
-function needed(query: URLSearchParams, name: string): string {
+function requiredParam(query: URLSearchParams, name: string): string {
   const value = query.get(name) ?? ''
   if (value === '') throw new StoreError('INVALID_ARGUMENT', `the request has no ${name} parameter`)
   return value
 }
 
 /** Parses a non-negative integer parameter. Default 0. */
-export function counted(query: URLSearchParams, name: string): number {
+export function integerParam(query: URLSearchParams, name: string): number {
   const text = query.get(name) ?? '0'
   if (/^\d{1,15}$/.test(text)) return Number(text)
   throw new StoreError('INVALID_ARGUMENT', `${name} ${quote(text)} is not a number`)
@@ -36,7 +36,7 @@ async function objects(store: BrowsedStore, query: URLSearchParams, limits: Call
   const prefix = query.get('prefix') ?? ''
   const after = query.get('after') ?? ''
   const entries: ListEntry[] = []
-  for await (const entry of store.list(needed(query, 'bucket'), { ...limits, prefix, after, delimiter: '/' })) {
+  for await (const entry of store.list(requiredParam(query, 'bucket'), { ...limits, prefix, after, delimiter: '/' })) {
     if (entries.length === entriesMax) return { entries, more: true }
     entries.push(entry)
   }
@@ -44,8 +44,8 @@ async function objects(store: BrowsedStore, query: URLSearchParams, limits: Call
 }
 
 async function object(store: BrowsedStore, query: URLSearchParams, limits: CallLimits): Promise<ObjectPage> {
-  const from = counted(query, 'from')
-  const { chunks, ...rest } = await store.stat(needed(query, 'bucket'), needed(query, 'key'), limits)
+  const from = integerParam(query, 'from')
+  const { chunks, ...rest } = await store.stat(requiredParam(query, 'bucket'), requiredParam(query, 'key'), limits)
   const shown = await Promise.all(
     chunks
       .slice(from, from + chunksMax)
@@ -68,10 +68,10 @@ export const lookups: ReadonlyMap<string, Lookup> = new Map<string, Lookup>([
   ['/api/buckets', buckets],
   ['/api/objects', objects],
   ['/api/object', object],
-  ['/api/chunk', (store, query, limits) => store.chunks.why(needed(query, 'id'), limits)],
+  ['/api/chunk', (store, query, limits) => store.chunks.why(requiredParam(query, 'id'), limits)],
   [
     '/api/incidents',
-    (store, query, limits) => store.admin.incidents.list({ ...limits, before: counted(query, 'before') }),
+    (store, query, limits) => store.admin.incidents.list({ ...limits, before: integerParam(query, 'before') }),
   ],
-  ['/api/incident', (store, query, limits) => store.admin.incidents.get(counted(query, 'id'), limits)],
+  ['/api/incident', (store, query, limits) => store.admin.incidents.get(integerParam(query, 'id'), limits)],
 ])

@@ -10,9 +10,9 @@ import type { DrillReport, DrillRunner } from '../drills/types.ts'
 import { asStoreError, errorTable, StoreError } from '../model/errors.ts'
 import { quote } from '../model/names.ts'
 import type { WebAnswer, WebFeed, WebPage, WebRequest } from '../ports/web.ts'
-import { type BrowsedStore, counted, lookups } from './browse.ts'
+import { type BrowsedStore, integerParam, lookups } from './browse.ts'
 import type { CallLimits } from '../sdk/api/types.ts'
-import { DrillDesk } from './drills.ts'
+import { DrillManager } from './drills.ts'
 import { checkCaller } from './guard.ts'
 import type { Refusal } from './protocol.ts'
 import { Watcher } from './watcher.ts'
@@ -85,14 +85,14 @@ export class Console {
   readonly #options: ConsoleOptions
   readonly #watcher: Watcher
   readonly #closed = new AbortController()
-  readonly #desk: DrillDesk | undefined
+  readonly #drills: DrillManager | undefined
   #feeds = 0
   #lookups = 0
 
   constructor(options: ConsoleOptions) {
     this.#options = options
     this.#watcher = new Watcher(options.store.admin, options.everyMs ?? everyMsDefault)
-    this.#desk = options.drills === undefined ? undefined : new DrillDesk(options.drills)
+    this.#drills = options.drills === undefined ? undefined : new DrillManager(options.drills)
   }
 
   /** Polls the cluster until `close`. Never rejects. */
@@ -104,7 +104,7 @@ export class Console {
   async close(): Promise<void> {
     this.#closed.abort(new StoreError('SHUTTING_DOWN', 'the console is shutting down'))
     this.#watcher.close()
-    await this.#desk?.close()
+    await this.#drills?.close()
   }
 
   /** Never rejects. */
@@ -128,12 +128,12 @@ export class Console {
     if (path === '/api/state') return json(this.#watcher.state)
     if (path === '/api/feed') return this.#feed()
     const lookup = lookups.get(path)
-    if (lookup !== undefined) return json(await this.#look((limits) => lookup(this.#options.store, query, limits)))
+    if (lookup !== undefined) return json(await this.#lookUp((limits) => lookup(this.#options.store, query, limits)))
     throw new StoreError('NOT_FOUND', `there is no ${quote(path)}`)
   }
 
   #drill({ method, path, query, body }: WebRequest): WebAnswer {
-    const desk = this.#desk
+    const desk = this.#drills
     if (desk === undefined) {
       throw new StoreError('NOT_FOUND', 'drills are available only when the console listens on a loopback address')
     }
@@ -141,7 +141,7 @@ export class Console {
     else if (method === 'POST' && path === '/api/drill/stop') desk.stop()
     else if (method !== 'GET') throw new StoreError('INVALID_ARGUMENT', `${quote(path)} takes GET only`)
     else if (path !== '/api/drill') return this.#drillReport(path, desk.report)
-    return json(desk.view(counted(query, 'from')))
+    return json(desk.view(integerParam(query, 'from')))
   }
 
   #drillReport(path: string, report: DrillReport | undefined): WebPage {
@@ -157,7 +157,7 @@ export class Console {
     return { status: 200, headers: { ...safeHeaders, ...headers }, body: renderHtml(report) }
   }
 
-  async #look<T>(ask: (limits: CallLimits) => Promise<T>): Promise<T> {
+  async #lookUp<T>(ask: (limits: CallLimits) => Promise<T>): Promise<T> {
     if (this.#lookups >= lookupsMax)
       throw new StoreError('OVERLOADED', 'the console has too many pending requests: try again')
     this.#lookups++

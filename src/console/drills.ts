@@ -33,7 +33,7 @@ function push<T>(ring: Ring<T>, item: T): void {
   ring.push(item)
 }
 
-export class DrillDesk {
+export class DrillManager {
   readonly #runner: DrillRunner
   #drill: Drill | undefined
   #ended: Promise<void> = Promise.resolve()

@@ -23,7 +23,7 @@ const pointsMax = 900
 
 export type WatchedAdmin = Pick<Admin, 'status' | 'survey'>
 
-interface Seen {
+interface PollResult {
   readonly contact: Contact
   readonly reason: string
   readonly survey: readonly StatusMeta[]
@@ -82,9 +82,9 @@ export class Watcher {
     let lastMs = 0
     while (!signal.aborted) {
       const startMs = performance.now()
-      const seen = await this.#look(signal)
+      const seen = await this.#poll(signal)
       if (signal.aborted) return
-      this.#tell(seen)
+      this.#publish(seen)
       // Back off only after two slow calls in a row. A single slow or failed call was waiting for a leader, not loading
       // it.
       const tookMs = seen.contact === 'live' ? performance.now() - startMs : 0
@@ -98,7 +98,7 @@ export class Watcher {
     this.#wake()
   }
 
-  async #look(signal: AbortSignal): Promise<Seen> {
+  async #poll(signal: AbortSignal): Promise<PollResult> {
     const startMs = performance.now()
     let reason: string
     try {
@@ -119,7 +119,7 @@ export class Watcher {
     }
   }
 
-  #tell({ contact, reason, survey, status }: Seen): void {
+  #publish({ contact, reason, survey, status }: PollResult): void {
     const nowMs = Date.now()
     const before = this.#state
     const point = status === undefined ? unknownAt(nowMs) : pointOf(status, nowMs)

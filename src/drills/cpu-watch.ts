@@ -1,37 +1,37 @@
 /** Samples the nodes' CPU time every second during a drill, so that usage over any interval can be computed. */
 
 import type { Clock, Timer } from '../ports/clock.ts'
-import type { Hands } from '../ports/fault-injector.ts'
+import type { FaultInjector } from '../ports/fault-injector.ts'
 
-const lookMs = 1000
+const sampleMs = 1000
 
-interface Look {
+interface Sample {
   readonly atMs: number
   readonly cpuMs: ReadonlyMap<string, number>
 }
 
 export class CpuWatch {
   readonly #clock: Clock
-  readonly #hands: Hands
-  readonly #looks: Look[] = []
+  readonly #injector: FaultInjector
+  readonly #samples: Sample[] = []
   #timer: Timer | undefined
   #wake: (() => void) | undefined
   #stopped = false
 
-  constructor(clock: Clock, hands: Hands) {
+  constructor(clock: Clock, injector: FaultInjector) {
     this.#clock = clock
-    this.#hands = hands
+    this.#injector = injector
   }
 
   /** Samples until `stop`. */
   async run(): Promise<void> {
     while (!this.#stopped) {
       const atMs = this.#clock.monotonicMs()
-      const cpuMs = await this.#hands.cpuMs()
-      if (cpuMs.size > 0) this.#looks.push({ atMs, cpuMs })
+      const cpuMs = await this.#injector.cpuMs()
+      if (cpuMs.size > 0) this.#samples.push({ atMs, cpuMs })
       await new Promise<void>((resolve) => {
         this.#wake = resolve
-        this.#timer = this.#clock.after(lookMs, resolve)
+        this.#timer = this.#clock.after(sampleMs, resolve)
       })
     }
   }
@@ -47,9 +47,9 @@ export class CpuWatch {
    * busy machine samples are delayed, and the measured interval is slightly longer.
    */
   share(fromMs: number, toMs: number): number | undefined {
-    const first = this.#looks.findLast(({ atMs }) => atMs <= fromMs) ?? this.#looks[0]
+    const first = this.#samples.findLast(({ atMs }) => atMs <= fromMs) ?? this.#samples[0]
     if (first === undefined) return undefined
-    const later = this.#looks.filter(({ atMs }) => atMs > first.atMs)
+    const later = this.#samples.filter(({ atMs }) => atMs > first.atMs)
     const last = later.findLast(({ atMs }) => atMs <= toMs) ?? later[0]
     if (last === undefined) return undefined
     const used: number[] = []

@@ -20,9 +20,9 @@ import { contentOf } from './content.ts'
 import { Series } from './series.ts'
 import { type LoadSlice, sliceMs } from './types.ts'
 
-const lanes = 8
+const workers = 8
 const everyMs = 80
-const keysOfLane = 32
+const keysPerWorker = 32
 /** The immutable objects. They are large enough to be stored only in a disk's extent log. */
 const keptCount = 48
 const keptBytes = 192 * 1024
@@ -31,23 +31,23 @@ const pieceAt = 100_000
 const pieceBytes = 32
 const leastBytes = 1024
 const mostBytes = 128 * 1024
-const operationMs = 90_000
+const operationTimeoutMs = 90_000
 /** Delay after a failure, so that a store that fails fast is not called in a tight loop. */
-const restMs = 100
+const backoffMs = 100
 const readersAtEnd = 8
 /** Maximum findings and keys of unknown state to keep. A drill with more has failed anyway. */
 const listedMax = 1000
 const errorsMax = 5
 /** Maximum attempts to empty and delete the bucket. */
-const looksMax = 5
+const removeAttemptsMax = 5
 
 /** The expected content of an object. Undefined means that it must not exist. */
-type Held = { readonly seed: number; readonly length: number } | undefined
+type Expected = { readonly seed: number; readonly length: number } | undefined
 
 interface Key {
   readonly name: string
   /** The acceptable contents. More than one after a write with an unknown outcome. */
-  readonly may: readonly Held[]
+  readonly acceptable: readonly Expected[]
 }
 
 export interface LoadParts {
@@ -101,9 +101,13 @@ export class Load {
     const names = Array.from({ length: keptCount }, (_, at) => `kept/${String(at).padStart(3, '0')}`)
     await inParallel(names, async (name) => {
       const held = { seed: this.#newSeed(), length: keptBytes }
-      await store.put(bucket, name, contentOf(held.seed, held.length), { write: 'all', signal, timeoutMs: operationMs })
+      await store.put(bucket, name, contentOf(held.seed, held.length), {
+        write: 'all',
+        signal,
+        timeoutMs: operationTimeoutMs,
+      })
       this.#acknowledged(keptBytes)
-      this.#kept.push({ name, may: [held] })
+      this.#kept.push({ name, acceptable: [held] })
     })
     this.#kept.sort((a, b) => (a.name < b.name ? -1 : 1))
   }
@@ -111,7 +115,9 @@ export class Load {
   start(): void {
     this.#closedSlices = Math.floor((this.#parts.clock.monotonicMs() - this.#startMs) / sliceMs)
     this.#tick()
-    const all = Array.from({ length: lanes }, (_, lane) => this.#lane(lane, this.#random.fork(`lane ${lane}`)))
+    const all = Array.from({ length: workers }, (_, worker) =>
+      this.#runWorker(worker, this.#random.fork(`lane ${worker}`)),
+    )
     this.#work = Promise.all(all).then(() => undefined)
     this.#work.catch(() => undefined)
   }
@@ -130,7 +136,7 @@ export class Load {
   async heldBy(node: string, count: number): Promise<{ readonly chunk: string; readonly piece: Uint8Array }[]> {
     const { store, bucket, signal } = this.#parts
     const pieces: { chunk: string; piece: Uint8Array }[] = []
-    for (const { name, may } of this.#kept) {
+    for (const { name, acceptable: may } of this.#kept) {
       if (pieces.length === count) break
       const [held] = may
       const [chunk] = (await store.stat(bucket, name, { signal })).chunks
@@ -161,40 +167,40 @@ export class Load {
     this.#timer = clock.after(sliceMs, () => this.#tick())
   }
 
-  async #lane(lane: number, random: Prng): Promise<void> {
+  async #runWorker(worker: number, random: Prng): Promise<void> {
     const { clock, signal } = this.#parts
     let nextMs = clock.monotonicMs() + random.unit() * everyMs
     for (let use = 0; !this.#stopped; use++) {
       await sleep(clock, Math.max(0, nextMs - clock.monotonicMs()), signal)
       const startMs = clock.monotonicMs()
       nextMs = startMs + everyMs
-      this.#waiting.set(lane, startMs)
-      const ok = await this.#operation(lane, use, random)
-      this.#waiting.delete(lane)
+      this.#waiting.set(worker, startMs)
+      const ok = await this.#operation(worker, use, random)
+      this.#waiting.delete(worker)
       this.series.add(startMs, clock.monotonicMs(), ok)
       if (!ok) {
         this.counts.failed++
-        await sleep(clock, restMs, signal)
+        await sleep(clock, backoffMs, signal)
       }
     }
   }
 
   /** Runs a random operation on a random key. Returns false if it failed. */
-  async #operation(lane: number, use: number, random: Prng): Promise<boolean> {
+  async #operation(worker: number, use: number, random: Prng): Promise<boolean> {
     if (random.chance(0.25)) return this.#get(this.#kept[random.below(this.#kept.length)] as Key)
-    const slot = `lane-${lane}/${random.below(keysOfLane)}`
-    const key = this.#keys.get(slot) ?? { name: `${slot}-${use}`, may: [undefined] }
+    const slot = `lane-${worker}/${random.below(keysPerWorker)}`
+    const key = this.#keys.get(slot) ?? { name: `${slot}-${use}`, acceptable: [undefined] }
     const dice = random.unit()
-    if (key.may[0] === undefined || dice < 0.5) {
+    if (key.acceptable[0] === undefined || dice < 0.5) {
       const length = Math.round(leastBytes * (mostBytes / leastBytes) ** random.unit())
       return this.#change(slot, key, { seed: this.#newSeed(), length })
     }
     return dice < 0.6 ? this.#change(slot, key, undefined) : this.#get(key)
   }
 
-  async #change(slot: string, key: Key, to: Held): Promise<boolean> {
+  async #change(slot: string, key: Key, to: Expected): Promise<boolean> {
     const { store, bucket, signal } = this.#parts
-    const limits = { signal, timeoutMs: operationMs }
+    const limits = { signal, timeoutMs: operationTimeoutMs }
     try {
       if (to === undefined) await store.delete(bucket, key.name, limits)
       else await store.put(bucket, key.name, contentOf(to.seed, to.length), limits)
@@ -202,11 +208,11 @@ export class Load {
       const failure = this.#failed(error, `${to === undefined ? 'delete' : 'put'} ${key.name}`)
       if (failure.outcome === 'unknown') {
         this.#keys.delete(slot)
-        if (this.#unsure.length < listedMax) this.#unsure.push({ name: key.name, may: [...key.may, to] })
+        if (this.#unsure.length < listedMax) this.#unsure.push({ name: key.name, acceptable: [...key.acceptable, to] })
       }
       return false
     }
-    this.#keys.set(slot, { name: key.name, may: [to] })
+    this.#keys.set(slot, { name: key.name, acceptable: [to] })
     if (to === undefined) this.counts.deletes++
     else this.#acknowledged(to.length)
     return true
@@ -237,11 +243,11 @@ export class Load {
   }
 
   /** Reads a key and describes any mismatch. */
-  async #check({ name, may }: Key): Promise<string | undefined> {
+  async #check({ name, acceptable: may }: Key): Promise<string | undefined> {
     const { store, bucket, signal } = this.#parts
     let bytes: Uint8Array | undefined
     try {
-      bytes = await (await store.get(bucket, name, { signal, timeoutMs: operationMs })).bytes()
+      bytes = await (await store.get(bucket, name, { signal, timeoutMs: operationTimeoutMs })).bytes()
     } catch (error) {
       if (!isStoreError(error) || error.code !== 'NOT_FOUND') throw error
     }
@@ -261,7 +267,7 @@ export class Load {
    * Operations in flight at the interrupt may still apply: a late delete is harmless, and a late put causes a retry.
    */
   async remove(): Promise<void> {
-    for (let looks = 1; ; looks++) {
+    for (let attempts = 1; ; attempts++) {
       try {
         await this.#removeListed()
         return
@@ -269,14 +275,14 @@ export class Load {
         if (!isStoreError(error)) throw error
         // The drill was interrupted before it created the bucket.
         if (error.code === 'NOT_FOUND') return
-        if (error.code !== 'CONDITION_FAILED' || looks === looksMax) throw error
+        if (error.code !== 'CONDITION_FAILED' || attempts === removeAttemptsMax) throw error
       }
     }
   }
 
   async #removeListed(): Promise<void> {
     const { store, bucket } = this.#parts
-    const limits = { timeoutMs: operationMs }
+    const limits = { timeoutMs: operationTimeoutMs }
     const names: string[] = []
     for await (const { key } of store.list(bucket, limits)) names.push(key)
     await inParallel(names, async (name) => {
@@ -294,7 +300,7 @@ export class Load {
       const finding = await this.#check(key).catch((error: unknown) => {
         return `${key.name} cannot be read: ${this.#failed(error, 'verify').message}`
       })
-      const [held] = key.may
+      const [held] = key.acceptable
       if (finding !== undefined) this.#note(finding)
       else if (held === undefined) found.deleted++
       else {

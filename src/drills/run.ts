@@ -9,7 +9,7 @@ import { compareService, type ServiceTolerances, tolerancesDefault, waitLimitUs 
 import type { ServiceLevel } from '../core/meta/schema/records.ts'
 import { asStoreError, isStoreError, StoreError } from '../model/errors.ts'
 import type { Clock } from '../ports/clock.ts'
-import type { Hands } from '../ports/fault-injector.ts'
+import type { FaultInjector } from '../ports/fault-injector.ts'
 import type { ClusterStatus } from '../sdk/api/admin-types.ts'
 import type { Incident } from '../sdk/api/incident-types.ts'
 import { sleep } from '../sdk/call/scope.ts'
@@ -18,7 +18,7 @@ import { CpuWatch } from './cpu-watch.ts'
 import { Load, type Verified } from './load.ts'
 import type { Scenario } from './scenarios.ts'
 import { Stage } from './stage.ts'
-import { dangerOf, type Hit, otherFailure, troubleOf } from './state.ts'
+import { unsafeReason, type Targets, otherFailure, firstProblem } from './state.ts'
 import {
   type DrillCheck,
   type DrillEvent,
@@ -32,7 +32,7 @@ import {
 export interface DrillWorld {
   readonly clock: Clock
   readonly store: Store
-  readonly hands: Hands
+  readonly hands: FaultInjector
   /** For the report, for example "a local cluster made for the drill". */
   readonly about: string
   readonly settings: readonly string[]
@@ -42,13 +42,13 @@ export interface DrillWorld {
 
 const measureDefaultMs = 10_000
 const warmDefaultMs = 5000
-const patienceDefaultMs = 60_000
+const recoveryTimeoutDefaultMs = 60_000
 /** Latency must stay normal for this long before clients count as recovered. */
 const steadyMs = 3000
-const lookMs = 500
+const pollMs = 500
 const readyMaxMs = 60_000
 /** Consecutive polls that must show an unrelated failure before the drill aborts. */
-const realLooks = 2
+const confirmPolls = 2
 
 /** An interval on the monotonic clock. */
 interface Span {
@@ -64,17 +64,17 @@ interface Findings {
 }
 
 /** Waits until all nodes of a new cluster have reported and it is healthy. Rejects with TIMEOUT after a minute. */
-export async function untilWhole(
+export async function untilHealthy(
   { clock, store }: Pick<DrillWorld, 'clock' | 'store'>,
   signal: AbortSignal,
 ): Promise<void> {
   const endMs = clock.monotonicMs() + readyMaxMs
   for (;;) {
     const status = await store.admin.status({ signal })
-    const trouble = troubleOf(status)
+    const trouble = firstProblem(status)
     if (trouble === undefined) return
     if (clock.monotonicMs() > endMs) throw new StoreError('TIMEOUT', `the cluster is not ready: ${trouble}`)
-    await sleep(clock, lookMs / 5, signal)
+    await sleep(clock, pollMs / 5, signal)
   }
 }
 
@@ -85,14 +85,14 @@ class Drill {
   readonly #emit: (event: DrillEvent) => void
   /** Aborted by the caller, or by a failure that the drill did not cause. */
   readonly #signal: AbortSignal
-  readonly #real = new AbortController()
+  readonly #otherFailure = new AbortController()
   readonly #tolerances: ServiceTolerances
   readonly #load: Load
   readonly #cpu: CpuWatch
   readonly #bucket: string
   readonly #failures: string[] = []
   readonly #seed: number
-  #hit: Hit = { storage: [], meta: [] }
+  #hit: Targets = { storage: [], meta: [] }
   /** Describes what the clean-up could not undo. */
   leftBehind: string | undefined
 
@@ -109,7 +109,7 @@ class Drill {
     this.#request = request
     this.#seed = request.seed ?? 1
     this.#emit = emit
-    this.#signal = AbortSignal.any([signal, this.#real.signal])
+    this.#signal = AbortSignal.any([signal, this.#otherFailure.signal])
     this.#tolerances = { ...tolerancesDefault, ...request.tolerances }
     this.#bucket = `holdfast-drill-${clock.wallMs()}`
     this.#cpu = new CpuWatch(clock, hands)
@@ -133,7 +133,7 @@ class Drill {
 
   async run(): Promise<DrillReport> {
     this.#phase('start')
-    if (this.#world.disposable) await untilWhole(this.#world, this.#signal)
+    if (this.#world.disposable) await untilHealthy(this.#world, this.#signal)
     this.#hit = await checkDrill(this.#world, this.#scenario, this.#request, this.#signal)
     const before = await this.#world.store.admin.status({ signal: this.#signal })
     const stage = new Stage({
@@ -142,16 +142,19 @@ class Drill {
       emit: this.#emit,
       signal: this.#signal,
       recorded: this.#scenario.recorded,
-      silenceTells: this.#hit.meta.length > 0,
+      timeoutIsSymptom: this.#hit.meta.length > 0,
     })
     let found: Findings
     const guard = new AbortController()
-    if (!this.#world.disposable) this.#giveWay(guard.signal).catch(() => undefined)
+    if (!this.#world.disposable) this.#abortOnOtherFailure(guard.signal).catch(() => undefined)
     try {
       const baseline = await this.#measured()
       stage.incidentsBefore = await this.#untilQuiet()
       // The leader may have changed since the check.
-      const hit = this.#scenario.aim(await this.#world.store.admin.status({ signal: this.#signal }), this.#seed)
+      const hit = this.#scenario.selectTargets(
+        await this.#world.store.admin.status({ signal: this.#signal }),
+        this.#seed,
+      )
       this.#hit = hit
       this.#phase('failure')
       await this.#play(() => this.#scenario.play(stage, hit))
@@ -172,17 +175,17 @@ class Drill {
   }
 
   /** Aborts the drill, which undoes its faults, if an unrelated node of a live cluster fails. */
-  async #giveWay(done: AbortSignal): Promise<void> {
+  async #abortOnOtherFailure(done: AbortSignal): Promise<void> {
     const { clock, store } = this.#world
     for (let seen = 0; ; ) {
-      await sleep(clock, 2 * lookMs, done)
+      await sleep(clock, 2 * pollMs, done)
       // Without a leader there is no status. A later poll reaches the new leader.
       const status = await store.admin.status({ signal: done }).catch(() => undefined)
       const other = status === undefined ? undefined : otherFailure(status, this.#hit)
       seen = other === undefined ? 0 : seen + 1
-      if (seen < realLooks) continue
+      if (seen < confirmPolls) continue
       const why = `${other} during the drill: the drill was aborted and its faults are undone`
-      this.#real.abort(new StoreError('CONDITION_FAILED', why))
+      this.#otherFailure.abort(new StoreError('CONDITION_FAILED', why))
       return
     }
   }
@@ -199,7 +202,7 @@ class Drill {
       const open = incidents.filter((incident) => incident.open)
       if (open.length === 0) return incidents[0]?.id ?? 0
       if (clock.monotonicMs() > endMs) return Math.min(...open.map(({ id }) => id)) - 1
-      await sleep(clock, lookMs, this.#signal)
+      await sleep(clock, pollMs, this.#signal)
     }
   }
 
@@ -239,17 +242,17 @@ class Drill {
    */
   async #recovered(stage: Stage, baseline: Span): Promise<Span> {
     const { clock } = this.#world
-    const { measureMs = measureDefaultMs, patienceMs = patienceDefaultMs } = this.#request
+    const { measureMs = measureDefaultMs, patienceMs = recoveryTimeoutDefaultMs } = this.#request
     this.#phase('recovery')
     const limitMs = this.#limitMs(baseline)
     const beganMs = clock.monotonicMs()
     for (;;) {
-      await sleep(clock, lookMs, this.#signal)
+      await sleep(clock, pollMs, this.#signal)
       const toMs = clock.monotonicMs()
       const isSteady = this.#steady(stage, beganMs, toMs, limitMs)
       const span = { fromMs: toMs - measureMs, toMs }
       if (span.fromMs < beganMs) continue
-      if (isSteady && this.#holds(baseline, span) && (await this.#closed(stage))) return span
+      if (isSteady && this.#withinTolerance(baseline, span) && (await this.#closed(stage))) return span
       if (span.fromMs < beganMs + patienceMs) continue
       stage.point('T4', null, `client latency is still above ${Math.round(limitMs)} ms`)
       return span
@@ -266,7 +269,7 @@ class Drill {
     return true
   }
 
-  #holds(baseline: Span, span: Span): boolean {
+  #withinTolerance(baseline: Span, span: Span): boolean {
     return this.#checks(baseline, span).every(({ verdict }) => verdict !== 'failed')
   }
 
@@ -319,7 +322,7 @@ class Drill {
     await this.#undo(stage, () => this.#load.remove())
     if (this.#signal.aborted) return
     await this.#undo(stage, async () => {
-      await stage.back().catch((error: unknown) => {
+      await stage.untilHealthy().catch((error: unknown) => {
         // Everything is undone. After an interrupt, do not wait for the cluster to become healthy.
         if (!this.#signal.aborted) throw error
       })
@@ -389,10 +392,10 @@ class Drill {
  */
 export async function checkDrill(
   { store, hands, about, disposable }: DrillWorld,
-  { name, needs, aim }: Scenario,
+  { name, needs, selectTargets: aim }: Scenario,
   { seed = 1 }: DrillRequest,
   signal: AbortSignal,
-): Promise<Hit> {
+): Promise<Targets> {
   const missing = needs.filter((action) => !hands.abilities.has(action))
   if (missing.length > 0) {
     const message = `${name} is refused: there is no way to ${missing.join(' or ')} a node of ${about}: omit --live and --compose to run it on a temporary cluster`
@@ -400,7 +403,7 @@ export async function checkDrill(
   }
   const status = await store.admin.status({ signal })
   const hit = aim(status, seed)
-  const danger = disposable ? undefined : dangerOf(status, hit)
+  const danger = disposable ? undefined : unsafeReason(status, hit)
   if (danger === undefined) return hit
   throw new StoreError('CONDITION_FAILED', `${name} is refused, nothing was touched: ${danger}`)
 }

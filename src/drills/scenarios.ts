@@ -6,15 +6,15 @@
 import { StoreError } from '../model/errors.ts'
 import type { ClusterStatus } from '../sdk/api/admin-types.ts'
 import type { Stage } from './stage.ts'
-import type { Hit } from './state.ts'
+import type { Targets } from './state.ts'
 import type { ScenarioSummary } from './types.ts'
 
 export interface Scenario extends ScenarioSummary {
   /** True if the cluster records an incident for this failure. */
   readonly recorded: boolean
   /** Selects the targets. Throws CONDITION_FAILED if the cluster has none. */
-  readonly aim: (status: ClusterStatus, seed: number) => Hit
-  readonly play: (stage: Stage, hit: Hit) => Promise<void>
+  readonly selectTargets: (status: ClusterStatus, seed: number) => Targets
+  readonly play: (stage: Stage, hit: Targets) => Promise<void>
 }
 
 const corruptReplicas = 5
@@ -33,7 +33,7 @@ function storageOf({ nodes }: ClusterStatus): readonly ClusterStatus['nodes'][nu
   return nodes.filter(({ mode, disks }) => mode !== 'decommissioned' && disks.length > 0)
 }
 
-function oneStorage(status: ClusterStatus, seed: number): Hit {
+function oneStorage(status: ClusterStatus, seed: number): Targets {
   return { storage: [pick(storageOf(status), seed, 'storage node').id], meta: [] }
 }
 
@@ -42,7 +42,7 @@ function leader({ meta }: ClusterStatus): string {
   return pick(leading, 0, 'meta leader')
 }
 
-function oneZone(status: ClusterStatus, seed: number): Hit {
+function oneZone(status: ClusterStatus, seed: number): Targets {
   const nodes = storageOf(status)
   const zones = [...new Set(nodes.map(({ zone }) => zone))].sort()
   if (zones.length < 2)
@@ -55,7 +55,7 @@ function oneZone(status: ClusterStatus, seed: number): Hit {
 }
 
 /** The meta leader comes last, so that leadership moves only once. */
-function everybody(status: ClusterStatus): Hit {
+function allNodes(status: ClusterStatus): Targets {
   const last = leader(status)
   const others = status.meta.filter(({ id }) => id !== last).map(({ id }) => id)
   return { storage: storageOf(status).map(({ id }) => id), meta: [...others, last] }
@@ -69,7 +69,7 @@ function loseNode(action: 'kill' | 'pause' | 'cut'): Scenario['play'] {
   }
 }
 
-async function loseZone(stage: Stage, { storage }: Hit): Promise<void> {
+async function loseZone(stage: Stage, { storage }: Targets): Promise<void> {
   const kind = storage.length > 1 ? 'zone' : 'node'
   await stage.act('kill', storage)
   await stage.noticed(kind)
@@ -78,7 +78,7 @@ async function loseZone(stage: Stage, { storage }: Hit): Promise<void> {
   await stage.healed(kind)
 }
 
-async function corrupt(stage: Stage, { storage: [node = ''] }: Hit): Promise<void> {
+async function corrupt(stage: Stage, { storage: [node = ''] }: Targets): Promise<void> {
   const held = await stage.load.heldBy(node, corruptReplicas)
   const chunks = new Set(held.map(({ chunk }) => chunk))
   const pieces = held.map(({ piece }) => piece)
@@ -98,7 +98,7 @@ async function corrupt(stage: Stage, { storage: [node = ''] }: Hit): Promise<voi
   await stage.healed('corruption')
 }
 
-async function fill(stage: Stage, { storage }: Hit): Promise<void> {
+async function fill(stage: Stage, { storage }: Targets): Promise<void> {
   await stage.act('fill', storage)
   await stage.until('the disks are known to be full', ({ nodes }) =>
     nodes.every(
@@ -109,7 +109,7 @@ async function fill(stage: Stage, { storage }: Hit): Promise<void> {
   stage.point('T3', null, 'no replica was lost: new chunks go to other disks')
 }
 
-async function slow(stage: Stage, { storage }: Hit): Promise<void> {
+async function slow(stage: Stage, { storage }: Targets): Promise<void> {
   await stage.act('slow', storage)
   await stage.until('the disks are known to be slow', ({ nodes }) =>
     nodes.every(({ id, disks }) => !storage.includes(id) || disks.every(({ state }) => state !== 'ok')),
@@ -118,21 +118,21 @@ async function slow(stage: Stage, { storage }: Hit): Promise<void> {
   stage.point('T3', null, 'no replica was lost: new chunks go to other disks')
 }
 
-async function restartAll(stage: Stage, { storage, meta }: Hit): Promise<void> {
+async function restartAll(stage: Stage, { storage, meta }: Targets): Promise<void> {
   for (const node of [...storage, ...meta]) {
     await stage.act('stop', [node])
     await stage.act('start', [node])
-    await stage.back()
+    await stage.untilHealthy()
   }
-  await stage.whole()
+  await stage.recordHealthy()
 }
 
-async function cutPower(stage: Stage, { storage, meta }: Hit): Promise<void> {
+async function cutPower(stage: Stage, { storage, meta }: Targets): Promise<void> {
   const all = [...storage, ...meta]
   await stage.act('kill', all)
   await stage.act('start', all)
   await stage.healed('cluster')
-  await stage.back()
+  await stage.untilHealthy()
 }
 
 export const scenarios: readonly Scenario[] = [
@@ -142,7 +142,7 @@ export const scenarios: readonly Scenario[] = [
     about: 'SIGKILL of a storage node that stays down: clients continue, and its chunks are re-replicated and verified',
     needs: ['kill', 'start'],
     recorded: true,
-    aim: oneStorage,
+    selectTargets: oneStorage,
     play: loseNode('kill'),
   },
   {
@@ -151,7 +151,7 @@ export const scenarios: readonly Scenario[] = [
     about: 'SIGKILL of the meta leader: a new leader is elected, and all calls fail over to it',
     needs: ['kill', 'start'],
     recorded: true,
-    aim: (status) => ({ storage: [], meta: [leader(status)] }),
+    selectTargets: (status) => ({ storage: [], meta: [leader(status)] }),
     play: async (stage, { meta }) => {
       await stage.act('kill', meta)
       await stage.healed('meta-leader')
@@ -164,7 +164,7 @@ export const scenarios: readonly Scenario[] = [
       'SIGSTOP of a storage node: its connections stay open but it does not respond; it is marked down and its chunks are re-replicated',
     needs: ['pause', 'resume'],
     recorded: true,
-    aim: oneStorage,
+    selectTargets: oneStorage,
     play: loseNode('pause'),
   },
   {
@@ -173,7 +173,7 @@ export const scenarios: readonly Scenario[] = [
     about: 'all network traffic to and from a storage node is dropped while its process keeps running',
     needs: ['cut', 'heal'],
     recorded: true,
-    aim: oneStorage,
+    selectTargets: oneStorage,
     play: loseNode('cut'),
   },
   {
@@ -182,7 +182,7 @@ export const scenarios: readonly Scenario[] = [
     about: 'SIGKILL of all storage nodes of a zone at once: clients use the other zones until the nodes restart',
     needs: ['kill', 'start'],
     recorded: true,
-    aim: oneZone,
+    selectTargets: oneZone,
     play: loseZone,
   },
   {
@@ -191,7 +191,7 @@ export const scenarios: readonly Scenario[] = [
     about: `a flipped bit in ${corruptReplicas} replicas on one disk: reads never return corrupt data, and each replica is detected and replaced`,
     needs: ['corrupt'],
     recorded: true,
-    aim: oneStorage,
+    selectTargets: oneStorage,
     play: corrupt,
   },
   {
@@ -200,7 +200,7 @@ export const scenarios: readonly Scenario[] = [
     about: 'the disks of a storage node run out of space: new chunks go to other nodes, and it keeps serving reads',
     needs: ['fill', 'empty'],
     recorded: false,
-    aim: oneStorage,
+    selectTargets: oneStorage,
     play: fill,
   },
   {
@@ -210,7 +210,7 @@ export const scenarios: readonly Scenario[] = [
       'every read and write of a disk takes seconds: clients use other replicas, and the disk is flagged and gets no new chunks',
     needs: ['slow', 'quicken'],
     recorded: false,
-    aim: oneStorage,
+    selectTargets: oneStorage,
     play: slow,
   },
   {
@@ -219,7 +219,7 @@ export const scenarios: readonly Scenario[] = [
     about: 'as in a rolling upgrade: each node restarts gracefully while all others are up, the meta leader last',
     needs: ['stop', 'start'],
     recorded: false,
-    aim: (status) => ({ ...everybody(status), oneByOne: true }),
+    selectTargets: (status) => ({ ...allNodes(status), oneByOne: true }),
     play: restartAll,
   },
   {
@@ -228,7 +228,7 @@ export const scenarios: readonly Scenario[] = [
     about: 'SIGKILL of every process at the same moment, then a restart: every acknowledged write survives',
     needs: ['kill', 'start'],
     recorded: true,
-    aim: everybody,
+    selectTargets: allNodes,
     play: cutPower,
   },
 ]

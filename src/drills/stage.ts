@@ -8,25 +8,25 @@
 import { isStoreError, StoreError } from '../model/errors.ts'
 import type { IncidentKind } from '../model/states.ts'
 import type { Clock } from '../ports/clock.ts'
-import type { HandAction, Hands } from '../ports/fault-injector.ts'
+import type { FaultAction, FaultInjector } from '../ports/fault-injector.ts'
 import type { ClusterStatus } from '../sdk/api/admin-types.ts'
 import type { Incident } from '../sdk/api/incident-types.ts'
 import { sleep } from '../sdk/call/scope.ts'
 import type { Store } from '../sdk/api/types.ts'
 import type { Load } from './load.ts'
-import { troubleOf } from './state.ts'
+import { firstProblem } from './state.ts'
 import type { DrillEvent, TimelineName, TimelinePoint } from './types.ts'
 
-const askEveryMs = 100
+const pollMs = 100
 /** The timeout of a status call. */
-const askMs = 1000
+const statusTimeoutMs = 1000
 /** A cluster that is not healthy after this long has failed to recover. */
 const recoverMaxMs = 300_000
 
-type Act = Exclude<HandAction, 'corrupt'>
+type Act = Exclude<FaultAction, 'corrupt'>
 
 /** The action that undoes each fault. */
-const remedies: Partial<Readonly<Record<Act, Act>>> = {
+const undoActions: Partial<Readonly<Record<Act, Act>>> = {
   kill: 'start',
   stop: 'start',
   pause: 'resume',
@@ -52,14 +52,14 @@ const words: Readonly<Record<Act, string>> = {
 export interface StageParts {
   readonly clock: Clock
   readonly store: Store
-  readonly hands: Hands
+  readonly hands: FaultInjector
   readonly load: Load
   readonly emit: (event: DrillEvent) => void
   readonly signal: AbortSignal
   /** True if the cluster records an incident for this failure. */
   readonly recorded: boolean
   /** True if meta nodes are targeted, so a status timeout indicates the failure. Otherwise it means a busy machine. */
-  readonly silenceTells: boolean
+  readonly timeoutIsSymptom: boolean
 }
 
 export class Stage {
@@ -119,23 +119,23 @@ export class Stage {
 
   /** Polls in the background for the first unhealthy status, which is T1. */
   async #watchSigns(): Promise<void> {
-    const { clock, signal, silenceTells } = this.#parts
+    const { clock, signal, timeoutIsSymptom: silenceTells } = this.#parts
     while (!this.#points.has('T1') && !this.#over) {
       const askedMs = clock.wallMs()
-      const status = await this.#ask()
-      const trouble = status === undefined ? undefined : troubleOf(status)
+      const status = await this.#pollStatus()
+      const trouble = status === undefined ? undefined : firstProblem(status)
       if (trouble !== undefined) this.point('T1', askedMs - this.t0Ms, `status reports: ${trouble}`)
       else if (status === undefined && silenceTells) {
         this.point('T1', askedMs - this.t0Ms, 'the status request timed out')
       }
-      await sleep(clock, askEveryMs, signal)
+      await sleep(clock, pollMs, signal)
     }
   }
 
   /** Returns undefined if no meta node answers in time. */
-  async #ask(): Promise<ClusterStatus | undefined> {
+  async #pollStatus(): Promise<ClusterStatus | undefined> {
     const { store, signal } = this.#parts
-    return store.admin.status({ signal, timeoutMs: askMs }).catch((error: unknown) => {
+    return store.admin.status({ signal, timeoutMs: statusTimeoutMs }).catch((error: unknown) => {
       if (!isStoreError(error) || signal.aborted) throw error
       return undefined
     })
@@ -150,7 +150,7 @@ export class Stage {
     const text = `${words[action]} ${nodes.join(', ')}`
     if (this.t0Ms === 0) this.#fail(text, this.#parts.clock.wallMs())
     for (const node of nodes) this.#hit.add(node)
-    const remedy = remedies[action]
+    const remedy = undoActions[action]
     for (const node of nodes) if (remedy !== undefined) this.#left.set(node, remedy)
     await this.#parts.hands.act(action, nodes)
     for (const node of nodes) if (remedy === undefined) this.#left.delete(node)
@@ -188,13 +188,13 @@ export class Stage {
     const { clock, signal } = this.#parts
     const endMs = clock.monotonicMs() + recoverMaxMs
     for (;;) {
-      const status = await this.#ask()
+      const status = await this.#pollStatus()
       if (status !== undefined && passes(status)) return status
       if (clock.monotonicMs() > endMs) {
-        const trouble = status === undefined ? 'there is no meta leader' : troubleOf(status)
+        const trouble = status === undefined ? 'there is no meta leader' : firstProblem(status)
         throw new StoreError('TIMEOUT', `${what}: not within ${recoverMaxMs / 1000} s${trouble ? `; ${trouble}` : ''}`)
       }
-      await sleep(clock, askEveryMs, signal)
+      await sleep(clock, pollMs, signal)
     }
   }
 
@@ -238,13 +238,13 @@ export class Stage {
   }
 
   /** Waits until the cluster is healthy. */
-  async back(): Promise<void> {
-    await this.until('the cluster is healthy again', (status) => troubleOf(status) === undefined)
+  async untilHealthy(): Promise<void> {
+    await this.until('the cluster is healthy again', (status) => firstProblem(status) === undefined)
   }
 
   /** Waits until the cluster is healthy, and records T3. */
-  async whole(): Promise<void> {
-    await this.back()
+  async recordHealthy(): Promise<void> {
+    await this.untilHealthy()
     this.point('T3', this.#parts.clock.wallMs() - this.t0Ms, 'every node is up and every chunk is fully replicated')
   }
 }

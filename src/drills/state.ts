@@ -7,7 +7,7 @@ import type { ClusterStatus } from '../sdk/api/admin-types.ts'
 import { isAttached } from '../sdk/admin/attached.ts'
 
 /** The ids of the nodes that a failure targets. */
-export interface Hit {
+export interface Targets {
   readonly storage: readonly string[]
   readonly meta: readonly string[]
   /** True if only one target is down at a time. */
@@ -18,7 +18,7 @@ export interface Hit {
 const nodesForPuts = 2
 
 /** Describes the first problem found. Undefined if the cluster is healthy. */
-export function troubleOf({ chunks, meta, nodes }: ClusterStatus): string | undefined {
+export function firstProblem({ chunks, meta, nodes }: ClusterStatus): string | undefined {
   if (chunks.lost > 0) return `${chunks.lost} chunks have no available replica`
   if (chunks.full < chunks.total) return `${chunks.total - chunks.full} chunks are under-replicated`
   for (const node of nodes) {
@@ -38,7 +38,7 @@ export function troubleOf({ chunks, meta, nodes }: ClusterStatus): string | unde
 }
 
 /** Describes a down node that the drill did not target, if any. */
-export function otherFailure({ nodes, meta }: ClusterStatus, hit: Hit): string | undefined {
+export function otherFailure({ nodes, meta }: ClusterStatus, hit: Targets): string | undefined {
   const node = nodes.find(({ id, health, mode }) => health === 'down' && mode === 'active' && !hit.storage.includes(id))
   if (node !== undefined) return `storage node ${node.id} went down`
   const away = meta.find(({ id, reachable }) => !reachable && !hit.meta.includes(id))
@@ -46,10 +46,10 @@ export function otherFailure({ nodes, meta }: ClusterStatus, hit: Hit): string |
 }
 
 /** Explains why targeting these nodes could cause data loss or an outage. Undefined if it is safe. */
-export function dangerOf(status: ClusterStatus, hit: Hit): string | undefined {
+export function unsafeReason(status: ClusterStatus, hit: Targets): string | undefined {
   const open = status.incidents.find((incident) => incident.open)
   if (open !== undefined) return `incident ${open.id} (${open.kind} ${open.subject}) is open`
-  const trouble = troubleOf(status)
+  const trouble = firstProblem(status)
   if (trouble !== undefined) return trouble
   const { canLose, nodes, meta } = status
   const most = hit.oneByOne === true ? 1 : Number.POSITIVE_INFINITY

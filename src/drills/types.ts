@@ -6,7 +6,7 @@
  */
 
 import type { ServiceTolerances } from '../core/health/service.ts'
-import type { HandAction } from '../ports/fault-injector.ts'
+import type { FaultAction } from '../ports/fault-injector.ts'
 import type { CheckVerdict, ServiceFigure } from '../model/states.ts'
 import type { Incident } from '../sdk/api/incident-types.ts'
 
@@ -21,7 +21,7 @@ export interface ScenarioSummary {
   readonly title: string
   /** Describes the fault and the expected reaction of the cluster. */
   readonly about: string
-  readonly needs: readonly HandAction[]
+  readonly needs: readonly FaultAction[]
 }
 
 export interface DrillRequest {

@@ -5,7 +5,7 @@
  */
 
 import { endTracing } from '../drivers/telemetry/open-telemetry.ts'
-import { tellV8 } from '../drivers/system/v8-compiler.ts'
+import { tuneV8 } from '../drivers/system/v8-compiler.ts'
 import { runCli } from '../cli/cli.ts'
 import { reportError, type Surroundings } from '../cli/context.ts'
 import { exactArguments } from '../cli/data/local/names.ts'
@@ -19,7 +19,7 @@ import { addNodeCommands } from './node/node-commands.ts'
 import { packageVersion } from './process/package-version.ts'
 import { exitAfterOutput, readStdin, watchStdout, writeStdout } from './process/standard-streams.ts'
 
-tellV8()
+tuneV8()
 
 /** How long the exit waits for trace spans to be exported. */
 const spansMs = 2_000

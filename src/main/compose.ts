@@ -14,7 +14,7 @@ import { createJsonLog, type LogLevel } from '../drivers/telemetry/log-json.ts'
 import { findTracer } from '../drivers/telemetry/open-telemetry.ts'
 import { createTextMetrics, type NodeRole, type TextMetrics } from '../drivers/telemetry/metrics-text.ts'
 import { processSamples, watchEventLoop } from '../drivers/telemetry/process-metrics.ts'
-import { compileByWork } from '../drivers/system/v8-compiler.ts'
+import { adaptCompileMode } from '../drivers/system/v8-compiler.ts'
 import { packageVersion } from './process/package-version.ts'
 
 /** False if `HOLDFAST_LANE=off`: this process then transfers chunks over gRPC instead of the TCP lane. */
@@ -40,7 +40,7 @@ export async function createNodeEnv(options: NodeEnvOptions = {}): Promise<NodeE
     const version = packageVersion()
     metrics.onScrape(() => processSamples(version))
     watchEventLoop(metrics)
-    compileByWork((name) => metrics.total(name))
+    adaptCompileMode((name) => metrics.total(name))
   }
   const log = createJsonLog({ level: options.level ?? 'info', ...(options.fields ? { fields: options.fields } : {}) })
   const by = options.fields?.['by']

@@ -28,7 +28,7 @@ import type { LeaderLoss, ReplicatorStatus } from './common/types.ts'
 const drainMs = 2_000
 const foundRetryMs = 200
 /** How long a new cluster waits to learn every member's version before it falls back to version 1. */
-const hearMs = 3_000
+const versionWaitMs = 3_000
 
 /** One meta node. `bind`, then `start`, then `stop`. */
 export interface MetaNode {
@@ -80,7 +80,7 @@ class Node implements MetaNode {
   #fatal = false
   readonly #fatalHandlers: ((reason: Error) => void)[] = []
   /** Term in which this node leads. */
-  #leads: number | undefined
+  #leaderTerm: number | undefined
 
   constructor(env: Env, stores: NodeStores, config: MetaConfig, limits: Partial<RaftLimits>) {
     this.#files = stores.files
@@ -192,14 +192,14 @@ class Node implements MetaNode {
   }
 
   #onLeadership(term: number | undefined, loss: LeaderLoss | undefined): void {
-    this.#leads = term
+    this.#leaderTerm = term
     if (term === undefined) {
-      this.#control.resign()
+      this.#control.stepDown()
       return
     }
-    this.#takeOffice(term).then(
+    this.#becomeLeader(term).then(
       () => {
-        if (this.#leads === term) this.#control.become(term, loss)
+        if (this.#leaderTerm === term) this.#control.becomeLeader(term, loss)
       },
       (error: unknown) => {
         const reason = asStoreError(error, 'become leader').message
@@ -208,17 +208,17 @@ class Node implements MetaNode {
     )
   }
 
-  async #takeOffice(term: number): Promise<void> {
-    await this.#found(term)
-    await this.#tellRecovery(term)
+  async #becomeLeader(term: number): Promise<void> {
+    await this.#initCluster(term)
+    await this.#recordRecovery(term)
   }
 
   /** Creates a new cluster's record. Returns once it exists or this node has stepped down. */
-  async #found(term: number): Promise<void> {
+  async #initCluster(term: number): Promise<void> {
     const startedMs = this.#env.clock.monotonicMs()
-    while (this.#leads === term && this.#machine.cluster() === undefined) {
+    while (this.#leaderTerm === term && this.#machine.cluster() === undefined) {
       const clusterId = this.#replicator.clusterId()
-      const version = this.#versionToFound(this.#env.clock.monotonicMs() - startedMs >= hearMs)
+      const version = this.#initialVersion(this.#env.clock.monotonicMs() - startedMs >= versionWaitMs)
       if (clusterId !== undefined && version !== undefined) {
         await this.#tryPropose({ kind: 'found', nowMs: this.#env.clock.wallMs(), clusterId, version })
         if (this.#machine.cluster() !== undefined) return
@@ -228,18 +228,18 @@ class Node implements MetaNode {
   }
 
   /** The newest version that all members support. Undefined while one is unknown, or 1 after the timeout. */
-  #versionToFound(late: boolean): number | undefined {
+  #initialVersion(timedOut: boolean): number | undefined {
     const versions = this.status().peers.map((peer) => peer.versionMax)
-    if (versions.includes(0)) return late ? 1 : undefined
+    if (versions.includes(0)) return timedOut ? 1 : undefined
     return Math.min(newestVersion, ...versions)
   }
 
   /** After `meta recover`, records the new incarnation in the state before anything else. That also holds deletes. */
-  async #tellRecovery(term: number): Promise<void> {
+  async #recordRecovery(term: number): Promise<void> {
     for (;;) {
       const cluster = this.#machine.cluster()
       const incarnation = this.#replicator.clusterIncarnation()
-      if (this.#leads !== term || cluster === undefined || cluster.incarnation >= incarnation) return
+      if (this.#leaderTerm !== term || cluster === undefined || cluster.incarnation >= incarnation) return
       await this.#tryPropose({ kind: 'recovered', nowMs: this.#env.clock.wallMs(), incarnation })
       if ((this.#machine.cluster()?.incarnation ?? 0) >= incarnation) {
         this.#env.log.warn('the metadata was recovered', { incarnation })
@@ -260,9 +260,9 @@ class Node implements MetaNode {
 
   #clusterChanged(cluster: ClusterFacts): void {
     this.#replicator.setVersion(cluster.version)
-    const term = this.#leads
+    const term = this.#leaderTerm
     if (term === undefined || cluster.incarnation >= this.#replicator.clusterIncarnation()) return
-    this.#tellRecovery(term).catch((error: unknown) => {
+    this.#recordRecovery(term).catch((error: unknown) => {
       this.#env.log.error('recovery was not told', { reason: asStoreError(error, 'record the recovery').message })
     })
   }

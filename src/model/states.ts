@@ -31,7 +31,7 @@ export type WriteConcern = (typeof writeConcerns)[number]
 /** Repair classes in the order they are served (docs/ARCHITECTURE.md, "Failure and repair"). */
 export const repairClasses = ['last-copy', 'at-risk', 'degraded', 'misplaced', 'surplus'] as const
 export type RepairClass = (typeof repairClasses)[number]
-export const shortClasses: readonly RepairClass[] = ['last-copy', 'at-risk', 'degraded']
+export const underReplicatedClasses: readonly RepairClass[] = ['last-copy', 'at-risk', 'degraded']
 
 /**
  * Why a chunk in the repair queue is blocked (docs/operating/repair.md). `source-busy`, `target-busy`: the nodes are at

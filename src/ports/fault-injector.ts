@@ -8,7 +8,7 @@
  * (network) by `heal`; `fill` (disks) by `empty`; `slow` (disks) by `quicken`. `corrupt` flips bits in replicas, which
  * only repair undoes.
  */
-export const handActions = [
+export const faultActions = [
   'kill',
   'stop',
   'start',
@@ -22,7 +22,7 @@ export const handActions = [
   'quicken',
   'corrupt',
 ] as const
-export type HandAction = (typeof handActions)[number]
+export type FaultAction = (typeof faultActions)[number]
 
 export interface Damage {
   /** How many of the pieces were found. */
@@ -31,10 +31,10 @@ export interface Damage {
   readonly atMs: number
 }
 
-export interface Hands {
-  readonly abilities: ReadonlySet<HandAction>
+export interface FaultInjector {
+  readonly abilities: ReadonlySet<FaultAction>
   /** Acts on all `nodes` as simultaneously as possible. */
-  act(action: Exclude<HandAction, 'corrupt'>, nodes: readonly string[]): Promise<void>
+  act(action: Exclude<FaultAction, 'corrupt'>, nodes: readonly string[]): Promise<void>
   /** Flips a bit of each piece of content that a disk of the node holds. */
   corrupt(node: string, pieces: readonly Uint8Array[]): Promise<Damage>
   /** CPU time of each node's process, in milliseconds. Never rejects: nodes that do not answer are left out. */

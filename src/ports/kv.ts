@@ -55,7 +55,7 @@ export interface KvCheckOptions {
 }
 
 /** The result of repairing a damaged store. */
-export interface KvMended {
+export interface KvRepairResult {
   /** What was discarded, one line per file. */
   readonly lost: readonly string[]
   /** Where the unrepaired store is kept. */
@@ -89,12 +89,12 @@ export interface KvFactory {
    * Scans the files of an open or closed store for corruption, yielding a finding or undefined per file. Crash
    * leftovers pass if each write was synced before the next began. Absent if reads are verified.
    */
-  rot?(name: string, isOpen: boolean): AsyncIterable<string | undefined>
+  scanForCorruption?(name: string, isOpen: boolean): AsyncIterable<string | undefined>
   /**
    * Repairs a closed store by dropping unreadable data, and keeps the original beside it. Affected keys may revert to
    * older values. `dry` changes nothing. Throws CORRUPT if repair is impossible.
    */
-  mend?(name: string, dry: boolean): Promise<KvMended>
+  repair?(name: string, dry: boolean): Promise<KvRepairResult>
   /**
    * Throws LOCKED if another process has the store open. Does not open it, since a damaged store may crash the process.
    */

@@ -3,7 +3,7 @@
  * collected as an orphan, and `rm` drops it. Writes and reads work as for objects.
  */
 
-import { pieceMemory, unwritten } from '../wire/byte-pool.ts'
+import { pieceMemory, allocateUninitialized } from '../wire/byte-pool.ts'
 import { toHex } from '../base/bytes.ts'
 import { blockSumsOf, chunkRoot } from '../core/chunk/sums.ts'
 import { spanOfRange } from '../core/object/range.ts'
@@ -19,10 +19,10 @@ import type { ObjectDeps } from './objects.ts'
 import { checkedWrite, checkText } from './call/validate.ts'
 import { targetsOf } from './write/placements.ts'
 import { locate, locatedBytes, type LocatedChunk } from './read/read-failures.ts'
-import { Recent } from './meta/ttl-cache.ts'
+import { TtlCache } from './meta/ttl-cache.ts'
 import { withSignal } from './call/scope.ts'
 import type { Call } from './call/trace.ts'
-import { startingOver } from './write/upload.ts'
+import { restartIfFenced } from './write/upload.ts'
 import type { CallLimits, ChunkDetails, ChunkExplained, ChunkPutOptions, Chunks, GetOptions } from './api/types.ts'
 
 /** Caches the locations of at least 16,000 chunks. Asking meta costs nearly as much as reading a small chunk. */
@@ -54,7 +54,7 @@ async function putChunk(deps: ObjectDeps, bytes: Uint8Array, options: ChunkPutOp
   const write = checkedWrite(options)
   const { env } = deps.upload
   return deps.traces.within(env.clock, options, 'chunk put', {}, (call) =>
-    startingOver(env, () => storeChunk(deps, bytes, write, call)),
+    restartIfFenced(env, () => storeChunk(deps, bytes, write, call)),
   )
 }
 
@@ -96,11 +96,11 @@ export function createChunks(deps: ObjectDeps): Chunks {
   const { env, meta } = deps.upload
 
   /** Recent chunk locations. Chunks are immutable, so a stale location cannot return wrong data. */
-  const known = new Recent<number, LocatedChunk>(env.clock, () => locatedBytes, knownBytesMax)
+  const known = new TtlCache<number, LocatedChunk>(env.clock, () => locatedBytes, knownBytesMax)
 
   async function read(chunk: LocatedChunk, range: GetOptions['range'], { signal, trace }: Call): Promise<Uint8Array> {
     const span = spanOfRange(chunk.length, range)
-    const out = unwritten(span.end - span.start)
+    const out = allocateUninitialized(span.end - span.start)
     let at = 0
     const place = (piece: Uint8Array): void => {
       out.set(piece, at)

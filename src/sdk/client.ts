@@ -12,7 +12,7 @@ import { limits } from '../model/limits.ts'
 import type { Env } from '../ports/env.ts'
 import { v1 } from '../wire/messages.ts'
 import { createAdmin } from './admin/admin.ts'
-import { AnyReads } from './meta/follower-reads.ts'
+import { FollowerReadClient } from './meta/follower-reads.ts'
 import { BufferPool } from './write/body.ts'
 import { ByteBudget } from './call/byte-budget.ts'
 import { hostOf } from './transport/addresses.ts'
@@ -28,11 +28,11 @@ import { MetaClient, metaTimesDefault } from './meta/session.ts'
 import { Objects } from './objects.ts'
 import { checkAddress, checkBucket } from './call/validate.ts'
 import { Placements } from './write/placements.ts'
-import { PutTurns } from './write/put-limiter.ts'
+import { PutLimiter } from './write/put-limiter.ts'
 import { Scope, sleep, within } from './call/scope.ts'
 import { Traces } from './call/trace.ts'
 import type { Buckets, Store } from './api/types.ts'
-import { stragglerMs, WritePace } from './write/write-policy.ts'
+import { stragglerMs, WritePolicy } from './write/write-policy.ts'
 import { testWrites } from './admin/write-test.ts'
 
 const MiB = 1024 * 1024
@@ -74,17 +74,17 @@ export function createClient(env: Env, options: ClientOptions): Store {
   const connectMs = Math.min(metaTimesDefault.connectMs, retryMs)
   const leader = new MetaClient(env, options.meta, { ...metaTimesDefault, retryMs, connectMs })
   const once = options.sessions === false ? undefined : new ClientSession(env, leader)
-  const reads = readsOf(options) === 'any' ? new AnyReads(env, leader, options.meta) : undefined
+  const reads = readsOf(options) === 'any' ? new FollowerReadClient(env, leader, options.meta) : undefined
   const meta = routeCalls({ leader, once, reads })
   const streams = new ChunkStreams(env, new Set(options.meta.map(hostOf)), options.zone)
-  const writes = new WritePace(env)
+  const writes = new WritePolicy(env)
   const placements = new Placements(env, meta, writes, retryMs)
   const leases = new Leases(env, meta)
-  const behind = new Set<Promise<void>>()
+  const backgroundWork = new Set<Promise<void>>()
   const background = (work: Promise<void>): void => {
     const quiet = work.catch((error: unknown) => env.log.debug('late work failed', { reason: String(error) }))
-    const entry = quiet.finally(() => behind.delete(entry))
-    behind.add(entry)
+    const entry = quiet.finally(() => backgroundWork.delete(entry))
+    backgroundWork.add(entry)
   }
   const shared = { env, meta, streams, retryMs }
   const upload = {
@@ -94,7 +94,7 @@ export function createClient(env: Env, options: ClientOptions): Store {
     writes,
     budget: new ByteBudget(uploadBytesMax),
     stragglers: new ByteBudget(limits.stragglerBytesMax),
-    turns: new PutTurns(env.clock),
+    turns: new PutLimiter(env.clock),
     pool: new BufferPool(chunkBytes, Math.ceil(uploadBytesMax / chunkBytes)),
     chunkBytes,
     background,
@@ -106,7 +106,7 @@ export function createClient(env: Env, options: ClientOptions): Store {
   async function closeAll(): Promise<void> {
     const scope = new Scope(env.clock, {}, 'close')
     const over = sleep(env.clock, stragglerMs, scope.signal).catch(() => undefined)
-    await Promise.race([over, Promise.all(behind)])
+    await Promise.race([over, Promise.all(backgroundWork)])
     scope.abort(new StoreError('CANCELLED', 'late copies are in'))
     scope.close()
     const closedMs = env.clock.monotonicMs()

@@ -141,14 +141,14 @@ export function deletesOf(reply: holdfast.v1.DeletesStatusReply): DeletesStatus 
 }
 
 function diskScrubOf({ node, disk, report }: holdfast.v1.DiskScrub): DiskScrub {
-  const told = present(report, 'report')
+  const message = present(report, 'report')
   return {
     node,
     disk,
-    state: nameOf(told.state, scrubStates, 'state'),
-    ...pick(told, 'pass', 'scannedBytes', 'totalBytes', 'bytesPerSecond', 'debtSeconds', 'startedMs', 'finishedMs'),
-    ...pick(told, 'findings', 'healed', 'suspects', 'direct'),
-    notes: [...told.notes],
+    state: nameOf(message.state, scrubStates, 'state'),
+    ...pick(message, 'pass', 'scannedBytes', 'totalBytes', 'bytesPerSecond', 'debtSeconds', 'startedMs', 'finishedMs'),
+    ...pick(message, 'findings', 'healed', 'suspects', 'direct'),
+    notes: [...message.notes],
   }
 }
 
@@ -162,11 +162,11 @@ function scrubSummaryOf(reply: holdfast.v1.ScrubStatusReply): ScrubSummary {
 const findingStates = ['quarantined', 'repaired', 'deleted'] as const
 
 export function impactOf(impact: holdfast.v1.NodeImpact | null | undefined): NodeImpact {
-  const told = present(impact, 'impact')
+  const message = present(impact, 'impact')
   return {
-    ...pick(told, 'chunks', 'lost', 'lastCopy', 'belowFloor', 'stuck'),
-    ...pick(told, 'fewerZones', 'putsRefused', 'moveBytes', 'roomBytes'),
-    examples: told.examples.map(formatChunkId),
+    ...pick(message, 'chunks', 'lost', 'lastCopy', 'belowFloor', 'stuck'),
+    ...pick(message, 'fewerZones', 'putsRefused', 'moveBytes', 'roomBytes'),
+    examples: message.examples.map(formatChunkId),
   }
 }
 

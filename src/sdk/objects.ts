@@ -21,8 +21,8 @@ import {
 import { present } from './call/required-fields.ts'
 import { chunksOf, objectOf } from './entries.ts'
 import type { MetaRequestOf } from './meta/calls.ts'
-import { checkBucket, checkPlace, checkText } from './call/validate.ts'
-import { Recent } from './meta/ttl-cache.ts'
+import { checkBucket, checkObjectName, checkText } from './call/validate.ts'
+import { TtlCache } from './meta/ttl-cache.ts'
 import { abortReason, limited } from './call/scope.ts'
 import type {
   Body,
@@ -54,15 +54,15 @@ const opensMax = 384
 /** Allows for reading 1,000 records from a busy disk. The keepalive detects a silent node much sooner. */
 const listMs = 15_000
 
-interface Place {
+interface ObjectName {
   readonly bucket: string
   readonly key: string
 }
 
 /** Validates a bucket and key. Untyped callers may pass something other than an object. */
-function placeOf(value: Place): Place {
-  const place = (value ?? {}) as Place
-  checkPlace(place.bucket, place.key)
+function checkedName(value: ObjectName): ObjectName {
+  const place = (value ?? {}) as ObjectName
+  checkObjectName(place.bucket, place.key)
   return place
 }
 
@@ -84,12 +84,12 @@ export class Objects {
   readonly #commits: Commits
   readonly #opens = new Semaphore(opensMax)
   /** Recently opened objects by name. An entry is reused when meta confirms its version. */
-  readonly #opened: Recent<string, OpenedObject>
+  readonly #opened: TtlCache<string, OpenedObject>
 
   constructor(deps: ObjectDeps) {
     this.#deps = deps
     this.#commits = new Commits(deps.upload)
-    this.#opened = new Recent(deps.upload.env.clock, openedBytes)
+    this.#opened = new TtlCache(deps.upload.env.clock, openedBytes)
   }
 
   /** Runs one operation with its limits, trace and error mapping. */
@@ -126,11 +126,11 @@ export class Objects {
     return this.#within(options, 'commit', {}, (call) => this.#commits.run(operations, call))
   }
 
-  async copy(from: Place, to: Place, options: CallLimits & Conditions = {}): Promise<PutResult> {
+  async copy(from: ObjectName, to: ObjectName, options: CallLimits & Conditions = {}): Promise<PutResult> {
     const { ifAbsent, ifMatch } = options
     return this.#within(options, 'copy', {}, async (call) => {
-      placeOf(from)
-      placeOf(to)
+      checkedName(from)
+      checkedName(to)
       const copy = { fromBucket: from.bucket, fromKey: from.key, bucket: to.bucket, key: to.key, ifAbsent, ifMatch }
       const [result] = await this.#commits.run([{ copy }], call)
       return present(result, 'objects')
@@ -153,8 +153,8 @@ export class Objects {
   }
 
   /** Opens the current version, from the cache if meta reports it unchanged. */
-  async #openCached({ bucket, key }: Place, call: Call): Promise<OpenedObject> {
-    checkPlace(bucket, key)
+  async #openCached({ bucket, key }: ObjectName, call: Call): Promise<OpenedObject> {
+    checkObjectName(bucket, key)
     const name = `${bucket}/${key}`
     const known = this.#opened.get(name)
     const knownVersion = known?.record.version ?? 0
@@ -208,7 +208,7 @@ export class Objects {
 
   async stat(bucket: string, key: string, options: CallLimits = {}): Promise<ObjectDetails> {
     return this.#within(options, 'stat', { bucket, key }, async (call) => {
-      checkPlace(bucket, key)
+      checkObjectName(bucket, key)
       const reply = await this.#open({ bucket, key, withChunks: true }, call)
       const entry = present(reply.object, 'object')
       const chunks: ChunkEntry[] = chunksOf(reply.first)
@@ -251,13 +251,13 @@ export class Objects {
 }
 
 /** Errors that are more informative than the caller's timeout. */
-const telling: ReadonlySet<ErrorCode> = new Set(['UNAVAILABLE', 'NO_QUORUM', 'NO_PLACEMENT', 'NO_SPACE'])
+const informativeCodes: ReadonlySet<ErrorCode> = new Set(['UNAVAILABLE', 'NO_QUORUM', 'NO_PLACEMENT', 'NO_SPACE'])
 
 /** The error to report: the signal's reason if an abort caused the failure. */
 function failureOf(error: unknown, signal: AbortSignal, doing: string): StoreError {
   const failure = asStoreError(error, doing)
   if (!signal.aborted) return failure
   const reason = abortReason(signal)
-  if (failure === reason || (reason.code === 'TIMEOUT' && telling.has(failure.code))) return failure
+  if (failure === reason || (reason.code === 'TIMEOUT' && informativeCodes.has(failure.code))) return failure
   return new StoreError(reason.code, reason.message, { cause: error, outcome: failure.outcome })
 }

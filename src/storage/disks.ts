@@ -15,8 +15,8 @@ import { type ChunkId, type DiskNumber, formatChunkId, type Generation } from '.
 import type { DiskState } from '../model/states.ts'
 import type { Clock } from '../ports/clock.ts'
 import type { Log } from '../ports/log.ts'
-import { Bound, overloaded, RoomWatch } from './rpc/limits.ts'
-import { GivenIds } from './rpc/leased-ids.ts'
+import { Limit, overloaded, ArenaStallDetector } from './rpc/limits.ts'
+import { LeasedIds } from './rpc/leased-ids.ts'
 import type { ChunkReader, DiskEngine } from './types.ts'
 
 /** Pieces read from one disk at once, for all streams. */
@@ -36,11 +36,11 @@ export interface DiskSlot {
   refused: string | undefined
   readonly reads: Semaphore
   readonly shortReads: Semaphore
-  readonly lookups: Bound
+  readonly lookups: Limit
   /** Deletes in progress, from any leader. These chunks are not copied here until the delete ends. */
   readonly deleting: Set<ReadonlySet<ChunkId>>
   /** Detects a stuck arena. */
-  readonly room: RoomWatch
+  readonly room: ArenaStallDetector
 }
 
 /** A directory of the configuration that could not be opened and whose disk is not known. */
@@ -82,7 +82,7 @@ export class Disks {
   readonly #log: Log
   readonly #metaSilenceMs: number
   readonly #onChange: () => void
-  readonly ids: GivenIds
+  readonly ids: LeasedIds
   #contactMs: number | undefined
   #stopping = false
 
@@ -91,7 +91,7 @@ export class Disks {
     this.#log = log
     this.#metaSilenceMs = metaSilenceMs
     this.#onChange = onChange
-    this.ids = new GivenIds(clock, onChange)
+    this.ids = new LeasedIds(clock, onChange)
     for (const engine of engines) this.add(engine)
   }
 
@@ -109,9 +109,9 @@ export class Disks {
       refused: undefined,
       reads: new Semaphore(readsMax),
       shortReads: new Semaphore(shortReadsMax),
-      lookups: new Bound(lookupsMax),
+      lookups: new Limit(lookupsMax),
       deleting: new Set(),
-      room: new RoomWatch(),
+      room: new ArenaStallDetector(),
     }
     this.#slots.push(slot)
     engine.onFailed((reason) => {
@@ -124,7 +124,7 @@ export class Disks {
   }
 
   /** The disks reported to meta, in report order. */
-  get told(): readonly DiskSlot[] {
+  get reported(): readonly DiskSlot[] {
     return this.slots.filter((slot) => slot.refused === undefined)
   }
 
@@ -157,7 +157,7 @@ export class Disks {
   }
 
   /** True if meta answered within `metaSilenceMs`. */
-  fresh(): boolean {
+  hasRecentContact(): boolean {
     return this.#contactMs !== undefined && this.#clock.monotonicMs() - this.#contactMs <= this.#metaSilenceMs
   }
 
@@ -174,7 +174,7 @@ export class Disks {
         outcome: 'definite',
       })
     }
-    if (!this.fresh()) {
+    if (!this.hasRecentContact()) {
       throw new StoreError('UNAVAILABLE', 'store a chunk: this node has lost contact with meta; use another one', {
         outcome: 'definite',
       })
@@ -193,7 +193,7 @@ export class Disks {
    * The error to exit with, if a hung disk may be blocking others. LevelDB has one background thread for all indexes,
    * so a disk that hangs it makes the others fail one by one. A new process continues without that disk.
    */
-  get heldUp(): StoreError | undefined {
+  get blockedError(): StoreError | undefined {
     const hanging = this.#slots.filter(({ engine }) => engine.hungIn !== undefined)
     if (hanging.length < 2 || !hanging.some(({ engine }) => engine.hungIn === 'index')) return undefined
     const paths = hanging.map(({ engine }) => engine.path).join(', ')

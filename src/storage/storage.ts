@@ -23,7 +23,7 @@ import { serveChunkStream } from './rpc/chunk-stream.ts'
 import { type DiskFault, Disks, type Machine, type OpenedDisks } from './disks.ts'
 import { HealthCheck, type HealthCheckOptions } from './heartbeat/health-check.ts'
 import { scrubSamples } from './heartbeat/scrub-report.ts'
-import { finishPut, planPut, type PutDoneOut, type PutPlan, tryBeginPut, waitForRoom } from './rpc/put.ts'
+import { finishPut, planPut, type PutDoneOut, type PutPlan, tryBeginPut, waitForArena } from './rpc/put.ts'
 import type { ChunkReader, ChunkWriter, DiskEngine } from './types.ts'
 
 /** Concurrent chunk streams: one per possible connection. */
@@ -85,11 +85,11 @@ async function readWhole(reader: ChunkReader): Promise<holdfast.v1.GetChunkReply
 }
 
 /** Awaits `work` until `signal` aborts, so that a cancelled request frees its slot even if the disk hangs. */
-function whileWanted<T>(signal: AbortSignal, work: Promise<T>): Promise<T> {
+function untilAborted<T>(signal: AbortSignal, work: Promise<T>): Promise<T> {
   return new Promise((resolve, reject) => {
-    const giveUp = (): void => reject(new StoreError('CANCELLED', 'the caller went away, or its deadline passed'))
-    if (signal.aborted) giveUp()
-    onAbort(signal, giveUp)
+    const cancel = (): void => reject(new StoreError('CANCELLED', 'the caller went away, or its deadline passed'))
+    if (signal.aborted) cancel()
+    onAbort(signal, cancel)
     work.then(resolve, reject)
   })
 }
@@ -131,7 +131,7 @@ class StorageNodeService implements StorageNode {
   /** Something in the report to meta changed. */
   #changed(): void {
     if (this.#attach === undefined) return
-    const why = this.#disks.heldUp
+    const why = this.#disks.blockedError
     if (why === undefined) {
       this.#attach.changed()
       return
@@ -184,7 +184,7 @@ class StorageNodeService implements StorageNode {
       this.#counted(putChunk, request.begin, () => this.#putChunk(request, context)),
     )
     server.unary(getChunk, (request, { signal }) =>
-      this.#counted(getChunk, request, () => whileWanted(signal, this.#getChunk(request, signal))),
+      this.#counted(getChunk, request, () => untilAborted(signal, this.#getChunk(request, signal))),
     )
   }
 
@@ -225,7 +225,7 @@ class StorageNodeService implements StorageNode {
         writer.abort()
         throw error
       }
-      return await whileWanted(context.signal, finishPut(this.#disks, plan, writer))
+      return await untilAborted(context.signal, finishPut(this.#disks, plan, writer))
     } finally {
       this.#inflightBytes -= plan.request.length
     }
@@ -238,7 +238,7 @@ class StorageNodeService implements StorageNode {
     const { waitingBytes } = this.#admission
     if (!waitingBytes.take(plan.request.length)) throw overloaded('store a chunk: too many bytes wait on this node')
     try {
-      return await waitForRoom(this.#disks, plan, this.#env.clock, signal)
+      return await waitForArena(this.#disks, plan, this.#env.clock, signal)
     } finally {
       waitingBytes.giveBack(plan.request.length)
     }

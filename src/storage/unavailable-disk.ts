@@ -7,7 +7,7 @@ import type { IoKind } from '../core/health/disk.ts'
 import { StoreError } from '../model/errors.ts'
 import type { DiskEngine, ScrubStatus } from './types.ts'
 
-export interface LostDisk {
+export interface UnavailableDisk {
   readonly id: string
   readonly path: string
   readonly clusterId: string | undefined
@@ -34,7 +34,7 @@ const noScrub: ScrubStatus = {
   notes: [],
 }
 
-export function lostDisk({ reason, ...identity }: LostDisk): DiskEngine {
+export function unavailableDisk({ reason, ...identity }: UnavailableDisk): DiskEngine {
   const failure = new StoreError('DISK_FAILED', `disk ${identity.path} failed: ${reason}; replace the disk`)
   const refuse = (): Promise<never> => Promise.reject(failure)
   const nothing = (): void => undefined

@@ -8,7 +8,7 @@ export const slowMs = 1000
 const windowMs = 1000
 const linesMax = 5
 
-export class SparingLog {
+export class RateLimitedLog {
   readonly #log: Log
   readonly #clock: Pick<Clock, 'monotonicMs'>
   #windowMs = Number.NEGATIVE_INFINITY

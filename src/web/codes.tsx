@@ -3,7 +3,7 @@
 import type { VNode } from 'preact'
 import type { LiveState } from '../console/protocol.ts'
 import { type HealthAdvice, healthCodes } from '../model/health-codes.ts'
-import { Sign, type Tone } from './labels.tsx'
+import { StatusIcon, type Tone } from './labels.tsx'
 
 type Codes = NonNullable<LiveState['status']>['codes']
 
@@ -43,7 +43,7 @@ export function CodeList({ codes }: { readonly codes: Codes }): VNode {
         const advice = known[code]
         const line = (
           <>
-            <Sign tone={tones[severity] ?? 'warn'} /> <code>{code}</code> <span>{summary}</span>
+            <StatusIcon tone={tones[severity] ?? 'warn'} /> <code>{code}</code> <span>{summary}</span>
           </>
         )
         return (

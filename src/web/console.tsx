@@ -8,7 +8,7 @@ import { type Live, useLive } from './live.ts'
 import { Objects } from './objects.tsx'
 import { Overview, verdictOf } from './overview.tsx'
 import { linkTo, type Route, useRoute } from './route.ts'
-import { Sign } from './labels.tsx'
+import { StatusIcon } from './labels.tsx'
 
 const views = [
   { name: 'Overview', at: '' },
@@ -65,7 +65,7 @@ function Page(): VNode {
           ))}
         </nav>
         <p class="now" role="status">
-          <Sign tone={connected ? tone : 'bad'} /> {connected ? word : 'Console disconnected'}
+          <StatusIcon tone={connected ? tone : 'bad'} /> {connected ? word : 'Console disconnected'}
         </p>
       </header>
       <main ref={main} id="content" tabIndex={-1} class={connected ? undefined : 'past'}>

@@ -5,10 +5,10 @@ import { useEffect, useState } from 'preact/hooks'
 import { checkRows, loadLines, verdictOf } from '../drills/report.ts'
 import type { DrillPhase, DrillReport, LoadSlice, TimelineName } from '../drills/types.ts'
 import type { DrillView } from '../console/protocol.ts'
-import { ask, order, useAsked } from './ask.ts'
+import { getJson, postJson, useQuery } from './ask.ts'
 import { Chart } from './chart.tsx'
 import { type Step, Timeline } from './incidents.tsx'
-import { Panel, Sign, showSpan, Table, type Tone, Trouble } from './labels.tsx'
+import { Panel, StatusIcon, showSpan, Table, type Tone, ErrorNote } from './labels.tsx'
 
 type Drill = NonNullable<DrillView['drill']>
 
@@ -59,16 +59,16 @@ function useDrill(): Followed & { readonly refresh: () => void } {
         number = drill.number
       }
       setFollowed({ view, slices })
-      timer = setTimeout(look, drill?.state === 'running' ? runningMs : idleMs)
+      timer = setTimeout(poll, drill?.state === 'running' ? runningMs : idleMs)
     }
-    const look = (): void => {
-      ask<DrillView>(`/api/drill?from=${count}`, controller.signal).then(take, (error: unknown) => {
+    const poll = (): void => {
+      getJson<DrillView>(`/api/drill?from=${count}`, controller.signal).then(take, (error: unknown) => {
         if (controller.signal.aborted) return
         setFollowed((before) => ({ ...before, error: error instanceof Error ? error.message : String(error) }))
-        timer = setTimeout(look, idleMs)
+        timer = setTimeout(poll, idleMs)
       })
     }
-    look()
+    poll()
     return () => {
       controller.abort()
       clearTimeout(timer)
@@ -87,7 +87,7 @@ function Phases({ drill }: { readonly drill: Drill }): VNode {
         const tone: Tone = isOver ? 'good' : isNow ? 'busy' : 'none'
         return (
           <li key={phase} class={tone} aria-current={isNow ? 'step' : undefined}>
-            <Sign tone={tone} /> {name}
+            <StatusIcon tone={tone} /> {name}
           </li>
         )
       })}
@@ -120,7 +120,7 @@ function joined(slices: readonly LoadSlice[]): readonly LoadSlice[] {
   return all
 }
 
-function Waits({ drill, slices }: { readonly drill: Drill; readonly slices: readonly LoadSlice[] }): VNode {
+function LatencyChart({ drill, slices }: { readonly drill: Drill; readonly slices: readonly LoadSlice[] }): VNode {
   const fromMs = drill.t0Ms ?? slices[0]?.atMs ?? 0
   const marks = drill.points.flatMap(({ name, atMs }) => (atMs === null ? [] : [{ atMs: fromMs + atMs, text: name }]))
   return (
@@ -155,9 +155,9 @@ function stepsOf(drill: Drill): readonly Step[] {
 }
 
 function Report({ number }: { readonly number: number }): VNode {
-  const { value, error } = useAsked<DrillReport>('/api/drill/report', number)
+  const { value, error } = useQuery<DrillReport>('/api/drill/report', number)
   if (value === undefined)
-    return error === undefined ? <p class="note">Loading the report.</p> : <Trouble error={error} />
+    return error === undefined ? <p class="note">Loading the report.</p> : <ErrorNote error={error} />
   const rows = checkRows(value.checks).map(([name = '', before, after, tolerance, verdict]) => ({
     key: name,
     cells: [
@@ -166,7 +166,8 @@ function Report({ number }: { readonly number: number }): VNode {
       after,
       tolerance,
       <span key="verdict" class="state">
-        <Sign tone={verdict === 'passed' ? 'good' : verdict === 'FAILED' ? 'bad' : 'none'} /> {verdict?.toLowerCase()}
+        <StatusIcon tone={verdict === 'passed' ? 'good' : verdict === 'FAILED' ? 'bad' : 'none'} />{' '}
+        {verdict?.toLowerCase()}
       </span>,
     ],
   }))
@@ -174,7 +175,7 @@ function Report({ number }: { readonly number: number }): VNode {
   return (
     <>
       <p class={value.passed ? 'outcome good' : 'outcome bad'} role="status">
-        <Sign tone={value.passed ? 'good' : 'bad'} /> {sentence.charAt(0).toUpperCase() + sentence.slice(1)}.
+        <StatusIcon tone={value.passed ? 'good' : 'bad'} /> {sentence.charAt(0).toUpperCase() + sentence.slice(1)}.
       </p>
       <Table
         label="Service before and after"
@@ -217,11 +218,11 @@ function Current({ drill, title, slices, stop }: CurrentProps): VNode {
       }
       wide
     >
-      {error !== null && <Trouble error={error} />}
+      {error !== null && <ErrorNote error={error} />}
       <Phases drill={drill} />
       {state === 'done' && <Report number={number} />}
       <Timeline steps={stepsOf(drill)} open={isRunning} />
-      {slices.length > 0 && <Waits drill={drill} slices={joined(slices)} />}
+      {slices.length > 0 && <LatencyChart drill={drill} slices={joined(slices)} />}
       <details open={isRunning}>
         <summary>Step by step</summary>
         <ol class="steps">
@@ -240,7 +241,7 @@ export function Drills(): VNode {
   const { view, slices, error, refresh } = useDrill()
   const [refused, setRefused] = useState<string>()
   const act = (path: string, body: unknown): void => {
-    order(path, body).then(
+    postJson(path, body).then(
       () => {
         setRefused(undefined)
         refresh()
@@ -258,7 +259,7 @@ export function Drills(): VNode {
         A drill starts a small temporary cluster on this machine, injects a failure while clients write and read, and
         then verifies every byte. Your own cluster is not affected.
       </p>
-      {trouble !== undefined && <Trouble error={trouble} />}
+      {trouble !== undefined && <ErrorNote error={trouble} />}
       <div class="panels">
         {drill !== null && (
           <Current

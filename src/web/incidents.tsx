@@ -3,9 +3,9 @@
 import type { VNode } from 'preact'
 import { plural, showBytes, showTime } from '../cli/format.ts'
 import type { LiveState } from '../console/protocol.ts'
-import { useAsked } from './ask.ts'
+import { useQuery } from './ask.ts'
 import { linkTo } from './route.ts'
-import { Panel, Pending, Sign, showAgo, showCount, showShare, showSpan, Table, type Tone } from './labels.tsx'
+import { Panel, Pending, StatusIcon, showAgo, showCount, showShare, showSpan, Table, type Tone } from './labels.tsx'
 import type { Incident, IncidentsPage, ServiceCheck } from '../sdk/api/incident-types.ts'
 
 export interface Step {
@@ -94,7 +94,7 @@ export function IncidentTable({ incidents, nowMs }: IncidentTableProps): VNode {
         {titleOf(incident)}
       </a>,
       <span key="state" class="state">
-        <Sign tone={toneOf(incident)} /> {incident.open ? 'open' : 'closed'}
+        <StatusIcon tone={toneOf(incident)} /> {incident.open ? 'open' : 'closed'}
       </span>,
       showAgo(incident.detectedMs, nowMs),
       spanOf(incident, incident.detectedMs, incident.open),
@@ -148,7 +148,7 @@ function versionOf(state: LiveState | undefined): string {
 }
 
 export function Incidents({ state }: { readonly state: LiveState | undefined }): VNode {
-  const { value, error } = useAsked<IncidentsPage>('/api/incidents', versionOf(state))
+  const { value, error } = useQuery<IncidentsPage>('/api/incidents', versionOf(state))
   return (
     <>
       <h1 tabIndex={-1}>Incidents</h1>
@@ -195,7 +195,7 @@ export function Checks({ checks }: { readonly checks: readonly ServiceCheck[] })
         measured ? show(before) : '–',
         measured ? show(after) : '–',
         <span key="verdict" class="state">
-          <Sign tone={verdictTones[verdict]} /> {word}
+          <StatusIcon tone={verdictTones[verdict]} /> {word}
         </span>,
       ],
     }
@@ -204,7 +204,7 @@ export function Checks({ checks }: { readonly checks: readonly ServiceCheck[] })
 }
 
 export function IncidentView({ id, state }: { readonly id: string; readonly state: LiveState | undefined }): VNode {
-  const { value, error } = useAsked<Incident>(`/api/incident?id=${encodeURIComponent(id)}`, versionOf(state))
+  const { value, error } = useQuery<Incident>(`/api/incident?id=${encodeURIComponent(id)}`, versionOf(state))
   return (
     <>
       <h1 tabIndex={-1}>{value === undefined ? `Incident ${id}` : `Incident ${id}: ${titleOf(value)}`}</h1>

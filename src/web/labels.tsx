@@ -15,7 +15,7 @@ const signs: Readonly<Record<Tone, string>> = {
 }
 
 /** A status icon, distinct in shape as well as colour. Hidden from screen readers: the adjacent text repeats it. */
-export function Sign({ tone }: { readonly tone: Tone }): VNode {
+export function StatusIcon({ tone }: { readonly tone: Tone }): VNode {
   return (
     <svg class={`sign ${tone}`} viewBox="0 0 16 16" aria-hidden="true">
       <path d={signs[tone]} />
@@ -102,10 +102,10 @@ export function Table({ label, head, rows }: TableProps): VNode {
   )
 }
 
-export function Trouble({ error }: { readonly error: string }): VNode {
+export function ErrorNote({ error }: { readonly error: string }): VNode {
   return (
     <p class="trouble" role="alert">
-      <Sign tone="warn" /> {error}
+      <StatusIcon tone="warn" /> {error}
     </p>
   )
 }
@@ -117,6 +117,6 @@ interface PendingProps {
 
 /** Shows a loading note until the value arrives, or the error. */
 export function Pending({ value, error }: PendingProps): VNode | null {
-  if (error !== undefined) return <Trouble error={error} />
+  if (error !== undefined) return <ErrorNote error={error} />
   return value === undefined ? <p class="note">Loading.</p> : null
 }

@@ -6,7 +6,7 @@
 import { useEffect, useState } from 'preact/hooks'
 import type { History, HistoryPoint, LiveState } from '../console/protocol.ts'
 
-const againMs = 2000
+const reconnectMs = 2000
 /** The server normally sends every second. After this much silence the connection counts as lost. */
 const silentMs = 8000
 const chartMs = 15 * 60_000
@@ -41,7 +41,7 @@ export function useLive(): Live {
       })
       feed.addEventListener('error', () => {
         lost()
-        if (feed.readyState === EventSource.CLOSED) again = setTimeout(open, againMs)
+        if (feed.readyState === EventSource.CLOSED) again = setTimeout(open, reconnectMs)
       })
     }
     open()

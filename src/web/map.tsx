@@ -6,7 +6,7 @@
 import type { VNode } from 'preact'
 import { plural, showBytes } from '../cli/format.ts'
 import type { LiveState } from '../console/protocol.ts'
-import { Panel, Sign, showShare, showSpan, type Tone } from './labels.tsx'
+import { Panel, StatusIcon, showShare, showSpan, type Tone } from './labels.tsx'
 
 type Status = NonNullable<LiveState['status']>
 type Node = Status['nodes'][number]
@@ -67,7 +67,7 @@ function StorageNode({ node }: { readonly node: Node }): VNode {
   return (
     <li class={`node ${tone}`}>
       <p>
-        <Sign tone={tone} />
+        <StatusIcon tone={tone} />
         <strong>{id}</strong> <span>{state}</span>
         {health !== 'up' && <span class="silent">no heartbeat for {showSpan(silentMs)}</span>}
         <span class="address">{address}</span>
@@ -127,7 +127,7 @@ export function MetaNodes({ meta }: { readonly meta: readonly Meta[] }): VNode {
     <ul class="metas">
       {meta.map(({ id, address, role, reachable, lowSpace }) => (
         <li key={address}>
-          <Sign tone={!reachable ? 'bad' : lowSpace ? 'warn' : 'good'} />
+          <StatusIcon tone={!reachable ? 'bad' : lowSpace ? 'warn' : 'good'} />
           <strong>{id}</strong> <span>{reachable ? role : 'unreachable'}</span>
           {lowSpace && <span class="why">its disk is almost full</span>}
           {id !== address && <span class="address">{address}</span>}

@@ -5,15 +5,15 @@ import { useState } from 'preact/hooks'
 import { plural, showBytes, showName, showTime } from '../cli/format.ts'
 import type { BucketsPage, LiveState, ObjectPage, ObjectsPage } from '../console/protocol.ts'
 import type { ChunkExplained, ListEntry } from '../sdk/api/types.ts'
-import { useAsked } from './ask.ts'
+import { useQuery } from './ask.ts'
 import { linkTo } from './route.ts'
-import { Panel, Pending, Sign, showCount, Table, type Tone, Trouble } from './labels.tsx'
+import { Panel, Pending, StatusIcon, showCount, Table, type Tone, ErrorNote } from './labels.tsx'
 
 function query(path: string, parameters: Readonly<Record<string, string>>): string {
   return `${path}?${new URLSearchParams(parameters)}`
 }
 
-function Way({ bucket, at }: { readonly bucket: string; readonly at: string }): VNode {
+function Breadcrumbs({ bucket, at }: { readonly bucket: string; readonly at: string }): VNode {
   const parts = at.split(/(?<=\/)/).filter((part) => part !== '')
   const steps = [
     { name: 'buckets', link: linkTo('objects') },
@@ -38,7 +38,7 @@ function Way({ bucket, at }: { readonly bucket: string; readonly at: string }): 
 }
 
 function Buckets(): VNode {
-  const { value, error } = useAsked<BucketsPage>('/api/buckets')
+  const { value, error } = useQuery<BucketsPage>('/api/buckets')
   const rows = (value?.buckets ?? []).map(({ name, objects, bytes, createdMs }) => ({
     key: name,
     cells: [
@@ -89,12 +89,12 @@ function Listing({ bucket, prefix }: { readonly bucket: string; readonly prefix:
   /** The start key of each page visited. The last one is the current page. */
   const [starts, setStarts] = useState<readonly string[]>([''])
   const after = starts.at(-1) ?? ''
-  const { value, error } = useAsked<ObjectsPage>(query('/api/objects', { bucket, prefix, after }))
+  const { value, error } = useQuery<ObjectsPage>(query('/api/objects', { bucket, prefix, after }))
   const last = value?.entries.at(-1)?.key ?? ''
   return (
     <>
       <h1 tabIndex={-1}>Objects</h1>
-      <Way bucket={bucket} at={prefix} />
+      <Breadcrumbs bucket={bucket} at={prefix} />
       <Pending value={value} error={error} />
       {value !== undefined && (
         <Panel title={prefix === '' ? bucket : showName(prefix)} wide>
@@ -131,8 +131,8 @@ function replicaTone(state: string): Tone {
 
 /** The leader's explanation of a chunk's state, fetched on demand. */
 function Why({ id }: { readonly id: string }): VNode {
-  const { value, error } = useAsked<ChunkExplained>(query('/api/chunk', { id }))
-  if (error !== undefined) return <Trouble error={error} />
+  const { value, error } = useQuery<ChunkExplained>(query('/api/chunk', { id }))
+  if (error !== undefined) return <ErrorNote error={error} />
   return <p class="note">{value?.summary ?? 'loading'}</p>
 }
 
@@ -155,7 +155,7 @@ function Chunk({ chunk, number }: { readonly chunk: ObjectPage['chunks'][number]
           const shown = repaired && (state === 'lost' || state === 'corrupt') ? 'replaced' : state
           return (
             <li key={disk}>
-              <Sign tone={replicaTone(shown)} /> <strong>{node}</strong> disk {disk} <span>{shown}</span>
+              <StatusIcon tone={replicaTone(shown)} /> <strong>{node}</strong> disk {disk} <span>{shown}</span>
             </li>
           )
         })}
@@ -174,14 +174,14 @@ interface ObjectViewProps {
 
 function ObjectView({ bucket, name, version }: ObjectViewProps): VNode {
   const [from, setFrom] = useState(0)
-  const { value, error } = useAsked<ObjectPage>(
+  const { value, error } = useQuery<ObjectPage>(
     query('/api/object', { bucket, key: name, from: String(from) }),
     version,
   )
   return (
     <>
       <h1 tabIndex={-1}>{showName(name)}</h1>
-      <Way bucket={bucket} at={name} />
+      <Breadcrumbs bucket={bucket} at={name} />
       <Pending value={value} error={error} />
       {value !== undefined && <ObjectDetails page={value} turn={setFrom} />}
     </>

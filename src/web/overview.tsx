@@ -9,7 +9,7 @@ import { IncidentTable } from './incidents.tsx'
 import type { Live } from './live.ts'
 import { ClusterMap, MetaNodes } from './map.tsx'
 import { linkTo } from './route.ts'
-import { Panel, Sign, showCount, showSpan, type Tone } from './labels.tsx'
+import { Panel, StatusIcon, showCount, showSpan, type Tone } from './labels.tsx'
 
 type Status = NonNullable<LiveState['status']>
 
@@ -91,7 +91,7 @@ function Verdict({ state }: { readonly state: LiveState }): VNode {
   return (
     <section class={`verdict ${tone}`} aria-label="Verdict">
       <div class="word">
-        <Sign tone={tone} />
+        <StatusIcon tone={tone} />
         <div>
           <h1 tabIndex={-1}>{word}</h1>
           <p>{isLive && status !== null ? sentenceOf(status) : troubleOf(state)}</p>

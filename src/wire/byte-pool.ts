@@ -11,19 +11,19 @@ const smallestBytes = 16 * 1024
 const largestBytes = 1024 * 1024
 
 /** Allocates `size` bytes, uninitialized where the platform allows. The caller must overwrite all of them. */
-export const unwritten: (size: number) => Uint8Array =
+export const allocateUninitialized: (size: number) => Uint8Array =
   typeof Buffer === 'undefined' ? (size) => new Uint8Array(size) : (size) => Buffer.allocUnsafeSlow(size)
 
 /** Free buffers of one size and alignment. */
-type Shelf = Uint8Array[]
+type FreeList = Uint8Array[]
 
 export class BytePool {
   readonly #keptBytesMax: number
   /** Indexed by log2 of the buffer size. */
-  readonly #free: Shelf[] = []
-  readonly #freeAligned: Shelf[] = []
+  readonly #free: FreeList[] = []
+  readonly #freeAligned: FreeList[] = []
   /** Buffers in use, with their free list. */
-  readonly #out = new WeakMap<ArrayBufferLike, { readonly memory: Uint8Array; readonly shelf: Shelf }>()
+  readonly #out = new WeakMap<ArrayBufferLike, { readonly memory: Uint8Array; readonly shelf: FreeList }>()
   #keptBytes = 0
 
   constructor(keptBytesMax: number) {
@@ -32,8 +32,8 @@ export class BytePool {
 
   /** Returns `length` uninitialized bytes. */
   take(length: number): Uint8Array {
-    if (length < smallestBytes || length > largestBytes) return unwritten(length)
-    return this.#take(length, this.#free, unwritten)
+    if (length < smallestBytes || length > largestBytes) return allocateUninitialized(length)
+    return this.#take(length, this.#free, allocateUninitialized)
   }
 
   /** Like `take`, but aligned for direct I/O. `make` allocates such memory, each with its own ArrayBuffer. */
@@ -41,7 +41,7 @@ export class BytePool {
     return this.#take(length, this.#freeAligned, make)
   }
 
-  #take(length: number, shelves: Shelf[], make: (size: number) => Uint8Array): Uint8Array {
+  #take(length: number, shelves: FreeList[], make: (size: number) => Uint8Array): Uint8Array {
     const exponent = 32 - Math.clz32(Math.max(length, smallestBytes) - 1)
     const shelf = shelves[exponent] ?? []
     shelves[exponent] = shelf
@@ -63,7 +63,7 @@ export class BytePool {
   }
 
   /** Evicts other sizes first, so that the leftovers of a burst do not displace the size in use. */
-  #makeRoom(inUse: Shelf): void {
+  #makeRoom(inUse: FreeList): void {
     const others = [...this.#free, ...this.#freeAligned].filter((shelf) => shelf !== undefined && shelf !== inUse)
     for (const shelf of [...others, inUse]) {
       while (this.#keptBytes > this.#keptBytesMax && shelf.length > 0) this.#keptBytes -= shelf.pop()?.length ?? 0

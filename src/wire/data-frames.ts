@@ -5,7 +5,7 @@
  * The generated writer grows and copies its buffer, which burdens the garbage collector. These allocate and copy once.
  */
 
-import { unwritten } from './byte-pool.ts'
+import { allocateUninitialized } from './byte-pool.ts'
 import { emptyBytes } from '../base/bytes.ts'
 import type { BulkCodec } from '../ports/net.ts'
 import { type holdfast, v1 } from './messages.ts'
@@ -36,10 +36,10 @@ function putVarint(out: Uint8Array, at: number, value: number): number {
   return position
 }
 
-function layFrame(request: number, bodyTag: number, payload: Uint8Array): Uint8Array {
+function encodeFrame(request: number, bodyTag: number, payload: Uint8Array): Uint8Array {
   const inner = payload.length === 0 ? 0 : 1 + varintSize(payload.length) + payload.length
   const head = request === 0 ? 0 : 1 + varintSize(request)
-  const out = unwritten(head + 1 + varintSize(inner) + inner)
+  const out = allocateUninitialized(head + 1 + varintSize(inner) + inner)
   let at = 0
   if (request !== 0) {
     out[at++] = tagRequest
@@ -56,15 +56,15 @@ function layFrame(request: number, bodyTag: number, payload: Uint8Array): Uint8A
 }
 
 /** Encodes a data frame; undefined for any other message. */
-export function layChunkRequest(message: holdfast.v1.ChunkRequest.$Properties): Uint8Array | undefined {
+export function encodePutData(message: holdfast.v1.ChunkRequest.$Properties): Uint8Array | undefined {
   if (!message.putData) return undefined
-  return layFrame(message.request ?? 0, tagPutData, message.putData.data ?? emptyBytes)
+  return encodeFrame(message.request ?? 0, tagPutData, message.putData.data ?? emptyBytes)
 }
 
 /** Encodes a data frame; undefined for any other message. */
-export function layChunkReply(message: holdfast.v1.ChunkReply.$Properties): Uint8Array | undefined {
+export function encodeGetData(message: holdfast.v1.ChunkReply.$Properties): Uint8Array | undefined {
   if (!message.getData) return undefined
-  return layFrame(message.request ?? 0, tagGetData, message.getData.data ?? emptyBytes)
+  return encodeFrame(message.request ?? 0, tagGetData, message.getData.data ?? emptyBytes)
 }
 
 type RequestIn = ReturnType<typeof v1.ChunkRequest.decode>

@@ -26,7 +26,7 @@ function isAt(bytes: Uint8Array, buffer: Uint8Array, from: number): boolean {
 }
 
 /** Installs the cache in the generated codec. */
-export function readDiskAddressesOnce(codec: Codec): void {
+export function cacheDiskAddresses(codec: Codec): void {
   const known: (Known | undefined)[] = Array.from({ length: slots })
   const { decode } = codec
   codec.decode = (reader, length, ...rest) => {

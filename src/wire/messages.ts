@@ -5,10 +5,10 @@
  */
 
 import './setup.ts'
-import { readDiskAddressesOnce } from './disk-addresses.ts'
+import { cacheDiskAddresses } from './disk-addresses.ts'
 import { holdfast } from './gen/holdfast.js'
 
-readDiskAddressesOnce(holdfast.v1.DiskAddress)
+cacheDiskAddresses(holdfast.v1.DiskAddress)
 
 export const v1: typeof holdfast.v1 = holdfast.v1
 export type { holdfast } from './gen/holdfast.js'

@@ -4,10 +4,10 @@ import protobuf from 'protobufjs/minimal.js'
 import { asStoreError, type Outcome, StoreError } from '../model/errors.ts'
 import { limits } from '../model/limits.ts'
 import type { Method } from '../ports/net.ts'
-import { bulkReply, bulkRequest, isOfPut, layChunkReply, layChunkRequest } from './data-frames.ts'
+import { bulkReply, bulkRequest, isOfPut, encodeGetData, encodePutData } from './data-frames.ts'
 import { type holdfast, v1 } from './messages.ts'
-import { layRaftFrame } from './raft-frames.ts'
-import { callOf, layReply, layRequest, readReply, readRequest, type SessionRequest } from './session-frames.ts'
+import { encodeRaftFrame } from './raft-frames.ts'
+import { callOf, writeReply, writeRequest, readReply, readRequest, type SessionRequest } from './session-frames.ts'
 
 interface Codec<In, Out, From = Uint8Array> {
   encode(message: Out, writer: protobuf.Writer): protobuf.Writer
@@ -88,18 +88,18 @@ const session = method(
   'stream',
   {
     encode: (message: holdfast.v1.MetaRequest.$Properties, writer) =>
-      layRequest(message, writer) ?? v1.MetaRequest.encode(message, writer),
+      writeRequest(message, writer) ?? v1.MetaRequest.encode(message, writer),
     decode: (from) => (from instanceof Uint8Array ? readRequest(from) : undefined) ?? v1.MetaRequest.decode(from),
   },
   {
     encode: (message: holdfast.v1.MetaReply.$Properties, writer) =>
-      layReply(message, writer) ?? v1.MetaReply.encode(message, writer),
+      writeReply(message, writer) ?? v1.MetaReply.encode(message, writer),
     decode: (bytes) => readReply(bytes) ?? v1.MetaReply.decode(bytes),
   },
 )
 
 /** Throws INVALID_ARGUMENT for an oversized message, which would break the shared stream. */
-function fitting(bytes: Uint8Array, what: string, outcome: Outcome): Uint8Array {
+function checkSize(bytes: Uint8Array, what: string, outcome: Outcome): Uint8Array {
   if (bytes.length <= limits.messageBytesMax) return bytes
   const reason = `${what} of ${bytes.length} bytes is larger than the limit of ${limits.messageBytesMax}`
   throw new StoreError('INVALID_ARGUMENT', `${reason}: ask for less at once`, { outcome })
@@ -198,13 +198,13 @@ export const metaMethods = {
   session: {
     ...session,
     encodeRequest: (message) => {
-      const bytes = fitting(session.encodeRequest(message), 'a request', 'definite')
+      const bytes = checkSize(session.encodeRequest(message), 'a request', 'definite')
       // Apply the server's limit on values now, instead of after sending everything.
       if (bytes.length > limits.requestValuesMax) session.decodeRequest(bytes)
       return bytes
     },
     decodeRequest: (bytes) => readOrRefused<SessionRequest>(bytes, session.decodeRequest, refusedRequest),
-    encodeReply: (message) => fitting(session.encodeReply(message), 'an answer', 'unknown'),
+    encodeReply: (message) => checkSize(session.encodeReply(message), 'an answer', 'unknown'),
     decodeReply: (bytes) => readOrRefused(bytes, session.decodeReply, refusedReply),
   } satisfies Method<
     SessionRequest,
@@ -222,8 +222,8 @@ const chunks = method(`${storage}Chunks`, 'stream', v1.ChunkRequest, v1.ChunkRep
 export const storageMethods = {
   chunks: {
     ...chunks,
-    encodeRequest: (message) => layChunkRequest(message) ?? chunks.encodeRequest(message),
-    encodeReply: (message) => layChunkReply(message) ?? chunks.encodeReply(message),
+    encodeRequest: (message) => encodePutData(message) ?? chunks.encodeRequest(message),
+    encodeReply: (message) => encodeGetData(message) ?? chunks.encodeReply(message),
     bulk: { request: bulkRequest, reply: bulkReply, brings: isOfPut },
   } satisfies typeof chunks,
   putChunk: method(`${storage}PutChunk`, 'unary', v1.PutChunkRequest, v1.PutDone),
@@ -238,7 +238,7 @@ export const nodeMethods = {
 const raftMessages = method(`${raft}Messages`, 'stream', v1.RaftFrame, v1.RaftWelcome)
 
 export const raftMethods = {
-  messages: { ...raftMessages, encodeRequest: layRaftFrame } satisfies typeof raftMessages,
+  messages: { ...raftMessages, encodeRequest: encodeRaftFrame } satisfies typeof raftMessages,
   snapshot: method(`${raft}Snapshot`, 'stream', v1.SnapshotPiece, v1.SnapshotDone),
   hello: method(`${raft}Hello`, 'unary', v1.HelloRequest, v1.HelloReply),
   form: method(`${raft}Form`, 'unary', v1.FormRequest, v1.FormReply),

@@ -66,7 +66,7 @@ const besideBody: ReadonlySet<string> = new Set([
 ])
 
 /** Encodes a request with a listed body. Otherwise writes nothing and returns undefined. */
-export function layRequest(
+export function writeRequest(
   message: holdfast.v1.MetaRequest.$Properties,
   writer: protobuf.Writer,
 ): protobuf.Writer | undefined {
@@ -79,7 +79,7 @@ export function layRequest(
   }
   const value: unknown = body === undefined ? undefined : message[body.name]
   if (body === undefined || value === null || value === undefined) return undefined
-  lay(message.call, body, body.request, value, writer)
+  writeBody(message.call, body, body.request, value, writer)
   const { session, sequence, lowest, trace, traceContext, timeoutMs } = message
   if (session) writer.uint32(tagSession).string(session)
   if (sequence) writer.uint32(tagSequence).uint64(sequence)
@@ -91,19 +91,25 @@ export function layRequest(
 }
 
 /** Encodes a reply with a listed body. Otherwise writes nothing and returns undefined. */
-export function layReply(
+export function writeReply(
   message: holdfast.v1.MetaReply.$Properties,
   writer: protobuf.Writer,
 ): protobuf.Writer | undefined {
   const body = byName.get(message.body ?? '')
   const value: unknown = body === undefined ? undefined : message[body.name]
   if (body === undefined || value === null || value === undefined) return undefined
-  lay(message.call, body, body.reply, value, writer)
+  writeBody(message.call, body, body.reply, value, writer)
   if (message.clusterId) writer.uint32(tagClusterId).string(message.clusterId)
   return writer
 }
 
-function lay(call: number | null | undefined, body: Body, codec: Codec, value: unknown, writer: protobuf.Writer): void {
+function writeBody(
+  call: number | null | undefined,
+  body: Body,
+  codec: Codec,
+  value: unknown,
+  writer: protobuf.Writer,
+): void {
   if (call) writer.uint32(tagCall).uint64(call)
   codec.encode(value as never, writer.uint32(tagOf(body.field, lengthDelimited)).fork()).ldelim()
 }

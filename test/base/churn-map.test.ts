@@ -3,14 +3,14 @@
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { expect } from 'chai'
-import { PassingMap, PassingSet } from '../../src/base/churn-map.ts'
+import { ChurnMap, ChurnSet } from '../../src/base/churn-map.ts'
 import { Prng } from '../../src/base/prng.ts'
 
 describe('PassingMap', () => {
   it('is a Map', () => {
     const random = new Prng(7)
     const model = new Map<number, number>()
-    const map = new PassingMap<number, number>()
+    const map = new ChurnMap<number, number>()
     for (let step = 0; step < 20_000; step++) {
       const key = random.below(300)
       if (random.below(5) < 3) {
@@ -31,7 +31,7 @@ describe('PassingSet', () => {
   it('leaves nothing alive that has gone, when its table is in the old generation', () => {
     setFlagsFromString('--expose-gc')
     const collect = runInNewContext('gc') as (options?: { type: 'minor' }) => void
-    const set = new PassingSet<object>()
+    const set = new ChurnSet<object>()
     const line: object[] = []
     const pass = (): void => {
       const item = { payload: Array.from({ length: 200 }, () => 0.5) }

@@ -1,11 +1,11 @@
 /** A waiting line: order, and leaving from anywhere. */
 
 import { expect } from 'chai'
-import { Line } from '../../src/base/line.ts'
+import { LinkedQueue } from '../../src/base/line.ts'
 
 describe('Line', () => {
   it('serves in order and lets anybody leave from anywhere, once', () => {
-    const line = new Line<number>()
+    const line = new LinkedQueue<number>()
     const places = [1, 2, 3, 4, 5].map((item) => line.push(item))
     const leave = (at: number): boolean => line.remove(places[at] as (typeof places)[number])
     expect(leave(2)).to.equal(true)

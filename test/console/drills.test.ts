@@ -2,7 +2,7 @@
 
 import { expect } from 'chai'
 import type { DrillEvent, DrillReport, DrillRunner } from '../../src/drills/types.ts'
-import { DrillDesk } from '../../src/console/drills.ts'
+import { DrillManager } from '../../src/console/drills.ts'
 import type { DrillView } from '../../src/console/protocol.ts'
 import { isStoreError, StoreError } from '../../src/model/errors.ts'
 import { until } from '../support/processes.ts'
@@ -29,11 +29,11 @@ class FakeRunner implements DrillRunner {
 
 describe('console: drills', () => {
   let runner: FakeRunner
-  let desk: DrillDesk
+  let desk: DrillManager
 
   beforeEach(() => {
     runner = new FakeRunner()
-    desk = new DrillDesk(runner)
+    desk = new DrillManager(runner)
   })
 
   afterEach(() => desk.close())

@@ -5,7 +5,7 @@ import { createNodeClock } from '../../src/drivers/system/clock.ts'
 import { type DrillWorld, runDrill } from '../../src/drills/run.ts'
 import type { Scenario } from '../../src/drills/scenarios.ts'
 import { StoreError } from '../../src/model/errors.ts'
-import type { HandAction } from '../../src/ports/fault-injector.ts'
+import type { FaultAction } from '../../src/ports/fault-injector.ts'
 
 const node = (id: string) => {
   const disk = { number: 1, state: 'ok', reason: '', heard: true, reconciled: true, freeForNewBytes: 1 }
@@ -19,7 +19,7 @@ const scenario: Scenario = {
   about: '',
   needs: ['pause', 'resume'],
   recorded: true,
-  aim: () => ({ storage: ['s1'], meta: [] }),
+  selectTargets: () => ({ storage: ['s1'], meta: [] }),
   play: async (stage, { storage }) => {
     await stage.act('pause', storage)
     throw new StoreError('NOT_FOUND', 'nothing was found')
@@ -57,7 +57,7 @@ describe('drills: cleaning up', () => {
         delete: async (name: string) => void buckets.delete(name),
       },
     }
-    const act = async (action: HandAction): Promise<void> => {
+    const act = async (action: FaultAction): Promise<void> => {
       if (action === 'resume') resume()
       done.push(action)
     }

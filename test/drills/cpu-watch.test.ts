@@ -2,7 +2,7 @@
 
 import { expect } from 'chai'
 import { CpuWatch } from '../../src/drills/cpu-watch.ts'
-import type { Hands } from '../../src/ports/fault-injector.ts'
+import type { FaultInjector } from '../../src/ports/fault-injector.ts'
 import { ManualClock } from '../support/fakes/manual-clock.ts'
 import { turn } from '../support/turns.ts'
 
@@ -16,7 +16,7 @@ describe('drills: processor time', () => {
       clock.advance(5000)
       return new Map([['s1', used]])
     }
-    const watch = new CpuWatch(clock, { cpuMs } as unknown as Hands)
+    const watch = new CpuWatch(clock, { cpuMs } as unknown as FaultInjector)
     const work = watch.run()
     for (let i = 0; i < 3; i++) {
       await turn()

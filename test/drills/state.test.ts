@@ -1,7 +1,7 @@
 /** Which clusters a drill leaves alone, and why. */
 
 import { expect } from 'chai'
-import { dangerOf, type Hit, otherFailure } from '../../src/drills/state.ts'
+import { unsafeReason, type Targets, otherFailure } from '../../src/drills/state.ts'
 import { scenarios } from '../../src/drills/scenarios.ts'
 import type { ClusterStatus, StatusNode } from '../../src/sdk/api/admin-types.ts'
 
@@ -18,16 +18,16 @@ const healthy = {
   nodes: [node('s1', 'a'), node('s2', 'b'), node('s3', 'a'), node('s4', 'b')],
 } as unknown as ClusterStatus
 
-const hit = (storage: readonly string[], meta: readonly string[] = []): Hit => ({ storage, meta })
+const hit = (storage: readonly string[], meta: readonly string[] = []): Targets => ({ storage, meta })
 
 describe('drills: the check of the blast radius', () => {
   it('lets a healthy cluster lose what it can lose', () => {
-    expect(dangerOf(healthy, hit(['s1']))).to.equal(undefined)
-    expect(dangerOf(healthy, hit(['s1', 's3']))).to.equal(undefined)
-    expect(dangerOf(healthy, hit([], ['m2']))).to.equal(undefined)
+    expect(unsafeReason(healthy, hit(['s1']))).to.equal(undefined)
+    expect(unsafeReason(healthy, hit(['s1', 's3']))).to.equal(undefined)
+    expect(unsafeReason(healthy, hit([], ['m2']))).to.equal(undefined)
   })
 
-  const refused: readonly [string, Partial<ClusterStatus>, Hit, RegExp][] = [
+  const refused: readonly [string, Partial<ClusterStatus>, Targets, RegExp][] = [
     [
       'more nodes than it can lose',
       { canLose: 1 },
@@ -57,24 +57,24 @@ describe('drills: the check of the blast radius', () => {
     ],
   ]
   for (const [what, change, whom, reason] of refused) {
-    it(`refuses ${what}`, () => expect(dangerOf({ ...healthy, ...change }, whom)).to.match(reason))
+    it(`refuses ${what}`, () => expect(unsafeReason({ ...healthy, ...change }, whom)).to.match(reason))
   }
 
   it('lets every node be restarted one by one where one may go, and refuses it where none may', () => {
-    const restart = scenarios.find((one) => one.name === 'rolling-restart')?.aim(healthy, 1) ?? hit([])
+    const restart = scenarios.find((one) => one.name === 'rolling-restart')?.selectTargets(healthy, 1) ?? hit([])
     expect(restart.storage.length + restart.meta.length).to.equal(7)
-    expect(dangerOf(healthy, restart)).to.equal(undefined)
-    expect(dangerOf({ ...healthy, canLose: 0 }, restart)).to.match(/takes 1 storage node away/)
+    expect(unsafeReason(healthy, restart)).to.equal(undefined)
+    expect(unsafeReason({ ...healthy, canLose: 0 }, restart)).to.match(/takes 1 storage node away/)
   })
 
   it('refuses the power cut of a cluster that is in use, and goes through the nodes by seed', () => {
     const scenario = (name: string) => scenarios.find((one) => one.name === name)
-    expect(dangerOf(healthy, scenario('power-cut')?.aim(healthy, 1) ?? hit([]))).to.be.a('string')
-    const victims = [1, 2, 3, 4].map((seed) => scenario('kill-storage-node')?.aim(healthy, seed).storage[0])
+    expect(unsafeReason(healthy, scenario('power-cut')?.selectTargets(healthy, 1) ?? hit([]))).to.be.a('string')
+    const victims = [1, 2, 3, 4].map((seed) => scenario('kill-storage-node')?.selectTargets(healthy, seed).storage[0])
     expect(new Set(victims).size).to.equal(4)
-    expect(scenario('lose-zone')?.aim(healthy, 0)).to.deep.equal(hit(['s1', 's3']))
+    expect(scenario('lose-zone')?.selectTargets(healthy, 0)).to.deep.equal(hit(['s1', 's3']))
     const oneZone = { ...healthy, nodes: [node('s1', 'a'), node('s2', 'a')] }
-    expect(() => scenario('lose-zone')?.aim(oneZone, 0)).to.throw(/all storage nodes are in one zone/)
+    expect(() => scenario('lose-zone')?.selectTargets(oneZone, 0)).to.throw(/all storage nodes are in one zone/)
   })
 
   it('tells a failure of something else from its own', () => {

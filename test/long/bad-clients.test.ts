@@ -7,7 +7,7 @@
 import { randomBytes } from 'node:crypto'
 import { connect as connectTcp, type Socket } from 'node:net'
 import { expect } from 'chai'
-import { headBytes, kinds, layHello, messageBytesMax, putHead } from '../../src/drivers/lane/frames.ts'
+import { headBytes, kinds, encodeHello, messageBytesMax, putHead } from '../../src/drivers/lane/frames.ts'
 import { connect } from '../../src/main/index.ts'
 import type { Store } from '../../src/sdk/api/types.ts'
 import { TestCluster } from '../support/cluster.ts'
@@ -169,7 +169,7 @@ describe('real processes: lanes that go wrong', () => {
     }
     await putAndGet()
     const before = residentMiB(pid) ?? 0
-    const hello = layHello('/holdfast.v1.Storage/Chunks')
+    const hello = encodeHello('/holdfast.v1.Storage/Chunks')
     const head = (kind: number, length: number): Buffer => {
       const out = Buffer.alloc(headBytes)
       putHead(out, 0, kind, length, 1)

@@ -7,7 +7,7 @@
 import { expect } from 'chai'
 import { createNodeClock } from '../../src/drivers/system/clock.ts'
 import { runDrill } from '../../src/drills/run.ts'
-import { troubleOf } from '../../src/drills/state.ts'
+import { firstProblem } from '../../src/drills/state.ts'
 import type { DrillReport, TimelineName } from '../../src/drills/types.ts'
 import { DrillCluster } from '../../src/main/drill/cluster.ts'
 import { findScenario } from '../../src/main/drill/runner.ts'
@@ -41,7 +41,7 @@ describe('long: times of drills', () => {
   async function drill(name: string, disposable = false): Promise<{ report: DrillReport; onlooker: Onlooker }> {
     await until('nothing is open', async () => {
       const status = await store.admin.status()
-      return status.canLose > 0 && troubleOf(status) === undefined && status.incidents.every(({ open }) => !open)
+      return status.canLose > 0 && firstProblem(status) === undefined && status.incidents.every(({ open }) => !open)
     })
     const onlooker = await Onlooker.start(cluster.meta)
     try {

@@ -9,7 +9,7 @@ import { join } from 'node:path'
 import { expect } from 'chai'
 import { scenarios } from '../../src/drills/scenarios.ts'
 import type { DrillReport } from '../../src/drills/types.ts'
-import { drillOnOwnCluster } from '../../src/main/drill/runner.ts'
+import { drillOnTemporaryCluster } from '../../src/main/drill/runner.ts'
 import { type Ended, freePort, type Running, runCli, runCommand, spawnCli, until } from '../support/processes.ts'
 
 /** What a machine that does other things cannot promise. */
@@ -33,7 +33,7 @@ async function drillDirectories(): Promise<string[]> {
 describe('long: drills', () => {
   for (const { name } of scenarios) {
     it(`${name} loses nothing and ends`, async () => {
-      check(await drillOnOwnCluster({ scenario: name, ...quick }, () => undefined))
+      check(await drillOnTemporaryCluster({ scenario: name, ...quick }, () => undefined))
     })
   }
 

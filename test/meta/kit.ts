@@ -11,7 +11,7 @@ import type { CallContext, Duplex, Method, NetServer, Traffic } from '../../src/
 import type { Leadership } from '../../src/meta/control/leadership.ts'
 import type { AwaitedDisk } from '../../src/meta/control/reconcile/reconcile.ts'
 import type { HeldBack } from '../../src/meta/control/reconcile/strays.ts'
-import type { NodeDirection } from '../../src/meta/control/placement/node-actions.ts'
+import type { NodeActionRequest } from '../../src/meta/control/placement/node-actions.ts'
 import { createCalls } from '../../src/meta/rpc/handlers.ts'
 import { createMachine, type MetaMachine } from '../../src/meta/state/machine.ts'
 import { type MetaService, serveMeta } from '../../src/meta/rpc/serve.ts'
@@ -97,9 +97,9 @@ class FakeControl {
       },
       reconcile: { strays: { heldBack: this.heldBack() }, isCompared: () => false },
       leases: { openCount: this.leases },
-      scrub: { status: () => this.scrubStatus(), direct: this.directScrub.bind(this) },
+      scrub: { status: () => this.scrubStatus(), run: this.directScrub.bind(this) },
       repairReport: { details: () => this.repairStatus(), heldByPause: () => this.heldByPause() },
-      nodeDirector: { direct: this.directNode.bind(this) },
+      nodeAdmin: { run: this.directNode.bind(this) },
       status: { run: () => this.status() },
       place: this.place.bind(this),
       reported: (...report: unknown[]) => this.reported.push(report),
@@ -142,7 +142,7 @@ class FakeControl {
     }))
   }
 
-  restartMends(): boolean {
+  restartRepairs(): boolean {
     return false
   }
 
@@ -151,13 +151,13 @@ class FakeControl {
   }
 
   readonly directed: string[] = []
-  readonly directions: NodeDirection[] = []
+  readonly directions: NodeActionRequest[] = []
 
   scrubStatus() {
     return Promise.resolve({ found: 3 })
   }
 
-  directNode(direction: NodeDirection) {
+  directNode(direction: NodeActionRequest) {
     this.directions.push(direction)
     return Promise.resolve({ done: true, impact: { chunks: 3 } })
   }

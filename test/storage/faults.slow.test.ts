@@ -9,7 +9,7 @@ import { StoreError } from '../../src/model/errors.ts'
 import { fenceOf } from '../../src/model/fence.ts'
 import type { ExtentFile } from '../../src/ports/extents.ts'
 import type { IoKind } from '../../src/core/health/disk.ts'
-import { lostDisk } from '../../src/storage/unavailable-disk.ts'
+import { unavailableDisk } from '../../src/storage/unavailable-disk.ts'
 import type { DiskEngine } from '../../src/storage/types.ts'
 import type { holdfast } from '../../src/wire/messages.ts'
 import { storageMethods } from '../../src/wire/methods.ts'
@@ -40,7 +40,7 @@ async function flipStored(engine: DiskEngine | undefined, bytes: Uint8Array): Pr
 /** A disk that holds nothing, and fails when told to because an I/O of that kind does not return. */
 function hangable(number: number): { engine: DiskEngine; hang: (kind: IoKind) => void } {
   const id = String(number).repeat(32)
-  const lost = lostDisk({ id, path: `/d${number}`, clusterId, clusterIncarnation: 1, reason: '' })
+  const lost = unavailableDisk({ id, path: `/d${number}`, clusterId, clusterIncarnation: 1, reason: '' })
   const failing: ((reason: Error) => void)[] = []
   let hungIn: IoKind | undefined
   const engine: DiskEngine = {
@@ -101,7 +101,7 @@ describe('storage node in trouble', () => {
   it('ends too when the one that hangs never was open', async () => {
     const disk = hangable(1)
     const identity = { id: '2'.repeat(32), path: '/d2', clusterId, clusterIncarnation: 1 }
-    const lost = lostDisk({ ...identity, reason: 'no answer', hungIn: 'index' })
+    const lost = unavailableDisk({ ...identity, reason: 'no answer', hungIn: 'index' })
     await world.readyNode('s1', { engines: [disk.engine], late: [Promise.resolve({ engines: [lost], faults: [] })] })
     await until(() => world.meta.heartbeats().at(-1)?.disks.length === 2, 'both are told')
     expect(world.fatals).deep.equal([])

@@ -3,7 +3,7 @@
  * At most one run is active and one queued, even if callers cancel and retry.
  */
 
-export class Joint<T> {
+export class Coalescer<T> {
   readonly #work: () => Promise<T>
   #running: Promise<unknown> = Promise.resolve()
   #next: Promise<T> | undefined

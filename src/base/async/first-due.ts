@@ -2,17 +2,17 @@
 
 import type { Timer, TimerClock } from './pause-aware-clock.ts'
 
-export class FirstDue {
+export class DeadlineTimer {
   readonly #clock: TimerClock
-  readonly #look: (nowMs: number) => number
+  readonly #onDue: (nowMs: number) => number
   #timer: Timer | undefined
   #dueMs = Number.POSITIVE_INFINITY
   #stopped = false
 
   /** `onDue` handles the items due at `nowMs` (monotonic) and returns the next deadline, or infinity. */
-  constructor(clock: TimerClock, look: (nowMs: number) => number) {
+  constructor(clock: TimerClock, onDue: (nowMs: number) => number) {
     this.#clock = clock
-    this.#look = look
+    this.#onDue = onDue
   }
 
   /** Registers a deadline on the monotonic clock. */
@@ -22,7 +22,7 @@ export class FirstDue {
     this.#dueMs = dueMs
     this.#timer = this.#clock.after(Math.max(0, dueMs - this.#clock.monotonicMs()), () => {
       this.#dueMs = Number.POSITIVE_INFINITY
-      this.watch(this.#look(this.#clock.monotonicMs()))
+      this.watch(this.#onDue(this.#clock.monotonicMs()))
     })
   }
 

@@ -3,16 +3,16 @@
  * warns about so many listeners and scans them all for each new one. A removed handler is not retained.
  */
 
-import { PassingSet } from '../churn-map.ts'
+import { ChurnSet } from '../churn-map.ts'
 
-const fanOut = new WeakMap<AbortSignal, PassingSet<() => void>>()
+const fanOut = new WeakMap<AbortSignal, ChurnSet<() => void>>()
 
 /**
  * A separate function because the listener lives as long as the signal. A closure created in `onAbort` would retain the
  * first handler, and with it the bytes of a finished upload.
  */
-function fanOutOf(signal: AbortSignal): PassingSet<() => void> {
-  const handlers = new PassingSet<() => void>()
+function fanOutOf(signal: AbortSignal): ChurnSet<() => void> {
+  const handlers = new ChurnSet<() => void>()
   const onEvent = (): void => {
     for (const one of handlers) one()
   }

@@ -4,7 +4,7 @@
  * Invariants: a small request never overtakes a large one, so no waiter starves. An aborted waiter leaves at once and acquires nothing.
  */
 
-import { Line } from '../line.ts'
+import { LinkedQueue } from '../line.ts'
 import { onAbort } from './on-abort.ts'
 
 type ErrorOf = (signal: AbortSignal) => Error
@@ -21,7 +21,7 @@ export function abortErrorFor(what: string): () => Error {
 }
 
 export class WaitQueue<T> {
-  readonly #waiters = new Line<Waiter<T>>()
+  readonly #waiters = new LinkedQueue<Waiter<T>>()
   readonly #tryAcquire: (amount: number) => T | undefined
   readonly #errorOf: ErrorOf
 

@@ -19,7 +19,7 @@ export function parseSize(text: string, option: string): number {
 }
 
 /** Rejects a literal 0 with USAGE. The user means "allow nothing", but the cluster reads 0 as "no limit". */
-function boundOf(value: number, text: string, option: string): number {
+function checkedLimit(value: number, text: string, option: string): number {
   if (value > 0 || text === 'none') return value
   throw new StoreError('USAGE', `${option} ${quote(text)} would allow nothing: use 1 or more, or none for no limit`)
 }
@@ -30,7 +30,7 @@ function parseCount(text: string, option: string): number {
   if (Number.isNaN(value)) {
     throw new StoreError('USAGE', `${option} ${quote(text)} is not a count: write for example 1000000 or none`)
   }
-  return boundOf(value, text, option)
+  return checkedLimit(value, text, option)
 }
 
 function showQuotas(quotas: readonly QuotaEntry[]): string {
@@ -58,7 +58,7 @@ async function setQuota(run: Run, named: string | undefined, flags: QuotaFlags):
     throw new StoreError('USAGE', 'no limit was given: give --bytes SIZE, --objects N, or both ("none" removes one)')
   }
   const bytes =
-    flags.bytes === undefined ? undefined : boundOf(parseSize(flags.bytes, '--bytes'), flags.bytes, '--bytes')
+    flags.bytes === undefined ? undefined : checkedLimit(parseSize(flags.bytes, '--bytes'), flags.bytes, '--bytes')
   const objects = flags.objects === undefined ? undefined : parseCount(flags.objects, '--objects')
   const unitWarning = bareSizeWarning(flags.bytes ?? '')
   if (unitWarning !== undefined) warn(run.surroundings, `--bytes: ${unitWarning}`)
@@ -209,7 +209,7 @@ function addDeletes(program: Command, surroundings: Surroundings): void {
     )
 }
 
-export function addOperateCommands(program: Command, surroundings: Surroundings): void {
+export function addClusterCommands(program: Command, surroundings: Surroundings): void {
   addQuota(program, surroundings)
   addUpgrade(program, surroundings)
   addDeletes(program, surroundings)

@@ -19,7 +19,7 @@ import {
 import { testWriting, type WriteReport } from './doctor-writes.ts'
 import { plural, showName, showTime } from '../format.ts'
 import { showEta } from './repair.ts'
-import { isLeaderless, screenMs, showSpare, statusWithin } from './status.ts'
+import { isLeaderless, screenMs, showFailureTolerance, statusWithin } from './status.ts'
 
 interface Finding {
   readonly code: string
@@ -93,7 +93,7 @@ async function impactOf(run: Run, status: ClusterStatus, writes: WriteReport): P
   const short = chunks.degraded - chunks.lost
   if (chunks.degraded === 0) impact.push('every chunk is fully replicated')
   else if (short > 0) impact.push(`${plural(short, 'chunk')} under-replicated${eta.join('')}`)
-  impact.push(`can lose: ${showSpare(status)}`)
+  impact.push(`can lose: ${showFailureTolerance(status)}`)
   return impact
 }
 

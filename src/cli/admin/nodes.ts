@@ -173,9 +173,9 @@ function parseDisk(text: string | undefined): number | undefined {
   throw new StoreError('USAGE', `--disk ${quote(text)} is not a disk number: "holdfast node show ID" lists them`)
 }
 
-type Direction = 'maintenance' | 'activate' | 'drain' | 'remove'
+type NodeAction = 'maintenance' | 'activate' | 'drain' | 'remove'
 
-const outcomes: Readonly<Record<Exclude<Direction, 'remove'>, string>> = {
+const outcomes: Readonly<Record<Exclude<NodeAction, 'remove'>, string>> = {
   maintenance:
     'is in maintenance: it receives no new chunks, and its chunks are not re-replicated while a majority of their replicas is up; maintenance ends after',
   activate: 'is active',
@@ -192,32 +192,32 @@ function removed(id: string, disk: number | undefined, { lost }: NodeImpact): st
   return `${what}: ${given}; its other chunks are re-replicated from the other nodes`
 }
 
-async function direct(run: Run, direction: Direction, id: string, flags: NodeFlags): Promise<void> {
+async function runAction(run: Run, action: NodeAction, id: string, flags: NodeFlags): Promise<void> {
   const { nodes } = run.store.admin
   const force = flags.yes === true
   const disk = parseDisk(flags.disk)
   const givenMs = flags.for === undefined ? maintenanceDefaultMs : parseTime(flags.for, '--for', maintenanceMaxMs)
-  const forMs = direction === 'maintenance' ? givenMs : undefined
-  const directed: NodeDirected = await nodes[direction](id, { ...run.limits, force, disk, forMs })
+  const forMs = action === 'maintenance' ? givenMs : undefined
+  const directed: NodeDirected = await nodes[action](id, { ...run.limits, force, disk, forMs })
   if (!directed.done) {
     // With --json, scripts get the same impact report that the error describes.
     if (run.json) run.result({ node: id, ...directed }, '')
     const { nodes: all } = await run.store.admin.status(run.limits)
-    throw refusal(direction, id, directed.impact, all)
+    throw refusal(action, id, directed.impact, all)
   }
   const ends = forMs === undefined ? '' : ` ${showSeconds(Math.ceil(forMs / 1000))}`
-  const text = direction === 'remove' ? removed(id, disk, directed.impact) : `node ${id} ${outcomes[direction]}${ends}`
+  const text = action === 'remove' ? removed(id, disk, directed.impact) : `node ${id} ${outcomes[action]}${ends}`
   run.result({ node: id, ...directed }, text)
 }
 
-function refusal(direction: Direction, id: string, impact: NodeImpact, nodes: ClusterStatus['nodes']): StoreError {
+function refusal(action: NodeAction, id: string, impact: NodeImpact, nodes: ClusterStatus['nodes']): StoreError {
   const isDown = nodes.some((node) => node.id === id && node.health === 'down')
-  const first = direction !== 'remove' ? 'wait for repair, add a node' : isDown ? 'bring it back' : 'drain it first'
+  const first = action !== 'remove' ? 'wait for repair, add a node' : isDown ? 'bring it back' : 'drain it first'
   const why =
-    direction === 'drain'
+    action === 'drain'
       ? `${whyNotDrained(id, impact, nodes)}, or give --yes to move what can be moved`
       : `${showImpact(impact)}: ${first}, or give --yes`
-  return new StoreError('CONDITION_FAILED', `not done: ${direction} ${id}: ${why}`)
+  return new StoreError('CONDITION_FAILED', `not done: ${action} ${id}: ${why}`)
 }
 
 /** Explains why a drain would be incomplete or harmful. */
@@ -255,14 +255,14 @@ export function addNodeCommands(program: Command, surroundings: Surroundings): v
   withCommon(node.command('show <id>'))
     .description('show a node, its disks, and the impact of losing it')
     .action((id: string, flags: CommonOptions) => runWithStore(surroundings, flags, (run) => showNode(run, id)))
-  const add = (direction: Direction, description: string, ...lines: readonly string[]): Command => {
-    const command = withCommon(node.command(`${direction} <id>`)).description(description)
-    if (direction !== 'activate')
+  const add = (action: NodeAction, description: string, ...lines: readonly string[]): Command => {
+    const command = withCommon(node.command(`${action} <id>`)).description(description)
+    if (action !== 'activate')
       command.option('--yes', 'proceed even if chunks fall below their minimum replicas or puts would be refused')
     return command
       .addHelpText('after', examples(...lines))
       .action((id: string, flags: NodeFlags) =>
-        runWithStore(surroundings, flags, (run) => direct(run, direction, id, flags)),
+        runWithStore(surroundings, flags, (run) => runAction(run, action, id, flags)),
       )
   }
   add(

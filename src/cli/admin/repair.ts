@@ -39,7 +39,7 @@ function showHeadline(repair: RepairDetails): string {
   return parts.length === 0 ? 'repair: nothing to do' : `repair: ${parts.join('; ')}`
 }
 
-function showPace({ preset, rateMax, budget, budgetReason, bytesPerSecond }: RepairDetails): string[][] {
+function showRate({ preset, rateMax, budget, budgetReason, bytesPerSecond }: RepairDetails): string[][] {
   const now = bytesPerSecond === 0 ? 'idle' : `${showBytes(bytesPerSecond)}/s`
   const allowed = budget === null ? 'none' : `${showBytes(budget)}/s (${budgetReason})`
   return [
@@ -59,7 +59,7 @@ export function showRepair(repair: RepairDetails): string {
     parts.push(`  !  ${hold}: repairs of class ${from} and lower are held: ${reason}; ${ends}`)
   }
   const queue = Object.entries(repair.queue).map(([name, count]) => [name, String(count)])
-  parts.push('', table([], showPace(repair)), '', table(['CLASS', 'CHUNKS'], queue, ['CHUNKS']))
+  parts.push('', table([], showRate(repair)), '', table(['CLASS', 'CHUNKS'], queue, ['CHUNKS']))
   const parked = Object.entries(repair.parked).filter(([, count]) => count > 0)
   if (parked.length > 0) {
     const rows = parked.map(([reason, count]) => [reason, String(count)])

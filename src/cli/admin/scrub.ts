@@ -83,7 +83,7 @@ export function showScrub(scrub: ScrubDetails): string {
 
 const done = { start: 'started', pause: 'paused for up to 24 hours', resume: 'resumed' } as const
 
-function showDirected(action: keyof typeof done, { disks, refused }: ScrubDirected): string {
+function showActionResult(action: keyof typeof done, { disks, refused }: ScrubDirected): string {
   return [`scrub of ${plural(disks, 'disk')}: ${done[action]}`, ...refused.map((line) => `! failed on ${line}`)].join(
     '\n',
   )
@@ -95,7 +95,7 @@ interface NodeFlags extends CommonOptions {
 
 async function direct(run: Run, action: keyof typeof done, node: string | undefined): Promise<void> {
   const directed = await run.store.admin.scrub[action](node, run.limits)
-  run.result(directed, showDirected(action, directed))
+  run.result(directed, showActionResult(action, directed))
   if (directed.refused.length > 0) throw new ExitWith(errorTable.UNAVAILABLE.exit)
 }
 

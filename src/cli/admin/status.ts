@@ -103,7 +103,7 @@ export async function statusWithin(run: Run, allowedMs: number): Promise<Cluster
 }
 
 /** Describes how many nodes can fail now without loss of data or of the metadata service. */
-export function showSpare({ canLose, chunks, meta, nodes }: ClusterStatus): string {
+export function showFailureTolerance({ canLose, chunks, meta, nodes }: ClusterStatus): string {
   const storage =
     chunks.total === 0 || (nodes.length > 0 && canLose >= nodes.length)
       ? 'nothing is stored yet'
@@ -145,7 +145,7 @@ export function showStatus(status: ClusterStatus): string {
           'chunks',
           `${chunks.total}: ${chunks.full} healthy, ${chunks.degraded - chunks.lost} under-replicated${chunks.lastCopy > 0 ? ` (${lastCopies})` : ''}, ${chunks.lost} lost${chunks.lost >= lostCountedMax ? ', possibly more: "holdfast fsck" counts them' : ''}`,
         ],
-        ['can lose', showSpare(status)],
+        ['can lose', showFailureTolerance(status)],
         ['scrub', status.scrub === null ? 'unknown' : showScrubLine(status.scrub)],
         [
           'repair',

@@ -25,7 +25,7 @@ function rateOf(bytes: number, seconds: number, cpu: NodeJS.CpuUsage): Rate {
  * Appends `bytes` in total to `files` files concurrently, with an fdatasync after each write of `blockBytes`. Removes
  * the files afterwards, even if aborted.
  */
-export async function appendFloor(
+export async function appendBaseline(
   directory: string,
   bytes: number,
   files: number,
@@ -60,7 +60,7 @@ export async function appendFloor(
 }
 
 /** Sends `bytes` over one loopback TCP connection within this process, in 512 KiB writes. */
-export async function tcpFloor(bytes: number): Promise<Rate> {
+export async function tcpBaseline(bytes: number): Promise<Rate> {
   const block = Buffer.alloc(512 << 10, 0x5a)
   const startCpu = process.cpuUsage()
   const start = process.hrtime.bigint()

@@ -25,7 +25,7 @@ import {
 } from './shared.ts'
 import { closedLoop, type LoopFigures, type LoopPlan } from './closed-loop.ts'
 import { type CommonOptions, type Run, runWithStore, type Surroundings, withCommon } from '../context.ts'
-import { appendFloor, dropPageCache, type Rate, tcpFloor } from './baselines.ts'
+import { appendBaseline, dropPageCache, type Rate, tcpBaseline } from './baselines.ts'
 import { examples, showBytes, table } from '../format.ts'
 import { putOptions } from '../put-options.ts'
 import { parseSize } from '../admin/cluster.ts'
@@ -33,9 +33,9 @@ import { parseSize } from '../admin/cluster.ts'
 /** Payloads are windows into a random buffer that is this much longer, so that consecutive payloads differ. */
 const payloadSlack = 64 * 1024
 const bucketDefault = 'holdfast-bench'
-const floorMiB = { large: 512, small: 8 }
+const baselineMiB = { large: 512, small: 8 }
 /** Every baseline write waits for a sync, so 8 MiB of single bytes would take hours. */
-const floorWritesMax = 2048
+const baselineWritesMax = 2048
 
 type Work = 'put' | 'get'
 
@@ -179,28 +179,28 @@ async function clean({ store }: Run, bucket: string, prefixes: ReadonlySet<strin
 }
 
 /** The baselines for one object size. */
-interface Floors {
+interface Baselines {
   readonly disk: Rate
   /** The rate of user bytes when each replica is written to its own file. */
   readonly copies: Rate
   readonly tcp: Rate
 }
 
-async function measureFloors(plans: readonly Plan[], signal: AbortSignal): Promise<Map<number, Floors>> {
-  const tcp = await tcpFloor(1 << 30)
-  const floors = new Map<number, Floors>()
+async function measureBaselines(plans: readonly Plan[], signal: AbortSignal): Promise<Map<number, Baselines>> {
+  const tcp = await tcpBaseline(1 << 30)
+  const floors = new Map<number, Baselines>()
   for (const plan of plans) {
-    if (!floors.has(plan.bytes)) floors.set(plan.bytes, { ...(await diskFloors(plan, signal)), tcp })
+    if (!floors.has(plan.bytes)) floors.set(plan.bytes, { ...(await diskBaselines(plan, signal)), tcp })
   }
   return floors
 }
 
-async function diskFloors(plan: Plan, signal: AbortSignal): Promise<Omit<Floors, 'tcp'>> {
+async function diskBaselines(plan: Plan, signal: AbortSignal): Promise<Omit<Baselines, 'tcp'>> {
   const block = Math.min(plan.bytes, 4 << 20)
-  const total = Math.min((block < 1 << 20 ? floorMiB.small : floorMiB.large) << 20, floorWritesMax * block)
+  const total = Math.min((block < 1 << 20 ? baselineMiB.small : baselineMiB.large) << 20, baselineWritesMax * block)
   const copies = plan.replicas ?? copiesDefault
-  const disk = await appendFloor(tmpdir(), total, 1, block, signal)
-  const written = await appendFloor(tmpdir(), total, copies, block, signal)
+  const disk = await appendBaseline(tmpdir(), total, 1, block, signal)
+  const written = await appendBaseline(tmpdir(), total, copies, block, signal)
   return { disk, copies: perCopies(written, copies) }
 }
 
@@ -217,15 +217,15 @@ export interface Outcome extends LoopFigures {
   readonly write?: Plan['write']
 }
 
-type FloorsBySize = ReadonlyMap<number, Floors>
+type BaselinesBySize = ReadonlyMap<number, Baselines>
 
 /** The ratio to the baseline: all replicas on disk for a put, one TCP connection for a get. */
-function ofFloor({ work, size, megabytesPerSecond }: Outcome, floors: FloorsBySize): number | undefined {
+function baselineRatio({ work, size, megabytesPerSecond }: Outcome, floors: BaselinesBySize): number | undefined {
   const floor = floors.get(size)?.[work === 'put' ? 'copies' : 'tcp']
   return floor === undefined ? undefined : megabytesPerSecond / floor.megabytesPerSecond
 }
 
-function floorRows(floors: FloorsBySize): string[][] {
+function baselineRows(floors: BaselinesBySize): string[][] {
   const row = (name: string, { megabytesPerSecond, cpuSecondsPerGigabyte }: Rate): string[] => {
     return [`this machine: ${name}`, short(megabytesPerSecond), '', '', '', short(cpuSecondsPerGigabyte), '']
   }
@@ -240,7 +240,7 @@ function floorRows(floors: FloorsBySize): string[][] {
   return rows
 }
 
-export function showFigures(outcomes: readonly Outcome[], floors: FloorsBySize): string {
+export function showFigures(outcomes: readonly Outcome[], floors: BaselinesBySize): string {
   const rows = outcomes.map((one) => {
     const { work, size, inFlight, write, megabytesPerSecond, perSecond, p50Ms, p99Ms, cpuSeconds } = one
     const concern = write === undefined ? '' : `, write ${write}`
@@ -248,10 +248,10 @@ export function showFigures(outcomes: readonly Outcome[], floors: FloorsBySize):
     if (one.operations === 0) return [`${name}: no operation completed, use a longer --time`, '', '', '', '', '', '']
     const rate = [short(megabytesPerSecond), whole(perSecond), short(p50Ms), short(p99Ms)]
     const cpu = short(cpuSeconds / ((one.operations * size) / 1e9))
-    return [name, ...rate, cpu, ofFloor(one, floors)?.toFixed(2) ?? '']
+    return [name, ...rate, cpu, baselineRatio(one, floors)?.toFixed(2) ?? '']
   })
   const header = ['WORK', 'MB/S', 'PER S', 'P50 MS', 'P99 MS', 'CLIENT CPU S/GB', 'VS BASELINE']
-  return table(header, [...rows, ...floorRows(floors)], header.slice(1))
+  return table(header, [...rows, ...baselineRows(floors)], header.slice(1))
 }
 
 async function bench(run: Run, flags: BenchFlags, works: readonly Work[]): Promise<void> {
@@ -259,7 +259,7 @@ async function bench(run: Run, flags: BenchFlags, works: readonly Work[]): Promi
   const { bucket } = flags
   const isOurs = (await makeBucket(run, bucket)) || bucket === bucketDefault
   const outcomes: Outcome[] = []
-  let floors: FloorsBySize = new Map()
+  let floors: BaselinesBySize = new Map()
   try {
     for (const plan of plans) {
       const { bytes: size, inFlight, write } = plan
@@ -268,11 +268,11 @@ async function bench(run: Run, flags: BenchFlags, works: readonly Work[]): Promi
         outcomes.push({ work, size, inFlight, ...(work === 'put' ? { write } : {}), ...figures })
       }
     }
-    if (wantsBaselines(flags)) floors = await measureFloors(plans, run.limits.signal)
+    if (wantsBaselines(flags)) floors = await measureBaselines(plans, run.limits.signal)
   } finally {
     if (flags.keep !== true) await clean(run, bucket, new Set(plans.map(prefixOf)), isOurs)
   }
-  const runs = outcomes.map((one) => ({ ...one, ofFloor: ofFloor(one, floors), floors: floors.get(one.size) }))
+  const runs = outcomes.map((one) => ({ ...one, ofFloor: baselineRatio(one, floors), floors: floors.get(one.size) }))
   run.result({ runs }, showFigures(outcomes, floors))
 }
 

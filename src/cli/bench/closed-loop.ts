@@ -97,7 +97,7 @@ export async function closedLoop(
   let figures: LoopFigures | undefined
   let next = 0
   let over = false
-  const lane = async (): Promise<void> => {
+  const worker = async (): Promise<void> => {
     while (!over) {
       const startMs = performance.now()
       if (!(await operation(next++))) return
@@ -118,13 +118,13 @@ export async function closedLoop(
     (plan.warmSeconds + plan.seconds) * 1000,
   )
   try {
-    const lanes = Array.from({ length: plan.inFlight }, () =>
-      lane().catch((error: unknown) => {
+    const workers = Array.from({ length: plan.inFlight }, () =>
+      worker().catch((error: unknown) => {
         over = true
         throw error
       }),
     )
-    const ended = await Promise.allSettled(lanes)
+    const ended = await Promise.allSettled(workers)
     const failed = ended.find((one) => one.status === 'rejected')
     if (failed !== undefined) throw failed.reason
     return figures ?? count.figures(plan, count.lastMs)

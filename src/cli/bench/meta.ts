@@ -12,13 +12,13 @@ import type { Command } from 'commander'
 import { deleteBelow, type LoopFlags, parseLoop, short, wantsBaselines, whole, withBaselineOptions } from './shared.ts'
 import { closedLoop, type LoopFigures, type LoopPlan } from './closed-loop.ts'
 import { type CommonOptions, type Run, runWithStore, type Surroundings, withCommon } from '../context.ts'
-import { appendFloor } from './baselines.ts'
+import { appendBaseline } from './baselines.ts'
 import { examples, showBytes, table } from '../format.ts'
 
 const metadataBytes = 1024
 const names = 1024
 /** Takes seconds on a slow disk, and is a large enough sample on a fast one. */
-const floorAppends = 2048
+const baselineAppends = 2048
 
 type MetaFlags = CommonOptions & LoopFlags
 
@@ -27,7 +27,7 @@ export interface MetaOutcome extends LoopFigures {
   readonly inFlight: number
 }
 
-export interface MetaFloors {
+export interface MetaBaselines {
   /** Sequential synced appends to one file, each the size of a commit's metadata. */
   readonly appends: { readonly perSecond: number; readonly cpuSeconds: number; readonly operations: number }
 }
@@ -56,25 +56,25 @@ async function measureMeta(run: Run, loop: Omit<LoopPlan, 'bytes'>, bucket: stri
   ]
 }
 
-async function measureFloors(signal: AbortSignal): Promise<MetaFloors> {
-  const bytes = floorAppends * metadataBytes
-  const { megabytesPerSecond, cpuSecondsPerGigabyte } = await appendFloor(tmpdir(), bytes, 1, metadataBytes, signal)
+async function measureBaselines(signal: AbortSignal): Promise<MetaBaselines> {
+  const bytes = baselineAppends * metadataBytes
+  const { megabytesPerSecond, cpuSecondsPerGigabyte } = await appendBaseline(tmpdir(), bytes, 1, metadataBytes, signal)
   const perSecond = (megabytesPerSecond * 1e6) / metadataBytes
-  return { appends: { perSecond, cpuSeconds: (cpuSecondsPerGigabyte * bytes) / 1e9, operations: floorAppends } }
+  return { appends: { perSecond, cpuSeconds: (cpuSecondsPerGigabyte * bytes) / 1e9, operations: baselineAppends } }
 }
 
 /** Only commits have a baseline, because reads do not use the disk. */
-function ofFloor({ work, perSecond }: MetaOutcome, floors: MetaFloors | undefined): number | undefined {
+function baselineRatio({ work, perSecond }: MetaOutcome, floors: MetaBaselines | undefined): number | undefined {
   return work === 'commit' && floors !== undefined ? perSecond / floors.appends.perSecond : undefined
 }
 
-export function showMeta(outcomes: readonly MetaOutcome[], floors: MetaFloors | undefined): string {
+export function showMeta(outcomes: readonly MetaOutcome[], floors: MetaBaselines | undefined): string {
   const cpu = (one: { readonly cpuSeconds: number; readonly operations: number }): string =>
     whole((one.cpuSeconds * 1e6) / one.operations)
   const rows = outcomes.map((one) => {
     const { work, inFlight, perSecond, p50Ms, p99Ms } = one
     const what = work === 'commit' ? `commit of ${showBytes(metadataBytes)} of metadata` : 'stat'
-    const ratio = ofFloor(one, floors)?.toFixed(2) ?? ''
+    const ratio = baselineRatio(one, floors)?.toFixed(2) ?? ''
     return [`${what}, ${inFlight} in flight`, whole(perSecond), short(p50Ms), short(p99Ms), cpu(one), ratio]
   })
   if (floors !== undefined) {
@@ -97,8 +97,8 @@ async function benchMeta(run: Run, flags: MetaFlags): Promise<void> {
     await deleteBelow(run.store, bucket, '')
     await run.store.buckets.delete(bucket)
   }
-  const floors = wantsBaselines(flags) ? await measureFloors(run.limits.signal) : undefined
-  const runs = outcomes.map((one) => ({ ...one, ofFloor: ofFloor(one, floors) }))
+  const floors = wantsBaselines(flags) ? await measureBaselines(run.limits.signal) : undefined
+  const runs = outcomes.map((one) => ({ ...one, ofFloor: baselineRatio(one, floors) }))
   run.result({ runs, floors }, showMeta(outcomes, floors))
 }
 

@@ -21,11 +21,11 @@ const gainBytesMin = 4 * sectorBytes
 /** Live ratio up to which extents are compacted when space is low or the disk is idle. */
 const liveRatioEager = 0.95
 /** Cost of a tombstone byte, including the padding of its group. */
-const noteWeight = 1.25
+const tombstoneWeight = 1.25
 /** Dead bytes per live byte that an idle disk tolerates. With group padding this stays under a tenth. */
 const idleDeadRatio = 0.08
 /** Below this free fraction, compaction gets more eager. At the reserve it does anything that frees space. */
-const shortBelow = 0.2
+const lowSpaceFraction = 0.2
 
 interface Extent {
   readonly sequence: number
@@ -45,7 +45,7 @@ interface Extent {
   level: number
 }
 
-export interface Room {
+export interface DiskSpace {
   /** Bytes that compaction may write. */
   readonly writable: number
   /** Free bytes, size and reserve of the disk. */
@@ -55,8 +55,8 @@ export interface Room {
 }
 
 /** Space pressure: 0 with a fifth of the disk free, 1 at the reserve. */
-export function pressureOf(room: Room): number {
-  const from = Math.max(room.total * shortBelow, room.reserve * 1.5)
+export function pressureOf(room: DiskSpace): number {
+  const from = Math.max(room.total * lowSpaceFraction, room.reserve * 1.5)
   const span = Math.max(1, from - room.reserve)
   return Math.min(1, Math.max(0, (from - room.free) / span))
 }
@@ -104,7 +104,7 @@ export class ExtentRanking {
   }
 
   /** True if there are more dead bytes than an idle disk tolerates. */
-  get untidy(): boolean {
+  get hasExcessWaste(): boolean {
     return this.deadBytes > this.#live * idleDeadRatio
   }
 
@@ -144,7 +144,7 @@ export class ExtentRanking {
     if (extent !== undefined) this.#change(extent, { punched: extent.punched + bytes })
   }
 
-  setNotes(sequence: number, notes: number): void {
+  setTombstoneBytes(sequence: number, notes: number): void {
     const extent = this.#extents.get(sequence)
     if (extent !== undefined && extent.notes !== notes) this.#change(extent, { notes })
   }
@@ -157,13 +157,13 @@ export class ExtentRanking {
   }
 
   /** True if needed tombstones take more than half of the extent. */
-  isNoted(sequence: number): boolean {
+  isMostlyTombstones(sequence: number): boolean {
     const extent = this.#extents.get(sequence)
-    return extent !== undefined && extent.notes * noteWeight > extent.room / 2
+    return extent !== undefined && extent.notes * tombstoneWeight > extent.room / 2
   }
 
   /** Marks the extent as having nothing left to punch until its figures change. */
-  setSolid(sequence: number): void {
+  markFullyPunched(sequence: number): void {
     const extent = this.#extents.get(sequence)
     if (extent === undefined) return
     extent.solid = true
@@ -236,7 +236,7 @@ export class ExtentRanking {
 }
 
 function deadOf({ room, live, punched, notes }: Extent): number {
-  return Math.max(0, room - live - punched - notes * noteWeight)
+  return Math.max(0, room - live - punched - notes * tombstoneWeight)
 }
 
 /** Space that `live` bytes need when moved, including group headers and padding. */

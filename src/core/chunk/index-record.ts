@@ -14,7 +14,7 @@ import { indexKeys } from './keyspace.ts'
 import type { Position } from './position.ts'
 import {
   type Freed,
-  isSaidAgain,
+  isRepeatedQuarantine,
   type Location,
   locationSchema,
   type LogRecord,
@@ -155,7 +155,7 @@ export function indexChanges(
   sum: Sum,
 ): IndexChange[] {
   if (record.kind === 'quarantine') {
-    if (isSaidAgain(record)) return []
+    if (isRepeatedQuarantine(record)) return []
     return [{ type: 'del', key: indexKeys.chunk(record.id) }, quarantineChange(record, sum)]
   }
   if (record.kind === 'delete') {

@@ -7,7 +7,7 @@
  */
 
 /** A disk is idle after this long without a client operation. */
-const restMs = 1000
+const idleAfterMs = 1000
 /** Bucket size, as time at the full rate. */
 const burstMs = 250
 const busyPart = 1 / 4
@@ -15,7 +15,7 @@ const slowPart = 1 / 16
 /** Clients count as slowed when their recent latency is this multiple of the usual one. */
 const slowFactor = 2
 
-export class Pace {
+export class BackgroundThrottle {
   readonly #rate: number
   #tokens: number
   #filledMs: number
@@ -37,12 +37,12 @@ export class Pace {
   }
 
   /** Records the start or end of a client operation. */
-  client(nowMs: number): void {
+  recordActivity(nowMs: number): void {
     this.#clientMs = nowMs
   }
 
   /** Records the latency of a client write. */
-  took(ms: number): void {
+  recordLatency(ms: number): void {
     if (this.#usualMs === 0) this.#usualMs = ms
     this.#recentMs += (ms - this.#recentMs) / 8
     // The baseline falls quickly and rises slowly.
@@ -56,7 +56,7 @@ export class Pace {
 
   /** Part of the rate that is allowed now. */
   part(nowMs: number, pressed: boolean): number {
-    if (pressed || this.quietMs(nowMs) >= restMs) return 1
+    if (pressed || this.quietMs(nowMs) >= idleAfterMs) return 1
     return this.#recentMs > this.#usualMs * slowFactor ? slowPart : busyPart
   }
 

@@ -59,11 +59,11 @@ export type PutRecord = Extract<LogRecord, { kind: 'put' }>
 export type QuarantineLogRecord = Extract<LogRecord, { kind: 'quarantine' }>
 
 /** Repeats a quarantine record for index rebuilds only. Group offset 0, which no group has, marks the repeat. */
-export function quarantineAgain(record: QuarantineLogRecord): QuarantineLogRecord {
+export function repeatQuarantine(record: QuarantineLogRecord): QuarantineLogRecord {
   return { ...record, location: { ...record.location, group: 0, record: 0 } }
 }
 
-export function isSaidAgain(record: QuarantineLogRecord): boolean {
+export function isRepeatedQuarantine(record: QuarantineLogRecord): boolean {
   return record.location.group === 0
 }
 

@@ -32,7 +32,7 @@ const lateShare = 0.05
 /** How much faster than needed an idle disk is read. */
 const aheadFactor = 4
 /** On a busy disk, the pause after a read is this multiple of the read's duration. */
-const politeness = 3
+const busyPauseFactor = 3
 /** A debt below this part of the period is noise. */
 const debtShareMin = 0.01
 /** Maximum passes per period. A small disk idles in between. */
@@ -59,7 +59,7 @@ export function scrubRate(targets: ScrubTargets, needed: number, load: { busy: b
 /** How long to leave the disk alone after `bytes` were read in `tookMs`. */
 export function pauseMs(bytes: number, tookMs: number, rate: number, busy: boolean): number {
   const pacedMs = (bytes * 1000) / rate - tookMs
-  return Math.max(0, pacedMs, busy ? tookMs * politeness : 0)
+  return Math.max(0, pacedMs, busy ? tookMs * busyPauseFactor : 0)
 }
 
 /** By how long the pass will overrun its period at `rate` bytes per second. 0 if on time or within the noise. */

@@ -12,7 +12,7 @@
 import type { Freed, LogRecord } from './record.ts'
 
 /** Shadowed extents tracked per extent. With more, the extent becomes unknown. */
-const hiddenMax = 64
+const shadowedMax = 64
 /** Shadowed locations that one record carries forward. */
 const shadowsMax = 16
 /** Rewritten tombstones whose new extent is remembered. */
@@ -21,26 +21,26 @@ const writtenMax = 65_536
 type Place = Pick<Freed, 'extent' | 'payload'>
 
 /** An extent whose shadowed extents are not known. */
-interface Vague {
+interface UnknownShadows {
   /** Bytes of the tombstones seen so far. */
   readonly bytes: number
   /** Count of recycled extents when it became unknown. */
   readonly since: number
 }
 
-const unseen: Vague = { bytes: 0, since: 0 }
+const unseen: UnknownShadows = { bytes: 0, since: 0 }
 
 export class Tombstones {
   /** Per extent: tombstone bytes by shadowed extent. */
-  readonly #hidden = new Map<number, Map<number, number>>()
-  readonly #vague = new Map<number, Vague>()
+  readonly #shadowed = new Map<number, Map<number, number>>()
+  readonly #unknown = new Map<number, UnknownShadows>()
   #gone = 0
 
   /** Marks the extent as unknown. */
   unknown(extent: number): void {
-    const bytes = this.noteBytes(extent)
-    this.#vague.set(extent, bytes === 0 ? unseen : { bytes, since: this.#gone })
-    this.#hidden.delete(extent)
+    const bytes = this.tombstoneBytes(extent)
+    this.#unknown.set(extent, bytes === 0 ? unseen : { bytes, since: this.#gone })
+    this.#shadowed.delete(extent)
   }
 
   /** Accounts for an applied record of `bytes` in `extent`. */
@@ -56,21 +56,21 @@ export class Tombstones {
   }
 
   #add(extent: number, other: number, bytes: number): void {
-    const vague = this.#vague.get(extent)
+    const vague = this.#unknown.get(extent)
     if (vague !== undefined) {
-      if (bytes > 0) this.#vague.set(extent, { ...vague, bytes: vague.bytes + bytes })
+      if (bytes > 0) this.#unknown.set(extent, { ...vague, bytes: vague.bytes + bytes })
       return
     }
-    const about = this.#hidden.get(extent) ?? new Map<number, number>()
+    const about = this.#shadowed.get(extent) ?? new Map<number, number>()
     about.set(other, (about.get(other) ?? 0) + bytes)
-    this.#hidden.set(extent, about)
-    if (about.size > hiddenMax) this.unknown(extent)
+    this.#shadowed.set(extent, about)
+    if (about.size > shadowedMax) this.unknown(extent)
   }
 
   /** Bytes of the extent's tombstones that are still needed. */
-  noteBytes(extent: number): number {
-    let bytes = this.#vague.get(extent)?.bytes ?? 0
-    for (const some of this.#hidden.get(extent)?.values() ?? []) bytes += some
+  tombstoneBytes(extent: number): number {
+    let bytes = this.#unknown.get(extent)?.bytes ?? 0
+    for (const some of this.#shadowed.get(extent)?.values() ?? []) bytes += some
     return bytes
   }
 
@@ -82,10 +82,10 @@ export class Tombstones {
   gone(other: number, inUse: number): number[] {
     this.#gone++
     const changed: number[] = []
-    for (const [extent, about] of this.#hidden) if (about.delete(other)) changed.push(extent)
-    for (const [extent, { bytes, since }] of this.#vague) {
+    for (const [extent, about] of this.#shadowed) if (about.delete(other)) changed.push(extent)
+    for (const [extent, { bytes, since }] of this.#unknown) {
       if (bytes === 0 || this.#gone - since < inUse) continue
-      this.#vague.set(extent, unseen)
+      this.#unknown.set(extent, unseen)
       changed.push(extent)
     }
     return changed
@@ -93,24 +93,24 @@ export class Tombstones {
 
   /** True if the extent can be recycled without a scan. */
   settled(extent: number, inUse: (other: number) => boolean): boolean {
-    if (this.#vague.has(extent)) return false
-    for (const other of this.#hidden.get(extent)?.keys() ?? []) if (inUse(other)) return false
+    if (this.#unknown.has(extent)) return false
+    for (const other of this.#shadowed.get(extent)?.keys() ?? []) if (inUse(other)) return false
     return true
   }
 
   /** Call when the extent was scanned or is gone. */
   forget(extent: number): void {
-    this.#hidden.delete(extent)
-    this.#vague.delete(extent)
+    this.#shadowed.delete(extent)
+    this.#unknown.delete(extent)
   }
 }
 
-export function noteName(kind: 'delete' | 'quarantine', id: number, { extent, payload }: Place): string {
+export function tombstoneKey(kind: 'delete' | 'quarantine', id: number, { extent, payload }: Place): string {
   return `${kind} ${id} ${extent} ${payload}`
 }
 
 /** Where tombstones were rewritten since the start. A crash leaves duplicates in several extents; one is enough. */
-export class WrittenAgain {
+export class RewrittenTombstones {
   readonly #extents = new Map<string, number>()
 
   extentOf(note: string): number | undefined {

@@ -154,7 +154,7 @@ export class DiskHealth {
   }
 
   /** Records a failed I/O. `place` identifies its location on the disk. */
-  error(kind: IoKind, error: IoErrorClass, words: string, place: string, nowMs: number): void {
+  error(kind: IoKind, error: IoErrorClass, message: string, place: string, nowMs: number): void {
     this.#forget(nowMs)
     if (kind === 'read' || kind === 'lookup') {
       if (error === 'other') return
@@ -165,7 +165,7 @@ export class DiskHealth {
     // Such a log write is rolled back, and the disk is fine.
     if (kind === 'write' && (error === 'full' || error === 'other')) return
     if (this.#otherErrors.length < placesMax) this.#otherErrors.push(nowMs)
-    const why = `${doing[kind]}: ${words}`
+    const why = `${doing[kind]}: ${message}`
     const sound = error === 'read-only' || error === 'full' || (kind === 'index' && error === 'other')
     if (sound) this.refuseWrites(why)
     else this.fail(why)

@@ -65,7 +65,7 @@ interface Watched {
   heardMs: number
   refusals: number
   /** The node sends heartbeats but does not answer at its address. */
-  deaf: boolean
+  unreachable: boolean
   /** Consecutive probes that contradict `unreachable`. */
   against: number
   probing: boolean
@@ -116,7 +116,7 @@ export class HealthWatch {
     else if (event.kind === 'attached') this.#attached(watched, nowMs, verdicts)
     else if (event.kind === 'heard') heard(watched, nowMs, verdicts)
     else if (event.kind === 'lost') this.#lost(watched, event.orderly, nowMs, verdicts)
-    else if (event.kind === 'accused') this.#accused(watched, nowMs, verdicts)
+    else if (event.kind === 'accused') this.#reportedUnreachable(watched, nowMs, verdicts)
     else this.#probed(watched, event.outcome, nowMs, verdicts)
     this.#schedule(watched)
     return verdicts
@@ -138,7 +138,7 @@ export class HealthWatch {
       orderly: false,
       heardMs: nowMs,
       refusals: 0,
-      deaf: false,
+      unreachable: false,
       against: 0,
       probing: false,
       answeredMs: Number.NEGATIVE_INFINITY,
@@ -180,7 +180,7 @@ export class HealthWatch {
   }
 
   /** Coalesces client reports: no new probe while one runs, or shortly after. */
-  #accused(watched: Watched, nowMs: number, verdicts: HealthVerdict[]): void {
+  #reportedUnreachable(watched: Watched, nowMs: number, verdicts: HealthVerdict[]): void {
     if (watched.health !== 'up' || !watched.attached || watched.probing) return
     if (watched.probeMs !== Number.POSITIVE_INFINITY) return
     if (nowMs < watched.answeredMs + otherProbeMs) return
@@ -191,21 +191,21 @@ export class HealthWatch {
   /** Handles a probe result for a node whose heartbeats arrive. */
   #reached(watched: Watched, alive: boolean, nowMs: number, verdicts: HealthVerdict[]): void {
     if (alive) watched.answeredMs = nowMs
-    watched.against = alive === watched.deaf ? watched.against + 1 : 0
-    if (!watched.deaf && watched.against >= missesSuspected) {
-      watched.deaf = true
+    watched.against = alive === watched.unreachable ? watched.against + 1 : 0
+    if (!watched.unreachable && watched.against >= missesSuspected) {
+      watched.unreachable = true
       watched.against = 0
       this.#suspect(watched, 'it is heard, but does not answer at its address', nowMs, verdicts)
-    } else if (watched.deaf && watched.against >= answersUp) {
+    } else if (watched.unreachable && watched.against >= answersUp) {
       verdicts.push({ kind: 'up', node: watched.id, reason: 'answers at its address again' })
       settleUp(watched, watched.heardMs)
-    } else if (watched.deaf || watched.against > 0) watched.probeMs = nowMs + otherProbeMs
+    } else if (watched.unreachable || watched.against > 0) watched.probeMs = nowMs + otherProbeMs
   }
 
   #probed(watched: Watched, outcome: ProbeOutcome, nowMs: number, verdicts: HealthVerdict[]): void {
     watched.probing = false
     if (watched.health === 'down') return
-    if (watched.attached && (watched.health === 'up' || watched.deaf)) {
+    if (watched.attached && (watched.health === 'up' || watched.unreachable)) {
       this.#reached(watched, outcome === 'alive', nowMs, verdicts)
       return
     }
@@ -278,7 +278,7 @@ function heard(watched: Watched, nowMs: number, verdicts: HealthVerdict[]): void
   // A fenced node must register again before its messages count.
   if (!watched.attached || watched.health === 'down') return
   watched.heardMs = nowMs
-  if (watched.health === 'up' || watched.deaf) return
+  if (watched.health === 'up' || watched.unreachable) return
   verdicts.push({ kind: 'up', node: watched.id, reason: 'heard again' })
   settleUp(watched, nowMs)
 }
@@ -287,7 +287,7 @@ function settleUp(watched: Watched, nowMs: number): void {
   watched.health = 'up'
   watched.heardMs = nowMs
   watched.refusals = 0
-  watched.deaf = false
+  watched.unreachable = false
   watched.against = 0
   watched.probeMs = Number.POSITIVE_INFINITY
 }

@@ -31,7 +31,7 @@ export interface SpeedFigures {
 interface Distance {
   /** Latency as a fraction of the limit. */
   readonly share: number
-  readonly words: string
+  readonly reason: string
 }
 
 interface Watched {
@@ -70,7 +70,7 @@ export class SlowWatch {
     )
     const atMost = Math.max(1, Math.floor(figures.size / 4))
     const over = [...worst.values()].filter(({ share }) => share > 1).length
-    for (const [disk, { share, words }] of worst) {
+    for (const [disk, { share, reason: words }] of worst) {
       const watched = this.#disks.get(disk) ?? { windows: [], slow: undefined }
       this.#disks.set(disk, watched)
       watched.windows.push(share > 1 && over <= atMost ? 'over' : share > 0.5 ? 'between' : 'normal')
@@ -105,10 +105,10 @@ function sortedOf(figures: ReadonlyMap<DiskNumber, SpeedFigures>, of: (one: Spee
 /** `all`: the latencies of all disks, including `own`, ascending. */
 function compare(what: string, own: number, all: readonly number[]): Distance {
   // Fast path for most disks: below half of any possible limit. It keeps a window linear in the number of disks.
-  if (own <= floorMs / 2 || all.length < peersMin) return { share: 0, words: '' }
+  if (own <= floorMs / 2 || all.length < peersMin) return { share: 0, reason: '' }
   const { median: middle, limit } = slowLimit(all.toSpliced(all.indexOf(own), 1))
   return {
     share: own / limit,
-    words: `slower than its peers: p90 of ${what} is ${Math.round(own)} ms, peer median ${Math.round(middle)} ms`,
+    reason: `slower than its peers: p90 of ${what} is ${Math.round(own)} ms, peer median ${Math.round(middle)} ms`,
   }
 }

@@ -10,7 +10,7 @@ import { SchemaError } from '../../base/schema.ts'
 import { type ErrorCode, isStoreError } from '../../model/errors.ts'
 import { createBucket, deleteBucket } from './objects/buckets.ts'
 import { unpinChunk } from './replicas/chunks.ts'
-import { found, raiseVersion, recovered, reserveChunkIds, resumeDeletes } from './cluster.ts'
+import { initCluster, raiseVersion, recovered, reserveChunkIds, resumeDeletes } from './cluster.ts'
 import { type Command, decodeCommand, type Effect, type Reply, versionOf } from './schema/commands.ts'
 import { commit, commitChunks } from './objects/commit.ts'
 import { expireLease, forgetLease, grantLease, lapseLease, renewLease } from './objects/leases.ts'
@@ -54,7 +54,7 @@ export function applyEntry(view: StateView, entry: EntryPosition, command: Comma
   try {
     if (command.kind === 'inSession') return applyInSession(view, entry, command)
     const tx = new Transaction(view, entry.index, entry.term, nowMs)
-    const reply = carryOut(tx, command)
+    const reply = execute(tx, command)
     tx.commit()
     return { reply, effects: tx.effects }
   } catch (error) {
@@ -64,7 +64,7 @@ export function applyEntry(view: StateView, entry: EntryPosition, command: Comma
   }
 }
 
-const passingRefusals: ReadonlySet<ErrorCode> = new Set<ErrorCode>(['OVERLOADED', 'NO_SPACE'])
+const transientRefusals: ReadonlySet<ErrorCode> = new Set<ErrorCode>(['OVERLOADED', 'NO_SPACE'])
 
 function refusal(error: { code: Extract<Reply, { ok: false }>['code']; message: string }): Reply {
   return { ok: false, code: error.code, message: error.message }
@@ -85,15 +85,15 @@ function applyInSession(view: StateView, entry: EntryPosition, body: Extract<Com
   }
   let reply: Reply
   try {
-    reply = carryOut(tx, command)
+    reply = execute(tx, command)
   } catch (error) {
     if (!isStoreError(error)) throw error
     reply = refusal(error)
     tx = begin()
   }
   // A transient refusal is not stored: nothing was applied, and a retry may succeed.
-  const passing = !reply.ok && passingRefusals.has(reply.code)
-  settleCall(tx, body, session, passing ? undefined : encodeReply(command, reply))
+  const transient = !reply.ok && transientRefusals.has(reply.code)
+  settleCall(tx, body, session, transient ? undefined : encodeReply(command, reply))
   tx.commit()
   return { reply, effects: tx.effects }
 }
@@ -129,9 +129,9 @@ function checkVersion(tx: Transaction, command: Command): void {
   }
 }
 
-function carryOut(tx: Transaction, command: Command): Reply {
+function execute(tx: Transaction, command: Command): Reply {
   if (command.kind === 'found') {
-    found(tx, command)
+    initCluster(tx, command)
     return done
   }
   checkVersion(tx, command)
@@ -151,12 +151,12 @@ function carryOut(tx: Transaction, command: Command): Reply {
     case 'openSession':
       return openSession(tx, command.session, command.ttlMs)
     default:
-      carryOutQuietly(tx, command)
+      executeWithoutResult(tx, command)
       return done
   }
 }
 
-type Answering =
+type KindWithResult =
   | 'found'
   | 'createBucket'
   | 'grantLease'
@@ -166,7 +166,7 @@ type Answering =
   | 'registerNode'
   | 'openSession'
 
-type Quiet = Exclude<Command, { kind: Answering }>
+type CommandWithoutResult = Exclude<Command, { kind: KindWithResult }>
 
 type ClusterKind =
   | 'raiseVersion'
@@ -192,7 +192,7 @@ type ClusterKind =
 type IncidentKind = 'trackIncidents' | 'openIncident' | 'noteIncident' | 'copiesRead' | 'noteService'
 
 /** Commands whose only reply is `done`. */
-function carryOutQuietly(tx: Transaction, command: Quiet): void {
+function executeWithoutResult(tx: Transaction, command: CommandWithoutResult): void {
   switch (command.kind) {
     case 'deleteBucket':
       return deleteBucket(tx, command.name)
@@ -231,12 +231,12 @@ function carryOutQuietly(tx: Transaction, command: Quiet): void {
     case 'setMode':
       return setMode(tx, command.node, command.mode)
     default:
-      return carryOutForCluster(tx, command)
+      return executeClusterCommand(tx, command)
   }
 }
 
 /** Commands of the cluster as a whole and of its client sessions. */
-function carryOutForCluster(tx: Transaction, command: Extract<Quiet, { kind: ClusterKind }>): void {
+function executeClusterCommand(tx: Transaction, command: Extract<CommandWithoutResult, { kind: ClusterKind }>): void {
   switch (command.kind) {
     case 'raiseVersion':
       return raiseVersion(tx, command.version)
@@ -275,11 +275,11 @@ function carryOutForCluster(tx: Transaction, command: Extract<Quiet, { kind: Clu
     case 'inSession':
       return refuse('INVALID_ARGUMENT', 'session calls cannot be nested')
     default:
-      return carryOutForIncidents(tx, command)
+      return executeIncidentCommand(tx, command)
   }
 }
 
-function carryOutForIncidents(tx: Transaction, command: Extract<Quiet, { kind: IncidentKind }>): void {
+function executeIncidentCommand(tx: Transaction, command: Extract<CommandWithoutResult, { kind: IncidentKind }>): void {
   switch (command.kind) {
     case 'trackIncidents':
       return trackIncidents(tx)

@@ -28,7 +28,7 @@ export function putCluster(tx: Transaction, record: ClusterRecord): void {
   tx.effect({ kind: 'cluster' })
 }
 
-export function found(tx: Transaction, command: Extract<Command, { kind: 'found' }>): void {
+export function initCluster(tx: Transaction, command: Extract<Command, { kind: 'found' }>): void {
   if (tx.get(keys.cluster(), clusterRecord) !== undefined) return
   putCluster(tx, {
     clusterId: command.clusterId,

@@ -25,8 +25,8 @@ export function copysetsOf(
   scatterWidth: number,
 ): ReadonlyMap<NodeId, readonly (readonly NodeId[])[]> {
   const sets = new Map<NodeId, (readonly NodeId[])[]>(members.map(({ node }) => [node, []]))
-  for (let line = 0; line < linesOf(scatterWidth); line++) {
-    for (const group of groupsOf(inLine(members, line))) {
+  for (let permutation = 0; permutation < permutationCount(scatterWidth); permutation++) {
+    for (const group of groupsOf(permute(members, permutation))) {
       const nodes = group.map(({ node }) => node)
       for (const node of nodes) sets.get(node)?.push(nodes)
     }
@@ -34,13 +34,13 @@ export function copysetsOf(
   return sets
 }
 
-function linesOf(scatterWidth: number): number {
+function permutationCount(scatterWidth: number): number {
   return Math.max(1, Math.ceil(scatterWidth / (copies - 1)))
 }
 
 /** Orders by a hash of the name, so that adding or removing a node displaces few others. */
-function inLine(members: readonly Member[], line: number): Member[] {
-  const rank = new Map(members.map(({ node }) => [node, mix(`${line}/${node}`)]))
+function permute(members: readonly Member[], permutation: number): Member[] {
+  const rank = new Map(members.map(({ node }) => [node, mix(`${permutation}/${node}`)]))
   return [...members].sort((a, b) => (rank.get(a.node) ?? 0) - (rank.get(b.node) ?? 0) || (a.node < b.node ? -1 : 1))
 }
 
@@ -53,8 +53,8 @@ function mix(text: string): number {
   return (hash ^ (hash >>> 16)) >>> 0
 }
 
-function groupsOf(line: readonly Member[]): Member[][] {
-  const left = [...line]
+function groupsOf(permutation: readonly Member[]): Member[][] {
+  const left = [...permutation]
   const groups: Member[][] = []
   while (left.length >= 2 * copies || (groups.length === 0 && left.length > 0)) groups.push(takeGroup(left))
   // The remainder is too small for two groups, so it forms one larger group.
@@ -81,7 +81,7 @@ function takeGroup(left: Member[]): Member[] {
 export function lossChance(nodes: number, failed: number, scatterWidth: number): number {
   if (failed < copies || nodes < copies) return 0
   if (scatterWidth === 0) return 1
-  const sets = linesOf(scatterWidth) * Math.floor(nodes / copies)
+  const sets = permutationCount(scatterWidth) * Math.floor(nodes / copies)
   const hit = triples(failed) / triples(nodes)
   return 1 - (1 - Math.min(1, hit)) ** sets
 }

@@ -4,28 +4,28 @@
  * silent before they resumed, and waits twice as long. A single silence changes nothing, and a peer whose connection
  * was reset counts as dead (`gone`).
  *
- * Invariants: the extension needs two such silences, is at most `stretchMax` election timeouts, and decays to zero. It
+ * Invariants: the extension needs two such silences, is at most `extensionMax` election timeouts, and decays to zero. It
  * is measured in this node's ticks, which stop while this node is paused.
  */
 
 import type { NodeId } from '../../model/ids.ts'
 
 /** Maximum extension, in election timeouts. */
-const stretchMax = 3
+const extensionMax = 3
 /** A peer silent for more election timeouts than this was down, not busy. */
 const busyMax = 8
 /** Half-life of the extension, in election timeouts. */
-const memory = 240
+const halfLifeTimeouts = 240
 
-export class Patience {
+export class AdaptiveTimeout {
   readonly #electionTicks: number
   #now = 0
   /** Tick of the last message from each member that is expected to send regularly. */
-  readonly #spoke = new Map<NodeId, number>()
+  readonly #lastHeard = new Map<NodeId, number>()
   #extra = 0
   /** One long silence was seen, so the next one extends the timeout. */
-  #warned = false
-  #learned = 0
+  #sawSilence = false
+  #updatedAt = 0
 
   constructor(electionTicks: number) {
     this.#electionTicks = electionTicks
@@ -38,33 +38,33 @@ export class Patience {
 
   tick(): void {
     this.#now++
-    if (!this.#warned || this.#now - this.#learned < memory * this.#electionTicks) return
+    if (!this.#sawSilence || this.#now - this.#updatedAt < halfLifeTimeouts * this.#electionTicks) return
     this.#extra >>= 1
-    this.#warned = this.#extra > 0
-    this.#learned = this.#now
+    this.#sawSilence = this.#extra > 0
+    this.#updatedAt = this.#now
   }
 
   /** Records a message from `id` and expects another by the next heartbeat. */
   expect(id: NodeId): void {
-    this.#spoke.set(id, this.#now)
+    this.#lastHeard.set(id, this.#now)
   }
 
   /** A message from `id` ends its silence. Adjusts the extension to the length of that silence. */
   heard(id: NodeId): void {
-    const spoke = this.#spoke.get(id)
+    const spoke = this.#lastHeard.get(id)
     if (spoke === undefined || spoke === this.#now) return
-    this.#spoke.delete(id)
+    this.#lastHeard.delete(id)
     const silence = this.#now - spoke
     if (silence > busyMax * this.#electionTicks) return
-    const wanted = Math.min(2 * silence, (1 + stretchMax) * this.#electionTicks) - this.#electionTicks
+    const wanted = Math.min(2 * silence, (1 + extensionMax) * this.#electionTicks) - this.#electionTicks
     if (wanted <= 0 || wanted * 2 < this.#extra) return
-    if (this.#warned) this.#extra = Math.max(this.#extra, wanted)
-    this.#warned = true
-    this.#learned = this.#now
+    if (this.#sawSilence) this.#extra = Math.max(this.#extra, wanted)
+    this.#sawSilence = true
+    this.#updatedAt = this.#now
   }
 
   /** The connection to `id` broke, so its silence must not extend the timeout. */
   gone(id: NodeId): void {
-    this.#spoke.delete(id)
+    this.#lastHeard.delete(id)
   }
 }

@@ -33,7 +33,7 @@ const slowestTimeouts = 8
 function mayCampaign(state: RaftState): boolean {
   const role = state.ownRole
   if (isWitness(role) || state.term >= termMax) return false
-  if (state.isVoter || (role === 'learner' && state.askedInVain)) return true
+  if (state.isVoter || (role === 'learner' && state.aheadOfCandidate)) return true
   const possible = state.log.configsFrom(state.log.commit)
   return possible.some(({ config }) => config.members.some((member) => state.isSelf(member) && isFull(member.role)))
 }
@@ -41,7 +41,7 @@ function mayCampaign(state: RaftState): boolean {
 export function campaign(state: RaftState, kind: CampaignKind): void {
   if (state.role === 'leader' || !mayCampaign(state)) return
   const pre = kind === 'pre'
-  if (kind !== 'real') state.called = !pre
+  if (kind !== 'real') state.forcedCampaign = !pre
   if (pre) state.becomePreCandidate()
   else state.becomeCandidate()
   const { lastIndex, lastTerm } = state.log
@@ -62,7 +62,7 @@ export function tickElection(state: RaftState): void {
     return
   }
   // The adaptive extension applies only while a leader is known.
-  const extra = state.leader === '' ? 0 : state.patience.extra
+  const extra = state.leader === '' ? 0 : state.adaptiveTimeout.extra
   if (++state.electionElapsed < state.electionTimeout + extra) return
   state.electionElapsed = 0
   if (mayCampaign(state)) campaign(state, 'pre')
@@ -84,7 +84,7 @@ export function leaderLost(state: RaftState, id: string): void {
     campaign(state, 'pre')
     return
   }
-  state.hurried = true
+  state.timeoutShortened = true
   state.electionTimeout = Math.min(state.electionTimeout, state.electionElapsed + rank * rankTicks)
 }
 
@@ -104,7 +104,7 @@ export function hardStateSaved(state: RaftState): void {
 /** True if a vote request must be ignored because the leader is alive. Leadership transfers are exempt. */
 export function supportsLeader(state: RaftState, message: Message): boolean {
   if (message.kind !== 'vote' || message.forced) return false
-  const { leader, electionElapsed, electionTicks, patience } = state
+  const { leader, electionElapsed, electionTicks, adaptiveTimeout: patience } = state
   // A leader that requests votes has stepped down.
   const follows = leader !== '' && leader !== message.from
   return (follows && electionElapsed < electionTicks + patience.extra) || withholdsVotes(state)
@@ -119,7 +119,8 @@ function mayVote(state: RaftState, request: VoteRequest): boolean {
   const free = request.pre
     ? request.term > state.term
     : state.vote === request.from || (state.vote === '' && state.leader === '')
-  if ((withholdsVotes(state) && !request.forced) || goesFirst(state, request) || isGiving(state, request)) return false
+  if ((withholdsVotes(state) && !request.forced) || winsTieBreak(state, request) || isSavingVote(state, request))
+    return false
   return free && state.log.isUpToDate(request.lastIndex, request.lastTerm)
 }
 
@@ -127,7 +128,7 @@ function mayVote(state: RaftState, request: VoteRequest): boolean {
  * Refuses other pre-votes while a vote is being synced. The grant would be sent together with the vote, and the
  * resulting campaign would abort the election that the vote decides.
  */
-function isGiving({ hardChanged, vote }: RaftState, { pre, from }: VoteRequest): boolean {
+function isSavingVote({ hardChanged, vote }: RaftState, { pre, from }: VoteRequest): boolean {
   return pre && hardChanged && vote !== '' && vote !== from
 }
 
@@ -135,7 +136,7 @@ function isGiving({ hardChanged, vote }: RaftState, { pre, from }: VoteRequest):
  * Tie-break for simultaneous pre-candidates with equal logs, which would otherwise split the vote: the lower id
  * proceeds. Applies only while its campaign is new, because its messages may be getting lost.
  */
-function goesFirst(state: RaftState, { pre, from, lastIndex, lastTerm }: VoteRequest): boolean {
+function winsTieBreak(state: RaftState, { pre, from, lastIndex, lastTerm }: VoteRequest): boolean {
   const asks = pre && state.role === 'pre-candidate' && state.electionElapsed < rankTicks
   return asks && state.id < from && state.log.lastIndex === lastIndex && state.log.lastTerm === lastTerm
 }
@@ -150,7 +151,7 @@ export function handleVoteRequest(state: RaftState, request: VoteRequest): void 
   state.emit({ kind: 'voteReply', from: state.id, to: request.from, term, pre: request.pre, granted }, true)
   if (granted || state.ownRole !== 'learner' || state.role !== 'follower' || state.leader !== '') return
   if (state.log.isUpToDate(request.lastIndex, request.lastTerm)) return
-  state.askedInVain = true
+  state.aheadOfCandidate = true
   campaign(state, 'pre')
 }
 

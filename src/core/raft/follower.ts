@@ -77,24 +77,24 @@ export function handleTimeoutNow(state: RaftState, message: TimeoutNow): void {
 }
 
 /** A follower applies this many committed entries without waiting for the next tick. */
-const gatheredEntries = 32
+const applyBatchEntries = 32
 
 /** A follower batches committed entries for up to a tick unless a read needs them. Larger batches are cheaper. */
 export function mayApply(state: RaftState): boolean {
   const { log, role, applyDue, readsNeed } = state
-  return role === 'leader' || applyDue || readsNeed > log.applied || log.commit - log.applied >= gatheredEntries
+  return role === 'leader' || applyDue || readsNeed > log.applied || log.commit - log.applied >= applyBatchEntries
 }
 
 /** Requests a read index from the leader for the waiting reads. Called once before each `Ready`. */
 export function flushFollower(state: RaftState): void {
   const { id: from, followerReads, leader: to, limits, log, term } = state
   log.release(log.applied)
-  if (followerReads.waiting === 0 || to === '' || followerReads.underWay >= limits.readBatches) return
+  if (followerReads.waiting === 0 || to === '' || followerReads.inFlight >= limits.readBatches) return
   state.emit({ kind: 'readIndex', from, to, term, context: followerReads.ask() }, false)
 }
 
 /** Resends unanswered ReadIndex requests, with the same context, every heartbeat interval. */
-export function askAgain(state: RaftState): void {
+export function retryReadIndex(state: RaftState): void {
   if (++state.heartbeatElapsed < state.heartbeatTicks) return
   state.heartbeatElapsed = 0
   const { id: from, leader: to, term } = state

@@ -20,9 +20,9 @@ export function checkThoroughly(log: RaftLog, roster: Roster, settled: boolean):
     term = entry.term
     if (entry.type !== 'config') continue
     configs++
-    const inForce = log.configAt(entry.index)
-    const same = encodeConfig(inForce.config).toString() === encodeConfig(decodeConfig(entry.payload)).toString()
-    assert(inForce.index === entry.index && same, 'a configuration is in force from its entry on')
+    const active = log.configAt(entry.index)
+    const same = encodeConfig(active.config).toString() === encodeConfig(decodeConfig(entry.payload)).toString()
+    assert(active.index === entry.index && same, 'a configuration is in force from its entry on')
   }
   const known = log.configsFrom(first).filter((item) => item.index >= first)
   assert(known.length === configs, 'every configuration in force has its entry')

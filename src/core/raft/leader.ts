@@ -11,7 +11,7 @@ import { emptyBytes } from '../../base/bytes.ts'
 import type { NodeId } from '../../model/ids.ts'
 import type { AppendReply, HeartbeatReply, ReadIndexRequest } from './messages.ts'
 import { hasQuorum, quorumIndex } from './membership/quorum.ts'
-import { noteTold, settleConfig, tickDepartures, tickRemoved } from './membership/reconfigure.ts'
+import { trackRemovalNotice, settleConfig, tickDepartures, tickRemoved } from './membership/reconfigure.ts'
 import type { Progress } from './replication/progress.ts'
 import { probeAgain, replicate } from './replication/replicate.ts'
 import type { RaftState } from './state.ts'
@@ -66,7 +66,7 @@ export function slowestMatch(state: RaftState, counts: (progress: Progress) => b
 /** Sends pending entries and serves reads. Called once before each `Ready`. */
 export function flushLeader(state: RaftState): void {
   const { reads, log } = state
-  if (reads.waiting > 0 && reads.underWay < state.limits.readBatches && log.commit >= state.firstOwnIndex) {
+  if (reads.waiting > 0 && reads.inFlight < state.limits.readBatches && log.commit >= state.firstOwnIndex) {
     reads.begin(log.commit, state.id)
     broadcastHeartbeat(state)
   }
@@ -107,7 +107,7 @@ function broadcastHeartbeat(state: RaftState): void {
   for (const [to, progress] of state.progress) {
     const commit = Math.min(progress.match, state.log.commit)
     state.emit({ kind: 'heartbeat', from, to, term, commit, context }, false)
-    noteTold(state, to, progress, false)
+    trackRemovalNotice(state, to, progress, false)
   }
 }
 
@@ -115,12 +115,12 @@ export function handleHeartbeatReply(state: RaftState, reply: HeartbeatReply): v
   const progress = state.progress.get(reply.from)
   if (progress === undefined) return
   progress.heard()
-  state.patience.expect(reply.from)
+  state.adaptiveTimeout.expect(reply.from)
   state.reads.confirm(reply.from, reply.context)
   state.lease.answered(reply.from, reply.context)
   probeAgain(state, reply.from, progress)
   if (state.transferee === reply.from) handOver(state)
-  noteTold(state, reply.from, progress, true)
+  trackRemovalNotice(state, reply.from, progress, true)
 }
 
 export function handleAppendReply(state: RaftState, reply: AppendReply): void {
@@ -147,7 +147,7 @@ export function tickLeader(state: RaftState): void {
   tickTransfer(state)
   if (tickRemoved(state)) return
   for (const progress of state.progress.values()) progress.silence++
-  if (++state.electionElapsed >= state.electionTicks + state.patience.extra) {
+  if (++state.electionElapsed >= state.electionTicks + state.adaptiveTimeout.extra) {
     state.electionElapsed = 0
     const heard = hasQuorum(state.voters, (id) => id === state.id || state.progress.get(id)?.active === true)
     if (!heard) {

@@ -33,7 +33,7 @@ export class Lease {
   }
 
   /** Disables the lease for the rest of this term. */
-  giveUp(): void {
+  disable(): void {
     this.#off = true
   }
 

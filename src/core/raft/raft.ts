@@ -9,7 +9,7 @@
 import { assert } from '../../base/assert.ts'
 import type { NodeId } from '../../model/ids.ts'
 import { campaign, leaderLost, hardStateSaved, tickElection } from './election.ts'
-import { acknowledge, askAgain, flushFollower, mayApply, readThroughLeader } from './follower.ts'
+import { acknowledge, retryReadIndex, flushFollower, mayApply, readThroughLeader } from './follower.ts'
 import * as leading from './leader.ts'
 import type { RaftLog } from './log/log.ts'
 import type { Message, SnapshotOffer } from './messages.ts'
@@ -47,7 +47,7 @@ export interface RaftView {
   /** Ticks since the last message from another leader. */
   readonly sinceLeader: number
   /** This node leads or campaigns because of a leadership transfer. */
-  readonly called: boolean
+  readonly forcedCampaign: boolean
 }
 
 /** Read-only cursors of the log, for the host and for oracles. */
@@ -77,7 +77,17 @@ export class Raft {
   }
 
   get view(): RaftView {
-    const { role, term, leader, log, firstOwnIndex, transferee, solo, sinceLeader, called } = this.#state
+    const {
+      role,
+      term,
+      leader,
+      log,
+      firstOwnIndex,
+      transferee,
+      solo,
+      sinceLeader,
+      forcedCampaign: called,
+    } = this.#state
     const { commit, applied, lastIndex } = log
     return {
       role,
@@ -90,7 +100,7 @@ export class Raft {
       transferring: transferee !== '',
       solo,
       sinceLeader,
-      called,
+      forcedCampaign: called,
     }
   }
 
@@ -144,11 +154,11 @@ export class Raft {
 
   tick(): void {
     const state = this.#state
-    state.patience.tick()
+    state.adaptiveTimeout.tick()
     if (state.role === 'leader') leading.tickLeader(state)
     else {
       state.applyDue = true
-      askAgain(state)
+      retryReadIndex(state)
       tickElection(state)
     }
     state.check()
@@ -213,7 +223,7 @@ export class Raft {
   /** The connection to a peer broke, so messages in flight may be lost. */
   unreachable(id: NodeId): void {
     this.#state.progress.get(id)?.restart()
-    this.#state.patience.gone(id)
+    this.#state.adaptiveTimeout.gone(id)
   }
 
   fetched(to: NodeId, entries: readonly Entry[]): void {

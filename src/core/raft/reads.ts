@@ -41,7 +41,7 @@ export class Reads {
     return this.#waiting.length + this.#remote.length
   }
 
-  get underWay(): number {
+  get inFlight(): number {
     return this.#batches.length
   }
 
@@ -103,7 +103,7 @@ export class Reads {
 }
 
 /** Contexts reserved for one process run. The seed tells runs apart. */
-const contextsPerLife = 2 ** 20
+const contextsPerRun = 2 ** 20
 
 /** A follower's reads that wait for a read index from the leader. */
 export class FollowerReads {
@@ -113,7 +113,7 @@ export class FollowerReads {
   #context: number
 
   constructor(seed: number) {
-    this.#context = seed * contextsPerLife
+    this.#context = seed * contextsPerRun
   }
 
   get waiting(): number {
@@ -125,7 +125,7 @@ export class FollowerReads {
     return [...this.#asked.keys()]
   }
 
-  get underWay(): number {
+  get inFlight(): number {
     return this.#asked.size
   }
 

@@ -15,7 +15,7 @@ import type { Message } from './messages.ts'
 import { checkThoroughly } from './invariants.ts'
 import { Lease } from './lease.ts'
 import { isFull, isWitness, Roster } from './membership/membership.ts'
-import { Patience } from './election-timeout.ts'
+import { AdaptiveTimeout } from './election-timeout.ts'
 import { Progress } from './replication/progress.ts'
 import type { VoterGroups } from './membership/quorum.ts'
 import { FollowerReads, Reads } from './reads.ts'
@@ -66,12 +66,12 @@ export class RaftState {
   heartbeatElapsed = 0
   electionTimeout: number
   /** The timeout was shortened because the leader seems to be gone. */
-  hurried = false
+  timeoutShortened = false
   /** The last known leader, of any term, and the ticks since its last message. */
   lastLeader: NodeIdOrNone = ''
   sinceLeader = 0
   /** This node's latest campaign was started by a leadership transfer. */
-  called = false
+  forcedCampaign = false
 
   /** Non-leader: apply committed entries now, however few (follower.ts). */
   applyDue = false
@@ -79,7 +79,7 @@ export class RaftState {
   readsNeed = 0
 
   /** Learner: its log is ahead of a candidate's, and no leader has appeared since. */
-  askedInVain = false
+  aheadOfCandidate = false
 
   /** Vote replies received in the current term. */
   readonly votes = new Map<NodeId, boolean>()
@@ -106,7 +106,7 @@ export class RaftState {
   readonly reads = new Reads()
   readonly followerReads: FollowerReads
   readonly lease: Lease
-  readonly patience: Patience
+  readonly adaptiveTimeout: AdaptiveTimeout
 
   send: Message[] = []
   after: Message[] = []
@@ -128,7 +128,7 @@ export class RaftState {
     this.#prng = new Prng(options.seed)
     this.followerReads = new FollowerReads(options.seed)
     this.lease = new Lease(options.electionTicks)
-    this.patience = new Patience(options.electionTicks)
+    this.adaptiveTimeout = new AdaptiveTimeout(options.electionTicks)
     this.log = new RaftLog({ ...options, cacheBytes: options.limits.cacheBytes })
     this.#term = options.hardState.term
     this.#vote = options.hardState.vote
@@ -197,10 +197,10 @@ export class RaftState {
     this.lastLeader = leader
     this.sinceLeader = 0
     this.electionElapsed = 0
-    this.askedInVain = false
-    this.patience.expect(leader)
-    if (!this.hurried) return
-    this.hurried = false
+    this.aheadOfCandidate = false
+    this.adaptiveTimeout.expect(leader)
+    if (!this.timeoutShortened) return
+    this.timeoutShortened = false
     this.electionTimeout = this.#drawTimeout()
   }
 
@@ -239,7 +239,7 @@ export class RaftState {
     this.electionElapsed = 0
     this.heartbeatElapsed = 0
     this.electionTimeout = this.#drawTimeout()
-    this.hurried = false
+    this.timeoutShortened = false
     this.transferee = ''
     this.transferElapsed = 0
     this.diskMark = 0
@@ -301,7 +301,7 @@ export class RaftState {
     this.#reset()
     this.role = 'leader'
     this.leader = this.id
-    this.askedInVain = false
+    this.aheadOfCandidate = false
     this.uncommittedBytes = this.log.bytesOf(this.log.commit + 1, this.log.lastIndex)
     this.adoptMembers()
     const lost = this.progress.get(this.lastLeader)

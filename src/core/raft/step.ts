@@ -16,13 +16,13 @@ import type { Message } from './messages.ts'
 import type { RaftState } from './state.ts'
 
 /** How far a non-member may raise this node's term. */
-const strangerTermsMax = 65_536
+const nonMemberTermsMax = 65_536
 
 type FromLeader = Extract<Message, { kind: 'append' | 'heartbeat' | 'snapshot' }>
 
 export function step(state: RaftState, message: Message): void {
   if (message.to !== state.id || message.from === state.id) return
-  state.patience.heard(message.from)
+  state.adaptiveTimeout.heard(message.from)
   if (message.term > state.term) {
     if (supportsLeader(state, message) || !mayRaiseTerm(state, message)) return
     // A pre-vote and its grant carry a future term, which must not be adopted.
@@ -37,11 +37,11 @@ export function step(state: RaftState, message: Message): void {
 
 /**
  * Leaders and candidates may be unknown here, but valid replies only come from members. A node that missed more than
- * `strangerTermsMax` elections and knows no current member must be replaced.
+ * `nonMemberTermsMax` elections and knows no current member must be replaced.
  */
 function mayRaiseTerm(state: RaftState, message: Message): boolean {
   if (state.isMember(message.from)) return true
-  const near = message.term - state.term <= strangerTermsMax
+  const near = message.term - state.term <= nonMemberTermsMax
   return near && (isFromLeader(message) || message.kind === 'vote')
 }
 

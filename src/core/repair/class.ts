@@ -13,7 +13,7 @@ export interface CountedCopy {
   readonly disk: DiskNumber
   readonly zone: ZoneId
   /** False on a suspected or draining node: the replica is valid, but may be gone soon. */
-  readonly firm: boolean
+  readonly healthy: boolean
   /** On a draining node, or being moved by the balancer. Valid until replaced. */
   readonly leaving: boolean
 }
@@ -29,7 +29,7 @@ export function classify(wanted: number, counted: readonly CountedCopy[], zones:
   if (wanted === 0) return 'none'
   if (counted.length === 0) return spared ? 'last-copy' : 'lost'
   if (counted.length < wanted) {
-    if (counted.length === 1 || !counted.some((copy) => copy.firm)) return 'last-copy'
+    if (counted.length === 1 || !counted.some((copy) => copy.healthy)) return 'last-copy'
     if (counted.length < majority(wanted) || (zonesOf(counted) === 1 && zones > 1)) return 'at-risk'
     return 'degraded'
   }

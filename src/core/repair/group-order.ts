@@ -6,24 +6,24 @@
 
 import { IndexedHeap } from '../../base/heap.ts'
 import { type ParkReason, type RepairClass, repairClasses } from '../../model/states.ts'
-import type { Lot, LotFacts, LotHeap, LotState } from './group.ts'
+import type { RepairGroup, GroupFacts, GroupHeap, GroupState } from './group.ts'
 
 /** Maximum number of woken heaps. Beyond it, the smallest is merged into the ready heap. */
 const awakeMax = 8
 
-export class LotOrder<F> {
-  readonly #waiting: LotHeap<F> = new IndexedHeap((a, b) => a.readyMs - b.readyMs)
-  readonly #ready: LotHeap<F> = new IndexedHeap(inOrder<F>)
-  #awake: LotHeap<F>[] = []
-  readonly #parked = new Map<ParkReason, LotHeap<F>>()
+export class GroupOrder<F> {
+  readonly #waiting: GroupHeap<F> = new IndexedHeap((a, b) => a.readyMs - b.readyMs)
+  readonly #ready: GroupHeap<F> = new IndexedHeap(inOrder<F>)
+  #awake: GroupHeap<F>[] = []
+  readonly #parked = new Map<ParkReason, GroupHeap<F>>()
 
   /** The next group. Undefined if all are delayed or parked. */
-  get first(): Lot<F> | undefined {
+  get first(): RepairGroup<F> | undefined {
     if (this.#awake.some((heap) => heap.size === 0)) this.#awake = this.#awake.filter((heap) => heap.size > 0)
     let first = this.#ready.peek()?.key
     for (const heap of this.#awake) {
-      const lot = heap.peek()?.key
-      if (lot !== undefined && (first === undefined || inOrder(lot, first) < 0)) first = lot
+      const group = heap.peek()?.key
+      if (group !== undefined && (first === undefined || inOrder(group, first) < 0)) first = group
     }
     return first
   }
@@ -34,26 +34,26 @@ export class LotOrder<F> {
   }
 
   /** Delays the group until its `readyMs`. */
-  wait(lot: Lot<F>): void {
-    this.#move(lot, 'waiting', this.#waiting)
+  wait(group: RepairGroup<F>): void {
+    this.#move(group, 'waiting', this.#waiting)
   }
 
   /** Makes the groups ready whose delay has ended. */
-  ripen(nowMs: number): void {
+  promoteDue(nowMs: number): void {
     for (;;) {
-      const lot = this.#waiting.peek()?.key
-      if (lot === undefined || lot.readyMs > nowMs) return
-      this.#move(lot, 'ready', this.#ready)
+      const group = this.#waiting.peek()?.key
+      if (group === undefined || group.readyMs > nowMs) return
+      this.#move(group, 'ready', this.#ready)
     }
   }
 
-  park(lot: Lot<F>, reason: ParkReason): void {
+  park(group: RepairGroup<F>, reason: ParkReason): void {
     let parked = this.#parked.get(reason)
     if (parked === undefined) {
       parked = new IndexedHeap(inOrder<F>)
       this.#parked.set(reason, parked)
     }
-    this.#move(lot, reason, parked)
+    this.#move(group, reason, parked)
   }
 
   /** Wakes all groups parked for the reason. */
@@ -65,8 +65,8 @@ export class LotOrder<F> {
     if (this.#awake.length <= awakeMax) return
     this.#awake.sort((a, b) => b.size - a.size)
     const smallest = this.#awake.pop()
-    for (let lot = smallest?.peek()?.key; lot !== undefined; lot = smallest?.peek()?.key) {
-      this.#move(lot, 'ready', this.#ready)
+    for (let group = smallest?.peek()?.key; group !== undefined; group = smallest?.peek()?.key) {
+      this.#move(group, 'ready', this.#ready)
     }
   }
 
@@ -75,39 +75,39 @@ export class LotOrder<F> {
   }
 
   /** A group of this class that is first among those parked for its reason. */
-  parkedOf(of: RepairClass): Lot<F> | undefined {
+  parkedOf(of: RepairClass): RepairGroup<F> | undefined {
     for (const parked of this.#parked.values()) {
-      const lot = parked.peek()?.key
-      if (lot?.class === of) return lot
+      const group = parked.peek()?.key
+      if (group?.class === of) return group
     }
     return undefined
   }
 
   /** Reorders the group after its first chunk may have changed. */
-  changed(lot: Lot<F>): void {
-    lot.heap?.set(lot, lot)
+  changed(group: RepairGroup<F>): void {
+    group.heap?.set(group, group)
   }
 
   /** Removes the group from its heap. Call this before changing its class or time, and when it is empty. */
-  leave(lot: Lot<F>): void {
-    lot.heap?.delete(lot)
-    lot.heap = undefined
+  leave(group: RepairGroup<F>): void {
+    group.heap?.delete(group)
+    group.heap = undefined
   }
 
-  #move(lot: Lot<F>, state: LotState, heap: LotHeap<F>): void {
-    this.leave(lot)
-    lot.state = state
-    lot.heap = heap
-    heap.set(lot, lot)
+  #move(group: RepairGroup<F>, state: GroupState, heap: GroupHeap<F>): void {
+    this.leave(group)
+    group.state = state
+    group.heap = heap
+    heap.set(group, group)
   }
 }
 
 /** By class, attempts and age. */
-export function byRank(a: LotFacts<unknown>, b: LotFacts<unknown>): number {
+export function byRank(a: GroupFacts<unknown>, b: GroupFacts<unknown>): number {
   const byClass = a.class === b.class ? 0 : repairClasses.indexOf(a.class) - repairClasses.indexOf(b.class)
   return byClass || a.attempts - b.attempts || a.sinceMs - b.sinceMs
 }
 
-function inOrder<F>(a: Lot<F>, b: Lot<F>): number {
+function inOrder<F>(a: RepairGroup<F>, b: RepairGroup<F>): number {
   return byRank(a, b) || a.first - b.first
 }

@@ -11,7 +11,7 @@ import type { IndexedHeap } from '../../base/heap.ts'
 import type { ChunkId } from '../../model/ids.ts'
 import type { ParkReason, RepairClass } from '../../model/states.ts'
 
-export interface LotFacts<F> {
+export interface GroupFacts<F> {
   readonly class: RepairClass
   readonly attempts: number
   readonly sinceMs: number
@@ -22,28 +22,28 @@ export interface LotFacts<F> {
 }
 
 /** `gone`: no chunk in the group needs repair any more. */
-export type LotState = 'waiting' | 'ready' | 'gone' | ParkReason
+export type GroupState = 'waiting' | 'ready' | 'gone' | ParkReason
 
-export interface LotView<F> extends LotFacts<F> {
-  readonly state: LotState
+export interface GroupView<F> extends GroupFacts<F> {
+  readonly state: GroupState
   readonly size: number
   chunks(): Iterable<ChunkId>
 }
 
 /** A heap of groups, each both key and value. */
-export type LotHeap<F> = IndexedHeap<Lot<F>, Lot<F>>
+export type GroupHeap<F> = IndexedHeap<RepairGroup<F>, RepairGroup<F>>
 
 const spareIds = 64
 
-export class Lot<F> implements LotView<F> {
+export class RepairGroup<F> implements GroupView<F> {
   readonly attempts: number
   readonly sinceMs: number
   readonly facts: F
   readonly kind: string
   class: RepairClass
   readyMs: number
-  state: LotState = 'waiting'
-  heap: LotHeap<F> | undefined
+  state: GroupState = 'waiting'
+  heap: GroupHeap<F> | undefined
   size = 0
   /** Its index in its class's `GroupList`. */
   position = 0
@@ -52,7 +52,7 @@ export class Lot<F> implements LotView<F> {
   #sizeMax = 0
   readonly #has: (chunk: ChunkId) => boolean
 
-  constructor(from: LotFacts<F>, has: (chunk: ChunkId, lot: Lot<F>) => boolean) {
+  constructor(from: GroupFacts<F>, has: (chunk: ChunkId, group: RepairGroup<F>) => boolean) {
     this.class = from.class
     this.attempts = from.attempts
     this.sinceMs = from.sinceMs
@@ -65,7 +65,7 @@ export class Lot<F> implements LotView<F> {
   add(chunk: ChunkId): void {
     this.size++
     this.#sizeMax = Math.max(this.#sizeMax, this.size)
-    if (this.#ids.length >= 2 * this.#sizeMax + spareIds) this.#tidy()
+    if (this.#ids.length >= 2 * this.#sizeMax + spareIds) this.#compact()
     const ids = this.#ids
     let at = ids.push(chunk) - 1
     while (at > 0) {
@@ -93,7 +93,7 @@ export class Lot<F> implements LotView<F> {
   }
 
   /** An id from the back of the heap. 0 if the group is empty. */
-  get late(): ChunkId {
+  get last(): ChunkId {
     for (;;) {
       const last = this.#ids.at(-1)
       if (last === undefined) return 0
@@ -119,7 +119,7 @@ export class Lot<F> implements LotView<F> {
     return this.#ids.splice(-count)
   }
 
-  #tidy(): void {
+  #compact(): void {
     const sorted = Float64Array.from(this.#ids.filter((chunk) => this.#has(chunk))).sort()
     // A sorted array is a valid heap.
     this.#ids = [...sorted].filter((chunk, i) => chunk !== sorted[i - 1])
@@ -146,31 +146,31 @@ export class Lot<F> implements LotView<F> {
 /**
  * The groups of one class. All operations are O(1). A Set would have to skip its deleted entries to find an element.
  */
-export class Lots<F> {
-  readonly #lots: Lot<F>[] = []
+export class GroupList<F> {
+  readonly #groups: RepairGroup<F>[] = []
 
   get size(): number {
-    return this.#lots.length
+    return this.#groups.length
   }
 
   /** A group from the back of the list. */
-  get late(): Lot<F> | undefined {
-    return this.#lots.at(-1)
+  get last(): RepairGroup<F> | undefined {
+    return this.#groups.at(-1)
   }
 
-  add(lot: Lot<F>): void {
-    lot.position = this.#lots.push(lot) - 1
+  add(group: RepairGroup<F>): void {
+    group.position = this.#groups.push(group) - 1
   }
 
-  delete(lot: Lot<F>): void {
-    assert(this.#lots[lot.position] === lot, 'a repair group is removed from its own class')
-    const last = this.#lots.pop()
-    if (last === undefined || last === lot) return
-    this.#lots[lot.position] = last
-    last.position = lot.position
+  delete(group: RepairGroup<F>): void {
+    assert(this.#groups[group.position] === group, 'a repair group is removed from its own class')
+    const last = this.#groups.pop()
+    if (last === undefined || last === group) return
+    this.#groups[group.position] = last
+    last.position = group.position
   }
 
-  [Symbol.iterator](): IterableIterator<Lot<F>> {
-    return this.#lots.values()
+  [Symbol.iterator](): IterableIterator<RepairGroup<F>> {
+    return this.#groups.values()
   }
 }

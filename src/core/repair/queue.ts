@@ -13,13 +13,19 @@
 import { assert } from '../../base/assert.ts'
 import { PagedMap } from '../../base/paged-map.ts'
 import type { ChunkId } from '../../model/ids.ts'
-import { type ParkReason, parkReasons, type RepairClass, repairClasses, shortClasses } from '../../model/states.ts'
-import { Lot, type LotFacts, Lots, type LotState, type LotView } from './group.ts'
-import { byRank, LotOrder } from './group-order.ts'
+import {
+  type ParkReason,
+  parkReasons,
+  type RepairClass,
+  repairClasses,
+  underReplicatedClasses,
+} from '../../model/states.ts'
+import { RepairGroup, type GroupFacts, GroupList, type GroupState, type GroupView } from './group.ts'
+import { byRank, GroupOrder } from './group-order.ts'
 import { type CopyPlan, type RepairSlots, Slots, type SlotView } from './slots.ts'
 
 /** Chunks with the same `kind` have equal `facts`, so `plan` is called once for all of them. */
-export interface RepairItem<F> extends LotFacts<F> {
+export interface RepairItem<F> extends GroupFacts<F> {
   readonly chunk: ChunkId
   /** When the chunk became under-replicated, as far as is known. */
   readonly sinceMs: number
@@ -61,9 +67,9 @@ export interface QueuePlace<P, F> {
 }
 
 /** Groups examined per call of `start`. The rest have lower priority and wait for the next call. */
-const looksMax = 512
+const visitsMax = 512
 /** The memory cost of a group, in items. */
-const lotCost = 8
+const groupCost = 8
 /** Ids of dropped groups that are released per call of `start`. */
 const forgetMax = 8192
 /** Limits uncommitted copies that hold no slot, since a new leader may have to redo them. */
@@ -73,12 +79,12 @@ export class RepairQueue<P extends CopyPlan, F> {
   readonly #slots: Slots
   readonly #capacity: number
   readonly #leftOut: (facts: F) => void
-  readonly #where = new PagedMap<Lot<F> | Running<P, F>>()
+  readonly #where = new PagedMap<RepairGroup<F> | Running<P, F>>()
   /** The groups that accept more items, by kind. */
-  readonly #lots = new Map<string, Lot<F>[]>()
-  readonly #byClass = repairClasses.map(() => new Lots<F>())
-  readonly #order = new LotOrder<F>()
-  readonly #gone: Lot<F>[] = []
+  readonly #groups = new Map<string, RepairGroup<F>[]>()
+  readonly #byClass = repairClasses.map(() => new GroupList<F>())
+  readonly #order = new GroupOrder<F>()
+  readonly #gone: RepairGroup<F>[] = []
   readonly #counts = repairClasses.map(() => 0)
   readonly #running = new Map<ChunkId, Running<P, F>>()
   #size = 0
@@ -104,9 +110,9 @@ export class RepairQueue<P extends CopyPlan, F> {
 
   /** The used fraction of the capacity, from 0 to about 1. */
   get fill(): number {
-    let lots = 0
-    for (const { size } of this.#byClass) lots += size
-    return (this.#size + lotCost * lots) / this.#capacity
+    let groups = 0
+    for (const { size } of this.#byClass) groups += size
+    return (this.#size + groupCost * groups) / this.#capacity
   }
 
   /** Copies that hold slots. */
@@ -126,13 +132,13 @@ export class RepairQueue<P extends CopyPlan, F> {
 
   /** Under-replicated items, running ones included. */
   get short(): number {
-    return shortClasses.reduce((sum, name) => sum + this.count(name), 0)
+    return underReplicatedClasses.reduce((sum, name) => sum + this.count(name), 0)
   }
 
   /** The number of parked items by reason. */
   parkedCounts(): ReadonlyMap<ParkReason, number> {
     const counts = new Map<ParkReason, number>()
-    for (const { state, size } of this.#allLots()) {
+    for (const { state, size } of this.#allGroups()) {
       if (isParked(state)) counts.set(state, (counts.get(state) ?? 0) + size)
     }
     return counts
@@ -141,19 +147,19 @@ export class RepairQueue<P extends CopyPlan, F> {
   /** Chunks of a class, running ones included. If the queue changes meanwhile, some may repeat or be skipped. */
   *chunksOf(of: RepairClass): Generator<ChunkId> {
     for (const { item } of this.runningCopies()) if (item.class === of) yield item.chunk
-    for (const lot of this.#lotsOf(of)) yield* lot.chunks()
+    for (const group of this.#groupsOf(of)) yield* group.chunks()
   }
 
   /** All repair groups, most urgent class first. Running copies belong to none. */
-  get lots(): readonly LotView<F>[] {
-    return this.#allLots()
+  get groups(): readonly GroupView<F>[] {
+    return this.#allGroups()
   }
 
   /** Counts the parked items that pass `test`. Visits every group. */
-  countParked(test: (reason: ParkReason, like: LotFacts<F>) => boolean): number {
+  countParked(test: (reason: ParkReason, like: GroupFacts<F>) => boolean): number {
     let count = 0
-    for (const lot of this.#allLots()) {
-      if (isParked(lot.state) && test(lot.state, lot)) count += lot.size
+    for (const group of this.#allGroups()) {
+      if (isParked(group.state) && test(group.state, group)) count += group.size
     }
     return count
   }
@@ -169,20 +175,20 @@ export class RepairQueue<P extends CopyPlan, F> {
   get(chunk: ChunkId): QueuePlace<P, F> | undefined {
     const place = this.#where.get(chunk)
     if (place === undefined) return undefined
-    if (!(place instanceof Lot)) return { item: place.item, at: 'running', running: place }
+    if (!(place instanceof RepairGroup)) return { item: place.item, at: 'running', running: place }
     return place.state === 'gone' ? undefined : { item: itemOf(place, chunk), at: place.state, running: undefined }
   }
 
   /** Counts the ready items ahead of this one, approximately where groups interleave. Visits every group. */
   ahead(chunk: ChunkId): number {
     const own = this.#where.get(chunk)
-    if (!(own instanceof Lot)) return 0
+    if (!(own instanceof RepairGroup)) return 0
     let count = 0
-    for (const lot of this.#allLots()) {
-      if (lot.state !== 'ready') continue
-      const order = byRank(lot, own)
-      if (order < 0) count += lot.size
-      else if (order === 0) count += lot.countBelow(chunk)
+    for (const group of this.#allGroups()) {
+      if (group.state !== 'ready') continue
+      const order = byRank(group, own)
+      if (order < 0) count += group.size
+      else if (order === 0) count += group.countBelow(chunk)
     }
     return count
   }
@@ -193,7 +199,7 @@ export class RepairQueue<P extends CopyPlan, F> {
    */
   put(chunk: ChunkId, entry: RepairEntry<F>): void {
     const place = this.#where.get(chunk)
-    if (place !== undefined && !(place instanceof Lot)) {
+    if (place !== undefined && !(place instanceof RepairGroup)) {
       this.#reclass(place, entry.class)
       place.item.facts = entry.facts
       place.item.kind = entry.kind
@@ -208,17 +214,17 @@ export class RepairQueue<P extends CopyPlan, F> {
     const readyMs = Math.max(entry.readyMs, backoffMs)
     // No spread here: it would cost more than the rest of this method.
     const wanted = { class: entry.class, attempts, sinceMs, readyMs, facts: entry.facts, kind: entry.kind }
-    const lot = this.#lotLike(wanted)
+    const group = this.#groupLike(wanted)
     // A chunk that was parked alone is in a closed group, so an update moves it and retries it.
-    if (known !== undefined && lot === known) return
+    if (known !== undefined && group === known) return
     this.#remove(chunk)
-    this.#add(chunk, wanted, lot)
+    this.#add(chunk, wanted, group)
   }
 
   /** Removes a chunk. A running copy continues as surplus. */
   drop(chunk: ChunkId): void {
     const place = this.#where.get(chunk)
-    if (place instanceof Lot) this.#remove(chunk)
+    if (place instanceof RepairGroup) this.#remove(chunk)
     else if (place !== undefined) this.#reclass(place, 'surplus')
   }
 
@@ -233,10 +239,10 @@ export class RepairQueue<P extends CopyPlan, F> {
   }
 
   /** Recomputes the class of every group. A class can change although the replicas did not. */
-  reclassify(judge: (like: LotFacts<F>) => Pick<LotFacts<F>, 'class' | 'readyMs'> | undefined): void {
-    for (const lot of this.#allLots()) {
-      const now = judge(lot)
-      if (now !== undefined && now.class !== lot.class) this.#again(lot, now)
+  reclassify(judge: (like: GroupFacts<F>) => Pick<GroupFacts<F>, 'class' | 'readyMs'> | undefined): void {
+    for (const group of this.#allGroups()) {
+      const now = judge(group)
+      if (now !== undefined && now.class !== group.class) this.#again(group, now)
     }
   }
 
@@ -254,30 +260,30 @@ export class RepairQueue<P extends CopyPlan, F> {
     plan: (item: RepairItem<F>, slots: SlotView) => PlanAnswer<P>,
     isLong = (): boolean => false,
   ): RunningCopy<P, F>[] {
-    this.#order.ripen(nowMs)
+    this.#order.promoteDue(nowMs)
     const started: RunningCopy<P, F>[] = []
     this.#unfinished = this.#forget()
-    for (let looks = 0; this.#slots.free; looks++) {
-      const lot = this.#order.first
-      if (lot === undefined || this.isHeld(lot.class)) break
-      if (looks === looksMax || (started.length > 0 && isLong())) {
+    for (let visits = 0; this.#slots.free; visits++) {
+      const group = this.#order.first
+      if (group === undefined || this.isHeld(group.class)) break
+      if (visits === visitsMax || (started.length > 0 && isLong())) {
         this.#unfinished = true
         break
       }
-      const item = itemOf(lot, lot.first)
+      const item = itemOf(group, group.first)
       const answer = plan(item, this.#slots)
       if (answer.kind === 'start') {
         started.push(this.#run(item, answer.plan, nowMs))
-      } else if (answer.kind === 'park' && answer.alone === true && lot.size > 1) {
+      } else if (answer.kind === 'park' && answer.alone === true && group.size > 1) {
         this.#remove(item.chunk)
-        this.#order.park(this.#newLot(item, item.chunk), answer.reason)
+        this.#order.park(this.#newGroup(item, item.chunk), answer.reason)
       } else {
         // Close the group, or an update of the chunk would find it already there and leave it parked.
-        if (answer.kind === 'park' && answer.alone === true) this.#close(lot)
-        if (answer.kind === 'park') this.#order.park(lot, answer.reason)
-        else if (answer.kind === 'drop') this.#dropLot(lot)
-        else this.#again(lot, answer)
-        this.#order.ripen(nowMs)
+        if (answer.kind === 'park' && answer.alone === true) this.#close(group)
+        if (answer.kind === 'park') this.#order.park(group, answer.reason)
+        else if (answer.kind === 'drop') this.#dropGroup(group)
+        else this.#again(group, answer)
+        this.#order.promoteDue(nowMs)
       }
     }
     return started
@@ -305,7 +311,7 @@ export class RepairQueue<P extends CopyPlan, F> {
     this.#count(item.class, -1)
     if (retryMs !== undefined) {
       const again = { ...item, attempts: item.attempts + 1, readyMs: retryMs }
-      this.#add(chunk, again, this.#lotLike(again))
+      this.#add(chunk, again, this.#groupLike(again))
     }
   }
 
@@ -336,19 +342,19 @@ export class RepairQueue<P extends CopyPlan, F> {
     this.#count(to, 1)
   }
 
-  #lotLike(facts: LotFacts<F>): Lot<F> | undefined {
-    for (const lot of this.#lots.get(facts.kind) ?? []) {
-      if (lot.readyMs === facts.readyMs && byRank(lot, facts) === 0) return lot
+  #groupLike(facts: GroupFacts<F>): RepairGroup<F> | undefined {
+    for (const group of this.#groups.get(facts.kind) ?? []) {
+      if (group.readyMs === facts.readyMs && byRank(group, facts) === 0) return group
     }
     return undefined
   }
 
   /** `alike`: the chunk's group, if one exists. */
-  #add(chunk: ChunkId, facts: LotFacts<F>, alike: Lot<F> | undefined): void {
+  #add(chunk: ChunkId, facts: GroupFacts<F>, alike: RepairGroup<F> | undefined): void {
     if (alike === undefined) {
-      const lot = this.#newLot(facts, chunk)
-      this.#take(lot)
-      this.#order.wait(lot)
+      const group = this.#newGroup(facts, chunk)
+      this.#take(group)
+      this.#order.wait(group)
       return
     }
     this.#where.set(chunk, alike)
@@ -358,19 +364,19 @@ export class RepairQueue<P extends CopyPlan, F> {
   }
 
   /** Lets the group accept more items. */
-  #take(lot: Lot<F>): void {
-    const lots = this.#lots.get(lot.kind)
-    if (lots === undefined) this.#lots.set(lot.kind, [lot])
-    else lots.push(lot)
+  #take(group: RepairGroup<F>): void {
+    const groups = this.#groups.get(group.kind)
+    if (groups === undefined) this.#groups.set(group.kind, [group])
+    else groups.push(group)
   }
 
-  #newLot(facts: LotFacts<F>, first: ChunkId): Lot<F> {
-    const lot = new Lot<F>(facts, (chunk, own) => this.#where.get(chunk) === own)
-    this.#where.set(first, lot)
-    lot.add(first)
-    this.#lotsOf(lot.class).add(lot)
-    this.#count(lot.class, 1)
-    return lot
+  #newGroup(facts: GroupFacts<F>, first: ChunkId): RepairGroup<F> {
+    const group = new RepairGroup<F>(facts, (chunk, own) => this.#where.get(chunk) === own)
+    this.#where.set(first, group)
+    group.add(first)
+    this.#groupsOf(group.class).add(group)
+    this.#count(group.class, 1)
+    return group
   }
 
   #count(of: RepairClass, by: number): void {
@@ -379,106 +385,106 @@ export class RepairQueue<P extends CopyPlan, F> {
     this.#size += by
   }
 
-  #lotsOf(of: RepairClass): Lots<F> {
-    const lots = this.#byClass[repairClasses.indexOf(of)]
-    assert(lots !== undefined, 'every class has a group list')
-    return lots
+  #groupsOf(of: RepairClass): GroupList<F> {
+    const groups = this.#byClass[repairClasses.indexOf(of)]
+    assert(groups !== undefined, 'every class has a group list')
+    return groups
   }
 
-  #allLots(): Lot<F>[] {
-    return this.#byClass.flatMap((lots) => [...lots])
+  #allGroups(): RepairGroup<F>[] {
+    return this.#byClass.flatMap((groups) => [...groups])
   }
 
   /** Reorders or removes the group after its members changed. */
-  #settle(lot: Lot<F>): void {
-    if (lot.size > 0) this.#order.changed(lot)
-    else this.#forgetLot(lot)
+  #settle(group: RepairGroup<F>): void {
+    if (group.size > 0) this.#order.changed(group)
+    else this.#forgetGroup(group)
   }
 
-  #forgetLot(lot: Lot<F>): void {
-    this.#order.leave(lot)
-    this.#lotsOf(lot.class).delete(lot)
-    this.#close(lot)
+  #forgetGroup(group: RepairGroup<F>): void {
+    this.#order.leave(group)
+    this.#groupsOf(group.class).delete(group)
+    this.#close(group)
   }
 
   /** Stops the group from accepting more items. */
-  #close(lot: Lot<F>): void {
-    const lots = this.#lots.get(lot.kind) ?? []
-    const at = lots.indexOf(lot)
-    if (at >= 0) lots.splice(at, 1)
-    if (lots.length === 0) this.#lots.delete(lot.kind)
+  #close(group: RepairGroup<F>): void {
+    const groups = this.#groups.get(group.kind) ?? []
+    const at = groups.indexOf(group)
+    if (at >= 0) groups.splice(at, 1)
+    if (groups.length === 0) this.#groups.delete(group.kind)
   }
 
-  #again(lot: Lot<F>, answer: { readonly class: RepairClass; readonly readyMs: number }): void {
-    this.#close(lot)
-    this.#lotsOf(lot.class).delete(lot)
-    this.#count(lot.class, -lot.size)
-    this.#order.leave(lot)
-    lot.class = answer.class
-    lot.readyMs = answer.readyMs
-    this.#count(lot.class, lot.size)
-    this.#lotsOf(lot.class).add(lot)
-    if (this.#lotLike(lot) === undefined) this.#take(lot)
-    this.#order.wait(lot)
+  #again(group: RepairGroup<F>, answer: { readonly class: RepairClass; readonly readyMs: number }): void {
+    this.#close(group)
+    this.#groupsOf(group.class).delete(group)
+    this.#count(group.class, -group.size)
+    this.#order.leave(group)
+    group.class = answer.class
+    group.readyMs = answer.readyMs
+    this.#count(group.class, group.size)
+    this.#groupsOf(group.class).add(group)
+    if (this.#groupLike(group) === undefined) this.#take(group)
+    this.#order.wait(group)
   }
 
-  #dropLot(lot: Lot<F>): void {
-    this.#count(lot.class, -lot.size)
-    this.#forgetLot(lot)
-    lot.state = 'gone'
-    this.#gone.push(lot)
+  #dropGroup(group: RepairGroup<F>): void {
+    this.#count(group.class, -group.size)
+    this.#forgetGroup(group)
+    group.state = 'gone'
+    this.#gone.push(group)
   }
 
   /** Releases some ids of dropped groups. Returns true if more remain. */
   #forget(): boolean {
-    const lot = this.#gone[0]
-    if (lot === undefined) return false
-    const chunks = lot.takeRest(forgetMax)
-    for (const chunk of chunks) if (this.#where.get(chunk) === lot) this.#where.delete(chunk)
+    const group = this.#gone[0]
+    if (group === undefined) return false
+    const chunks = group.takeRest(forgetMax)
+    for (const chunk of chunks) if (this.#where.get(chunk) === group) this.#where.delete(chunk)
     if (chunks.length < forgetMax) this.#gone.shift()
     return this.#gone.length > 0
   }
 
   #remove(chunk: ChunkId): void {
-    const lot = this.#where.get(chunk)
-    if (!(lot instanceof Lot)) return
+    const group = this.#where.get(chunk)
+    if (!(group instanceof RepairGroup)) return
     this.#where.delete(chunk)
-    if (lot.state === 'gone') return
-    lot.removed()
-    this.#count(lot.class, -1)
-    this.#settle(lot)
+    if (group.state === 'gone') return
+    group.removed()
+    this.#count(group.class, -1)
+    this.#settle(group)
   }
 
   /** Evicts until `entry` fits. Returns false if nothing less urgent is left. */
   #makeRoom(entry: RepairEntry<F>): boolean {
     while (this.fill >= 1) {
       this.overflowed = true
-      const lot = this.#lessUrgent(entry)
-      this.#leftOut((lot ?? entry).facts)
-      if (lot === undefined) return false
-      this.#remove(lot.late)
+      const group = this.#lessUrgent(entry)
+      this.#leftOut((group ?? entry).facts)
+      if (group === undefined) return false
+      this.#remove(group.last)
     }
     return true
   }
 
   /** The group to evict from: the least urgent class, else a parked one of the same class unless `entry` would park. */
-  #lessUrgent(entry: RepairEntry<F>): Lot<F> | undefined {
+  #lessUrgent(entry: RepairEntry<F>): RepairGroup<F> | undefined {
     const own = repairClasses.indexOf(entry.class)
     for (let index = repairClasses.length - 1; index > own; index--) {
-      const lot = this.#byClass[index]?.late
-      if (lot !== undefined) return lot
+      const group = this.#byClass[index]?.last
+      if (group !== undefined) return group
     }
-    const alike = this.#lotLike({ ...entry, attempts: 0 })
+    const alike = this.#groupLike({ ...entry, attempts: 0 })
     if (alike !== undefined && isParked(alike.state)) return undefined
     return this.#order.parkedOf(entry.class)
   }
 }
 
-function itemOf<F>(lot: Lot<F>, chunk: ChunkId): RepairItem<F> {
-  const { attempts, sinceMs, readyMs, facts, kind } = lot
-  return { chunk, class: lot.class, attempts, sinceMs, readyMs, facts, kind }
+function itemOf<F>(group: RepairGroup<F>, chunk: ChunkId): RepairItem<F> {
+  const { attempts, sinceMs, readyMs, facts, kind } = group
+  return { chunk, class: group.class, attempts, sinceMs, readyMs, facts, kind }
 }
 
-function isParked(state: LotState): state is ParkReason {
+function isParked(state: GroupState): state is ParkReason {
   return parkReasons.some((reason) => reason === state)
 }

@@ -33,7 +33,7 @@ export interface SlotView {
 }
 
 export class Slots implements SlotView {
-  readonly #bounds: RepairSlots
+  readonly #limits: RepairSlots
   readonly #sources = new Map<NodeId, number>()
   readonly #targets = new Map<NodeId, number>()
   readonly #busyTargets = new Set<NodeId>()
@@ -42,12 +42,12 @@ export class Slots implements SlotView {
   #taken = 0
   #times = 1
 
-  constructor(bounds: RepairSlots) {
-    this.#bounds = bounds
+  constructor(limits: RepairSlots) {
+    this.#limits = limits
   }
 
   get free(): boolean {
-    return this.#taken < this.#bounds.copiesMax * this.#times
+    return this.#taken < this.#limits.copiesMax * this.#times
   }
 
   /** Sets the expected chunk size. Running copies continue even if the limit drops. */
@@ -60,11 +60,11 @@ export class Slots implements SlotView {
   }
 
   sourceFree(node: NodeId): boolean {
-    return (this.#sources.get(node) ?? 0) < this.#bounds.copiesPerNode * this.#times
+    return (this.#sources.get(node) ?? 0) < this.#limits.copiesPerNode * this.#times
   }
 
   targetFree(node: NodeId): boolean {
-    const { copiesPerNode } = this.#bounds
+    const { copiesPerNode } = this.#limits
     const most = Math.min(copiesPerNode * this.#times, copiesPerNode + (this.#made.get(node) ?? 0))
     return (this.#targets.get(node) ?? 0) < most
   }
@@ -84,7 +84,7 @@ export class Slots implements SlotView {
   /** `made`: the copy succeeded. */
   release({ source, target }: CopyPlan, made: boolean): void {
     if (!made) this.#made.delete(target)
-    else this.#made.set(target, Math.min(this.#bounds.copiesPerNode * timesMax, (this.#made.get(target) ?? 0) + 1))
+    else this.#made.set(target, Math.min(this.#limits.copiesPerNode * timesMax, (this.#made.get(target) ?? 0) + 1))
     this.#taken--
     less(this.#sources, source)
     less(this.#targets, target)

@@ -109,7 +109,7 @@ async function takeLock(directory: string, source: string, place: string): Promi
   }
 }
 
-function hasNoRoom(error: unknown): boolean {
+function isOutOfSpace(error: unknown): boolean {
   return isFull(error) || (isStoreError(error) && error.code === 'NO_SPACE')
 }
 
@@ -118,7 +118,7 @@ export async function openIndexShadow(directory: string, name: string): Promise<
   try {
     return await makeShadow(directory, name)
   } catch (error) {
-    if (!hasNoRoom(error)) throw error
+    if (!isOutOfSpace(error)) throw error
     const message = `inspect disk ${directory}: no space for temporary files in ${tmpdir()}; set TMPDIR to a directory with free space`
     throw new StoreError('NO_SPACE', message, { cause: error })
   }
@@ -139,7 +139,7 @@ async function makeShadow(directory: string, name: string): Promise<IndexShadow>
       kv = await createLevelFactory(place)
         .open(name)
         .catch((error: unknown) => {
-          if (hasNoRoom(error)) throw error
+          if (isOutOfSpace(error)) throw error
           reason = error instanceof Error ? error.message : String(error)
           return undefined
         })

@@ -198,7 +198,7 @@ class NodeExtentFile implements ExtentFile {
 }
 
 /** True when a write with O_DIRECT from the arena works in `directory`. */
-async function takesDirect(directory: string): Promise<boolean> {
+async function supportsDirectIo(directory: string): Promise<boolean> {
   const path = join(directory, 'direct-trial.tmp')
   let fd: number | undefined
   try {
@@ -277,7 +277,7 @@ export async function openExtentFiles(directory: string): Promise<ExtentFiles> {
   await makeDirectory(directory).catch((error: unknown) => {
     throw fileError(error, `make ${directory}`)
   })
-  const direct = await takesDirect(directory)
+  const direct = await supportsDirectIo(directory)
   const pathOf = (number: number): string => join(directory, nameOf(number))
   const directFlag = direct ? constants.O_DIRECT : 0
 

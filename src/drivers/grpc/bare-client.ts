@@ -20,7 +20,7 @@ import type { StoreError } from '../../model/errors.ts'
 import type { DuplexEnd } from '../net/duplex.ts'
 import { MessageStream } from './bare.ts'
 import { errorOfStatus } from './status.ts'
-import { clientBulkBytes, lastWordsMs, type WindowPool } from './windows.ts'
+import { clientBulkBytes, lingerMs, type WindowPool } from './windows.ts'
 
 const idleMs = 60_000
 const keepaliveMs = 10_000
@@ -54,7 +54,7 @@ interface BareStream extends DuplexEnd {
   /** Call after all of the peer's messages are delivered. Only then is an OK status reported. */
   drained(): void
   /** Call when the peer does not answer. No further stream uses this connection. */
-  giveUp(): void
+  abandon(): void
 }
 
 export class BareConnections {
@@ -154,7 +154,7 @@ export class BareConnections {
     const { session, socket } = connection
     session.destroy()
     // Node.js keeps a destroyed session's socket open until the peer has read the pending writes.
-    if (socket !== undefined) setTimeout(() => socket.destroy(), lastWordsMs).unref()
+    if (socket !== undefined) setTimeout(() => socket.destroy(), lingerMs).unref()
   }
 
   /**
@@ -171,7 +171,7 @@ export class BareConnections {
       abort: () => call.cancel(),
       receivedBytes: () => call.messages.arrivedBytes,
       drained: () => call.drained(),
-      giveUp: () => {
+      abandon: () => {
         // On a bulk connection the answer may only be queued behind other streams' data.
         if (flow === 'small') this.#discard(connection)
         else this.#forget(connection)

@@ -13,7 +13,7 @@ import type { Http2Stream } from 'node:http2'
 import { type Outcome, StoreError } from '../../model/errors.ts'
 import { limits } from '../../model/limits.ts'
 import type { FrameStream } from '../net/duplex.ts'
-import { Gathered } from './request-memory.ts'
+import { GrowingBuffer } from './request-memory.ts'
 
 const headBytes = 5
 /** Queued messages are copied into one buffer up to this size. Above it, copying costs more than another write. */
@@ -49,7 +49,7 @@ export class MessageStream implements FrameStream {
   /** Received bytes that are not yet parsed or delivered. */
   #received: Buffer | undefined
   /** A partial message or header, until it has `#wantBytes`. */
-  readonly #gathered = new Gathered()
+  readonly #gathered = new GrowingBuffer()
   #wantBytes = 0
   #arrivedBytes = 0
   #paused = false

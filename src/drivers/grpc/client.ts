@@ -235,7 +235,7 @@ class GrpcClientDriver implements NetClient {
     bare.messages.on('end', () => bare.drained())
     const timer = setTimeout(() => {
       open.closed(new StoreError('UNAVAILABLE', `${doing}: no answer within ${this.#openMs} ms`))
-      bare.giveUp()
+      bare.abandon()
     }, this.#openMs)
     if (this.#closed) open.duplex.destroy(new StoreError('CANCELLED', `${doing}: the client is closed`))
     this.#streams.add(open.duplex as Duplex<never, never>)

@@ -11,12 +11,12 @@
  */
 
 import { constants, type ServerHttp2Stream } from 'node:http2'
-import { PassingMap } from '../../base/churn-map.ts'
+import { ChurnMap } from '../../base/churn-map.ts'
 import { limits } from '../../model/limits.ts'
 
 const unfinishedBytesDefault = 128 * 1024 * 1024
 /** 4 MiB takes half a minute on a slow link. */
-const patienceMsDefault = 30_000
+const timeoutMsDefault = 30_000
 /** Smaller amounts are not counted, because HTTP/2's default window allows them anyway. */
 const countedBytesMin = 64 * 1024
 /** Smaller frames are merged. For larger ones the overhead is negligible. */
@@ -30,7 +30,7 @@ const headBytes = 5
 const nothing = Buffer.alloc(0)
 
 /** A growing buffer, at most twice the size of its content. */
-export class Gathered {
+export class GrowingBuffer {
   #memory = nothing
   #length = 0
 
@@ -60,7 +60,7 @@ export class Gathered {
 }
 
 /** Pauses a stream regardless of its consumer. The returned function restores the consumer's latest choice. */
-function holdBack(stream: ServerHttp2Stream): () => void {
+function throttle(stream: ServerHttp2Stream): () => void {
   const { pause, resume } = stream
   let wanted = !stream.isPaused()
   pause.call(stream)
@@ -84,29 +84,29 @@ interface Held {
   /** When the stream was last allowed to continue. */
   sinceMs: number
   /** Set only while the stream is throttled. */
-  letGo: (() => void) | undefined
+  release: (() => void) | undefined
 }
 
 /** True if the consumer has paused the stream, which then should not occupy a priority slot. */
-function isIdle(stream: ServerHttp2Stream, { letGo }: Held): boolean {
+function isIdle(stream: ServerHttp2Stream, { release: letGo }: Held): boolean {
   return letGo === undefined && stream.isPaused()
 }
 
 /** The partial messages of all streams of a server. */
-export class Unfinished {
+export class PartialMessages {
   readonly #bytesMax: number
-  readonly #patienceMs: number
+  readonly #timeoutMs: number
   /** This many of the oldest messages always continue. At full size they use half of the limit. */
   readonly #first: number
   /** Oldest first. */
-  readonly #held = new PassingMap<ServerHttp2Stream, Held>()
+  readonly #held = new ChurnMap<ServerHttp2Stream, Held>()
   #bytes = 0
   #waiting = 0
   #timer: NodeJS.Timeout | undefined
 
-  constructor(bytesMax: number = unfinishedBytesDefault, patienceMs: number = patienceMsDefault) {
+  constructor(bytesMax: number = unfinishedBytesDefault, timeoutMs: number = timeoutMsDefault) {
     this.#bytesMax = bytesMax
-    this.#patienceMs = patienceMs
+    this.#timeoutMs = timeoutMs
     this.#first = Math.max(1, Math.floor(bytesMax / 2 / limits.messageBytesMax))
   }
 
@@ -119,30 +119,30 @@ export class Unfinished {
       return
     }
     if (held === undefined) {
-      held = { bytes: 0, sinceMs: performance.now(), letGo: undefined }
+      held = { bytes: 0, sinceMs: performance.now(), release: undefined }
       this.#held.set(stream, held)
     }
     this.#bytes += counted - held.bytes
     held.bytes = counted
     if (counted > this.#bytesMax / 8) this.#end(stream, held)
-    else if (this.#bytes > this.#bytesMax / 2 && held.letGo === undefined && !this.#isFirst(stream)) {
-      held.letGo = holdBack(stream)
+    else if (this.#bytes > this.#bytesMax / 2 && held.release === undefined && !this.#isFirst(stream)) {
+      held.release = throttle(stream)
       this.#waiting++
-      if (this.#timer === undefined) this.#lookLater()
+      if (this.#timer === undefined) this.#scheduleCheck()
     }
   }
 
   #forget(stream: ServerHttp2Stream, held: Held): void {
     this.#held.delete(stream)
     this.#bytes -= held.bytes
-    this.#letGo(held)
-    if (this.#waiting > 0) this.#goOn()
+    this.#release(held)
+    if (this.#waiting > 0) this.#resumeThrottled()
   }
 
-  #letGo(held: Held): void {
-    if (held.letGo === undefined) return
-    held.letGo()
-    held.letGo = undefined
+  #release(held: Held): void {
+    if (held.release === undefined) return
+    held.release()
+    held.release = undefined
     held.sinceMs = performance.now()
     this.#waiting--
   }
@@ -157,14 +157,14 @@ export class Unfinished {
   }
 
   /** Resumes throttled streams, oldest first, as far as the budget allows. */
-  #goOn(): void {
+  #resumeThrottled(): void {
     let room = this.#bytesMax / 2 - this.#bytes
     let place = 0
     for (const [stream, held] of this.#held) {
       if (place >= this.#first && room <= 0) return
       if (!isIdle(stream, held)) place++
-      if (held.letGo === undefined) continue
-      this.#letGo(held)
+      if (held.release === undefined) continue
+      this.#release(held)
       room -= limits.messageBytesMax / 4
     }
   }
@@ -173,15 +173,15 @@ export class Unfinished {
   #endSlow(): void {
     this.#timer = undefined
     if (this.#waiting === 0) return
-    const before = performance.now() - this.#patienceMs
+    const before = performance.now() - this.#timeoutMs
     for (const [stream, held] of this.#held) {
-      if (held.letGo === undefined && held.sinceMs < before) this.#end(stream, held)
+      if (held.release === undefined && held.sinceMs < before) this.#end(stream, held)
     }
-    if (this.#waiting > 0) this.#lookLater()
+    if (this.#waiting > 0) this.#scheduleCheck()
   }
 
-  #lookLater(): void {
-    this.#timer = setTimeout(() => this.#endSlow(), this.#patienceMs / 4).unref()
+  #scheduleCheck(): void {
+    this.#timer = setTimeout(() => this.#endSlow(), this.#timeoutMs / 4).unref()
   }
 
   #end(stream: ServerHttp2Stream, held: Held): void {
@@ -195,7 +195,7 @@ export class Unfinished {
 export function joinWhilePaused(stream: ServerHttp2Stream): void {
   const push = stream.push.bind(stream)
   const read = stream.read.bind(stream)
-  const joined = new Gathered()
+  const joined = new GrowingBuffer()
   const handOver = (): void => {
     if (joined.length > 0) push(joined.take())
   }

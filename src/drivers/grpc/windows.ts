@@ -22,7 +22,7 @@ import {
 import type { Socket } from 'node:net'
 import type { Server } from '@grpc/grpc-js'
 import { limits } from '../../model/limits.ts'
-import { joinWhilePaused, Unfinished, watchPieces } from './request-memory.ts'
+import { joinWhilePaused, PartialMessages, watchPieces } from './request-memory.ts'
 import type { FailedStatus } from './status.ts'
 import { dropFarDeadline, explainRefusals } from './compat.ts'
 import { acceptLanes, type LaneHandler, type Lanes } from '../lane/server.ts'
@@ -39,7 +39,7 @@ const grantBytesMin = 256 * 1024
 /** An aborted stream is reset after this time if the peer does not read the status. */
 const resetDelayMs = 1000
 /** Time for a destroyed session to send its last frames before the socket is closed. */
-export const lastWordsMs = 100
+export const lingerMs = 100
 
 /** The receive window budget of a process, in bytes. */
 export class WindowPool {
@@ -91,7 +91,7 @@ class SessionWindows {
   /** Open streams that want a large window. */
   #wideStreams = 0
   /** The peer has not yet acknowledged the last SETTINGS frame. */
-  #telling = false
+  #awaitingAck = false
 
   constructor(session: ServerHttp2Session, pool: WindowPool) {
     this.#session = session
@@ -125,12 +125,13 @@ class SessionWindows {
    */
   #adjust(): void {
     const windowBytes = windowFor(this.#grantBytes, this.#streams)
-    if (this.#telling || windowBytes === this.#windowBytes || this.#session.destroyed || this.#session.closed) return
+    if (this.#awaitingAck || windowBytes === this.#windowBytes || this.#session.destroyed || this.#session.closed)
+      return
     const grown = windowBytes > this.#windowBytes
     this.#windowBytes = windowBytes
-    this.#telling = true
+    this.#awaitingAck = true
     this.#session.settings({ initialWindowSize: windowBytes }, () => {
-      this.#telling = false
+      this.#awaitingAck = false
       this.#adjust()
     })
     // The connection's own window does not bound memory (see above); it only has to be no smaller than the streams'.
@@ -177,7 +178,7 @@ function interceptStreams(
   const listeners = http2Server.listeners('stream')
   if (listeners.length !== 1) throw new Error('grpc-js no longer takes its streams by one listener of "stream"')
   http2Server.removeAllListeners('stream')
-  const unfinished = new Unfinished(unfinishedBytesMax, unfinishedMs)
+  const unfinished = new PartialMessages(unfinishedBytesMax, unfinishedMs)
   let streams = 0
   http2Server.on('stream', (stream, headers, flags) => {
     // The caller may have reset the stream before this event, and responding to it would throw.
@@ -261,7 +262,7 @@ export function attachWindows(
       // Node.js keeps a destroyed session's socket open until the peer has read the pending writes.
       setTimeout(() => {
         for (const socket of sockets) socket.destroy()
-      }, lastWordsMs).unref()
+      }, lingerMs).unref()
     },
   }
 }

@@ -9,7 +9,7 @@ import { connect } from 'node:net'
 import type { StoreError } from '../../model/errors.ts'
 import type { DuplexEnd } from '../net/duplex.ts'
 import { errorOfDetail, errorOfStatus } from '../grpc/status.ts'
-import { isWelcome, layHello, startsLane, welcomeBytes } from './frames.ts'
+import { isWelcome, encodeHello, startsLane, welcomeBytes } from './frames.ts'
 import { LaneStream } from './stream.ts'
 import { status as Status } from '@grpc/grpc-js'
 
@@ -31,7 +31,7 @@ export interface LaneOutcome {
   unreachable(error: StoreError): void
 }
 
-function placeOf(address: string): { host: string; port: number } {
+function splitAddress(address: string): { host: string; port: number } {
   const at = address.lastIndexOf(':')
   return { host: address.slice(0, at).replace(/^\[|\]$/g, ''), port: Number(address.slice(at + 1)) }
 }
@@ -39,24 +39,24 @@ function placeOf(address: string): { host: string; port: number } {
 /** Tries to open a lane to the method `path` at `address`. Returns a function that cancels the attempt. */
 export function connectLane(address: string, path: string, doing: string, outcome: LaneOutcome): () => void {
   const lost = (details: string): StoreError => errorOfStatus({ code: Status.UNAVAILABLE, details }, doing)
-  let tellClosed: (error: StoreError | undefined) => void = () => undefined
+  let notifyClosed: (error: StoreError | undefined) => void = () => undefined
   let welcome: Buffer = Buffer.alloc(0)
   let state: 'connecting' | 'greeting' | 'open' | 'over' = 'connecting'
   let failure: string | undefined
   const stream = new LaneStream('client', {
     end: () => {
-      tellClosed(undefined)
+      notifyClosed(undefined)
       socket.destroySoon()
     },
     failure: (detail) => {
-      tellClosed(errorOfDetail(detail) ?? lost('the peer broke the stream'))
+      notifyClosed(errorOfDetail(detail) ?? lost('the peer broke the stream'))
       socket.destroy()
     },
     broken: (error) => {
-      tellClosed(error)
+      notifyClosed(error)
       socket.destroy()
     },
-    closed: () => tellClosed(lost(failure ?? 'the connection broke')),
+    closed: () => notifyClosed(lost(failure ?? 'the connection broke')),
   })
   const greeted = (count: number): void => {
     welcome = Buffer.concat([welcome, stream.reader.next().subarray(0, count)])
@@ -78,13 +78,13 @@ export function connectLane(address: string, path: string, doing: string, outcom
         socket.resetAndDestroy()
       },
       onClosed: (handler) => {
-        tellClosed = handler
+        notifyClosed = handler
       },
     })
     if (welcome.length > welcomeBytes) stream.reader.take(welcome.subarray(welcomeBytes))
   }
   const socket = connect({
-    ...placeOf(address),
+    ...splitAddress(address),
     noDelay: true,
     keepAlive: true,
     keepAliveInitialDelay: keepaliveMs,
@@ -110,7 +110,7 @@ export function connectLane(address: string, path: string, doing: string, outcom
   const timer = setTimeout(refuse, welcomeMs)
   socket.once('connect', () => {
     state = 'greeting'
-    socket.write(layHello(path))
+    socket.write(encodeHello(path))
   })
   socket.on('error', (error: NodeJS.ErrnoException) => {
     failure = error.code ?? error.message

@@ -257,13 +257,13 @@ const version = 1
 const pathBytesMax = 255
 
 /** What the client says first: magic, version u8, length of the path u8, path of the method. */
-export function layHello(path: string): Buffer {
+export function encodeHello(path: string): Buffer {
   const name = Buffer.from(path)
   return Buffer.concat([magic, Buffer.from([version, name.length]), name])
 }
 
 /** What the server answers: magic, version u8, 1 when it serves the method here, else 0. */
-export function layWelcome(served: boolean): Buffer {
+export function encodeWelcome(served: boolean): Buffer {
   return Buffer.concat([magic, Buffer.from([version, served ? 1 : 0])])
 }
 

@@ -13,7 +13,7 @@ import { StoreError } from '../../model/errors.ts'
 import type { DuplexEnd } from '../net/duplex.ts'
 import { detailOf } from '../grpc/status.ts'
 import { answerToHttp1 } from '../grpc/compat.ts'
-import { headBytes, helloBytesMax, kinds, layWelcome, putHead, readHello, startsLane } from './frames.ts'
+import { headBytes, helloBytesMax, kinds, encodeWelcome, putHead, readHello, startsLane } from './frames.ts'
 import { LaneStream } from './stream.ts'
 
 /** A connection that has not identified its protocol by then is closed. */
@@ -59,15 +59,15 @@ export function acceptLanes(
     socket.setTimeout(helloMs, gone)
     socket.on('error', gone)
     let seen: Buffer = Buffer.alloc(0)
-    const look = (): void => {
+    const sniff = (): void => {
       const more = socket.read() as Buffer | null
       if (more === null) return // its end, or nothing yet
       seen = Buffer.concat([seen, more])
       if (seen[0] === 0) {
-        takeHello(socket, seen, handlers, open, look)
+        takeHello(socket, seen, handlers, open, sniff)
         return
       }
-      socket.off('readable', look)
+      socket.off('readable', sniff)
       const refusal = answerToHttp1(seen, httpPort)
       if (refusal !== undefined) {
         socket.end(refusal)
@@ -81,7 +81,7 @@ export function acceptLanes(
       socket.unshift(seen)
       for (const listener of listeners) listener.call(http2Server, socket)
     }
-    socket.on('readable', look)
+    socket.on('readable', sniff)
   })
   return {
     destroyAll: () => {
@@ -95,7 +95,7 @@ function takeHello(
   bytes: Buffer,
   handlers: ReadonlyMap<string, LaneHandler>,
   open: Set<Socket>,
-  look: () => void,
+  sniff: () => void,
 ): void {
   const hello = readHello(bytes)
   if (!startsLane(bytes) || (hello === undefined && bytes.length > helloBytesMax)) {
@@ -103,10 +103,10 @@ function takeHello(
     return
   }
   if (hello === undefined) return // more has to come
-  socket.off('readable', look)
+  socket.off('readable', sniff)
   const handler = handlers.get(hello.path)
   if (handler === undefined) {
-    socket.end(layWelcome(false))
+    socket.end(encodeWelcome(false))
     socket.resume()
     return // closed by its timeout when the peer does not
   }
@@ -135,7 +135,7 @@ function startCall(accepted: Socket, early: Buffer, events: LaneCallEvents, open
   })
   socket.setNoDelay(true)
   socket.setKeepAlive(true, keepaliveMs)
-  socket.write(layWelcome(true))
+  socket.write(encodeWelcome(true))
   // Deferred until the handler has registered its listeners.
   process.nextTick(() => {
     if (early.length > 0) stream.reader.take(early)

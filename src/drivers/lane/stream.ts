@@ -52,7 +52,7 @@ export class LaneStream implements FrameStream<LaneFrame> {
   /** The last probe is still unsent. This keeps probes from piling up for a peer that does not read. */
   #probing = false
   /** The byte count in the last probe. */
-  #toldBytes = 0
+  #reportedBytes = 0
   #takenBytes: number | undefined
   #onData: (frame: LaneFrame) => void = () => undefined
   #onEnd: () => void = () => undefined
@@ -116,7 +116,7 @@ export class LaneStream implements FrameStream<LaneFrame> {
     const queue = this.#queue
     if (this.#dropped || socket === undefined) return
     this.#queue = []
-    const pieces = layFrames(queue, this.#ending)
+    const pieces = encodeFrames(queue, this.#ending)
     const last = pieces.pop()
     socket.cork()
     for (const piece of pieces) socket.write(piece)
@@ -152,11 +152,11 @@ export class LaneStream implements FrameStream<LaneFrame> {
 
   #probe(socket: Socket): void {
     const { arrivedBytes, paused } = this.reader
-    const hasNews = this.#isServer && arrivedBytes !== this.#toldBytes
+    const hasNews = this.#isServer && arrivedBytes !== this.#reportedBytes
     // Pending writes already detect a dead peer.
     const asks = paused && socket.writableLength === 0
     if (this.#probing || socket.writableEnded || !(hasNews || asks)) return
-    this.#toldBytes = arrivedBytes
+    this.#reportedBytes = arrivedBytes
     const frame = Buffer.allocUnsafe(headBytes)
     putHead(frame, 0, kinds.probe, 0, arrivedBytes)
     this.#probing = true
@@ -172,7 +172,7 @@ export class LaneStream implements FrameStream<LaneFrame> {
 }
 
 /** Encodes frames into write segments: short ones merged, long payloads uncopied. */
-function layFrames(queue: readonly Queued[], ending: boolean): Uint8Array[] {
+function encodeFrames(queue: readonly Queued[], ending: boolean): Uint8Array[] {
   let joinedBytes = ending ? headBytes : 0
   for (const { frame } of queue) {
     const { length } = frame.bytes

@@ -14,12 +14,12 @@ import { join } from 'node:path'
 import { byNumber, checkTableFile, Damage, FilesInUse, piecesOf, readManifest } from './check.ts'
 
 /** Yields a message for each damaged file and undefined for each intact one. `isOpen`: the store is in use. */
-export async function* findRot(directory: string, isOpen: boolean): AsyncGenerator<string | undefined> {
+export async function* findCorruption(directory: string, isOpen: boolean): AsyncGenerator<string | undefined> {
   const names = (await orMissing(readdir(directory))) ?? []
   const files = new FilesInUse()
   // LevelDB creates CURRENT first. Without it, LevelDB would treat the newest log as the whole store.
-  const isBeheaded = !isOpen && !names.includes('CURRENT') && names.some((name) => /^\d+\.(log|ldb|sst)$/.test(name))
-  if (isBeheaded) yield 'CURRENT is missing'
+  const lacksCurrent = !isOpen && !names.includes('CURRENT') && names.some((name) => /^\d+\.(log|ldb|sst)$/.test(name))
+  if (lacksCurrent) yield 'CURRENT is missing'
   const ofManifest = await damageOf(readManifest(directory, names, files))
   // The MANIFEST was complete up to its first log number before CURRENT named it, so this is no torn write.
   if (!isOpen && names.includes('CURRENT') && files.firstLog === 0 && ofManifest !== undefined) yield ofManifest

@@ -15,8 +15,8 @@ import { changeNames, isThere, makeDirectory, syncDirectory } from '../fs/files.
 import { checkLevel, Damage } from './check.ts'
 import { LevelFlusher } from './flush.ts'
 import { Lookups } from './lookups.ts'
-import { mendLevel } from './repair.ts'
-import { findRot } from './corruption-scan.ts'
+import { repairLevel } from './repair.ts'
+import { findCorruption } from './corruption-scan.ts'
 import type { Kv, KvEntry, KvFactory, KvOperation, KvRange, KvSnapshot } from '../../ports/kv.ts'
 
 type Database = Level<Uint8Array, Uint8Array>
@@ -167,8 +167,8 @@ async function probeLock(directory: string, name: string): Promise<void> {
   }
 }
 
-async function* rotIn(location: string, name: string, isOpen: boolean): AsyncGenerator<string | undefined> {
-  const found = findRot(location, isOpen)
+async function* corruptionIn(location: string, name: string, isOpen: boolean): AsyncGenerator<string | undefined> {
+  const found = findCorruption(location, isOpen)
   for (;;) {
     const next = await guard(`scan store ${name} for corruption`, () => found.next())
     if (next.done === true) return
@@ -229,18 +229,18 @@ export function createLevelFactory(directory: string, options: LevelOptions = {}
         const dataBytesMax = whole ? Number.POSITIVE_INFINITY : checkedBytesMax
         return (await checkLevel(join(directory, name), dataBytesMax, io)).damage
       }),
-    mend: async (name, dry) => {
+    repair: async (name, dry) => {
       try {
-        const mended = await guard(`repair store ${name}`, () => mendLevel(join(directory, name), dry))
+        const repaired = await guard(`repair store ${name}`, () => repairLevel(join(directory, name), dry))
         // Opening the store makes LevelDB skip the damaged log records and start a new log.
-        if (!dry && mended.lost.length > 0) await (await createLevelFactory(directory, options).open(name)).close()
-        return mended
+        if (!dry && repaired.lost.length > 0) await (await createLevelFactory(directory, options).open(name)).close()
+        return repaired
       } catch (error) {
         const { cause } = error as StoreError
         if (!(cause instanceof Damage)) throw error
         throw new StoreError('CORRUPT', `repair store ${name}: ${cause.message}: restore a backup`, { cause })
       }
     },
-    rot: (name, isOpen) => rotIn(join(directory, name), name, isOpen),
+    scanForCorruption: (name, isOpen) => corruptionIn(join(directory, name), name, isOpen),
   }
 }

@@ -51,11 +51,11 @@ export class Lookups {
         this.#jobs--
         this.#start()
       }
-      this.#look(lookups).then(over, over)
+      this.#runBatch(lookups).then(over, over)
     }
   }
 
-  async #look(lookups: readonly Lookup[]): Promise<void> {
+  async #runBatch(lookups: readonly Lookup[]): Promise<void> {
     const [first] = lookups
     if (lookups.length === 1 && first !== undefined) return this.#alone(first)
     try {

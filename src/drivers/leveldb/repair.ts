@@ -12,7 +12,7 @@
 import { link, mkdir, open, readdir, readFile, rename } from 'node:fs/promises'
 import { join } from 'node:path'
 import { crc32c } from '../../base/crc32c.ts'
-import type { KvMended } from '../../ports/kv.ts'
+import type { KvRepairResult } from '../../ports/kv.ts'
 import {
   blockAt,
   byNumber,
@@ -79,7 +79,7 @@ async function isDamaged(work: Promise<unknown>): Promise<boolean> {
 }
 
 /** Repairs a table in memory. Undefined if it was intact. */
-async function mendTable(table: Buffer): Promise<Loss | undefined> {
+async function repairTable(table: Buffer): Promise<Loss | undefined> {
   const block = (handle: Handle, unpacked: boolean): Promise<Uint8Array> =>
     blockAt((at, length) => Promise.resolve(table.subarray(at, at + length)), handle, table.length, unpacked)
   const footer = table.subarray(table.length - footerBytes)
@@ -208,7 +208,7 @@ async function findManifest(directory: string, names: readonly string[]): Promis
  * Repairs the closed LevelDB in `directory`. With `dry` it only reports the losses. Throws `Damage` if the MANIFEST is
  * damaged, because the store's files are then unknown.
  */
-export async function mendLevel(directory: string, dry: boolean): Promise<KvMended> {
+export async function repairLevel(directory: string, dry: boolean): Promise<KvRepairResult> {
   const names = await readdir(directory)
   const files = new FilesInUse()
   const found = (await isDamaged(currentManifest(directory, names))) ? await findManifest(directory, names) : undefined
@@ -234,7 +234,7 @@ export async function mendLevel(directory: string, dry: boolean): Promise<KvMend
       names.find((one) => /\.(ldb|sst)$/.test(one) && Number.parseInt(one, 10) === number) ??
       `${String(number).padStart(6, '0')}.ldb`
     const table = await readWhatIsThere(join(directory, name), size)
-    const loss = await mendTable(table)
+    const loss = await repairTable(table)
     if (loss === undefined) continue
     lost.push(`${name}: ${loss.what}`)
     firstLost ||= loss.first

@@ -13,12 +13,12 @@
 import { setFlagsFromString } from 'node:v8'
 import type { MetricName } from '../../model/metrics.ts'
 
-export type Compiling = 'early' | 'late'
+export type CompileMode = 'early' | 'late'
 
 /** Bytecode that a function executes between V8's optimization checks. The default is 67,584. */
-const budgets: Readonly<Record<Compiling, number>> = { early: 20_000, late: 200_000 }
-const isOfUse = Number.parseInt(process.versions.node, 10) < 22
-const lookMs = 100
+const budgets: Readonly<Record<CompileMode, number>> = { early: 20_000, late: 200_000 }
+const needsTuning = Number.parseInt(process.versions.node, 10) < 22
+const sampleMs = 100
 /** A node is mostly copying if it moves at least this many bytes per sample and per client call. */
 const bulkBytesMin = 8 * 1024 * 1024
 
@@ -29,15 +29,15 @@ const ofBytes: readonly MetricName[] = [
 ]
 const ofCalls: readonly MetricName[] = ['holdfast_chunk_seconds', 'holdfast_meta_call_seconds']
 /** A leader sees copies only as they commit, five times a second. This many quiet samples end `late`. */
-const quietLooksMax = 5
+const quietSamplesMax = 5
 
 /** Takes effect at each function's next optimization check. */
-function compile(when: Compiling): void {
-  if (isOfUse) setFlagsFromString(`--interrupt-budget=${budgets[when]}`)
+function compile(when: CompileMode): void {
+  if (needsTuning) setFlagsFromString(`--interrupt-budget=${budgets[when]}`)
 }
 
 /** Sets the V8 flags that every Holdfast process uses. */
-export function tellV8(): void {
+export function tuneV8(): void {
   // Few young objects survive, so parallel scavenging costs more than it saves. Disabling it cut the CPU per 4 KiB put
   // by 14 to 16 % over all processes (for example 1,438 to 1,202 us); gets and large objects were unchanged.
   // --v8-pool-size=1 and --single-threaded-gc gained less or nothing.
@@ -46,28 +46,28 @@ export function tellV8(): void {
 }
 
 /** Returns a function, to be called at regular intervals, that picks the mode from the change in metric totals. */
-export function followWork(total: (name: MetricName) => number): () => Compiling {
+export function followWork(total: (name: MetricName) => number): () => CompileMode {
   const sum = (names: readonly MetricName[]): number => names.reduce((all, name) => all + total(name), 0)
   let before = { bytes: sum(ofBytes), calls: sum(ofCalls) }
-  let lateLooks = 0
+  let lateSamples = 0
   return () => {
     const now = { bytes: sum(ofBytes), calls: sum(ofCalls) }
     const [bytes, calls] = [now.bytes - before.bytes, now.calls - before.calls]
     before = now
-    if (bytes >= bulkBytesMin * Math.max(1, calls)) lateLooks = quietLooksMax
-    else lateLooks = calls > 1 ? 0 : Math.max(0, lateLooks - 1)
-    return lateLooks > 0 ? 'late' : 'early'
+    if (bytes >= bulkBytesMin * Math.max(1, calls)) lateSamples = quietSamplesMax
+    else lateSamples = calls > 1 ? 0 : Math.max(0, lateSamples - 1)
+    return lateSamples > 0 ? 'late' : 'early'
   }
 }
 
 /** Adapts the mode to a node's workload. Does not keep the process alive. */
-export function compileByWork(total: (name: MetricName) => number): void {
-  if (!isOfUse) return
-  const look = followWork(total)
-  let told: Compiling = 'early'
+export function adaptCompileMode(total: (name: MetricName) => number): void {
+  if (!needsTuning) return
+  const sample = followWork(total)
+  let current: CompileMode = 'early'
   setInterval(() => {
-    const when = look()
-    if (when !== told) compile(when)
-    told = when
-  }, lookMs).unref()
+    const when = sample()
+    if (when !== current) compile(when)
+    current = when
+  }, sampleMs).unref()
 }

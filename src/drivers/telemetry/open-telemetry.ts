@@ -10,9 +10,9 @@ import type { Span, SpanAttributes, Tracer } from '../../ports/tracer.ts'
 type Api = typeof import('@opentelemetry/api')
 
 /** Provider methods that the API types omit. */
-interface Sending extends TracerProvider {
+interface SdkProvider extends TracerProvider {
   /** The API's proxy provider returns the registered one. */
-  getDelegate?(): Sending
+  getDelegate?(): SdkProvider
   shutdown?(): Promise<void>
 }
 
@@ -31,7 +31,7 @@ export async function findTracer(version: () => string, node: string | undefined
 export async function endTracing(limitMs: number): Promise<void> {
   if (!(registry in globalThis)) return
   const { trace } = await import('@opentelemetry/api')
-  const provider: Sending = trace.getTracerProvider()
+  const provider: SdkProvider = trace.getTracerProvider()
   const sdk = provider.getDelegate?.() ?? provider
   await new Promise<void>((resolve) => {
     const timer = setTimeout(resolve, limitMs)

@@ -4,7 +4,7 @@ import { readdirSync, readFileSync } from 'node:fs'
 import type { Metrics, Sample } from '../../ports/metrics.ts'
 import { droppedLogLines } from './log-json.ts'
 
-const lookMs = 100
+const sampleMs = 100
 
 /** Undefined where the system has no /proc. */
 function openFiles(): number | undefined {
@@ -45,10 +45,10 @@ export function processSamples(version: string): readonly Sample[] {
 /** Starts sampling the event loop delay. Does not keep the process alive. */
 export function watchEventLoop(metrics: Metrics): void {
   const delay = metrics.histogram('holdfast_event_loop_delay_seconds')
-  let dueMs = performance.now() + lookMs
+  let dueMs = performance.now() + sampleMs
   setInterval(() => {
     const nowMs = performance.now()
     delay.observe(Math.max(0, nowMs - dueMs) / 1000)
-    dueMs = nowMs + lookMs
-  }, lookMs).unref()
+    dueMs = nowMs + sampleMs
+  }, sampleMs).unref()
 }

@@ -7,7 +7,7 @@ import { Console, type PageFile } from '../../console/console.ts'
 import { StoreError } from '../../model/errors.ts'
 import { quote } from '../../model/names.ts'
 import type { Store } from '../../sdk/api/types.ts'
-import { ownClusterRunner } from '../drill/runner.ts'
+import { temporaryClusterRunner } from '../drill/runner.ts'
 import { surviveStdoutFailure } from '../process/standard-streams.ts'
 
 const pageFiles = [
@@ -64,19 +64,19 @@ export interface ConsoleAddress {
 export async function serveConsole(store: Store, address: ConsoleAddress): Promise<ConsoleServer> {
   surviveStdoutFailure()
   const { host, ports, names = [] } = address
-  const face = new Console({
+  const app = new Console({
     store,
     files: readPage(),
     names: new Set(names.map((name) => name.toLowerCase())),
     // Loopback only: anyone who can open the page could start a drill and load this machine.
-    drills: isLoopback(host) ? ownClusterRunner : undefined,
+    drills: isLoopback(host) ? temporaryClusterRunner : undefined,
   })
-  const server = await listenFirst(host, ports, (request) => face.answer(request))
-  const watching = face.run()
+  const server = await listenFirst(host, ports, (request) => app.answer(request))
+  const watching = app.run()
   return {
     url: `http://${host.includes(':') ? `[${host}]` : host}:${server.port}/`,
     close: async () => {
-      await Promise.all([server.close(), face.close()])
+      await Promise.all([server.close(), app.close()])
       await watching
     },
   }

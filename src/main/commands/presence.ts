@@ -16,7 +16,7 @@ import { clusterServed } from '../local/node-pages.ts'
 const connectMs = 1500
 const answerMs = 3000
 
-function takesConnections(address: string): Promise<boolean> {
+function acceptsConnections(address: string): Promise<boolean> {
   const colon = address.lastIndexOf(':')
   const host = address.slice(0, colon).replace(/^\[|\]$/g, '')
   return new Promise((resolve) => {
@@ -37,7 +37,7 @@ export async function presenceAt(
   address: string,
   clusterId: string,
 ): Promise<Presence | undefined> {
-  if (!(await takesConnections(address))) return undefined
+  if (!(await acceptsConnections(address))) return undefined
   const nobody = { from: '', incarnation: '', clusterId: '', clusterIncarnation: 0, peers: [], addresses: [] }
   try {
     const hello = await net.call(address, raftMethods.hello, nobody, { timeoutMs: answerMs })
@@ -51,7 +51,7 @@ export async function presenceAt(
  * Throws if a storage node is in contact with a leader of the cluster. This catches meta nodes that have moved since
  * the backup or the directory was written. A storage node of another cluster is ignored and reported through `tell`.
  */
-export async function refuseServed(
+export async function checkNoLiveLeader(
   doing: string,
   storage: readonly string[],
   clusterId: string,

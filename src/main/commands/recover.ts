@@ -9,15 +9,15 @@ import { table } from '../../cli/format.ts'
 import { isNodeId } from '../../model/ids.ts'
 import { StoreError } from '../../model/errors.ts'
 import { quote } from '../../model/names.ts'
-import type { KvMended } from '../../ports/kv.ts'
+import type { KvRepairResult } from '../../ports/kv.ts'
 import { createNodeEnv } from '../compose.ts'
 import { giveToOwner } from '../node/disk-directory.ts'
 import { metaStores } from '../node/meta-stores.ts'
-import { presenceAt, refuseServed } from './presence.ts'
+import { presenceAt, checkNoLiveLeader } from './presence.ts'
 import type { NodeStores } from '../../meta/wal/backend.ts'
 import {
   inspectMeta,
-  mendMeta,
+  repairMeta,
   type RecoverOptions,
   recoverMeta,
   type SurvivorReport,
@@ -74,7 +74,7 @@ function showDamaged({ damaged, copies }: SurvivorReport): string {
   return `Damaged and dropped:\n  ${damaged.join('\n  ')}${kept}\n\n`
 }
 
-function showDamage({ lost, copy }: KvMended): string {
+function showDamage({ lost, copy }: KvRepairResult): string {
   const kept = copy === undefined ? '' : `\nOriginal state kept in: ${copy}`
   return `The state is damaged. Dropped:\n  ${lost.join('\n  ')}${kept}\n\n${damageMeaning}\n`
 }
@@ -98,7 +98,7 @@ export async function runRecover(flags: RecoverFlags, print: (text: string) => v
       dropDamaged,
       presenceAt: (address: string, clusterId: string) => presenceAt(net, address, clusterId),
       checkStorage: (addresses: readonly string[], clusterId: string) =>
-        refuseServed('recover the metadata', addresses, clusterId, (line) => process.stderr.write(`${line}\n`)),
+        checkNoLiveLeader('recover the metadata', addresses, clusterId, (line) => process.stderr.write(`${line}\n`)),
     }
     await recover(metaStores(dir), options, { dropDamaged, yes, json }, print)
   } finally {
@@ -115,7 +115,7 @@ async function recover(
   { dropDamaged, yes, json }: Choices,
   print: (text: string) => void,
 ): Promise<void> {
-  const damage = dropDamaged ? await mendMeta(stores, options, !yes) : undefined
+  const damage = dropDamaged ? await repairMeta(stores, options, !yes) : undefined
   const isDamaged = damage !== undefined && damage.lost.length > 0
   if (isDamaged && !json) print(showDamage(damage))
   if (isDamaged && !yes) {

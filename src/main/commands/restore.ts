@@ -8,7 +8,7 @@ import { readdir } from 'node:fs/promises'
 import { resolve } from 'node:path'
 import { utf8 } from '../../base/bytes.ts'
 import { loadConfig } from '../../config/load.ts'
-import { placeOfNode } from '../../config/node-config.ts'
+import { nodeAddresses } from '../../config/node-config.ts'
 import { metaOptions } from '../../config/options.ts'
 import { type BackupHead, BackupReader } from '../../core/meta/schema/backup-format.ts'
 import { quoted } from '../../drills/schedule.ts'
@@ -25,7 +25,7 @@ import { type RestoreReport, restoreMeta } from '../../meta/recovery/restore.ts'
 import { showBackup } from './backup-summary.ts'
 import { createNodeEnv } from '../compose.ts'
 import { metaStores } from '../node/meta-stores.ts'
-import { presenceAt, refuseServed } from './presence.ts'
+import { presenceAt, checkNoLiveLeader } from './presence.ts'
 
 const readBytes: number = 512 * 1024
 
@@ -146,7 +146,7 @@ export async function runRestore(file: string, flags: RestoreFlags, surroundings
   }
   const options = metaOptions.filter(({ name }) => name === 'listen' || name === 'advertise')
   const values = loadConfig(options, { flags: { listen, advertise }, environment: {} })
-  const addresses = placeOfNode(values).advertise
+  const addresses = nodeAddresses(values).advertise
   const dir = resolve(data)
   await checkEmpty(dir)
   const report = await restoreMeta(metaStores(dir), await createXxHasher(), readBackup(file, surroundings.stdin), {
@@ -159,7 +159,9 @@ export async function runRestore(file: string, flags: RestoreFlags, surroundings
       : {
           check: checkGone,
           checkStorage: (found: readonly string[], clusterId: string) =>
-            refuseServed('restore the metadata', found, clusterId, (line) => surroundings.stderr.write(`${line}\n`)),
+            checkNoLiveLeader('restore the metadata', found, clusterId, (line) =>
+              surroundings.stderr.write(`${line}\n`),
+            ),
         }),
   })
   surroundings.stdout.write(

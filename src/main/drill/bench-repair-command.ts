@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os'
 import type { Command } from 'commander'
 import { short } from '../../cli/bench/shared.ts'
 import type { Surroundings } from '../../cli/context.ts'
-import { appendFloor, type Rate } from '../../cli/bench/baselines.ts'
+import { appendBaseline, type Rate } from '../../cli/bench/baselines.ts'
 import { examples, plural, showBytes, table } from '../../cli/format.ts'
 import { parseSize } from '../../cli/admin/cluster.ts'
 import { StoreError } from '../../model/errors.ts'
@@ -14,13 +14,13 @@ import type { Incident } from '../../sdk/api/incident-types.ts'
 import { signalOfCommand } from '../process/command-signal.ts'
 
 /** Space besides the data: node reserves, preallocation, metadata and the baseline file. */
-const roomBeside = 4 * 1024 ** 3
+const overheadBytes = 4 * 1024 ** 3
 /** The dead node's replicas stay on its disk during repair, so a chunk can have one extra. */
 const copiesMax = copiesDefault + 1
 const fillMin = 1024 ** 2
-const floorBytes = 512 << 20
+const baselineBytes = 512 << 20
 /** The size of a chunk. */
-const floorBlock = 4 << 20
+const baselineBlock = 4 << 20
 
 interface RepairFlags {
   readonly fill: string
@@ -35,7 +35,7 @@ export function parseFill(text: string, free: number, directory: string): number
   if (bytes < fillMin) {
     throw new StoreError('USAGE', `--fill ${quote(text)} is too little to measure: use ${showBytes(fillMin)} or more`)
   }
-  const needed = bytes * copiesMax + roomBeside
+  const needed = bytes * copiesMax + overheadBytes
   if (needed <= free) return bytes
   const message = `--fill ${quote(text)} needs ${showBytes(needed)} and ${directory} has ${showBytes(free)} free: store less, or set TMPDIR to a directory with more space`
   throw new StoreError('NO_SPACE', message)
@@ -61,7 +61,7 @@ export interface RepairOutcome {
 }
 
 /** `incident` must have all its timestamps. */
-export function outcomeOf(incident: Incident, floor: Rate | undefined): RepairOutcome {
+export function outcomeOf(incident: Incident, baseline: Rate | undefined): RepairOutcome {
   const { subject, lastGoodMs, detectedMs, decidedMs, wholeMs, verifiedMs, chunksRepaired, bytesRepaired } = incident
   const between = (fromMs: number | null, untilMs: number | null): number => Number(untilMs) - Number(fromMs)
   const copyingMs = between(decidedMs, wholeMs)
@@ -76,11 +76,11 @@ export function outcomeOf(incident: Incident, floor: Rate | undefined): RepairOu
     copyingMs,
     verifyingMs: between(wholeMs, verifiedMs),
     megabytesPerSecond,
-    ...(floor === undefined ? {} : { ofFloor: megabytesPerSecond / floor.megabytesPerSecond }),
+    ...(baseline === undefined ? {} : { ofFloor: megabytesPerSecond / baseline.megabytesPerSecond }),
   }
 }
 
-export function showRepair(outcome: RepairOutcome, floor: Rate | undefined): string {
+export function showRepair(outcome: RepairOutcome, baseline: Rate | undefined): string {
   const { node, copies, bytes, megabytesPerSecond, ofFloor } = outcome
   const step = (name: string, ms: number, ...rates: string[]): string[] => [name, (ms / 1000).toFixed(2), ...rates]
   const rates = [short(megabytesPerSecond), ofFloor?.toFixed(2) ?? '']
@@ -90,8 +90,8 @@ export function showRepair(outcome: RepairOutcome, floor: Rate | undefined): str
     step(`copying ${plural(copies, 'chunk')}, ${showBytes(bytes)}`, outcome.copyingMs, ...rates),
     step('verifying the new replicas', outcome.verifyingMs),
   ]
-  if (floor !== undefined) {
-    rows.push(['baseline: synced writes to one file', '', short(floor.megabytesPerSecond)])
+  if (baseline !== undefined) {
+    rows.push(['baseline: synced writes to one file', '', short(baseline.megabytesPerSecond)])
   }
   const header = [`REPAIR OF ${node}`, 'SECONDS', 'MB/S', 'OF BASELINE']
   return table(header, rows, header.slice(1))
@@ -105,11 +105,12 @@ async function benchRepair(flags: RepairFlags, { stdout, stderr }: Surroundings)
   const signal = signalOfCommand(flags.timeout)
   const { measureRepair } = await import('./bench-repair.ts')
   const incident = await measureRepair(bytes, stderr, signal)
-  const floor = flags.floors === false ? undefined : await appendFloor(directory, floorBytes, 1, floorBlock, signal)
+  const baseline =
+    flags.floors === false ? undefined : await appendBaseline(directory, baselineBytes, 1, baselineBlock, signal)
   signal.throwIfAborted()
-  const outcome = outcomeOf(incident, floor)
-  const floors = floor === undefined ? undefined : { disk: floor }
-  stdout.write(`${flags.json === true ? JSON.stringify({ runs: [outcome], floors }) : showRepair(outcome, floor)}\n`)
+  const outcome = outcomeOf(incident, baseline)
+  const floors = baseline === undefined ? undefined : { disk: baseline }
+  stdout.write(`${flags.json === true ? JSON.stringify({ runs: [outcome], floors }) : showRepair(outcome, baseline)}\n`)
 }
 
 export function addBenchRepair(program: Command, surroundings: Surroundings): void {

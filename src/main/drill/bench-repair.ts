@@ -4,20 +4,20 @@
  */
 
 import { randomBytes } from 'node:crypto'
-import { untilWhole } from '../../drills/run.ts'
+import { untilHealthy } from '../../drills/run.ts'
 import { createNodeClock } from '../../drivers/system/clock.ts'
 import { Progress, type Terminal } from '../../cli/progress.ts'
 import type { Clock } from '../../ports/clock.ts'
 import type { Incident } from '../../sdk/api/incident-types.ts'
 import { sleep } from '../../sdk/call/scope.ts'
 import type { Store } from '../../sdk/api/types.ts'
-import { onOwnCluster } from './runner.ts'
+import { onTemporaryCluster } from './runner.ts'
 
 const bucket = 'holdfast-bench'
 const pieceBytes = 4 << 20
 /** The default replication factor. */
 const copies = 3
-const lookMs = 100
+const pollMs = 100
 const metaFlags = ['--repair-wait-degraded', '0s', '--repair-wait-at-risk', '0s']
 /** The production default; drills use smaller extents. */
 const storageFlags = ['--extent-size', '256MiB']
@@ -51,9 +51,9 @@ async function fullestNode({ clock, store }: World, signal: AbortSignal): Promis
     const { nodes, chunks } = await store.admin.status({ signal })
     const held = nodes.map(({ id, disks }) => ({ id, chunks: disks.reduce((sum, disk) => sum + disk.chunks, 0) }))
     const [fullest] = held.toSorted((a, b) => b.chunks - a.chunks)
-    const told = held.reduce((sum, node) => sum + node.chunks, 0)
-    if (fullest !== undefined && told >= chunks.total * copies) return fullest.id
-    await sleep(clock, lookMs, signal)
+    const reported = held.reduce((sum, node) => sum + node.chunks, 0)
+    if (fullest !== undefined && reported >= chunks.total * copies) return fullest.id
+    await sleep(clock, pollMs, signal)
   }
 }
 
@@ -77,7 +77,7 @@ async function repaired(
         progress.add(bytesRepaired - copied, `${chunksVerified} replicas verified`)
         copied = bytesRepaired
       }
-      await sleep(clock, lookMs, signal)
+      await sleep(clock, pollMs, signal)
     }
   } finally {
     progress?.end()
@@ -86,11 +86,11 @@ async function repaired(
 
 /** Rejects with the abort reason of `signal`. The cluster is always removed. */
 export function measureRepair(bytes: number, stderr: Terminal, signal: AbortSignal): Promise<Incident> {
-  return onOwnCluster({ proxies: false, metaFlags, storageFlags }, signal, async (store, cluster) => {
+  return onTemporaryCluster({ proxies: false, metaFlags, storageFlags }, signal, async (store, cluster) => {
     const world = { clock: createNodeClock(), store }
-    await untilWhole(world, signal)
+    await untilHealthy(world, signal)
     await fill(store, bytes, stderr, signal)
-    await untilWhole(world, signal)
+    await untilHealthy(world, signal)
     const node = await fullestNode(world, signal)
     const killedMs = world.clock.wallMs()
     await cluster.act('kill', [node])

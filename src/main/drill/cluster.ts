@@ -12,7 +12,7 @@ import { join } from 'node:path'
 import { ownersAreKnown } from '../../drivers/net/connection-owner.ts'
 import type { DiskFaults } from '../../drivers/fs/faulty-extents.ts'
 import { StoreError } from '../../model/errors.ts'
-import { type Damage, type HandAction, type Hands, handActions } from '../../ports/fault-injector.ts'
+import { type Damage, type FaultAction, type FaultInjector, faultActions } from '../../ports/fault-injector.ts'
 import { adminPortOffset } from '../node/listen.ts'
 import { makeDirectory } from '../process/directories.ts'
 import { flipPieces } from './damage.ts'
@@ -47,10 +47,10 @@ export interface DrillClusterOptions {
   readonly storageFlags?: readonly string[] | undefined
 }
 
-type Act = Exclude<HandAction, 'corrupt'>
+type Act = Exclude<FaultAction, 'corrupt'>
 
-export class DrillCluster implements Hands {
-  readonly abilities: ReadonlySet<HandAction>
+export class DrillCluster implements FaultInjector {
+  readonly abilities: ReadonlySet<FaultAction>
   readonly settings: readonly string[]
   readonly #plan: UpPlan
   readonly #nodes = new Map<string, NodeProcess>()
@@ -62,7 +62,7 @@ export class DrillCluster implements Hands {
     this.#plan = plan
     this.#listen = listen
     const parts = options.proxies && ownersAreKnown
-    this.abilities = new Set(handActions.filter((action) => parts || (action !== 'cut' && action !== 'heal')))
+    this.abilities = new Set(faultActions.filter((action) => parts || (action !== 'cut' && action !== 'heal')))
     const flags = [...(options.metaFlags ?? []), ...(options.storageFlags ?? [])]
     this.settings = [`repair waits ${repairWait}`, ...(flags.length > 0 ? [flags.join(' ')] : [])]
   }
@@ -81,7 +81,7 @@ export class DrillCluster implements Hands {
     try {
       if (options.proxies) await cluster.#openProxies()
       cluster.#startAll(options)
-      await cluster.#tellPids()
+      await cluster.#sendPids()
       return cluster
     } catch (error) {
       await cluster.close()
@@ -105,7 +105,7 @@ export class DrillCluster implements Hands {
   }
 
   /** The proxies get the pids before any node connects, because starting a process takes much longer. */
-  async #tellPids(): Promise<void> {
+  async #sendPids(): Promise<void> {
     await this.#proxies?.order({ kind: 'pids', pids: new Map([...this.#nodes].map(([id, { pid }]) => [id, pid])) })
   }
 
@@ -150,7 +150,7 @@ export class DrillCluster implements Hands {
       },
       start: async () => {
         for (const node of nodes) node.restart()
-        await this.#tellPids()
+        await this.#sendPids()
         return Promise.all(nodes.map((node) => this.#ready(node)))
       },
       pause: () => {
@@ -173,12 +173,12 @@ export class DrillCluster implements Hands {
 
   /** Rejects if the node exits before it is ready. */
   async #ready(node: NodeProcess): Promise<void> {
-    await untilReady(node.id, this.#httpOf(node.id), () => this.#fallen(node))
+    await untilReady(node.id, this.#httpOf(node.id), () => this.#startFailure(node))
   }
 
-  #fallen(node: NodeProcess): StoreError | undefined {
+  #startFailure(node: NodeProcess): StoreError | undefined {
     if (node.alive) return undefined
-    return new StoreError('UNAVAILABLE', `node ${node.id} did not start (${node.how}): ${node.lastLine()}`)
+    return new StoreError('UNAVAILABLE', `node ${node.id} did not start (${node.exitReason}): ${node.lastLine()}`)
   }
 
   async ready(): Promise<void> {

@@ -152,7 +152,7 @@ function printSchedule(scenario: string): void {
 }
 
 async function run(name: string, flags: DrillFlags): Promise<void> {
-  const { drillOnLiveCluster, drillOnOwnCluster, findScenario } = await import('./runner.ts')
+  const { drillOnLiveCluster, drillOnTemporaryCluster: drillOnOwnCluster, findScenario } = await import('./runner.ts')
   const request = requestOf(name, flags)
   findScenario(name)
   if (flags.schedule === true) {
@@ -228,7 +228,7 @@ export function addDrillCommand(program: Command): void {
     .description('list the drill scenarios')
     .option('--json', 'print one JSON document on stdout')
     .action(async (flags: { json?: boolean }) => {
-      const { ownClusterRunner } = await import('./runner.ts')
+      const { temporaryClusterRunner: ownClusterRunner } = await import('./runner.ts')
       const { scenarios } = ownClusterRunner
       const rows = scenarios.map(({ name, about }) => [name, about])
       process.stdout.write(

@@ -8,7 +8,7 @@ import { resolve } from 'node:path'
 import { promisify } from 'node:util'
 import { portOf } from '../../model/address.ts'
 import { StoreError } from '../../model/errors.ts'
-import { type HandAction, type Hands, handActions } from '../../ports/fault-injector.ts'
+import { type FaultAction, type FaultInjector, faultActions } from '../../ports/fault-injector.ts'
 import type { ClusterStatus } from '../../sdk/api/admin-types.ts'
 import { type ClusterFile, clusterFilePath, readClusterFile, reviveSignal } from '../local/cluster-file.ts'
 import { adminPortOffset } from '../node/listen.ts'
@@ -17,11 +17,11 @@ import { DrillPauses } from './pauses.ts'
 import { cpuOf, untilReady } from '../local/node-pages.ts'
 
 const run = promisify(execFile)
-const commandMs = 120_000
-const lookMs = 50
+const commandTimeoutMs = 120_000
+const pollMs = 50
 const goneMs = 20_000
 
-type Act = Exclude<HandAction, 'corrupt'>
+type Act = Exclude<FaultAction, 'corrupt'>
 
 /** An existing cluster and its fault injector. */
 export interface LiveCluster {
@@ -29,11 +29,11 @@ export interface LiveCluster {
   /** Known settings that affect recovery time. */
   readonly settings?: readonly string[]
   readonly meta: readonly string[]
-  readonly hands: Hands
+  readonly hands: FaultInjector
 }
 
 interface LiveParts {
-  readonly abilities: readonly HandAction[]
+  readonly abilities: readonly FaultAction[]
   /** `host:port` of each node's HTTP port, if known. */
   readonly http: ReadonlyMap<string, string>
   readonly act: (action: Act, node: string) => Promise<void>
@@ -43,7 +43,7 @@ interface LiveParts {
   readonly disks?: (node: string) => readonly string[]
 }
 
-function liveHands({ abilities, http, act, resume, disks }: LiveParts): Hands {
+function liveInjector({ abilities, http, act, resume, disks }: LiveParts): FaultInjector {
   const pauses = new DrillPauses()
   const actOn = async (action: Act, node: string): Promise<void> => {
     if (action === 'pause') pauses.begin(node, resume(node))
@@ -102,7 +102,7 @@ async function untilPid(dir: string, id: string, isThere: boolean): Promise<void
     if (performance.now() > endMs) {
       throw new StoreError('TIMEOUT', `node ${id} ${isThere ? 'was not restarted' : 'did not exit'}: see "holdfast up"`)
     }
-    await new Promise((done) => setTimeout(done, lookMs))
+    await new Promise((done) => setTimeout(done, pollMs))
   }
 }
 
@@ -115,7 +115,7 @@ export function upCluster(dir: string): LiveCluster {
   return {
     about: `the cluster of "holdfast up" in ${dir}`,
     meta: file.meta.map(({ address }) => address),
-    hands: liveHands({
+    hands: liveInjector({
       abilities: ['kill', 'stop', 'start', 'pause', 'resume', 'corrupt'],
       http: new Map(nodes.map(({ id, address }) => [id, httpOf(address)])),
       disks: (node) => file.storage.find(({ id }) => id === node)?.disks ?? [],
@@ -139,7 +139,7 @@ export function upCluster(dir: string): LiveCluster {
 /** Returns a program's stdout. On failure, throws UNAVAILABLE with the last line of its stderr. */
 async function command(program: string, args: readonly string[]): Promise<string> {
   try {
-    return (await run(program, args, { timeout: commandMs, maxBuffer: 16 * 1024 * 1024 })).stdout
+    return (await run(program, args, { timeout: commandTimeoutMs, maxBuffer: 16 * 1024 * 1024 })).stdout
   } catch (error) {
     const { stderr = '', message, code } = error as Error & { stderr?: string; code?: unknown }
     const line = code === 'ENOENT' ? 'it is not installed' : stderr.trim().split('\n').at(-1) || message.split('\n')[0]
@@ -211,7 +211,7 @@ export async function composeCluster(file: string): Promise<LiveCluster> {
     about: `the cluster of ${file}`,
     settings: [...environment].filter((variable) => /^HOLDFAST_(?!META=)/.test(variable)).sort(),
     meta: meta.sort(),
-    hands: liveHands({
+    hands: liveInjector({
       abilities: ['kill', 'stop', 'start', 'pause', 'resume'],
       http: new Map(nodes.map(({ id, address }) => [id, httpOf(address)])),
       act: async (action, id) => {
@@ -237,8 +237,8 @@ export async function commandCluster(
   return {
     about: `the cluster of ${meta.join(', ')}`,
     meta,
-    hands: liveHands({
-      abilities: handActions.filter((action) => action !== 'corrupt' && said.has(action)),
+    hands: liveInjector({
+      abilities: faultActions.filter((action) => action !== 'corrupt' && said.has(action)),
       http: new Map([...status.meta, ...status.nodes].map(({ id, address }) => [id, httpOf(address)])),
       act: async (action, node) => {
         await shell([action, node])

@@ -22,7 +22,7 @@ type Order =
   | { readonly kind: 'part'; readonly ids: readonly string[]; readonly hold: boolean }
 
 /** The source name of any process that is not a node. */
-const stranger = 'client'
+const clientName = 'client'
 
 export class DrillProxies {
   readonly #worker: Worker
@@ -51,7 +51,7 @@ export class DrillProxies {
 
 async function serve(nodes: readonly ProxiedNode[]): Promise<void> {
   let pids: ReadonlyMap<string, number> = new Map()
-  const owner = (from: number, to: number): string => connectionOwner(from, to, pids) ?? stranger
+  const owner = (from: number, to: number): string => connectionOwner(from, to, pids) ?? clientName
   const proxies = new Map<string, TcpProxy>()
   for (const { id, port, target } of nodes) proxies.set(id, await TcpProxy.open(port, target, owner))
   parentPort?.on('message', (order: Order) => {
@@ -59,7 +59,7 @@ async function serve(nodes: readonly ProxiedNode[]): Promise<void> {
     else {
       const { ids, hold } = order
       for (const [to, proxy] of proxies) {
-        for (const from of [...proxies.keys(), stranger]) {
+        for (const from of [...proxies.keys(), clientName]) {
           if (ids.includes(to) !== ids.includes(from)) proxy.set(from, { holdThere: hold, holdBack: hold })
         }
       }

@@ -31,13 +31,13 @@ export function findScenario(name: string): Scenario {
   })
 }
 
-export interface OwnClusterOptions extends Partial<DrillClusterOptions> {
+export interface TemporaryClusterOptions extends Partial<DrillClusterOptions> {
   /** Called with the addresses of its meta nodes when the cluster is ready. */
   readonly onReady?: (meta: readonly string[]) => void
 }
 
 /** Runs `work` on a temporary local cluster, which is always removed afterwards. */
-export async function onOwnCluster<T>(
+export async function onTemporaryCluster<T>(
   options: DrillClusterOptions,
   signal: AbortSignal,
   work: (store: Store, cluster: DrillCluster) => Promise<T>,
@@ -57,16 +57,16 @@ export async function onOwnCluster<T>(
 }
 
 /** Rejects as `DrillRunner.run` does. */
-export async function drillOnOwnCluster(
+export async function drillOnTemporaryCluster(
   request: DrillRequest,
   watch: (event: DrillEvent) => void,
   signal: AbortSignal = new AbortController().signal,
-  { onReady, ...options }: OwnClusterOptions = {},
+  { onReady, ...options }: TemporaryClusterOptions = {},
 ): Promise<DrillReport> {
   const scenario = findScenario(request.scenario)
   const clock = createNodeClock()
   watch({ kind: 'step', atMs: clock.wallMs(), text: 'starting a cluster for the drill' })
-  return onOwnCluster({ proxies: scenario.needs.includes('cut'), ...options }, signal, (store, cluster) => {
+  return onTemporaryCluster({ proxies: scenario.needs.includes('cut'), ...options }, signal, (store, cluster) => {
     onReady?.(cluster.meta)
     const about = 'a temporary local cluster'
     const world = { clock, store, hands: cluster, about, settings: cluster.settings, disposable: true }
@@ -127,7 +127,7 @@ export async function drillOnLiveCluster(
   }
 }
 
-export const ownClusterRunner: DrillRunner = {
+export const temporaryClusterRunner: DrillRunner = {
   scenarios: scenarios.map(({ name, title, about, needs }) => ({ name, title, about, needs })),
-  run: (request, watch, signal) => drillOnOwnCluster(request, watch, signal),
+  run: (request, watch, signal) => drillOnTemporaryCluster(request, watch, signal),
 }

@@ -5,7 +5,7 @@ import { StoreError } from '../../model/errors.ts'
 
 const answerMs = 500
 /** A longer timeout, for checks that must not mistake a busy node for a dead one. */
-const patientMs = 3000
+const longTimeoutMs = 3000
 const readyMs = 120_000
 const askEveryMs = 50
 
@@ -21,7 +21,7 @@ export async function isReady(http: string): Promise<boolean> {
 
 /** The cluster id of a ready node. Empty for versions before 0.2.0; undefined if the node is not ready. */
 export async function clusterServed(http: string): Promise<string | undefined> {
-  const response = await ask(http, 'readyz', patientMs)
+  const response = await ask(http, 'readyz', longTimeoutMs)
   return response?.status === 200 ? (response.headers.get(clusterHeader) ?? '') : undefined
 }
 

@@ -17,7 +17,7 @@ export class NodeProcess {
   #child: ChildProcess
   #alive = false
   /** The exit code, signal or spawn error, as text. */
-  how = ''
+  exitReason = ''
   /** Resolves when the process that was started last has ended. */
   ended: Promise<void>
 
@@ -37,11 +37,11 @@ export class NodeProcess {
 
   /** 0 when it does not run. */
   get pid(): number {
-    return this.#alive ? this.pidBefore : 0
+    return this.#alive ? this.lastPid : 0
   }
 
   /** Pid of the most recent process, even if it has exited. */
-  get pidBefore(): number {
+  get lastPid(): number {
     return this.#child.pid ?? 0
   }
 
@@ -64,7 +64,7 @@ export class NodeProcess {
     return new Promise((resolve) => {
       const end = (how: string): void => {
         this.#alive = false
-        this.how = how
+        this.exitReason = how
         resolve()
       }
       this.#child.once('error', (error) => end(error.message))

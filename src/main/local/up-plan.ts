@@ -76,7 +76,7 @@ function placementFlags(flags: UpFlags): Record<string, string | boolean | undef
 /** Plans a start from the flags as they were given. Throws USAGE or PORT_IN_USE. */
 export async function planUp(flags: UpFlags): Promise<UpPlan> {
   const { dir, saved, wanted } = readRequest(flags)
-  const plan = await (saved === undefined ? planFirst(dir, wanted) : planAgain(dir, saved, wanted))
+  const plan = await (saved === undefined ? planFirst(dir, wanted) : planRestart(dir, saved, wanted))
   const metaFlags = Object.entries(placementFlags(flags)).flatMap(([name, value]) =>
     typeof value === 'string' ? [`--${name}`, value] : [],
   )
@@ -120,7 +120,7 @@ function readRequest(flags: UpFlags): UpRequest {
   // Storage nodes are given their disks as a list.
   if (dir.includes(','))
     throw new StoreError('USAGE', `${quote(dir)} has a comma, which separates the disks of a node: use another --dir`)
-  const saved = readHere(dir)
+  const saved = readRebased(dir)
   const zonesNow = Math.max(1, new Set(saved?.storage.map((node) => node.zone)).size || 2)
   const storage = countOf(text('storage'), saved?.storage.length ?? 4, 'storage', 1, storageMax)
   const zones = countOf(text('zones'), zonesNow, 'zones', 1, storageMax)
@@ -147,7 +147,7 @@ function readRequest(flags: UpFlags): UpRequest {
  * Reads cluster.json and rebases the disk paths on `dir`. If the directory was moved or copied, the saved paths are
  * missing or belong to another cluster.
  */
-function readHere(dir: string): ClusterFile | undefined {
+function readRebased(dir: string): ClusterFile | undefined {
   const saved = readClusterFile(dir)
   if (saved === undefined || !saved.storage.some(({ id }) => existsSync(join(dir, id)))) return saved
   const isOwn = ({ id, disks }: ClusterStorage): boolean => disks.length === 1 && basename(disks[0] ?? '') === id
@@ -183,7 +183,7 @@ function newStorage(dir: string, at: number, zones: number, address: string): Cl
   return { id, address, zone: `z${(at % zones) + 1}`, pid: 0, disks: [join(dir, id)] }
 }
 
-async function planAgain(dir: string, saved: ClusterFile, wanted: Wanted): Promise<UpPlan> {
+async function planRestart(dir: string, saved: ClusterFile, wanted: Wanted): Promise<UpPlan> {
   const notes: string[] = []
   const taken = new Set([...saved.meta, ...saved.storage].map((node) => plannedPort(node.address)))
   const nextAddress = async (): Promise<string> => {
@@ -191,8 +191,8 @@ async function planAgain(dir: string, saved: ClusterFile, wanted: Wanted): Promi
     taken.add(port)
     return `${upHost}:${port}`
   }
-  checkAgain(dir, saved, wanted)
-  const meta = await metaAgain(dir, saved, notes)
+  checkRestart(dir, saved, wanted)
+  const meta = await savedMetaNodes(dir, saved, notes)
   while (meta.filter((node) => node.witness !== true).length < wanted.meta) {
     meta.push(newMeta(freeId(dir, meta), await nextAddress(), false))
   }
@@ -217,7 +217,7 @@ async function planAgain(dir: string, saved: ClusterFile, wanted: Wanted): Promi
   return { dir, clusterId: saved.clusterId, meta, storage, notes }
 }
 
-function checkAgain(dir: string, saved: ClusterFile, wanted: Wanted): void {
+function checkRestart(dir: string, saved: ClusterFile, wanted: Wanted): void {
   const witnesses = saved.meta.filter((node) => node.witness === true).length
   const meta = saved.meta.length - witnesses
   const same = wanted.meta === meta && wanted.witness === witnesses > 0
@@ -232,7 +232,7 @@ function checkAgain(dir: string, saved: ClusterFile, wanted: Wanted): void {
 }
 
 /** The meta nodes of an earlier start. A node that the operator added is started only if its data is in `dir`. */
-async function metaAgain(dir: string, saved: ClusterFile, notes: string[]): Promise<ClusterMeta[]> {
+async function savedMetaNodes(dir: string, saved: ClusterFile, notes: string[]): Promise<ClusterMeta[]> {
   const meta: ClusterMeta[] = []
   for (const node of saved.meta) {
     const free = await isPortFree(upHost, plannedPort(node.address))

@@ -56,7 +56,7 @@ class LocalCluster {
   console: string | undefined
   #noneLeft: () => void = () => undefined
   /** Refreshes the membership, if a leader answers in time. */
-  #lookAtMembers: (timeoutMs: number) => Promise<void> = async () => undefined
+  #refreshMembers: (timeoutMs: number) => Promise<void> = async () => undefined
   /** Storage nodes that the cluster knows but does not list in its status. */
   readonly #registered = new Set<string>()
 
@@ -203,12 +203,12 @@ class LocalCluster {
 
   /** Refreshes the membership periodically until the signal aborts. */
   async follow(store: Store, signal: AbortSignal): Promise<void> {
-    this.#lookAtMembers = async (timeoutMs) => {
+    this.#refreshMembers = async (timeoutMs) => {
       const members = await store.admin.meta.ls({ timeoutMs, signal }).catch(() => undefined)
       if (members !== undefined && !signal.aborted) this.#follow(members)
     }
     while (!signal.aborted) {
-      await this.#lookAtMembers(followMs)
+      await this.#refreshMembers(followMs)
       await new Promise<void>((resolve) => {
         const timer = setTimeout(done, followMs)
         function done(): void {
@@ -225,7 +225,7 @@ class LocalCluster {
     const why = child.lastLine().replace(/^holdfast: /, '')
     return new StoreError(
       'UNAVAILABLE',
-      `${child.kind} node ${child.id} did not start (${child.how}): ${why || `see ${child.logPath}`}`,
+      `${child.kind} node ${child.id} did not start (${child.exitReason}): ${why || `see ${child.logPath}`}`,
       {
         outcome: 'definite',
       },
@@ -238,7 +238,7 @@ class LocalCluster {
       if (this.#stopping || child.alive || this.#isRemoved(child)) continue
       child.restart()
       this.#say(`${child.kind} node ${child.id} was restarted (pid ${child.pid})`)
-      this.#attend(child)
+      this.#watchExit(child)
     }
     this.save()
   }
@@ -251,20 +251,20 @@ class LocalCluster {
   watch(): Promise<void> {
     return new Promise((resolve) => {
       this.#noneLeft = resolve
-      for (const child of this.children) this.#attend(child)
+      for (const child of this.children) this.#watchExit(child)
     })
   }
 
-  #attend(child: NodeProcess): void {
+  #watchExit(child: NodeProcess): void {
     child.ended.then(() => this.#ended(child)).catch(() => undefined)
   }
 
   async #ended(child: NodeProcess): Promise<void> {
     if (this.#stopping) return
-    const { id, kind, how, pidBefore } = child
+    const { id, kind, exitReason: how, lastPid: pidBefore } = child
     this.save()
     // A removed meta node often exits before the next membership check, so check now. A signal means it was killed.
-    if (kind === 'meta' && !how.startsWith('SIG')) await this.#lookAtMembers(verdictMs)
+    if (kind === 'meta' && !how.startsWith('SIG')) await this.#refreshMembers(verdictMs)
     if (!this.#stopping && !this.#isRemoved(child)) {
       const again = `to bring it back, stop and start "holdfast up", or: kill -${reviveSignal.slice(3)} ${process.pid}`
       this.#say(`${kind} node ${id} (pid ${pidBefore}) died: ${how}. It is not restarted automatically; ${again}`)

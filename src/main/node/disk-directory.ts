@@ -66,31 +66,31 @@ async function isOurs(directory: string, name: string, rules: readonly Rule[]): 
 }
 
 /** Paths below `directory` that a first start did not create. */
-async function strangeIn(directory: string, names: readonly string[]): Promise<string[]> {
-  const strange: string[] = []
+async function foreignPaths(directory: string, names: readonly string[]): Promise<string[]> {
+  const foreign: string[] = []
   for (const name of names) {
     if (name === 'lost+found') continue
     const inside = indexNames.test(name) ? await namesIn(join(directory, name)) : undefined
     if (inside === undefined) {
-      if (!(await isOurs(directory, name, firstFiles))) strange.push(name)
+      if (!(await isOurs(directory, name, firstFiles))) foreign.push(name)
       continue
     }
-    for (const one of inside) if (!(await isOurs(join(directory, name), one, indexFiles))) strange.push(join(name, one))
+    for (const one of inside) if (!(await isOurs(join(directory, name), one, indexFiles))) foreign.push(join(name, one))
   }
-  return strange
+  return foreign
 }
 
 /** Throws IO, without changing anything, if the directory is not a disk and holds foreign files. */
-export async function refuseStrange(path: string): Promise<void> {
+export async function rejectForeignFiles(path: string): Promise<void> {
   const isKnown = (names: readonly string[]): boolean =>
     names.some((name) => name === diskIdentityName || name === metaIdentityName || extentNumberOf(name) !== undefined)
   const names = (await namesIn(path)) ?? []
   if (isKnown(names)) return
-  const strange = await strangeIn(path, names)
+  const foreign = await foreignPaths(path, names)
   // Another process may have formatted the directory meanwhile.
-  if (strange.length === 0 || isKnown((await namesIn(path)) ?? [])) return
-  const named = strange.sort().slice(0, namedMax).map(quote).join(', ')
-  const more = strange.length > namedMax ? ` and ${strange.length - namedMax} more` : ''
+  if (foreign.length === 0 || isKnown((await namesIn(path)) ?? [])) return
+  const named = foreign.sort().slice(0, namedMax).map(quote).join(', ')
+  const more = foreign.length > namedMax ? ` and ${foreign.length - namedMax} more` : ''
   const message = `disk ${path} has no identity file and is not empty, it holds ${named}${more}: use an empty directory`
   throw new StoreError('IO', message, { outcome: 'definite' })
 }

@@ -6,7 +6,7 @@
 
 import type { MetaConfig } from '../../config/types.ts'
 import { asStoreError, type StoreError } from '../../model/errors.ts'
-import { LastSign, readLastSign } from '../../meta/common/last-alive.ts'
+import { LastAliveMarker, readLastAlive } from '../../meta/common/last-alive.ts'
 import { createMetaNode, type MetaNode } from '../../meta/meta.ts'
 import { metaStores } from './meta-stores.ts'
 import { createNodeEnv, type NodeEnv } from '../compose.ts'
@@ -24,8 +24,8 @@ export async function runMetaNode(config: MetaConfig, stopped: Promise<NodeJS.Si
   const env = await createNodeEnv({ role: 'meta', fields: { by: config.id } })
   const stores = metaStores(config.dataDir)
   const node = createMetaNode(env, stores, config)
-  const diedMs = await readLastSign(stores.files)
-  const sign = new LastSign(stores.files, env.clock)
+  const diedMs = await readLastAlive(stores.files)
+  const marker = new LastAliveMarker(stores.files, env.clock)
   env.metrics.onScrape(() => node.samples())
   const ports = await listenNode(
     config.listen,
@@ -34,10 +34,10 @@ export async function runMetaNode(config: MetaConfig, stopped: Promise<NodeJS.Si
     () => node.notReady(),
   )
   env.log.info('meta node listens', { address: ports.address, http: ports.admin.port, directory: config.dataDir })
-  const end = await untilEnd(env, node, stopped, { diedMs, started: () => sign.start() })
+  const end = await untilEnd(env, node, stopped, { diedMs, started: () => marker.start() })
   env.log.info('meta node stops', { why: end.why === 'signal' ? end.signal : end.reason.message })
   await stopNode(env, ports, () => node.stop())
-  if (end.why === 'signal') await sign.stop()
+  if (end.why === 'signal') await marker.stop()
   if (end.why === 'failure') throw end.reason
   env.log.info('meta node stopped')
 }

@@ -9,7 +9,7 @@
 
 import { stat } from 'node:fs/promises'
 import { resolve as resolvePath } from 'node:path'
-import type { PassingSet } from '../../base/churn-map.ts'
+import type { ChurnSet } from '../../base/churn-map.ts'
 import type { StorageConfig } from '../../config/types.ts'
 import { sectorBytes } from '../../core/chunk/position.ts'
 import { withFaults } from '../../drivers/fs/faulty-extents.ts'
@@ -24,10 +24,10 @@ import { openDisk } from '../../storage/engine/open.ts'
 import { keptOfReserve } from '../../storage/engine/log/free-extents.ts'
 import { readIdentity } from '../../storage/engine/recovery/identity-file.ts'
 import { Hang } from '../../storage/engine/types.ts'
-import { lostDisk } from '../../storage/unavailable-disk.ts'
+import { unavailableDisk } from '../../storage/unavailable-disk.ts'
 import type { DiskEngine } from '../../storage/types.ts'
 import type { NodeEnv } from '../compose.ts'
-import { refuseStrange, withOwner } from './disk-directory.ts'
+import { rejectForeignFiles, withOwner } from './disk-directory.ts'
 
 /** Nothing on the disks shows which one is the copy. */
 const sameDisk =
@@ -40,11 +40,11 @@ const threadsDefault = 4
 const shareMin = 3
 
 /** After this time, the node starts without the disks that are still opening. */
-const patienceMs = 5000
+const slowOpenMs = 5000
 
 export interface DisksEnv extends NodeEnv {
   /** One entry per outstanding disk I/O. */
-  readonly underWay: PassingSet<object>
+  readonly underWay: ChurnSet<object>
 }
 
 interface StartEnv extends DisksEnv {
@@ -104,7 +104,7 @@ async function within<T>(env: DisksEnv, limitMs: number, doing: string, work: Pr
  * Throws USAGE if the directory is an alias of another disk, through a link or a second mount. Two engines would
  * destroy the data, and LevelDB's lock excludes only other processes.
  */
-async function claimPlace({ claims, machine }: StartEnv, path: string): Promise<void> {
+async function claimDirectory({ claims, machine }: StartEnv, path: string): Promise<void> {
   const { dev, ino } = await stat(path, { bigint: true })
   claim(claims, `${dev}:${ino}`, path, 'are one directory: give each disk once')
   machine.filesystems.set(path, filesystemId(machine.id, dev))
@@ -130,9 +130,9 @@ async function openOne(
 ): Promise<DiskEngine> {
   const { diskProbeMs, diskSuspectMs, diskFailMs, scrub, compaction } = config
   const look = async () => {
-    await refuseStrange(path)
+    await rejectForeignFiles(path)
     const real = await openExtentFiles(path)
-    await claimPlace(env, path)
+    await claimDirectory(env, path)
     const extents = drillFaults === undefined ? real : withFaults(real, drillFaults)
     return { extents, space: await extents.space() }
   }
@@ -172,7 +172,7 @@ function faultOf(error: unknown, path: string): StoreError {
 }
 
 /** A failed engine for a disk that did not open. Undefined unless its identity is readable, unique and this node's. */
-async function lostOne(
+async function failedEngine(
   env: StartEnv,
   config: StorageConfig,
   path: string,
@@ -185,7 +185,7 @@ async function lostOne(
     const { diskId, clusterId, clusterIncarnation } = identity
     claimId(env, diskId, path)
     const hungIn = cause instanceof Hang ? cause.kind : undefined
-    return lostDisk({ id: diskId, path, clusterId, clusterIncarnation, reason, hungIn })
+    return unavailableDisk({ id: diskId, path, clusterId, clusterIncarnation, reason, hungIn })
   } catch {
     return undefined
   }
@@ -195,12 +195,12 @@ async function lostOne(
 async function leftOut(env: StartEnv, config: StorageConfig, path: string, error: StoreError): Promise<OpenedDisks> {
   const fault = { path, reason: error.message }
   env.log.error('disk left out', fault)
-  const lost = isDiskFault(error) ? await lostOne(env, config, path, error) : undefined
+  const lost = isDiskFault(error) ? await failedEngine(env, config, path, error) : undefined
   return lost === undefined ? { engines: [], faults: [fault] } : { engines: [lost], faults: [] }
 }
 
 /** Waits for a slow disk. The node already serves `clusterId`, so a disk of another cluster is left out. */
-async function lateOne(
+async function awaitSlowDisk(
   env: StartEnv,
   config: StorageConfig,
   path: string,
@@ -222,7 +222,7 @@ async function lateOne(
 }
 
 /** Waits until all promises settle, or until one is fulfilled and `forMs` has passed. Pending ones yield undefined. */
-export async function firstEnds<T>(
+export async function settleWithin<T>(
   clock: Clock,
   opening: readonly Promise<T>[],
   forMs: number,
@@ -237,12 +237,12 @@ export async function firstEnds<T>(
     ),
   )
   let over: () => void = () => undefined
-  const patience = new Promise<void>((resolve) => {
+  const timeout = new Promise<void>((resolve) => {
     over = resolve
   })
   const timer = clock.after(forMs, over)
   const served = Promise.any(opening).then(
-    () => patience,
+    () => timeout,
     () => undefined,
   )
   await Promise.race([all, served])
@@ -271,7 +271,7 @@ export async function openDisks(world: DisksEnv, config: StorageConfig, drillFau
       throw await withOwner(path, error)
     }),
   )
-  let ends = await firstEnds(env.clock, opening, patienceMs)
+  let ends = await settleWithin(env.clock, opening, slowOpenMs)
   const isNew = (end: (typeof ends)[number]): boolean =>
     end?.status === 'fulfilled' && end.value.clusterId === undefined
   // Meta refuses an empty disk while another one of the node is missing.
@@ -302,7 +302,7 @@ export async function openDisks(world: DisksEnv, config: StorageConfig, drillFau
   }
   const [clusterId] = clusters
   const late = ends.flatMap((end, i) =>
-    end === undefined ? [lateOne(env, config, paths[i] ?? '', opening[i] as Promise<DiskEngine>, clusterId)] : [],
+    end === undefined ? [awaitSlowDisk(env, config, paths[i] ?? '', opening[i] as Promise<DiskEngine>, clusterId)] : [],
   )
   return { engines, faults, late, machine }
 }

@@ -4,7 +4,7 @@
  * its disks and exits within ten seconds. SIGKILL is always safe.
  */
 
-import { PassingSet } from '../../base/churn-map.ts'
+import { ChurnSet } from '../../base/churn-map.ts'
 import type { StorageConfig } from '../../config/types.ts'
 import { createCommand } from '../../drivers/system/command.ts'
 import { asStoreError, type StoreError } from '../../model/errors.ts'
@@ -26,7 +26,7 @@ function advertised(config: StorageConfig, ports: NodePorts): readonly string[] 
  * Kills the process if an I/O is still outstanding `endMs` after `sinceMs`. Node.js waits for all file operations
  * before it exits, and one on a hung disk may never return.
  */
-async function endHung({ clock, log, underWay }: DisksEnv, sinceMs: number, why: string): Promise<void> {
+async function killIfHung({ clock, log, underWay }: DisksEnv, sinceMs: number, why: string): Promise<void> {
   const begun = [...underWay]
   const hangs = (): boolean => begun.some((io) => underWay.has(io))
   while (hangs()) {
@@ -49,18 +49,18 @@ export async function runStorageNode(
 ): Promise<void> {
   const env = {
     ...(await createNodeEnv({ role: 'storage', fields: { by: config.id } })),
-    underWay: new PassingSet<object>(),
+    underWay: new ChurnSet<object>(),
   }
   const opening = openDisks(env, config, drillFaults)
   opening.catch(() => undefined)
   const opened = await Promise.race([opening, stopped]).catch(async (error: unknown) => {
-    await endHung(env, env.clock.monotonicMs(), asStoreError(error, 'open the disks').message)
+    await killIfHung(env, env.clock.monotonicMs(), asStoreError(error, 'open the disks').message)
     throw error
   })
   if (typeof opened === 'string') {
     // Opening can take minutes. Nothing is served yet, and an interrupted start is as safe as a crash.
     env.log.info('storage node stops before its disks are open', { why: opened })
-    await endHung(env, env.clock.monotonicMs(), opened)
+    await killIfHung(env, env.clock.monotonicMs(), opened)
     return
   }
   const { engines, faults, late, machine } = opened
@@ -104,7 +104,7 @@ export async function runStorageNode(
   env.log.info('storage node stops', { why: typeof end === 'string' ? end : end.message })
   ports.server.setServing(false)
   await stopNode(env, ports, () => node.stop())
-  await endHung(env, endedMs, typeof end === 'string' ? end : end.message)
+  await killIfHung(env, endedMs, typeof end === 'string' ? end : end.message)
   if (typeof end !== 'string') throw end
   env.log.info('storage node stopped')
 }

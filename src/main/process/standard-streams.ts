@@ -15,7 +15,7 @@ import { StoreError } from '../../model/errors.ts'
 const exitOfBrokenPipe = 141
 
 /** True if fd 0 is Node's substitute for a closed stdin: /dev/null, opened read-write. */
-function isStandIn(stats: Stats): boolean {
+function isClosedStdin(stats: Stats): boolean {
   if (!stats.isCharacterDevice()) return false
   try {
     if (stats.rdev !== statSync('/dev/null').rdev) return false
@@ -38,7 +38,7 @@ function checkStdin(): void {
       outcome: 'definite',
     })
   }
-  if (isStandIn(stats)) {
+  if (isClosedStdin(stats)) {
     throw new StoreError('IO', 'read stdin: it is closed: redirect a file or a pipe to it', { outcome: 'definite' })
   }
 }

@@ -11,24 +11,24 @@ const name = 'last-sign'
 /** Sets the precision of an outage's start time when no client was writing. */
 const everyMs = 5000
 
-type SignFiles = Pick<Files, 'read' | 'overwrite' | 'remove'>
+type MarkerFiles = Pick<Files, 'read' | 'overwrite' | 'remove'>
 
 /** Wall time at which the previous process last ran; 0 if there was none or it shut down cleanly. */
-export async function readLastSign(files: SignFiles): Promise<number> {
+export async function readLastAlive(files: MarkerFiles): Promise<number> {
   const bytes = await files.read(name).catch(() => undefined)
   const atMs = bytes === undefined ? 0 : Number(fromUtf8(bytes))
   return Number.isSafeInteger(atMs) && atMs > 0 ? atMs : 0
 }
 
 /** Writes the marker periodically. Only a report depends on it, so failures are ignored. */
-export class LastSign {
-  readonly #files: SignFiles
+export class LastAliveMarker {
+  readonly #files: MarkerFiles
   readonly #clock: Clock
   #timer: Timer | undefined
   #writing: Promise<void> = Promise.resolve()
   #stopped = false
 
-  constructor(files: SignFiles, clock: Clock) {
+  constructor(files: MarkerFiles, clock: Clock) {
     this.#files = files
     this.#clock = clock
   }

@@ -13,9 +13,9 @@ import type { holdfast } from '../../wire/messages.ts'
 import { nodeMethods } from '../../wire/methods.ts'
 import type { AppliedReply, LeaderLoss } from '../common/types.ts'
 import { Leadership } from './leadership.ts'
-import { type ControlDeps, notLeader, Term } from './runtime/leader-context.ts'
+import { type ControlDeps, notLeader, LeaderContext } from './runtime/leader-context.ts'
 
-/** Nothing runs before `become`. */
+/** Nothing runs before `becomeLeader`. */
 export class Control {
   readonly #env: Env
   readonly #deps: ControlDeps
@@ -42,17 +42,17 @@ export class Control {
   }
 
   /** Starts the controllers for `term` and drops the state of earlier terms. `loss`: how the last leader was lost. */
-  become(term: number, loss?: LeaderLoss): void {
-    this.resign()
+  becomeLeader(term: number, loss?: LeaderLoss): void {
+    this.stepDown()
     if (this.#stopped) return
     this.#env.log.info('controllers take office', { term })
-    const leadership = new Leadership(new Term(term, this.#env, this.#deps, this.#config), loss)
+    const leadership = new Leadership(new LeaderContext(term, this.#env, this.#deps, this.#config), loss)
     // Callers await `loaded` when they need it. A term that ends before then is not an error.
     leadership.loaded.catch(() => undefined)
     this.#leadership = leadership
   }
 
-  resign(): void {
+  stepDown(): void {
     if (this.#leadership === undefined) return
     this.#env.log.info('controllers resign')
     this.#leadership.end()
@@ -66,7 +66,7 @@ export class Control {
 
   stop(): Promise<void> {
     this.#stopped = true
-    this.resign()
+    this.stepDown()
     return Promise.resolve()
   }
 
@@ -98,7 +98,7 @@ export class Control {
   }
 
   /** True when the disk's index is damaged, so that a restart of its node brings its replicas back. */
-  restartMends(disk: DiskNumber): boolean {
-    return this.leader().topology.restartMends(disk)
+  restartRepairs(disk: DiskNumber): boolean {
+    return this.leader().topology.restartRepairs(disk)
   }
 }

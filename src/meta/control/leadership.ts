@@ -7,7 +7,7 @@
  * expected node has attached, for at most 10 s.
  */
 
-import { Joint } from '../../base/async/coalescer.ts'
+import { Coalescer } from '../../base/async/coalescer.ts'
 import type { Effect } from '../../core/meta/schema/commands.ts'
 import type { DiskRecord, NodeRecord, ReplicaRecord } from '../../core/meta/schema/records.ts'
 import { type ChunkId, type DiskNumber, formatChunkId, type NodeId } from '../../model/ids.ts'
@@ -16,7 +16,7 @@ import type { holdfast } from '../../wire/messages.ts'
 import type { AppliedReply, LeaderLoss } from '../common/types.ts'
 import { AddressWatch } from './nodes/address-watch.ts'
 import { Balance } from './placement/balance.ts'
-import { Changes } from './runtime/replica-changes.ts'
+import { ReplicaChanges } from './runtime/replica-changes.ts'
 import { ClientSessions } from './gc/client-sessions.ts'
 import { ClientTraffic } from './incidents/client-traffic.ts'
 import { ClusterRestart } from './nodes/cluster-restart.ts'
@@ -26,9 +26,9 @@ import { Deletes } from './gc/deletes.ts'
 import { SlowDisks } from './nodes/disk-health.ts'
 import { Discards } from './repair/discarded.ts'
 import { DiskScan } from './repair/disk-scan.ts'
-import { change, Evidence } from './verify/replica-verifier.ts'
+import { change, ReplicaVerifier } from './verify/replica-verifier.ts'
 import { Garbage } from './gc/garbage.ts'
-import { mayGo } from './gc/pending-deletion.ts'
+import { safeToDelete } from './gc/pending-deletion.ts'
 import type { HeartbeatFacts } from './nodes/heartbeat.ts'
 import { HealthControl } from './nodes/health-control.ts'
 import { latestIncidents } from './incidents/list.ts'
@@ -39,30 +39,30 @@ import { Reconcile } from './reconcile/reconcile.ts'
 import { Recompare } from './reconcile/recompare.ts'
 import { putCodes } from './placement/write-capacity.ts'
 import { Repair } from './repair/repair.ts'
-import { Rereads } from './verify/post-repair.ts'
+import { PostRepairVerification } from './verify/post-repair.ts'
 import { ScrubControl } from './verify/scrub-control.ts'
 import { checkMissing } from './nodes/missing-disks.ts'
-import { NodeDirector } from './placement/node-actions.ts'
+import { NodeAdmin } from './placement/node-actions.ts'
 import { placeChunks } from './placement/place-chunks.ts'
 import { RepairReport } from './status/repair-status.ts'
 import { type Session, Sessions } from './nodes/sessions.ts'
-import { Alarm, type Term } from './runtime/leader-context.ts'
+import { Alarm, type LeaderContext } from './runtime/leader-context.ts'
 import { Topology } from './nodes/topology.ts'
 import { Trim } from './gc/trim.ts'
 import type { DiskView, NodeView } from './nodes/views.ts'
 
 /** Minimum interval between reclassifications of the repair queue. Free space changes with every heartbeat. */
-const worthMs = 1000
+const reclassifyMs = 1000
 /** Once the repair queue is less full than this, disks whose chunks did not fit are scanned again. */
-const roomMin = 0.5
+const rescanFill = 0.5
 
 type LeaderStatus = ControlStatus & Pick<holdfast.v1.StatusReply.$Properties, 'incidents' | 'service'>
 
 /** Call handlers use the public controllers directly. */
 export class Leadership {
-  readonly term: Term
+  readonly context: LeaderContext
   readonly health: HealthControl
-  readonly evidence: Evidence
+  readonly verifier: ReplicaVerifier
   readonly repair: Repair
   readonly trim: Trim
   readonly reconcile: Reconcile
@@ -73,13 +73,13 @@ export class Leadership {
   readonly scrub: ScrubControl
   readonly balance: Balance
   readonly repairReport: RepairReport
-  readonly nodeDirector: NodeDirector
+  readonly nodeAdmin: NodeAdmin
   /** Concurrent callers share a run: the status may read many chunks, and callers that time out ask again. */
-  readonly status = new Joint(() => this.#readStatus())
+  readonly status = new Coalescer(() => this.#readStatus())
   /** Resolves when the topology is loaded. Rejects with NOT_LEADER if the term ends first. */
   readonly loaded: Promise<void>
   readonly #addresses: AddressWatch
-  readonly #changes: Changes
+  readonly #changes: ReplicaChanges
   readonly #deletes: Deletes
   readonly #recompare = new Recompare((session, disk) => this.reconcile.again(session, disk))
   readonly #restart: ClusterRestart
@@ -89,9 +89,9 @@ export class Leadership {
   readonly #clientSessions: ClientSessions
   readonly #modes: Modes
   readonly #traffic: ClientTraffic
-  readonly #rereads: Rereads
+  readonly #postRepair: PostRepairVerification
   readonly #loss: LeaderLoss | undefined
-  readonly #worthAlarm: Alarm
+  readonly #reclassifyAlarm: Alarm
   /** Disks with a state change being proposed. */
   readonly #diskStates = new Set<number>()
   /** The last seen value of `deletesHeld`. */
@@ -99,81 +99,83 @@ export class Leadership {
   #incarnation: number
 
   /** `loss`: set if the previous leader stopped responding. */
-  constructor(term: Term, loss?: LeaderLoss) {
-    this.term = term
+  constructor(context: LeaderContext, loss?: LeaderLoss) {
+    this.context = context
     this.#loss = loss
-    this.topology = new Topology(term, {
+    this.topology = new Topology(context, {
       disk: (before, after) => this.#diskChanged(before, after),
       node: (after, before) => this.#nodeChanged(after, before),
       // Its chunks no longer wait for the disk to return.
       gone: (disk) => this.#scan.add(disk, true),
-      worth: () => this.#worthAlarm.setEarlier(this.term.nowMs() + worthMs),
+      diskQualityChanged: () => this.#reclassifyAlarm.setEarlier(this.context.nowMs() + reclassifyMs),
       // Chunks written while a zone was down have no replica there, so every disk is scanned.
-      zones: () => this.#walkAll(),
+      zones: () => this.#scanAll(),
     })
-    this.#worthAlarm = new Alarm(term, () => this.repair.reconsider())
-    this.#restart = new ClusterRestart(term)
-    this.leases = new Leases(term, this)
+    this.#reclassifyAlarm = new Alarm(context, () => this.repair.reconsider())
+    this.#restart = new ClusterRestart(context)
+    this.leases = new Leases(context, this)
     this.loaded = this.#load()
-    this.sessions = new Sessions(term, this, this.loaded)
-    this.scrub = new ScrubControl(term, this.sessions, this.topology)
-    this.health = new HealthControl(term, this.topology, this.sessions, loss)
-    this.#addresses = new AddressWatch(term, this.topology, this.sessions, (node) => this.health.speaks(node))
-    this.#changes = new Changes(term)
-    this.evidence = new Evidence(term, this.sessions, this.#changes)
+    this.sessions = new Sessions(context, this, this.loaded)
+    this.scrub = new ScrubControl(context, this.sessions, this.topology)
+    this.health = new HealthControl(context, this.topology, this.sessions, loss)
+    this.#addresses = new AddressWatch(context, this.topology, this.sessions, (node) =>
+      this.health.isHeartbeating(node),
+    )
+    this.#changes = new ReplicaChanges(context)
+    this.verifier = new ReplicaVerifier(context, this.sessions, this.#changes)
     const { topology, sessions } = this
-    const isPlaceless = (chunk: ChunkId): boolean => this.repair.isPlaceless(chunk)
+    const hasNoTarget = (chunk: ChunkId): boolean => this.repair.hasNoTarget(chunk)
     const takeProof = (disk: DiskNumber, chunk: ChunkId): boolean => this.trim.takeProof(disk, chunk)
-    const givenUp = { topology, sessions, evidence: this.evidence, takeProof, isPlaceless }
-    this.#deletes = new Deletes(term, {
+    const pendingDeletion = { topology, sessions, verifier: this.verifier, takeProof, hasNoTarget }
+    this.#deletes = new Deletes(context, {
       sessions,
-      mayGo: (disk, given) => mayGo(term, givenUp, disk, given),
+      safeToDelete: (disk, given) => safeToDelete(context, pendingDeletion, disk, given),
       orphans: (disk, chunks) => this.reconcile.strays.orphans(disk, chunks),
       fenced: (disk) => this.topology.disks.get(disk)?.record.live !== true,
       ended: (chunks) => this.repair.deleted(chunks),
       room: (disk) => this.#scan.add(disk, false),
     })
-    this.balance = new Balance(term, this.topology, () => this.repair)
+    this.balance = new Balance(context, this.topology, () => this.repair)
     const moving = (chunk: ChunkId): DiskNumber | undefined => this.balance.leaving(chunk)
-    this.trim = new Trim(term, this.topology, this.sessions, this.evidence, moving)
+    this.trim = new Trim(context, this.topology, this.sessions, this.verifier, moving)
     this.repair = this.#makeRepair(moving)
-    this.reconcile = new Reconcile(term, {
+    this.reconcile = new Reconcile(context, {
       topology: this.topology,
       changes: this.#changes,
-      evidence: this.evidence,
+      verifier: this.verifier,
       deletes: this.#deletes,
       inOpenLease: (chunk) => this.leases.inOpenLease(chunk),
       copying: (disk, chunk) => this.repair.copying(disk, chunk),
       changed: (chunk) => this.repair.changed(chunk),
     })
-    this.#garbage = new Garbage(term)
-    this.#discards = new Discards(term, this.repair)
-    this.#modes = new Modes(term, this.topology, isPlaceless)
+    this.#garbage = new Garbage(context)
+    this.#discards = new Discards(context, this.repair)
+    this.#modes = new Modes(context, this.topology, hasNoTarget)
     this.#scan = this.#makeScan()
-    this.#clientSessions = new ClientSessions(term)
-    this.#traffic = new ClientTraffic(term)
+    this.#clientSessions = new ClientSessions(context)
+    this.#traffic = new ClientTraffic(context)
     const attached = (disk: DiskNumber): boolean => this.sessions.ofDisk(disk) !== undefined
-    this.incidents = new Incidents(term, {
+    this.incidents = new Incidents(context, {
       topology: this.topology,
       traffic: this.#traffic,
       absence: (node) => this.health.absence(node),
       scanned: () => this.#scanned,
       missed: () => this.repair.missed,
       lost: () => this.repair.lost.size,
-      refuses: () => putCodes(this.topology, term.config.placement).length > 0,
+      refuses: () => putCodes(this.topology, context.config.placement).length > 0,
       attached,
     })
-    this.#rereads = new Rereads(term, {
+    this.#postRepair = new PostRepairVerification(context, {
       topology: this.topology,
-      evidence: this.evidence,
+      verifier: this.verifier,
       attached,
       repairing: () => this.repair.copiesShort,
     })
-    this.repairReport = new RepairReport(term, topology, this.repair, this.trim)
-    this.nodeDirector = new NodeDirector(term, topology)
-    this.#held = term.deletesHeld
-    this.#incarnation = term.toldIncarnation
-    this.term.run('become leader', () => this.#start())
+    this.repairReport = new RepairReport(context, topology, this.repair, this.trim)
+    this.nodeAdmin = new NodeAdmin(context, topology)
+    this.#held = context.deletesHeld
+    this.#incarnation = context.appliedIncarnation
+    this.context.run('become leader', () => this.#start())
   }
 
   /** True when all under-replicated chunks are known. */
@@ -183,7 +185,7 @@ export class Leadership {
 
   /** Ends the term: streams end with NOT_LEADER, timers and activities stop. */
   end(): void {
-    this.term.end()
+    this.context.end()
     this.sessions.end()
   }
 
@@ -193,13 +195,13 @@ export class Leadership {
 
   /** Throws NO_PLACEMENT, NO_SPACE or INVALID_ARGUMENT. */
   place(request: holdfast.v1.PlaceRequest.$Properties): holdfast.v1.PlaceReply.$Properties {
-    return placeChunks(this.term, this.topology, request)
+    return placeChunks(this.context, this.topology, request)
   }
 
   /** Gauges from memory and from the given metadata totals. */
   samples(totals: Totals): readonly Sample[] {
     return [
-      ...clusterSamples(this.topology, this.repair, this.term.config.placement, totals),
+      ...clusterSamples(this.topology, this.repair, this.context.config.placement, totals),
       ...repairSamples(this.repair, this.trim.size, totals),
       ...this.incidents.samples(),
     ]
@@ -215,7 +217,7 @@ export class Leadership {
   }
 
   blank(node: NodeId, disks: readonly string[]): Promise<void> {
-    return checkMissing(this.term, this.topology, node, disks)
+    return checkMissing(this.context, this.topology, node, disks)
   }
 
   attached(session: Session): void {
@@ -224,7 +226,7 @@ export class Leadership {
       return
     }
     const disks = session.disks.map((disk) => disk.number)
-    this.term.log.info('node attached', { node: session.node, disks: disks.join(',') })
+    this.context.log.info('node attached', { node: session.node, disks: disks.join(',') })
     this.health.feed({ kind: 'attached', node: session.node })
     this.#restart.heard(session.node)
     // Closing the node's older stream, if any, aborts the comparisons that run on it.
@@ -237,7 +239,7 @@ export class Leadership {
     this.leases.wake()
     this.repair.holds.update()
     this.repair.unpark()
-    this.#rereads.wake()
+    this.#postRepair.wake()
   }
 
   heard(session: Session): void {
@@ -266,7 +268,7 @@ export class Leadership {
   reported(chunk: ChunkId, disk: DiskNumber, code: string): void {
     const node = this.topology.nodeOf(disk)?.id
     if (code === 'UNAVAILABLE' && node !== undefined) this.health.feed({ kind: 'accused', node })
-    this.evidence.report(chunk, disk)
+    this.verifier.report(chunk, disk)
   }
 
   lost(session: Session, orderly: boolean): void {
@@ -294,15 +296,15 @@ export class Leadership {
     await this.topology.load()
     this.#restart.expect(this.topology.nodes.values())
     await this.leases.load()
-    this.term.check()
+    this.context.check()
   }
 
   async #start(): Promise<void> {
     await this.loaded
     await this.repair.holds.load()
-    for (const { disk } of await this.term.queries.findings()) this.topology.rotten.add(disk)
+    for (const { disk } of await this.context.queries.findings()) this.topology.disksWithCorruption.add(disk)
     this.health.start()
-    new SlowDisks(this.term, this.topology).start()
+    new SlowDisks(this.context, this.topology).start()
     this.#garbage.start()
     this.#modes.start()
     for (const disk of [...this.topology.disks.values()].sort((a, b) => a.number - b.number)) {
@@ -310,24 +312,24 @@ export class Leadership {
     }
     await this.#clientSessions.load()
     await this.incidents.load(this.#loss)
-    this.#rereads.wake()
+    this.#postRepair.wake()
     await this.repair.scanShort()
     this.balance.settingsChanged()
   }
 
   #clusterChanged(): void {
     // The cluster version that incidents need may have become active.
-    this.term.run('begin to record incidents', () => this.incidents.load(undefined))
-    if (this.term.toldIncarnation > this.#incarnation) {
+    this.context.run('begin to record incidents', () => this.incidents.load(undefined))
+    if (this.context.appliedIncarnation > this.#incarnation) {
       // The recovery fenced every disk, so all nodes must register and report again.
-      this.#incarnation = this.term.toldIncarnation
+      this.#incarnation = this.context.appliedIncarnation
       this.sessions.fenceAll('the metadata was recovered')
     }
     const wasHeld = this.#held
-    this.#held = this.term.deletesHeld
+    this.#held = this.context.deletesHeld
     if (this.#held && !wasHeld) this.reconcile.hold(this.sessions.all())
     if (this.#held || !wasHeld) return
-    this.term.log.info('deletes go on')
+    this.context.log.info('deletes go on')
     this.#deletes.resume()
     this.#garbage.start()
     this.trim.resume()
@@ -335,7 +337,7 @@ export class Leadership {
     this.reconcile.resume(this.sessions.all())
   }
 
-  #walkAll(): void {
+  #scanAll(): void {
     for (const disk of this.topology.disks.keys()) this.#scan.add(disk, false)
   }
 
@@ -348,15 +350,15 @@ export class Leadership {
   }
 
   #makeRepair(moving: (chunk: ChunkId) => DiskNumber | undefined): Repair {
-    return new Repair(this.term, {
+    return new Repair(this.context, {
       topology: this.topology,
       sessions: this.sessions,
       changes: this.#changes,
-      evidence: this.evidence,
+      verifier: this.verifier,
       surplus: (chunk) => this.trim.add(chunk),
       lost: (chunk) => this.reconcile.strays.lost(chunk),
       repaired: (chunk, disks, source) => this.scrub.repaired(chunk, disks, source),
-      walkAgain: () => this.#walkAll(),
+      rescanAll: () => this.#scanAll(),
       leftOut: (replicas) => this.#leftOut(replicas),
       doubt: (disk, chunk) => this.reconcile.strays.doubt(disk, chunk),
       beingDeleted: (disk, chunk) => this.#deletes.pending(disk, chunk),
@@ -365,36 +367,36 @@ export class Leadership {
       moving,
       takesMoved: (disk) => this.balance.takes(disk),
       ordered: (replicas, need, from, to) => this.incidents.ordered(replicas, need, from, to),
-      copyEnded: () => this.#rereads.copyEnded(),
-      rested: () => this.incidents.repairRested(),
+      copyEnded: () => this.#postRepair.copyEnded(),
+      becameIdle: () => this.incidents.repairIdle(),
     })
   }
 
   async #readStatus(): Promise<LeaderStatus> {
-    const { term, topology, health, incidents, repair, scrub, sessions, trim } = this
+    const { context, topology, health, incidents, repair, scrub, sessions, trim } = this
     const sources = { topology, health, incidents, repair, scrub, sessions, trim, scanned: () => this.#scanned }
-    const status = await controlStatus(term, sources)
-    return { ...status, incidents: await latestIncidents(term), service: this.#traffic.status() }
+    const status = await controlStatus(context, sources)
+    return { ...status, incidents: await latestIncidents(context), service: this.#traffic.status() }
   }
 
   #makeScan(): DiskScan {
     const { queue } = this.repair
-    return new DiskScan(this.term, {
-      reading: () => this.repair.reading(),
-      look: (disk, chunk, record, overtaken) => {
+    return new DiskScan(this.context, {
+      reading: () => this.repair.trackRead(),
+      visit: (disk, chunk, record, overtaken) => {
         const own = record.replicas.find((replica) => replica.disk === disk)
         // Safe on a stale entry: `deleting` is final and is rechecked before the delete. Nothing else may find it.
         if (own?.state === 'deleting') this.#deleting(disk, chunk)
         // The change handler deals with a stale entry. Using it here would undo the newer result.
         if (!overtaken) this.repair.consider(chunk, { wanted: record.copies, replicas: record.replicas })
       },
-      looked: () => this.repair.schedule(),
+      sliceDone: () => this.repair.schedule(),
       overflowed: () => {
         const { overflowed } = queue
         queue.overflowed = false
         return overflowed
       },
-      room: () => queue.fill < roomMin,
+      room: () => queue.fill < rescanFill,
     })
   }
 
@@ -417,7 +419,7 @@ export class Leadership {
         return this.topology.diskChanged(effect.disk)
       case 'incident':
         this.incidents.changed(effect.incident)
-        return this.#rereads.wake()
+        return this.#postRepair.wake()
       case 'session':
         return this.#clientSessions.changed(effect.session, effect.open, effect.expiresMs)
       case 'cluster':
@@ -432,9 +434,9 @@ export class Leadership {
 
   #corrupt({ chunk, disk, finding }: Extract<Effect, { kind: 'corrupt' }>): void {
     const node = this.topology.nodeOf(disk)?.id
-    this.topology.rotten.add(disk)
+    this.topology.disksWithCorruption.add(disk)
     this.incidents.corrupt(disk, finding)
-    this.term.log.warn('corrupt replica found', { chunk: formatChunkId(chunk), disk, node, finding })
+    this.context.log.warn('corrupt replica found', { chunk: formatChunkId(chunk), disk, node, finding })
   }
 
   #deleting(disk: DiskNumber, chunk: ChunkId): void {
@@ -458,7 +460,8 @@ export class Leadership {
     if (before === undefined) this.#recompare.isNew(after.number)
     const counted = before?.live === true && before.reconciled
     const counts = after.record.live && after.record.reconciled
-    if (counted && !counts) this.term.log.warn('disk does not count', { disk: after.number, node: after.record.node })
+    if (counted && !counts)
+      this.context.log.warn('disk does not count', { disk: after.number, node: after.record.node })
     if (counted !== counts) this.#scan.add(after.number, true)
     if (!counts) this.#deletes.wake(after.number)
     if (after.record.removed) this.#modes.removed(after.number)
@@ -486,16 +489,16 @@ export class Leadership {
     if (record === undefined || record.generation !== generation || record.state === state) return
     if (this.#diskStates.has(number)) return
     this.#diskStates.add(number)
-    this.term.log.warn('disk state changed', {
+    this.context.log.warn('disk state changed', {
       disk: number,
       node: record.node,
       from: record.state,
       to: state,
       reason: disk.reason,
     })
-    this.term.run('note the state of a disk', async () => {
+    this.context.run('note the state of a disk', async () => {
       try {
-        await this.term.propose({ kind: 'diskState', disk: number, generation, state })
+        await this.context.propose({ kind: 'diskState', disk: number, generation, state })
       } finally {
         this.#diskStates.delete(number)
       }

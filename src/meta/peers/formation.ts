@@ -19,7 +19,7 @@ import { type Member, memberRoles } from '../../core/raft/types.ts'
 import { raftMethods } from '../../wire/methods.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import { type Identity, type LogFormat, newIdentity, readIdentity, writeIdentity } from '../common/identity.ts'
-import { mendedFile } from '../state/corruption-check.ts'
+import { repairedMarkerFile } from '../state/corruption-check.ts'
 
 const helloTimeoutMs = 2000
 const retryMs = 200
@@ -55,7 +55,7 @@ export class Formation {
   #saving: Promise<void> = Promise.resolve()
   #wake: () => void = () => {}
   #stopped = false
-  #lastSaid = ''
+  #lastLogged = ''
   /** Hellos received that carry this node's own incarnation. */
   #ownHellos = 0
 
@@ -98,7 +98,7 @@ export class Formation {
       const command = stored.ready ? 'holdfast meta recover' : 'holdfast restore'
       throw new StoreError('CONDITION_FAILED', `${doing}: "${command}" did not finish here: run it again`)
     }
-    if ((await this.#files.read(mendedFile)) !== undefined) {
+    if ((await this.#files.read(repairedMarkerFile)) !== undefined) {
       const remedy =
         'run it again; if the cluster works without this member, remove it and add it with an empty directory'
       throw new StoreError(
@@ -226,7 +226,7 @@ export class Formation {
         this.#heard.set(peer.id, reply.versionMax || 1)
         return reply
       }
-      this.#say('warn', 'another node answers at the address of a peer', { peer: peer.id, found: reply.node })
+      this.#logChange('warn', 'another node answers at the address of a peer', { peer: peer.id, found: reply.node })
     } catch (error) {
       this.#env.log.debug('peer does not answer', { peer: peer.id, reason: reasonOf(error) })
     }
@@ -243,11 +243,11 @@ export class Formation {
     const mine = this.#peerList().join(',')
     const different = others.filter((_, i) => replies[i] !== undefined && replies[i]?.peers.join(',') !== mine)
     if (different.length > 0) {
-      this.#say('warn', 'peers were started with another list of peers', {
+      this.#logChange('warn', 'peers were started with another list of peers', {
         peers: different.map((p) => p.id).join(','),
       })
     } else if (silent.length > 0) {
-      this.#say('info', 'waiting for peers to form a cluster', { missing: silent.join(',') })
+      this.#logChange('info', 'waiting for peers to form a cluster', { missing: silent.join(',') })
     }
     if (silent.length > 0 || different.length > 0) return false
     const witnesses = others.filter((_, i) => replies[i]?.witness === true).map((peer) => peer.id)
@@ -260,11 +260,11 @@ export class Formation {
     if (witnesses.length === 0) return true
     const listed = witnesses.join(',')
     if (witnesses.length > 1 || this.#peers.length !== 3) {
-      this.#say('warn', 'a witness needs exactly two other meta nodes beside it', { witnesses: listed })
+      this.#logChange('warn', 'a witness needs exactly two other meta nodes beside it', { witnesses: listed })
       return false
     }
     const old = replies.some((reply) => reply !== undefined && (reply.versionMax || 1) < witnessVersion)
-    if (old) this.#say('warn', 'a peer knows no witness', { witnesses: listed })
+    if (old) this.#logChange('warn', 'a peer knows no witness', { witnesses: listed })
     return !old
   }
 
@@ -313,7 +313,7 @@ export class Formation {
       await this.#pause(retryMs)
     } else if (members.some(isSelf) && clusterIncarnation === 1 && founders.length === 0) {
       // Only a founder knows whether this node's log must start with the founding entry or empty.
-      this.#say('info', 'waiting for a founder of the cluster to answer', { cluster: clusterId })
+      this.#logChange('info', 'waiting for a founder of the cluster to answer', { cluster: clusterId })
       await this.#pause(waitingMs)
     } else if (members.some(isSelf)) {
       const founded = clusterIncarnation === 1 && founders.some(isSelf)
@@ -325,7 +325,7 @@ export class Formation {
         `start meta node ${id}: its data directory is empty, but ${formed.node} reports that ${id} joined cluster ${clusterId} with a different directory. Mount the original disk. If it is lost, run "holdfast meta remove ${id}" and then "${add}"`,
       )
     } else {
-      this.#say('info', 'this node is no member of the cluster: it waits to be added', {
+      this.#logChange('info', 'this node is no member of the cluster: it waits to be added', {
         cluster: clusterId,
         run: add,
       })
@@ -419,10 +419,10 @@ export class Formation {
   }
 
   /** Logs an event unless it repeats the previous one. */
-  #say(level: 'info' | 'warn', event: string, fields: Record<string, string>): void {
+  #logChange(level: 'info' | 'warn', event: string, fields: Record<string, string>): void {
     const said = `${event} ${Object.values(fields).join(' ')}`
-    if (said === this.#lastSaid) return
-    this.#lastSaid = said
+    if (said === this.#lastLogged) return
+    this.#lastLogged = said
     this.#env.log[level](event, fields)
   }
 }

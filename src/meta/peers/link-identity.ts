@@ -28,7 +28,7 @@ export interface LinkHead {
   readonly configIndex: number
 }
 
-export type Standing = 'member' | 'stranger' | 'newcomer'
+export type SenderKind = 'member' | 'stranger' | 'newcomer'
 
 /** The first cluster incarnation is sent as 0, which protobuf omits, to match version 1. */
 export function incarnationOnWire(self: LinkIdentity): number {
@@ -39,12 +39,12 @@ export function incarnationOnWire(self: LinkIdentity): number {
  * Classifies the sender, or returns why it is refused. `expected` is the incarnation of the member with that id.
  * `configIndex` is the index of this node's newest configuration.
  */
-export function standingOf(
+export function classifySender(
   self: LinkIdentity,
   head: LinkHead,
   expected: string | undefined,
   configIndex: number,
-): Standing | StoreError {
+): SenderKind | StoreError {
   const refuse = (why: string): StoreError => new StoreError('WRONG_CLUSTER', `meta node ${self.node}: ${why}`)
   if (head.clusterId !== self.clusterId) return refuse('the sender belongs to another cluster: check --peers')
   const incarnation = head.clusterIncarnation || 1

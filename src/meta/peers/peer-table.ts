@@ -14,7 +14,7 @@ const livelyMs = 2000
 /** Tolerance for clock skew and message delay. */
 const clocksApartMs = 5000
 
-export interface PeerNews {
+export interface PeerInfo {
   /** Highest cluster version that the peer supports. */
   readonly versionMax: number
   readonly lowSpace: boolean
@@ -22,8 +22,8 @@ export interface PeerNews {
   readonly diedMs: number
 }
 
-interface Page {
-  news: PeerNews
+interface PeerEntry {
+  news: PeerInfo
   heardMs: number | undefined
   /** The peer's wall time at our monotonic time 0; undefined if it does not report its clock. */
   epochMs: number | undefined
@@ -33,41 +33,41 @@ interface Page {
   worked: string | undefined
 }
 
-export class PeerBook {
+export class PeerTable {
   readonly #clock: Clock
   readonly #isMember: (id: NodeId) => boolean
-  readonly #pages = new Map<NodeId, Page>()
+  readonly #entries = new Map<NodeId, PeerEntry>()
 
   constructor(clock: Clock, isMember: (id: NodeId) => boolean) {
     this.#clock = clock
     this.#isMember = isMember
   }
 
-  #page(id: NodeId): Page {
-    const known = this.#pages.get(id)
+  #entry(id: NodeId): PeerEntry {
+    const known = this.#entries.get(id)
     if (known !== undefined) return known
-    if (this.#pages.size >= peersMax) {
-      const ids = Array.from(this.#pages.keys())
+    if (this.#entries.size >= peersMax) {
+      const ids = Array.from(this.#entries.keys())
       const forgotten = ids.find((other) => !this.#isMember(other)) ?? ids[0]
-      if (forgotten !== undefined) this.#pages.delete(forgotten)
+      if (forgotten !== undefined) this.#entries.delete(forgotten)
     }
     const news = { versionMax: 0, lowSpace: false, diedMs: 0 }
-    const page: Page = { news, heardMs: undefined, epochMs: undefined, addresses: [], worked: undefined }
-    this.#pages.set(id, page)
-    return page
+    const entry: PeerEntry = { news, heardMs: undefined, epochMs: undefined, addresses: [], worked: undefined }
+    this.#entries.set(id, entry)
+    return entry
   }
 
-  newsOf(id: NodeId): PeerNews | undefined {
-    return this.#pages.get(id)?.news
+  infoOf(id: NodeId): PeerInfo | undefined {
+    return this.#entries.get(id)?.news
   }
 
   /** `wallMs`: the peer's wall clock, or 0 if not reported. */
-  heard(id: NodeId, news: PeerNews, wallMs = 0): void {
-    const page = this.#page(id)
+  heard(id: NodeId, news: PeerInfo, wallMs = 0): void {
+    const entry = this.#entry(id)
     // The peer reports `diedMs` only until a leader has settled, so keep the old value.
-    page.news = { ...news, diedMs: news.diedMs || page.news.diedMs }
-    page.heardMs = this.#clock.monotonicMs()
-    page.epochMs = wallMs === 0 ? undefined : wallMs - page.heardMs
+    entry.news = { ...news, diedMs: news.diedMs || entry.news.diedMs }
+    entry.heardMs = this.#clock.monotonicMs()
+    entry.epochMs = wallMs === 0 ? undefined : wallMs - entry.heardMs
   }
 
   /**
@@ -80,7 +80,7 @@ export class PeerBook {
     // Fast path: every commit calls this, and clocks are rarely that far apart.
     if (!this.#isAheadOfAny(wallMs - nowMs)) return wallMs
     const epochs = [wallMs - nowMs]
-    for (const { epochMs, heardMs } of this.#pages.values()) {
+    for (const { epochMs, heardMs } of this.#entries.values()) {
       if (epochMs !== undefined && nowMs - (heardMs ?? 0) <= livelyMs) epochs.push(epochMs)
     }
     // Two clocks cannot outvote each other.
@@ -91,42 +91,42 @@ export class PeerBook {
   }
 
   #isAheadOfAny(ownEpochMs: number): boolean {
-    for (const { epochMs } of this.#pages.values()) {
+    for (const { epochMs } of this.#entries.values()) {
       if (epochMs !== undefined && ownEpochMs - epochMs > clocksApartMs) return true
     }
     return false
   }
 
   heardVersion(id: NodeId, versionMax: number): void {
-    const page = this.#page(id)
-    page.news = { ...page.news, versionMax }
+    const entry = this.#entry(id)
+    entry.news = { ...entry.news, versionMax }
   }
 
   /** False for a peer that was heard from before but has gone silent. */
   lively(id: NodeId): boolean {
-    return this.#pages.get(id)?.heardMs === undefined || this.hears(id)
+    return this.#entries.get(id)?.heardMs === undefined || this.hears(id)
   }
 
   /** True if the peer was heard from recently. */
   hears(id: NodeId): boolean {
-    const heardMs = this.#pages.get(id)?.heardMs
+    const heardMs = this.#entries.get(id)?.heardMs
     return heardMs !== undefined && this.#clock.monotonicMs() - heardMs <= livelyMs
   }
 
   learned(id: NodeId, addresses: readonly string[]): void {
     const usable = addresses.filter(isAddress)
-    if (usable.length > 0) this.#page(id).addresses = usable.slice(0, addressesMax)
+    if (usable.length > 0) this.#entry(id).addresses = usable.slice(0, addressesMax)
   }
 
   worked(id: NodeId, address: string): void {
-    this.#page(id).worked = address
+    this.#entry(id).worked = address
   }
 
   /** Addresses to try, best first: the last that worked, the `known` ones, then the advertised ones. */
   ordered(id: NodeId, known: readonly string[]): readonly string[] {
-    const page = this.#pages.get(id)
-    if (page === undefined) return known
-    const worked = page.worked === undefined ? [] : [page.worked]
-    return [...new Set([...worked, ...known, ...page.addresses])]
+    const entry = this.#entries.get(id)
+    if (entry === undefined) return known
+    const worked = entry.worked === undefined ? [] : [entry.worked]
+    return [...new Set([...worked, ...known, ...entry.addresses])]
   }
 }

@@ -17,7 +17,7 @@ import { decodeMessage, encodeMessage, type SnapshotOffer } from '../../core/raf
 import { raftMethods } from '../../wire/methods.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import { IdleGuard, idleMs } from './idle-guard.ts'
-import { incarnationOnWire, type LinkIdentity, standingOf } from './link-identity.ts'
+import { incarnationOnWire, type LinkIdentity, classifySender } from './link-identity.ts'
 
 const pieceBytesMax = 1024 * 1024
 const sumBytes = 8
@@ -28,7 +28,7 @@ type Piece = holdfast.v1.SnapshotPiece
 type InStream = Duplex<holdfast.v1.SnapshotDone.$Properties, Piece>
 type OutStream = Duplex<holdfast.v1.SnapshotPiece.$Properties, holdfast.v1.SnapshotDone>
 
-function sumOf(hasher: Hasher, bytes: Uint8Array): Uint8Array {
+function checksumOf(hasher: Hasher, bytes: Uint8Array): Uint8Array {
   const out = new Uint8Array(sumBytes)
   hasher.sumInto(bytes, out, 0)
   return out
@@ -61,7 +61,7 @@ export async function sendSnapshot(
   const sums: Uint8Array[] = []
   const send = async (bytes: Uint8Array, last: boolean): Promise<void> => {
     const message = number === 0 ? encodeMessage(offer) : new Uint8Array(0)
-    const sum = sumOf(env.hasher, bytes)
+    const sum = checksumOf(env.hasher, bytes)
     if (!last) sums.push(sum)
     const ready = stream.send({ ...head, piece: number, data: bytes, sum, last, message })
     number++
@@ -75,7 +75,7 @@ export async function sendSnapshot(
         if (!state.over()) await send(bytes.subarray(at, at + pieceBytesMax), false)
       }
     }
-    if (!state.over()) await send(sumOf(env.hasher, concatBytes(sums)), true)
+    if (!state.over()) await send(checksumOf(env.hasher, concatBytes(sums)), true)
     stream.end()
     await state.done
   } catch (error) {
@@ -153,7 +153,11 @@ export interface SnapshotReceiver {
   /** Index of the newest configuration here. */
   configIndex(): number
   /** Installs the snapshot. Must consume all pieces or throw. `abortTransfer` makes an incomplete stream throw. */
-  install(offer: SnapshotOffer, pieces: AsyncIterable<Uint8Array>, giveUp: (error: StoreError) => void): Promise<void>
+  install(
+    offer: SnapshotOffer,
+    pieces: AsyncIterable<Uint8Array>,
+    abortTransfer: (error: StoreError) => void,
+  ): Promise<void>
 }
 
 /** Serves one incoming snapshot stream until `signal` aborts. */
@@ -182,8 +186,8 @@ export function receiveSnapshot(env: Env, receiver: SnapshotReceiver, stream: In
       return
     }
     queue.push(piece)
-    const giveUp = (error: StoreError): void => queue.giveUp(error)
-    receiver.install(offer, queue.pieces(), giveUp).then(
+    const abortTransfer = (error: StoreError): void => queue.cancel(error)
+    receiver.install(offer, queue.pieces(), abortTransfer).then(
       () => answer(true, ''),
       (error: unknown) => {
         queue.fail(asStoreError(error, 'install a snapshot'))
@@ -199,7 +203,7 @@ export function receiveSnapshot(env: Env, receiver: SnapshotReceiver, stream: In
 }
 
 function readOffer(receiver: SnapshotReceiver, piece: Piece): SnapshotOffer | StoreError {
-  const standing = standingOf(receiver.self, piece, receiver.incarnationOf(piece.from), receiver.configIndex())
+  const standing = classifySender(receiver.self, piece, receiver.incarnationOf(piece.from), receiver.configIndex())
   if (standing instanceof StoreError) return standing
   try {
     const message = decodeMessage(piece.message, piece.from, piece.to)
@@ -236,7 +240,7 @@ class PieceQueue {
     this.#env = env
     this.#stream = stream
     this.#guard = new IdleGuard(env.clock, () => {
-      this.giveUp(new StoreError('TIMEOUT', `receive a snapshot: no progress for ${idleMs} ms`))
+      this.cancel(new StoreError('TIMEOUT', `receive a snapshot: no progress for ${idleMs} ms`))
     })
   }
 
@@ -244,13 +248,13 @@ class PieceQueue {
     if (this.#complete || this.#failure !== undefined) return
     this.#guard.progress()
     const { hasher } = this.#env
-    if (piece.piece !== this.#next || !equalBytes(sumOf(hasher, piece.data), piece.sum)) {
+    if (piece.piece !== this.#next || !equalBytes(checksumOf(hasher, piece.data), piece.sum)) {
       this.fail(new StoreError('CORRUPT', `receive a snapshot: piece ${this.#next} is missing or damaged`))
       return
     }
     this.#next++
     if (piece.last) {
-      if (!equalBytes(piece.data, sumOf(hasher, concatBytes(this.#sums)))) {
+      if (!equalBytes(piece.data, checksumOf(hasher, concatBytes(this.#sums)))) {
         this.fail(new StoreError('CORRUPT', 'receive a snapshot: the checksum over all pieces does not match'))
         return
       }
@@ -273,7 +277,7 @@ class PieceQueue {
   }
 
   /** Fails an incomplete transfer without waiting for the sender, which may be dead. */
-  giveUp(error: StoreError): void {
+  cancel(error: StoreError): void {
     if (this.#complete) return
     this.fail(error)
     this.#stream.destroy(error)

@@ -16,8 +16,8 @@ import type { Duplex } from '../../ports/net.ts'
 import { decodeMessage, type Message, MessageEncoder } from '../../core/raft/messages.ts'
 import { raftMethods } from '../../wire/methods.ts'
 import type { holdfast } from '../../wire/messages.ts'
-import { incarnationOnWire, type LinkIdentity, type Standing, standingOf } from './link-identity.ts'
-import { PeerBook, type PeerNews } from './peer-table.ts'
+import { incarnationOnWire, type LinkIdentity, type SenderKind, classifySender } from './link-identity.ts'
+import { PeerTable, type PeerInfo } from './peer-table.ts'
 import type { Checkpoint } from '../raft/digests.ts'
 
 const queueMessagesMax = 4096
@@ -27,7 +27,7 @@ const backoffMinMs = 10
 const backoffMaxMs = 1000
 
 /** Status that this node adds to its frames. */
-export interface OwnNews {
+export interface OwnInfo {
   readonly versionMax: number
   readonly lowSpace: boolean
   readonly diedMs: number
@@ -43,7 +43,7 @@ export interface TransportHandlers {
   configIndex(): number
   /** Active cluster version. */
   version(): number
-  news(): OwnNews
+  news(): OwnInfo
   onMessages(messages: readonly Message[]): void
   onUnreachable(id: NodeId): void
   /** The connection from or to `id` was reset or refused, rather than closed cleanly. */
@@ -67,7 +67,7 @@ interface Link {
   attempts: number
   retry: Timer | undefined
   /** Index of the newest checkpoint that was sent on this stream. */
-  told: number
+  sentCheckpoint: number
 }
 
 export class Transport {
@@ -79,7 +79,7 @@ export class Transport {
   readonly #incoming = new Set<InStream>()
   /** The newest incoming stream of each sender. */
   readonly #senders = new Map<NodeId, InStream>()
-  readonly #book: PeerBook
+  readonly #peers: PeerTable
   readonly #encoder = new MessageEncoder()
   #stopped = false
 
@@ -88,13 +88,13 @@ export class Transport {
     this.#self = self
     this.#advertise = advertise
     this.#handlers = handlers
-    this.#book = new PeerBook(env.clock, (id) => handlers.incarnationOf(id) !== undefined)
+    this.#peers = new PeerTable(env.clock, (id) => handlers.incarnationOf(id) !== undefined)
   }
 
   /** True if the peer accepted our current stream and was heard from recently. */
   reachable(id: NodeId): boolean {
     return (
-      this.#links.get(id)?.welcome === true && this.#book.lively(id) && !this.#isLeftBehind(this.newsOf(id)?.versionMax)
+      this.#links.get(id)?.welcome === true && this.#peers.lively(id) && !this.#isOutdated(this.infoOf(id)?.versionMax)
     )
   }
 
@@ -102,27 +102,27 @@ export class Transport {
    * True if the peer supports only version 1 and the cluster runs a later one. Newer binaries stop at a version they do
    * not support. This one cannot decode the raise or later frames, and would fall behind silently.
    */
-  #isLeftBehind(versionMax: number | undefined): boolean {
+  #isOutdated(versionMax: number | undefined): boolean {
     return versionMax === 1 && this.#handlers.version() > 1
   }
 
   /** True if the member has a stream to this node and sent a frame recently. */
   hears(id: NodeId): boolean {
-    return this.#senders.has(id) && this.#book.hears(id)
+    return this.#senders.has(id) && this.#peers.hears(id)
   }
 
-  newsOf(id: NodeId): PeerNews | undefined {
-    return this.#book.newsOf(id)
+  infoOf(id: NodeId): PeerInfo | undefined {
+    return this.#peers.infoOf(id)
   }
 
   /** Wall time, corrected if the local clock is far ahead of the others (peer-table.ts). */
   wallMs(): number {
-    return this.#book.wallMs()
+    return this.#peers.wallMs()
   }
 
   /** Records a peer's supported version, learned from Hello. */
   heardVersion(id: NodeId, versionMax: number): void {
-    this.#book.heardVersion(id, versionMax)
+    this.#peers.heardVersion(id, versionMax)
   }
 
   /** Queues messages; `flush` sends them. */
@@ -180,7 +180,7 @@ export class Transport {
       blocked: false,
       attempts: 0,
       retry: undefined,
-      told: 0,
+      sentCheckpoint: 0,
     }
     this.#links.set(id, link)
     return link
@@ -205,7 +205,7 @@ export class Transport {
   #sendFrame(link: Link, stream: OutStream, messages: Uint8Array[]): void {
     const { node: from, incarnation, clusterId } = this.#self
     const { versionMax, lowSpace, diedMs, checkpoint } = this.#handlers.news()
-    const news = checkpoint?.index === link.told ? undefined : checkpoint
+    const news = checkpoint?.index === link.sentCheckpoint ? undefined : checkpoint
     // One literal with all fields, since zeros are not sent. Building it in steps costs more than encoding it.
     const sent = stream.send({
       clusterId,
@@ -223,18 +223,18 @@ export class Transport {
       diedMs,
       wallMs: this.#env.clock.wallMs(),
     })
-    if (news !== undefined) link.told = news.index
+    if (news !== undefined) link.sentCheckpoint = news.index
     link.begun = true
     if (!sent) link.blocked = true
   }
 
   /** The best known address of `id`; empty when there is none. */
   addressOf(id: NodeId): string {
-    return this.#book.ordered(id, this.#handlers.addressesOf(id))[0] ?? ''
+    return this.#peers.ordered(id, this.#handlers.addressesOf(id))[0] ?? ''
   }
 
   #open(link: Link): OutStream | undefined {
-    const addresses = this.#book.ordered(link.id, this.#handlers.addressesOf(link.id))
+    const addresses = this.#peers.ordered(link.id, this.#handlers.addressesOf(link.id))
     const address = addresses[link.attempts % Math.max(1, addresses.length)]
     if (address === undefined) {
       link.queue = []
@@ -244,14 +244,14 @@ export class Transport {
     const stream = this.#env.net.open(address, raftMethods.messages)
     link.blocked = false
     link.begun = false
-    link.told = 0
+    link.sentCheckpoint = 0
     stream.onMessage((welcome) => {
       if (link.stream !== stream || welcome.node !== link.id) return
       if (!link.welcome) this.#env.log.info('raft peer connected', { peer: link.id, address })
       link.welcome = true
       link.attempts = 0
-      this.#book.worked(link.id, address)
-      this.#book.heardVersion(link.id, welcome.versionMax || 1)
+      this.#peers.worked(link.id, address)
+      this.#peers.heardVersion(link.id, welcome.versionMax || 1)
     })
     stream.onDrain(() => {
       if (link.stream !== stream) return
@@ -310,7 +310,7 @@ export class Transport {
       if (sender === undefined) {
         sender = frame.from
         this.#senders.set(sender, stream)
-        this.#book.learned(sender, frame.addresses)
+        this.#peers.learned(sender, frame.addresses)
         stream.send({ node: this.#self.node, versionMax: this.#handlers.news().versionMax })
       }
       const { messages, standing } = read
@@ -329,24 +329,24 @@ export class Transport {
 
   #heard(frame: holdfast.v1.RaftFrame): void {
     const { lowSpace, diedMs, wallMs } = frame
-    this.#book.heard(frame.from, { versionMax: frame.versionMax || 1, lowSpace, diedMs }, wallMs)
+    this.#peers.heard(frame.from, { versionMax: frame.versionMax || 1, lowSpace, diedMs }, wallMs)
     const { digestIndex: index, digest } = frame
     if (index > 0) this.#handlers.onCheckpoint(frame.from, { index, digest })
   }
 
-  #read(frame: holdfast.v1.RaftFrame): { messages: Message[]; standing: Standing } | StoreError {
+  #read(frame: holdfast.v1.RaftFrame): { messages: Message[]; standing: SenderKind } | StoreError {
     const { incarnationOf, configIndex } = this.#handlers
-    const standing = standingOf(this.#self, frame, incarnationOf(frame.from), configIndex())
+    const standing = classifySender(this.#self, frame, incarnationOf(frame.from), configIndex())
     if (standing instanceof StoreError) return standing
-    if (this.#isLeftBehind(frame.versionMax || 1)) {
-      if (standing === 'member') this.#book.heardVersion(frame.from, 1)
+    if (this.#isOutdated(frame.versionMax || 1)) {
+      if (standing === 'member') this.#peers.heardVersion(frame.from, 1)
       // Version 1 logs the reason of a refusal with this code.
       const why = `the cluster runs version ${this.#handlers.version()}, but ${frame.from} supports only version 1: upgrade it`
       return new StoreError('INVALID_ARGUMENT', `meta node ${this.#self.node}: ${why}`)
     }
     try {
       const messages = frame.messages.map((encoded) => decodeMessage(encoded, frame.from, frame.to))
-      return { messages: messages.filter((message) => mayCome(message, standing)), standing }
+      return { messages: messages.filter((message) => isAllowed(message, standing)), standing }
     } catch (error) {
       if (!(error instanceof SchemaError)) return asStoreError(error, 'read a raft frame')
       return new StoreError('INVALID_ARGUMENT', `read a raft frame from ${frame.from}: ${error.message}`)
@@ -373,7 +373,7 @@ function isRefusal(error: StoreError | undefined): boolean {
 }
 
 /** Snapshot offers belong on their own stream. A newcomer's replies are dropped (link-identity.ts). */
-function mayCome({ kind }: Message, standing: Standing): boolean {
+function isAllowed({ kind }: Message, standing: SenderKind): boolean {
   if (kind === 'snapshot') return false
   if (standing !== 'newcomer') return true
   return kind === 'append' || kind === 'heartbeat' || kind === 'vote' || kind === 'timeoutNow'

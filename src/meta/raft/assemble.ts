@@ -14,11 +14,11 @@ import { type Identity, type LogFormat, logFormats } from '../common/identity.ts
 import type { LinkIdentity } from '../peers/link-identity.ts'
 import type { NodeStores } from '../wal/backend.ts'
 import type { RaftLog } from '../wal/types.ts'
-import type { PeerNews } from '../peers/peer-table.ts'
+import type { PeerInfo } from '../peers/peer-table.ts'
 import { bootRaft } from './boot.ts'
 import { Contact } from './contact.ts'
 import { type Checkpoint, Digests } from './digests.ts'
-import { Lanes } from './pipelines.ts'
+import { Pipelines } from './pipelines.ts'
 import { Members } from './members.ts'
 import { Snapshots } from './snapshots.ts'
 import { Transport } from '../peers/transport.ts'
@@ -31,7 +31,7 @@ export interface Running {
   readonly store: RaftLog
   readonly transport: Transport
   readonly self: LinkIdentity
-  readonly lanes: Lanes
+  readonly pipelines: Pipelines
   readonly snapshots: Snapshots
   readonly members: Members
   readonly contact: Contact
@@ -53,7 +53,7 @@ export interface LaunchHost {
   readonly formation: Formation
   readonly signal: AbortSignal
   version(): number
-  news(): PeerNews
+  news(): PeerInfo
   notLeader(): StoreError
   use(step: (core: Raft) => void): void
   pump(): void
@@ -110,8 +110,8 @@ function formedIdentity(formation: Formation): Identity {
  * unless every member reported support for version 2 at formation.
  */
 function logFormat({ version, formation }: LaunchHost, identity: Identity): LogFormat {
-  const noWayBack = version() >= 2 || identity.witness || identity.joined
-  return noWayBack || (!identity.ready && formation.allSupport(2)) ? logFormats.segments : logFormats.level
+  const noDowngrade = version() >= 2 || identity.witness || identity.joined
+  return noDowngrade || (!identity.ready && formation.allSupport(2)) ? logFormats.segments : logFormats.level
 }
 
 /** True if all members are voters, which is all that cluster version 1 supports. */
@@ -137,7 +137,7 @@ function join(host: LaunchHost, identity: Identity, opened: Opened): Running {
     const configured = config.peers.filter((peer) => peer.id === id).map((peer) => peer.address)
     return [...new Set([...configured, ...(memberOf(id)?.addresses ?? [])])]
   }
-  const judge = (): void => {
+  const checkDivergence = (): void => {
     const outvoted = digests.outvoted(fullMembers())
     if (outvoted !== undefined) host.fatal(divergedError(node, outvoted.index, outvoted.by))
   }
@@ -155,11 +155,11 @@ function join(host: LaunchHost, identity: Identity, opened: Opened): Running {
     onLost: (id) => host.use((raft) => raft.leaderLost(id)),
     onCheckpoint: (id, checkpoint: Checkpoint) => {
       digests.heard(id, checkpoint)
-      judge()
+      checkDivergence()
     },
   })
   const shared = { env, machine, core, store, use: host.use, pump: host.pump }
-  const lanes = new Lanes({
+  const pipelines = new Pipelines({
     ...shared,
     slots,
     transport,
@@ -171,7 +171,7 @@ function join(host: LaunchHost, identity: Identity, opened: Opened): Running {
     checkpoint: (index, digest) => {
       if (config.witness) return
       digests.reached(index, digest)
-      judge()
+      checkDivergence()
     },
     applied: host.applied,
     failed: host.failed,
@@ -182,8 +182,8 @@ function join(host: LaunchHost, identity: Identity, opened: Opened): Running {
     self,
     signal,
     addressOf: (id) => transport.addressOf(id),
-    onMachine: (task) => lanes.onMachine(task),
-    progress: () => lanes.progress(),
+    onMachine: (task) => pipelines.onMachine(task),
+    progress: () => pipelines.progress(),
     replaced: () => digests.replaced(),
     failed: host.stopped,
     fatal: host.fatal,
@@ -202,12 +202,12 @@ function join(host: LaunchHost, identity: Identity, opened: Opened): Running {
     joinIndex: () => formation.identity?.joinIndex ?? 0,
     addressesOf,
     hello: (peer) => formation.hello(peer),
-    versionOf: (id) => transport.newsOf(id)?.versionMax ?? 0,
+    versionOf: (id) => transport.infoOf(id)?.versionMax ?? 0,
     heardVersion: heard.heardVersion,
     move: (id, addresses) => members.move(id, addresses),
     fatal: host.fatal,
   })
-  const parts = { core, store, transport, self, lanes, snapshots, members, contact, digests }
+  const parts = { core, store, transport, self, pipelines, snapshots, members, contact, digests }
   return { ...parts, memberOf, others, fullMembers }
 }
 

@@ -12,8 +12,8 @@ import type { Formation } from '../peers/formation.ts'
 import { HardStateSlots } from '../wal/hard-state.ts'
 import { type Identity, type LogFormat, logFormats } from '../common/identity.ts'
 import { lostAdvice } from '../wal/format.ts'
-import { logName, moveLog, type NodeStores, openPlace } from '../wal/backend.ts'
-import type { LogPlace, RaftLog, RecoveredLog } from '../wal/types.ts'
+import { logName, migrateLog, type NodeStores, openBackend } from '../wal/backend.ts'
+import type { LogBackend, RaftLog, RecoveredLog } from '../wal/types.ts'
 
 type Formed = Pick<Formation, 'identity' | 'markReady'>
 
@@ -45,14 +45,14 @@ export async function bootRaft(
   const { identity } = formation
   if (identity === undefined || identity.clusterId === '') throw lost('the node was not formed')
   const stored = identity.ready ? (identity.log as LogFormat) : format
-  let place = await openPlace(stores, stored)
+  let backend = await openBackend(stores, stored)
   try {
-    const slots = await prepare(stores, formation, identity, place, stored)
-    let opened = await openVerified(place, slots, durableIndex, cacheBytes)
+    const slots = await prepare(stores, formation, identity, backend, stored)
+    let opened = await openVerified(backend, slots, durableIndex, cacheBytes)
     const moved = stored === logFormats.level && format === logFormats.segments
     if (moved) {
-      place = await moveLog(stores, place, opened, () => formation.markReady(format))
-      opened = await openVerified(place, slots, durableIndex, cacheBytes)
+      backend = await migrateLog(stores, backend, opened, () => formation.markReady(format))
+      opened = await openVerified(backend, slots, durableIndex, cacheBytes)
     }
     if (moved || stored === logFormats.segments) await stores.kv.destroy(logName)
     const { store, recovered, hardState } = opened
@@ -68,37 +68,37 @@ export async function bootRaft(
     const start = { hardState, base, termRuns, lastIndex, configs, tail, commit, applied }
     return { store, slots, start, cut, moved }
   } catch (error) {
-    await place.close()
+    await backend.close()
     throw error
   }
 }
 
 /** Opens as `openLog` does, and checks log and hard state against each other. */
 export async function openVerified(
-  place: LogPlace,
+  backend: LogBackend,
   slots: HardStateSlots,
   durableIndex: number | undefined,
   cacheBytes: number,
 ): Promise<{ store: RaftLog; recovered: RecoveredLog; hardState: HardState }> {
   const hardState = slots.value
   if (hardState === undefined) throw lost('the term and vote of this node are missing')
-  const opened = await openLog(place, durableIndex, cacheBytes)
+  const opened = await openLog(backend, durableIndex, cacheBytes)
   checkHard(opened.recovered, hardState)
   return { ...opened, hardState }
 }
 
 /** Opens the log, resolves an interrupted snapshot install, and checks log and state against each other. */
 export async function openLog(
-  place: LogPlace,
+  backend: LogBackend,
   durableIndex: number | undefined,
   cacheBytes: number,
 ): Promise<{ store: RaftLog; recovered: RecoveredLog }> {
-  let opened = await place.open(cacheBytes)
+  let opened = await backend.open(cacheBytes)
   const { installing } = opened.recovered
   if (installing !== undefined) {
     // A witness has no state to replace, so its install is always completed.
     await settleInstall(opened, installing, durableIndex ?? installing.index)
-    opened = await place.open(cacheBytes)
+    opened = await backend.open(cacheBytes)
   }
   const { recovered } = opened
   checkState(recovered, durableIndex ?? Math.max(recovered.base.index, recovered.commit))
@@ -110,18 +110,18 @@ async function prepare(
   stores: NodeStores,
   formation: Formed,
   identity: Identity,
-  place: LogPlace,
+  backend: LogBackend,
   format: LogFormat,
 ): Promise<HardStateSlots> {
   const slots = await HardStateSlots.open(stores.files, identity)
   if (identity.ready) {
-    if (await place.isEmpty()) throw lost('the raft log of this node is missing')
+    if (await backend.isEmpty()) throw lost('the raft log of this node is missing')
     return slots
   }
   // Overwrite what an earlier attempt left. No message was sent based on it.
   const { config, joined } = identity
   const first = { index: 1, term: 1, type: 'config', payload: encodeConfig(config) } as const
-  await place.create(config, joined ? undefined : first)
+  await backend.create(config, joined ? undefined : first)
   if (slots.value === undefined) await slots.save({ term: joined ? 0 : 1, vote: '' })
   await formation.markReady(format)
   return slots

@@ -17,7 +17,7 @@ import type { Identity } from '../common/identity.ts'
 /** Interval between polls. */
 const askMs = 1000
 /** Consecutive polls that must report this node's removal. */
-const agreeing = 3
+const removalReportsNeeded = 3
 
 type Hello = holdfast.v1.HelloReply
 
@@ -43,7 +43,7 @@ export class Contact {
   #lastMs = Number.NEGATIVE_INFINITY
   #leaderMs = 0
   #asking = false
-  #removedSigns = 0
+  #removalReports = 0
 
   constructor(host: ContactHost) {
     this.#host = host
@@ -55,7 +55,7 @@ export class Contact {
     const nowMs = env.clock.monotonicMs()
     if (core.view.leader !== '') {
       this.#leaderMs = nowMs
-      this.#removedSigns = 0
+      this.#removalReports = 0
     }
     if (core.view.role !== 'leader' && core.membership(identity.incarnation, this.#host.joinIndex()) === 'removed') {
       this.#host.fatal(leftBehind(config.id, 'it was removed from its cluster'))
@@ -64,11 +64,11 @@ export class Contact {
     if (this.#asking || nowMs - this.#lastMs < askMs) return
     const { tickMs, electionTicks } = config.raft
     const leaderless = nowMs - this.#leaderMs > 4 * tickMs * electionTicks
-    if (!leaderless && !this.#moved && this.#strangeVersions.length === 0) return
+    if (!leaderless && !this.#moved && this.#peersWithUnknownVersion.length === 0) return
     this.#lastMs = nowMs
     if (core.view.leader === config.id && this.#moved) this.#host.move(config.id, config.advertise)
     this.#asking = true
-    this.#ask(leaderless || this.#moved ? this.#others : this.#strangeVersions)
+    this.#ask(leaderless || this.#moved ? this.#others : this.#peersWithUnknownVersion)
       .catch((error: unknown) => this.#host.fatal(error))
       .finally(() => {
         this.#asking = false
@@ -88,7 +88,7 @@ export class Contact {
     return own !== undefined && here !== '' && own.addresses.join(' ') !== here
   }
 
-  get #strangeVersions(): NodeId[] {
+  get #peersWithUnknownVersion(): NodeId[] {
     return this.#others.filter((id) => this.#host.versionOf(id) === 0)
   }
 
@@ -109,8 +109,9 @@ export class Contact {
       this.#host.fatal(leftBehind(node, 'the cluster was recovered without it'))
       return
     }
-    this.#removedSigns = ours.some((reply) => this.#isRemoved(reply)) ? this.#removedSigns + 1 : 0
-    if (this.#removedSigns >= agreeing) this.#host.fatal(leftBehind(node, 'it was removed from its cluster'))
+    this.#removalReports = ours.some((reply) => this.#isRemoved(reply)) ? this.#removalReports + 1 : 0
+    if (this.#removalReports >= removalReportsNeeded)
+      this.#host.fatal(leftBehind(node, 'it was removed from its cluster'))
   }
 
   /** True if the peer has a newer committed configuration that does not list this node. */

@@ -16,10 +16,10 @@ const recoveredShare = 1 / 8
  * True if the voters with enough space are no majority. A node with a full disk stops, and without a quorum not even a
  * delete could free space. Losing a minority only costs redundancy.
  */
-export function isCrowded(peers: readonly Pick<PeerStatus, 'role' | 'lowSpace'>[]): boolean {
+export function quorumLacksSpace(peers: readonly Pick<PeerStatus, 'role' | 'lowSpace'>[]): boolean {
   const voters = peers.filter(({ role }) => role !== 'learner')
-  const roomy = voters.filter(({ lowSpace }) => !lowSpace).length
-  return roomy < majority(voters.length)
+  const withSpace = voters.filter(({ lowSpace }) => !lowSpace).length
+  return withSpace < majority(voters.length)
 }
 
 export class SpaceWatch {
@@ -41,7 +41,7 @@ export class SpaceWatch {
   }
 
   /** Updates `low`. Never rejects. */
-  async look(): Promise<void> {
+  async check(): Promise<void> {
     if (this.#asking || this.#reserveBytes === 0) return
     this.#asking = true
     try {

@@ -24,7 +24,7 @@ import { notLeader, overloaded, readExpired, tooLarge } from './errors.ts'
 import { LeaderWatch } from './leader-watch.ts'
 import { launch, type Running } from './assemble.ts'
 import { bindRaft } from './service.ts'
-import { isCrowded, SpaceWatch } from './free-space.ts'
+import { quorumLacksSpace, SpaceWatch } from './free-space.ts'
 import { statusOf } from './status.ts'
 import { Ticker } from './ticker.ts'
 import { unknownOutcome, Waiters } from './waiters.ts'
@@ -76,7 +76,7 @@ class RaftHost implements RaftReplicator {
   #phase: 'new' | 'running' | 'stopping' | 'stopped' = 'new'
   #pumpQueued = false
   /** Too many voters have little space left. */
-  #crowded = false
+  #quorumLacksSpace = false
   #fatalReason: Error | undefined
   #version = 1
   #ticks = 0
@@ -151,7 +151,7 @@ class RaftHost implements RaftReplicator {
     this.#diedMs = diedMs
     const loaded = await this.#formation.load()
     if (loaded.clusterId === '') await this.#formation.form()
-    await this.#space.look()
+    await this.#space.check()
     if (this.#phase !== 'new') throw new StoreError('SHUTTING_DOWN', 'start raft: the node is stopping')
     const running = await launch({
       env: this.#env,
@@ -200,7 +200,7 @@ class RaftHost implements RaftReplicator {
   #outageSince(): number | undefined {
     const { core, transport } = this.#running ?? {}
     const voters = (core?.config.config.members ?? []).filter(({ role }) => role !== 'learner')
-    const died = voters.map(({ id }) => (id === this.#config.id ? this.#diedMs : (transport?.newsOf(id)?.diedMs ?? 0)))
+    const died = voters.map(({ id }) => (id === this.#config.id ? this.#diedMs : (transport?.infoOf(id)?.diedMs ?? 0)))
     // A peer that has not reported yet sorts as the oldest: it may have been down for long.
     return died.sort((a, b) => b - a)[Math.floor(voters.length / 2)] || undefined
   }
@@ -212,18 +212,18 @@ class RaftHost implements RaftReplicator {
       raft.clock(this.#nowTicks())
       raft.tick()
     })
-    running.lanes.tick()
+    running.pipelines.tick()
     running.members.tick()
     running.contact.tick()
     this.#waiters.tick(readExpired)
     if (++this.#ticks % housekeepingTicks !== 0) return
     running.transport.keep(running.others())
-    running.lanes.run(() => this.#space.look())
-    this.#crowded = isCrowded(this.status().peers)
+    running.pipelines.run(() => this.#space.check())
+    this.#quorumLacksSpace = quorumLacksSpace(this.status().peers)
   }
 
   /** Longest time that proposals wait during a leadership transfer. */
-  get #handTicks(): number {
+  get #transferWaitTicks(): number {
     const { electionTicks, electionSpreadTicks } = this.#config.raft
     return 2 * (electionTicks + electionSpreadTicks)
   }
@@ -287,8 +287,8 @@ class RaftHost implements RaftReplicator {
     running.transport.queue(ready.send)
     for (const token of ready.droppedReads) this.#waiters.dropRead(token, this.#notLeader())
     for (const { token, index } of ready.reads) this.#waiters.confirmRead(token, index, running.core.view.applied)
-    running.lanes.carryOut(ready)
-    for (const { to, term } of ready.snapshots) running.lanes.run(() => running.snapshots.send(to, term))
+    running.pipelines.carryOut(ready)
+    for (const { to, term } of ready.snapshots) running.pipelines.run(() => running.snapshots.send(to, term))
   }
 
   #applied(entries: readonly AppliedEntry[], results: readonly AppliedReply[]): void {
@@ -314,7 +314,7 @@ class RaftHost implements RaftReplicator {
     }
     // The new leader will be known shortly. Waiting lets the caller be redirected instead of having to search.
     if (result.reason === 'transferring') {
-      const held = this.#waiters.hold(this.#handTicks)
+      const held = this.#waiters.hold(this.#transferWaitTicks)
       return (caller?.wait(held) ?? held).then(() => this.propose(payload, caller))
     }
     if (result.reason === 'overloaded') return Promise.reject(overloaded())
@@ -365,7 +365,7 @@ class RaftHost implements RaftReplicator {
   }
 
   refusesGrowth(): boolean {
-    return this.#space.low || this.#crowded
+    return this.#space.low || this.#quorumLacksSpace
   }
 
   #notServing(): StoreError {
@@ -393,7 +393,7 @@ class RaftHost implements RaftReplicator {
       config: this.#config,
       own: { versionMax: this.#versionMax, lowSpace: this.#space.low, diedMs: this.#diedMs },
       reachable: (peer) => transport.reachable(peer),
-      newsOf: (peer) => transport.newsOf(peer),
+      infoOf: (peer) => transport.infoOf(peer),
       diverged: digests.diverged(running.fullMembers()),
     })
   }
@@ -434,7 +434,7 @@ class RaftHost implements RaftReplicator {
     running.members.lost()
     this.#leaderWatch.withdraw()
     this.#waiters.failAll(unknownOutcome, () => this.#notServing())
-    await running.lanes.drain()
+    await running.pipelines.drain()
     await running.store.close()
   }
 }

@@ -7,9 +7,9 @@ import type { RaftView } from '../../core/raft/raft.ts'
 import type { LeaderLoss } from '../common/types.ts'
 
 /** A shorter loss of quorum is not reported. */
-const blinkMs = 1000
+const quorumLossMinMs = 1000
 /** After this long without a leader, a warning is logged. */
-const missedMs = 10_000
+const leaderlessWarnMs = 10_000
 /** A leader has recorded the outage after this long. Shorter-lived leaders leave that to their successor. */
 const settledMs = 5000
 
@@ -28,7 +28,7 @@ export class LeaderWatch {
   /** The leader that this node follows, or followed last. */
   #followed: { readonly leader: string; readonly heardMs: number } | undefined
   #lostMs: number | undefined
-  #isMissed = false
+  #warnedLeaderless = false
   /** When this node last lost leadership. */
   #ledMs: number | undefined
   /** Start of `#leader`'s uninterrupted leadership. */
@@ -86,14 +86,14 @@ export class LeaderWatch {
     this.#term = term
     if (term !== undefined && !this.#announced && view.applied >= view.firstOwnIndex) {
       this.#announced = true
-      const loss = view.called ? undefined : this.#loss()
+      const loss = view.forcedCampaign ? undefined : this.#loss()
       this.#followed = undefined
       this.#lostMs = undefined
       this.#ledMs = undefined
-      this.#isMissed = false
+      this.#warnedLeaderless = false
       for (const handler of this.#handlers) handler(term, loss)
     }
-    this.#tellWatchers()
+    this.#notifyWatchers()
   }
 
   /** Must run before `#leader` is updated. */
@@ -111,12 +111,12 @@ export class LeaderWatch {
       this.#followed = { leader, heardMs: nowMs - sinceLeader * this.#tickMs }
       this.#lostMs = undefined
       this.#ledMs = undefined
-      this.#isMissed = false
+      this.#warnedLeaderless = false
       return
     }
     this.#lostMs ??= nowMs
-    if (this.#isMissed || nowMs - this.#lostMs < missedMs) return
-    this.#isMissed = true
+    if (this.#warnedLeaderless || nowMs - this.#lostMs < leaderlessWarnMs) return
+    this.#warnedLeaderless = true
     this.#env.log.warn('no meta node leads', { term, seconds: Math.round((nowMs - this.#lostMs) / 1000) })
   }
 
@@ -132,7 +132,7 @@ export class LeaderWatch {
       return { leader, lastHeardMs: heardMs, detectedMs: this.#lostMs ?? nowMs }
     }
     // A quorum that is back at once means that nodes were only busy.
-    if (this.#ledMs === undefined || nowMs - this.#ledMs < blinkMs) return undefined
+    if (this.#ledMs === undefined || nowMs - this.#ledMs < quorumLossMinMs) return undefined
     return { leader: this.#id, lastHeardMs: this.#ledMs, detectedMs: this.#ledMs }
   }
 
@@ -143,11 +143,11 @@ export class LeaderWatch {
       this.#announced = false
       for (const handler of this.#handlers) handler(undefined)
     }
-    this.#tellWatchers()
+    this.#notifyWatchers()
   }
 
   /** Iterates over a copy, because watchers may be added or removed meanwhile. */
-  #tellWatchers(): void {
+  #notifyWatchers(): void {
     const watchers = Array.from(this.#watchers)
     for (const watcher of watchers) watcher()
   }

@@ -28,7 +28,7 @@ const helloRetryMs = 200
 /** How long the caller waits for a new node to catch up. Catching up continues afterwards. */
 const catchUpMs = 60_000
 /** How long a change waits for another one to finish. */
-const turnMs = 10_000
+const changeWaitMs = 10_000
 /** A transfer to a member further behind than this would stall all writes. */
 const transferLagMax = 4096
 /** Addresses of one member. */
@@ -53,7 +53,7 @@ export interface MemberHost {
 
 /** A caller that waits for a condition. */
 interface Watch {
-  look(): void
+  poll(): void
   lost(): void
 }
 
@@ -270,7 +270,7 @@ export class Members {
       if (result.reason === 'version') throw needsVersion(doing)
       return undefined
     }
-    await this.#until(attempt, turnMs, () => {
+    await this.#until(attempt, changeWaitMs, () => {
       throw new StoreError('CONDITION_FAILED', `${doing}: another membership change is in progress: try again later`)
     })
   }
@@ -294,18 +294,18 @@ export class Members {
       started = raft.transfer(target)
     })
     if (!started) throw refuse(`${target} cannot take it now: try again`)
-    const late = (): never => {
+    const onTimeout = (): never => {
       throw new StoreError('TIMEOUT', `hand leadership over: ${target} did not take it in time: try again`, {
         outcome: 'definite',
       })
     }
     const taken = (): NodeId | undefined => {
       const { view } = core
-      if (view.role === 'leader' && view.term === term) return view.transferring ? undefined : late()
+      if (view.role === 'leader' && view.term === term) return view.transferring ? undefined : onTimeout()
       return view.leader === '' ? undefined : view.leader
     }
     const { tickMs, electionTicks, electionSpreadTicks } = config.raft
-    return await this.#until(taken, 3 * tickMs * (electionTicks + electionSpreadTicks), late, 'outlive leadership')
+    return await this.#until(taken, 3 * tickMs * (electionTicks + electionSpreadTicks), onTimeout, 'outlive leadership')
   }
 
   /** The most up-to-date reachable voter. */
@@ -326,7 +326,12 @@ export class Members {
   }
 
   /** Resolves with the first defined result of `poll`. After `limitMs`, settles with `onTimeout` instead. */
-  #until<T>(look: () => T | undefined, limitMs: number, late: () => T, outlives?: 'outlive leadership'): Promise<T> {
+  #until<T>(
+    poll: () => T | undefined,
+    limitMs: number,
+    onTimeout: () => T,
+    outlives?: 'outlive leadership',
+  ): Promise<T> {
     return new Promise<T>((resolve, reject) => {
       const settle = (give: () => T): void => {
         timer.cancel()
@@ -338,10 +343,10 @@ export class Members {
         }
       }
       const watch: Watch = {
-        look: () => {
+        poll: () => {
           let value: T | undefined
           try {
-            value = look()
+            value = poll()
           } catch (error) {
             settle(() => {
               throw error
@@ -358,14 +363,14 @@ export class Members {
         },
       }
       this.#watches.add(watch)
-      const timer = this.#host.env.clock.after(limitMs, () => settle(late))
-      watch.look()
+      const timer = this.#host.env.clock.after(limitMs, () => settle(onTimeout))
+      watch.poll()
     })
   }
 
   /** Rechecks all waiters. Called after every pump. */
   notice(): void {
-    for (const watch of Array.from(this.#watches)) watch.look()
+    for (const watch of Array.from(this.#watches)) watch.poll()
   }
 
   /** This node stepped down or is stopping. Fails the waiters, except those for a transfer. */

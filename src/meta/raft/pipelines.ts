@@ -29,7 +29,7 @@ const idleTicks = 10
 const snapshotEntries = 200
 const snapshotBytes = 64
 
-export interface LaneHost {
+export interface PipelineHost {
   readonly env: Env
   readonly machine: StateMachine
   readonly core: Raft
@@ -57,8 +57,8 @@ export interface LaneHost {
   fatal(error: unknown): void
 }
 
-export class Lanes {
-  readonly #host: LaneHost
+export class Pipelines {
+  readonly #host: PipelineHost
   readonly #appendSeconds: Histogram
   /** Tasks in flight. A stop waits for them. */
   readonly #tasks = new Set<Promise<void>>()
@@ -66,7 +66,7 @@ export class Lanes {
   #compacting = false
   #idleTicks = 0
 
-  constructor(host: LaneHost) {
+  constructor(host: PipelineHost) {
     this.#host = host
     this.#appendSeconds = host.env.metrics.histogram('holdfast_raft_append_seconds')
   }
@@ -191,8 +191,8 @@ export class Lanes {
     // A follower that is merely slow is spared the snapshot, up to four times the size.
     if (over <= 4) target = Math.min(target, core.slowestMatch())
     // A member that receives a snapshot needs the entries after it, or never catches up. Keep them if space allows.
-    const borne = kept <= compactEntries * snapshotEntries && store.bytes <= compactBytes * snapshotBytes
-    if (borne && !this.#host.lowSpace()) target = Math.min(target, this.#host.snapshotsReached())
+    const withinLimits = kept <= compactEntries * snapshotEntries && store.bytes <= compactBytes * snapshotBytes
+    if (withinLimits && !this.#host.lowSpace()) target = Math.min(target, this.#host.snapshotsReached())
     const term = core.log.term(target)
     if (target <= core.log.baseIndex || term === undefined) return
     this.#compacting = true

@@ -39,8 +39,8 @@ export function bindRaft(server: NetServer, host: ServiceHost): void {
       self: running.self,
       incarnationOf: (id: NodeId) => running.memberOf(id)?.incarnation,
       configIndex: () => running.core.config.index,
-      install: (offer: SnapshotOffer, pieces: AsyncIterable<Uint8Array>, giveUp: (error: StoreError) => void) =>
-        running.snapshots.install(offer, pieces, giveUp),
+      install: (offer: SnapshotOffer, pieces: AsyncIterable<Uint8Array>, abortTransfer: (error: StoreError) => void) =>
+        running.snapshots.install(offer, pieces, abortTransfer),
     }
     receiveSnapshot(host.env, receiver, stream, host.signal)
   })

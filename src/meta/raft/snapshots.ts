@@ -51,7 +51,7 @@ const stuckMs = 30_000
 
 interface Installing {
   readonly term: number
-  readonly giveUp: (error: StoreError) => void
+  readonly abortTransfer: (error: StoreError) => void
   /** Resolves when the install has finished or was aborted. */
   readonly ended: Promise<void>
 }
@@ -59,7 +59,7 @@ interface Installing {
 interface Sent {
   /** Last entry that the member has, or will have with the snapshot. */
   reached: number
-  underWay: boolean
+  inFlight: boolean
   /** When `reached` rose last. */
   movedMs: number
 }
@@ -98,7 +98,7 @@ export class Snapshots {
         sent.movedMs = nowMs
       }
       const done = sent.reached >= lastIndex - caughtUpEntries || nowMs - sent.movedMs > stuckMs
-      if (core.sessionOf(id) === 0 || (done && !sent.underWay)) this.#sent.delete(id)
+      if (core.sessionOf(id) === 0 || (done && !sent.inFlight)) this.#sent.delete(id)
       else lowest = Math.min(lowest, sent.reached)
     }
     return lowest
@@ -114,7 +114,7 @@ export class Snapshots {
   notice(): void {
     const installing = this.#installing
     if (installing === undefined || this.#host.core.view.term <= installing.term) return
-    installing.giveUp(new StoreError('UNAVAILABLE', 'install a snapshot: the sender is no longer the leader'))
+    installing.abortTransfer(new StoreError('UNAVAILABLE', 'install a snapshot: the sender is no longer the leader'))
   }
 
   /** Streams the current state to `to` and tells the core how that went. */
@@ -123,7 +123,7 @@ export class Snapshots {
     const signal = AbortSignal.any([this.#host.signal, this.#leading.signal])
     const image = await this.#imageFor(to)
     const { index, pieces } = image
-    const sent: Sent = { reached: index, underWay: true, movedMs: 0 }
+    const sent: Sent = { reached: index, inFlight: true, movedMs: 0 }
     this.#sent.set(to, sent)
     const config = core.log.configAt(index)
     const offer: SnapshotOffer = {
@@ -147,18 +147,18 @@ export class Snapshots {
     } catch (error) {
       env.log.warn('snapshot was not installed', { to, index, reason: asStoreError(error, 'snapshot').message })
     }
-    sent.underWay = false
+    sent.inFlight = false
     sent.movedMs = env.clock.monotonicMs()
     if (!installed) {
       this.#sent.delete(to)
-      await this.#rest(sent.movedMs + retryMs)
+      await this.#sleepUntil(sent.movedMs + retryMs)
     }
     // Ignore the result if the term has changed. Transfers of the new term report their own.
     if (core.view.term === term) this.#host.use((raft) => raft.snapshotSent(to, installed, index))
   }
 
   /** Resolves at `untilMs`, or soon when the node stops. */
-  async #rest(untilMs: number): Promise<void> {
+  async #sleepUntil(untilMs: number): Promise<void> {
     while (this.#host.env.clock.monotonicMs() < untilMs && !this.#host.failed()) await this.#host.progress()
   }
 
@@ -183,14 +183,14 @@ export class Snapshots {
   async install(
     offer: SnapshotOffer,
     pieces: AsyncIterable<Uint8Array>,
-    giveUp: (error: StoreError) => void,
+    abortTransfer: (error: StoreError) => void,
   ): Promise<void> {
     const { core, env } = this.#host
     const refuse = (why: string): StoreError => new StoreError('UNAVAILABLE', `install a snapshot: ${why}`)
     while (this.#installing !== undefined) {
       if (offer.term <= this.#installing.term) throw refuse('another one is being installed')
       // The older transfer's sender was deposed. If it froze or lost power, it will never end the transfer itself.
-      this.#installing.giveUp(refuse('a newer leader is sending one'))
+      this.#installing.abortTransfer(refuse('a newer leader is sending one'))
       await this.#installing.ended
     }
     if (this.#host.failed()) throw refuse('the node is stopping')
@@ -200,7 +200,7 @@ export class Snapshots {
     const ended = new Promise<void>((resolve) => {
       end = resolve
     })
-    this.#installing = { term: offer.term, giveUp, ended }
+    this.#installing = { term: offer.term, abortTransfer, ended }
     try {
       await this.#host.onMachine(() => this.#replace(offer, pieces))
       env.log.info('snapshot installed', { index: offer.index, from: offer.from })
@@ -222,7 +222,7 @@ export class Snapshots {
     let swapping = false
     try {
       await machine.install(mark.index, mark.term, pieces, async () => {
-        await this.#standStill(offer)
+        await this.#pauseAppends(offer)
         swapping = true
       })
     } catch (error) {
@@ -240,7 +240,7 @@ export class Snapshots {
   }
 
   /** Pauses appends. Throws if the snapshot is no longer needed. */
-  async #standStill(offer: SnapshotOffer): Promise<void> {
+  async #pauseAppends(offer: SnapshotOffer): Promise<void> {
     const { core } = this.#host
     while (core.hasUnsaved || !core.hold(true)) {
       core.hold(false)

@@ -5,17 +5,17 @@ import type { NodeId } from '../../model/ids.ts'
 import type { Raft } from '../../core/raft/raft.ts'
 import type { Member, MemberRole } from '../../core/raft/types.ts'
 import type { Sample } from '../../ports/metrics.ts'
-import type { PeerNews } from '../peers/peer-table.ts'
+import type { PeerInfo } from '../peers/peer-table.ts'
 import type { PeerStatus, ReplicatorStatus } from '../common/types.ts'
 
 export interface StatusSource {
   readonly core: Raft
   readonly config: MetaConfig
   /** This node's own version, space and crash time. */
-  readonly own: PeerNews
+  readonly own: PeerInfo
   /** True if the peer accepted our current stream and was heard from recently. */
   reachable(id: NodeId): boolean
-  newsOf(id: NodeId): PeerNews | undefined
+  infoOf(id: NodeId): PeerInfo | undefined
   readonly diverged: readonly NodeId[]
 }
 
@@ -27,7 +27,7 @@ export function statusOf(source: StatusSource): ReplicatorStatus {
   const addressesOf = (member: Member): readonly string[] => (member.id === id ? config.advertise : member.addresses)
   const { members } = core.config.config
   const peers = members.map((member): PeerStatus => {
-    const news = member.id === id ? own : source.newsOf(member.id)
+    const news = member.id === id ? own : source.infoOf(member.id)
     return {
       id: member.id,
       addresses: addressesOf(member),

@@ -6,7 +6,7 @@
  * The core's limits cap both tables.
  */
 
-import { PassingMap } from '../../base/churn-map.ts'
+import { ChurnMap } from '../../base/churn-map.ts'
 import { StoreError } from '../../model/errors.ts'
 import type { Reply } from '../../core/meta/schema/commands.ts'
 import type { AppliedEntry, AppliedReply } from '../common/types.ts'
@@ -32,8 +32,8 @@ interface Read {
 }
 
 export class Waiters {
-  readonly #proposals = new PassingMap<number, Proposal>()
-  readonly #reads = new PassingMap<number, Read>()
+  readonly #proposals = new ChurnMap<number, Proposal>()
+  readonly #reads = new ChurnMap<number, Read>()
   /** Reads whose index is confirmed, in the order of their indexes. */
   #confirmed: { readonly index: number; readonly read: Read }[] = []
   /** Callers that have proposed nothing yet, because leadership is being handed over. */

@@ -28,11 +28,11 @@ export interface BackupDeps extends Omit<HandlerDeps, 'env' | 'machine' | 'minZo
 
 /** Serves backups on `server`. Call the returned function on shutdown to fail the backups in progress. */
 export function serveBackups(server: NetServer, deps: BackupDeps): () => void {
-  const running = new Set<Outlet>()
+  const running = new Set<BackupStream>()
   let stopped = false
   server.stream(metaMethods.backup, (stream) => {
     let asked = false
-    const outlet = new Outlet(stream, deps.env)
+    const outlet = new BackupStream(stream, deps.env)
     stream.onMessage(() => {
       if (asked) return
       asked = true
@@ -67,7 +67,7 @@ function stopping(): StoreError {
   return new StoreError('SHUTTING_DOWN', 'back up the metadata: this meta node is stopping: ask another one')
 }
 
-async function send(deps: BackupDeps, outlet: Outlet): Promise<void> {
+async function send(deps: BackupDeps, outlet: BackupStream): Promise<void> {
   const { env, machine, replicator } = deps
   await linearizable(deps)
   const { applied, cluster, pieces } = await machine.image()
@@ -99,7 +99,7 @@ async function* fileOf(
 }
 
 /** One backup's outgoing stream, with backpressure and an idle timeout. */
-class Outlet {
+class BackupStream {
   readonly #stream: Caller
   readonly #guard: IdleGuard
   #over = false

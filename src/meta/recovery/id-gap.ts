@@ -16,7 +16,7 @@ import { chunkIdsEnd, leaseSpan } from '../../model/ids.ts'
 import type { Kv, KvOperation } from '../../ports/kv.ts'
 
 /** How many ids of each kind to skip. */
-export interface Leap {
+export interface IdGap {
   readonly leases: number
   readonly disks: number
   /** A round decimal number, because users see indexes as object versions. */
@@ -24,16 +24,16 @@ export interface Leap {
 }
 
 /** Minimum gap for a survivor, which may have been cut off for seconds or for weeks. */
-export const recoveryLeap: Leap = { leases: 2 ** 20, disks: 128, entries: 10_000_000_000 }
+export const recoveryIdGap: IdGap = { leases: 2 ** 20, disks: 128, entries: 10_000_000_000 }
 /** Minimum gap for a backup, which may be older still, and may predate a recovery and its gap. */
-export const restoreLeap: Leap = { leases: 2 ** 24, disks: 1024, entries: 100_000_000_000 }
+export const restoreIdGap: IdGap = { leases: 2 ** 24, disks: 1024, entries: 100_000_000_000 }
 
 /**
  * The gap for a cluster incarnation that is `incarnations` higher. All 2^21 incarnations (model/fence.ts) together skip
  * 2^48 chunk ids, 2^17 disk numbers and 2.1 * 10^14 indexes. A recovery scans every disk number (core/meta/cluster.ts),
  * and indexes must stay below 2^48 (core/raft/replication/progress.ts).
  */
-export function leapOver(least: Leap, incarnations: number): Leap {
+export function idGapFor(least: IdGap, incarnations: number): IdGap {
   return {
     leases: least.leases + incarnations * 2 ** 11,
     disks: least.disks + Math.floor(incarnations / 16),
@@ -48,9 +48,9 @@ export function clusterLost(): StoreError {
 }
 
 /** Durably applies the gap to the state in `kv`, and sets `clusterId` if given. Resolves to the new applied index. */
-export async function leapAhead(kv: Kv, leap: Leap, clusterId?: string): Promise<number> {
+export async function applyIdGap(kv: Kv, gap: IdGap, clusterId?: string): Promise<number> {
   const applied = readApplied(kv)
-  const index = applied.index + leap.entries
+  const index = applied.index + gap.entries
   const writes: KvOperation[] = [
     { type: 'put', key: keys.applied(), value: encode(appliedRecord, { ...applied, index }) },
   ]
@@ -60,8 +60,8 @@ export async function leapAhead(kv: Kv, leap: Leap, clusterId?: string): Promise
   const ahead = {
     ...cluster,
     clusterId: clusterId ?? cluster.clusterId,
-    nextChunk: Math.min(cluster.nextChunk + leap.leases * leaseSpan, chunkIdsEnd),
-    nextDisk: cluster.nextDisk + leap.disks,
+    nextChunk: Math.min(cluster.nextChunk + gap.leases * leaseSpan, chunkIdsEnd),
+    nextDisk: cluster.nextDisk + gap.disks,
   }
   writes.push({ type: 'put', key: keys.cluster(), value: encode(clusterRecord, ahead) })
   await kv.batch(writes, { sync: true })

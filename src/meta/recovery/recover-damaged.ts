@@ -11,9 +11,9 @@ import type { ClusterConfig, Entry } from '../../core/raft/types.ts'
 import { metaIdentityName } from '../../model/identity-names.ts'
 import { slotOwner } from '../wal/hard-state.ts'
 import { type Identity, type LogFormat, logFormats, newIdentity } from '../common/identity.ts'
-import { beginLog, type NodeStores, openPlace } from '../wal/backend.ts'
+import { beginLog, type NodeStores, openBackend } from '../wal/backend.ts'
 import { Salvage } from '../wal/salvage.ts'
-import type { LogPlace, RaftLog, RecoveredLog } from '../wal/types.ts'
+import type { LogBackend, RaftLog, RecoveredLog } from '../wal/types.ts'
 import { createMachine, pointerFile } from '../state/machine.ts'
 import { openLog } from '../raft/boot.ts'
 import { toApplied } from '../raft/pipelines.ts'
@@ -43,18 +43,18 @@ export function findingOf({ message }: StoreError): string {
 /** Opens the log of a state at `applied`. A damaged log is refused unless `dropDamaged` is set. */
 export async function openSurvivorLog(
   stores: NodeStores,
-  place: LogPlace,
+  backend: LogBackend,
   identity: Identity,
   applied: AppliedRecord,
   dropDamaged: boolean,
 ): Promise<SurvivorLog> {
   try {
-    const { store, recovered } = await openLog(place, applied.index, 0)
+    const { store, recovered } = await openLog(backend, applied.index, 0)
     return { recovered, damage: undefined, renew: () => Promise.resolve({ store, copy: undefined }) }
   } catch (error) {
     if (!dropDamaged || !isDamage(error)) throw error
     const salvage = new Salvage(applied)
-    await place.salvage(salvage)
+    await backend.salvage(salvage)
     const { entries } = salvage
     const { index, term } = entries.at(-1) ?? applied
     const base = { index, term, config: { index, config: salvage.config ?? identity.config } }
@@ -64,12 +64,12 @@ export async function openSurvivorLog(
       recovered: { ...nothing, hardState, base, lastIndex: index },
       damage: `${findingOf(error)}: ${keptOf(applied.index, index, salvage.last)}`,
       renew: async () => {
-        await carryOut(stores, async (first) => {
+        await applyEntries(stores, async (first) => {
           const at = entries.findIndex((entry) => entry.index === first)
           return at === -1 ? [] : entries.slice(at, at + groupEntries)
         })
-        const copy = await place.setAside()
-        return { store: await beginLog(place, base), copy }
+        const copy = await backend.setAside()
+        return { store: await beginLog(backend, base), copy }
       },
     }
   }
@@ -85,7 +85,10 @@ function keptOf(applied: number, kept: number, last: number): string {
 }
 
 /** Durably applies the entries that `from` returns, until it returns none. */
-export async function carryOut(stores: NodeStores, from: (first: number) => Promise<readonly Entry[]>): Promise<void> {
+export async function applyEntries(
+  stores: NodeStores,
+  from: (first: number) => Promise<readonly Entry[]>,
+): Promise<void> {
   const machine = createMachine(stores)
   await machine.open()
   try {
@@ -104,11 +107,11 @@ export async function carryOut(stores: NodeStores, from: (first: number) => Prom
 /** The newest readable configuration in the log. Does not need the state. */
 export async function newestConfig(stores: NodeStores, log: LogFormat): Promise<ClusterConfig | undefined> {
   const salvage = new Salvage({ index: Number.POSITIVE_INFINITY, term: 0 })
-  const place = await openPlace(stores, log)
+  const backend = await openBackend(stores, log)
   try {
-    await place.salvage(salvage)
+    await backend.salvage(salvage)
   } finally {
-    await place.close()
+    await backend.close()
   }
   return salvage.config
 }

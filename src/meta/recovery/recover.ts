@@ -20,19 +20,19 @@ import { StoreError } from '../../model/errors.ts'
 import { incarnationMax } from '../../model/fence.ts'
 import type { NodeId } from '../../model/ids.ts'
 import type { Entropy } from '../../ports/entropy.ts'
-import type { KvMended } from '../../ports/kv.ts'
+import type { KvRepairResult } from '../../ports/kv.ts'
 import { type AppliedRecord, clusterRecord, type NodeRecord } from '../../core/meta/schema/records.ts'
 import { encodeConfig } from '../../core/raft/messages.ts'
 import type { ClusterConfig, ConfigAt, Entry, Member, MemberRole, SnapshotMark } from '../../core/raft/types.ts'
 import { metaIdentityName } from '../../model/identity-names.ts'
 import { HardStateSlots, slotOwner } from '../wal/hard-state.ts'
 import { type Identity, type LogFormat, noRecovery, readIdentity, writeIdentity } from '../common/identity.ts'
-import { clusterLost, type Leap, leapAhead, leapOver, recoveryLeap } from './id-gap.ts'
-import { type NodeStores, openPlace } from '../wal/backend.ts'
+import { clusterLost, type IdGap, applyIdGap, idGapFor, recoveryIdGap } from './id-gap.ts'
+import { type NodeStores, openBackend } from '../wal/backend.ts'
 import type { RaftLog, RecoveredLog } from '../wal/types.ts'
 import { createMachine, currentState } from '../state/machine.ts'
 import {
-  carryOut,
+  applyEntries,
   findingOf,
   isDamage,
   newestConfig,
@@ -41,7 +41,7 @@ import {
   refuseUnnamedState,
   type SurvivorLog,
 } from './recover-damaged.ts'
-import { mendedFile, mendState } from '../state/corruption-check.ts'
+import { repairedMarkerFile, repairState } from '../state/corruption-check.ts'
 
 /** `does not answer`: the process exists but is paused or busy, and may resume. */
 export type Presence = 'runs' | 'does not answer'
@@ -95,7 +95,7 @@ interface Survivor {
   readonly log: SurvivorLog
   /** The new cluster incarnation, and its id gap. */
   readonly clusterIncarnation: number
-  readonly leap: Leap
+  readonly gap: IdGap
   /** Index of the recovery's configuration entry. */
   readonly index: number
   /** An earlier attempt already stored term, index and incarnation. */
@@ -124,15 +124,15 @@ export function recoverMeta(stores: NodeStores, options: RecoverOptions = {}): P
     const { identity, slots, log, index, clusterIncarnation } = survivor
     const term = identity.recoveryTerm > 0 ? identity.recoveryTerm : survivor.hardTerm + 1
     if (options.presenceAt !== undefined)
-      await refuseBeside(options.presenceAt, identity, configBefore(log.recovered, index).config.members)
+      await refuseIfMembersAlive(options.presenceAt, identity, configBefore(log.recovered, index).config.members)
     await options.checkStorage?.(survivor.storage, identity.clusterId)
     const copies = await keepIdentity(stores, survivor)
     const intent = { recoveryTerm: term, recoveryIndex: index, recoveryIncarnation: clusterIncarnation }
     if (!survivor.isBegun) await writeIdentity(stores.files, { ...identity, ...intent })
-    await stores.files.remove(mendedFile)
+    await stores.files.remove(repairedMarkerFile)
     await markRecovered(stores)
     const { store, copy } = await log.renew()
-    await takeAhead(stores, store, survivor.leap, {
+    await advanceByGap(stores, store, survivor.gap, {
       index: index - 1,
       term: termBefore(log.recovered, index),
       config: configBefore(log.recovered, index),
@@ -170,14 +170,14 @@ const groupBytes = 1024 * 1024
  * Advances state and log by the id gap, to `mark`. The log treats this as a snapshot install, which makes it
  * crash-safe. The log then starts after the state, so new members receive the offline changes in a snapshot.
  */
-async function takeAhead(stores: NodeStores, store: RaftLog, leap: Leap, mark: SnapshotMark): Promise<void> {
+async function advanceByGap(stores: NodeStores, store: RaftLog, gap: IdGap, mark: SnapshotMark): Promise<void> {
   if (store.baseIndex === mark.index) return
   const { lastIndex } = store
-  await carryOut(stores, async (first) => (first > lastIndex ? [] : await store.read(first, lastIndex, groupBytes)))
+  await applyEntries(stores, async (first) => (first > lastIndex ? [] : await store.read(first, lastIndex, groupBytes)))
   await store.beginInstall(mark)
   const kv = await stores.kv.open(await currentState(stores))
   try {
-    await leapAhead(kv, leap)
+    await applyIdGap(kv, gap)
   } finally {
     await kv.close()
   }
@@ -196,7 +196,7 @@ async function keepIdentity({ files }: NodeStores, { badIdentity }: Survivor): P
  * Refuses while another member is alive. Storage nodes follow the recovered cluster as soon as they see it, so a
  * majority that survived after all would lose them.
  */
-async function refuseBeside(
+async function refuseIfMembersAlive(
   presenceAt: PresenceAt,
   { node, clusterId }: Identity,
   members: readonly Member[],
@@ -231,29 +231,29 @@ export function drawIncarnation(entropy: Entropy, before: number): number {
  * Before recovering from a damaged state: drops its unreadable records, so that it opens. `dry` only lists them and any
  * log damage. Apply tolerates the resulting dangling references in a recovered cluster (core/meta/refuse.ts).
  */
-export async function mendMeta(stores: NodeStores, options: RecoverOptions, dry: boolean): Promise<KvMended> {
+export async function repairMeta(stores: NodeStores, options: RecoverOptions, dry: boolean): Promise<KvRepairResult> {
   const { identity } = await survivorIdentity(stores, options)
   // Check now: if recovery is refused later, the operator must be able to start the node with its state unchanged.
   if (!dry && options.presenceAt !== undefined) {
     const { members } = (await newestConfig(stores, identity.log as LogFormat)) ?? identity.config
-    await refuseBeside(options.presenceAt, identity, members)
+    await refuseIfMembersAlive(options.presenceAt, identity, members)
   }
-  const mended = await mendState(stores, await currentState(stores), dry)
-  if (!dry || mended.lost.length === 0) return mended
-  return { ...mended, lost: [...mended.lost, ...(await faultOfLog(stores, identity))] }
+  const repaired = await repairState(stores, await currentState(stores), dry)
+  if (!dry || repaired.lost.length === 0) return repaired
+  return { ...repaired, lost: [...repaired.lost, ...(await faultOfLog(stores, identity))] }
 }
 
 /** Describes damage to the log, for when the state does not open either. */
 async function faultOfLog(stores: NodeStores, { log }: Identity): Promise<string[]> {
-  const place = await openPlace(stores, log as LogFormat)
+  const backend = await openBackend(stores, log as LogFormat)
   try {
-    await place.open(0)
+    await backend.open(0)
     return []
   } catch (error) {
     if (!isDamage(error)) throw error
     return [`${findingOf(error)}: entries not yet applied to the state are lost unless they are intact`]
   } finally {
-    await place.close()
+    await backend.close()
   }
 }
 
@@ -293,23 +293,23 @@ async function withSurvivor<T>(
   const { dropDamaged = false } = options
   try {
     const { identity, badIdentity } = await survivorIdentity(stores, options)
-    const place = await openPlace(stores, identity.log as LogFormat)
+    const backend = await openBackend(stores, identity.log as LogFormat)
     try {
       const clusterIncarnation = await incarnationToMake(stores, identity)
       const slots = await HardStateSlots.open(stores.files, { ...identity, clusterIncarnation }, true)
-      const { applied, storage } = await lookAtState(stores)
-      const log = await openSurvivorLog(stores, place, identity, applied, dropDamaged)
+      const { applied, storage } = await inspectState(stores)
+      const log = await openSurvivorLog(stores, backend, identity, applied, dropDamaged)
       const { recovered, damage } = log
-      const leap = leapOver(recoveryLeap, clusterIncarnation - identity.clusterIncarnation)
+      const gap = idGapFor(recoveryIdGap, clusterIncarnation - identity.clusterIncarnation)
       // A recovery begun by a version before the 0.2.0 release used a smaller gap or none, so it starts over.
       const isBegun = identity.recoveryIncarnation > 0 && damage === undefined
-      const index = isBegun ? identity.recoveryIndex : recovered.lastIndex + leap.entries + 1
+      const index = isBegun ? identity.recoveryIndex : recovered.lastIndex + gap.entries + 1
       const lastTerm = termBefore(recovered, recovered.lastIndex + 1)
       const hardTerm = Math.max(slots.value?.term ?? 0, recovered.hardState.term, lastTerm)
-      const ahead = { clusterIncarnation, leap, index, isBegun }
+      const ahead = { clusterIncarnation, gap: gap, index, isBegun }
       return await work({ identity, badIdentity, slots, log, ...ahead, appliedIndex: applied.index, storage, hardTerm })
     } finally {
-      await place.close()
+      await backend.close()
     }
   } catch (error) {
     throw dropDamaged || !isDamage(error) ? error : offerDrop(error)
@@ -336,11 +336,11 @@ function reportOf(
   term: number,
   copies: readonly string[],
 ): SurvivorReport {
-  const { identity, badIdentity, log, index, leap, appliedIndex } = survivor
+  const { identity, badIdentity, log, index, gap, appliedIndex } = survivor
   const { recovered, damage } = log
   const { node, clusterId } = identity
   const { members } = configBefore(recovered, index).config
-  const lastIndex = index - 1 - leap.entries
+  const lastIndex = index - 1 - gap.entries
   const lost =
     badIdentity === undefined
       ? []
@@ -362,12 +362,12 @@ function reportOf(
 }
 
 /** A storage node's addresses. None for a removed node, which may serve another cluster by now. */
-export function placesOf({ mode, addresses }: Pick<NodeRecord, 'mode' | 'addresses'>): readonly string[] {
+export function storageAddressesOf({ mode, addresses }: Pick<NodeRecord, 'mode' | 'addresses'>): readonly string[] {
   return mode === 'decommissioned' ? [] : addresses
 }
 
 /** Opens the state as a start does, which verifies it, and closes it again. */
-async function lookAtState(
+async function inspectState(
   stores: NodeStores,
 ): Promise<Pick<Survivor, 'storage'> & { readonly applied: AppliedRecord }> {
   const machine = createMachine(stores)
@@ -379,7 +379,7 @@ async function lookAtState(
     // The first command creates the cluster record, so any non-empty state must have it.
     const isFounded = nodes.length > 0 || (await queries.buckets('', 1)).length > 0
     if (isFounded && (await queries.cluster()) === undefined) throw clusterLost()
-    return { applied: machine.applied(), storage: nodes.flatMap(({ record }) => placesOf(record)) }
+    return { applied: machine.applied(), storage: nodes.flatMap(({ record }) => storageAddressesOf(record)) }
   } finally {
     await machine.close()
   }

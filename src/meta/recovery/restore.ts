@@ -23,10 +23,10 @@ import type { Kv, KvOperation } from '../../ports/kv.ts'
 import { HardStateSlots } from '../wal/hard-state.ts'
 import { type Identity, logFormats, newIdentity, noRecovery, readIdentity, writeIdentity } from '../common/identity.ts'
 import { damaged, fillStore } from '../state/image.ts'
-import { type Leap, leapAhead, leapOver, restoreLeap } from './id-gap.ts'
-import { beginLog, type NodeStores, openPlace } from '../wal/backend.ts'
+import { type IdGap, applyIdGap, idGapFor, restoreIdGap } from './id-gap.ts'
+import { beginLog, type NodeStores, openBackend } from '../wal/backend.ts'
 import { stateName } from '../state/machine.ts'
-import { appendConfig, drawIncarnation, placesOf } from './recover.ts'
+import { appendConfig, drawIncarnation, storageAddressesOf } from './recover.ts'
 
 const leasesAtOnce = 1024
 
@@ -67,22 +67,22 @@ export async function restoreMeta(
     checkVersion(head)
     await options.check?.(head)
     const clusterIncarnation = drawIncarnation(stores.entropy, Math.max(head.incarnation, options.seen ?? 1))
-    const leap = leapOver(restoreLeap, clusterIncarnation - head.incarnation)
-    const begun = { clusterIncarnation, recoveryTerm: head.term + 1, recoveryIndex: head.index + leap.entries + 1 }
+    const gap = idGapFor(restoreIdGap, clusterIncarnation - head.incarnation)
+    const begun = { clusterIncarnation, recoveryTerm: head.term + 1, recoveryIndex: head.index + gap.entries + 1 }
     const identity = { ...identityOf(stores, head, options), ...begun }
-    const place = await openPlace(stores, logFormats.segments)
+    const backend = await openBackend(stores, logFormats.segments)
     try {
       await clear(stores)
       await writeIdentity(stores.files, identity)
-      const { index, storage } = await restoreState(stores, backup, head, leap, identity.clusterId)
+      const { index, storage } = await restoreState(stores, backup, head, gap, identity.clusterId)
       await options.checkStorage?.(storage, identity.clusterId)
       const { config, recoveryTerm: term } = identity
-      const store = await beginLog(place, { index, term: head.term, config: { index, config } })
+      const store = await beginLog(backend, { index, term: head.term, config: { index, config } })
       await appendConfig(store, { index: index + 1, term, type: 'config', payload: encodeConfig(config) })
       const slots = await HardStateSlots.open(stores.files, identity)
       await slots.save({ term, vote: '' })
     } finally {
-      await place.close()
+      await backend.close()
     }
     const done = { ready: true, log: logFormats.segments, ...noRecovery }
     await writeIdentity(stores.files, { ...identity, ...done })
@@ -130,7 +130,7 @@ async function restoreState(
   stores: NodeStores,
   backup: Backup,
   head: BackupHead,
-  leap: Leap,
+  gap: IdGap,
   clusterId: string,
 ): Promise<{ readonly index: number; readonly storage: readonly string[] }> {
   const kv = await stores.kv.open(stateName)
@@ -140,7 +140,7 @@ async function restoreState(
       throw damaged('it is not the one that was announced')
     if (kv.getSync(keys.cluster()) === undefined) throw damaged('it has no cluster record')
     await endLeases(kv)
-    const index = await leapAhead(kv, leap, clusterId)
+    const index = await applyIdGap(kv, gap, clusterId)
     return { index, storage: await storageIn(kv) }
   } finally {
     await kv.close()
@@ -150,7 +150,7 @@ async function restoreState(
 async function storageIn(kv: Kv): Promise<string[]> {
   const addresses: string[] = []
   for await (const { value } of kv.iterate({ gte: keys.node(''), lt: prefixEnd('n') })) {
-    addresses.push(...placesOf(decode(nodeRecord, value)))
+    addresses.push(...storageAddressesOf(decode(nodeRecord, value)))
   }
   return addresses
 }

@@ -6,9 +6,9 @@
  * To keep calls cheap, each stream has one timer for all deadlines, and no call has an AbortSignal.
  */
 
-import { FirstDue } from '../../base/async/first-due.ts'
+import { DeadlineTimer } from '../../base/async/first-due.ts'
 import { onAbort } from '../../base/async/on-abort.ts'
-import { PassingMap } from '../../base/churn-map.ts'
+import { ChurnMap } from '../../base/churn-map.ts'
 import { StoreError } from '../../model/errors.ts'
 import type { Clock } from '../../ports/clock.ts'
 import type { CallContext } from '../../ports/net.ts'
@@ -79,12 +79,12 @@ export class UnaryCaller extends Caller {
 /** The callers that wait on one stream. */
 export class Callers {
   readonly #clock: Clock
-  readonly #waiting = new PassingMap<number, Caller>()
-  readonly #due: FirstDue
+  readonly #waiting = new ChurnMap<number, Caller>()
+  readonly #due: DeadlineTimer
 
   constructor(clock: Clock) {
     this.#clock = clock
-    this.#due = new FirstDue(clock, (nowMs) => this.#dropLate(nowMs))
+    this.#due = new DeadlineTimer(clock, (nowMs) => this.#dropLate(nowMs))
   }
 
   /** Registers a call. `timeoutMs` 0: no deadline. */

@@ -29,7 +29,7 @@ export interface HandlerDeps {
   readonly env: Pick<Env, 'clock' | 'metrics' | 'hasher'>
   readonly machine: Pick<
     MetaMachine,
-    'queries' | 'snapshotQueries' | 'lists' | 'points' | 'applied' | 'cluster' | 'foresee'
+    'queries' | 'snapshotQueries' | 'lists' | 'points' | 'applied' | 'cluster' | 'dryRunCommit'
   >
   readonly replicator: Pick<
     Replicator,

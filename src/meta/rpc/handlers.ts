@@ -17,7 +17,7 @@ import { createAdminCalls } from './admin/cluster-calls.ts'
 import type { Caller } from './callers.ts'
 import type { HandlerDeps, MetaCalls, Ticket } from './deps.ts'
 import type { ListImage } from '../state/list-images.ts'
-import { type Accepted, finish, mustLead, proposeTo, suggestBucket, unexpected, withLeader } from './propose.ts'
+import { type Accepted, finish, requireLeader, proposeTo, suggestBucket, unexpected, withLeader } from './propose.ts'
 import {
   type DiskLookup,
   isCommitted,
@@ -44,7 +44,7 @@ import {
   toUnpinChunk,
 } from './requests.ts'
 import { composeStatus } from './admin/status.ts'
-import { createUpkeepCalls } from './admin/maintenance-calls.ts'
+import { createMaintenanceCalls } from './admin/maintenance-calls.ts'
 import { createWriteCalls } from './data/write-calls.ts'
 
 /** Reads are answered by every node from this cluster version on. */
@@ -66,7 +66,7 @@ export function createCalls(deps: HandlerDeps): MetaCalls {
     proposeTo(deps, command, ticket, caller)
   return {
     ...createAdminCalls(deps),
-    ...createUpkeepCalls(deps),
+    ...createMaintenanceCalls(deps),
     ...readCalls(deps),
     ...createWriteCalls(deps),
     createBucket: async (request, ticket, caller) => {
@@ -85,7 +85,7 @@ export function createCalls(deps: HandlerDeps): MetaCalls {
     releaseLease: (request, ticket) => finish(write(toExpireLease(request, now()), ticket)),
     place: async (request, _ticket, caller) => {
       checkPlace(request)
-      mustLead(deps)
+      requireLeader(deps)
       await caller.wait(control.loadedLeader())
       return control.leader().place(request)
     },
@@ -93,12 +93,12 @@ export function createCalls(deps: HandlerDeps): MetaCalls {
     reportReplica: async (request) => {
       chunkId(request.chunk, 'chunk')
       diskNumber(request.disk, 'disk')
-      mustLead(deps)
+      requireLeader(deps)
       control.leader().reported(request.chunk, request.disk, request.code)
       return {}
     },
     status: async () => {
-      mustLead(deps)
+      requireLeader(deps)
       const leader = await control.loadedLeader()
       return composeStatus(deps, await leader.status.run())
     },
@@ -132,7 +132,7 @@ function readCalls(deps: HandlerDeps): ReadCalls {
     },
     /** Committed pages never change, so they need no barrier. Any other answer does, because this node may lag. */
     manifestPage: async (request, _ticket, caller) => {
-      if (!followersRead(deps)) mustLead(deps)
+      if (!followersRead(deps)) requireLeader(deps)
       const disks = await disksOf(deps, caller)
       if (isCommitted(view, request)) {
         const page = await manifestPage(view, disks, request).catch(() => undefined)
@@ -147,7 +147,7 @@ function readCalls(deps: HandlerDeps): ReadCalls {
       return statChunk(view, await disksOf(deps, caller), request)
     },
     whyChunk: async (request, _ticket, caller) => {
-      mustLead(deps)
+      requireLeader(deps)
       await linearizable(deps, caller)
       await caller.wait(deps.control.loadedLeader())
       const stat = await statChunk(view, deps.control, request)
@@ -167,15 +167,15 @@ async function checkCommit(
   caller: Caller,
 ): Promise<holdfast.v1.CheckCommitReply.$Properties> {
   const changes = toChanges(request)
-  mustLead(deps)
+  requireLeader(deps)
   try {
-    return { bytesLeft: deps.machine.foresee(changes) }
+    return { bytesLeft: deps.machine.dryRunCommit(changes) }
   } catch (error) {
     if (!isStoreError(error)) throw error
   }
   await linearizable(deps, caller)
   try {
-    return { bytesLeft: deps.machine.foresee(changes) }
+    return { bytesLeft: deps.machine.dryRunCommit(changes) }
   } catch (error) {
     if (isStoreError(error) && error.code === 'NOT_FOUND') await suggestBucket(deps.machine.queries, changes)
     throw error
@@ -191,7 +191,7 @@ export async function linearizable(
   deps: Pick<HandlerDeps, 'machine' | 'replicator' | 'control'>,
   caller?: Caller,
 ): Promise<void> {
-  if (!followersRead(deps)) mustLead(deps)
+  if (!followersRead(deps)) requireLeader(deps)
   try {
     const passed = deps.replicator.barrier()
     await (caller === undefined ? passed : caller.wait(passed))
@@ -233,7 +233,7 @@ async function listPage(
   request: holdfast.v1.ListObjectsRequest,
   caller: Caller,
 ): Promise<holdfast.v1.ListObjectsReply.$Properties> {
-  mustLead(deps)
+  requireLeader(deps)
   const image = deps.machine.lists.kept(request.index) ?? (await newestImage(deps, caller))
   let more = false
   try {
@@ -242,7 +242,7 @@ async function listPage(
     return page
   } catch (error) {
     // This node may have stepped down and installed a snapshot, which closes this one.
-    mustLead(deps)
+    requireLeader(deps)
     throw error
   } finally {
     image.done(more)

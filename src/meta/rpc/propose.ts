@@ -29,7 +29,7 @@ export function ticketOf(request: holdfast.v1.MetaRequest): Ticket | undefined {
 }
 
 /** Throws NOT_LEADER unless this node is the leader. */
-export function mustLead(deps: Pick<WriteDeps, 'replicator' | 'control'>): void {
+export function requireLeader(deps: Pick<WriteDeps, 'replicator' | 'control'>): void {
   if (deps.control.current !== undefined) return
   const status = deps.replicator.status()
   if (status.role !== 'leader') throw notLeader(status.leaderAddresses)
@@ -56,7 +56,7 @@ export async function proposeTo(
   ticket?: Ticket,
   caller?: Caller,
 ): Promise<Accepted> {
-  mustLead(deps)
+  requireLeader(deps)
   const cluster = deps.machine.cluster()
   const rules = {
     version: cluster?.version,

@@ -16,7 +16,7 @@ import type { SessionRequest } from '../../wire/session-frames.ts'
 import { Callers, UnaryCaller } from './callers.ts'
 import { Outbox } from './outbox.ts'
 import { beginSpan, failSpan } from '../../telemetry/request-span.ts'
-import { slowMs, SparingLog } from '../../telemetry/rate-limited-log.ts'
+import { slowMs, RateLimitedLog } from '../../telemetry/rate-limited-log.ts'
 import type { Handler, MetaCalls } from './deps.ts'
 import { ticketOf } from './propose.ts'
 
@@ -88,7 +88,7 @@ export function serveMeta(
 /** Admission control and metrics for calls. */
 class Gate {
   readonly #env: Pick<Env, 'clock' | 'metrics' | 'log'>
-  readonly #troubles: SparingLog
+  readonly #troubles: RateLimitedLog
   /** Latency by call name. */
   readonly #seconds = new Map<string, Histogram>()
   #running = 0
@@ -97,7 +97,7 @@ class Gate {
 
   constructor(env: Pick<Env, 'clock' | 'metrics' | 'log'>) {
     this.#env = env
-    this.#troubles = new SparingLog(env.log, env.clock)
+    this.#troubles = new RateLimitedLog(env.log, env.clock)
   }
 
   /** Runs one call. Any failure, even a synchronous one, becomes a rejection with a StoreError. */

@@ -51,7 +51,7 @@ class Bits {
 /** Lookups before the stored ids are loaded. */
 const lookupsBeforeLoad = 1000
 
-export class KnownOutcomes {
+export class CommitIdFilter {
   readonly #read: () => AsyncIterable<{ readonly key: Uint8Array }>
   readonly #onFailure: (error: unknown) => void
   #loading: Promise<void> | undefined

@@ -10,14 +10,14 @@
 import { fromUtf8, utf8 } from '../../base/bytes.ts'
 import { StoreError } from '../../model/errors.ts'
 import type { Clock, Timer } from '../../ports/clock.ts'
-import type { KvFactory, KvMended } from '../../ports/kv.ts'
+import type { KvFactory, KvRepairResult } from '../../ports/kv.ts'
 import { lostAdvice } from '../wal/format.ts'
 import type { MetaStores } from '../common/types.ts'
 
 /** Pause between files, which gives about 2 MB/s. */
 const fileMs = 1000
 /** Pause between passes. */
-const restMs = 600_000
+const passIntervalMs = 600_000
 
 /** Files, of 2 MB each, checked before a start. */
 const startFilesMax = 512
@@ -26,21 +26,21 @@ const startFilesMax = 512
 const markFile = 'state-rot'
 
 /** Exists from before records are dropped until recovery begins. It stops this node from rejoining diverged. */
-export const mendedFile = 'state-mended'
+export const repairedMarkerFile = 'state-mended'
 
 /** Records the damage, so that no later start opens the store. */
-export async function markRot({ files }: MetaStores, name: string, error: StoreError): Promise<void> {
+export async function markCorrupt({ files }: MetaStores, name: string, error: StoreError): Promise<void> {
   await files.write(markFile, utf8(`${name}\n${error.message}\n`))
 }
 
 /** Throws CORRUPT when the closed store is damaged in its newest files, or was found damaged before. */
-export async function refuseRot({ files: small, kv }: MetaStores, name: string): Promise<void> {
+export async function refuseCorruptState({ files: small, kv }: MetaStores, name: string): Promise<void> {
   const mark = await small.read(markFile)
   const [marked, reason = ''] = (mark === undefined ? '' : (fromUtf8(mark) ?? '')).split('\n')
   if (marked === name) throw new StoreError('CORRUPT', reason)
   let files = 0
-  for await (const damage of kv.rot?.(name, false) ?? []) {
-    if (damage !== undefined) throw rotten(damage)
+  for await (const damage of kv.scanForCorruption?.(name, false) ?? []) {
+    if (damage !== undefined) throw corruptionError(damage)
     if (++files === startFilesMax) return
   }
 }
@@ -49,9 +49,9 @@ export async function refuseRot({ files: small, kv }: MetaStores, name: string):
  * Makes a damaged, closed store openable by dropping unreadable records; `dry` only reports. For the last copy of the
  * metadata. Throws CORRUPT if the applied record may be stale, because entries would be applied twice.
  */
-export async function mendState({ files, kv }: MetaStores, name: string, dry: boolean): Promise<KvMended> {
+export async function repairState({ files, kv }: MetaStores, name: string, dry: boolean): Promise<KvRepairResult> {
   await kv.probeLock?.(name)
-  const found = await kv.mend?.(name, true)
+  const found = await kv.repair?.(name, true)
   if (found === undefined)
     throw new StoreError('CONDITION_FAILED', 'repair the metadata state: this store does not support repair')
   if (found.firstLost) {
@@ -59,18 +59,18 @@ export async function mendState({ files, kv }: MetaStores, name: string, dry: bo
     throw new StoreError('CORRUPT', `repair the metadata state: ${reason}`)
   }
   if (!dry && (found.lost.length > 0 || (await files.read(markFile)) !== undefined))
-    await files.write(mendedFile, utf8(name))
-  const mended = dry ? found : ((await kv.mend?.(name, false)) ?? found)
+    await files.write(repairedMarkerFile, utf8(name))
+  const repaired = dry ? found : ((await kv.repair?.(name, false)) ?? found)
   const mark = await files.read(markFile)
-  if (mark === undefined) return mended
+  if (mark === undefined) return repaired
   if (!dry) await files.remove(markFile)
   const [, reason = ''] = (fromUtf8(mark) ?? '').split('\n')
   const seen = `found while the node was running, and possibly compacted into intact files since: ${reason.split(': remove this')[0]}`
-  return { ...mended, lost: [...mended.lost, seen] }
+  return { ...repaired, lost: [...repaired.lost, seen] }
 }
 
 /** Scrubs an open store repeatedly, until it is stopped or finds damage. */
-export class RotWatch {
+export class StateScrubber {
   readonly #kv: KvFactory
   readonly #name: string
   readonly #clock: Pick<Clock, 'after'>
@@ -84,7 +84,7 @@ export class RotWatch {
     this.#name = name
     this.#clock = clock
     this.#found = found
-    if (kv.rot !== undefined) this.#rest(fileMs)
+    if (kv.scanForCorruption !== undefined) this.#schedule(fileMs)
   }
 
   stop(): void {
@@ -92,25 +92,25 @@ export class RotWatch {
     this.#timer?.cancel()
   }
 
-  #rest(delayMs: number): void {
+  #schedule(delayMs: number): void {
     if (this.#stopped) return
     this.#timer = this.#clock.after(delayMs, () => {
-      this.#pass ??= this.#kv.rot?.(this.#name, true)[Symbol.asyncIterator]()
+      this.#pass ??= this.#kv.scanForCorruption?.(this.#name, true)[Symbol.asyncIterator]()
       this.#pass?.next().then(
-        ({ done, value }) => this.#looked(done === true, value),
+        ({ done, value }) => this.#checked(done === true, value),
         // After a read error, such as too many open files, retry in the next pass.
-        () => this.#looked(true, undefined),
+        () => this.#checked(true, undefined),
       )
     })
   }
 
-  #looked(over: boolean, damage: string | undefined): void {
+  #checked(over: boolean, damage: string | undefined): void {
     if (over) this.#pass = undefined
-    if (damage === undefined) this.#rest(over ? restMs : fileMs)
-    else if (!this.#stopped) this.#found(rotten(damage))
+    if (damage === undefined) this.#schedule(over ? passIntervalMs : fileMs)
+    else if (!this.#stopped) this.#found(corruptionError(damage))
   }
 }
 
-function rotten(damage: string): StoreError {
+function corruptionError(damage: string): StoreError {
   return new StoreError('CORRUPT', `the metadata state changed on disk: ${damage}${lostAdvice}`)
 }

@@ -9,7 +9,7 @@
 
 import { compareBytes, copyBytes, getU32, putU32 } from '../../base/bytes.ts'
 import { decode } from '../../base/schema.ts'
-import { mirrorsOf } from '../../core/meta/replicas/chunks.ts'
+import { diskIndexEntriesOf } from '../../core/meta/replicas/chunks.ts'
 import { keyParts, keys } from '../../core/meta/schema/keys.ts'
 import { type AppliedRecord, clusterRecord } from '../../core/meta/schema/records.ts'
 import { readApplied } from '../../core/meta/view.ts'
@@ -22,7 +22,7 @@ const pieceBytes: number = 256 * 1024
 const headBytes = 8
 /** Writes per batch before yielding to the event loop. */
 const groupWrites = 1024
-const [clusterPrefix, chunkPrefix, mirrorPrefix] = ['C', 'c', 'd'].map((letter) => letter.charCodeAt(0)) as [
+const [clusterPrefix, chunkPrefix, diskIndexPrefix] = ['C', 'c', 'd'].map((letter) => letter.charCodeAt(0)) as [
   number,
   number,
   number,
@@ -31,12 +31,12 @@ const [clusterPrefix, chunkPrefix, mirrorPrefix] = ['C', 'c', 'd'].map((letter) 
 /** The key ranges that an image includes, in order. */
 async function imageRanges(view: KvSnapshot): Promise<readonly KvRange[]> {
   const cluster = await view.get(keys.cluster())
-  if (cluster === undefined || !leavesMirrorsOut(cluster)) return [{}]
-  return [{ lt: new Uint8Array([mirrorPrefix]) }, { gte: new Uint8Array([mirrorPrefix + 1]) }]
+  if (cluster === undefined || !omitsDiskIndex(cluster)) return [{}]
+  return [{ lt: new Uint8Array([diskIndexPrefix]) }, { gte: new Uint8Array([diskIndexPrefix + 1]) }]
 }
 
 /** True from cluster version 2, where every member can rebuild the disk -> chunk index. */
-function leavesMirrorsOut(cluster: Uint8Array): boolean {
+function omitsDiskIndex(cluster: Uint8Array): boolean {
   return decode(clusterRecord, cluster).version >= 2
 }
 
@@ -70,16 +70,16 @@ export async function* imagePieces(view: KvSnapshot): AsyncGenerator<Uint8Array>
 /** Turns an image's pieces into batches of writes, small enough not to block the event loop. */
 export class ImageReader {
   #last: Uint8Array | undefined
-  #mirrorsLeftOut = false
+  #diskIndexOmitted = false
 
   #take(key: Uint8Array, value: Uint8Array, group: KvOperation[]): void {
     if (this.#last !== undefined && compareBytes(this.#last, key) >= 0) throw damaged('keys do not rise')
     this.#last = key
     group.push({ type: 'put', key, value })
     // The cluster record comes before every chunk.
-    if (key[0] === clusterPrefix) this.#mirrorsLeftOut = leavesMirrorsOut(value)
-    else if (key[0] === chunkPrefix && this.#mirrorsLeftOut) {
-      for (const mirror of mirrorsOf(keyParts.chunk(key), value)) group.push({ type: 'put', ...mirror })
+    if (key[0] === clusterPrefix) this.#diskIndexOmitted = omitsDiskIndex(value)
+    else if (key[0] === chunkPrefix && this.#diskIndexOmitted) {
+      for (const mirror of diskIndexEntriesOf(keyParts.chunk(key), value)) group.push({ type: 'put', ...mirror })
     }
   }
 

@@ -64,7 +64,7 @@ export class ListImages {
       done: (more) => {
         one.readers--
         if (more) this.#keep(one)
-        this.#rest(one)
+        this.#release(one)
       },
     }
   }
@@ -80,13 +80,13 @@ export class ListImages {
     }
     this.#kept.delete(kept.index)
     this.#kept.set(kept.index, kept)
-    if (kept !== one) this.#rest(kept)
+    if (kept !== one) this.#release(kept)
     const [oldest] = this.#kept.values()
     if (oldest !== undefined && this.#kept.size > imagesMax) this.#forget(oldest)
   }
 
   /** Once an image has no readers, starts its idle timer, or closes it if it is not cached. */
-  #rest(one: Kept): void {
+  #release(one: Kept): void {
     if (one.readers > 0) return
     one.idle?.cancel()
     if (this.#kept.get(one.index) === one) one.idle = this.#clock?.after(idleMs, () => this.#forget(one))

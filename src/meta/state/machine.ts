@@ -12,7 +12,7 @@ import { assert } from '../../base/assert.ts'
 import { fromUtf8, utf8 } from '../../base/bytes.ts'
 import { type Applied, applyEntry, applyNothing } from '../../core/meta/apply.ts'
 import { type Command, decodeCommand } from '../../core/meta/schema/commands.ts'
-import { type Change, foresee } from '../../core/meta/objects/commit.ts'
+import { type Change, dryRunCommit } from '../../core/meta/objects/commit.ts'
 import type { AppliedRecord, ClusterRecord } from '../../core/meta/schema/records.ts'
 import { HotRecords, nothingApplied, readApplied, StateView, Transaction } from '../../core/meta/view.ts'
 import { StoreError } from '../../model/errors.ts'
@@ -21,9 +21,9 @@ import type { Clock } from '../../ports/clock.ts'
 import type { Kv } from '../../ports/kv.ts'
 import { damaged, fillStore, imagePieces } from './image.ts'
 import { ListImages } from './list-images.ts'
-import { Pending } from './write-back-buffer.ts'
+import { WriteBackBuffer } from './write-back-buffer.ts'
 import { createPoints, createQueries, type MetaPoints, type MetaQueries, type MetaSnapshot } from './queries.ts'
-import { markRot, refuseRot, RotWatch } from './corruption-check.ts'
+import { markCorrupt, refuseCorruptState, StateScrubber } from './corruption-check.ts'
 import type { AppliedEntry, AppliedReply, MetaStores, StateImage, StateMachine } from '../common/types.ts'
 
 /** Newest cluster version that this binary can apply. */
@@ -58,7 +58,7 @@ export interface MetaMachine extends StateMachine {
   /** The active cluster settings, from memory; undefined before the cluster is initialized. */
   cluster(): ClusterFacts | undefined
   /** Runs `dryRunCommit` (core/meta/objects/commit.ts) on the applied state. May block on the disk, like `points`. */
-  foresee(changes: readonly Change[]): number
+  dryRunCommit(changes: readonly Change[]): number
   /** Called after these facts changed, also by an installed image. */
   onCluster(handler: (cluster: ClusterFacts) => void): void
   /** The stored value of a key as applied. */
@@ -99,7 +99,7 @@ export async function currentState(stores: MetaStores): Promise<string> {
 /** The active store and its in-memory layers. */
 interface Opened {
   readonly kv: Kv
-  readonly pending: Pending
+  readonly pending: WriteBackBuffer
   readonly hot: HotRecords
 }
 
@@ -115,7 +115,7 @@ class Machine implements MetaMachine {
   #open: Opened | undefined
   #applied: AppliedRecord = nothingApplied
   #cluster: ClusterFacts | undefined
-  #watch: RotWatch | undefined
+  #watch: StateScrubber | undefined
   #busy = false
   /** Resolves when the store that an install replaced is gone. */
   #leaving: Promise<void> = Promise.resolve()
@@ -136,7 +136,7 @@ class Machine implements MetaMachine {
     return this.#open
   }
 
-  get #pending(): Pending {
+  get #pending(): WriteBackBuffer {
     return this.#opened.pending
   }
 
@@ -145,7 +145,7 @@ class Machine implements MetaMachine {
     this.#number = await readPointer(this.#stores)
     // Remove the leftovers of an interrupted install: the old store here, a half-built new one below.
     if (this.#number > 0) await this.#stores.kv.destroy(storeName(this.#number - 1))
-    await refuseRot(this.#stores, storeName(this.#number))
+    await refuseCorruptState(this.#stores, storeName(this.#number))
     this.#use(await this.#stores.kv.open(storeName(this.#number)), storeName(this.#number))
     // If this state is empty, the pointer file may have been lost, and the next store may be the real state.
     if (this.#applied.index > 0) await this.#stores.kv.destroy(storeName(this.#number + 1))
@@ -154,13 +154,13 @@ class Machine implements MetaMachine {
 
   #use(kv: Kv, name: string): void {
     this.#applied = readApplied(kv)
-    const pending = new Pending(kv, this.#applied, this.#clock, (error) => this.#fail(error))
+    const pending = new WriteBackBuffer(kv, this.#applied, this.#clock, (error) => this.#fail(error))
     this.#open = { kv, pending, hot: new HotRecords() }
     this.#cluster = this.points.cluster()
     this.#watch?.stop()
     if (this.#clock === undefined) return
-    this.#watch = new RotWatch(this.#stores.kv, name, this.#clock, (error) => {
-      markRot(this.#stores, name, error).then(
+    this.#watch = new StateScrubber(this.#stores.kv, name, this.#clock, (error) => {
+      markCorrupt(this.#stores, name, error).then(
         () => this.#fail(error),
         () => this.#fail(error),
       )
@@ -187,10 +187,10 @@ class Machine implements MetaMachine {
     return this.#cluster
   }
 
-  foresee(changes: readonly Change[]): number {
+  dryRunCommit(changes: readonly Change[]): number {
     const { pending, hot } = this.#opened
     const { index, term, timeMs } = this.#applied
-    return foresee(new Transaction(new StateView(pending, this.#applied, hot), index, term, timeMs), changes)
+    return dryRunCommit(new Transaction(new StateView(pending, this.#applied, hot), index, term, timeMs), changes)
   }
 
   onCluster(handler: (cluster: ClusterFacts) => void): void {
@@ -206,9 +206,9 @@ class Machine implements MetaMachine {
   }
 
   async apply(entries: readonly AppliedEntry[]): Promise<readonly AppliedReply[]> {
-    return this.#alone(async () => {
+    return this.#exclusive(async () => {
       const { pending, hot } = this.#opened
-      await pending.room()
+      await pending.waitForCapacity()
       const view = new StateView(pending, this.#applied, hot)
       const replies: Applied[] = []
       for (const entry of entries) {
@@ -219,12 +219,12 @@ class Machine implements MetaMachine {
       }
       pending.add(view.finish(), view.applied.index)
       this.#applied = view.applied
-      if (replies.some(({ effects }) => effects.some(({ kind }) => kind === 'cluster'))) this.#tellCluster()
+      if (replies.some(({ effects }) => effects.some(({ kind }) => kind === 'cluster'))) this.#notifyCluster()
       return replies
     })
   }
 
-  #tellCluster(): void {
+  #notifyCluster(): void {
     const cluster = this.points.cluster()
     this.#cluster = cluster
     if (cluster === undefined) return
@@ -232,7 +232,7 @@ class Machine implements MetaMachine {
   }
 
   async snapshot(): Promise<StateImage> {
-    return this.#alone(async () => {
+    return this.#exclusive(async () => {
       const { index, term } = this.#applied
       return { index, term, pieces: imagePieces(await this.#pending.snapshot()) }
     })
@@ -244,7 +244,7 @@ class Machine implements MetaMachine {
     pieces: AsyncIterable<Uint8Array>,
     ready?: () => Promise<void>,
   ): Promise<void> {
-    await this.#alone(async () => {
+    await this.#exclusive(async () => {
       await this.#leaving
       const old = this.#opened
       await old.pending.flushed()
@@ -265,7 +265,7 @@ class Machine implements MetaMachine {
       this.#use(kv, name)
       this.#number = number
       checkVersion(this.#cluster?.version ?? 0, 'install a snapshot of the metadata state')
-      this.#tellCluster()
+      this.#notifyCluster()
       // Discard the old store in the background.
       this.#leaving = this.#discard(old, storeName(number - 1))
     })
@@ -313,7 +313,7 @@ class Machine implements MetaMachine {
     await opened.kv.close()
   }
 
-  async #alone<T>(work: () => Promise<T>): Promise<T> {
+  async #exclusive<T>(work: () => Promise<T>): Promise<T> {
     assert(!this.#busy, 'one change of the state at a time')
     this.#busy = true
     try {

@@ -161,7 +161,7 @@ export interface MetaQueries {
   /** Chunks with a replica (of any stored state, `deleting` included) on the disk, by id, below `toChunk` when given. */
   diskChunks(disk: DiskNumber, fromChunk: ChunkId, limit: number, toChunk?: ChunkId): Promise<DiskEntry[]>
   /** Like `diskChunks`, but streamed from one consistent view, without buffering. */
-  walkDisk(disk: DiskNumber, fromChunk: ChunkId, limit: number): AsyncIterable<DiskEntry>
+  scanDisk(disk: DiskNumber, fromChunk: ChunkId, limit: number): AsyncIterable<DiskEntry>
   /** Chunks whose stored copies put them in the class (position in `repairClasses`), by id. */
   short(classIndex: number, fromChunk: ChunkId, limit: number): Promise<{ chunk: ChunkId; sinceMs: number }[]>
   /** Chunks that lost their last reference at or before `beforeMs`, oldest first. */
@@ -276,7 +276,7 @@ function singleQueries(current: () => KvReader): Pick<MetaQueries, Single> {
 }
 
 /** Small, because a disk scan runs for many seconds and each step delays the node's other work. */
-const walkedAtOnce = 128
+const diskScanBatch = 128
 
 function diskRange(disk: DiskNumber, fromChunk: ChunkId, limit: number, toChunk?: ChunkId): KvRange {
   const lt = toChunk === undefined ? keys.diskChunk(disk + 1, 0) : keys.diskChunk(disk, toChunk)
@@ -331,8 +331,8 @@ function scanQueries(current: () => KvReader): Omit<MetaQueries, Single> {
         record: decode(chunkRecord, entry.value),
       })),
     diskChunks: (disk, fromChunk, limit, toChunk) => scan(diskRange(disk, fromChunk, limit, toChunk), diskEntryOf),
-    walkDisk: async function* (disk, fromChunk, limit) {
-      const range = { ...diskRange(disk, fromChunk, limit), atOnce: walkedAtOnce }
+    scanDisk: async function* (disk, fromChunk, limit) {
+      const range = { ...diskRange(disk, fromChunk, limit), atOnce: diskScanBatch }
       for await (const entry of current().iterate(range)) yield diskEntryOf(entry)
     },
     short: (classIndex, fromChunk, limit) =>

@@ -12,12 +12,12 @@ import type { AppliedRecord } from '../../core/meta/schema/records.ts'
 import { keyName, type StateReader, type StateWrite } from '../../core/meta/view.ts'
 import type { Clock, Timer } from '../../ports/clock.ts'
 import type { Kv, KvEntry, KvRange, KvSnapshot } from '../../ports/kv.ts'
-import { KnownOutcomes } from './commit-id-filter.ts'
+import { CommitIdFilter } from './commit-id-filter.ts'
 
 /** Delay before a flush, unless a caller is waiting for it. */
-const gatherMs = 200
+const flushDelayMs = 200
 /** A batch this large is written without waiting for more. */
-const gatherBytes = 1024 * 1024
+const flushBytes = 1024 * 1024
 /** Apply waits while more than this is not written. */
 const pendingBytesMax = 32 * 1024 * 1024
 /** What a write costs in memory beside its bytes. */
@@ -43,11 +43,11 @@ function valueOf(write: StateWrite): Uint8Array | undefined {
   return write.type === 'put' ? write.value : undefined
 }
 
-export class Pending implements StateReader {
+export class WriteBackBuffer implements StateReader {
   readonly #kv: Kv
   readonly #clock: Pick<Clock, 'after'> | undefined
   readonly #onFailure: (error: unknown) => void
-  readonly #outcomes: KnownOutcomes
+  readonly #outcomes: CommitIdFilter
   #filling = new Batch()
   #writing: Batch | undefined
   #durable: number
@@ -69,7 +69,7 @@ export class Pending implements StateReader {
     this.#clock = clock
     this.#onFailure = onFailure
     const noOutcomes = stored.outcomesFrom === stored.outcomesTo
-    this.#outcomes = new KnownOutcomes(
+    this.#outcomes = new CommitIdFilter(
       () => kv.iterate(outcomeRange),
       noOutcomes,
       (error) => this.#fail(error),
@@ -132,7 +132,7 @@ export class Pending implements StateReader {
   }
 
   /** Resolves when there is room for another group. Rejects when nothing can be written any more. */
-  async room(): Promise<void> {
+  async waitForCapacity(): Promise<void> {
     this.check()
     while (this.#filling.bytes + (this.#writing?.bytes ?? 0) > pendingBytesMax) await this.flushed()
   }
@@ -169,8 +169,8 @@ export class Pending implements StateReader {
 
   #schedule(): void {
     if (this.#writing !== undefined || this.#filling.writes.size === 0 || this.#failure !== undefined) return
-    if (this.#clock === undefined || this.#waiters.length > 0 || this.#filling.bytes >= gatherBytes) this.#write()
-    else this.#timer ??= this.#clock.after(gatherMs, () => this.#write())
+    if (this.#clock === undefined || this.#waiters.length > 0 || this.#filling.bytes >= flushBytes) this.#write()
+    else this.#timer ??= this.#clock.after(flushDelayMs, () => this.#write())
   }
 
   #write(): void {

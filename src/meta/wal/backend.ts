@@ -13,9 +13,9 @@ import type { Kv } from '../../ports/kv.ts'
 import type { ClusterConfig, Entry, SnapshotMark } from '../../core/raft/types.ts'
 import { SegmentLog } from './segment-log.ts'
 import { type Salvage, salvageSegments } from './salvage.ts'
-import { LogStore } from './leveldb-log.ts'
+import { LevelDbLog } from './leveldb-log.ts'
 import { defaultSegmentSizes, Segments, type SegmentSizes } from './segments.ts'
-import type { LogPlace, RaftLog, RecoveredLog } from './types.ts'
+import type { LogBackend, RaftLog, RecoveredLog } from './types.ts'
 import { type LogFormat, logFormats } from '../common/identity.ts'
 import type { MetaStores } from '../common/types.ts'
 
@@ -39,9 +39,9 @@ const lockName = 'raft-lock'
 export const segmentsName = 'raft-segments'
 
 /** Replaces the log with an empty one that starts after `mark`. The state must be at `mark`. */
-export async function beginLog(place: LogPlace, mark: SnapshotMark): Promise<RaftLog> {
-  await place.create(mark.config.config)
-  const { store } = await place.open(0)
+export async function beginLog(backend: LogBackend, mark: SnapshotMark): Promise<RaftLog> {
+  await backend.create(mark.config.config)
+  const { store } = await backend.open(0)
   await store.beginInstall(mark)
   await store.finishInstall(mark, false)
   return store
@@ -64,18 +64,18 @@ async function openLock({ kv }: NodeStores): Promise<Kv> {
 }
 
 /** Opens the backend exclusively. Rejects with LOCKED if another process has it. */
-export async function openPlace(stores: NodeStores, format: LogFormat): Promise<LogPlace> {
-  if (format === logFormats.level) return new KvPlace(stores, await stores.kv.open(logName))
+export async function openBackend(stores: NodeStores, format: LogFormat): Promise<LogBackend> {
+  if (format === logFormats.level) return new LevelDbBackend(stores, await stores.kv.open(logName))
   const lock = await openLock(stores)
   try {
-    return new SegmentPlace(stores, await stores.segments(), lock)
+    return new SegmentBackend(stores, await stores.segments(), lock)
   } catch (error) {
     await lock.close()
     throw error
   }
 }
 
-class KvPlace implements LogPlace {
+class LevelDbBackend implements LogBackend {
   readonly #stores: NodeStores
   #kv: Kv
 
@@ -85,19 +85,19 @@ class KvPlace implements LogPlace {
   }
 
   isEmpty(): Promise<boolean> {
-    return LogStore.isEmpty(this.#kv)
+    return LevelDbLog.isEmpty(this.#kv)
   }
 
   create(config: ClusterConfig, first?: Entry): Promise<void> {
-    return LogStore.create(this.#kv, config, first)
+    return LevelDbLog.create(this.#kv, config, first)
   }
 
   open(cacheBytes: number): Promise<{ store: RaftLog; recovered: RecoveredLog }> {
-    return LogStore.open(this.#kv, cacheBytes)
+    return LevelDbLog.open(this.#kv, cacheBytes)
   }
 
   salvage(salvage: Salvage): Promise<void> {
-    return LogStore.salvage(this.#kv, salvage)
+    return LevelDbLog.salvage(this.#kv, salvage)
   }
 
   async setAside(): Promise<string | undefined> {
@@ -114,7 +114,7 @@ class KvPlace implements LogPlace {
   }
 }
 
-class SegmentPlace implements LogPlace {
+class SegmentBackend implements LogBackend {
   readonly #stores: NodeStores
   #files: ExtentFiles
   readonly #lock: Kv
@@ -195,19 +195,19 @@ class SegmentPlace implements LogPlace {
 }
 
 /** Migrates a verified log from LevelDB to segment files and closes `from`. The caller deletes the old store. */
-export async function moveLog(
+export async function migrateLog(
   stores: NodeStores,
-  from: LogPlace,
+  from: LogBackend,
   log: { readonly store: RaftLog; readonly recovered: RecoveredLog },
   settle: () => Promise<void>,
-): Promise<LogPlace> {
+): Promise<LogBackend> {
   const lock = await openLock(stores)
   try {
-    const place = new SegmentPlace(stores, await stores.segments(), lock)
-    await place.take(log.store, log.recovered)
+    const backend = new SegmentBackend(stores, await stores.segments(), lock)
+    await backend.take(log.store, log.recovered)
     await settle()
     await from.close()
-    return place
+    return backend
   } catch (error) {
     await lock.close()
     throw error

@@ -44,7 +44,7 @@ import { LogWindow } from './window.ts'
 /** Entries deleted in one batch of a compaction. */
 const deleteBatch = 1024
 
-export class LogStore implements RaftLog {
+export class LevelDbLog implements RaftLog {
   readonly #kv: Kv
   #base: SnapshotMark
   #baseChain = 0
@@ -79,7 +79,7 @@ export class LogStore implements RaftLog {
 
   /** See `LogBackend.create`. */
   static async create(kv: Kv, config: ClusterConfig, first?: Entry): Promise<void> {
-    const store = new LogStore(kv, { index: 0, term: 0, config: { index: 0, config } })
+    const store = new LevelDbLog(kv, { index: 0, term: 0, config: { index: 0, config } })
     const base = { index: 0, term: 0, chain: 0, configIndex: 0, config }
     const hard = { term: first?.term ?? 0, vote: '', commit: first?.index ?? 0, watermark: 0 }
     const operations: KvOperation[] = [
@@ -98,7 +98,7 @@ export class LogStore implements RaftLog {
   }
 
   /** See `LogBackend.open`. */
-  static async open(kv: Kv, cacheBytes: number): Promise<{ store: LogStore; recovered: RecoveredLog }> {
+  static async open(kv: Kv, cacheBytes: number): Promise<{ store: LevelDbLog; recovered: RecoveredLog }> {
     const baseValue = await kv.get(baseKey)
     const hardValue = await kv.get(hardKey)
     const base = baseValue === undefined ? undefined : unseal(baseRecord, baseValue)
@@ -111,7 +111,7 @@ export class LogStore implements RaftLog {
     if (installValue !== undefined && install === undefined) {
       throw new StoreError('CORRUPT', `open the raft log: its install record is damaged${advice}`)
     }
-    const store = new LogStore(kv, markOf(base))
+    const store = new LevelDbLog(kv, markOf(base))
     store.#baseChain = base.chain
     store.#hard = { term: hard.term, vote: hard.vote }
     store.#commit = hard.commit

@@ -61,7 +61,7 @@ export interface RaftLog {
 }
 
 /** The storage backend of one node's log. */
-export interface LogPlace {
+export interface LogBackend {
   /** True when nothing was ever written here. */
   isEmpty(): Promise<boolean>
   /**

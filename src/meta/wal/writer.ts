@@ -84,7 +84,7 @@ export class FrameWriter {
     if (this.#active === undefined || this.#offset + bytes > this.#active.file.size)
       start = await this.#roll(bytes, state())
     const segment = this.#active as Segment
-    const out = this.#room(start + bytes)
+    const out = this.#buffer(start + bytes)
     const chain = this.#put(plan, out, start, segment, this.#offset + start)
     await segment.file.write(out.subarray(0, start + bytes), this.#offset)
     if (plan.sync && segment.file.durable !== true) await segment.file.sync()
@@ -97,7 +97,7 @@ export class FrameWriter {
   }
 
   /** Grows the write buffer to at least `bytes`, keeping its contents. */
-  #room(bytes: number): Uint8Array {
+  #buffer(bytes: number): Uint8Array {
     if (this.#arena.length < bytes) {
       const larger = this.#segments.arena(2 ** Math.ceil(Math.log2(bytes)))
       larger.set(this.#arena)
@@ -116,7 +116,7 @@ export class FrameWriter {
     if (this.#active !== undefined && this.#framesSynced < this.#frames) await this.#active.file.sync()
     this.#framesSynced = this.#frames
     const segment = await this.#segments.next(size + bytes)
-    this.#frameChain = this.#put(state, this.#room(size + bytes), 0, segment, segmentHeaderBytes)
+    this.#frameChain = this.#put(state, this.#buffer(size + bytes), 0, segment, segmentHeaderBytes)
     this.#frames++
     this.#active = segment
     this.#offset = segmentHeaderBytes

@@ -15,9 +15,9 @@ import type { BalanceAdmin, BalanceStatus, ForceOptions, NodeDirected, NodesAdmi
 import { fsck } from './fsck.ts'
 import { createIncidents } from './incidents.ts'
 import type { MetaCaller } from '../meta/calls.ts'
-import { checkAddress, checkBound, checkBucket, checkText } from '../call/validate.ts'
+import { checkAddress, checkWholeNumber, checkBucket, checkText } from '../call/validate.ts'
 import { within } from '../call/scope.ts'
-import { survey } from './probe-members.ts'
+import { probeMembers } from './probe-members.ts'
 import type { Admin, MetaAdmin, QuotaAdmin, RepairAdmin, ScrubAdmin } from '../api/admin-types.ts'
 
 /** The cluster answers a membership change within this time, even if the node has not caught up. */
@@ -25,7 +25,7 @@ const changeMs = 80_000
 /** Covers the leader's wait for its successor. */
 const transferMs = 15_000
 /** Covers the leader's wait for storage nodes to accept an admin action. */
-const directMs = 15_000
+const adminActionMs = 15_000
 /** Covers the leader's scan of a node's chunks, at about one second per million. */
 const impactMs = 60_000
 
@@ -47,7 +47,7 @@ function isUnknownCall({ code, message }: StoreError): boolean {
 }
 
 /** Reports INCOMPATIBLE_VERSION when the leader is too old to know a call. */
-function explained(meta: MetaCaller): MetaCaller {
+function withVersionErrors(meta: MetaCaller): MetaCaller {
   return {
     call: async (kind, request, options) => {
       try {
@@ -74,12 +74,12 @@ function explained(meta: MetaCaller): MetaCaller {
 
 /** `addresses`: the meta nodes given to the client. */
 export function createAdmin(env: Env, caller: MetaCaller, addresses: readonly string[]): Omit<Admin, 'testWrites'> {
-  const meta = explained(caller)
+  const meta = withVersionErrors(caller)
   const { clock } = env
   return {
     status: (options = {}) =>
       within(clock, options, 'status', async (signal) => statusOf(await meta.call('status', {}, { signal }))),
-    survey: (options = {}) => survey(env, addresses, options),
+    survey: (options = {}) => probeMembers(env, addresses, options),
     meta: createMetaAdmin(env, meta),
     quotas: createQuotas(env, meta),
     version: {
@@ -89,7 +89,7 @@ export function createAdmin(env: Env, caller: MetaCaller, addresses: readonly st
         ),
       raise: (version = 0, options = {}) =>
         within(clock, options, 'raise the version', async (signal) => {
-          checkBound(version, 'the version')
+          checkWholeNumber(version, 'the version')
           return versionsOf(await meta.call('raiseVersion', { version }, { signal }))
         }),
     },
@@ -115,7 +115,7 @@ export function createAdmin(env: Env, caller: MetaCaller, addresses: readonly st
 }
 
 function createNodes(env: Env, meta: MetaCaller): NodesAdmin {
-  const direct = (
+  const runAction = (
     action: 'show' | 'maintenance' | 'activate' | 'drain' | 'remove',
     node: string,
     options: ForceOptions & { readonly forMs?: number | undefined; readonly disk?: number | undefined },
@@ -123,17 +123,17 @@ function createNodes(env: Env, meta: MetaCaller): NodesAdmin {
     within(env.clock, options, `${action} node ${node}`, async (signal) => {
       checkNode(node)
       const { forMs = 0, disk = 0, force = false } = options
-      checkBound(forMs, 'forMs')
-      checkBound(disk, 'disk')
+      checkWholeNumber(forMs, 'forMs')
+      checkWholeNumber(disk, 'disk')
       const reply = await meta.call('directNode', { node, action, forMs, disk, force }, { signal, attemptMs: impactMs })
       return { done: reply.done, impact: impactOf(reply.impact) }
     })
   return {
-    impact: async (node, options = {}) => (await direct('show', node, options)).impact,
-    maintenance: (node, options = {}) => direct('maintenance', node, options),
-    activate: (node, options = {}) => direct('activate', node, options),
-    drain: (node, options = {}) => direct('drain', node, options),
-    remove: (node, options = {}) => direct('remove', node, options),
+    impact: async (node, options = {}) => (await runAction('show', node, options)).impact,
+    maintenance: (node, options = {}) => runAction('maintenance', node, options),
+    activate: (node, options = {}) => runAction('activate', node, options),
+    drain: (node, options = {}) => runAction('drain', node, options),
+    remove: (node, options = {}) => runAction('remove', node, options),
   }
 }
 
@@ -170,7 +170,7 @@ function createBalance(env: Env, meta: MetaCaller): BalanceAdmin {
 }
 
 function createScrub(env: Env, meta: MetaCaller): ScrubAdmin {
-  const direct =
+  const runAction =
     (action: 'start' | 'pause' | 'resume'): ScrubAdmin['start'] =>
     (node, options = {}) =>
       within(env.clock, options, `${action} the scrub`, async (signal) => {
@@ -178,7 +178,7 @@ function createScrub(env: Env, meta: MetaCaller): ScrubAdmin {
         const { disks, refused } = await meta.call(
           'directScrub',
           { action, node: node ?? '' },
-          { signal, attemptMs: directMs },
+          { signal, attemptMs: adminActionMs },
         )
         return { disks, refused: [...refused] }
       })
@@ -187,9 +187,9 @@ function createScrub(env: Env, meta: MetaCaller): ScrubAdmin {
       within(env.clock, options, 'scrub status', async (signal) =>
         scrubOf(await meta.call('scrubStatus', {}, { signal })),
       ),
-    start: direct('start'),
-    pause: direct('pause'),
-    resume: direct('resume'),
+    start: runAction('start'),
+    pause: runAction('pause'),
+    resume: runAction('resume'),
   }
 }
 
@@ -202,7 +202,7 @@ function createRepair(env: Env, meta: MetaCaller): RepairAdmin {
     pause: (options = {}) =>
       within(env.clock, options, 'pause repair', async (signal) => {
         const { forMs = 0, all = false, force = false } = options
-        checkBound(forMs, 'forMs')
+        checkWholeNumber(forMs, 'forMs')
         const reply = await meta.call('pauseRepair', { forMs, all, force }, { signal })
         return { ...repairOf(reply), done: !reply.refused }
       }),
@@ -216,7 +216,7 @@ function createRepair(env: Env, meta: MetaCaller): RepairAdmin {
           throw new StoreError('INVALID_ARGUMENT', `preset ${quote(String(preset))}: use ${repairPresets.join(', ')}`)
         }
         const bytesPerSecond = rateMax ?? 0
-        checkBound(bytesPerSecond, 'rateMax')
+        checkWholeNumber(bytesPerSecond, 'rateMax')
         const request = { preset: preset ?? '', bytesPerSecond, keepRate: rateMax === undefined }
         return repairOf(await meta.call('setRepair', request, { signal }))
       }),
@@ -273,8 +273,8 @@ function createQuotas(env: Env, meta: MetaCaller): QuotaAdmin {
       within(env.clock, options, 'set a quota', async (signal) => {
         if (bucket !== null) checkBucket(bucket)
         const { bytesMax = 0, objectsMax = 0 } = bounds
-        checkBound(bytesMax, 'bytesMax')
-        checkBound(objectsMax, 'objectsMax')
+        checkWholeNumber(bytesMax, 'bytesMax')
+        checkWholeNumber(objectsMax, 'objectsMax')
         await meta.call('setQuota', { bucket: bucket ?? '', bytesMax, objectsMax }, { signal })
       }),
   }

@@ -27,14 +27,14 @@ const roundsMax = 3
 const roundMs = 1_000
 
 /** Consumes one backup. Called again with a new stream if a node fails midway. */
-export type BackupTaker = (bytes: AsyncIterable<Uint8Array>) => Promise<void>
+export type BackupConsumer = (bytes: AsyncIterable<Uint8Array>) => Promise<void>
 
 /** `seeds`: the addresses given to the client. Rejects if `take` throws or no node delivers a complete backup. */
 export async function backup(
   env: Env,
   meta: MetaCaller,
   seeds: readonly string[],
-  take: BackupTaker,
+  take: BackupConsumer,
   signal: AbortSignal,
 ): Promise<BackupSummary> {
   const near = new Set(seeds.map(hostOf))

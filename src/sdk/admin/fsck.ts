@@ -33,7 +33,7 @@ export async function fsck(meta: MetaCaller, options: FsckOptions, signal: Abort
     more: false,
   }
   const badCopies: BadCopy[] = []
-  const users = new Users()
+  const references = new ChunkReferences()
   const deep = options.deep === true
   let from: ChunkId = 0
   do {
@@ -44,7 +44,7 @@ export async function fsck(meta: MetaCaller, options: FsckOptions, signal: Abort
     for (const { chunk, node, disk, kind } of page.problems) {
       if (kind !== 'corrupt' && kind !== 'missing') continue
       if (badCopies.length < problemsMax) {
-        badCopies.push({ chunk: formatChunkId(chunk), node, disk, kind, objects: users.of(chunk) })
+        badCopies.push({ chunk: formatChunkId(chunk), node, disk, kind, objects: references.of(chunk) })
       } else found.more = true
     }
     try {
@@ -55,18 +55,18 @@ export async function fsck(meta: MetaCaller, options: FsckOptions, signal: Abort
     from = page.next
   } while (from !== 0)
   const ranges = new Ranges()
-  const { named } = users
-  let place: holdfast.v1.FsckPlace.$Properties | null | undefined = {}
-  while (place !== null && place !== undefined) {
-    const page: holdfast.v1.CheckObjectsReply = await meta.call('checkObjects', { ...place, named }, { signal })
+  const { named } = references
+  let cursor: holdfast.v1.FsckPlace.$Properties | null | undefined = {}
+  while (cursor !== null && cursor !== undefined) {
+    const page: holdfast.v1.CheckObjectsReply = await meta.call('checkObjects', { ...cursor, named }, { signal })
     found.objects += page.objects
     for (const damage of page.damage) ranges.add(damage)
-    for (const use of page.uses) users.add(use)
-    place = page.next
+    for (const use of page.uses) references.add(use)
+    cursor = page.next
   }
   // The object scan also finds chunks that were lost after the chunk scan.
   found.lost = Math.max(found.lost, ranges.chunks.size)
-  const all = { ...found, badCopies, lostRanges: ranges.list, more: found.more || ranges.more || users.more }
+  const all = { ...found, badCopies, lostRanges: ranges.list, more: found.more || ranges.more || references.more }
   return { verdict: verdictOf(all), ...all }
 }
 
@@ -77,7 +77,7 @@ function verdictOf({ lost, short, badCopies, lostRanges }: Omit<Fsck, 'verdict'>
 }
 
 /** Collects the objects that reference chunks with bad replicas. */
-class Users {
+class ChunkReferences {
   more = false
   readonly #objects = new Map<ChunkId, ChunkObject[]>()
   #count = 0

@@ -8,7 +8,7 @@ import type { holdfast } from '../../wire/messages.ts'
 import type { Incident, IncidentsAdmin, IncidentSummary, ServiceCheck } from '../api/incident-types.ts'
 import { pick, present } from '../call/required-fields.ts'
 import type { MetaCaller } from '../meta/calls.ts'
-import { checkBound } from '../call/validate.ts'
+import { checkWholeNumber } from '../call/validate.ts'
 import { within } from '../call/scope.ts'
 
 /** Times that are not reached are 0 on the wire. */
@@ -24,8 +24,8 @@ const unitsOf: Readonly<Record<ServiceCheck['name'], number>> = {
   cpu: 1_000_000,
 }
 
-function checkOf({ name: told, before, after, verdict }: holdfast.v1.ServiceCheck): ServiceCheck {
-  const name = nameOf(told, serviceFigures, 'name')
+function checkOf({ name: wireName, before, after, verdict }: holdfast.v1.ServiceCheck): ServiceCheck {
+  const name = nameOf(wireName, serviceFigures, 'name')
   const unit = unitsOf[name]
   return { name, before: before / unit, after: after / unit, verdict: nameOf(verdict, checkVerdicts, 'verdict') }
 }
@@ -60,15 +60,15 @@ export function createIncidents(env: Env, meta: MetaCaller): IncidentsAdmin {
     list: (options = {}) =>
       within(env.clock, options, 'list incidents', async (signal) => {
         const { before = 0, limit = 0, windowMs = 0 } = options
-        checkBound(before, 'before')
-        checkBound(limit, 'limit')
-        checkBound(windowMs, 'windowMs')
+        checkWholeNumber(before, 'before')
+        checkWholeNumber(limit, 'limit')
+        checkWholeNumber(windowMs, 'windowMs')
         const reply = await meta.call('incidents', { before, limit, windowMs }, { signal })
         return { incidents: reply.incidents.map(incidentOf), summary: summaryOf(reply.summary) }
       }),
     get: (id, options = {}) =>
       within(env.clock, options, `show incident ${id}`, async (signal) => {
-        checkBound(id, 'id')
+        checkWholeNumber(id, 'id')
         if (id === 0) throw new StoreError('INVALID_ARGUMENT', 'incidents are numbered from 1')
         const [incident] = (await meta.call('incidents', { id }, { signal })).incidents
         if (incident === undefined) throw new StoreError('INTERNAL', 'the answer has no incident')

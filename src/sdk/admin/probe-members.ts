@@ -13,7 +13,7 @@ import { Scope } from '../call/scope.ts'
 import type { ClusterStatus, MetaSurvey, StatusMeta } from '../api/admin-types.ts'
 import type { CallLimits } from '../api/types.ts'
 
-const surveyMs = 1_500
+const probeTimeoutMs = 1_500
 
 /** One node's reply. `status` is set if it is the leader. */
 interface Answer {
@@ -41,9 +41,13 @@ async function ask(env: Env, address: string, signal: AbortSignal): Promise<Answ
 }
 
 /** Reports which of `addresses` answer, in their order. */
-export async function survey(env: Env, addresses: readonly string[], callLimits: CallLimits): Promise<MetaSurvey> {
+export async function probeMembers(
+  env: Env,
+  addresses: readonly string[],
+  callLimits: CallLimits,
+): Promise<MetaSurvey> {
   const { signal, timeoutMs } = callLimits
-  const scope = new Scope(env.clock, { signal, timeoutMs: timeoutMs ?? surveyMs }, 'survey')
+  const scope = new Scope(env.clock, { signal, timeoutMs: timeoutMs ?? probeTimeoutMs }, 'survey')
   try {
     const answers = await Promise.all([...new Set(addresses)].map((address) => ask(env, address, scope.signal)))
     const status = answers.find((answer) => answer.status !== undefined)?.status

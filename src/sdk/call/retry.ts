@@ -10,7 +10,7 @@ const capMs = 1000
 const tokensMax = 200
 const tokensPerSuccess = 0.1
 
-export class RetryPace {
+export class RetryPolicy {
   readonly #entropy: Entropy
   #tokens = tokensMax
 

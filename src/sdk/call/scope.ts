@@ -97,12 +97,12 @@ export function sleep(clock: Pick<Clock, 'after'>, delayMs: number, signal: Abor
 export function withSignal<T>(
   work: Promise<T>,
   signal: AbortSignal,
-  obstacle?: () => StoreError | undefined,
+  lastFailure?: () => StoreError | undefined,
 ): Promise<T> {
   return new Promise((resolve, reject) => {
     const give = (): void => {
       const reason = abortReason(signal)
-      reject(reason.code === 'TIMEOUT' ? (obstacle?.() ?? reason) : reason)
+      reject(reason.code === 'TIMEOUT' ? (lastFailure?.() ?? reason) : reason)
     }
     if (signal.aborted) give()
     const stopListening = onAbort(signal, give)
@@ -123,7 +123,7 @@ export function withSignal<T>(
 const unlimited = new AbortController().signal
 
 /** Validates limits from untyped callers. */
-function wrongLimits({ signal, timeoutMs }: CallLimits, doing: string): StoreError | undefined {
+function validateLimits({ signal, timeoutMs }: CallLimits, doing: string): StoreError | undefined {
   const refuse = (what: string): StoreError => new StoreError('INVALID_ARGUMENT', `${doing}: ${what}`)
   if (
     signal !== undefined &&
@@ -144,7 +144,7 @@ export async function limited<T>(
   doing: string,
   work: (signal: AbortSignal) => Promise<T>,
 ): Promise<T> {
-  const wrong = wrongLimits(limits, doing)
+  const wrong = validateLimits(limits, doing)
   if (wrong !== undefined) {
     // Run `work` with an aborted signal so that it releases its inputs, such as a stream.
     await work(AbortSignal.abort(wrong)).catch(() => undefined)

@@ -8,31 +8,31 @@
  */
 
 import { afterDetectingPause, afterPendingInput } from '../../base/async/pause-aware-clock.ts'
-import { PassingMap } from '../../base/churn-map.ts'
+import { ChurnMap } from '../../base/churn-map.ts'
 import type { Clock, Timer } from '../../ports/clock.ts'
 
 /** A timer this late means that the process was paused. */
-const standstillMs = 100
+const pauseMs = 100
 
-export class Lapses<T> {
+export class TimeoutQueue<T> {
   readonly #clock: Clock
-  readonly #patienceMs: () => number
-  readonly #onLapse: (item: T) => void
+  readonly #timeoutMs: () => number
+  readonly #onTimeout: (item: T) => void
   /** When each was watched, oldest first. */
-  readonly #sinceMs = new PassingMap<T, number>()
+  readonly #sinceMs = new ChurnMap<T, number>()
   #timer: Timer | undefined
 
-  constructor(clock: Clock, patienceMs: () => number, onLapse: (item: T) => void) {
+  constructor(clock: Clock, timeoutMs: () => number, onTimeout: (item: T) => void) {
     this.#clock = clock
-    this.#patienceMs = patienceMs
-    this.#onLapse = onLapse
+    this.#timeoutMs = timeoutMs
+    this.#onTimeout = onTimeout
   }
 
   /** Starts or restarts the item's timeout. */
   watch(item: T): void {
     this.#sinceMs.delete(item)
     this.#sinceMs.set(item, this.#clock.monotonicMs())
-    if (this.#timer === undefined) this.#arm(this.#patienceMs())
+    if (this.#timer === undefined) this.#arm(this.#timeoutMs())
   }
 
   forget(item: T): void {
@@ -40,26 +40,26 @@ export class Lapses<T> {
   }
 
   #arm(delayMs: number): void {
-    this.#timer = afterDetectingPause(this.#clock, delayMs, standstillMs, (late) =>
-      afterPendingInput(this.#clock, () => this.#look(late)),
+    this.#timer = afterDetectingPause(this.#clock, delayMs, pauseMs, (late) =>
+      afterPendingInput(this.#clock, () => this.#expire(late)),
     )
   }
 
-  #look(late: boolean): void {
+  #expire(late: boolean): void {
     const nowMs = this.#clock.monotonicMs()
     if (late) for (const item of this.#sinceMs.keys()) this.#sinceMs.set(item, nowMs)
-    const patienceMs = this.#patienceMs()
-    const lapsed: T[] = []
+    const timeoutMs = this.#timeoutMs()
+    const expired: T[] = []
     for (const [item, sinceMs] of this.#sinceMs) {
-      if (nowMs - sinceMs < patienceMs) break
-      lapsed.push(item)
+      if (nowMs - sinceMs < timeoutMs) break
+      expired.push(item)
     }
-    for (const item of lapsed) {
-      if (this.#sinceMs.delete(item)) this.#onLapse(item)
+    for (const item of expired) {
+      if (this.#sinceMs.delete(item)) this.#onTimeout(item)
     }
     this.#timer = undefined
     const [oldestMs] = this.#sinceMs.values()
-    if (oldestMs !== undefined) this.#arm(Math.max(0, patienceMs - (nowMs - oldestMs)))
+    if (oldestMs !== undefined) this.#arm(Math.max(0, timeoutMs - (nowMs - oldestMs)))
   }
 
   close(): void {

@@ -42,7 +42,7 @@ export function checkBucket(bucket: unknown): asserts bucket is string {
   checkBucketName(bucket)
 }
 
-export function checkPlace(bucket: unknown, key: unknown): void {
+export function checkObjectName(bucket: unknown, key: unknown): void {
   checkBucket(bucket)
   checkText(key, 'the object name')
   checkKey(key)
@@ -54,7 +54,7 @@ export function checkAddress(address: unknown, what = 'the address'): asserts ad
 }
 
 /** Throws INVALID_ARGUMENT unless `value` is a non-negative safe integer. */
-export function checkBound(value: unknown, what: string): asserts value is number {
+export function checkWholeNumber(value: unknown, what: string): asserts value is number {
   if (!Number.isSafeInteger(value) || (value as number) < 0) refuse(`${what} ${String(value)} is not a whole number`)
 }
 
@@ -117,7 +117,7 @@ export function removalOrCopyOf(
 }
 
 function checkPut(put: Extract<CommitOperation, { put: unknown }>['put']): void {
-  checkPlace(put.bucket, put.key)
+  checkObjectName(put.bucket, put.key)
   checkedWrite(put)
   conditionOf(put)
   checkMetadata(put.metadata ?? {})
@@ -139,11 +139,11 @@ function checkOperation(operation: CommitOperation, at: number): void {
   checkRecord((operation as Record<string, unknown>)[kind], `${kind} of operation ${at}`)
   if ('put' in operation) checkPut(operation.put)
   else if ('delete' in operation) {
-    checkPlace(operation.delete.bucket, operation.delete.key)
+    checkObjectName(operation.delete.bucket, operation.delete.key)
     conditionOf(operation.delete)
   } else {
-    checkPlace(operation.copy.bucket, operation.copy.key)
-    checkPlace(operation.copy.fromBucket, operation.copy.fromKey)
+    checkObjectName(operation.copy.bucket, operation.copy.key)
+    checkObjectName(operation.copy.fromBucket, operation.copy.fromKey)
     conditionOf(operation.copy)
   }
 }

@@ -19,9 +19,9 @@ import type { MetaCaller, MetaCallOptions, MetaReplyOf, MetaRequestOf } from './
 import { abortReason, Scope, withSignal } from '../call/scope.ts'
 
 /** Retry interval for a cluster without sessions, whose version may be raised meanwhile. */
-const withoutMs = 5 * 60_000
+const unsupportedRetryMs = 5 * 60_000
 /** Retry interval when the session table is full. */
-const fullMs = 30_000
+const tableFullRetryMs = 30_000
 /** Maximum attempts of a call that keeps finding its session expired. */
 const triesMax = 3
 
@@ -48,13 +48,13 @@ export class CallWindow {
 
   /** Waits for space in the window and returns the next number. */
   async take(signal: AbortSignal): Promise<number> {
-    while (this.#next - this.lowest >= this.#max) await this.#room(signal)
+    while (this.#next - this.lowest >= this.#max) await this.#waitForSlot(signal)
     const sequence = this.#next++
     this.#open.add(sequence)
     return sequence
   }
 
-  #room(signal: AbortSignal): Promise<void> {
+  #waitForSlot(signal: AbortSignal): Promise<void> {
     return new Promise((resolve, reject) => {
       if (signal.aborted) {
         reject(abortReason(signal))
@@ -84,7 +84,7 @@ export class CallWindow {
   }
 }
 
-interface Held {
+interface SessionState {
   readonly id: string
   readonly ttlMs: number
   readonly calls: CallWindow
@@ -99,9 +99,9 @@ export class ClientSession implements MetaCaller {
   readonly #env: Env
   readonly #leader: MetaCaller
   readonly #lifetime: Scope
-  #held: Held | undefined
+  #state: SessionState | undefined
   /** The session being opened, and the signal of the call that opens it. */
-  #opening: { readonly held: Promise<Held | undefined>; readonly signal: AbortSignal } | undefined
+  #opening: { readonly held: Promise<SessionState | undefined>; readonly signal: AbortSignal } | undefined
   /** Id of the next session. It is reused across attempts, so that only one session is opened. */
   #nextId: string | undefined
   #withoutUntilMs = Number.NEGATIVE_INFINITY
@@ -144,9 +144,9 @@ export class ClientSession implements MetaCaller {
   }
 
   /** Returns undefined when the cluster offers no session. */
-  async #session({ signal, failing }: Waiting): Promise<Held | undefined> {
+  async #session({ signal, failing }: Waiting): Promise<SessionState | undefined> {
     for (;;) {
-      if (this.#held !== undefined) return this.#held
+      if (this.#state !== undefined) return this.#state
       if (this.#env.clock.monotonicMs() < this.#withoutUntilMs) return undefined
       if (this.#opening === undefined) {
         const held = this.#open({ signal, failing }).finally(() => {
@@ -166,7 +166,7 @@ export class ClientSession implements MetaCaller {
     }
   }
 
-  async #open(waiting: Waiting): Promise<Held | undefined> {
+  async #open(waiting: Waiting): Promise<SessionState | undefined> {
     this.#nextId ??= toHex(this.#env.entropy.bytes(16))
     const id = this.#nextId
     const askedMs = this.#env.clock.monotonicMs()
@@ -174,22 +174,22 @@ export class ClientSession implements MetaCaller {
       const final = (error: StoreError): boolean => error.code === 'OVERLOADED'
       const { ttlMs, callsMax } = await this.#leader.call('openSession', { session: id }, { ...waiting, final })
       this.#nextId = undefined
-      const held: Held = { id, ttlMs, calls: new CallWindow(callsMax), heardMs: askedMs }
-      this.#held = held
+      const held: SessionState = { id, ttlMs, calls: new CallWindow(callsMax), heardMs: askedMs }
+      this.#state = held
       this.#keepLater(held, ttlMs / 3)
       return held
     } catch (error) {
       const failure = asStoreError(error, 'open a client session')
       const nowMs = this.#env.clock.monotonicMs()
       if (withoutSessions.has(failure.code)) {
-        this.#withoutUntilMs = nowMs + withoutMs
+        this.#withoutUntilMs = nowMs + unsupportedRetryMs
         return undefined
       }
       if (failure.code === 'OVERLOADED') {
         this.#env.log.warn('no room for a client session', {
           reason: failure.message,
         })
-        this.#withoutUntilMs = nowMs + fullMs
+        this.#withoutUntilMs = nowMs + tableFullRetryMs
         return undefined
       }
       // The call that needed the session was never sent.
@@ -197,22 +197,22 @@ export class ClientSession implements MetaCaller {
     }
   }
 
-  #drop(held: Held, why: StoreError): void {
-    if (this.#held !== held) return
-    this.#held = undefined
+  #drop(held: SessionState, why: StoreError): void {
+    if (this.#state !== held) return
+    this.#state = undefined
     this.#timer?.cancel()
     this.#env.log.info('client session is gone', { session: held.id, reason: why.message })
   }
 
-  #keepLater(held: Held, delayMs: number): void {
+  #keepLater(held: SessionState, delayMs: number): void {
     this.#timer = this.#env.clock.after(delayMs, () => {
       this.#keep(held).catch(() => undefined) // `keep` deals with its failures
     })
   }
 
   /** Sends a keepalive when no call has renewed the session for a third of its TTL. */
-  async #keep(held: Held): Promise<void> {
-    if (this.#held !== held) return
+  async #keep(held: SessionState): Promise<void> {
+    if (this.#state !== held) return
     const askedMs = this.#env.clock.monotonicMs()
     const idleMs = askedMs - held.heardMs
     if (idleMs < held.ttlMs / 3) return this.#keepLater(held, held.ttlMs / 3 - idleMs)
@@ -226,13 +226,13 @@ export class ClientSession implements MetaCaller {
       if (failure.code === 'SESSION_EXPIRED') return this.#drop(held, failure)
       delayMs = held.ttlMs / 20
     }
-    if (this.#held === held) this.#keepLater(held, delayMs)
+    if (this.#state === held) this.#keepLater(held, delayMs)
   }
 
   /** Closes the session, waiting at most `waitMs`. If that fails, the session expires. */
   async close(waitMs: number): Promise<void> {
-    const held = this.#held
-    this.#held = undefined
+    const held = this.#state
+    this.#state = undefined
     this.#withoutUntilMs = Number.POSITIVE_INFINITY
     this.#timer?.cancel()
     const reason = new StoreError('CANCELLED', 'the connection was closed by the caller')

@@ -12,7 +12,7 @@ import type { Env } from '../../ports/env.ts'
 import { metaMethods } from '../../wire/methods.ts'
 
 /** How long the first call waits for silent seeds. A later reply is still checked. */
-const patienceMs = 500
+const firstCallWaitMs = 500
 const askMs = 1_500
 
 export class ClusterPin {
@@ -64,7 +64,7 @@ export class ClusterPin {
   async #askAll(): Promise<void> {
     const answers = Promise.all(this.#seeds.map((address) => this.#ask(address)))
     await new Promise<void>((resolve) => {
-      const timer = this.#env.clock.after(patienceMs, resolve)
+      const timer = this.#env.clock.after(firstCallWaitMs, resolve)
       const finish = (): void => {
         timer.cancel()
         resolve()

@@ -11,20 +11,20 @@ import type { Env } from '../../ports/env.ts'
 import type { SessionCall } from '../../wire/methods.ts'
 import type { MetaCaller, MetaCallOptions, MetaReplyOf, MetaRequestOf } from './calls.ts'
 import { askLink, type Link } from './link.ts'
-import { type MetaClient, worthRetry } from './session.ts'
+import { type MetaClient, isRetryable } from './session.ts'
 import { abortReason } from '../call/scope.ts'
 
 /** Beyond this, asking the leader is faster. */
-const patienceMs = 1_000
-const restMs = 5_000
+const attemptTimeoutMs = 1_000
+const avoidMs = 5_000
 
 interface Reader {
   readonly address: string
   link: Link | undefined
-  restUntilMs: number
+  avoidUntilMs: number
 }
 
-export class AnyReads implements MetaCaller {
+export class FollowerReadClient implements MetaCaller {
   readonly #env: Env
   readonly #leader: MetaClient
   readonly #readers: readonly Reader[]
@@ -36,7 +36,7 @@ export class AnyReads implements MetaCaller {
     this.#readers = [...new Set(addresses)].map((address) => ({
       address,
       link: undefined,
-      restUntilMs: Number.NEGATIVE_INFINITY,
+      avoidUntilMs: Number.NEGATIVE_INFINITY,
     }))
   }
 
@@ -50,15 +50,15 @@ export class AnyReads implements MetaCaller {
     const reader = this.#choose()
     if (reader === undefined || this.#leader.refusal() !== undefined) return this.#leader.call(kind, request, options)
     try {
-      const reply = await askLink(this.#linkOf(reader), kind, request, { signal, timeoutMs: patienceMs, trace })
+      const reply = await askLink(this.#linkOf(reader), kind, request, { signal, timeoutMs: attemptTimeoutMs, trace })
       const refusal = this.#leader.refusal()
       if (refusal !== undefined) throw refusal
       return reply
     } catch (error) {
       if (signal.aborted) throw abortReason(signal)
       const failure = asStoreError(error, kind)
-      if (!worthRetry(failure.code)) throw failure
-      this.#rest(reader, failure)
+      if (!isRetryable(failure.code)) throw failure
+      this.#avoid(reader, failure)
       return this.#leader.call(kind, request, options)
     }
   }
@@ -66,7 +66,7 @@ export class AnyReads implements MetaCaller {
   #choose(): Reader | undefined {
     if (this.#closed) return undefined
     const nowMs = this.#env.clock.monotonicMs()
-    const rested = this.#readers.filter((reader) => reader.restUntilMs <= nowMs)
+    const rested = this.#readers.filter((reader) => reader.avoidUntilMs <= nowMs)
     const first = Math.floor(this.#env.entropy.unit() * rested.length)
     const second = (first + 1 + Math.floor(this.#env.entropy.unit() * (rested.length - 1))) % rested.length
     const [one, other] = [rested[first], rested[second]]
@@ -80,8 +80,8 @@ export class AnyReads implements MetaCaller {
     return reader.link
   }
 
-  #rest(reader: Reader, why: StoreError): void {
-    reader.restUntilMs = this.#env.clock.monotonicMs() + restMs
+  #avoid(reader: Reader, why: StoreError): void {
+    reader.avoidUntilMs = this.#env.clock.monotonicMs() + avoidMs
     if (why.code === 'TIMEOUT' || why.code === 'UNAVAILABLE') {
       reader.link?.retire()
       reader.link = undefined

@@ -14,15 +14,15 @@ import type { Clock } from '../../ports/clock.ts'
 import type { Traffic } from '../../ports/net.ts'
 
 /** Minimum idle time before the ping, and again before the node is abandoned. */
-const patienceMinMs = 200
+const timeoutMinMs = 200
 /** The same before the node's first reply, because connecting takes longer. */
-const patienceNewMs = 1_000
+const connectTimeoutMs = 1_000
 /** Assumed minimum link rate. Queued bytes extend the timeout by their send time at this rate. */
-const lineBytesPerMs = 128
+const linkBytesPerMs = 128
 /** A shrinking send queue counts as activity only from this size. A smaller one just fills the kernel's buffers. */
 const queueMinBytes = 256 * 1024
 /** A timer this late means that the process was paused. */
-const standstillMs = 100
+const pauseMs = 100
 
 interface WatchedLink {
   readonly isWaiting: () => boolean
@@ -32,7 +32,7 @@ interface WatchedLink {
   readonly traffic: () => Traffic
 }
 
-export class Pulse {
+export class Keepalive {
   readonly #clock: Clock
   readonly #link: WatchedLink
   readonly #openedMs: number
@@ -47,8 +47,8 @@ export class Pulse {
     this.#link = link
     this.#openedMs = clock.monotonicMs()
     this.#timer = new IdleTimer(clock, {
-      timeoutMs: patienceNewMs,
-      pauseMs: standstillMs,
+      timeoutMs: connectTimeoutMs,
+      pauseMs,
       isWaiting: link.isWaiting,
       poll: () => this.#poll(),
       onIdle: (idleMs) => this.#onIdle(idleMs),
@@ -56,17 +56,17 @@ export class Pulse {
   }
 
   /** Called for every reply. */
-  heard(): void {
+  onReply(): void {
     this.#timer.touch()
     this.#asked = false
     this.#seen = this.#link.traffic()
     if (this.#answered) return
     this.#answered = true
-    this.#timer.timeoutMs = Math.max(patienceMinMs, 2 * (this.#clock.monotonicMs() - this.#openedMs))
+    this.#timer.timeoutMs = Math.max(timeoutMinMs, 2 * (this.#clock.monotonicMs() - this.#openedMs))
   }
 
   /** Starts the timer when the first call begins to wait. */
-  waits(): void {
+  start(): void {
     this.#asked = false
     this.#seen = this.#link.traffic()
     this.#timer.start()
@@ -78,7 +78,7 @@ export class Pulse {
 
   #onIdle(idleMs: number): void {
     const { timeoutMs } = this.#timer
-    const limitMs = 2 * timeoutMs + this.#seen.queuedBytes / lineBytesPerMs
+    const limitMs = 2 * timeoutMs + this.#seen.queuedBytes / linkBytesPerMs
     if (!this.#asked) {
       this.#asked = true
       this.#link.ask()

@@ -6,8 +6,8 @@
  */
 
 import { PauseAwareClock } from '../../base/async/pause-aware-clock.ts'
-import { PassingMap } from '../../base/churn-map.ts'
-import { FirstDue } from '../../base/async/first-due.ts'
+import { ChurnMap } from '../../base/churn-map.ts'
+import { DeadlineTimer } from '../../base/async/first-due.ts'
 import { onAbort } from '../../base/async/on-abort.ts'
 import { StoreError, withOutcome } from '../../model/errors.ts'
 import type { Clock } from '../../ports/clock.ts'
@@ -17,7 +17,7 @@ import type { holdfast } from '../../wire/messages.ts'
 import { metaMethods, type SessionCall } from '../../wire/methods.ts'
 import type { MetaReplyOf, MetaRequestOf, Ticket } from './calls.ts'
 import { errorOfDetail } from '../call/remote-errors.ts'
-import { Pulse } from './keepalive.ts'
+import { Keepalive } from './keepalive.ts'
 import { abortReason, deadlineOf } from '../call/scope.ts'
 import type { Trace } from '../call/trace.ts'
 
@@ -35,13 +35,13 @@ interface Waiting {
 export class Link {
   readonly address: string
   readonly #stream: Duplex<holdfast.v1.MetaRequest.$Properties, holdfast.v1.MetaReply>
-  readonly #waiting = new PassingMap<number, Waiting>()
+  readonly #waiting = new ChurnMap<number, Waiting>()
   readonly #onCluster: (clusterId: string) => void
   readonly #clock: Clock
   readonly #running: PauseAwareClock
-  readonly #pulse: Pulse
+  readonly #keepalive: Keepalive
   /** One timer for the earliest deadline of all pending calls. */
-  readonly #due: FirstDue
+  readonly #due: DeadlineTimer
   #nextCall = 1
   #closed: StoreError | undefined
   #retired = false
@@ -61,9 +61,9 @@ export class Link {
     this.#onCluster = onCluster
     this.#clock = env.clock
     this.#running = running
-    this.#due = new FirstDue(running, (nowMs) => this.#giveUpLate(nowMs))
+    this.#due = new DeadlineTimer(running, (nowMs) => this.#expireCalls(nowMs))
     // The ping is a request without a body, which any node rejects immediately.
-    this.#pulse = new Pulse(env.clock, {
+    this.#keepalive = new Keepalive(env.clock, {
       isWaiting: () => this.#waiting.size > 0,
       ask: () => this.#stream.send({ call: this.#nextCall++ }),
       onSilent: (silentMs) => {
@@ -90,7 +90,7 @@ export class Link {
 
   #onReply(reply: holdfast.v1.MetaReply): void {
     this.answered = true
-    this.#pulse.heard()
+    this.#keepalive.onReply()
     this.#onCluster(reply.clusterId)
     const waiting = this.#take(reply.call)
     if (waiting === undefined) return // cancelled or timed out
@@ -107,7 +107,7 @@ export class Link {
     return waiting
   }
 
-  #giveUp(call: number, error: StoreError): void {
+  #abandon(call: number, error: StoreError): void {
     const waiting = this.#take(call)
     if (waiting === undefined) return
     waiting.reject(error)
@@ -119,16 +119,16 @@ export class Link {
   #fail(error: StoreError): void {
     if (this.#closed !== undefined) return
     this.#closed = error
-    this.#pulse.stop()
+    this.#keepalive.stop()
     this.#due.stop()
     for (const call of this.#waiting.keys()) this.#take(call)?.reject(error)
   }
 
   /** Times out overdue calls and returns the next deadline. */
-  #giveUpLate(nowMs: number): number {
+  #expireCalls(nowMs: number): number {
     let nextMs = Number.POSITIVE_INFINITY
     for (const [call, { dueMs, timeoutMs }] of this.#waiting) {
-      if (dueMs <= nowMs) this.#giveUp(call, late(this.address, timeoutMs))
+      if (dueMs <= nowMs) this.#abandon(call, timedOut(this.address, timeoutMs))
       else nextMs = Math.min(nextMs, dueMs)
     }
     return nextMs
@@ -156,9 +156,9 @@ export class Link {
       // If this throws, nothing is registered yet and the stream stays usable.
       this.#stream.send(request)
       // The abort reason may be an unrelated definite failure, but this call's outcome is unknown.
-      const stopListening = onAbort(signal, () => this.#giveUp(call, withOutcome(abortReason(signal), 'unknown')))
+      const stopListening = onAbort(signal, () => this.#abandon(call, withOutcome(abortReason(signal), 'unknown')))
       this.#waiting.set(call, { resolve, reject, stopListening, dueMs, timeoutMs })
-      if (this.#waiting.size === 1) this.#pulse.waits()
+      if (this.#waiting.size === 1) this.#keepalive.start()
       this.#due.watch(dueMs)
     })
   }
@@ -196,7 +196,7 @@ function silent(address: string, silentMs: number): StoreError {
   return new StoreError('UNAVAILABLE', `meta node ${address} did not respond for ${rounded} ms: trying another one`)
 }
 
-function late(address: string, timeoutMs: number): StoreError {
+function timedOut(address: string, timeoutMs: number): StoreError {
   return new StoreError(
     'TIMEOUT',
     `ask meta node ${address}: not done within ${timeoutMs} ms: allow more time or look at the status`,

@@ -17,7 +17,7 @@ import { hostOf, preferHosts } from '../transport/addresses.ts'
 import { ClusterPin } from './cluster-pin.ts'
 import type { MetaCaller, MetaCallOptions, MetaReplyOf, MetaRequestOf } from './calls.ts'
 import { askLink, Link } from './link.ts'
-import { RetryPace } from '../call/retry.ts'
+import { RetryPolicy } from '../call/retry.ts'
 import { abortReason, sleep, withSignal } from '../call/scope.ts'
 
 /** Redirects that are followed without backoff. */
@@ -54,7 +54,7 @@ const answeredOnce: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
 ])
 
 /** True for retryable failures. */
-export function worthRetry(code: ErrorCode): boolean {
+export function isRetryable(code: ErrorCode): boolean {
   if (code === 'NO_SPACE' || code === 'NO_PLACEMENT' || code === 'CORRUPT' || code === 'DISK_FAILED') return false
   const { retry } = errorTable[code]
   return retry === 'now-elsewhere' || retry === 'after-delay'
@@ -95,7 +95,7 @@ export class MetaClient implements MetaCaller {
   /** Hosts of the seeds. A leader's addresses on these hosts are tried first. */
   readonly #hosts: ReadonlySet<string>
   readonly #times: MetaTimes
-  readonly #pace: RetryPace
+  readonly #retries: RetryPolicy
   readonly #pin: ClusterPin
   #order: readonly string[]
   #at = 0
@@ -114,7 +114,7 @@ export class MetaClient implements MetaCaller {
     this.#seeds = seeds
     this.#hosts = new Set(seeds.map(hostOf))
     this.#times = times
-    this.#pace = new RetryPace(env.entropy)
+    this.#retries = new RetryPolicy(env.entropy)
     this.#order = seeds
     this.#pin = new ClusterPin(env, seeds, (error) => this.#link?.destroy(error))
   }
@@ -131,10 +131,11 @@ export class MetaClient implements MetaCaller {
     let redirects = 0
     /** The last failure other than cancellation. A local resource error takes precedence over later remote errors. */
     let last: StoreError | undefined
-    const gaveUp = (): StoreError => this.#gaveUp(kind, options.signal, last, unknown, clock.monotonicMs() - startMs)
+    const abortError = (): StoreError =>
+      this.#abortError(kind, options.signal, last, unknown, clock.monotonicMs() - startMs)
     await this.checked(options.signal)
     for (let attempt = 1; ; attempt++) {
-      if (options.signal.aborted) throw gaveUp()
+      if (options.signal.aborted) throw abortError()
       const refusal = this.#pin.refusal()
       if (refusal !== undefined) throw unknown ? asUnknown(refusal) : refusal
       if (this.#closed) {
@@ -151,10 +152,10 @@ export class MetaClient implements MetaCaller {
       if (options.signal.aborted) {
         // This attempt was in flight, regardless of how earlier ones ended.
         if (error.outcome === 'unknown') unknown = true
-        throw gaveUp()
+        throw abortError()
       }
       if (last?.details.isLocal !== true) last = error
-      if (!worthRetry(error.code) || options.final?.(error) === true) return settle(error, unknown, options)
+      if (!isRetryable(error.code) || options.final?.(error) === true) return settle(error, unknown, options)
       if (error.outcome === 'unknown') unknown = true
       const hinted = this.#moveOn(link, error)
       const limitMs = this.#everAnswered ? this.#times.retryMs : this.#times.connectMs
@@ -162,7 +163,7 @@ export class MetaClient implements MetaCaller {
       if (spentMs >= limitMs) throw this.#exhausted(kind, last, unknown, spentMs)
       options.failing?.(this.#exhausted(kind, last, unknown, spentMs))
       if (hinted && redirects++ < redirectsFree) continue
-      const delayMs = this.#pace.delayMs(attempt, error.details.retryAfterMs)
+      const delayMs = this.#retries.delayMs(attempt, error.details.retryAfterMs)
       await sleep(this.#running, delayMs, options.signal).catch(() => undefined)
     }
   }
@@ -183,7 +184,7 @@ export class MetaClient implements MetaCaller {
       const asked = options.latest?.() ?? request
       const reply = await askLink(link, kind, asked, { signal, timeoutMs, ticket, trace, waitedMs })
       this.#everAnswered = true
-      this.#pace.succeeded()
+      this.#retries.succeeded()
       return { ok: true, reply }
     } catch (error) {
       const failure = asStoreError(error, kind)
@@ -241,7 +242,7 @@ export class MetaClient implements MetaCaller {
   }
 
   /** The error for a cancelled or timed-out call. A timeout reports the last failure, if there was one. */
-  #gaveUp(
+  #abortError(
     kind: string,
     signal: AbortSignal,
     last: StoreError | undefined,

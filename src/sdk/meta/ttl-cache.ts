@@ -21,7 +21,7 @@ interface Entry<T> {
   readonly bytes: number
 }
 
-class Share<K, T> {
+class Generation<K, T> {
   readonly #entries = new Map<K, Entry<T>>()
   bytes = 0
 
@@ -42,13 +42,13 @@ class Share<K, T> {
   }
 }
 
-export class Recent<K extends string | number, T> {
+export class TtlCache<K extends string | number, T> {
   readonly #clock: Clock
   readonly #sizeOf: (value: T) => number
   readonly #bytesMax: number
   /** Entries added or used since the last rotation, and those from before it. No key is in both. */
-  #newer = new Share<K, T>()
-  #older = new Share<K, T>()
+  #newer = new Generation<K, T>()
+  #older = new Generation<K, T>()
 
   constructor(clock: Clock, sizeOf: (value: T) => number, bytesMax: number = bytesMaxDefault) {
     this.#clock = clock
@@ -78,7 +78,7 @@ export class Recent<K extends string | number, T> {
   #add(key: K, entry: Entry<T>): void {
     if (this.#newer.bytes + entry.bytes > this.#bytesMax / 2) {
       this.#older = this.#newer
-      this.#newer = new Share()
+      this.#newer = new Generation()
     }
     this.#newer.add(key, entry)
   }

@@ -21,24 +21,24 @@ import { BlockCheck } from '../transport/block-check.ts'
 import type { ChunkStreams, GetReceiver } from '../transport/chunk-streams.ts'
 import type { MetaCaller } from '../meta/calls.ts'
 import {
-  gaveUp,
-  isItsOwn,
+  abortError,
+  isDiskFailure,
   type LocatedChunk,
   lostError,
-  mayComeBack,
+  isTransient,
   report,
-  type Whereabouts,
-  whereNow,
+  type ChunkLocations,
+  fetchLocations,
 } from './read-failures.ts'
-import type { LateRead, ReadPace } from '../transport/read-policy.ts'
+import type { WatchedRead, ReadPolicy } from '../transport/read-policy.ts'
 import { type Candidate, weightOf } from '../transport/replica-choice.ts'
 import { abortReason, sleep } from '../call/scope.ts'
 import type { Target } from '../transport/target.ts'
 import { noTrace, type Trace } from '../call/trace.ts'
 
 /** A replica without progress for this long is abandoned. The timeout doubles each time, in case the link is slow. */
-const patienceMinMs = 2_000
-const patienceMaxMs = 16_000
+const timeoutMinMs = 2_000
+const timeoutMaxMs = 16_000
 /**
  * The timeout while the stream delivers at least `slowLineBytesPerMs`. The link is then the bottleneck, and failing
  * over would only fill it with unwanted bytes. If the stream has delivered `othersMax` times the awaited bytes to other
@@ -47,7 +47,7 @@ const patienceMaxMs = 16_000
 const slowLineMs = 32_000
 const slowLineBytesPerMs = 16
 const othersMax = 16
-const lineLookMs = 1_000
+const linkCheckMs = 1_000
 /** The unit of progress. Fewer bytes do not reset the timeout, unless they end the read. */
 const unitBytes = limits.frameBytes
 
@@ -60,7 +60,7 @@ export interface ReadDeps {
   readonly retryMs: number
 }
 
-interface Trouble {
+interface Failures {
   /** The latest failure of each node. */
   readonly reasons: Map<string, string>
   /** Failures already reported to meta. */
@@ -92,16 +92,16 @@ export function readChunk(
 }
 
 /** A read from one replica. */
-class Lane implements GetReceiver {
+class ReplicaRead implements GetReceiver {
   readonly #read: ChunkRead
   readonly #deps: ReadDeps
-  readonly #pace: ReadPace
+  readonly #policy: ReadPolicy
   readonly #wanted: Wanted
   readonly #check: BlockCheck
-  readonly #get: { cancel(): void; readonly lineBytes: number }
+  readonly #get: { cancel(): void; readonly streamBytes: number }
   readonly #weight: number
   /** Releases its read slot at the node. */
-  readonly #leavePlace: Release
+  readonly #releaseSlot: Release
   readonly target: Target
   readonly askedMs: number
   /** Offset in the chunk of its next byte. */
@@ -118,22 +118,22 @@ class Lane implements GetReceiver {
     { target, state }: Candidate,
     wanted: Wanted,
     at: number,
-    leavePlace: Release,
+    releaseSlot: Release,
   ) {
     const { hasher, clock } = deps.env
     const sumInto: Sum = hasher.sumInto.bind(hasher)
     this.#read = read
     this.#deps = deps
-    this.#pace = deps.streams.pace
+    this.#policy = deps.streams.readPolicy
     this.#wanted = wanted
     this.target = target
     this.#weight = weightOf(wanted.to - at)
-    this.#leavePlace = leavePlace
+    this.#releaseSlot = releaseSlot
     this.at = at
     this.askedMs = clock.monotonicMs()
     this.unitMs = this.askedMs
     this.#check = new BlockCheck(wanted.chunk, at, wanted.to, sumInto, (bytes) => read.take(this, bytes))
-    this.#pace.choice.asked(target, this.#weight)
+    this.#policy.choice.asked(target, this.#weight)
     const damaged = state === 'corrupt'
     this.#get = deps.streams.get(
       target,
@@ -143,17 +143,17 @@ class Lane implements GetReceiver {
   }
 
   begin(begin: holdfast.v1.GetBegin): void {
-    this.#pace.choice.heard(this.target, this.#pace.nowMs())
+    this.#policy.choice.heard(this.target, this.#policy.nowMs())
     this.#check.begin(begin)
   }
 
   piece(bytes: Uint8Array): boolean {
-    const nowMs = this.#pace.nowMs()
-    this.#pace.choice.heard(this.target, nowMs)
+    const nowMs = this.#policy.nowMs()
+    this.#policy.choice.heard(this.target, nowMs)
     if (!this.#check.frame(bytes)) return false
     this.#over = true
-    this.#leavePlace()
-    this.#pace.choice.over(this.target, this.#weight, nowMs - this.askedMs)
+    this.#releaseSlot()
+    this.#policy.choice.over(this.target, this.#weight, nowMs - this.askedMs)
     this.#read.done()
     return true
   }
@@ -161,21 +161,21 @@ class Lane implements GetReceiver {
   failed(error: StoreError): void {
     if (this.#over) return
     this.#over = true
-    this.#leavePlace()
-    this.#pace.choice.over(this.target, this.#weight, undefined)
-    if (isItsOwn(error)) this.#pace.choice.failed(this.target)
+    this.#releaseSlot()
+    this.#policy.choice.over(this.target, this.#weight, undefined)
+    if (isDiskFailure(error)) this.#policy.choice.failed(this.target)
     this.#read.failed(this, error)
   }
 
   /** The current timeout for a unit. Call it repeatedly while the read is slow, because it samples the link. */
-  patienceMs(nowMs: number, silentMs: number): number {
+  timeoutMs(nowMs: number, silentMs: number): number {
     const before = this.#line
     const passedMs = nowMs - before.atMs
     if (before.unitMs !== this.unitMs) {
-      const { lineBytes: bytes } = this.#get
+      const { streamBytes: bytes } = this.#get
       this.#line = { unitMs: this.unitMs, unitBytes: bytes, atMs: nowMs, bytes, isSlow: false }
-    } else if (passedMs >= lineLookMs) {
-      const { lineBytes: bytes } = this.#get
+    } else if (passedMs >= linkCheckMs) {
+      const { streamBytes: bytes } = this.#get
       const waitsFor = Math.min(unitBytes, this.#wanted.to - this.at)
       const isSlow =
         bytes - before.bytes >= slowLineBytesPerMs * passedMs && bytes - before.unitBytes < othersMax * waitsFor
@@ -188,16 +188,16 @@ class Lane implements GetReceiver {
   leave(): void {
     if (this.#over) return
     this.#over = true
-    this.#leavePlace()
-    this.#pace.choice.over(this.target, this.#weight, this.#pace.nowMs() - this.askedMs, true)
+    this.#releaseSlot()
+    this.#policy.choice.over(this.target, this.#weight, this.#policy.nowMs() - this.askedMs, true)
     this.#get.cancel()
-    if (this.#pace.choice.mayProbe(this.target)) probe(this.#deps, this.target, this.#wanted.chunk.id)
+    if (this.#policy.choice.mayProbe(this.target)) probe(this.#deps, this.target, this.#wanted.chunk.id)
   }
 }
 
 /** Reads one byte from an unavailable disk to detect its return. Call only after `mayProbe` returned true. */
 function probe(deps: ReadDeps, target: Target, id: number): void {
-  const { choice } = deps.streams.pace
+  const { choice } = deps.streams.readPolicy
   const heard = (): void => {
     choice.probed(target)
     choice.heard(target, deps.env.clock.monotonicMs())
@@ -212,7 +212,7 @@ function probe(deps: ReadDeps, target: Target, id: number): void {
       },
       piece: () => true,
       failed: (error) => {
-        if (!isItsOwn(error)) return heard()
+        if (!isDiskFailure(error)) return heard()
         choice.probed(target)
         choice.failed(target)
       },
@@ -220,24 +220,24 @@ function probe(deps: ReadDeps, target: Target, id: number): void {
   )
 }
 
-class ChunkRead implements LateRead {
+class ChunkRead implements WatchedRead {
   readonly #deps: ReadDeps
-  readonly #pace: ReadPace
+  readonly #policy: ReadPolicy
   readonly #wanted: Wanted
   readonly #resolve: () => void
   readonly #reject: (error: StoreError) => void
   readonly #stopListening: () => void
   /** Created on the first failure, because most reads have none. */
-  #trouble: Trouble | undefined
-  #where: Whereabouts
+  #failures: Failures | undefined
+  #where: ChunkLocations
   #tried: number[] = []
-  #lanes: Lane[] = []
+  #replicas: ReplicaRead[] = []
   /** The hedged read, started because another one was slow. */
-  #hedge: Lane | undefined
+  #hedge: ReplicaRead | undefined
   #round = 1
-  #hope = false
+  #mayRecover = false
   #last: StoreError | undefined
-  #patienceMs = patienceMinMs
+  #timeoutMs = timeoutMinMs
   /** Offsets of the next byte to deliver and of the start of the current unit. */
   #at: number
   #unitAt: number
@@ -249,7 +249,7 @@ class ChunkRead implements LateRead {
 
   constructor(deps: ReadDeps, wanted: Wanted, resolve: () => void, reject: (error: StoreError) => void) {
     this.#deps = deps
-    this.#pace = deps.streams.pace
+    this.#policy = deps.streams.readPolicy
     this.#wanted = wanted
     this.#resolve = resolve
     this.#reject = reject
@@ -258,36 +258,36 @@ class ChunkRead implements LateRead {
     this.#unitAt = wanted.from
     this.#movedMs = deps.env.clock.monotonicMs()
     this.#unitMs = this.#movedMs
-    this.#stopListening = onAbort(wanted.signal, () => this.#end(this.#gaveUp()))
+    this.#stopListening = onAbort(wanted.signal, () => this.#end(this.#abortError()))
   }
 
   start(): void {
     const { chunk, from, to } = this.#wanted
-    const away = this.#pace.choice.toProbe(this.#where.candidates)
+    const away = this.#policy.choice.toProbe(this.#where.candidates)
     if (away !== undefined) probe(this.#deps, away, chunk.id)
     const first = this.#pickNext()
-    if (first !== undefined) this.kind = this.#pace.kindOf(to - from, first.target)
-    this.#pace.budget.earn()
+    if (first !== undefined) this.kind = this.#policy.kindOf(to - from, first.target)
+    this.#policy.budget.earn()
     this.#next(first)
   }
 
   #pickNext(): Candidate | undefined {
-    return this.#pace.choice.pick(this.#where.candidates, this.#tried)
+    return this.#policy.choice.pick(this.#where.candidates, this.#tried)
   }
 
-  #ask(candidate: Candidate, leavePlace: Release): Lane {
+  #ask(candidate: Candidate, releaseSlot: Release): ReplicaRead {
     this.#tried.push(candidate.target.disk)
-    const lane = new Lane(this, this.#deps, candidate, this.#wanted, this.#at, leavePlace)
-    this.#lanes.push(lane)
-    return lane
+    const replica = new ReplicaRead(this, this.#deps, candidate, this.#wanted, this.#at, releaseSlot)
+    this.#replicas.push(replica)
+    return replica
   }
 
   /** Reads from `candidate` once its node has a free slot. Without a candidate, starts the next round. */
   #next(candidate: Candidate | undefined): void {
-    const leavePlace = candidate && this.#pace.placesAt(candidate.target).tryAcquire()
-    if (candidate !== undefined && leavePlace !== undefined) {
-      this.#ask(candidate, leavePlace)
-      this.#pace.watch(this)
+    const releaseSlot = candidate && this.#policy.slotsAt(candidate.target).tryAcquire()
+    if (candidate !== undefined && releaseSlot !== undefined) {
+      this.#ask(candidate, releaseSlot)
+      this.#policy.watch(this)
       return
     }
     const going = candidate === undefined ? this.#again() : this.#queue(candidate)
@@ -296,55 +296,55 @@ class ChunkRead implements LateRead {
 
   /** Waits for a read slot at the node. The wait does not count as replica latency. */
   async #queue(candidate: Candidate): Promise<void> {
-    const { choice } = this.#pace
+    const { choice } = this.#policy
     const { target } = candidate
-    const sinceMs = this.#pace.nowMs()
+    const sinceMs = this.#policy.nowMs()
     const weight = weightOf(this.#wanted.to - this.#at)
     choice.asked(target, weight)
-    const waiting = this.#pace.placesAt(target).acquire(1, this.#wanted.signal)
-    const leavePlace = await waiting.finally(() => choice.over(target, weight, undefined))
-    if (this.#over) return leavePlace()
-    const waitedMs = this.#pace.nowMs() - sinceMs
+    const waiting = this.#policy.slotsAt(target).acquire(1, this.#wanted.signal)
+    const releaseSlot = await waiting.finally(() => choice.over(target, weight, undefined))
+    if (this.#over) return releaseSlot()
+    const waitedMs = this.#policy.nowMs() - sinceMs
     this.#unitMs += waitedMs
     this.#movedMs += waitedMs
     // The disk may have fallen silent meanwhile.
-    const other = choice.isAway(target) ? this.#pickNext() : undefined
+    const other = choice.isUnavailable(target) ? this.#pickNext() : undefined
     if (other !== undefined && choice.isGood(other)) {
-      leavePlace()
+      releaseSlot()
       this.#next(other)
       return
     }
-    this.#ask(candidate, leavePlace)
-    this.#pace.watch(this)
+    this.#ask(candidate, releaseSlot)
+    this.#policy.watch(this)
   }
 
   /** Accepts verified bytes from one replica. Of two racing reads, the first to complete the unit continues alone. */
-  take(lane: Lane, bytes: Uint8Array): void {
-    lane.at += bytes.length
-    const fresh = lane.at - this.#at
+  take(replica: ReplicaRead, bytes: Uint8Array): void {
+    replica.at += bytes.length
+    const fresh = replica.at - this.#at
     if (fresh <= 0) return
-    this.#at = lane.at
+    this.#at = replica.at
     this.#wanted.give(fresh < bytes.length ? bytes.subarray(bytes.length - fresh) : bytes)
     if (this.#at < this.#wanted.to && this.#at - this.#unitAt < unitBytes) return
-    if (this.#lanes.length > 1) this.#settleRace(lane)
-    const nowMs = this.#pace.nowMs()
-    this.#pace.observe(this, nowMs - this.#unitMs)
-    lane.unitMs = nowMs
+    if (this.#replicas.length > 1) this.#settleRace(replica)
+    const nowMs = this.#policy.nowMs()
+    this.#policy.observe(this, nowMs - this.#unitMs)
+    replica.unitMs = nowMs
     this.#unitMs = nowMs
     this.#movedMs = nowMs
     this.#unitAt = this.#at
-    if (this.#at < this.#wanted.to) this.#pace.watch(this)
+    if (this.#at < this.#wanted.to) this.#policy.watch(this)
   }
 
-  #settleRace(winner: Lane): void {
-    this.#pace.budget.settled(winner === this.#hedge)
+  #settleRace(winner: ReplicaRead): void {
+    this.#policy.budget.settled(winner === this.#hedge)
     this.#hedge = undefined
-    const others = this.#lanes.filter((lane) => lane !== winner)
-    this.#lanes = [winner]
-    for (const lane of others) {
-      lane.leave()
+    const others = this.#replicas.filter((replica) => replica !== winner)
+    this.#replicas = [winner]
+    for (const replica of others) {
+      replica.leave()
       // The slower replica may still be needed.
-      this.#tried = this.#tried.filter((disk) => disk !== lane.target.disk)
+      this.#tried = this.#tried.filter((disk) => disk !== replica.target.disk)
     }
   }
 
@@ -352,44 +352,44 @@ class ChunkRead implements LateRead {
     this.#end(undefined)
   }
 
-  failed(lane: Lane, error: StoreError): void {
+  failed(replica: ReplicaRead, error: StoreError): void {
     if (this.#over) return
     if (this.#at >= this.#wanted.to) return this.#end(undefined)
-    const { target } = lane
+    const { target } = replica
     this.#last = error
-    const { reasons, reported } = this.#troubles()
+    const { reasons, reported } = this.#failureLog()
     reasons.set(target.node, error.message)
-    if (mayComeBack(error)) this.#hope = true
-    if (error.code === 'OVERLOADED') this.#pace.budget.overloaded(this.#pace.nowMs())
+    if (isTransient(error)) this.#mayRecover = true
+    if (error.code === 'OVERLOADED') this.#policy.budget.overloaded(this.#policy.nowMs())
     report(this.#deps, this.#wanted.chunk.id, target, error, reported)
-    this.#lanes = this.#lanes.filter((one) => one !== lane)
-    if (this.#lanes.length === 0) this.#next(this.#pickNext())
+    this.#replicas = this.#replicas.filter((one) => one !== replica)
+    if (this.#replicas.length === 0) this.#next(this.#pickNext())
   }
 
   /** Called when the next unit is overdue, and periodically until it arrives. */
   late(): void {
-    if (this.#lanes.length === 0) return
-    this.#pace.watchOn(this)
-    const nowMs = this.#pace.nowMs()
-    const waiting = this.#lanes
-    for (const lane of waiting) {
-      this.#pace.choice.late(lane.target, lane.askedMs)
-      const patienceMs = lane.patienceMs(nowMs, this.#patienceMs)
-      if (nowMs - lane.unitMs >= patienceMs) this.#leave(lane, patienceMs)
+    if (this.#replicas.length === 0) return
+    this.#policy.watchOn(this)
+    const nowMs = this.#policy.nowMs()
+    const waiting = this.#replicas
+    for (const replica of waiting) {
+      this.#policy.choice.late(replica.target, replica.askedMs)
+      const timeoutMs = replica.timeoutMs(nowMs, this.#timeoutMs)
+      if (nowMs - replica.unitMs >= timeoutMs) this.#leave(replica, timeoutMs)
     }
-    const [lane] = this.#lanes
-    if (lane === undefined || !waiting.includes(lane) || this.#lanes.length > 1) return
+    const [replica] = this.#replicas
+    if (replica === undefined || !waiting.includes(replica) || this.#replicas.length > 1) return
     const other = this.#pickNext()
-    if (other === undefined || !this.#pace.mayHedge(lane.target, nowMs - lane.unitMs, other)) return
+    if (other === undefined || !this.#policy.mayHedge(replica.target, nowMs - replica.unitMs, other)) return
     // Hedges are rare and have reserved capacity, so they take no slot.
     this.#hedge = this.#ask(other, () => undefined)
   }
 
-  #leave(lane: Lane, waitedMs: number): void {
-    this.#patienceMs = Math.min(patienceMaxMs, 2 * this.#patienceMs)
-    lane.leave()
-    const text = `storage node ${lane.target.node} made no progress for ${waitedMs} ms: another replica is used`
-    this.failed(lane, new StoreError('TIMEOUT', text))
+  #leave(replica: ReplicaRead, waitedMs: number): void {
+    this.#timeoutMs = Math.min(timeoutMaxMs, 2 * this.#timeoutMs)
+    replica.leave()
+    const text = `storage node ${replica.target.node} made no progress for ${waitedMs} ms: another replica is used`
+    this.failed(replica, new StoreError('TIMEOUT', text))
   }
 
   /** After all replicas failed: backs off, fetches fresh locations and starts the next round. */
@@ -397,39 +397,39 @@ class ChunkRead implements LateRead {
     const { env, retryMs } = this.#deps
     const { chunk, signal } = this.#wanted
     const elapsedMs = env.clock.monotonicMs() - this.#movedMs
-    if ((!this.#hope && this.#round >= 2) || elapsedMs >= retryMs) {
-      throw lostError(chunk, this.#where, this.#hope, this.#last, this.#troubles().reasons)
+    if ((!this.#mayRecover && this.#round >= 2) || elapsedMs >= retryMs) {
+      throw lostError(chunk, this.#where, this.#mayRecover, this.#last, this.#failureLog().reasons)
     }
-    await sleep(env.clock, this.#pace.retries.delayMs(this.#round + 2, this.#last?.details.retryAfterMs), signal)
-    this.#where = await whereNow(this.#deps, chunk, signal)
+    await sleep(env.clock, this.#policy.retries.delayMs(this.#round + 2, this.#last?.details.retryAfterMs), signal)
+    this.#where = await fetchLocations(this.#deps, chunk, signal)
     if (this.#over) return
     this.#round++
-    this.#hope = false
+    this.#mayRecover = false
     this.#tried = []
     this.#unitMs = env.clock.monotonicMs()
     this.#next(this.#pickNext())
   }
 
-  #troubles(): Trouble {
-    this.#trouble ??= { reasons: new Map(), reported: new Set() }
-    return this.#trouble
+  #failureLog(): Failures {
+    this.#failures ??= { reasons: new Map(), reported: new Set() }
+    return this.#failures
   }
 
-  #gaveUp(): StoreError {
-    const { reasons } = this.#troubles()
-    for (const { target } of this.#lanes) {
+  #abortError(): StoreError {
+    const { reasons } = this.#failureLog()
+    for (const { target } of this.#replicas) {
       if (!reasons.has(target.node)) reasons.set(target.node, 'no answer yet')
     }
-    return gaveUp(this.#wanted.chunk, reasons, this.#wanted.signal)
+    return abortError(this.#wanted.chunk, reasons, this.#wanted.signal)
   }
 
   #end(error: StoreError | undefined): void {
     if (this.#over) return
     this.#over = true
     this.#stopListening()
-    this.#pace.forget(this)
-    for (const lane of this.#lanes) lane.leave()
-    this.#lanes = []
+    this.#policy.forget(this)
+    for (const replica of this.#replicas) replica.leave()
+    this.#replicas = []
     if (error === undefined) this.#resolve()
     else this.#reject(error)
   }

@@ -10,7 +10,7 @@
  */
 
 import { onAbort } from '../../base/async/on-abort.ts'
-import { pieceMemory, unwritten } from '../../wire/byte-pool.ts'
+import { pieceMemory, allocateUninitialized } from '../../wire/byte-pool.ts'
 import { sliceOfChunk, type Span } from '../../core/object/range.ts'
 import { asStoreError, StoreError } from '../../model/errors.ts'
 import { limits } from '../../model/limits.ts'
@@ -30,7 +30,7 @@ const aheadChunksFirst = 2
 /** Bytes in flight for a read without budget. A whole number of blocks. */
 const partBytes = 4 * limits.blockBytes
 /** Concurrent chunk reads when downloading into one buffer. */
-const wholeLanes = 6
+const wholeWorkers = 6
 
 export interface DownloadDeps extends ReadDeps {
   readonly budget: ByteBudget
@@ -332,9 +332,9 @@ async function downloadPart(deps: Reading, wanted: WantedSlice, callLimits: Call
 }
 
 /** Allocates one buffer. Throws INVALID_ARGUMENT if that fails. */
-function roomFor(bytes: number): Uint8Array {
+function allocateOutput(bytes: number): Uint8Array {
   try {
-    return unwritten(bytes)
+    return allocateUninitialized(bytes)
   } catch (error) {
     const text = `get: ${bytes} bytes do not fit into memory at once: read them as a stream, or a range of them`
     throw new StoreError('INVALID_ARGUMENT', text, { cause: error })
@@ -348,7 +348,7 @@ export async function downloadWhole(
   span: Span,
   callLimits: CallLimits,
 ): Promise<Uint8Array> {
-  const out = roomFor(span.end - span.start)
+  const out = allocateOutput(span.end - span.start)
   const deps = begin()
   let given = 0
   const read = ({ chunk, from, to, at }: WantedSlice, signal: AbortSignal): Promise<void> => {
@@ -385,13 +385,13 @@ async function readAll(
   const scope = new Scope(deps.env.clock, callLimits, 'get')
   const { signal } = scope
   const wanted = slicesOf(deps, opened, span, signal)
-  const lane = async (): Promise<void> => {
+  const worker = async (): Promise<void> => {
     for (let next = await wanted.next(); next.value !== undefined; next = await wanted.next()) {
       await read(next.value, signal)
     }
   }
   try {
-    await withSignal(Promise.all(Array.from({ length: wholeLanes }, lane)), signal)
+    await withSignal(Promise.all(Array.from({ length: wholeWorkers }, worker)), signal)
   } catch (error) {
     scope.abort(asStoreError(error, 'get'))
     throw error

@@ -24,10 +24,10 @@ export interface LocatedChunk extends KnownChunk {
   readonly candidates: readonly Candidate[]
 }
 
-export interface Whereabouts {
+export interface ChunkLocations {
   readonly candidates: readonly Candidate[]
   /** Meta reports the chunk as unrecoverable: no disk has an intact replica. */
-  readonly isRuined?: boolean
+  readonly isUnrecoverable?: boolean
 }
 
 /** Approximate size of a located chunk in memory. */
@@ -44,7 +44,7 @@ export function locate(ref: holdfast.v1.ChunkRef, targets: Targets): LocatedChun
 }
 
 /** True for transient failures. */
-export function mayComeBack(error: StoreError): boolean {
+export function isTransient(error: StoreError): boolean {
   return (
     error.code === 'UNAVAILABLE' ||
     error.code === 'TIMEOUT' ||
@@ -54,21 +54,21 @@ export function mayComeBack(error: StoreError): boolean {
 }
 
 /** True for failures of the disk or its node, as opposed to this chunk or overload. */
-export function isItsOwn(error: StoreError): boolean {
-  return mayComeBack(error) && error.code !== 'OVERLOADED'
+export function isDiskFailure(error: StoreError): boolean {
+  return isTransient(error) && error.code !== 'OVERLOADED'
 }
 
 const reasonChars = 120
 
-function told(reason: string | undefined): string {
+function reasonSuffix(reason: string | undefined): string {
   return reason === undefined ? '' : `: ${reason.slice(0, reasonChars)}`
 }
 
 /** The error for a cancelled or timed-out read. A timeout lists each node's failure, if there was any. */
-export function gaveUp(chunk: KnownChunk, reasons: ReadonlyMap<string, string>, signal: AbortSignal): StoreError {
+export function abortError(chunk: KnownChunk, reasons: ReadonlyMap<string, string>, signal: AbortSignal): StoreError {
   const reason = abortReason(signal)
   if (reason.code !== 'TIMEOUT' || reasons.size === 0) return reason
-  const why = [...reasons].map(([node, text]) => node + told(text)).join(', ')
+  const why = [...reasons].map(([node, text]) => node + reasonSuffix(text)).join(', ')
   return new StoreError(
     'UNAVAILABLE',
     `chunk ${formatChunkId(chunk.id)}: no node that holds a copy answers in time (${why}): allow more time or bring the nodes back`,
@@ -78,17 +78,18 @@ export function gaveUp(chunk: KnownChunk, reasons: ReadonlyMap<string, string>, 
 
 export function lostError(
   chunk: KnownChunk,
-  { candidates, isRuined }: Whereabouts,
-  hope: boolean,
+  { candidates, isUnrecoverable: isRuined }: ChunkLocations,
+  mayRecover: boolean,
   last: StoreError | undefined,
   reasons: ReadonlyMap<string, string>,
 ): StoreError {
   const known =
-    candidates.map(({ target, state }) => `${target.node} ${state}${told(reasons.get(target.node))}`).join(', ') ||
-    'none known'
+    candidates
+      .map(({ target, state }) => `${target.node} ${state}${reasonSuffix(reasons.get(target.node))}`)
+      .join(', ') || 'none known'
   const id = formatChunkId(chunk.id)
   // An unresponsive current replica means unavailable. Without one, the data is lost for now.
-  const away = hope && candidates.some(({ state }) => state === 'current')
+  const away = mayRecover && candidates.some(({ state }) => state === 'current')
   return new StoreError(
     away ? 'UNAVAILABLE' : 'DATA_LOST',
     away
@@ -99,11 +100,15 @@ export function lostError(
 }
 
 /** Fetches the current replicas from meta. CHANGED if the chunk is gone: its object was overwritten or deleted. */
-export async function whereNow(deps: ReplicaDeps, chunk: KnownChunk, signal: AbortSignal): Promise<Whereabouts> {
+export async function fetchLocations(
+  deps: ReplicaDeps,
+  chunk: KnownChunk,
+  signal: AbortSignal,
+): Promise<ChunkLocations> {
   try {
     const { chunk: ref, disks, ruined } = await deps.meta.call('statChunk', { id: chunk.id }, { signal })
     const candidates = ref === null || ref === undefined ? [] : locate(ref, targetsOf(disks)).candidates
-    return { candidates, isRuined: ruined }
+    return { candidates, isUnrecoverable: ruined }
   } catch (error) {
     const failure = asStoreError(error, 'find a chunk')
     if (failure.code !== 'NOT_FOUND') throw failure

@@ -11,16 +11,16 @@
  */
 
 import { IdleTimer } from '../../base/async/idle-timer.ts'
-import { PassingMap } from '../../base/churn-map.ts'
+import { ChurnMap } from '../../base/churn-map.ts'
 import { asStoreError, StoreError } from '../../model/errors.ts'
 import type { Env } from '../../ports/env.ts'
 import type { Duplex } from '../../ports/net.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import { storageMethods } from '../../wire/methods.ts'
 import { preferHosts } from './addresses.ts'
-import { Lapses } from '../call/timeout-queue.ts'
-import { answerMs, type PutAnnounced, PutLine } from './send-queue.ts'
-import { ReadPace } from './read-policy.ts'
+import { TimeoutQueue } from '../call/timeout-queue.ts'
+import { answerMs, type PutAnnounced, SendQueue } from './send-queue.ts'
+import { ReadPolicy } from './read-policy.ts'
 import { errorOfFailure } from '../call/remote-errors.ts'
 import type { Target } from './target.ts'
 import type { Trace } from '../call/trace.ts'
@@ -64,7 +64,7 @@ const idleMs = 60_000
  * Assumed minimum link rate when the node does not report received bytes. It delays detecting a hung node, at most
  * until the connection's keepalive fires. Slow replicas are replaced much sooner (write/write-policy.ts).
  */
-const lineBytesPerMs = 128
+const linkBytesPerMs = 128
 
 interface Operation {
   onReply(reply: holdfast.v1.ChunkReply): void
@@ -77,25 +77,25 @@ type ChunkStream = Duplex<holdfast.v1.ChunkRequest.$Properties, holdfast.v1.Chun
 class NodeLink {
   readonly address: string
   readonly #stream: ChunkStream
-  readonly #operations = new PassingMap<number, Operation>()
-  readonly #puts: PutLine
+  readonly #operations = new ChurnMap<number, Operation>()
+  readonly #puts: SendQueue
   #nextRequest = 1
   #closed: StoreError | undefined
   readonly #silence: IdleTimer
   #receivedBytes = 0
   /** Sent bytes that should have arrived, as of the last poll. */
   #arrivedBytes = 0
-  #lookedMs = 0
+  #polledMs = 0
   readonly #clock: Env['clock']
-  readonly #idle: Lapses<NodeLink>
+  readonly #idle: TimeoutQueue<NodeLink>
   answered = false
 
   /** `idle` watches the link while it has no operations. */
-  constructor(env: Env, address: string, idle: Lapses<NodeLink>) {
+  constructor(env: Env, address: string, idle: TimeoutQueue<NodeLink>) {
     this.address = address
     this.#clock = env.clock
     this.#idle = idle
-    this.#puts = new PutLine(
+    this.#puts = new SendQueue(
       env.clock,
       (message) => this.#stream.send(message),
       () => this.#stream.traffic().sentBytes ?? 0,
@@ -159,13 +159,13 @@ class NodeLink {
   #moves(): boolean {
     const { receivedBytes, sentBytes = 0, takenBytes } = this.#stream.traffic()
     const nowMs = this.#clock.monotonicMs()
-    const assumedBytes = Math.min(sentBytes, this.#arrivedBytes + lineBytesPerMs * (nowMs - this.#lookedMs))
+    const assumedBytes = Math.min(sentBytes, this.#arrivedBytes + linkBytesPerMs * (nowMs - this.#polledMs))
     const arrivedBytes = takenBytes ?? assumedBytes
     this.#puts.taken(arrivedBytes)
     const moves = receivedBytes !== this.#receivedBytes || arrivedBytes > this.#arrivedBytes
     this.#receivedBytes = receivedBytes
     this.#arrivedBytes = arrivedBytes
-    this.#lookedMs = nowMs
+    this.#polledMs = nowMs
     return moves
   }
 
@@ -182,7 +182,7 @@ class NodeLink {
     if (this.#operations.size === 0) {
       this.#idle.forget(this)
       this.#silence.start()
-      this.#lookedMs = this.#clock.monotonicMs()
+      this.#polledMs = this.#clock.monotonicMs()
     }
     const request = this.#nextRequest++
     this.#operations.set(request, operation)
@@ -238,7 +238,7 @@ class NodeLink {
 }
 
 /** One operation. It tries the node's addresses until one is reachable. */
-abstract class Asking implements Operation {
+abstract class NodeOperation implements Operation {
   readonly #streams: ChunkStreams
   readonly #target: Target
   readonly #receiver: { failed(error: StoreError): void }
@@ -291,7 +291,7 @@ abstract class Asking implements Operation {
   }
 
   /** Total bytes received on the operation's stream. */
-  get lineBytes(): number {
+  get streamBytes(): number {
     return this.#link?.receivedBytes ?? 0
   }
 
@@ -301,7 +301,7 @@ abstract class Asking implements Operation {
   }
 }
 
-class Reading extends Asking {
+class GetOperation extends NodeOperation {
   readonly #fields: holdfast.v1.Get.$Properties
   readonly #receiver: GetReceiver
 
@@ -323,7 +323,7 @@ class Reading extends Asking {
   }
 }
 
-class Storing extends Asking {
+class PutOperation extends NodeOperation {
   readonly #begin: PutAnnounced
   readonly #bytes: Uint8Array
   readonly #receiver: PutReceiver
@@ -354,11 +354,11 @@ class Storing extends Asking {
 
 /** All streams of one client. */
 export class ChunkStreams {
-  readonly pace: ReadPace
+  readonly readPolicy: ReadPolicy
   readonly #env: Env
   readonly #hosts: ReadonlySet<string>
   readonly #links = new Map<string, NodeLink>()
-  readonly #idle: Lapses<NodeLink>
+  readonly #idle: TimeoutQueue<NodeLink>
   /** Which of a node's addresses works, by node id. */
   readonly #choice = new Map<string, number>()
   #closed = false
@@ -366,9 +366,9 @@ export class ChunkStreams {
   /** `hosts`: hosts of the client's seeds, whose addresses are tried first. `zone`: the client's zone, if known. */
   constructor(env: Env, hosts: ReadonlySet<string> = new Set(), zone = '') {
     this.#env = env
-    this.pace = new ReadPace(env, zone)
+    this.readPolicy = new ReadPolicy(env, zone)
     this.#hosts = hosts
-    this.#idle = new Lapses<NodeLink>(
+    this.#idle = new TimeoutQueue<NodeLink>(
       env.clock,
       () => idleMs,
       (link) => {
@@ -407,17 +407,17 @@ export class ChunkStreams {
 
   /** Stores one chunk on one disk. The bytes must not change until the put ends. */
   put(target: Target, fields: PutFields, bytes: Uint8Array, receiver: PutReceiver): { cancel(): void } {
-    return new Storing(this, target, fields, bytes, receiver).start()
+    return new PutOperation(this, target, fields, bytes, receiver).start()
   }
 
   /** Reads a range of one chunk from one disk. */
-  get(target: Target, fields: GetFields, receiver: GetReceiver): { cancel(): void; readonly lineBytes: number } {
-    return new Reading(this, target, fields, receiver).start()
+  get(target: Target, fields: GetFields, receiver: GetReceiver): { cancel(): void; readonly streamBytes: number } {
+    return new GetOperation(this, target, fields, receiver).start()
   }
 
   close(): void {
     this.#closed = true
-    this.pace.close()
+    this.readPolicy.close()
     for (const link of this.#links.values()) link.close()
     this.#links.clear()
     this.#idle.close()

@@ -27,7 +27,7 @@ const overloadMs = 1_000
 const boundsMs: readonly number[] = Array.from({ length: 74 }, (_, i) => 0.1 * 1.2 ** i)
 
 /** The latency after which a request of one kind counts as slow. */
-export class LateTime {
+export class SlowThreshold {
   #window = new Histogram(boundsMs)
   #size = firstWindow
   #lateMs = startMs

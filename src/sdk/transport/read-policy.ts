@@ -8,10 +8,10 @@
 import { Semaphore } from '../../base/async/semaphore.ts'
 import { limits } from '../../model/limits.ts'
 import type { Env } from '../../ports/env.ts'
-import { HedgeBudget, LateTime } from './hedging.ts'
-import { Lapses } from '../call/timeout-queue.ts'
+import { HedgeBudget, SlowThreshold } from './hedging.ts'
+import { TimeoutQueue } from '../call/timeout-queue.ts'
 import { type Candidate, ReplicaChoice } from './replica-choice.ts'
-import { RetryPace } from '../call/retry.ts'
+import { RetryPolicy } from '../call/retry.ts'
 import type { Target } from './target.ts'
 
 /** Interval between checks of a slow read. */
@@ -23,51 +23,51 @@ const nodeReadsMax = limits.streamOperationsMax - limits.streamPutsMax - hedgedM
 const smallBytes = 64 * 1024
 
 /** A read that is notified when it is slow. */
-export interface LateRead {
+export interface WatchedRead {
   readonly kind: number
   late(): void
 }
 
 /** Reads of about the same size and distance. */
 interface Kind {
-  readonly time: LateTime
-  readonly watched: Lapses<LateRead>
+  readonly time: SlowThreshold
+  readonly watched: TimeoutQueue<WatchedRead>
 }
 
-export class ReadPace {
+export class ReadPolicy {
   readonly choice: ReplicaChoice
   readonly budget = new HedgeBudget()
   /** Shared, so that many reads of unavailable chunks do not all retry at once. */
-  readonly retries: RetryPace
+  readonly retries: RetryPolicy
   /** Read slots by node, so that a hung node does not block reads from others. */
-  readonly #places = new Map<string, Semaphore>()
+  readonly #slots = new Map<string, Semaphore>()
   readonly #clock: Env['clock']
   readonly #kinds: readonly Kind[]
-  readonly #late: Lapses<LateRead>
+  readonly #late: TimeoutQueue<WatchedRead>
 
   /** `zone`: the client's zone; empty when unknown. */
   constructor(env: Pick<Env, 'clock' | 'entropy'>, zone: string) {
     this.#clock = env.clock
     this.choice = new ReplicaChoice(env, zone)
-    this.retries = new RetryPace(env.entropy)
-    const tell = (read: LateRead): void => read.late()
+    this.retries = new RetryPolicy(env.entropy)
+    const tell = (read: WatchedRead): void => read.late()
     this.#kinds = Array.from({ length: 4 }, () => {
-      const time = new LateTime()
-      return { time, watched: new Lapses<LateRead>(env.clock, () => time.lateMs, tell) }
+      const time = new SlowThreshold()
+      return { time, watched: new TimeoutQueue<WatchedRead>(env.clock, () => time.lateMs, tell) }
     })
-    this.#late = new Lapses<LateRead>(env.clock, () => againMs, tell)
+    this.#late = new TimeoutQueue<WatchedRead>(env.clock, () => againMs, tell)
   }
 
   nowMs(): number {
     return this.#clock.monotonicMs()
   }
 
-  placesAt({ node }: Target): Semaphore {
-    const known = this.#places.get(node)
+  slotsAt({ node }: Target): Semaphore {
+    const known = this.#slots.get(node)
     if (known !== undefined) return known
-    const places = new Semaphore(nodeReadsMax)
-    this.#places.set(node, places)
-    return places
+    const slots = new Semaphore(nodeReadsMax)
+    this.#slots.set(node, slots)
+    return slots
   }
 
   /** The kind of a read of `bytes` that asks `target` first. */
@@ -75,28 +75,28 @@ export class ReadPace {
     return (bytes <= smallBytes ? 0 : 1) + (this.choice.isFar(target) ? 2 : 0)
   }
 
-  #kind(read: LateRead): Kind {
+  #kind(read: WatchedRead): Kind {
     return this.#kinds[read.kind] as Kind
   }
 
   /** Starts the timer for the read's next unit. */
-  watch(read: LateRead): void {
+  watch(read: WatchedRead): void {
     this.#late.forget(read)
     this.#kind(read).watched.watch(read)
   }
 
   /** Notifies an already slow read again after `againMs`. */
-  watchOn(read: LateRead): void {
+  watchOn(read: WatchedRead): void {
     this.#late.watch(read)
   }
 
-  forget(read: LateRead): void {
+  forget(read: WatchedRead): void {
     this.#late.forget(read)
     this.#kind(read).watched.forget(read)
   }
 
   /** Records the latency of one unit. */
-  observe(read: LateRead, tookMs: number): void {
+  observe(read: WatchedRead, tookMs: number): void {
     this.#kind(read).time.observe(tookMs)
     this.retries.succeeded()
   }

@@ -25,7 +25,7 @@ const newest = 0.2
 const fadeMs = 5_000
 const farFactor = 2
 /** Loads within this ratio count as equal. Otherwise a marginally faster disk would get every read. */
-const clearly = 1.25
+const loadMargin = 1.25
 /** Reads within `togetherMs` of each other share a disk, unless it has `togetherMax` more units queued than another. */
 const togetherMs = 0.2
 const togetherMax = 12
@@ -34,14 +34,14 @@ const weightBytes = 256 * 1024
 const probeMinMs = 100
 const probeMaxMs = 5_000
 
-interface Seen {
+interface DiskStats {
   /** Milliseconds for a unit of work. */
   costMs: number
   costAtMs: number
   /** Outstanding units of work. */
   waiting: number
   heardMs: number
-  away: boolean
+  unavailable: boolean
   /** A probe is in flight. */
   probing: boolean
   probeAtMs: number
@@ -67,10 +67,10 @@ function rankOf({ target, state }: Candidate, away: boolean): number {
 export class ReplicaChoice {
   readonly #env: Pick<Env, 'clock' | 'entropy'>
   readonly #zone: string
-  readonly #disks = new Map<number, Seen>()
+  readonly #disks = new Map<number, DiskStats>()
   /** Average latency per unit of work across all disks. */
   #usualMs = 1
-  #awayCount = 0
+  #unavailableCount = 0
   #heardMs = Number.NEGATIVE_INFINITY
   /** Where the last read went, and when. */
   #last = { disk: -1, atMs: Number.NEGATIVE_INFINITY }
@@ -81,15 +81,15 @@ export class ReplicaChoice {
     this.#zone = zone
   }
 
-  #seen(target: Target): Seen {
+  #seen(target: Target): DiskStats {
     const known = this.#disks.get(target.disk)
     if (known !== undefined) return known
-    const seen: Seen = {
+    const seen: DiskStats = {
       costMs: this.#usualMs,
       costAtMs: this.#env.clock.monotonicMs(),
       waiting: 0,
       heardMs: Number.NEGATIVE_INFINITY,
-      away: false,
+      unavailable: false,
       probing: false,
       probeAtMs: 0,
       failures: 0,
@@ -104,7 +104,7 @@ export class ReplicaChoice {
   }
 
   /** The disk's latency per unit of work, decayed towards the average. */
-  #cost({ costMs, costAtMs }: Seen, nowMs: number): number {
+  #cost({ costMs, costAtMs }: DiskStats, nowMs: number): number {
     return this.#usualMs + (costMs - this.#usualMs) * 2 ** ((costAtMs - nowMs) / fadeMs)
   }
 
@@ -119,7 +119,7 @@ export class ReplicaChoice {
     let best: Candidate[] = []
     for (const candidate of candidates) {
       const { disk } = candidate.target
-      const rank = rankOf(candidate, this.#awayCount > 0 && this.isAway(candidate.target))
+      const rank = rankOf(candidate, this.#unavailableCount > 0 && this.isUnavailable(candidate.target))
       if (rank > lowest || tried.includes(disk)) continue
       if (rank < lowest) best = []
       lowest = rank
@@ -141,7 +141,7 @@ export class ReplicaChoice {
     const last = candidates.find(({ target }) => target.disk === this.#last.disk)
     if (last === undefined) return undefined
     const seen = this.#seen(last.target)
-    if (this.#cost(seen, nowMs) > clearly * this.#usualMs) return undefined
+    if (this.#cost(seen, nowMs) > loadMargin * this.#usualMs) return undefined
     const mayTake = ({ target }: Candidate): boolean => seen.waiting <= this.#seen(target).waiting + togetherMax
     return candidates.every(mayTake) ? last : undefined
   }
@@ -152,7 +152,7 @@ export class ReplicaChoice {
     const draw = Math.floor(this.#env.entropy.unit() * firsts.length * left)
     const one = firsts[Math.floor(draw / left)] as Candidate
     const other = best.filter((candidate) => candidate !== one)[draw % left] as Candidate
-    return clearly * this.#load(other.target, nowMs) < this.#load(one.target, nowMs) ? other : one
+    return loadMargin * this.#load(other.target, nowMs) < this.#load(one.target, nowMs) ? other : one
   }
 
   /** Records a sent read of `weight` units. `over` must follow. */
@@ -179,42 +179,42 @@ export class ReplicaChoice {
     const seen = this.#seen(target)
     seen.heardMs = nowMs
     this.#heardMs = nowMs
-    if (!seen.away) return
-    seen.away = false
+    if (!seen.unavailable) return
+    seen.unavailable = false
     seen.failures = 0
-    this.#awayCount--
+    this.#unavailableCount--
   }
 
-  isAway(target: Target): boolean {
-    return this.#disks.get(target.disk)?.away === true
+  isUnavailable(target: Target): boolean {
+    return this.#disks.get(target.disk)?.unavailable === true
   }
 
-  #leave(seen: Seen): void {
-    if (seen.away) return
-    seen.away = true
-    this.#awayCount++
+  #markUnavailable(seen: DiskStats): void {
+    if (seen.unavailable) return
+    seen.unavailable = true
+    this.#unavailableCount++
   }
 
   /** True for a replica that is expected to answer at once. */
   isGood(candidate: Candidate): boolean {
-    return rankOf(candidate, this.isAway(candidate.target)) < 2
+    return rankOf(candidate, this.isUnavailable(candidate.target)) < 2
   }
 
   /** Marks the disk of a slow read unavailable if it has sent nothing since `askedMs`. */
   late(target: Target, askedMs: number): void {
     const seen = this.#seen(target)
-    if (seen.heardMs < askedMs) this.#leave(seen)
+    if (seen.heardMs < askedMs) this.#markUnavailable(seen)
   }
 
   /** True when only this disk is silent, not the whole cluster or the client's network. */
   isAlone(target: Target, withinMs: number): boolean {
-    return this.isAway(target) && this.#env.clock.monotonicMs() - this.#heardMs < withinMs
+    return this.isUnavailable(target) && this.#env.clock.monotonicMs() - this.#heardMs < withinMs
   }
 
   /** Records a failure of the disk or its node. */
   failed(target: Target): void {
     const seen = this.#seen(target)
-    this.#leave(seen)
+    this.#markUnavailable(seen)
     seen.probeAtMs = this.#env.clock.monotonicMs() + Math.min(probeMaxMs, probeMinMs * 2 ** seen.failures)
     seen.failures = Math.min(seen.failures + 1, 16)
   }
@@ -222,7 +222,7 @@ export class ReplicaChoice {
   /** Claims the probe of an unavailable disk. False while one is in flight or it is too early. */
   mayProbe(target: Target): boolean {
     const seen = this.#seen(target)
-    if (!seen.away || seen.probing || this.#env.clock.monotonicMs() < seen.probeAtMs) return false
+    if (!seen.unavailable || seen.probing || this.#env.clock.monotonicMs() < seen.probeAtMs) return false
     seen.probing = true
     return true
   }
@@ -233,7 +233,7 @@ export class ReplicaChoice {
 
   /** Claims the probe of an unavailable replica, if one is due. */
   toProbe(candidates: readonly Candidate[]): Target | undefined {
-    if (this.#awayCount === 0) return undefined
+    if (this.#unavailableCount === 0) return undefined
     return candidates.find(({ target, state }) => state === 'current' && this.mayProbe(target))?.target
   }
 }

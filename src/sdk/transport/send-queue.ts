@@ -7,12 +7,12 @@
  * slow disk.
  */
 
-import { PassingMap } from '../../base/churn-map.ts'
-import { Line, type Place } from '../../base/line.ts'
+import { ChurnMap } from '../../base/churn-map.ts'
+import { LinkedQueue, type QueueNode } from '../../base/line.ts'
 import { limits } from '../../model/limits.ts'
 import type { Clock } from '../../ports/clock.ts'
 import type { holdfast } from '../../wire/messages.ts'
-import { Lapses } from '../call/timeout-queue.ts'
+import { TimeoutQueue } from '../call/timeout-queue.ts'
 
 export const answerMs = 6_000
 
@@ -33,12 +33,12 @@ interface Sending {
   endBytes: number
 }
 
-export class PutLine {
+export class SendQueue {
   readonly #send: (message: holdfast.v1.ChunkRequest.$Properties) => boolean
-  readonly #line = new Line<Sending>()
-  readonly #open = new PassingMap<number, Place<Sending>>()
+  readonly #queue = new LinkedQueue<Sending>()
+  readonly #open = new ChurnMap<number, QueueNode<Sending>>()
   readonly #sentBytes: () => number
-  readonly #unanswered: Lapses<number>
+  readonly #unanswered: TimeoutQueue<number>
   /** Puts started and not finished. */
   #begun = 0
   #writable = true
@@ -54,29 +54,29 @@ export class PutLine {
   ) {
     this.#send = send
     this.#sentBytes = sentBytes
-    this.#unanswered = new Lapses<number>(clock, () => answerMs, late)
+    this.#unanswered = new TimeoutQueue<number>(clock, () => answerMs, late)
   }
 
   push(request: number, begin: PutAnnounced, bytes: Uint8Array): void {
-    this.#open.set(request, this.#line.push({ request, begin, bytes, at: -1, endBytes: 0 }))
-    this.#pump()
+    this.#open.set(request, this.#queue.push({ request, begin, bytes, at: -1, endBytes: 0 }))
+    this.#flush()
   }
 
   /** The put was answered or cancelled. */
   over(request: number): void {
-    const place = this.#open.get(request)
-    if (place === undefined) return
+    const node = this.#open.get(request)
+    if (node === undefined) return
     this.#open.delete(request)
-    this.#line.remove(place)
+    this.#queue.remove(node)
     this.#unanswered.forget(request)
-    if (place.item.at < 0) return
+    if (node.item.at < 0) return
     this.#begun--
-    this.#pump()
+    this.#flush()
   }
 
   drained(): void {
     this.#writable = true
-    this.#pump()
+    this.#flush()
   }
 
   /** Stream offset after the put's last byte; 0 until that is sent. */
@@ -97,9 +97,9 @@ export class PutLine {
     this.#unanswered.close()
   }
 
-  #pump(): void {
+  #flush(): void {
     while (this.#writable) {
-      const head = this.#line.peek()
+      const head = this.#queue.peek()
       if (head === undefined) return
       if (head.at < 0) {
         if (this.#begun >= limits.streamPutsMax) return
@@ -112,7 +112,7 @@ export class PutLine {
         this.#writable = this.#send({ request: head.request, putData: { data } })
       }
       if (head.at < head.bytes.length) continue
-      this.#line.shift()
+      this.#queue.shift()
       head.endBytes = this.#sentBytes()
       this.#unanswered.watch(head.request)
     }

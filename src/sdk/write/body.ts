@@ -108,7 +108,7 @@ function openOnce(stream: StreamBody): void {
   opened.add(stream)
 }
 
-async function letGo(stream: object): Promise<void> {
+async function closeStream(stream: object): Promise<void> {
   if ('destroy' in stream && typeof stream.destroy === 'function') stream.destroy()
   else if (isWebStream(stream)) await readWeb(stream).return?.()
   else if ('return' in stream && typeof stream.return === 'function') await stream.return()
@@ -122,7 +122,7 @@ export function closeUnread(body: unknown): void {
   if (typeof body !== 'object' || body === null || isBlob(body) || !isOneShot(body) || opened.has(body)) return
   holdBody(body as Body)
   opened.add(body)
-  letGo(body).catch(() => undefined) // the put reports its own failure
+  closeStream(body).catch(() => undefined) // the put reports its own failure
 }
 
 /** True for a supported body type. Reads nothing. */
@@ -200,7 +200,7 @@ const growth = 8
  * Accumulates one chunk. The buffer grows on demand unless a full chunk is `expected`, because most streams are much
  * shorter than a chunk and thousands are read at once.
  */
-class Gathering {
+class ChunkBuffer {
   readonly #pool: BufferPool
   readonly #want: number
   readonly #expected: boolean
@@ -230,7 +230,7 @@ class Gathering {
   }
 
   /** Records that `bytes` were written into the space from `roomFor`. */
-  came(bytes: number): void {
+  advance(bytes: number): void {
     if (!(Number.isInteger(bytes) && bytes >= 0 && bytes <= this.#room)) throw wrongFill(bytes, this.#room)
     this.length += bytes
     this.#room = 0
@@ -265,14 +265,14 @@ function gather(
       if (ended) return undefined
       const beyond = size !== undefined && offset >= size
       const expected = size === undefined ? offset > 0 : !beyond
-      const chunk = new Gathering(pool, nextChunkBytes(offset, size, chunkBytes), expected)
+      const chunk = new ChunkBuffer(pool, nextChunkBytes(offset, size, chunkBytes), expected)
       const roomFor: RoomFor = (bytes) => chunk.roomFor(bytes)
       // One byte beyond the declared size is enough to reject the body.
       while (!ended && !chunk.isFull && !(beyond && chunk.length > 0)) {
         waiting = true
         const got = await read(roomFor)
         waiting = false
-        chunk.came(got)
+        chunk.advance(got)
         ended = got === 0
       }
       offset += chunk.length
@@ -372,11 +372,11 @@ export function openBody(body: Body, pool: BufferPool, chunkBytes: number, size:
     if (typeof content === 'object' && content !== null) {
       stream = isBlob(content) ? content.stream() : content
       const { read, close } = openStream(stream as StreamBody)
-      const readOrSay: ReadInto = (roomFor) =>
+      const readWrappingErrors: ReadInto = (roomFor) =>
         read(roomFor).catch((error: unknown) => {
           throw sourceError(error, stream)
         })
-      return gather(readOrSay, close, pool, chunkBytes, size)
+      return gather(readWrappingErrors, close, pool, chunkBytes, size)
     }
   } catch (error) {
     throw sourceError(error, stream)

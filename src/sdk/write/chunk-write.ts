@@ -24,10 +24,10 @@ import { countZones, type Placements, roomAdvice } from './placements.ts'
 import { abortReason, sleep } from '../call/scope.ts'
 import type { Target } from '../transport/target.ts'
 import type { Trace } from '../call/trace.ts'
-import type { LateWrite, WritePace } from './write-policy.ts'
+import type { WatchedWrite, WritePolicy } from './write-policy.ts'
 
 /** How long a write with concern `all` searches for a replacement disk when no node is expected back. */
-const allPatienceMs = 5_000
+const writeAllTimeoutMs = 5_000
 /** Attempts on an overloaded target before it is replaced. */
 const overloadTries = 6
 /** Retry delay for an overloaded node that suggests none. */
@@ -38,7 +38,7 @@ export interface WriteDeps {
   readonly env: Env
   readonly streams: ChunkStreams
   readonly placements: Placements
-  readonly writes: WritePace
+  readonly writes: WritePolicy
   /** How long a write looks for targets before it fails. */
   readonly retryMs: number
 }
@@ -68,12 +68,12 @@ export interface Ack {
 }
 
 /** An unacknowledged write to one target. */
-interface Copy {
+interface PendingReplica {
   readonly target: Target
   readonly askedMs: number
   tries: number
   /** A replacement was requested. This replica still counts if it finishes first. */
-  isLate: boolean
+  isSlow: boolean
   cancel: () => void
 }
 
@@ -87,7 +87,7 @@ function isMisaddressed({ addressProblem = '' }: Target, { code }: StoreError): 
   return code === 'NOT_FOUND' || (addressProblem !== '' && code !== 'NO_SPACE' && code !== 'OVERLOADED')
 }
 
-export class ChunkWrite implements LateWrite {
+export class ChunkWrite implements WatchedWrite {
   readonly length: number
   /** Acknowledgements that the write concern requires. */
   readonly needed: number
@@ -99,7 +99,7 @@ export class ChunkWrite implements LateWrite {
   readonly #startMs: number
   readonly #acks: Ack[] = []
   /** By disk. Abandoned stragglers remain listed. */
-  readonly #open = new Map<number, Copy>()
+  readonly #open = new Map<number, PendingReplica>()
   readonly #failed = new Set<number>()
   /** Disks whose failure may be transient. A wrong address is not, so the write does not wait for it. */
   readonly #mayRecover = new Set<number>()
@@ -147,7 +147,7 @@ export class ChunkWrite implements LateWrite {
       for (const target of targets) this.#ask(target)
       deps.writes.began(this)
     }
-    this.#look()
+    this.#checkDone()
   }
 
   /**
@@ -215,18 +215,18 @@ export class ChunkWrite implements LateWrite {
   }
 
   #ask(target: Target): void {
-    const copy: Copy = {
+    const copy: PendingReplica = {
       target,
       askedMs: this.#deps.env.clock.monotonicMs(),
       tries: 0,
-      isLate: false,
+      isSlow: false,
       cancel: () => undefined,
     }
     this.#open.set(target.disk, copy)
     this.#send(copy)
   }
 
-  #send(copy: Copy): void {
+  #send(copy: PendingReplica): void {
     copy.tries++
     const put = this.#deps.streams.put(copy.target, this.fields, this.#bytes, {
       stored: (done) => this.#onStored(copy, done),
@@ -241,7 +241,7 @@ export class ChunkWrite implements LateWrite {
     return new StoreError('INTERNAL', `storage node ${target.node} acknowledged a different chunk from the one sent`)
   }
 
-  #onStored(copy: Copy, done: holdfast.v1.PutDone): void {
+  #onStored(copy: PendingReplica, done: holdfast.v1.PutDone): void {
     const { target, askedMs } = copy
     const wrong = this.#mismatch(target, done)
     if (wrong !== undefined) {
@@ -252,10 +252,10 @@ export class ChunkWrite implements LateWrite {
     writes.stored(this, target.disk, env.clock.monotonicMs() - askedMs)
     this.#open.delete(target.disk)
     this.#acks.push({ target, generation: done.generation })
-    this.#look()
+    this.#checkDone()
   }
 
-  #onFailed(copy: Copy, error: StoreError): void {
+  #onFailed(copy: PendingReplica, error: StoreError): void {
     const { target, tries } = copy
     const { env, writes } = this.#deps
     this.tainted = true
@@ -271,7 +271,7 @@ export class ChunkWrite implements LateWrite {
     const isUnleased = error.code === 'FENCED' && ++this.#unleased >= this.needed
     if (error.code === 'CONFLICT' || error.code === 'INVALID_ARGUMENT' || isUnleased) {
       this.#fail(error)
-      this.#look()
+      this.#checkDone()
       return
     }
     this.#failed.add(target.disk)
@@ -285,11 +285,11 @@ export class ChunkWrite implements LateWrite {
     this.fields.trace.noteFailure?.(`${target.node} at ${this.#deps.streams.addressOf(target)}: ${message}`)
     env.log.debug('chunk target failed', { node: target.node, disk: target.disk, code, reason: message })
     if (!this.#isNamed) this.#replace(target, error)
-    this.#look()
+    this.#checkDone()
   }
 
   /** Settles when nothing is pending. */
-  #look(): void {
+  #checkDone(): void {
     if (this.#over) return
     this.#checkMet()
     const isDone = this.#isMet && this.#acks.length >= this.#options.copies
@@ -325,18 +325,18 @@ export class ChunkWrite implements LateWrite {
   /** Called by the write policy when replicas take longer than usual. */
   late(): void {
     const { copies, keepStragglers } = this.#options
-    this.#look()
+    this.#checkDone()
     if (this.#over) return
     // The write lacks only a second zone. The leader may know by now that it is down.
     if (!this.#isMet && this.suffices(this.#acks)) this.#deps.placements.refreshZones(copies)
     if (this.#isMet && keepStragglers?.() === false) {
-      this.giveUpStragglers()
+      this.abandonStragglers()
       return
     }
     if (!this.#isNamed && (this.#acks.length > 0 || copies === 1)) {
       for (const copy of this.#open.values()) {
-        if (copy.isLate || !this.#deps.writes.mayReplace(this, copy.target.disk, copy.askedMs)) continue
-        copy.isLate = true
+        if (copy.isSlow || !this.#deps.writes.mayReplace(this, copy.target.disk, copy.askedMs)) continue
+        copy.isSlow = true
         this.#replace(copy.target, undefined)
       }
     }
@@ -344,7 +344,7 @@ export class ChunkWrite implements LateWrite {
   }
 
   /** Once the concern is met, cancels the unacknowledged writes and avoids their disks for a while. */
-  giveUpStragglers(): void {
+  abandonStragglers(): void {
     if (!this.#isMet) return
     for (const disk of this.#open.keys()) this.#deps.writes.avoid(disk)
     this.#settle()
@@ -357,14 +357,14 @@ export class ChunkWrite implements LateWrite {
       .catch((error: unknown) => this.#fail(asStoreError(error, 'store a chunk')))
       .finally(() => {
         this.#searches--
-        this.#look()
+        this.#checkDone()
       })
       .catch((error: unknown) => this.#deps.env.log.error('chunk write bookkeeping failed', { reason: String(error) }))
   }
 
   /** Replicas still needed beyond those acknowledged or on schedule. */
   get #lacking(): number {
-    const expected = [...this.#acks, ...[...this.#open.values()].filter(({ isLate }) => !isLate)]
+    const expected = [...this.#acks, ...[...this.#open.values()].filter(({ isSlow: isLate }) => !isLate)]
     const hasRoom = this.#acks.length + this.#open.size < limits.replicasMax
     return Math.max(this.#options.copies - expected.length, hasRoom ? this.#zonesLacking(expected) : 0)
   }
@@ -388,9 +388,9 @@ export class ChunkWrite implements LateWrite {
       }
       // Keep waiting if the target is only slow, or if the remaining targets can meet the concern.
       if (reason === undefined || this.#isMet || this.suffices([...this.#acks, ...this.#open.values()])) return
-      const patienceMs = concern === 'all' && away < this.#lacking ? Math.min(allPatienceMs, retryMs) : retryMs
+      const timeoutMs = concern === 'all' && away < this.#lacking ? Math.min(writeAllTimeoutMs, retryMs) : retryMs
       const isHopeless = away === 0 && this.#mayRecover.size === 0 && this.#open.size === 0
-      if (isHopeless || env.clock.monotonicMs() - sinceMs >= patienceMs) throw this.#noPlacement(target, reason)
+      if (isHopeless || env.clock.monotonicMs() - sinceMs >= timeoutMs) throw this.#noPlacement(target, reason)
       await sleep(env.clock, 100 + env.entropy.unit() * 200 * round, signal)
       if (round >= 2) this.#failed.clear()
     }

@@ -16,13 +16,13 @@ import { objectOf } from '../entries.ts'
 import type { Leases, LeaseUse } from './leases.ts'
 import { checkedWrite, checkOperations, conditionOf, removalOrCopyOf } from '../call/validate.ts'
 import { Preflight } from './preflight.ts'
-import type { PutTurn } from './put-limiter.ts'
+import type { PutSlot } from './put-limiter.ts'
 import { SharedCommits } from './shared-commits.ts'
 import type { CommitOperation, PutResult } from '../api/types.ts'
 import type { Call } from '../call/trace.ts'
 import {
   chunksOfPut,
-  startingOver,
+  restartIfFenced,
   tooManyTogether,
   Upload,
   type UploadDeps,
@@ -48,7 +48,7 @@ function isEmpty({ put: { body, size } }: PutOperation): boolean {
 
 export class Commits {
   readonly #deps: UploadDeps
-  readonly #places = new Semaphore(commitsMax)
+  readonly #slots = new Semaphore(commitsMax)
   readonly #shared: SharedCommits
   readonly #nothing: Uploaded
   /** Commits in progress, from their first byte to their reply. */
@@ -57,7 +57,7 @@ export class Commits {
 
   constructor(deps: UploadDeps) {
     this.#deps = deps
-    this.#shared = new SharedCommits(deps, this.#places)
+    this.#shared = new SharedCommits(deps, this.#slots)
     this.#nothing = uploadedNothing(deps.env)
     this.#preflight = new Preflight(deps.meta, deps.chunkBytes)
   }
@@ -75,21 +75,21 @@ export class Commits {
     checkOperations(operations)
     const bodies = operations.flatMap((operation) => ('put' in operation ? [operation.put.body] : []))
     bodies.forEach(holdBody)
-    const turn = await this.#deps.turns.begin(bodies, call.signal).catch(neverBegun)
+    const slot = await this.#deps.turns.begin(bodies, call.signal).catch(neverBegun)
     this.#running++
     try {
-      const commit = (): Promise<(PutResult | undefined)[]> => this.#commitOnce(operations, call, turn)
-      return await (bodies.every(isReplayable) ? startingOver(this.#deps.env, commit) : commit())
+      const commit = (): Promise<(PutResult | undefined)[]> => this.#commitOnce(operations, call, slot)
+      return await (bodies.every(isReplayable) ? restartIfFenced(this.#deps.env, commit) : commit())
     } finally {
       this.#running--
-      turn.end()
+      slot.end()
     }
   }
 
   async #commitOnce(
     operations: readonly CommitOperation[],
     call: Call,
-    turn: PutTurn,
+    slot: PutSlot,
   ): Promise<(PutResult | undefined)[]> {
     const { env, leases, chunkBytes } = this.#deps
     const commitId = toHex(env.entropy.bytes(16))
@@ -121,7 +121,7 @@ export class Commits {
             size: put.size,
             chunksMax,
             admit: (bytes) => this.#preflight.admit(operation, bytes, operations, call),
-            sourced: (chunk) => turn.sourced(chunk),
+            sourced: (chunk) => slot.sourced(chunk),
             onProgress: put.onProgress,
             ...checkedWrite(put),
             ...call,
@@ -181,17 +181,17 @@ export class Commits {
       tell('definite')
     }
     const pages = upload?.stagedPages ?? 0
-    const patience = pages > quickPages ? { attemptMs: pages * pageMs } : {}
+    const attemptLimit = pages > quickPages ? { attemptMs: pages * pageMs } : {}
     const send = async (): Promise<holdfast.v1.CommitReply> => {
       const request = {
         commitId,
         lease: upload?.lease ?? 0,
         operations: operations.map((operation) => wireOperation(operation, uploads.get(operation))),
       }
-      const release = await this.#places.acquire(1, call.signal)
+      const release = await this.#slots.acquire(1, call.signal)
       tell('unknown')
       try {
-        return await this.#deps.meta.call('commit', request, { ...call, ...patience })
+        return await this.#deps.meta.call('commit', request, { ...call, ...attemptLimit })
       } catch (error) {
         tell(asStoreError(error, 'commit').outcome)
         throw error

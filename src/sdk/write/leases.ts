@@ -26,15 +26,15 @@ const aheadIds = 16_384
  */
 const ageMaxMs = 10 * 60_000
 
-interface Held {
+interface LeaseState {
   readonly id: number
   next: number
   readonly end: number
   /** Ids reserved by uploads and not yet taken. */
-  promised: number
+  reserved: number
   readonly grantedMs: number
   renewedMs: number
-  lifeMs: number
+  ttlMs: number
   users: number
   used: boolean
   retired: boolean
@@ -57,12 +57,12 @@ export interface LeaseUse {
 export class Leases {
   readonly #env: Env
   readonly #meta: MetaCaller
-  readonly #held = new Set<Held>()
+  readonly #held = new Set<LeaseState>()
   readonly #lifetime: Scope
   readonly #releases = new Set<Promise<void>>()
   #fetching: Promise<void> | undefined
   /** Latest failure of the lease request in progress. */
-  #obstacle: StoreError | undefined
+  #lastFailure: StoreError | undefined
 
   constructor(env: Env, meta: MetaCaller) {
     this.#env = env
@@ -73,11 +73,11 @@ export class Leases {
   /** Opens the ids of one upload, which takes at most `ids` before calling `turnPage`. */
   async open(signal: AbortSignal, ids: number = limits.pageChunksMax): Promise<LeaseUse> {
     let held = await this.#acquire(ids, signal)
-    let promised = ids
+    let reserved = ids
     const all = [held]
     const giveBack = (): void => {
-      held.promised -= promised
-      promised = 0
+      held.reserved -= reserved
+      reserved = 0
     }
     return {
       get lease() {
@@ -95,9 +95,9 @@ export class Leases {
             outcome: 'definite',
           })
         }
-        if (promised > 0) {
-          promised--
-          held.promised--
+        if (reserved > 0) {
+          reserved--
+          held.reserved--
         }
         held.used = true
         return held.next++
@@ -105,12 +105,12 @@ export class Leases {
       turnPage: async (pageSignal) => {
         giveBack()
         // Keep the current lease while it lasts. Before cluster version 2 an upload cannot change leases.
-        if (this.#lasts(held, limits.pageChunksMax)) held.promised += limits.pageChunksMax
+        if (this.#lasts(held, limits.pageChunksMax)) held.reserved += limits.pageChunksMax
         else {
           held = await this.#acquire(limits.pageChunksMax, pageSignal)
           all.push(held)
         }
-        promised = limits.pageChunksMax
+        reserved = limits.pageChunksMax
       },
       close: (failed) => {
         giveBack()
@@ -124,16 +124,16 @@ export class Leases {
   }
 
   /** True while `ids` more ids can be reserved. */
-  #lasts(held: Held, ids: number): boolean {
-    return !held.lost && held.end - held.next - held.promised >= ids && this.#isAlive(held)
+  #lasts(held: LeaseState, ids: number): boolean {
+    return !held.lost && held.end - held.next - held.reserved >= ids && this.#isAlive(held)
   }
 
-  #isAlive({ renewedMs, lifeMs }: Held): boolean {
+  #isAlive({ renewedMs, ttlMs: lifeMs }: LeaseState): boolean {
     return this.#env.clock.monotonicMs() - renewedMs < lifeMs
   }
 
   /** True when new uploads should move to the next lease as soon as there is one. */
-  #isNearItsEnd(held: Held): boolean {
+  #isNearItsEnd(held: LeaseState): boolean {
     const ageMs = this.#env.clock.monotonicMs() - held.grantedMs
     return ageMs >= ageMaxMs || held.end - held.next < aheadIds || !this.#isAlive(held)
   }
@@ -141,31 +141,31 @@ export class Leases {
   /**
    * Registers the caller as a user at once. Otherwise the next lease could arrive first and release this one as unused.
    */
-  async #acquire(ids: number, signal: AbortSignal): Promise<Held> {
+  async #acquire(ids: number, signal: AbortSignal): Promise<LeaseState> {
     for (;;) {
       for (const held of this.#held) {
         if (held.retired || !this.#lasts(held, ids)) continue
         if (this.#isNearItsEnd(held)) this.#fetch().catch(() => undefined) // asked again when it is needed
-        held.promised += ids
+        held.reserved += ids
         held.users++
         return held
       }
       // Loop, because other waiters may reserve the whole new lease first.
-      await withSignal(this.#fetch(), signal, () => this.#obstacle)
+      await withSignal(this.#fetch(), signal, () => this.#lastFailure)
     }
   }
 
   #fetch(): Promise<void> {
     this.#fetching ??= this.#grant().finally(() => {
       this.#fetching = undefined
-      this.#obstacle = undefined
+      this.#lastFailure = undefined
     })
     return this.#fetching
   }
 
   async #grant(): Promise<void> {
     const askedMs = this.#env.clock.monotonicMs()
-    const failing = (error: StoreError): void => void (this.#obstacle = error)
+    const failing = (error: StoreError): void => void (this.#lastFailure = error)
     const lease = await this.#meta.call('grantLease', { ttlMs }, { signal: this.#lifetime.signal, failing })
     if (!Number.isSafeInteger(lease.id + lease.count) || lease.id <= 0 || lease.count < 2 * aheadIds) {
       throw new StoreError(
@@ -174,14 +174,14 @@ export class Leases {
       )
     }
     for (const held of this.#held) if (this.#isNearItsEnd(held)) this.#retire(held)
-    const held: Held = {
+    const held: LeaseState = {
       id: lease.id,
       next: lease.id,
       end: lease.id + lease.count,
-      promised: 0,
+      reserved: 0,
       grantedMs: askedMs,
       renewedMs: askedMs,
-      lifeMs: lease.ttlMs,
+      ttlMs: lease.ttlMs,
       users: 0,
       used: true,
       retired: false,
@@ -192,13 +192,13 @@ export class Leases {
     this.#renewLater(held, lease.ttlMs / 3)
   }
 
-  #renewLater(held: Held, delayMs: number): void {
+  #renewLater(held: LeaseState, delayMs: number): void {
     held.timer = this.#env.clock.after(delayMs, () => {
       this.#renew(held).catch(() => undefined) // `renew` deals with its failures
     })
   }
 
-  async #renew(held: Held): Promise<void> {
+  async #renew(held: LeaseState): Promise<void> {
     if (held.users === 0 && !held.used) this.#retire(held)
     if (this.#releaseIfDone(held)) return
     held.used = false
@@ -206,30 +206,30 @@ export class Leases {
     try {
       const lease = await this.#meta.call('renewLease', { id: held.id, ttlMs }, { signal: this.#lifetime.signal })
       held.renewedMs = askedMs
-      held.lifeMs = lease.ttlMs
+      held.ttlMs = lease.ttlMs
       if (this.#held.has(held)) this.#renewLater(held, lease.ttlMs / 3)
     } catch (error) {
       const failure = asStoreError(error, 'renew the writer lease')
       if (failure.code === 'CANCELLED') return
       this.#env.log.warn('writer lease not renewed', { lease: held.id, code: failure.code, reason: failure.message })
       const lateMs = this.#env.clock.monotonicMs() - held.renewedMs
-      if (failure.code === 'FENCED' || failure.code === 'NOT_FOUND' || lateMs >= held.lifeMs) {
+      if (failure.code === 'FENCED' || failure.code === 'NOT_FOUND' || lateMs >= held.ttlMs) {
         held.lost = true
         this.#retire(held)
         this.#releaseIfDone(held)
       } else if (this.#held.has(held)) {
-        this.#renewLater(held, held.lifeMs / 20)
+        this.#renewLater(held, held.ttlMs / 20)
       }
     }
   }
 
-  #retire(held: Held): void {
+  #retire(held: LeaseState): void {
     held.retired = true
     this.#releaseIfDone(held)
   }
 
   /** True when the lease is released or being released. */
-  #releaseIfDone(held: Held): boolean {
+  #releaseIfDone(held: LeaseState): boolean {
     if (!held.retired || held.users > 0) return false
     if (!this.#held.delete(held)) return true
     held.timer?.cancel()

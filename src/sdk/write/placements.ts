@@ -14,7 +14,7 @@ import type { holdfast } from '../../wire/messages.ts'
 import type { MetaCaller } from '../meta/calls.ts'
 import { Scope, sleep, withSignal } from '../call/scope.ts'
 import type { Target } from '../transport/target.ts'
-import type { WritePace } from './write-policy.ts'
+import type { WritePolicy } from './write-policy.ts'
 
 const batchChunks = 32
 const aheadChunks = 8
@@ -25,7 +25,7 @@ const zonesFreshMs = 100
  * How long a put waits for placements when no node is expected back: a cluster that just started briefly has no disks.
  * If the leader expects nodes back, the put waits for `retryMs`.
  */
-const patienceMs = 3_000
+const shortageWaitMs = 3_000
 const againMs = 200
 /** Replicas in this many zones survive the loss of one zone. */
 const survivingZones = 2
@@ -71,7 +71,7 @@ export function countZones(targets: readonly Pick<Target, 'zone'>[]): number {
 interface Shortage {
   readonly error: StoreError
   /** The shortage ends when the expected nodes are back. */
-  readonly passes: boolean
+  readonly isTransient: boolean
 }
 
 export class Placements {
@@ -85,13 +85,13 @@ export class Placements {
   readonly #batches = new Map<number, Batch>()
   readonly #fetching = new Map<number, Promise<void>>()
   /** Latest failure of the placement request in progress. */
-  #obstacle: StoreError | undefined
-  readonly #writes: WritePace
+  #lastFailure: StoreError | undefined
+  readonly #writes: WritePolicy
   readonly #retryMs: number
   readonly #lifetime: Scope
 
   /** `retryMs`: how long to wait for nodes that are expected back. */
-  constructor(env: Env, meta: MetaCaller, writes: WritePace, retryMs: number) {
+  constructor(env: Env, meta: MetaCaller, writes: WritePolicy, retryMs: number) {
     this.#env = env
     this.#meta = meta
     this.#writes = writes
@@ -121,26 +121,26 @@ export class Placements {
       if (set !== undefined) {
         const shortage = this.#shortage(copies, least, set.length)
         error = shortage.error
-        const waitMs = shortage.passes ? this.#retryMs : Math.min(patienceMs, this.#retryMs)
+        const waitMs = shortage.isTransient ? this.#retryMs : Math.min(shortageWaitMs, this.#retryMs)
         if (clock.monotonicMs() - startMs >= waitMs) throw error
         this.#batches.delete(copies)
         await withSignal(sleep(clock, error.details.retryAfterMs ?? againMs, signal), signal, () => error)
       }
-      await withSignal(this.#fetch(copies), signal, () => this.#obstacle ?? error)
+      await withSignal(this.#fetch(copies), signal, () => this.#lastFailure ?? error)
     }
   }
 
   /** Explains why the current batch offered only `found` disks. */
   #shortage(copies: number, least: number, found: number): Shortage {
     const { refusal, full = 0, away = 0 } = this.#batches.get(copies) ?? {}
-    if (refusal !== undefined) return { error: refusal, passes: refusal.details.retryAfterMs !== undefined }
+    if (refusal !== undefined) return { error: refusal, isTransient: refusal.details.retryAfterMs !== undefined }
     const isForRoom = found + full >= least
     const error = new StoreError(
       isForRoom ? 'NO_SPACE' : 'NO_PLACEMENT',
       `${copies} copies wanted, at least ${least} at once, but only ${found} disk${found === 1 ? '' : 's'} can take a chunk now` +
         (isForRoom ? `, the others are full: ${roomAdvice}` : ': ask for fewer copies or bring nodes back'),
     )
-    return { error, passes: found + away >= least }
+    return { error, isTransient: found + away >= least }
   }
 
   #next(copies: number): TargetSet | undefined {
@@ -158,7 +158,7 @@ export class Placements {
     if (running !== undefined) return running
     const fetching = this.#place(copies).finally(() => {
       this.#fetching.delete(copies)
-      this.#obstacle = undefined
+      this.#lastFailure = undefined
     })
     this.#fetching.set(copies, fetching)
     return fetching
@@ -179,7 +179,7 @@ export class Placements {
 
   async #ask(chunks: number, copies: number, exclude: readonly number[], have: readonly number[]): Promise<Offer> {
     const request = { chunks, copies, chunkBytes: limits.chunkBytesDefault, exclude: [...exclude], have: [...have] }
-    const failing = (error: StoreError): void => void (this.#obstacle = error)
+    const failing = (error: StoreError): void => void (this.#lastFailure = error)
     try {
       const reply = await this.#meta.call('place', request, { signal: this.#lifetime.signal, failing })
       this.minZones = reply.minZones

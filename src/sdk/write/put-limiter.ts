@@ -10,7 +10,7 @@
 import { type Release, Semaphore } from '../../base/async/semaphore.ts'
 import type { Clock } from '../../ports/clock.ts'
 import { isInMemory } from './body.ts'
-import { Lapses } from '../call/timeout-queue.ts'
+import { TimeoutQueue } from '../call/timeout-queue.ts'
 import type { Body } from '../api/types.ts'
 
 /** Concurrent in-memory puts. They need a tenth of the memory that 10,000 would. */
@@ -21,15 +21,15 @@ const streamsMax = 256
 const sourceMs = 100
 
 /** The slot of a running put, or of several that are committed together. */
-export class PutTurn {
-  readonly #places: Semaphore
-  readonly #slow: Lapses<() => void> | undefined
+export class PutSlot {
+  readonly #slots: Semaphore
+  readonly #slow: TimeoutQueue<() => void> | undefined
   #release: Release | undefined
   #over = false
 
   /** `slow` is set for puts that read a stream. */
-  constructor(places: Semaphore, release: Release | undefined, slow: Lapses<() => void> | undefined) {
-    this.#places = places
+  constructor(slots: Semaphore, release: Release | undefined, slow: TimeoutQueue<() => void> | undefined) {
+    this.#slots = slots
     this.#release = release
     this.#slow = slow
   }
@@ -44,7 +44,7 @@ export class PutTurn {
     } finally {
       this.#slow.forget(leave)
       // Do not queue again: the chunk is already in memory.
-      if (!this.#over) this.#release ??= this.#places.overdraw()
+      if (!this.#over) this.#release ??= this.#slots.overdraw()
     }
   }
 
@@ -59,13 +59,13 @@ export class PutTurn {
   }
 }
 
-export class PutTurns {
+export class PutLimiter {
   readonly #inMemory = new Semaphore(inMemoryMax)
   readonly #streams = new Semaphore(streamsMax)
-  readonly #slow: Lapses<() => void>
+  readonly #slow: TimeoutQueue<() => void>
 
   constructor(clock: Clock) {
-    this.#slow = new Lapses(
+    this.#slow = new TimeoutQueue(
       clock,
       () => sourceMs,
       (leave) => leave(),
@@ -73,11 +73,11 @@ export class PutTurns {
   }
 
   /** Waits for a slot; call `end` on it afterwards. Operations without a body, such as deletes, do not wait. */
-  async begin(bodies: readonly Body[], signal: AbortSignal): Promise<PutTurn> {
+  async begin(bodies: readonly Body[], signal: AbortSignal): Promise<PutSlot> {
     const inMemory = bodies.every(isInMemory)
-    const places = inMemory ? this.#inMemory : this.#streams
-    const release = bodies.length === 0 ? undefined : await places.acquire(1, signal)
-    return new PutTurn(places, release, inMemory ? undefined : this.#slow)
+    const slots = inMemory ? this.#inMemory : this.#streams
+    const release = bodies.length === 0 ? undefined : await slots.acquire(1, signal)
+    return new PutSlot(slots, release, inMemory ? undefined : this.#slow)
   }
 
   close(): void {

@@ -24,14 +24,14 @@ import type { Placements } from './placements.ts'
 import type { LocatedChunk } from '../read/read-failures.ts'
 import { abortReason, throwIfAborted } from '../call/scope.ts'
 import type { Target } from '../transport/target.ts'
-import type { WritePace } from './write-policy.ts'
+import type { WritePolicy } from './write-policy.ts'
 
 export interface RecopyDeps {
   readonly env: Env
   readonly meta: MetaCaller
   readonly streams: ChunkStreams
   readonly placements: Placements
-  readonly writes: WritePace
+  readonly writes: WritePolicy
   readonly budget: ByteBudget
 }
 
@@ -61,12 +61,12 @@ export async function replaceLostCopies(
   signal: AbortSignal,
 ): Promise<number> {
   const generations = generationsOf(await deps.meta.call('status', {}, { signal }))
-  const inForce = (ack: Ack): boolean => generations.get(ack.target.disk) === ack.generation
+  const isCurrent = (ack: Ack): boolean => generations.get(ack.target.disk) === ack.generation
   let made = 0
   for (const write of writes) {
-    const kept = write.acks.filter(inForce)
+    const kept = write.acks.filter(isCurrent)
     if (write.suffices(kept)) continue
-    const lost = write.acks.filter((ack) => !inForce(ack))
+    const lost = write.acks.filter((ack) => !isCurrent(ack))
     try {
       made += await recopy(deps, write, kept, lost, signal)
     } catch (error) {

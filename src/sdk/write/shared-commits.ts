@@ -18,7 +18,7 @@ import { asStoreError, withOutcome } from '../../model/errors.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import { retryFenced, storedBy } from './fenced.ts'
 import type { MetaCaller, MetaRequestOf } from '../meta/calls.ts'
-import { worthRetry } from '../meta/session.ts'
+import { isRetryable } from '../meta/session.ts'
 import type { RecopyDeps } from './recopy.ts'
 import { abortReason, throwIfAborted, withSignal } from '../call/scope.ts'
 import type { Call } from '../call/trace.ts'
@@ -63,13 +63,13 @@ interface Shared {
 
 export class SharedCommits {
   readonly #deps: SharedDeps
-  readonly #places: Semaphore
+  readonly #slots: Semaphore
   #waiting: Waiting[] = []
 
   /** `slots` limits the commits in flight. */
-  constructor(deps: SharedDeps, places: Semaphore) {
+  constructor(deps: SharedDeps, slots: Semaphore) {
     this.#deps = deps
-    this.#places = places
+    this.#slots = slots
   }
 
   /** Resolves to the put's part of the reply, or to undefined if nothing changed and it must be committed alone. */
@@ -105,7 +105,7 @@ export class SharedCommits {
       await this.#commitAll(group, signal)
     } catch (error) {
       const { outcome, code } = asStoreError(error, 'commit')
-      if (outcome !== 'definite' || worthRetry(code)) throw error
+      if (outcome !== 'definite' || isRetryable(code)) throw error
       for (const { settle } of group) settle(undefined)
     } finally {
       close()
@@ -115,7 +115,7 @@ export class SharedCommits {
   async #commitAll(group: readonly Waiting[], signal: AbortSignal): Promise<void> {
     const shared: Shared = { commitId: toHex(this.#deps.env.entropy.bytes(16)), sent: [] }
     const send = async (): Promise<void> => {
-      const release = await this.#places.acquire(1, signal)
+      const release = await this.#slots.acquire(1, signal)
       try {
         throwIfAborted(signal)
         await this.#sendOnce(shared, group, signal)

@@ -67,17 +67,17 @@ async function restorePage(
 ): Promise<{ readonly done: number; readonly failure: StoreError | undefined }> {
   const needed = neededAcks(upload.concern, upload.copies)
   const targets = targetsOf(disks)
-  const short = [...chunks.entries()].filter(([, { replicas }]) => {
+  const underReplicated = [...chunks.entries()].filter(([, { replicas }]) => {
     const current = replicas.filter(({ state }) => state === 'current')
     const zones = countZones(current.flatMap(({ disk }) => targets.get(disk) ?? []))
     return current.length < needed || zones < Math.min(deps.placements.minZones, needed)
   })
-  if (short.length === 0) return { done: 0, failure: undefined }
+  if (underReplicated.length === 0) return { done: 0, failure: undefined }
   await upload.lease.turnPage(signal)
   const refs: ChunkRef[] = chunks.map(({ id, length, root }) => ({ id, length, root, replicas: [], copying: [] }))
   let done = 0
   let failure: StoreError | undefined
-  const next = short.values()
+  const next = underReplicated.values()
   const copyNext = async (): Promise<void> => {
     for (const [at, ref] of next) {
       if (failure !== undefined) return

@@ -23,7 +23,7 @@ import { retryFenced, type Stored, storedBy } from './fenced.ts'
 import type { Leases, LeaseUse } from './leases.ts'
 import type { MetaCaller } from '../meta/calls.ts'
 import { progressFailure } from '../call/progress.ts'
-import type { PutTurns } from './put-limiter.ts'
+import type { PutLimiter } from './put-limiter.ts'
 import { Scope, throwIfAborted, withSignal } from '../call/scope.ts'
 import { type ChunkRef, restoreStaged } from './staged-copies.ts'
 import type { Trace } from '../call/trace.ts'
@@ -49,7 +49,7 @@ export interface UploadDeps extends WriteDeps {
   /** Bytes of chunks that wait only for stragglers, across all uploads. */
   readonly stragglers: ByteBudget
   readonly pool: BufferPool
-  readonly turns: PutTurns
+  readonly turns: PutLimiter
   readonly chunkBytes: number
   /** Tracks work that continues after a call returns. `Store.close` waits for it. */
   readonly background: (work: Promise<void>) => void
@@ -92,7 +92,7 @@ export function chunksOfPut({ body, size = sizeOfBody(body) }: SizedBody, chunkB
 }
 
 /** Runs `store`, and restarts it after a definite FENCED failure, which left nothing visible. */
-export async function startingOver<T>({ log }: Pick<Env, 'log'>, store: () => Promise<T>): Promise<T> {
+export async function restartIfFenced<T>({ log }: Pick<Env, 'log'>, store: () => Promise<T>): Promise<T> {
   for (let attempt = 1; ; attempt++) {
     try {
       return await store()
@@ -262,7 +262,7 @@ export class Upload {
     write.met
       .then(() => {
         this.#stored += write.length
-        this.#tellProgress()
+        this.#reportProgress()
       })
       .catch((error: unknown) => this.#scope.abort(asStoreError(error, 'put')))
     write.settled
@@ -276,7 +276,7 @@ export class Upload {
   }
 
   /** An async callback is not awaited. If it rejects before the body is stored, that counts as a throw. */
-  #tellProgress(): void {
+  #reportProgress(): void {
     const fail = (error: unknown): void => {
       if (!this.#isStored) this.#scope.abort(progressFailure(error, 'put'))
     }

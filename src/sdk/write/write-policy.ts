@@ -11,16 +11,16 @@
 
 import type { Clock } from '../../ports/clock.ts'
 import type { Env } from '../../ports/env.ts'
-import { HedgeBudget, LateTime } from '../transport/hedging.ts'
-import { Lapses } from '../call/timeout-queue.ts'
-import { RetryPace } from '../call/retry.ts'
+import { HedgeBudget, SlowThreshold } from '../transport/hedging.ts'
+import { TimeoutQueue } from '../call/timeout-queue.ts'
+import { RetryPolicy } from '../call/retry.ts'
 
 /** Time that stragglers get after the concern is met. */
 export const stragglerMs = 2_000
 
 /** Range of the slow-replica threshold. The minimum allows for irregular fsync times. */
-const patienceMinMs = 100
-const patienceMaxMs = 1_000
+const slowMinMs = 100
+const slowMaxMs = 1_000
 /** Longer than the leader needs to suspect a silent node, so it only ends waits for disks that this client alone cannot reach. */
 const unresponsiveMs = 5_000
 const avoidMinMs = 1_000
@@ -28,19 +28,19 @@ const avoidMaxMs = 30_000
 const smallBytes = 64 * 1024
 
 /** A write that is notified when its replicas are slow. */
-export interface LateWrite {
+export interface WatchedWrite {
   readonly length: number
   late(): void
-  giveUpStragglers(): void
+  abandonStragglers(): void
 }
 
 /** Writes of about the same size. */
 interface Kind {
-  readonly time: LateTime
-  readonly watched: Lapses<LateWrite>
+  readonly time: SlowThreshold
+  readonly watched: TimeoutQueue<WatchedWrite>
 }
 
-interface Seen {
+interface DiskStats {
   heardMs: number
   /** No new chunks until then; 0 while the disk is trusted. */
   avoidUntilMs: number
@@ -51,14 +51,14 @@ interface Seen {
   isUnresponsive: boolean
 }
 
-export class WritePace {
+export class WritePolicy {
   readonly #clock: Clock
   readonly #budget = new HedgeBudget()
-  readonly #retries: RetryPace
+  readonly #retries: RetryPolicy
   readonly #small: Kind
   readonly #large: Kind
-  readonly #straggling: Lapses<LateWrite>
-  readonly #disks = new Map<number, Seen>()
+  readonly #straggling: TimeoutQueue<WatchedWrite>
+  readonly #disks = new Map<number, DiskStats>()
   /** The disk that answered last. `#otherMs` is when a different disk last answered. */
   #newestDisk = 0
   #newestMs = Number.NEGATIVE_INFINITY
@@ -66,30 +66,30 @@ export class WritePace {
 
   constructor({ clock, entropy }: Pick<Env, 'clock' | 'entropy'>) {
     this.#clock = clock
-    this.#retries = new RetryPace(entropy)
+    this.#retries = new RetryPolicy(entropy)
     const kind = (): Kind => {
-      const time = new LateTime()
-      const watched = new Lapses<LateWrite>(
+      const time = new SlowThreshold()
+      const watched = new TimeoutQueue<WatchedWrite>(
         clock,
-        () => patienceOf(time),
+        () => slowThresholdOf(time),
         (write) => write.late(),
       )
       return { time, watched }
     }
     this.#small = kind()
     this.#large = kind()
-    this.#straggling = new Lapses<LateWrite>(
+    this.#straggling = new TimeoutQueue<WatchedWrite>(
       clock,
       () => stragglerMs,
-      (write) => write.giveUpStragglers(),
+      (write) => write.abandonStragglers(),
     )
   }
 
-  #kind({ length }: LateWrite): Kind {
+  #kind({ length }: WatchedWrite): Kind {
     return length <= smallBytes ? this.#small : this.#large
   }
 
-  #seen(disk: number): Seen {
+  #seen(disk: number): DiskStats {
     let seen = this.#disks.get(disk)
     if (seen === undefined) {
       seen = { heardMs: Number.NEGATIVE_INFINITY, avoidUntilMs: 0, avoidMs: 0, probed: false, isUnresponsive: false }
@@ -99,28 +99,28 @@ export class WritePace {
   }
 
   /** Starts watching the write for slow replicas. */
-  began(write: LateWrite): void {
+  began(write: WatchedWrite): void {
     this.#budget.earn()
     this.#kind(write).watched.watch(write)
   }
 
   /** Notifies the write again after another threshold period. */
-  watchOn(write: LateWrite): void {
+  watchOn(write: WatchedWrite): void {
     this.#kind(write).watched.watch(write)
   }
 
   /** The write concern is met. The remaining replicas get `stragglerMs`. */
-  straggles(write: LateWrite): void {
+  straggles(write: WatchedWrite): void {
     this.#straggling.watch(write)
   }
 
-  ended(write: LateWrite): void {
+  ended(write: WatchedWrite): void {
     this.#kind(write).watched.forget(write)
     this.#straggling.forget(write)
   }
 
   /** Records an acknowledgement that took `tookMs`. */
-  stored(write: LateWrite, disk: number, tookMs: number): void {
+  stored(write: WatchedWrite, disk: number, tookMs: number): void {
     const { time } = this.#kind(write)
     time.observe(tookMs)
     this.#retries.succeeded()
@@ -131,7 +131,7 @@ export class WritePace {
     const seen = this.#seen(disk)
     seen.heardMs = nowMs
     seen.isUnresponsive = false
-    if (seen.avoidUntilMs === 0 || tookMs > patienceOf(time)) return
+    if (seen.avoidUntilMs === 0 || tookMs > slowThresholdOf(time)) return
     seen.avoidUntilMs = 0
     seen.avoidMs = 0
   }
@@ -177,11 +177,11 @@ export class WritePace {
    * True when a slow write sent to `disk` at `askedMs` may be duplicated elsewhere. That costs hedge budget, unless the
    * disk is silent while others answer. Such a disk is avoided, and all its pending writes may be replaced.
    */
-  mayReplace(write: LateWrite, disk: number, askedMs: number): boolean {
+  mayReplace(write: WatchedWrite, disk: number, askedMs: number): boolean {
     const nowMs = this.#clock.monotonicMs()
     const sinceMs = Math.max(askedMs, this.#seen(disk).heardMs)
     const othersMs = this.#newestDisk === disk ? this.#otherMs : this.#newestMs
-    if (nowMs - sinceMs >= patienceOf(this.#kind(write).time) && othersMs >= sinceMs) {
+    if (nowMs - sinceMs >= slowThresholdOf(this.#kind(write).time) && othersMs >= sinceMs) {
       this.avoid(disk)
       return true
     }
@@ -207,6 +207,6 @@ export class WritePace {
   }
 }
 
-function patienceOf(time: LateTime): number {
-  return Math.min(patienceMaxMs, Math.max(patienceMinMs, 2 * time.lateMs))
+function slowThresholdOf(time: SlowThreshold): number {
+  return Math.min(slowMaxMs, Math.max(slowMinMs, 2 * time.lateMs))
 }

@@ -9,7 +9,7 @@ import { limits } from '../../model/limits.ts'
 import type { Env } from '../../ports/env.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import { storageMethods } from '../../wire/methods.ts'
-import { type CopyOrder, checkSums, late, quietMs } from './copy-order.ts'
+import { type CopyOrder, checkSums, deadlineError, sourceTimeoutMs } from './copy-order.ts'
 import type { ChunkWriter, DiskEngine } from '../types.ts'
 
 interface Place {
@@ -29,7 +29,7 @@ const rangesMax = 8
  * Resolves to true when the chunk is durable, or false if no source has any of it. Rejects with CORRUPT, listing the
  * unrecoverable ranges, or with an error of this disk.
  */
-export async function copyGoodBlocks(
+export async function salvageBlocks(
   { env, engine }: { readonly env: Env; readonly engine: DiskEngine },
   order: CopyOrder,
   signal: AbortSignal,
@@ -71,14 +71,14 @@ async function readBlock(
   const length = Math.min(limits.blockBytes, order.length - at)
   for (const place of places) {
     const request = { id: order.chunk, offset: at, length, disk: place.disk, repair: true, damaged: true }
-    const options = { timeoutMs: quietMs, signal }
+    const options = { timeoutMs: sourceTimeoutMs, signal }
     try {
       const { begin, data } = await env.net.call(place.address, storageMethods.getChunk, request, options)
       if (!begin) throw new StoreError('INVALID_ARGUMENT', 'the reply from the source has no chunk header')
       checkSums(env, order, begin, at, length)
       return { begin, data }
     } catch (error) {
-      if (signal.aborted) throw late(order)
+      if (signal.aborted) throw deadlineError(order)
       // Its other blocks may be good.
       if (asStoreError(error, 'read a block').code !== 'CORRUPT') places.delete(place)
     }

@@ -12,8 +12,8 @@ import type { Timer } from '../../ports/clock.ts'
 import type { Env } from '../../ports/env.ts'
 import { pieceMemory } from '../../wire/byte-pool.ts'
 import type { holdfast } from '../../wire/messages.ts'
-import { type CopyOrder, checkSums, late, quietMs } from './copy-order.ts'
-import { copyGoodBlocks } from './block-salvage.ts'
+import { type CopyOrder, checkSums, deadlineError, sourceTimeoutMs } from './copy-order.ts'
+import { salvageBlocks } from './block-salvage.ts'
 import type { PullStream, PullStreams } from './pull-streams.ts'
 import type { ChunkWriter, DiskEngine } from '../types.ts'
 
@@ -83,10 +83,10 @@ class Pull {
 
   #arm(): Timer {
     const { receivedBytes } = this.#stream
-    return this.#env.clock.after(quietMs, () => {
+    return this.#env.clock.after(sourceTimeoutMs, () => {
       // Between sites one frame may take longer, so any bytes count as progress. The command's deadline still applies.
       if (this.#stream.receivedBytes > receivedBytes) this.#timer = this.#arm()
-      else this.fail(new StoreError('TIMEOUT', `${this.#doing}: no data received for ${quietMs} ms`))
+      else this.fail(new StoreError('TIMEOUT', `${this.#doing}: no data received for ${sourceTimeoutMs} ms`))
     })
   }
 
@@ -187,7 +187,7 @@ async function pullOver(
   try {
     await new Promise<void>((resolve, reject) => {
       const running = new Pull(env, engine, order, { streams, stream }, { resolve, reject })
-      onAbort = () => running.fail(late(order))
+      onAbort = () => running.fail(deadlineError(order))
       signal.addEventListener('abort', onAbort)
       running.start(disk)
     })
@@ -203,7 +203,7 @@ async function pull(
   address: string,
   signal: AbortSignal,
 ): Promise<void> {
-  if (signal.aborted) throw late(order)
+  if (signal.aborted) throw deadlineError(order)
   const stream = parts.streams.take(address)
   try {
     await pullOver(parts, order, disk, stream, signal)
@@ -221,7 +221,7 @@ function isOwnFault(error: StoreError): boolean {
 }
 
 /** True if the disk already has an intact replica. */
-async function isHeld({ engine }: CopyParts, { chunk, root, replace }: CopyOrder): Promise<boolean> {
+async function isAlreadyStored({ engine }: CopyParts, { chunk, root, replace }: CopyOrder): Promise<boolean> {
   if (replace || (await engine.missing([chunk], [root])).length > 0) return false
   return (await engine.verify(chunk, root)) === 'intact'
 }
@@ -232,7 +232,7 @@ async function isHeld({ engine }: CopyParts, { chunk, root, replace }: CopyOrder
  * (`signal` aborted) end the attempt at once.
  */
 export async function copyChunk(parts: CopyParts, order: CopyOrder, signal: AbortSignal): Promise<CopyDone> {
-  if (await isHeld(parts, order)) return { bytes: 0, source: 0, without: [] }
+  if (await isAlreadyStored(parts, order)) return { bytes: 0, source: 0, without: [] }
   let last = new StoreError('UNAVAILABLE', `copy chunk ${order.chunk}: the order names no source`)
   let told: StoreError | undefined
   const without: number[] = []
@@ -259,6 +259,6 @@ export async function copyChunk(parts: CopyParts, order: CopyOrder, signal: Abor
     if (lacking !== undefined) without.push(source.disk)
     told = lacking ?? told
   }
-  if (told === undefined || !(await copyGoodBlocks(parts, order, signal))) throw told ?? last
+  if (told === undefined || !(await salvageBlocks(parts, order, signal))) throw told ?? last
   return { bytes: order.length, source: 0, without }
 }

@@ -8,7 +8,7 @@ import type { Env } from '../../ports/env.ts'
 import type { holdfast } from '../../wire/messages.ts'
 
 /** A source that sends nothing for this long is abandoned. */
-export const quietMs = 5000
+export const sourceTimeoutMs = 5000
 
 export interface CopyOrder {
   readonly chunk: number
@@ -50,6 +50,6 @@ export function checkSums(
   }
 }
 
-export function late({ chunk }: CopyOrder): StoreError {
+export function deadlineError({ chunk }: CopyOrder): StoreError {
   return new StoreError('TIMEOUT', `copy chunk ${formatChunkId(chunk)}: not done before the order's deadline`)
 }

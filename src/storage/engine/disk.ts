@@ -20,14 +20,14 @@ import type { DiskIdentity } from '../../core/chunk/identity.ts'
 import { asStoreError, isStoreError, StoreError } from '../../model/errors.ts'
 import { type ChunkId, formatChunkId } from '../../model/ids.ts'
 import type { ChunkReader, ChunkWriter, DiskEngine, DiskStatus, PutRequest, PutResult, ScrubStatus } from '../types.ts'
-import type { Room } from '../../core/chunk/compaction.ts'
+import type { DiskSpace } from '../../core/chunk/compaction.ts'
 import { Arena, type Slot } from './arena.ts'
-import { tendBallast } from './space/ballast.ts'
+import { maintainBallast } from './space/ballast.ts'
 import { compactionDefaults, Compactor } from './space/compactor.ts'
 import { placeUnknown } from './scrub/damaged-records.ts'
-import { DiskRoom } from './space/write-budget.ts'
+import { WriteBudget } from './space/write-budget.ts'
 import { adoptIdentity } from './recovery/identity-file.ts'
-import { closedInOrder, forgetRebuild, readMark } from './index/state.ts'
+import { markCleanShutdown, forgetRebuild, readMark } from './index/state.ts'
 import { KeyedLocks } from './keyed-locks.ts'
 import type { LogItem } from './log/group-layout.ts'
 import { Probe } from './health/probe.ts'
@@ -38,7 +38,7 @@ import { blockRange, ExtentReader, InlineReader, type ReadParts, RecentReads } f
 import { holds, Replicas } from './replicas.ts'
 import { Scrubber } from './scrub/scrubber.ts'
 import type { DiskDeps, DiskGate, DiskOptions } from './types.ts'
-import { Work } from './work.ts'
+import { TaskTracker } from './work.ts'
 
 const arenaBytesDefault = 64 * 1024 * 1024
 /** Concurrent extent reads. They share the process's I/O threads with log writes. */
@@ -65,8 +65,8 @@ export class Disk implements DiskEngine {
   readonly #adopting = new Mutex()
   readonly #permits = new Semaphore(readsMax)
   readonly #bulk = new Semaphore(bulkReadsMax)
-  readonly #work: Work
-  readonly #room: DiskRoom
+  readonly #work: TaskTracker
+  readonly #budget: WriteBudget
   readonly #replicas: Replicas
   readonly #probe: Probe
   readonly #scrubber: Scrubber
@@ -89,8 +89,8 @@ export class Disk implements DiskEngine {
     this.#gate = gate
     this.#sum = sum
     this.#arena = new Arena(deps.extents.arena(options.arenaBytes ?? arenaBytesDefault))
-    this.#work = new Work(gate)
-    this.#room = new DiskRoom(options.path, parts, options.reserveBytes)
+    this.#work = new TaskTracker(gate)
+    this.#budget = new WriteBudget(options.path, parts, options.reserveBytes)
     const { clock, extents } = deps
     this.#reading = this.#readParts(extents.scratch ?? ((bytes) => new Uint8Array(bytes)))
     this.#readingCold = { directScratch: extents.directScratch?.bind(extents), ...this.#reading }
@@ -108,7 +108,7 @@ export class Disk implements DiskEngine {
     this.#replicas = replicas
     const busy = (): boolean => clock.monotonicMs() - this.#usedMs < busyMs
     this.#scrubber = new Scrubber({ ...shared, replicas, options: options.scrub, busy })
-    const room = (): Room => this.#room.forMoves
+    const room = (): DiskSpace => this.#budget.forMoves
     this.#compactor = new Compactor({ ...shared, replicas, options: options.compaction ?? compactionDefaults, room })
     this.#identity = parts.identity
     this.#idMax = idMax
@@ -117,7 +117,7 @@ export class Disk implements DiskEngine {
     const onRun = (): void => {
       parts.table.retryRefused()
       // Other programs may have used up free space since the last change.
-      this.#compactor.look()
+      this.#compactor.schedule()
     }
     this.#probe = new Probe({ ...shared, diskId, table: parts.table, everyMs, reserveBytes, onRun })
     this.#countRead(0)
@@ -130,22 +130,22 @@ export class Disk implements DiskEngine {
 
   /** At startup: reports again the replicas that are still quarantined. */
   recall(): Promise<void> {
-    return this.#replicas.recall()
+    return this.#replicas.reportQuarantined()
   }
 
   /** Starts background work. */
   async begin(): Promise<void> {
     // Not awaited, because it is slow on a busy disk. Every probe repeats it.
-    this.#work.run(() => tendBallast(this.#deps.extents, this.#options.reserveBytes)).catch(() => undefined)
+    this.#work.run(() => maintainBallast(this.#deps.extents, this.#options.reserveBytes)).catch(() => undefined)
     await this.#scrubber.start()
-    this.#replicas.secondLooks.all()
-    this.#compactor.look()
+    this.#replicas.recheck.all()
+    this.#compactor.schedule()
   }
 
   /** Records client activity, which throttles background work. */
   #used(): void {
     this.#usedMs = this.#deps.clock.monotonicMs()
-    this.#compactor.client()
+    this.#compactor.recordClientActivity()
   }
 
   get id(): string {
@@ -167,7 +167,7 @@ export class Disk implements DiskEngine {
       this.#gate.check()
       try {
         this.#identity = await adoptIdentity(this.#deps.files, this.path, this.#identity, owner, this.#sum)
-        if (this.rebuilt) await this.#rebuildTold()
+        if (this.rebuilt) await this.#clearRebuildMarker()
       } catch (error) {
         if (isStoreError(error) && error.code === 'WRONG_CLUSTER') throw error
         const doing = 'writing its identity'
@@ -179,7 +179,7 @@ export class Disk implements DiskEngine {
   }
 
   /** Clears the rebuild marker after meta registered the disk, unless another rebuild has become due. */
-  async #rebuildTold(): Promise<void> {
+  async #clearRebuildMarker(): Promise<void> {
     const { files } = this.#deps
     await this.#parts.guard.marks.run(async () => {
       if ((await readMark(files))?.state === 'done') await forgetRebuild(files)
@@ -192,41 +192,41 @@ export class Disk implements DiskEngine {
 
   status(): DiskStatus {
     const { space, ledger } = this.#parts
-    this.#gate.look()
+    this.#gate.evaluate()
     if (space.stale && !this.#gate.closing && this.#gate.failure === undefined) space.refresh().catch(() => undefined)
     return {
       state: this.#gate.state,
-      reason: this.#gate.reason || this.#room.whyRefused,
-      restartMends: this.#gate.mendable || this.#replicas.damaged.isIndexDamaged,
+      reason: this.#gate.reason || this.#budget.whyRefused,
+      restartMends: this.#gate.repairableByRestart || this.#replicas.damaged.isIndexDamaged,
       speed: this.#gate.figures,
       capacityBytes: space.totalBytes,
-      usedBytes: Math.max(0, space.totalBytes - this.#room.bytes),
-      freeForNewBytes: this.#room.forChunks,
+      usedBytes: Math.max(0, space.totalBytes - this.#budget.bytes),
+      freeForNewBytes: this.#budget.forChunks,
       liveBytes: ledger.totalLiveBytes,
       reclaimableBytes: ledger.ranking.deadBytes,
       chunks: ledger.chunks,
       chunkIdMax: this.#idMax,
-      unnamedLosses: this.#replicas.damaged.incompletes + this.#replicas.secondLooks.returns,
+      unnamedLosses: this.#replicas.damaged.incompletes + this.#replicas.recheck.returns,
     }
   }
 
   async beginPut(request: PutRequest, signal: AbortSignal): Promise<ChunkWriter> {
     const slot = this.#slotFor(request)
-    await this.#room.admit(slot)
+    await this.#budget.admit(slot)
     try {
       return this.#writer(request, slot, await this.#arena.take(slot, signal))
     } catch (error) {
-      this.#room.settle(slot)
+      this.#budget.settle(slot)
       throw asStoreError(error, `put chunk ${formatChunkId(request.id)}`)
     }
   }
 
   tryBeginPut(request: PutRequest): ChunkWriter | undefined {
     const slot = this.#slotFor(request)
-    if (!this.#room.tryAdmit(slot)) return undefined
+    if (!this.#budget.tryAdmit(slot)) return undefined
     const memory = this.#arena.tryTake(slot)
     if (memory !== undefined) return this.#writer(request, slot, memory)
-    this.#room.settle(slot)
+    this.#budget.settle(slot)
     return undefined
   }
 
@@ -245,7 +245,7 @@ export class Disk implements DiskEngine {
       sum: this.#sum,
       store: (put, result, item) => this.#work.run(() => this.#store(put, result, item)),
       early: (bytes) => this.#parts.log.early(bytes),
-      settled: () => this.#room.settle(slot),
+      settled: () => this.#budget.settle(slot),
     })
   }
 
@@ -265,7 +265,7 @@ export class Disk implements DiskEngine {
       const startMs = clock.monotonicMs()
       await log.append({ record: { kind: 'put', id, length, lease, ...result, frees }, ...item })
       if (known.kind === 'damaged') this.#replicas.damaged.forget(id)
-      this.#compactor.client(clock.monotonicMs() - startMs)
+      this.#compactor.recordClientActivity(clock.monotonicMs() - startMs)
       this.#idMax = Math.max(this.#idMax, id)
       this.#deps.metrics.count('holdfast_disk_written_bytes_total', length)
     })
@@ -274,7 +274,7 @@ export class Disk implements DiskEngine {
   async openRead(id: ChunkId, offset: number, length: number, damaged = false): Promise<ChunkReader> {
     this.#gate.check()
     this.#used()
-    const kept = damaged && !(await this.#parts.index.has(id)) ? await this.#replicas.secondLooks.find(id) : undefined
+    const kept = damaged && !(await this.#parts.index.has(id)) ? await this.#replicas.recheck.find(id) : undefined
     const { record, held } = kept ?? this.#replicas.tryFind(id) ?? (await this.#replicas.find(id))
     try {
       const range = blockRange(id, record.length, offset, length)
@@ -319,7 +319,7 @@ export class Disk implements DiskEngine {
         this.#used()
         this.#countRead(bytes)
       },
-      onBad: (id, record, finding) => this.#replicas.bad(id, record, finding),
+      onBad: (id, record, finding) => this.#replicas.handleCorrupt(id, record, finding),
     }
   }
 
@@ -446,8 +446,8 @@ export class Disk implements DiskEngine {
     this.#probe.stop()
     this.#compactor.stop()
     this.#replicas.damaged.stop()
-    this.#replicas.secondLooks.stop()
-    await this.#work.quiet()
+    this.#replicas.recheck.stop()
+    await this.#work.drain()
     await this.#replicas.damaged.marked()
     await this.#scrubber.save().catch(() => undefined)
     const clean = await log.finish()
@@ -460,7 +460,7 @@ export class Disk implements DiskEngine {
     await table.close()
     await this.#parts.guard.marked
     await index.close()
-    if (this.#gate.refusal === undefined) await closedInOrder(this.#deps.files).catch(() => undefined)
+    if (this.#gate.refusal === undefined) await markCleanShutdown(this.#deps.files).catch(() => undefined)
     // Queued reads now find that the disk is closed.
     release()
   }

@@ -3,7 +3,7 @@
  * must not interleave with another change of it. Several ids are locked in ascending order to avoid deadlock.
  */
 
-import { PassingMap } from '../../base/churn-map.ts'
+import { ChurnMap } from '../../base/churn-map.ts'
 import { Mutex } from '../../base/async/mutex.ts'
 
 interface Entry {
@@ -12,7 +12,7 @@ interface Entry {
 }
 
 export class KeyedLocks {
-  readonly #entries = new PassingMap<number, Entry>()
+  readonly #entries = new ChurnMap<number, Entry>()
 
   /** Runs `work` with all `ids` (distinct, ascending) locked. */
   async run<T>(ids: readonly number[], work: () => Promise<T>): Promise<T> {

@@ -22,17 +22,17 @@ import { Disk } from './disk.ts'
 import { earlyBytesDefault } from './log/early-writes.ts'
 import { ExtentTable } from './log/extent-table.ts'
 import { FailedReads } from './recovery/failed-reads.ts'
-import { IoWatch, watchExtents, watchFiles, watchKv } from './health/monitored-io.ts'
+import { IoMonitor, monitorExtents, monitorFiles, monitorKv } from './health/monitored-io.ts'
 import { checkOwner, createIdentity, identityGone, readIdentity } from './recovery/identity-file.ts'
-import { Ledger } from './index/space-accounting.ts'
+import { SpaceAccounting } from './index/space-accounting.ts'
 import { useOf } from './log/read-header.ts'
-import { type IndexState, loadIndex, rebuildDone, refuseInUse, wantRebuild } from './index/state.ts'
+import { type IndexState, loadIndex, rebuildDone, refuseInUse, requestRebuild } from './index/state.ts'
 import { cameBack, findLostExtents, hasGroups } from './recovery/lost-extents.ts'
 import { LogWriter, urgentTailBytes } from './log/writer.ts'
 import type { DiskParts } from './parts.ts'
-import { isUnreadable, PassingError } from './recovery/read-errors.ts'
+import { isUnreadable, TransientReadError } from './recovery/read-errors.ts'
 import { dropTail, replay } from './recovery/replay.ts'
-import { Space } from './space/filesystem-space.ts'
+import { FilesystemSpace } from './space/filesystem-space.ts'
 import { type DiskDeps, DiskGate, type DiskOptions } from './types.ts'
 
 const idleMsDefault = 1000
@@ -142,7 +142,7 @@ async function assembleWithIndex(
   const identity = found ?? (await createIdentity(deps.files, deps.entropy, sum))
   const diskId = fromHex(identity.diskId)
   assert(diskId !== undefined, 'a disk id is hex')
-  const space = new Space(deps.extents, deps.clock)
+  const space = new FilesystemSpace(deps.extents, deps.clock)
   await space.refresh()
   const { extentBytes, reserveBytes } = options
   const sizes = { extentBytes, reserveBytes, diskId }
@@ -161,7 +161,7 @@ interface Begun {
   readonly numbers: readonly number[]
   readonly state: IndexState
   readonly table: ExtentTable
-  readonly space: Space
+  readonly space: FilesystemSpace
   readonly payloadMax: number
   readonly identity: DiskIdentity
   readonly diskId: Uint8Array
@@ -175,7 +175,7 @@ async function assembleOver(
   { numbers, state, table, space, payloadMax, identity, diskId }: Begun,
 ): Promise<DiskParts> {
   const { index, checkpoint, live, indexed, rebuilt } = state
-  const ledger = new Ledger(checkpoint?.chunks ?? 0, live, new ExtentRanking(payloadMax))
+  const ledger = new SpaceAccounting(checkpoint?.chunks ?? 0, live, new ExtentRanking(payloadMax))
   const extents = await sortExtents(deps, table, state, numbers, sum, diskId)
   const from = { extent: checkpoint?.extent ?? 0, offset: checkpoint?.offset ?? firstGroupOffset }
   const inUse = [...live].flatMap(([extent, bytes]) => (bytes > 0 ? [extent] : []))
@@ -184,12 +184,12 @@ async function assembleOver(
   const lost = await findLostExtents(deps.extents, table, wanted, extentBytes)
   const chain = rebuilt ? undefined : (checkpoint?.chain.slice() ?? new Uint8Array(8))
   const isCovered = checkpoint?.clean === true && !isBefore(from, indexed)
-  const stopped = isCovered && !(await goesOn(table, from, extents, sum))
+  const stopped = isCovered && !(await logContinues(table, from, extents, sum))
   const reads = new FailedReads()
   const replayed = stopped
     ? { end: from, chain: chain ?? new Uint8Array(8), groups: 0, damage: [], suspects: [], torn: false, tail: 0 }
     : await replay({ table, index, ledger, sum }, { from, chain, indexed, extents }, reads)
-  await reads.lookAgain(table, deps.clock)
+  await reads.retry(table, deps.clock)
   await freeBeyond(table, replayed.end.extent, extents)
   await dropTail({ table, index, ledger, sum }, replayed, deps.extents.arena(sectorBytes))
   // Later records free records that are lost, so the log's accounting is wrong. Recount from the index.
@@ -197,7 +197,7 @@ async function assembleOver(
 
   const checkpointer = new Checkpointer({ index, ledger, table, gate, clock: deps.clock }, replayed.end, replayed.chain)
   const begun = { index, ledger, table, checkpointer }
-  const { idMax, active } = await beginBooks(deps, begun, numbers, replayed.end.extent, rebuilt).catch(
+  const { idMax, active } = await startAccounting(deps, begun, numbers, replayed.end.extent, rebuilt).catch(
     (error: unknown) => {
       // Otherwise it could save into a closed or rebuilt index.
       checkpointer.stop()
@@ -224,19 +224,24 @@ async function assembleOver(
   )
   // After a crash only the index knows that the last writes are valid, so write a watermark for future rebuilds. After
   // a rebuild, that write also starts the next extent, so that a restart cannot reuse its number.
-  if (!stopped && numbers.length > 0) log.oweMark()
+  if (!stopped && numbers.length > 0) log.scheduleWatermark()
   // A file missing from the middle of the log breaks the chain, which shows as damage.
   const suspicious = lost.size > 0 || replayed.damage.length > 0
   const clean = stopped || (checkpoint === undefined && !rebuilt)
-  const books = { index, ledger, table, checkpointer, log, space, idMax, guard: state.guard }
-  return { ...books, identity, clean, rebuilt: rebuilt || state.unreported, replayed, lost, suspicious }
+  const accounting = { index, ledger, table, checkpointer, log, space, idMax, guard: state.guard }
+  return { ...accounting, identity, clean, rebuilt: rebuilt || state.unreported, replayed, lost, suspicious }
 }
 
 /**
  * True if the log has groups past the checkpoint's end position. The index then lost a later checkpoint: LevelDB
  * silently drops corrupt records of its own log.
  */
-async function goesOn(table: ExtentTable, from: Position, extents: readonly number[], sum: Sum): Promise<boolean> {
+async function logContinues(
+  table: ExtentTable,
+  from: Position,
+  extents: readonly number[],
+  sum: Sum,
+): Promise<boolean> {
   const sector = new Uint8Array(sectorBytes)
   for (const extent of extents) {
     const held = await table.hold(extent)
@@ -258,35 +263,46 @@ async function goesOn(table: ExtentTable, from: Position, extents: readonly numb
   return false
 }
 
-type Books = Pick<DiskParts, 'index' | 'ledger' | 'table' | 'checkpointer'>
+type Accounting = Pick<DiskParts, 'index' | 'ledger' | 'table' | 'checkpointer'>
 
 /** Sets up space accounting, saves the first checkpoint and picks the active extent. */
-async function beginBooks(deps: DiskDeps, books: Books, numbers: readonly number[], end: number, rebuilt: boolean) {
-  await openBooks(deps, books, numbers, end)
-  await books.checkpointer.save(false)
+async function startAccounting(
+  deps: DiskDeps,
+  accounting: Accounting,
+  numbers: readonly number[],
+  end: number,
+  rebuilt: boolean,
+) {
+  await loadAccounting(deps, accounting, numbers, end)
+  await accounting.checkpointer.save(false)
   if (rebuilt) await rebuildDone(deps)
-  const idMax = await books.index.highest()
-  await books.table.trim()
+  const idMax = await accounting.index.highest()
+  await accounting.table.trim()
   // After a rebuild, start a new extent. If a missing successor file came back, it would invalidate later appends here.
-  const active = rebuilt && books.table.hasRoom ? undefined : await activeExtent(books.table, end)
-  if (active === undefined) await sealExtent(deps, books, end)
+  const active = rebuilt && accounting.table.hasRoom ? undefined : await activeExtent(accounting.table, end)
+  if (active === undefined) await sealExtent(deps, accounting, end)
   return { idMax, active }
 }
 
 /** Registers the sealed extents and finds the empty ones. */
-async function openBooks(deps: DiskDeps, books: Books, numbers: readonly number[], end: number): Promise<void> {
-  const { index, ledger, table } = books
+async function loadAccounting(
+  deps: DiskDeps,
+  accounting: Accounting,
+  numbers: readonly number[],
+  end: number,
+): Promise<void> {
+  const { index, ledger, table } = accounting
   ledger.setPinned(await index.quarantinedBytes())
   const files = new Set(numbers)
   // Files that were recycled after the last checkpoint.
   for (const extent of ledger.extents())
     if (extent < end && !files.has(extent) && ledger.liveBytes(extent) === 0) ledger.recycled(extent)
-  for (const number of table.sequences(0, end - 1)) await sealExtent(deps, books, number)
+  for (const number of table.sequences(0, end - 1)) await sealExtent(deps, accounting, number)
   // For the active extent, only tombstones since the last checkpoint were seen.
   ledger.tombstones.unknown(end)
 }
 
-async function sealExtent(deps: DiskDeps, { ledger, table, checkpointer }: Books, number: number): Promise<void> {
+async function sealExtent(deps: DiskDeps, { ledger, table, checkpointer }: Accounting, number: number): Promise<void> {
   ledger.tombstones.unknown(number)
   const size = await deps.extents.sizeOf(number)
   const holes = await holesIn(deps, number)
@@ -304,33 +320,33 @@ async function activeExtent(table: ExtentTable, sequence: number) {
 }
 
 /** Wraps the disk's ports so that all I/O is monitored and reported to a new gate. */
-function watched(world: DiskDeps, options: DiskOptions): { deps: DiskDeps; gate: DiskGate } {
-  const { clock, metrics, log } = world
+function watched(ports: DiskDeps, options: DiskOptions): { deps: DiskDeps; gate: DiskGate } {
+  const { clock, metrics, log } = ports
   const times = options.health ?? diskHealthTimes
   const gate = new DiskGate(options.path, { clock, metrics, times })
   gate.onHealth((state, reason) => {
     if (state !== 'failed') log.warn('disk state changed', { disk: options.path, state, reason })
   })
-  const watch = new IoWatch(gate, clock, times.failMs, options.ioAtOnce, world.underWay)
-  const files = watchFiles(world.files, watch)
-  const deps = { ...world, files, extents: watchExtents(world.extents, watch), kv: watchKv(world.kv, watch) }
+  const watch = new IoMonitor(gate, clock, times.failMs, options.ioAtOnce, ports.underWay)
+  const files = monitorFiles(ports.files, watch)
+  const deps = { ...ports, files, extents: monitorExtents(ports.extents, watch), kv: monitorKv(ports.kv, watch) }
   return { deps, gate }
 }
 
 /** Assembles the disk. Retries once with an index rebuild if the index is damaged, and after transient read errors. */
-async function assembled(world: DiskDeps, options: DiskOptions, sum: Sum) {
+async function assembled(ports: DiskDeps, options: DiskOptions, sum: Sum) {
   let distrust: string | undefined
   for (let tries = 1; ; tries++) {
-    const around = watched(world, options)
+    const around = watched(ports, options)
     try {
       const parts = await assembleDisk(around.deps, options, around.gate, sum, distrust)
       if (typeof parts !== 'string') return { ...around, parts }
       assert(distrust === undefined, 'an index is made anew once')
       distrust = parts
     } catch (error) {
-      if (!(error instanceof PassingError) || tries >= triesMax) throw error
-      world.log.warn('the disk is opened once more', { disk: options.path, reason: error.message })
-      await new Promise<void>((resolve) => world.clock.after(againMs, resolve))
+      if (!(error instanceof TransientReadError) || tries >= triesMax) throw error
+      ports.log.warn('the disk is opened once more', { disk: options.path, reason: error.message })
+      await new Promise<void>((resolve) => ports.clock.after(againMs, resolve))
     }
   }
 }
@@ -339,9 +355,9 @@ async function assembled(world: DiskDeps, options: DiskOptions, sum: Sum) {
  * Opens the disk in a directory, or creates one in an empty directory. Rejects with LOCKED, INCOMPATIBLE_VERSION,
  * CORRUPT (identity), NO_SPACE or IO.
  */
-export async function openDisk(world: DiskDeps, options: DiskOptions): Promise<DiskEngine> {
-  const sum: Sum = (bytes, out, at) => world.hasher.sumInto(bytes, out, at)
-  const { deps, gate, parts } = await assembled(world, options, sum)
+export async function openDisk(ports: DiskDeps, options: DiskOptions): Promise<DiskEngine> {
+  const sum: Sum = (bytes, out, at) => ports.hasher.sumInto(bytes, out, at)
+  const { deps, gate, parts } = await assembled(ports, options, sum)
   const { clean, rebuilt, replayed } = parts
   options.onReplayed?.(replayed)
   deps.log.info('disk opened', {
@@ -362,7 +378,7 @@ export async function openDisk(world: DiskDeps, options: DiskOptions): Promise<D
   }
   parts.guard.onDamage = (error) => {
     // Bypasses the gate, which is about to fail the disk.
-    parts.guard.marked = parts.guard.marks.run(() => wantRebuild(world.files, error.message)).catch(() => undefined)
+    parts.guard.marked = parts.guard.marks.run(() => requestRebuild(ports.files, error.message)).catch(() => undefined)
     return gate.fail('reading its index', error)
   }
   const disk = new Disk(deps, options, parts, gate, sum, parts.idMax)

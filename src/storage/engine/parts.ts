@@ -9,22 +9,22 @@ import type { ChunkIndex } from './index/chunk-index.ts'
 import type { ExtentTable } from './log/extent-table.ts'
 import type { IndexGuard } from './index/state.ts'
 import type { KeyedLocks } from './keyed-locks.ts'
-import type { Ledger } from './index/space-accounting.ts'
+import type { SpaceAccounting } from './index/space-accounting.ts'
 import type { LogWriter } from './log/writer.ts'
 import type { LostExtents } from './recovery/lost-extents.ts'
 import type { ReplayResult } from './recovery/replay.ts'
-import type { Space } from './space/filesystem-space.ts'
+import type { FilesystemSpace } from './space/filesystem-space.ts'
 import type { DiskDeps, DiskGate } from './types.ts'
-import type { Work } from './work.ts'
+import type { TaskTracker } from './work.ts'
 
 export interface DiskParts {
   readonly identity: DiskIdentity
   readonly index: ChunkIndex
-  readonly ledger: Ledger
+  readonly ledger: SpaceAccounting
   readonly table: ExtentTable
   readonly checkpointer: Checkpointer
   readonly log: LogWriter
-  readonly space: Space
+  readonly space: FilesystemSpace
   /** Highest id that is held, 0 when none is. */
   readonly idMax: ChunkId
   /** Reports index reads that LevelDB finds corrupt. */
@@ -49,5 +49,5 @@ export interface OpenDisk {
   readonly sum: Sum
   readonly locks: KeyedLocks
   readonly arena: Arena
-  readonly work: Work
+  readonly work: TaskTracker
 }

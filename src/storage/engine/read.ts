@@ -56,15 +56,15 @@ const wholeMsMax = 400
 export class RecentReads {
   #newer = new Set<ChunkId>()
   #older = new Set<ChunkId>()
-  #isQuick = false
+  #isFast = false
 
   /** True if the last direct read was fast, or the last read of any kind where direct reads are unsupported. */
-  get isQuick(): boolean {
-    return this.#isQuick
+  get isFast(): boolean {
+    return this.#isFast
   }
 
   took(bytes: number, ms: number): void {
-    if (bytes >= limits.frameBytes) this.#isQuick = ms <= (wholeMsMax * bytes) / wholeBytes
+    if (bytes >= limits.frameBytes) this.#isFast = ms <= (wholeMsMax * bytes) / wholeBytes
   }
 
   /** Records a read. Returns true if it should bypass the page cache. */
@@ -137,13 +137,13 @@ export class ExtentReader implements ChunkReader {
     const { obstacle } = this.#parts.gate
     if (obstacle !== undefined) return Promise.reject(obstacle)
     if (this.#pieces.length === 0 && this.#isWhole(room, unhurried)) return this.#readWhole(room)
-    return this.#nextFrame(unhurried && !this.#parts.recent.isQuick ? limits.frameBytes : room)
+    return this.#nextFrame(unhurried && !this.#parts.recent.isFast ? limits.frameBytes : room)
   }
 
   #isWhole(room: number, unhurried: boolean): boolean {
     const { directScratch, recent, permits } = this.#parts
     if (directScratch === undefined || this.#closed || Math.min(room, this.#end - this.#at) < wholeBytes) return false
-    return recent.isQuick && (unhurried || !permits.isIdle)
+    return recent.isFast && (unhurried || !permits.isIdle)
   }
 
   async #readWhole(room: number): Promise<Uint8Array | undefined> {

@@ -13,7 +13,7 @@ import { isIntact, type Sum } from '../../core/chunk/sums.ts'
 import { asStoreError, isStoreError, StoreError } from '../../model/errors.ts'
 import { type ChunkId, formatChunkId } from '../../model/ids.ts'
 import { limits } from '../../model/limits.ts'
-import type { Held } from './index/chunk-index.ts'
+import type { IndexLookup } from './index/chunk-index.ts'
 import { DamagedRecords } from './scrub/damaged-records.ts'
 import type { HeldExtent } from './log/extent-table.ts'
 import { readIdentity } from './recovery/identity-file.ts'
@@ -21,10 +21,10 @@ import type { KeyedLocks } from './keyed-locks.ts'
 import { lostAt, type LostExtents, walkLost } from './recovery/lost-extents.ts'
 import type { DiskParts, OpenDisk } from './parts.ts'
 import { isUnreadable } from './recovery/read-errors.ts'
-import { SecondLooks } from './scrub/quarantine-recheck.ts'
+import { QuarantineRecheck } from './scrub/quarantine-recheck.ts'
 import type { DiskDeps, DiskGate } from './types.ts'
 import { Verifier, verifyBufferBytes } from './scrub/verify.ts'
-import type { Work } from './work.ts'
+import type { TaskTracker } from './work.ts'
 
 /** Findings buffered until a handler is set. Further ones show in the full report after every node start. */
 const findingsMax = 1024
@@ -33,7 +33,7 @@ const findingsMax = 1024
 const healedNotesMax = 8
 
 /** True if the chunk is stored, with `root` if given. A damaged record counts as stored; verification reports it. */
-export function holds(known: Held, root: Uint8Array | undefined): boolean {
+export function holds(known: IndexLookup, root: Uint8Array | undefined): boolean {
   return known.kind === 'held' && root !== undefined && root.length > 0
     ? isRoot(known.record, root)
     : known.kind !== 'none'
@@ -44,7 +44,7 @@ function isRoot(record: ChunkRecord, root: Uint8Array | undefined): boolean {
 }
 
 /** The underlying system error's message. */
-function wordsOf(error: unknown): string {
+function messageOf(error: unknown): string {
   const first = error instanceof Error && error.cause instanceof Error ? error.cause : error
   return first instanceof Error ? first.message : String(first)
 }
@@ -61,10 +61,10 @@ export class Replicas {
   readonly #gate: DiskGate
   readonly #sum: Sum
   readonly #locks: KeyedLocks
-  readonly #work: Work
+  readonly #work: TaskTracker
   readonly verifier: Verifier
   readonly damaged: DamagedRecords
-  readonly secondLooks: SecondLooks
+  readonly recheck: QuarantineRecheck
   /** Called with the extent of a corrupt replica, whose neighbours are now suspect. */
   onSuspect: ((extent: number) => void) | undefined
   #looking = 0
@@ -89,7 +89,7 @@ export class Replicas {
     const report = (id: ChunkId, finding: string): void => this.#report(id, finding)
     const healed = (id: ChunkId, finding: string): void => this.#noteHealed(id, finding)
     this.damaged = new DamagedRecords({ ...disk, report, healed })
-    this.secondLooks = new SecondLooks(disk)
+    this.recheck = new QuarantineRecheck(disk)
   }
 
   /** Replicas found corrupt, including those still quarantined from before the start. */
@@ -123,13 +123,13 @@ export class Replicas {
 
   /** Synchronous `find`, if the record is cached and the file is open. */
   tryFind(id: ChunkId): Stored | undefined {
-    const record = this.#parts.index.recall(id)
+    const record = this.#parts.index.cached(id)
     const held = record === undefined ? undefined : this.#parts.table.tryHold(record.location.extent)
     return record === undefined || held === undefined ? undefined : { record, held }
   }
 
   /** True while a lookup may have a location whose extent it does not hold yet. */
-  get isLooking(): boolean {
+  get hasPendingLookup(): boolean {
     return this.#looking > 0
   }
 
@@ -141,7 +141,7 @@ export class Replicas {
         continue
       }
       if (known.kind === 'none') {
-        this.secondLooks.asked(id)
+        this.recheck.asked(id)
         throw new StoreError('NOT_FOUND', `chunk ${formatChunkId(id)} is not on disk ${this.#path}`)
       }
       const held = await this.#hold(id, known.record)
@@ -175,16 +175,16 @@ export class Replicas {
       const isThere = (await this.#deps.extents.sizeOf(extent)) !== undefined
       // Resource shortages and a closing disk say nothing about the replica.
       if (isThere && (!isUnreadable(error) || this.#gate.closing)) throw error
-      if (isThere) finding = `its extent ${extent} cannot be opened: ${wordsOf(error)}`
+      if (isThere) finding = `its extent ${extent} cannot be opened: ${messageOf(error)}`
     }
-    await this.#checkThere()
+    await this.#checkMounted()
     if (await this.#rescue(id, record, finding)) return undefined
-    await this.bad(id, record, finding)
+    await this.handleCorrupt(id, record, finding)
     throw this.#outOfReach(id, finding)
   }
 
   /** Fails the disk if its identity file is gone too: it was unmounted or unplugged, and its data may be intact. */
-  async #checkThere(): Promise<void> {
+  async #checkMounted(): Promise<void> {
     const identity = await readIdentity(this.#deps.files, this.#path, this.#sum)
     if (identity === undefined) throw this.#gate.fail('looking for its identity file', 'it is gone')
   }
@@ -198,11 +198,11 @@ export class Replicas {
    * Quarantines a corrupt replica, and all others in its file if that is missing or truncated. Returns false if the
    * chunk has moved, and so may be intact.
    */
-  async bad(id: ChunkId, record: ChunkRecord, finding: string): Promise<boolean> {
+  async handleCorrupt(id: ChunkId, record: ChunkRecord, finding: string): Promise<boolean> {
     this.onSuspect?.(record.location.extent)
     const wasThere = await this.quarantine(id, record, finding)
     this.#work
-      .run(() => this.#lookAtExtent(record.location.extent))
+      .run(() => this.#checkExtentFile(record.location.extent))
       .catch((error: unknown) => {
         if (this.#gate.closing) return
         const reason = asStoreError(error, 'look at an extent').message
@@ -211,7 +211,7 @@ export class Replicas {
     return wasThere
   }
 
-  async #lookAtExtent(extent: number): Promise<void> {
+  async #checkExtentFile(extent: number): Promise<void> {
     if (this.#swept.has(extent)) return
     const size = (await this.#deps.extents.sizeOf(extent)) ?? 0
     if (size > 0) {
@@ -224,7 +224,7 @@ export class Replicas {
       if (held === undefined || size >= (held.header?.size ?? held.file.size)) return
     }
     if (this.#swept.has(extent)) return
-    if (size === 0) await this.#checkThere()
+    if (size === 0) await this.#checkMounted()
     this.#swept.add(extent)
     const lost = new Map([[extent, size]])
     await this.#sweep(lost, ({ location, length }) => lostAt(lost, location, length))
@@ -287,7 +287,7 @@ export class Replicas {
       const { what, payloadIntact } = finding
       if (await this.healLog(id, record, what)) return 'intact'
       if (payloadIntact && (await this.damaged.renew(id, record, held, what))) return 'intact'
-      return (await this.bad(id, record, what)) ? 'corrupt' : 'moved'
+      return (await this.handleCorrupt(id, record, what)) ? 'corrupt' : 'moved'
     } finally {
       held.release()
     }
@@ -351,7 +351,7 @@ export class Replicas {
   }
 
   /** At startup: reports again the replicas that are still quarantined, in case meta missed them. */
-  async recall(): Promise<void> {
+  async reportQuarantined(): Promise<void> {
     for (const { id, finding } of await this.#parts.index.quarantines(findingsMax)) {
       if (finding === undefined || (await this.#parts.index.has(id))) continue
       this.#found++
@@ -370,7 +370,7 @@ export class Replicas {
         await this.#parts.log.append({ record: note }).catch((error: unknown) => {
           if (!isStoreError(error) || error.code !== 'NO_SPACE') throw error
         })
-        this.secondLooks.add(id)
+        this.recheck.add(id)
       }
       this.#report(id, finding)
       return true

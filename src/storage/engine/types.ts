@@ -5,7 +5,7 @@
  * health rules are in src/core/health/disk.ts; see also docs/design/disk.md.
  */
 
-import type { PassingSet } from '../../base/churn-map.ts'
+import type { ChurnSet } from '../../base/churn-map.ts'
 import type { Histogram } from '../../base/histogram.ts'
 import {
   type DiskFigures,
@@ -39,7 +39,7 @@ export interface DiskDeps {
   readonly log: Log
   readonly metrics: Metrics
   /** I/Os that have not returned, including abandoned ones. The process cannot exit cleanly until they do. */
-  readonly underWay?: Pick<PassingSet<object>, 'add' | 'delete'>
+  readonly underWay?: Pick<ChurnSet<object>, 'add' | 'delete'>
 }
 
 export interface CompactionOptions {
@@ -95,7 +95,7 @@ export class Hang extends Error {
 }
 
 /** Without these, the gate tracks only whether the disk has failed. */
-export interface GateWorld {
+export interface GateDeps {
   readonly clock: Clock
   readonly metrics: Metrics
   readonly times?: DiskHealthTimes
@@ -103,14 +103,14 @@ export interface GateWorld {
 
 export class DiskGate {
   readonly #path: string
-  readonly #world: GateWorld | undefined
+  readonly #world: GateDeps | undefined
   readonly #health: DiskHealth
   readonly #times: Readonly<Record<IoKind, Histogram>> | undefined
   readonly #failMs: number
   /** The kind of I/O whose hang failed the disk, if any. */
   hungIn: IoKind | undefined
   /** Only the index failed, so a restart recovers the disk from the log. */
-  mendable = false
+  repairableByRestart = false
   #state: DiskState = 'ok'
   #reason = ''
   #failure: StoreError | undefined
@@ -119,7 +119,7 @@ export class DiskGate {
   #handlers: ((reason: Error) => void)[] = []
   #healthHandlers: ((state: DiskState, reason: string) => void)[] = []
 
-  constructor(path: string, world?: GateWorld) {
+  constructor(path: string, world?: GateDeps) {
     this.#path = path
     this.#world = world
     this.#failMs = (world?.times ?? diskHealthTimes).failMs
@@ -187,20 +187,20 @@ export class DiskGate {
     this.check()
   }
 
-  /** Records a completed I/O. `patience` multiplies its latency thresholds. */
-  ioDone(kind: IoKind, ms: number, patience = 1): void {
+  /** Records a completed I/O. `timeoutFactor` multiplies its latency thresholds. */
+  ioDone(kind: IoKind, ms: number, timeoutFactor = 1): void {
     const nowMs = this.#nowMs()
     this.#times?.[kind].observe(ms / 1000)
-    this.#health.done(kind, ms / patience, nowMs)
-    this.look(undefined, nowMs)
+    this.#health.done(kind, ms / timeoutFactor, nowMs)
+    this.evaluate(undefined, nowMs)
   }
 
   /** Records a failed I/O. `place` identifies the location on disk. */
   ioError(kind: IoKind, error: unknown, place = ''): void {
     const found = ioErrorClass(error)
     this.#world?.metrics.count('holdfast_disk_errors_total', 1, { kind, error: found })
-    this.#health.error(kind, found, wordsOf(error), place, this.#nowMs())
-    this.look(error)
+    this.#health.error(kind, found, messageOf(error), place, this.#nowMs())
+    this.evaluate(error)
   }
 
   /** Records that an I/O has been pending for `ms`. Returns true if it must be abandoned. */
@@ -208,12 +208,12 @@ export class DiskGate {
     const over = ms >= this.#failMs
     if (over && this.#failure === undefined) this.hungIn = kind
     this.#health.waiting(kind, ms, this.#nowMs())
-    this.look(over ? new Hang(kind) : undefined)
+    this.evaluate(over ? new Hang(kind) : undefined)
     return over
   }
 
   /** Re-evaluates the health rules and notifies handlers of a state change. */
-  look(cause?: unknown, nowMs: number = this.#nowMs()): void {
+  evaluate(cause?: unknown, nowMs: number = this.#nowMs()): void {
     const { state, reason } = this.#health.verdict(nowMs)
     if (state === this.#state) {
       this.#reason = reason
@@ -227,8 +227,8 @@ export class DiskGate {
     }
     if (state === 'failed') {
       // Only the index causes CORRUPT here, and the log can restore it.
-      this.mendable = isStoreError(cause) && cause.code === 'CORRUPT'
-      const advice = this.mendable
+      this.repairableByRestart = isStoreError(cause) && cause.code === 'CORRUPT'
+      const advice = this.repairableByRestart
         ? 'restart the node, which rebuilds the index from the log'
         : 'replace the disk, its chunks are repaired elsewhere'
       const message = `disk ${this.#path} failed: ${reason}; ${advice}`
@@ -244,21 +244,21 @@ export class DiskGate {
   turnReadOnly(doing: string, cause: unknown): boolean {
     const found = ioErrorClass(cause)
     if (found !== 'full' && found !== 'read-only') return false
-    this.#health.refuseWrites(`${doing}: ${wordsOf(cause)}`)
-    this.look(cause)
+    this.#health.refuseWrites(`${doing}: ${messageOf(cause)}`)
+    this.evaluate(cause)
     return true
   }
 
   /** Turns the disk read-only. */
   refuseWrites(reason: string): void {
     this.#health.refuseWrites(reason)
-    this.look()
+    this.evaluate()
   }
 
   /** Fails the disk. The first cause wins, and later calls return the same error. */
   fail(doing: string, cause: unknown): StoreError {
-    this.#health.fail(`${doing}: ${wordsOf(cause)}`)
-    this.look(cause)
+    this.#health.fail(`${doing}: ${messageOf(cause)}`)
+    this.evaluate(cause)
     return this.#failure as StoreError
   }
 
@@ -271,7 +271,7 @@ export class DiskGate {
     const found = ioErrorClass(cause)
     if (this.#refusal !== undefined && (cause === this.#refusal || found !== 'io')) return this.#refusal
     if (found === 'other' && doing === 'writing') {
-      const message = `disk ${this.#path}: ${wordsOf(cause)}; raise the limits of this process, try again later`
+      const message = `disk ${this.#path}: ${messageOf(cause)}; raise the limits of this process, try again later`
       return new StoreError('OVERLOADED', message, { cause, details: { retryAfterMs: 1000 } })
     }
     return this.fail(doing, cause)
@@ -289,7 +289,7 @@ export class DiskGate {
   }
 }
 
-function wordsOf(error: unknown): string {
+function messageOf(error: unknown): string {
   let at = error
   // Use LevelDB's own message. The wrapper's advice to restore does not apply to an index, which is rebuilt.
   if (isStoreError(error) && error.code === 'CORRUPT')

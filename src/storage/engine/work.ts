@@ -1,11 +1,11 @@
 /**
  * Tracks the tasks that must finish before a disk closes: changes, verifications and background work.
- * Invariant: once the gate is closing and `quiet` has resolved, no task started through `run` touches the disk.
+ * Invariant: once the gate is closing and `drain` has resolved, no task started through `run` touches the disk.
  */
 
 import type { DiskGate } from './types.ts'
 
-export class Work {
+export class TaskTracker {
   readonly #gate: DiskGate
   #running = 0
   #quiet: (() => void) | undefined
@@ -27,7 +27,7 @@ export class Work {
   }
 
   /** Resolves when nothing runs. */
-  async quiet(): Promise<void> {
+  async drain(): Promise<void> {
     if (this.#running === 0) return
     await new Promise<void>((resolve) => {
       this.#quiet = resolve

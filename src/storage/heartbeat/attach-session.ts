@@ -74,7 +74,7 @@ export class Session {
   #over = false
   #replaced = false
   /** The unanswered heartbeat that was sent to report findings. */
-  #tellingIn: number | undefined
+  #findingsSequence: number | undefined
 
   constructor(env: Env, disks: Disks, owner: SessionOwner, address: string, options: SessionTimes) {
     this.address = address
@@ -167,11 +167,11 @@ export class Session {
         this.#owner.seen(term)
         this.#disks.grant(grants)
         this.#disks.contact(this.#openedMs)
-        this.#disks.ids.told(idsEnd, this.#openedMs)
+        this.#disks.ids.update(idsEnd, this.#openedMs)
         this.#lastBeatMs = this.#env.clock.monotonicMs()
         this.#owner.registeredBy(this, term)
         this.#timer.cancel()
-        this.tell()
+        this.reportFindings()
       },
       (error: unknown) => this.#drop(asStoreError(error, 'record the cluster id')),
     )
@@ -182,21 +182,21 @@ export class Session {
     const sentMs = this.#sent.get(sequence)
     this.#lastBeatMs = this.#env.clock.monotonicMs()
     if (sentMs !== undefined) this.#disks.contact(sentMs)
-    this.#disks.ids.told(safeCounter(beat.idsEnd, 'ids_end'), sentMs ?? Number.NEGATIVE_INFINITY)
+    this.#disks.ids.update(safeCounter(beat.idsEnd, 'ids_end'), sentMs ?? Number.NEGATIVE_INFINITY)
     for (const kept of this.#sent.keys()) {
       if (kept <= sequence) this.#sent.delete(kept)
     }
     this.#owner.acknowledged(sequence, beat.meta)
-    if (this.#tellingIn !== undefined && sequence >= this.#tellingIn) {
-      this.#tellingIn = undefined
-      if (this.#owner.unsent) this.tell()
+    if (this.#findingsSequence !== undefined && sequence >= this.#findingsSequence) {
+      this.#findingsSequence = undefined
+      if (this.#owner.unsent) this.reportFindings()
     }
   }
 
   /** Sends a heartbeat with findings now, or as soon as meta answers the previous one. */
-  tell(): void {
-    if (this.#over || this.#replaced || !this.#registered || this.#tellingIn !== undefined) return
-    this.#tellingIn = this.#owner.nextSequence
+  reportFindings(): void {
+    if (this.#over || this.#replaced || !this.#registered || this.#findingsSequence !== undefined) return
+    this.#findingsSequence = this.#owner.nextSequence
     this.heartbeat()
   }
 

@@ -25,7 +25,7 @@ import type { DiskFault, Disks, DiskSlot, Machine } from '../disks.ts'
 import { Findings } from './findings.ts'
 import type { DiskStatus } from '../types.ts'
 import { scrubReport } from './scrub-report.ts'
-import { Successor } from './successor.ts'
+import { SuccessorProbe } from './successor.ts'
 
 /** NOT_LEADER hints followed in a row without waiting. */
 const hintsMax = 3
@@ -73,7 +73,7 @@ export class Attach implements SessionOwner {
   #lossLogged: string | undefined
   /** The refusal of a leader from before a restore was logged. */
   #outdated = false
-  readonly #successor: Successor
+  readonly #successor: SuccessorProbe
   #stopped = false
 
   constructor(env: Env, disks: Disks, options: AttachOptions) {
@@ -83,7 +83,7 @@ export class Attach implements SessionOwner {
     this.#meta = options.meta
     this.#termSeen = fenceOf(0, Math.max(1, ...disks.slots.map(({ engine }) => engine.clusterIncarnation)))
     this.#incarnation = toHex(env.entropy.bytes(16))
-    this.#successor = new Successor(env, (incarnation, address) => this.#goesOnElsewhere(incarnation, address))
+    this.#successor = new SuccessorProbe(env, (incarnation, address) => this.#followSuccessor(incarnation, address))
     for (const slot of disks.slots) this.#listen(slot)
   }
 
@@ -107,7 +107,7 @@ export class Attach implements SessionOwner {
 
   /** True while a leader knows the node and answers. */
   get attached(): boolean {
-    return this.#session?.registered === true && this.#disks.fresh()
+    return this.#session?.registered === true && this.#disks.hasRecentContact()
   }
 
   start(): void {
@@ -128,7 +128,7 @@ export class Attach implements SessionOwner {
 
   #foundCorrupt(slot: DiskSlot, chunk: number, finding: string): void {
     this.#findings.add({ chunk, slot, finding })
-    this.#session?.tell()
+    this.#session?.reportFindings()
   }
 
   #connect(): void {
@@ -168,7 +168,7 @@ export class Attach implements SessionOwner {
       addresses: [...this.#options.addresses],
       zone: this.#options.zone,
       incarnation: this.#incarnation,
-      disks: this.#disks.told.map((slot) => ({ ...this.#report(slot), blank: this.#isBlank(slot) })),
+      disks: this.#disks.reported.map((slot) => ({ ...this.#report(slot), blank: this.#isBlank(slot) })),
       termSeen: this.#termSeen,
       versionMax: newestVersion,
       sequence: this.#registrations,
@@ -225,7 +225,7 @@ export class Attach implements SessionOwner {
     const faults = this.#faults()
     const message = {
       sequence,
-      disks: this.#disks.told.map((slot) => this.#report(slot)),
+      disks: this.#disks.reported.map((slot) => this.#report(slot)),
       inflightBytes: this.#options.inflightBytes(),
       clients: this.#options.clients.take(),
       corrupt: this.#findings.take(sequence),
@@ -248,11 +248,11 @@ export class Attach implements SessionOwner {
     if (usable.length === 0) return
     this.#meta = [...new Set([...usable, ...this.#options.meta])]
     const unnamed = this.#options.meta.filter((address) => !usable.includes(address))
-    this.#successor.look(unnamed, this.clusterId ?? '', incarnationOf(this.#termSeen))
+    this.#successor.poll(unnamed, this.clusterId ?? '', incarnationOf(this.#termSeen))
   }
 
   /** The metadata was recovered or restored at `address`, so the current leader must no longer be followed. */
-  #goesOnElsewhere(incarnation: number, address: string): void {
+  #followSuccessor(incarnation: number, address: string): void {
     const fence = fenceOf(0, incarnation)
     if (this.#stopped || fence <= this.#termSeen) return
     this.#termSeen = fence
@@ -330,7 +330,7 @@ export class Attach implements SessionOwner {
    * The error to exit with, if any. A single wrong address is skipped. If all refuse, retrying would hide the mistake.
    */
   #fatalOf(error: StoreError | undefined): StoreError | undefined {
-    if (error?.code === 'CONDITION_FAILED') return this.#leaveBlank(error)
+    if (error?.code === 'CONDITION_FAILED') return this.#dropBlankDisks(error)
     // A node that was attached before waits until the other process, most likely a clone, is gone.
     if (error?.code === 'LOCKED') return this.#sequence === 0 ? error : undefined
     if (error?.code !== 'WRONG_CLUSTER' && error?.code !== 'INCOMPATIBLE_VERSION') return undefined
@@ -339,14 +339,14 @@ export class Attach implements SessionOwner {
   }
 
   /** Meta refused the empty directories as new disks. The node continues without them if it has other disks. */
-  #leaveBlank({ message }: StoreError): StoreError | undefined {
-    const blank = this.#disks.told.filter((slot) => this.#isBlank(slot))
+  #dropBlankDisks({ message }: StoreError): StoreError | undefined {
+    const blank = this.#disks.reported.filter((slot) => this.#isBlank(slot))
     for (const slot of blank) {
       this.#env.log.error('disk left out', { path: slot.engine.path, reason: message })
       this.#disks.refuse(slot, message)
     }
     const paths = blank.map(({ engine }) => engine.path).join(', ')
-    return this.#disks.told.length > 0 ? undefined : new StoreError('DISK_FAILED', `open disk ${paths}: ${message}`)
+    return this.#disks.reported.length > 0 ? undefined : new StoreError('DISK_FAILED', `open disk ${paths}: ${message}`)
   }
 }
 

@@ -51,7 +51,7 @@ interface Outcome {
 }
 
 /** A limited FIFO queue that runs `atOnce` commands concurrently. */
-class Lane {
+class OrderQueue {
   readonly #atOnce: number
   readonly #queue: (() => Promise<void>)[] = []
   #running = 0
@@ -64,7 +64,7 @@ class Lane {
   add(work: () => Promise<void>): boolean {
     if (this.#queue.length >= queueMax) return false
     this.#queue.push(work)
-    this.#pump()
+    this.#startNext()
     return true
   }
 
@@ -72,14 +72,14 @@ class Lane {
     this.#queue.length = 0
   }
 
-  #pump(): void {
+  #startNext(): void {
     while (this.#running < this.#atOnce) {
       const work = this.#queue.shift()
       if (work === undefined) return
       this.#running += 1
       const ended = (): void => {
         this.#running -= 1
-        this.#pump()
+        this.#startNext()
       }
       work().then(ended, ended)
     }
@@ -91,9 +91,9 @@ export class Orders {
   readonly #env: Env
   readonly #disks: Disks
   readonly #replies: OrderReplies
-  readonly #copies = new Lane(copiesAtOnce)
+  readonly #copies = new OrderQueue(copiesAtOnce)
   /** By disk; 0 for disks that this node does not have, which are answered at once. */
-  readonly #others = new Map<DiskNumber, Lane>()
+  readonly #others = new Map<DiskNumber, OrderQueue>()
   readonly #over = new AbortController()
   readonly #streams: PullStreams
 
@@ -109,8 +109,8 @@ export class Orders {
     const order = safeCounter(message.order, 'order')
     const deadlineMs = safeCounter(message.deadlineMs, 'deadline_ms') || deadlineMsDefault
     const due = this.#env.clock.monotonicMs() + deadlineMs
-    const lane = message.copy ? this.#copies : this.#laneOf(message)
-    if (!lane.add(() => this.#run(order, message, due))) {
+    const queue = message.copy ? this.#copies : this.#queueOf(message)
+    if (!queue.add(() => this.#run(order, message, due))) {
       const full = new StoreError(
         'OVERLOADED',
         `order ${order}: ${queueMax} similar orders are already queued on this node`,
@@ -119,18 +119,18 @@ export class Orders {
     }
   }
 
-  #laneOf(message: MetaOrder): Lane {
+  #queueOf(message: MetaOrder): OrderQueue {
     const named = bodyOf(message)?.disk ?? 0
     const disk = this.#disks.find(named) === undefined ? 0 : named
-    const lane = this.#others.get(disk) ?? new Lane(othersAtOnce)
-    this.#others.set(disk, lane)
-    return lane
+    const queue = this.#others.get(disk) ?? new OrderQueue(othersAtOnce)
+    this.#others.set(disk, queue)
+    return queue
   }
 
   /** Cancels everything, when the stream ends. */
   stop(): void {
     this.#copies.clear()
-    for (const lane of this.#others.values()) lane.clear()
+    for (const queue of this.#others.values()) queue.clear()
     this.#over.abort()
     this.#streams.close()
   }
@@ -197,7 +197,7 @@ export class Orders {
     if (message.verify) return this.#verify(slot, chunkIds(message.verify.ids), chunkRoots(message.verify), signal)
     if (message.delete) return this.#delete(slot, message.delete, signal)
     if (message.copy) return this.#copy(slot, message.copy, signal)
-    if (message.scrub) return directScrub(slot, message.scrub)
+    if (message.scrub) return controlScrub(slot, message.scrub)
     throw new StoreError('INCOMPATIBLE_VERSION', 'this node does not support this kind of order')
   }
 
@@ -301,7 +301,7 @@ async function digestIds({ engine }: DiskSlot, order: holdfast.v1.DigestIds, sig
   return { digests: last === undefined ? digests : [...digests, last] }
 }
 
-function directScrub({ engine }: DiskSlot, { action }: holdfast.v1.Scrub): Outcome {
+function controlScrub({ engine }: DiskSlot, { action }: holdfast.v1.Scrub): Outcome {
   if (action === 'start') engine.startScrub()
   else if (action === 'pause') engine.pauseScrub()
   else if (action === 'resume') engine.resumeScrub()

@@ -14,7 +14,7 @@ import { raftMethods } from '../../wire/methods.ts'
 const everyMs = 30_000
 const answerMs = 2000
 
-export class Successor {
+export class SuccessorProbe {
   readonly #env: Pick<Env, 'clock' | 'log' | 'net'>
   readonly #found: (incarnation: number, address: string) => void
   #askedMs = Number.NEGATIVE_INFINITY
@@ -25,7 +25,7 @@ export class Successor {
   }
 
   /** Called with every reply of the leader. `incarnation` is the leader's. */
-  look(addresses: readonly string[], clusterId: string, incarnation: number): void {
+  poll(addresses: readonly string[], clusterId: string, incarnation: number): void {
     const nowMs = this.#env.clock.monotonicMs()
     if (addresses.length === 0 || nowMs - this.#askedMs < everyMs) return
     this.#askedMs = nowMs

@@ -12,7 +12,7 @@
  * every writer and closes every reader. Stalled puts and stalled streams time out.
  */
 
-import { PassingMap } from '../../base/churn-map.ts'
+import { ChurnMap } from '../../base/churn-map.ts'
 import { asStoreError, StoreError } from '../../model/errors.ts'
 import { formatChunkId } from '../../model/ids.ts'
 import { limits } from '../../model/limits.ts'
@@ -24,7 +24,7 @@ import type { holdfast } from '../../wire/messages.ts'
 import { storageMethods } from '../../wire/methods.ts'
 import { beginSpan, failSpan } from '../../telemetry/request-span.ts'
 import type { Disks } from '../disks.ts'
-import { beginPut, finishPut, noRoom, planPut, roomWatchMs, tryBeginPut } from './put.ts'
+import { beginPut, finishPut, arenaFull, planPut, arenaCheckMs, tryBeginPut } from './put.ts'
 import { type Admission, noMoreStreams, overloaded } from './limits.ts'
 import type { ClientLoad } from './client-load.ts'
 import {
@@ -68,7 +68,7 @@ export interface ChunkStreamDeps {
 class ChunkStream {
   readonly #stream: Duplex<ChunkReplyOut, ChunkRequest>
   readonly #deps: ChunkStreamDeps
-  readonly #operations = new PassingMap<number, Operation>()
+  readonly #operations = new ChurnMap<number, Operation>()
   readonly #gets: StreamGets
   #waitingPuts = 0
   #incompletePuts = 0
@@ -79,7 +79,7 @@ class ChunkStream {
   #writable = true
   #progressMs: number
   #watch: Timer | undefined
-  #roomWatch: Timer | undefined
+  #arenaTimer: Timer | undefined
   /** Error replies that the client has not read yet. */
   #refusals = 0
 
@@ -117,8 +117,8 @@ class ChunkStream {
       this.#endStalledPuts()
       const nowMs = this.#deps.clock.monotonicMs()
       const stalled = this.#operations.size > 0 && nowMs - this.#progressMs >= stallMs
-      const deaf = this.#gets.isDeaf(nowMs)
-      if (stalled || deaf) {
+      const stoppedReading = this.#gets.hasStoppedReading(nowMs)
+      if (stalled || stoppedReading) {
         const what = stalled ? 'no progress on open operations' : 'the client stopped reading while others wait'
         this.#stream.destroy(new StoreError('TIMEOUT', `chunk stream: ${what}; open a new one`))
         this.#release()
@@ -269,7 +269,7 @@ class ChunkStream {
     if (this.#over) return
     this.#over = true
     this.#watch?.cancel()
-    this.#roomWatch?.cancel()
+    this.#arenaTimer?.cancel()
     const operations = [...this.#operations.values()]
     this.#operations.clear()
     for (const operation of operations) this.#drop(operation)
@@ -284,7 +284,7 @@ class ChunkStream {
     if (!message) return
     const plan = planPut(this.#deps.disks, message)
     const writer = tryBeginPut(this.#deps.disks, plan)
-    if (writer === undefined && plan.slot.room.lacks(this.#progressMs)) throw noRoom(plan)
+    if (writer === undefined && plan.slot.room.recordShortage(this.#progressMs)) throw arenaFull(plan)
     const abort = writer === undefined ? new AbortController() : undefined
     const put: Put = {
       kind: 'put',
@@ -307,14 +307,14 @@ class ChunkStream {
     }
     this.#deps.inflight(plan.request.length)
     if (abort === undefined) this.#incompletePuts += 1
-    else this.#awaitRoom(request, put, abort.signal)
+    else this.#awaitArena(request, put, abort.signal)
     this.#flow()
     if (message.data.length > 0) this.#putData(request, message.data)
   }
 
-  #awaitRoom(request: number, put: Put, signal: AbortSignal): void {
+  #awaitArena(request: number, put: Put, signal: AbortSignal): void {
     this.#waitingPuts += 1
-    this.#watchRoom()
+    this.#watchArena()
     beginPut(this.#deps.disks, put.plan, signal).then(
       (writer) => this.#admitted(request, put, writer),
       (error: unknown) => {
@@ -324,20 +324,20 @@ class ChunkStream {
   }
 
   /** Periodically refuses waiting puts whose disk's arena is stuck. */
-  #watchRoom(): void {
-    this.#roomWatch ??= this.#deps.clock.after(roomWatchMs, () => {
-      this.#roomWatch = undefined
+  #watchArena(): void {
+    this.#arenaTimer ??= this.#deps.clock.after(arenaCheckMs, () => {
+      this.#arenaTimer = undefined
       const nowMs = this.#deps.clock.monotonicMs()
       for (const [request, operation] of this.#operations) {
         if (operation.kind !== 'put' || operation.writer !== undefined) continue
-        if (operation.plan.slot.room.lacks(nowMs)) this.#finish(request, noRoom(operation.plan))
+        if (operation.plan.slot.room.recordShortage(nowMs)) this.#finish(request, arenaFull(operation.plan))
       }
-      if (this.#waitingPuts > 0) this.#watchRoom()
+      if (this.#waitingPuts > 0) this.#watchArena()
     })
   }
 
   #admitted(request: number, put: Put, writer: ChunkWriter): void {
-    put.plan.slot.room.given()
+    put.plan.slot.room.recordAdmission()
     if (this.#operations.get(request) !== put) {
       writer.abort()
       return
@@ -389,7 +389,7 @@ class ChunkStream {
 
   #early(put: Put, bytes: Uint8Array): void {
     const takenBytes = bytes.length + frameCostBytes
-    if (!this.#deps.admission.waitingBytes.take(takenBytes)) throw noRoom(put.plan)
+    if (!this.#deps.admission.waitingBytes.take(takenBytes)) throw arenaFull(put.plan)
     put.early.push(bytes.slice()) // `bytes` is valid only during this call
     put.earlyBytes += takenBytes
   }

@@ -10,12 +10,12 @@ import { type ChunkId, formatChunkId, formatTrace } from '../../model/ids.ts'
 import type { Env } from '../../ports/env.ts'
 import type { Metrics } from '../../ports/metrics.ts'
 import type { holdfast } from '../../wire/messages.ts'
-import { slowMs, SparingLog } from '../../telemetry/rate-limited-log.ts'
+import { slowMs, RateLimitedLog } from '../../telemetry/rate-limited-log.ts'
 import type { Subject } from './operations.ts'
 
 export class ClientLoad {
   readonly #metrics: Metrics
-  readonly #troubles: SparingLog
+  readonly #problemLog: RateLimitedLog
   readonly #putSeconds: Histogram
   readonly #getSeconds: Histogram
   readonly #cpuUs: () => number
@@ -25,7 +25,7 @@ export class ClientLoad {
   /** `cpuUs`: processor time of this process so far. */
   constructor({ metrics, log, clock }: Pick<Env, 'metrics' | 'log' | 'clock'>, cpuUs: () => number) {
     this.#metrics = metrics
-    this.#troubles = new SparingLog(log, clock)
+    this.#problemLog = new RateLimitedLog(log, clock)
     this.#putSeconds = metrics.histogram('holdfast_chunk_seconds', { operation: 'put' })
     this.#getSeconds = metrics.histogram('holdfast_chunk_seconds', { operation: 'get' })
     this.#cpuUs = cpuUs
@@ -33,7 +33,7 @@ export class ClientLoad {
   }
 
   put(ms: number, bytes: number, trace: number, chunk: ChunkId): void {
-    if (ms >= slowMs) this.#troubles.info('slow put', { ...facts(trace, chunk), ms: Math.round(ms) })
+    if (ms >= slowMs) this.#problemLog.info('slow put', { ...facts(trace, chunk), ms: Math.round(ms) })
     this.#sums.puts++
     this.#sums.putBytes += bytes
     this.#sums.putMs += ms
@@ -41,7 +41,7 @@ export class ClientLoad {
   }
 
   get(ms: number, bytes: number, trace: number, chunk: ChunkId): void {
-    if (ms >= slowMs) this.#troubles.info('slow get', { ...facts(trace, chunk), ms: Math.round(ms) })
+    if (ms >= slowMs) this.#problemLog.info('slow get', { ...facts(trace, chunk), ms: Math.round(ms) })
     this.#sums.gets++
     this.#sums.getBytes += bytes
     this.#sums.getMs += ms
@@ -55,7 +55,7 @@ export class ClientLoad {
   failed({ code, message }: StoreError, { method, trace, chunk }: Subject): void {
     this.#metrics.count('holdfast_chunk_failures_total', 1, { code })
     if (ownFailures.has(code) && !(method === 'putChunk' && code === 'CORRUPT')) this.#sums.failures++
-    this.#troubles.info('chunk operation failed', { ...facts(trace, chunk), code, reason: message })
+    this.#problemLog.info('chunk operation failed', { ...facts(trace, chunk), code, reason: message })
   }
 
   /** Returns and resets the totals. */

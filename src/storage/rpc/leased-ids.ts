@@ -6,7 +6,7 @@
  * the answer to a heartbeat sent after the put arrived. Older leaders report no ids; then all ids are accepted.
  */
 
-import { FirstDue } from '../../base/async/first-due.ts'
+import { DeadlineTimer } from '../../base/async/first-due.ts'
 import { onAbort } from '../../base/async/on-abort.ts'
 import { StoreError } from '../../model/errors.ts'
 import { type ChunkId, formatChunkId } from '../../model/ids.ts'
@@ -21,11 +21,11 @@ interface Waiter {
   readonly end: (refusal?: StoreError) => void
 }
 
-export class GivenIds {
+export class LeasedIds {
   readonly #clock: Clock
   readonly #ask: () => void
   readonly #waiting = new Set<Waiter>()
-  readonly #due: FirstDue
+  readonly #due: DeadlineTimer
   #end = Number.POSITIVE_INFINITY
   #asking = false
 
@@ -33,7 +33,7 @@ export class GivenIds {
   constructor(clock: Clock, ask: () => void) {
     this.#clock = clock
     this.#ask = ask
-    this.#due = new FirstDue(clock, (nowMs) => this.#giveUp(nowMs))
+    this.#due = new DeadlineTimer(clock, (nowMs) => this.#expire(nowMs))
   }
 
   has(id: ChunkId): boolean {
@@ -62,12 +62,12 @@ export class GivenIds {
   }
 
   /** Takes the leader's answer to a message sent at `sentMs`: no id from `end` on is leased. 0 means unknown. */
-  told(end: ChunkId, sentMs: number): void {
+  update(end: ChunkId, sentMs: number): void {
     this.#end = end === 0 ? Number.POSITIVE_INFINITY : end
     this.#asking = false
     for (const waiter of this.#waiting) {
       if (this.has(waiter.id)) waiter.end()
-      else if (sentMs >= waiter.sinceMs) waiter.end(neverGiven(waiter.id))
+      else if (sentMs >= waiter.sinceMs) waiter.end(neverLeased(waiter.id))
     }
     if (this.#waiting.size > 0) this.#askOnce()
   }
@@ -85,7 +85,7 @@ export class GivenIds {
   }
 
   /** Rejects expired waiters and returns the next deadline. */
-  #giveUp(nowMs: number): number {
+  #expire(nowMs: number): number {
     let nextMs = Number.POSITIVE_INFINITY
     for (const { id, sinceMs, end } of this.#waiting) {
       if (sinceMs + answerMs <= nowMs) end(unanswered(id))
@@ -95,7 +95,7 @@ export class GivenIds {
   }
 }
 
-function neverGiven(id: ChunkId): StoreError {
+function neverLeased(id: ChunkId): StoreError {
   const why = 'no writer lease with this id was ever granted: take the ids from GrantLease'
   return new StoreError('FENCED', `store chunk ${formatChunkId(id)}: ${why}`)
 }

@@ -14,7 +14,7 @@ const waitingBytesMax = 32 * 1024 * 1024
 /** Bytes read from disk that clients have not consumed. Caps the memory that stalled readers can pin. */
 const sendingBytesMax = 128 * 1024 * 1024
 /** Additional send budget for short reads only. */
-const shortRoomBytes = 8 * 1024 * 1024
+const shortReserveBytes = 8 * 1024 * 1024
 /** An arena that admitted no put for this long is stuck. Further waiting would block the client's other requests. */
 const stuckMs = 2000
 /** Receiving this many bytes for admitted puts counts as progress: their slots will be free soon. */
@@ -23,7 +23,7 @@ const movingBytes = 1024 * 1024
 const forgetMs = 5000
 
 /** A count with an upper bound. */
-export class Bound {
+export class Limit {
   #left: number
 
   constructor(max: number) {
@@ -54,18 +54,18 @@ export function isShortRead(bytes: number): boolean {
  * A first-come, first-served budget of bytes being sent. Short reads go first and have a reserve of their own. Waits
  * cannot be cancelled: a cancelled request still gets its bytes and must return them.
  */
-export class SendRoom {
-  readonly #bound = new Bound(sendingBytesMax + shortRoomBytes)
+export class SendBudget {
+  readonly #limit = new Limit(sendingBytesMax + shortReserveBytes)
   readonly #short = new WaitQueue((bytes) => this.#tryTake(bytes, 0))
-  readonly #long = new WaitQueue((bytes) => this.#tryTake(bytes, shortRoomBytes))
+  readonly #long = new WaitQueue((bytes) => this.#tryTake(bytes, shortReserveBytes))
 
   /** False once half the budget is taken. Callers should then take only the minimum. */
   get isPlenty(): boolean {
-    return this.#bound.left >= sendingBytesMax / 2 + shortRoomBytes
+    return this.#limit.left >= sendingBytesMax / 2 + shortReserveBytes
   }
 
   /** True while a request waits for budget. */
-  get isCrowded(): boolean {
+  get isContended(): boolean {
     return this.#short.length + this.#long.length > 0
   }
 
@@ -76,18 +76,18 @@ export class SendRoom {
   }
 
   giveBack(bytes: number): void {
-    this.#bound.giveBack(bytes)
+    this.#limit.giveBack(bytes)
     this.#short.serve()
     this.#long.serve()
   }
 
   #tryTake(bytes: number, reserveBytes: number): true | undefined {
-    return this.#bound.left - bytes >= reserveBytes && this.#bound.take(bytes) ? true : undefined
+    return this.#limit.left - bytes >= reserveBytes && this.#limit.take(bytes) ? true : undefined
   }
 }
 
 /** Distinguishes a stuck arena from a busy one. */
-export class RoomWatch {
+export class ArenaStallDetector {
   #sinceMs = Number.NEGATIVE_INFINITY
   #lackedMs = Number.NEGATIVE_INFINITY
   #movedBytes = 0
@@ -97,30 +97,30 @@ export class RoomWatch {
     this.#movedBytes += bytes
     if (this.#movedBytes < movingBytes) return
     this.#movedBytes = 0
-    this.given()
+    this.recordAdmission()
   }
 
   /** Records that a put found no space. Returns true if the arena is stuck. */
-  lacks(nowMs: number): boolean {
+  recordShortage(nowMs: number): boolean {
     if (nowMs - this.#lackedMs > forgetMs) this.#sinceMs = nowMs
     this.#lackedMs = nowMs
     return nowMs - this.#sinceMs >= stuckMs
   }
 
   /** Records that a put was admitted, or was refused at once for another reason. */
-  given(): void {
+  recordAdmission(): void {
     this.#lackedMs = Number.NEGATIVE_INFINITY
   }
 }
 
 export class Admission {
-  readonly operations = new Bound(operationsMax)
-  readonly waitingBytes = new Bound(waitingBytesMax)
-  readonly sending = new SendRoom()
+  readonly operations = new Limit(operationsMax)
+  readonly waitingBytes = new Limit(waitingBytesMax)
+  readonly sending = new SendBudget()
 
   /** True while budget or operation slots are scarce, so that stalled clients harm others. */
-  get isCrowded(): boolean {
-    return this.sending.isCrowded || this.operations.left < operationsMax / 8
+  get isContended(): boolean {
+    return this.sending.isContended || this.operations.left < operationsMax / 8
   }
 
   /** Counts one operation, until `operations.giveBack(1)`. Throws OVERLOADED. */

@@ -16,7 +16,7 @@ import type { Disks, DiskSlot } from '../disks.ts'
 import type { ChunkWriter, PutRequest } from '../types.ts'
 
 /** Interval at which waiting puts check for a stuck arena. */
-export const roomWatchMs = 500
+export const arenaCheckMs = 500
 
 type PutBegin = holdfast.v1.PutBegin
 export type PutDoneOut = holdfast.v1.PutDone.$Properties
@@ -62,14 +62,14 @@ export function planPut(disks: Disks, begin: PutBegin): PutPlan {
   return { slot, request: { id, length, lease, ...sums }, withSums }
 }
 
-export function noRoom({ slot, request }: PutPlan): StoreError {
+export function arenaFull({ slot, request }: PutPlan): StoreError {
   return overloaded(`store chunk ${formatChunkId(request.id)}: disk ${slot.number} has no free write buffer`, 200)
 }
 
 /** Returns undefined if the put has to wait. */
 export function tryBeginPut(disks: Disks, { slot, request }: PutPlan): ChunkWriter | undefined {
   const writer = disks.ids.has(request.id) ? slot.engine.tryBeginPut(request) : undefined
-  if (writer !== undefined) slot.room.given()
+  if (writer !== undefined) slot.room.recordAdmission()
   return writer
 }
 
@@ -79,13 +79,13 @@ export async function beginPut(disks: Disks, { slot, request }: PutPlan, signal:
     await disks.ids.check(request.id, signal)
     return await slot.engine.beginPut(request, signal)
   } catch (error) {
-    if (isStoreError(error) && (error.code === 'NO_SPACE' || error.code === 'FENCED')) slot.room.given()
+    if (isStoreError(error) && (error.code === 'NO_SPACE' || error.code === 'FENCED')) slot.room.recordAdmission()
     throw error
   }
 }
 
 /** Waits for arena space. Rejects with OVERLOADED if the arena is stuck, CANCELLED if the caller is gone. */
-export function waitForRoom(disks: Disks, plan: PutPlan, clock: Clock, caller: AbortSignal): Promise<ChunkWriter> {
+export function waitForArena(disks: Disks, plan: PutPlan, clock: Clock, caller: AbortSignal): Promise<ChunkWriter> {
   const { room } = plan.slot
   return new Promise((resolve, reject) => {
     const over = new AbortController()
@@ -100,8 +100,8 @@ export function waitForRoom(disks: Disks, plan: PutPlan, clock: Clock, caller: A
       reject(error)
     }
     const watch = (): void => {
-      if (room.lacks(clock.monotonicMs())) fail(noRoom(plan))
-      else timer = clock.after(roomWatchMs, watch)
+      if (room.recordShortage(clock.monotonicMs())) fail(arenaFull(plan))
+      else timer = clock.after(arenaCheckMs, watch)
     }
     const stopListening = onAbort(caller, () =>
       fail(new StoreError('CANCELLED', 'store a chunk: the caller went away')),
@@ -112,7 +112,7 @@ export function waitForRoom(disks: Disks, plan: PutPlan, clock: Clock, caller: A
         return
       }
       end()
-      room.given()
+      room.recordAdmission()
       resolve(writer)
     }, fail)
     watch()

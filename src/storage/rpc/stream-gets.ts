@@ -27,9 +27,9 @@ const shortActiveMax = 32
 /** Bytes read at once while budget is plentiful; otherwise one frame at a time. */
 const readBytesMax = limits.chunkBytesDefault
 /** A client that reads nothing for this long is disconnected if others need its budget or operation slots. */
-const deafMs = 5000
+const readStallMs = 5000
 /** Minimum budget per reply, to cover message overhead. */
-const roomMin = 4096
+const budgetMin = 4096
 
 /** What gets need of their stream. */
 export interface GetsHost {
@@ -69,8 +69,8 @@ export class StreamGets {
   }
 
   /** True if the client has stopped reading and others need its resources. */
-  isDeaf(nowMs: number): boolean {
-    return this.#sendingBytes > 0 && nowMs - this.#takenMs >= deafMs && this.#host.admission.isCrowded
+  hasStoppedReading(nowMs: number): boolean {
+    return this.#sendingBytes > 0 && nowMs - this.#takenMs >= readStallMs && this.#host.admission.isContended
   }
 
   release(): void {
@@ -205,7 +205,7 @@ export class StreamGets {
     try {
       if (get.room === 0) {
         const { sending } = this.#host.admission
-        const room = Math.min(Math.max(left, roomMin), sending.isPlenty ? readBytesMax : limits.frameBytes)
+        const room = Math.min(Math.max(left, budgetMin), sending.isPlenty ? readBytesMax : limits.frameBytes)
         const turn = sending.take(room, isShort)
         if (turn !== undefined) await turn
         get.room = room

@@ -1,17 +1,17 @@
 /** One run of work serves everybody who asked before it began. */
 
 import { expect } from 'chai'
-import { Joint } from '../../../src/base/async/coalescer.ts'
+import { Coalescer } from '../../../src/base/async/coalescer.ts'
 
 describe('work for everybody who asks', () => {
   const ends: ((failure?: Error) => void)[] = []
   let begun = 0
-  let joint: Joint<number>
+  let joint: Coalescer<number>
 
   beforeEach(() => {
     ends.length = 0
     begun = 0
-    joint = new Joint(() => {
+    joint = new Coalescer(() => {
       const own = ++begun
       return new Promise((resolve, reject) => {
         ends.push((failure) => (failure === undefined ? resolve(own) : reject(failure)))

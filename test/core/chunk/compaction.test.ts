@@ -2,7 +2,7 @@
 
 import { expect } from 'chai'
 import { ExtentRanking, liveRatioWanted, pressureOf } from '../../../src/core/chunk/compaction.ts'
-import { Pace } from '../../../src/core/chunk/pace.ts'
+import { BackgroundThrottle } from '../../../src/core/chunk/pace.ts'
 import { shadowsOf, Tombstones } from '../../../src/core/chunk/tombstones.ts'
 
 const MiB = 1024 * 1024
@@ -55,7 +55,7 @@ describe('compaction: which extent', () => {
     expect(extents.pick(0.5, everything, 1_000_000)).to.equal(1)
     extents.punch(1, 0.5 * size)
     expect(extents.pinnedBytes).to.equal(0.5 * size)
-    extents.setSolid(1)
+    extents.markFullyPunched(1)
     expect(extents.pick(0.5, everything, 1_000_000)).to.equal(2)
     // Something more was deleted.
     extents.update(1, 0.1 * size, 5)
@@ -89,14 +89,14 @@ describe('compaction: which extent', () => {
     expect(liveRatioWanted(0.5, 0.5, false)).to.be.closeTo(0.725, 1e-9)
     expect(liveRatioWanted(0.5, 1, false)).to.equal(0.95)
     expect(liveRatioWanted(0.5, 0, true)).to.equal(0.95)
-    expect(ranking([0.94, 0.95, 0.96]).untidy).to.equal(false)
-    expect(ranking([0.9, 0.9, 0.9]).untidy).to.equal(true)
+    expect(ranking([0.94, 0.95, 0.96]).hasExcessWaste).to.equal(false)
+    expect(ranking([0.9, 0.9, 0.9]).hasExcessWaste).to.equal(true)
   })
 })
 
 describe('compaction: how fast', () => {
   it('lets no more through than the rate, whatever it is asked', () => {
-    const pace = new Pace(1000, -1000)
+    const pace = new BackgroundThrottle(1000, -1000)
     let nowMs = 0
     let bytes = 0
     while (nowMs < 10_000) {
@@ -107,12 +107,12 @@ describe('compaction: how fast', () => {
   })
 
   it('gives way to clients, more so when they are slowed down, and not when space is needed', () => {
-    const pace = new Pace(1000, 0)
+    const pace = new BackgroundThrottle(1000, 0)
     expect([pace.part(0, false), pace.part(1000, false)]).to.deep.equal([1 / 4, 1])
-    for (let i = 0; i < 100; i++) pace.took(10)
-    pace.client(5000)
+    for (let i = 0; i < 100; i++) pace.recordLatency(10)
+    pace.recordActivity(5000)
     expect([pace.part(5500, false), pace.part(5500, true), pace.part(6001, false)]).to.deep.equal([1 / 4, 1, 1])
-    for (let i = 0; i < 20; i++) pace.took(50)
+    for (let i = 0; i < 20; i++) pace.recordLatency(50)
     expect([pace.part(5500, false), pace.part(5500, true)]).to.deep.equal([1 / 16, 1])
   })
 })
@@ -153,17 +153,17 @@ describe('compaction: tombstones', () => {
       30,
     )
     tombstones.note(7, { kind: 'delete', id: 3, frees: [{ ...gone, extent: 7 }] }, 30)
-    expect(tombstones.noteBytes(7)).to.equal(70)
+    expect(tombstones.tombstoneBytes(7)).to.equal(70)
     expect(tombstones.gone(5, 9)).to.deep.equal([])
     expect(tombstones.gone(3, 9)).to.deep.equal([7])
-    expect(tombstones.noteBytes(7)).to.equal(30)
+    expect(tombstones.tombstoneBytes(7)).to.equal(30)
 
     for (let i = 10; i < 100; i++) tombstones.note(8, { kind: 'delete', id: i, frees: [{ ...gone, extent: i }] }, 1)
-    expect(tombstones.noteBytes(8)).to.equal(90)
+    expect(tombstones.tombstoneBytes(8)).to.equal(90)
     // As many extents as are in use have gone since.
     for (let i = 200; i < 203; i++) expect(tombstones.gone(i, 4)).to.deep.equal([])
     expect(tombstones.gone(203, 4)).to.deep.equal([8])
-    expect(tombstones.noteBytes(8)).to.equal(0)
+    expect(tombstones.tombstoneBytes(8)).to.equal(0)
   })
 
   it('carries on only what is still hidden, and frees nothing a second time', () => {

@@ -2,7 +2,7 @@
 
 import { expect } from 'chai'
 import fc from 'fast-check'
-import { countsOn } from '../../../src/core/meta/objects/acks.ts'
+import { isValidReplica } from '../../../src/core/meta/objects/acks.ts'
 import { keys } from '../../../src/core/meta/schema/keys.ts'
 import { isRecountDue } from '../../../src/core/meta/objects/losses.ts'
 import { type ChunkRecord, pageRecord } from '../../../src/core/meta/schema/records.ts'
@@ -35,7 +35,7 @@ function leastCopies(world: World, manifest: string): number {
   const chunks = pages.flatMap((page) => world.get(page, pageRecord) ?? []).map((one) => world.chunk(one.id))
   return Math.min(
     ...chunks.map(({ replicas, copies }) => {
-      return Math.min(copies, replicas.filter((replica) => countsOn(world.disk(replica.disk), replica)).length)
+      return Math.min(copies, replicas.filter((replica) => isValidReplica(world.disk(replica.disk), replica)).length)
     }),
   )
 }

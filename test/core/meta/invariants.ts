@@ -6,7 +6,7 @@
 import { expect } from 'chai'
 import { decode } from '../../../src/base/schema.ts'
 import { getU32, toHex } from '../../../src/base/bytes.ts'
-import { isHeld, shortClass } from '../../../src/core/meta/replicas/chunks.ts'
+import { isReferenced, storedRepairClass } from '../../../src/core/meta/replicas/chunks.ts'
 import { hasManifest } from '../../../src/core/meta/objects/manifests.ts'
 import { keyParts } from '../../../src/core/meta/schema/keys.ts'
 import {
@@ -74,8 +74,8 @@ function checkQueues(world: World, chunks: Map<number, ChunkRecord>): void {
   const short = new Set<string>()
   const garbage = new Set<string>()
   for (const [id, chunk] of chunks) {
-    const index = shortClass(chunk)
-    if (isHeld(chunk)) {
+    const index = storedRepairClass(chunk)
+    if (isReferenced(chunk)) {
       if (index !== undefined) short.add(`${index}/${id}`)
       const ordered = chunk.replicas.length > 0 && chunk.replicas.every((replica) => replica.state === 'deleting')
       expect(ordered, `chunk ${id} that is held is ordered away`).to.equal(false)

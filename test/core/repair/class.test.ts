@@ -11,7 +11,7 @@ function copies(text: string): CountedCopy[] {
     .map((word) => ({
       zone: word.slice(0, 1),
       disk: Number.parseInt(word.slice(1), 10),
-      firm: !/[?-]$/.test(word),
+      healthy: !/[?-]$/.test(word),
       leaving: word.endsWith('-'),
     }))
 }

@@ -7,7 +7,7 @@ import { randomBytes } from 'node:crypto'
 import { EventEmitter } from 'node:events'
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net'
 import { expect } from 'chai'
-import { headBytes, kinds, laneFrame, layHello, layWelcome, putHead } from '../../../src/drivers/lane/frames.ts'
+import { headBytes, kinds, laneFrame, encodeHello, encodeWelcome, putHead } from '../../../src/drivers/lane/frames.ts'
 import { LaneStream } from '../../../src/drivers/lane/stream.ts'
 import type { StoreError } from '../../../src/model/errors.ts'
 import type { Duplex } from '../../../src/ports/net.ts'
@@ -73,7 +73,7 @@ describe('the lane', () => {
     )
     const large = randomBytes(5000)
     const frames = [framed(kinds.message, Buffer.from('ab')), framed(kinds.data, large, 2 ** 40 + 1)]
-    const bytes = Buffer.concat([layHello(pipe.path), ...frames, framed(kinds.end, Buffer.alloc(0))])
+    const bytes = Buffer.concat([encodeHello(pipe.path), ...frames, framed(kinds.end, Buffer.alloc(0))])
     for (const size of [1, 7, 1000, 100_000]) {
       got = Buffer.alloc(0)
       const { socket, received, closed } = dial(address)
@@ -85,7 +85,7 @@ describe('the lane', () => {
       await until(closed, `the stream of pieces of ${size} ends`)
       expect(got.equals(Buffer.concat([Buffer.from('ab'), large])), `pieces of ${size}`).equal(true)
       const answer = received()
-      expect(answer.subarray(0, layWelcome(true).length).equals(layWelcome(true))).equal(true)
+      expect(answer.subarray(0, encodeWelcome(true).length).equals(encodeWelcome(true))).equal(true)
       // Between them the node may say how much has come.
       expect(answer.subarray(-headBytes).equals(framed(kinds.end, Buffer.alloc(0)))).equal(true)
     }
@@ -102,7 +102,7 @@ describe('the lane', () => {
       randomBytes(65_536),
     ]) {
       const { socket, received, closed } = dial(address)
-      socket.write(Buffer.concat([layHello(pipe.path), bad]))
+      socket.write(Buffer.concat([encodeHello(pipe.path), bad]))
       await until(closed, 'the broken stream is closed')
       expect(received().toString('latin1')).include('INVALID_ARGUMENT')
     }
@@ -111,12 +111,12 @@ describe('the lane', () => {
     await until(garbage.closed, 'a hello that is none is closed')
     expect(garbage.received().length).equal(0)
     const unknown = dial(address)
-    unknown.socket.write(layHello('/no/such'))
+    unknown.socket.write(encodeHello('/no/such'))
     await until(unknown.closed, 'a stream that nobody serves is refused')
-    expect(unknown.received().equals(layWelcome(false))).equal(true)
+    expect(unknown.received().equals(encodeWelcome(false))).equal(true)
     // These stay open, and harm nobody.
-    dial(address).socket.write(layHello(pipe.path).subarray(0, 5))
-    dial(address).socket.write(layHello(pipe.path))
+    dial(address).socket.write(encodeHello(pipe.path).subarray(0, 5))
+    dial(address).socket.write(encodeHello(pipe.path))
     dial(address)
     const stream = kit.client.open(address, pipe)
     const got = new Promise<Uint8Array>((resolve) => stream.onMessage(resolve))
@@ -138,7 +138,7 @@ describe('the lane', () => {
       }),
     )
     const frames = ['a', 'b', 'c'].map((text) => framed(kinds.message, Buffer.from(text)))
-    dial(address).socket.write(Buffer.concat([layHello(pipe.path), ...frames]))
+    dial(address).socket.write(Buffer.concat([encodeHello(pipe.path), ...frames]))
     for (const seen of ['a', 'ab', 'abc']) {
       await until(() => got.join('') === seen, `${seen} was delivered`)
       await new Promise((resolve) => setTimeout(resolve, 10))
@@ -164,7 +164,7 @@ describe('the lane', () => {
     for (const [at, body] of bodies.entries()) {
       const frames = [framed(kinds.message, Buffer.from('a')), framed(kinds.data, body, 2 ** 40 + 1)]
       const { socket } = dial(address)
-      socket.write(layHello(pipe.path))
+      socket.write(encodeHello(pipe.path))
       await until(() => streams.length === at + 1, 'the stream is there')
       socket.write(Buffer.concat(frames))
       await until(() => got[at]?.length === (at === 0 ? 1 : 150_001), 'what can be delivered is')
@@ -254,7 +254,7 @@ describe('the lane', () => {
     const refused = connect({ port: Number(address.split(':')[1]), host: '127.0.0.1', allowHalfOpen: true })
     sockets.push(refused)
     refused.on('error', () => undefined)
-    refused.write(layHello('/holdfast.v1.Storage/Nothing'))
+    refused.write(encodeHello('/holdfast.v1.Storage/Nothing'))
     await new Promise((resolve) => refused.once('data', resolve))
     await kit.server.close(0)
     await until(() => silent.closed(), 'the silent one is closed')
@@ -264,9 +264,11 @@ describe('the lane', () => {
     const http = await strange((socket) => socket.end('HTTP/1.1 400 Bad Request\r\n\r\n'))
     expect(http?.code).equal('UNAVAILABLE')
     expect((await strange((socket) => socket.destroy()))?.code).equal('UNAVAILABLE')
-    const gone = await strange((socket) => socket.end(layWelcome(true)))
+    const gone = await strange((socket) => socket.end(encodeWelcome(true)))
     expect(gone?.code).equal('UNAVAILABLE')
-    const nonsense = await strange((socket) => socket.write(Buffer.concat([layWelcome(true), Buffer.alloc(64, 0xee)])))
+    const nonsense = await strange((socket) =>
+      socket.write(Buffer.concat([encodeWelcome(true), Buffer.alloc(64, 0xee)])),
+    )
     expect(nonsense?.code).equal('INVALID_ARGUMENT')
   })
 

@@ -59,15 +59,15 @@ describe('mending a LevelDB', () => {
   }
 
   it('leaves a sound one alone', async () => {
-    expect(await factory().mend?.('store', false)).to.deep.equal({ lost: [], copy: undefined, firstLost: false })
+    expect(await factory().repair?.('store', false)).to.deep.equal({ lost: [], copy: undefined, firstLost: false })
   })
 
   it('gives up the block that changed and nothing else, and keeps the store as it was', async () => {
     const damaged = await damage((length) => Math.floor(length / 2))
-    const looked = await factory().mend?.('store', true)
+    const looked = await factory().repair?.('store', true)
     expect(looked?.lost).to.have.length(1)
     expect(await readFile(tablePath())).to.deep.equal(damaged)
-    const mended = await factory().mend?.('store', false)
+    const mended = await factory().repair?.('store', false)
     expect(mended).to.deep.include({ lost: looked?.lost, firstLost: false })
     expect(await readFile(join(mended?.copy ?? '', table))).to.deep.equal(damaged)
     expect((await checkLevel(join(base, 'store'), Number.POSITIVE_INFINITY)).damage).to.equal(undefined)
@@ -76,7 +76,7 @@ describe('mending a LevelDB', () => {
 
   it('says when the first keys are lost', async () => {
     await damage(() => 20)
-    expect((await factory().mend?.('store', false))?.firstLost).to.equal(true)
+    expect((await factory().repair?.('store', false))?.firstLost).to.equal(true)
     expect((await keysLeft())[0]).to.not.equal('key 1000')
   })
 
@@ -85,15 +85,15 @@ describe('mending a LevelDB', () => {
     for (let back = 1; back < 2000; back += 97) {
       await cp(join(base, 'whole', table), tablePath())
       await damage(() => length - back)
-      await factory().mend?.('store', false)
+      await factory().repair?.('store', false)
       expect((await checkLevel(join(base, 'store'), Number.POSITIVE_INFINITY)).damage, `${back}`).to.equal(undefined)
     }
     await writeFile(tablePath(), (await readFile(join(base, 'whole', table))).subarray(0, 5000))
-    await factory().mend?.('store', false)
+    await factory().repair?.('store', false)
     expect(await keysLeft()).to.deep.equal([])
     await cp(join(base, 'whole'), join(base, 'store'), { recursive: true, force: true })
     await rm(tablePath())
-    expect((await factory().mend?.('store', false))?.lost).to.have.length(1)
+    expect((await factory().repair?.('store', false))?.lost).to.have.length(1)
     expect(await keysLeft()).to.deep.equal([])
   })
 })

@@ -2,12 +2,12 @@
 
 import { expect } from 'chai'
 import { createTextMetrics } from '../../../src/drivers/telemetry/metrics-text.ts'
-import { type Compiling, followWork } from '../../../src/drivers/system/v8-compiler.ts'
+import { type CompileMode, followWork } from '../../../src/drivers/system/v8-compiler.ts'
 
 const MiB = 1024 * 1024
 
 /** What is said at each look, when before it so many MiB were written and so many puts answered. */
-function said(...looks: readonly [mebibytes: number, puts: number][]): Compiling[] {
+function said(...looks: readonly [mebibytes: number, puts: number][]): CompileMode[] {
   const metrics = createTextMetrics('storage')
   const look = followWork((name) => metrics.total(name))
   return looks.map(([mebibytes, puts], at) => {

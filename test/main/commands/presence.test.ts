@@ -4,7 +4,7 @@ import { expect } from 'chai'
 import { listenAdmin } from '../../../src/drivers/net/http-admin.ts'
 import type { HttpServer } from '../../../src/drivers/net/http-listen.ts'
 import { adminPortOffset } from '../../../src/main/node/listen.ts'
-import { refuseServed } from '../../../src/main/commands/presence.ts'
+import { checkNoLiveLeader } from '../../../src/main/commands/presence.ts'
 
 const [own, other] = ['a'.repeat(32), 'b'.repeat(32)]
 
@@ -33,7 +33,7 @@ describe('a storage node that has contact with a leader', () => {
   }
   const look = async (...storage: string[]): Promise<{ told: string[]; refused: string }> => {
     const told: string[] = []
-    const refused = await refuseServed('restore', storage, own, (line) => told.push(line)).then(
+    const refused = await checkNoLiveLeader('restore', storage, own, (line) => told.push(line)).then(
       () => '',
       (error: Error) => error.message,
     )

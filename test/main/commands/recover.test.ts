@@ -9,9 +9,9 @@ import { metaStores } from '../../../src/main/node/meta-stores.ts'
 import type { Env } from '../../../src/ports/env.ts'
 import { Formation } from '../../../src/meta/peers/formation.ts'
 import { type Identity, logFormats, readIdentity, writeIdentity } from '../../../src/meta/common/identity.ts'
-import { openPlace } from '../../../src/meta/wal/backend.ts'
+import { openBackend } from '../../../src/meta/wal/backend.ts'
 import { createMachine } from '../../../src/meta/state/machine.ts'
-import { mendMeta, type Presence, recoverMeta } from '../../../src/meta/recovery/recover.ts'
+import { repairMeta, type Presence, recoverMeta } from '../../../src/meta/recovery/recover.ts'
 import { bucketsTo, lastIndex, makeSurvivor } from '../../meta/recovery/survivor.ts'
 import { codeOf } from '../../support/outcomes.ts'
 
@@ -67,7 +67,7 @@ describe('meta recover on real files', () => {
     await writeIdentity(files, { ...identity, config: founders })
     for (const path of await filesOf('state', 'CURRENT')) await rm(path)
     const presenceAt = (): Promise<Presence> => Promise.resolve('runs')
-    const refusal = await mendMeta(metaStores(directory), { presenceAt, ...drop }, false).catch(String)
+    const refusal = await repairMeta(metaStores(directory), { presenceAt, ...drop }, false).catch(String)
     expect(refusal).to.contain('other members are still there (m2 runs, m3 runs)')
     expect(await filesOf('state', 'CURRENT')).to.deep.equal([])
   })
@@ -76,7 +76,7 @@ describe('meta recover on real files', () => {
     const config = { id: 'm1', witness: false, peers: [], advertise: [], listen: 'm1:1' } as unknown as MetaConfig
     const start = (): Promise<unknown> => new Formation({} as Env, metaStores(directory).files, config, 2).load()
     for (const path of await filesOf('state', 'CURRENT')) await rm(path)
-    await mendMeta(metaStores(directory), drop, false)
+    await repairMeta(metaStores(directory), drop, false)
     expect(await start().catch(String)).to.contain('gave up records here and did not finish')
     await recoverMeta(metaStores(directory), drop)
     expect(await codeOf(start())).to.equal('none')
@@ -95,7 +95,7 @@ describe('meta recover on real files', () => {
   }
 
   it('leaves the lock to the process that has it, however damaged', async () => {
-    const place = await openPlace(metaStores(directory), logFormats.segments)
+    const place = await openBackend(metaStores(directory), logFormats.segments)
     for (const path of await filesOf('raft-lock', 'CURRENT')) await truncate(path, 5)
     expect(await codeOf(recoverMeta(metaStores(directory)))).to.equal('LOCKED')
     await place.close()
@@ -109,10 +109,10 @@ describe('meta recover on real files', () => {
     it(`keeps all of a state whose CURRENT is ${name}`, async () => {
       for (const path of await filesOf('state', 'CURRENT')) await damage(path)
       expect(await codeOf(recoverMeta(metaStores(directory)))).to.equal('CORRUPT')
-      const { lost, firstLost } = await mendMeta(metaStores(directory), drop, true)
+      const { lost, firstLost } = await repairMeta(metaStores(directory), drop, true)
       expect(lost.join()).to.match(/^CURRENT: nothing but the name MANIFEST-\d+/)
       expect(firstLost).to.equal(false)
-      await mendMeta(metaStores(directory), drop, false)
+      await repairMeta(metaStores(directory), drop, false)
       expect(await recoverMeta(metaStores(directory), drop)).to.deep.include({ lastIndex, appliedIndex: lastIndex })
       expect(await buckets()).to.deep.equal(bucketsTo(lastIndex))
     })

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect } from 'chai'
 import { createLevelFactory } from '../../../src/drivers/leveldb/kv.ts'
-import { giveToOwner, refuseStrange, withOwner } from '../../../src/main/node/disk-directory.ts'
+import { giveToOwner, rejectForeignFiles, withOwner } from '../../../src/main/node/disk-directory.ts'
 import { codeOf } from '../../support/outcomes.ts'
 
 const somebody = 65_534
@@ -28,7 +28,7 @@ describe('directory of a disk', () => {
 
   it('is refused without an identity when it holds what is not surely ours, which stays', async () => {
     await fill('index/CURRENT', 'index/thesis.txt', 'probe', 'ballast')
-    const refused = await refuseStrange(directory).then(undefined, String)
+    const refused = await rejectForeignFiles(directory).then(undefined, String)
     expect(refused).to.contain(
       'holds "ballast", "index/CURRENT", "index/thesis.txt" and 1 more: use an empty directory',
     )
@@ -38,24 +38,24 @@ describe('directory of a disk', () => {
   for (const name of ['probe', 'index', 'index-open', 'identity.tmp', 'index/LOCK', 'index/000005.ldb', 'notes/a']) {
     it(`is refused for ${name} alone`, async () => {
       await fill(name)
-      expect(await codeOf(refuseStrange(directory))).to.equal('IO')
+      expect(await codeOf(rejectForeignFiles(directory))).to.equal('IO')
     })
   }
 
   it('may be missing, be empty, be the root of a filesystem, or hold what a first start left that was cut off', async () => {
-    await refuseStrange(join(directory, 'missing'))
-    await refuseStrange(directory)
+    await rejectForeignFiles(join(directory, 'missing'))
+    await rejectForeignFiles(directory)
     await mkdir(join(directory, 'lost+found'))
     for (let time = 0; time < 2; time++) await (await createLevelFactory(directory).open('index')).close()
     await writeFile(join(directory, 'index-open'), '0\n')
     await writeFile(join(directory, 'identity.tmp'), '')
-    await refuseStrange(directory)
+    await rejectForeignFiles(directory)
   })
 
   for (const name of ['identity', 'raft-identity', 'extent-0000000001.log']) {
     it(`is left to the engine to judge when it has the file ${name}`, async () => {
       await fill(name, 'index/000005.ldb', 'probe')
-      await refuseStrange(directory)
+      await rejectForeignFiles(directory)
     })
   }
 

@@ -4,12 +4,12 @@ import { cp, mkdir, mkdtemp, rm, symlink } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect } from 'chai'
-import { PassingSet } from '../../../src/base/churn-map.ts'
+import { ChurnSet } from '../../../src/base/churn-map.ts'
 import { loadConfig } from '../../../src/config/load.ts'
 import { storageConfig } from '../../../src/config/node-config.ts'
 import { storageOptions } from '../../../src/config/options.ts'
 import { createNodeEnv } from '../../../src/main/compose.ts'
-import { firstEnds, ioShare, openDisks, reserveOf } from '../../../src/main/node/storage-disks.ts'
+import { settleWithin, ioShare, openDisks, reserveOf } from '../../../src/main/node/storage-disks.ts'
 import { ManualClock } from '../../support/fakes/manual-clock.ts'
 import { codeOf } from '../../support/outcomes.ts'
 
@@ -43,7 +43,7 @@ describe('disks at the start', () => {
 
   it('are waited for until the time of the slow ones is over and another one is open', async () => {
     const clock = new ManualClock()
-    const ends = firstEnds(clock, [never, Promise.resolve('open'), broken()], 5000)
+    const ends = settleWithin(clock, [never, Promise.resolve('open'), broken()], 5000)
     clock.advance(5000)
     expect((await ends).map((end) => end?.status)).to.deep.equal([undefined, 'fulfilled', 'rejected'])
   })
@@ -54,7 +54,7 @@ describe('disks at the start', () => {
     const slow = new Promise<string>((resolve) => {
       open = resolve
     })
-    const ends = firstEnds(clock, [slow, broken()], 5000)
+    const ends = settleWithin(clock, [slow, broken()], 5000)
     clock.advance(5000)
     open('late')
     expect((await ends).map((end) => end?.status)).to.deep.equal(['fulfilled', 'rejected'])
@@ -76,7 +76,7 @@ describe('disks at the start', () => {
 
     /** Opens these disks and closes them again. */
     async function openAll(...disks: readonly string[]): Promise<void> {
-      const env = { ...(await createNodeEnv({ level: 'error' })), underWay: new PassingSet<object>() }
+      const env = { ...(await createNodeEnv({ level: 'error' })), underWay: new ChurnSet<object>() }
       const flags = { id: 's1', listen: '127.0.0.1:1', disk: disks.join(','), meta: '127.0.0.1:1' }
       try {
         const { engines } = await openDisks(env, storageConfig(loadConfig(storageOptions, { flags, environment: {} })))

@@ -4,7 +4,7 @@ import { expect } from 'chai'
 import { StoreError } from '../../../src/model/errors.ts'
 import { Reconcile } from '../../../src/meta/control/reconcile/reconcile.ts'
 import type { Session } from '../../../src/meta/control/nodes/sessions.ts'
-import { Term } from '../../../src/meta/control/runtime/leader-context.ts'
+import { LeaderContext } from '../../../src/meta/control/runtime/leader-context.ts'
 import { ManualClock } from '../../support/fakes/manual-clock.ts'
 import { turns } from '../../support/turns.ts'
 
@@ -27,7 +27,7 @@ describe('controllers: disks of one node', () => {
       clusterIncarnation: () => 1,
     }
     const machine = { queries, cluster: () => ({ version: 1, incarnation: 1, deletesHeld: false }) }
-    const term = new Term(1, { log, clock } as never, { machine, replicator } as never, {} as never)
+    const term = new LeaderContext(1, { log, clock } as never, { machine, replicator } as never, {} as never)
     const parts = { topology: { disks: new Map() } }
     const reconcile = new Reconcile(term, parts as never)
     const give = async ({ digestIds }: { digestIds: { disk: number } }): Promise<object> => {

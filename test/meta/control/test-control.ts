@@ -6,7 +6,7 @@ import { Control } from '../../../src/meta/control/control.ts'
 import type { Totals } from '../../../src/meta/control/status/metrics.ts'
 import { checkChunks, checkObjects } from '../../../src/meta/control/verify/fsck.ts'
 import { listIncidents } from '../../../src/meta/control/incidents/list.ts'
-import type { NodeDirection } from '../../../src/meta/control/placement/node-actions.ts'
+import type { NodeActionRequest } from '../../../src/meta/control/placement/node-actions.ts'
 import type { AskedChunk } from '../../../src/meta/control/status/repair-status.ts'
 import type { ScrubAction } from '../../../src/meta/control/verify/scrub-control.ts'
 import { storageVersions } from '../../../src/meta/rpc/admin/status.ts'
@@ -35,7 +35,7 @@ export class TestControl extends Control {
   }
 
   directScrub(action: ScrubAction, node: string) {
-    return this.leader().scrub.direct(action, node)
+    return this.leader().scrub.run(action, node)
   }
 
   async repairStatus() {
@@ -50,8 +50,8 @@ export class TestControl extends Control {
     return this.leader().repairReport.whyChunk(chunk, record)
   }
 
-  async directNode(direction: NodeDirection) {
-    return (await this.loadedLeader()).nodeDirector.direct(direction)
+  async directNode(direction: NodeActionRequest) {
+    return (await this.loadedLeader()).nodeAdmin.run(direction)
   }
 
   async balanceStatus(tolerance = 0) {
@@ -67,7 +67,7 @@ export class TestControl extends Control {
   }
 
   async incidents(request: holdfast.v1.IncidentsRequest) {
-    return listIncidents((await this.loadedLeader()).term, request)
+    return listIncidents((await this.loadedLeader()).context, request)
   }
 
   samples(totals: Totals) {

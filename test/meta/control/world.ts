@@ -86,7 +86,7 @@ export class ControlWorld {
     const world = new ControlWorld(machine, config)
     world.leads = true
     await world.propose({ kind: 'found', clusterId: hex(1), version })
-    world.control.become(1)
+    world.control.becomeLeader(1)
     world.nodes = zones.map((zone, i) => new FakeNode(world, i + 1, zone))
     for (const node of world.nodes) node.attach()
     await world.settle()
@@ -117,12 +117,12 @@ export class ControlWorld {
   /** Another node leads from here on; `back` makes this one the leader again, in a later term, after the `loss` of that one. */
   resign(): void {
     this.leads = false
-    this.control.resign()
+    this.control.stepDown()
   }
 
   back(loss?: LeaderLoss): void {
     this.leads = true
-    this.control.become(++this.term, loss)
+    this.control.becomeLeader(++this.term, loss)
   }
 
   async stop(): Promise<void> {

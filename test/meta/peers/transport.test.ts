@@ -6,7 +6,7 @@ import { defaultRaftLimits } from '../../../src/core/raft/types.ts'
 import { limits } from '../../../src/model/limits.ts'
 import type { StoreError } from '../../../src/model/errors.ts'
 import type { Checkpoint } from '../../../src/meta/raft/digests.ts'
-import { type OwnNews, Transport } from '../../../src/meta/peers/transport.ts'
+import { type OwnInfo, Transport } from '../../../src/meta/peers/transport.ts'
 import { SimProcess, simClock, World } from '../../../src/sim/world/clock.ts'
 import { SimNet } from '../../../src/sim/world/net.ts'
 import { Seeded } from '../../../src/sim/world/seed.ts'
@@ -25,7 +25,7 @@ class End {
   readonly unreachable: string[] = []
   readonly events: LoggedEvent[] = []
   readonly checkpoints: [string, Checkpoint][] = []
-  news: OwnNews = { versionMax: 2, lowSpace: false, diedMs: 0, checkpoint: undefined }
+  news: OwnInfo = { versionMax: 2, lowSpace: false, diedMs: 0, checkpoint: undefined }
   configIndex = 10
   version = 2
   /** Incarnations of the members as this end knows them. */
@@ -93,8 +93,8 @@ describe('raft transport', () => {
     pair.a.news = { versionMax: 2, lowSpace: true, diedMs: 99, checkpoint: { index: 512, digest: 77 } }
     await pair.send(heartbeat, vote, answer)
     expect(pair.b.messages.map((message) => message.kind)).to.deep.equal(['heartbeat', 'vote', 'heartbeatReply'])
-    expect(pair.b.transport.newsOf('a')).to.deep.equal({ versionMax: 2, lowSpace: true, diedMs: 99 })
-    expect(pair.a.transport.newsOf('b')?.versionMax).to.equal(2)
+    expect(pair.b.transport.infoOf('a')).to.deep.equal({ versionMax: 2, lowSpace: true, diedMs: 99 })
+    expect(pair.a.transport.infoOf('b')?.versionMax).to.equal(2)
     expect(pair.a.transport.reachable('b')).to.equal(true)
     await pair.send(heartbeat)
     // A checkpoint is told once.
@@ -276,13 +276,13 @@ describe('raft transport', () => {
     expect(b.transport.addressOf('zz')).to.equal('a:1')
     // What it says of its state and its program is no member's word.
     expect(b.checkpoints).to.deep.equal([])
-    expect(b.transport.newsOf('zz')?.versionMax).to.equal(0)
+    expect(b.transport.infoOf('zz')?.versionMax).to.equal(0)
     for (let i = 0; i < 100; i++) {
       const other = client.open('b:1', raftMethods.messages)
       other.onClose(() => undefined)
       other.send({ ...head, from: `zz${i}`, messages: [], addresses: ['a:1'] })
     }
     await pair.send(heartbeat)
-    expect(b.transport.newsOf('a')?.versionMax, 'members are remembered').to.equal(2)
+    expect(b.transport.infoOf('a')?.versionMax, 'members are remembered').to.equal(2)
   })
 })

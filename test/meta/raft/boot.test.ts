@@ -15,7 +15,7 @@ import {
   writeIdentity,
 } from '../../../src/meta/common/identity.ts'
 import { unseal } from '../../../src/meta/wal/format.ts'
-import { logName, openPlace } from '../../../src/meta/wal/backend.ts'
+import { logName, openBackend } from '../../../src/meta/wal/backend.ts'
 import { bootRaft } from '../../../src/meta/raft/boot.ts'
 import { MemoryExtents, MemoryFiles } from '../../support/fakes/memory-extents.ts'
 import { MemoryKvFactory } from '../../support/fakes/memory-kv.ts'
@@ -47,7 +47,7 @@ async function formed(log: LogFormat, last: number, commit: number) {
   }
   const slots = await HardStateSlots.open(stores.files, identity)
   await slots.save({ term: 3, vote: 'a' })
-  const place = await openPlace(stores, log)
+  const place = await openBackend(stores, log)
   await place.create(config, { index: 1, term: 1, type: 'config', payload: encodeConfig(config) })
   const { store } = await place.open(1 << 20)
   for (let index = 2; index <= last; index++) {

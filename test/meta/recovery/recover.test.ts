@@ -11,7 +11,7 @@ import type { NodeStores } from '../../../src/meta/wal/backend.ts'
 import { createMachine, type MetaMachine } from '../../../src/meta/state/machine.ts'
 import {
   inspectMeta,
-  mendMeta,
+  repairMeta,
   type Presence,
   recoverMeta,
   type SurvivorReport,
@@ -175,7 +175,7 @@ describe('raft recovery', () => {
       address === other.address && other.process.alive ? 'runs' : undefined
     await cluster.start(other)
     expect(await codeOf(cluster, recoverMeta(survivor.stores(), { presenceAt }))).to.equal('CONDITION_FAILED')
-    expect(await codeOf(cluster, mendMeta(survivor.stores(), { presenceAt }, false))).to.equal('CONDITION_FAILED')
+    expect(await codeOf(cluster, repairMeta(survivor.stores(), { presenceAt }, false))).to.equal('CONDITION_FAILED')
     cluster.crash(other)
     const report = await run(cluster, recoverMeta(survivor.stores(), { presenceAt }))
     expect(report.membersLost).to.have.length(2)

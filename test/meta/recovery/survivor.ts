@@ -6,7 +6,7 @@ import { encodeConfig } from '../../../src/core/raft/messages.ts'
 import type { Entry } from '../../../src/core/raft/types.ts'
 import { HardStateSlots } from '../../../src/meta/wal/hard-state.ts'
 import { type LogFormat, newIdentity, writeIdentity } from '../../../src/meta/common/identity.ts'
-import { type NodeStores, openPlace } from '../../../src/meta/wal/backend.ts'
+import { type NodeStores, openBackend } from '../../../src/meta/wal/backend.ts'
 import { createMachine } from '../../../src/meta/state/machine.ts'
 import { toApplied } from '../../../src/meta/raft/pipelines.ts'
 import { id } from '../kit.ts'
@@ -57,7 +57,7 @@ export function bucketsTo(last: number): string[] {
 
 /** Makes the member m1, whose log is whole, and whose state has the entries up to `applied`. */
 export async function makeSurvivor(stores: NodeStores, applied: number, log: LogFormat): Promise<void> {
-  const place = await openPlace(stores, log)
+  const place = await openBackend(stores, log)
   await place.create(config, entryAt(1))
   const { store } = await place.open(0)
   const slots = await HardStateSlots.open(stores.files, identity)

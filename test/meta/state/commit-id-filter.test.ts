@@ -4,7 +4,7 @@ import { expect } from 'chai'
 import { Prng } from '../../../src/base/prng.ts'
 import { keys } from '../../../src/core/meta/schema/keys.ts'
 import { outcomesMax } from '../../../src/core/meta/objects/outcomes.ts'
-import { KnownOutcomes } from '../../../src/meta/state/commit-id-filter.ts'
+import { CommitIdFilter } from '../../../src/meta/state/commit-id-filter.ts'
 import { turn } from '../../support/turns.ts'
 
 /** Key number `n`, random and always the same. */
@@ -34,12 +34,12 @@ function over(from: number, to: number) {
       yield { key: keyOf(n) }
     }
   }
-  return { store, known: new KnownOutcomes(read, false, unexpected) }
+  return { store, known: new CommitIdFilter(read, false, unexpected) }
 }
 
 describe('known outcomes', () => {
   it('are never ruled out, and nearly all others are', () => {
-    const known = new KnownOutcomes(nothing, true, unexpected)
+    const known = new CommitIdFilter(nothing, true, unexpected)
     for (let n = 0; n < 20_000; n++) {
       expect(known.mayHold(keyOf(n))).to.equal(false)
       known.wrote(keyOf(n))

@@ -9,7 +9,7 @@ import { createLevelFactory } from '../../../src/drivers/leveldb/kv.ts'
 import { isStoreError } from '../../../src/model/errors.ts'
 import { createMachine, type MetaMachine } from '../../../src/meta/state/machine.ts'
 import type { KvFactory } from '../../../src/ports/kv.ts'
-import { mendState, refuseRot } from '../../../src/meta/state/corruption-check.ts'
+import { repairState, refuseCorruptState } from '../../../src/meta/state/corruption-check.ts'
 import type { MetaStores } from '../../../src/meta/common/types.ts'
 import { ManualClock } from '../../support/fakes/manual-clock.ts'
 import { id, LocalLog, openMachine } from '../kit.ts'
@@ -139,7 +139,7 @@ describe('meta machine: rot in the files of the state', () => {
     const applied = await makeTableAndWrite()
     await rm(join(directory, 'state', 'CURRENT'))
     expect(await refusal()).to.match(/^CORRUPT .*CURRENT is missing: remove this member/)
-    const { lost, firstLost } = await mendState(stores(), 'state', false)
+    const { lost, firstLost } = await repairState(stores(), 'state', false)
     expect([lost.length, firstLost]).to.deep.equal([1, false])
     const machine = await openMachine(stores())
     expect(machine.appliedIndex()).to.equal(applied)
@@ -152,16 +152,16 @@ describe('meta machine: rot in the files of the state', () => {
     for (const name of await readdir(join(directory, 'state'))) {
       if (/^(CURRENT|MANIFEST)/.test(name)) await rm(join(directory, 'state', name))
     }
-    expect(await mendState(stores(), 'state', false).catch(String)).to.match(/CURRENT is missing: restore a backup/)
+    expect(await repairState(stores(), 'state', false).catch(String)).to.match(/CURRENT is missing: restore a backup/)
   })
 
   it('can be given up when there is no other copy: the rest is there', async () => {
     const applied = await makeTableAndWrite()
     await flip(await file('.ldb'), (length) => Math.floor(length / 3))
     expect(await refusal()).to.match(/^CORRUPT/)
-    expect((await mendState(stores(), 'state', true)).lost).to.have.length(1)
+    expect((await repairState(stores(), 'state', true)).lost).to.have.length(1)
     expect(await refusal()).to.match(/^CORRUPT/)
-    expect((await mendState(stores(), 'state', false)).copy).to.equal(join(directory, 'state.damaged-1'))
+    expect((await repairState(stores(), 'state', false)).copy).to.equal(join(directory, 'state.damaged-1'))
     const mended = await openMachine(stores())
     expect(mended.appliedIndex()).to.equal(applied)
     const buckets = await mended.queries.buckets('', 1000)
@@ -172,7 +172,7 @@ describe('meta machine: rot in the files of the state', () => {
 
   it('can be given up in the log of the store too', async () => {
     await flip(await file('.log'), (length) => Math.floor(length / 2))
-    expect((await mendState(stores(), 'state', false)).lost).to.have.length(1)
+    expect((await repairState(stores(), 'state', false)).lost).to.have.length(1)
     const mended = await openMachine(stores())
     expect(mended.appliedIndex()).to.equal(1 + bucketsCount)
     expect((await mended.queries.buckets('', 1000)).length).to.be.within(1, bucketsCount - 1)
@@ -182,7 +182,7 @@ describe('meta machine: rot in the files of the state', () => {
   it('is not given up when it may be what says how far the state goes: entries would be applied twice', async () => {
     await makeTable()
     await flip(await file('.ldb'), () => 20)
-    const outcome = await mendState(stores(), 'state', false).catch(String)
+    const outcome = await repairState(stores(), 'state', false).catch(String)
     expect(outcome).to.match(/how far the metadata state goes is lost.*: restore a backup/)
     expect(await readdir(directory)).to.not.include('state.damaged-1')
   })
@@ -224,11 +224,11 @@ describe('meta machine: rot in the files of the state', () => {
     let looked = 0
     const kv: KvFactory = {
       ...createLevelFactory(directory),
-      rot: async function* () {
+      scanForCorruption: async function* () {
         while (looked < 100_000) yield await Promise.resolve(looked++ === 5000 ? 'old damage' : undefined)
       },
     }
-    await refuseRot({ ...stores(), kv }, 'state')
+    await refuseCorruptState({ ...stores(), kv }, 'state')
     expect(looked).to.be.within(100, 1000)
   })
 })

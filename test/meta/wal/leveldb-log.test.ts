@@ -10,7 +10,7 @@ import { encodeConfig } from '../../../src/core/raft/messages.ts'
 import { type ClusterConfig, type Entry, entryBytes } from '../../../src/core/raft/types.ts'
 import { HardStateSlots } from '../../../src/meta/wal/hard-state.ts'
 import { encodeEntry, entryKey } from '../../../src/meta/wal/format.ts'
-import { LogStore } from '../../../src/meta/wal/leveldb-log.ts'
+import { LevelDbLog } from '../../../src/meta/wal/leveldb-log.ts'
 
 /** A store in memory whose content tests may damage. */
 class MemoryKv implements Kv {
@@ -67,14 +67,14 @@ function entry(index: number, term: number, size = 20): Entry {
   return { index, term, type: 'command', payload: new Uint8Array(size).fill(index) }
 }
 
-async function opened(kv: MemoryKv, cacheBytes = 1 << 20): ReturnType<typeof LogStore.open> {
-  return await LogStore.open(kv, cacheBytes)
+async function opened(kv: MemoryKv, cacheBytes = 1 << 20): ReturnType<typeof LevelDbLog.open> {
+  return await LevelDbLog.open(kv, cacheBytes)
 }
 
 /** A log with entries 1 to `last`, one batch each, so that the watermark is `last - 1`. */
-async function logOf(last: number): Promise<{ kv: MemoryKv; store: LogStore }> {
+async function logOf(last: number): Promise<{ kv: MemoryKv; store: LevelDbLog }> {
   const kv = new MemoryKv()
-  await LogStore.create(kv, config, first)
+  await LevelDbLog.create(kv, config, first)
   const { store } = await opened(kv)
   for (let i = 2; i <= last; i++) await store.append(undefined, [entry(i, 1)], { term: 1, vote: 'a' }, i - 1)
   return { kv, store }
@@ -258,7 +258,7 @@ describe('raft log store', () => {
 
   it('an empty log is a log: it takes entry 1 from a leader', async () => {
     const kv = new MemoryKv()
-    await LogStore.create(kv, config)
+    await LevelDbLog.create(kv, config)
     const { store, recovered } = await opened(kv)
     expect(recovered).to.deep.include({ lastIndex: 0, commit: 0, hardState: { term: 0, vote: '' } })
     expect(recovered.base.config).to.deep.equal({ index: 0, config })

@@ -1,15 +1,15 @@
 /** Retries of one client: spread in time, no sooner than asked for, and few when nothing gets through. */
 
 import { expect } from 'chai'
-import { RetryPace } from '../../../src/sdk/call/retry.ts'
+import { RetryPolicy } from '../../../src/sdk/call/retry.ts'
 
 describe('retries', () => {
   let unit: number
-  let pace: RetryPace
+  let pace: RetryPolicy
 
   beforeEach(() => {
     unit = 0.5
-    pace = new RetryPace({ unit: () => unit, bytes: (count) => new Uint8Array(count) })
+    pace = new RetryPolicy({ unit: () => unit, bytes: (count) => new Uint8Array(count) })
   })
 
   /** The shortest and the longest wait before retry number `attempt`. */

@@ -1,18 +1,18 @@
 /** One timer that watches over many. */
 
 import { expect } from 'chai'
-import { Lapses } from '../../../src/sdk/call/timeout-queue.ts'
+import { TimeoutQueue } from '../../../src/sdk/call/timeout-queue.ts'
 import { ManualClock } from '../../support/fakes/manual-clock.ts'
 
 describe('lapses', () => {
   let clock: ManualClock
   let lapsed: string[]
-  let lapses: Lapses<string>
+  let lapses: TimeoutQueue<string>
 
   beforeEach(() => {
     clock = new ManualClock()
     lapsed = []
-    lapses = new Lapses(
+    lapses = new TimeoutQueue(
       clock,
       () => 50,
       (item) => lapsed.push(item),
@@ -55,7 +55,7 @@ describe('lapses', () => {
 
   it('lets what has arrived be handled first', () => {
     const turns: (() => void)[] = []
-    const busy = new Lapses<string>(
+    const busy = new TimeoutQueue<string>(
       {
         monotonicMs: () => clock.monotonicMs(),
         wallMs: () => 0,

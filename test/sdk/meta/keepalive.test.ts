@@ -1,13 +1,13 @@
 /** A meta node that hangs is told from one that is slow. */
 
 import { expect } from 'chai'
-import { Pulse } from '../../../src/sdk/meta/keepalive.ts'
+import { Keepalive } from '../../../src/sdk/meta/keepalive.ts'
 import type { Traffic } from '../../../src/ports/net.ts'
 import { ManualClock } from '../../support/fakes/manual-clock.ts'
 
 interface Rig {
   readonly clock: ManualClock
-  readonly pulse: Pulse
+  readonly pulse: Keepalive
   waiting: boolean
   asked: number
   silentMs: number | undefined
@@ -20,7 +20,7 @@ const still: Traffic = { receivedBytes: 0, queuedBytes: 0 }
 function rig(firstMs: number | undefined): Rig {
   const clock = new ManualClock()
   const out = { clock, waiting: true, asked: 0, silentMs: undefined as number | undefined, traffic: still }
-  const pulse = new Pulse(clock, {
+  const pulse = new Keepalive(clock, {
     isWaiting: () => out.waiting,
     ask: () => {
       out.asked++
@@ -32,9 +32,9 @@ function rig(firstMs: number | undefined): Rig {
   })
   if (firstMs !== undefined) {
     clock.advance(firstMs)
-    pulse.heard()
+    pulse.onReply()
   }
-  pulse.waits()
+  pulse.start()
   return Object.assign(out, { pulse })
 }
 
@@ -61,7 +61,7 @@ describe('pulse of a meta link', () => {
     for (let round = 1; round <= 20; round++) {
       one.clock.advance(200)
       expect(one.asked).equal(round)
-      one.pulse.heard()
+      one.pulse.onReply()
     }
     expect(one.silentMs).equal(undefined)
   })
@@ -115,7 +115,7 @@ describe('pulse of a meta link', () => {
     idle.clock.advance(5_000)
     expect([idle.asked, idle.silentMs]).deep.equal([0, undefined])
     idle.waiting = true
-    idle.pulse.waits()
+    idle.pulse.start()
     idle.clock.advance(200)
     expect([idle.asked, idle.silentMs]).deep.equal([1, undefined])
     idle.pulse.stop()

@@ -2,7 +2,7 @@
 
 import { expect } from 'chai'
 import { openedBytes, type OpenedObject } from '../../../src/sdk/read/download.ts'
-import { Recent } from '../../../src/sdk/meta/ttl-cache.ts'
+import { TtlCache } from '../../../src/sdk/meta/ttl-cache.ts'
 import { ManualClock } from '../../support/fakes/manual-clock.ts'
 
 function opened(version: number, chunks: number): OpenedObject {
@@ -16,7 +16,7 @@ function opened(version: number, chunks: number): OpenedObject {
 
 describe('recently opened objects', () => {
   it('are bounded, and the first to be forgotten is what was unused for longest', () => {
-    const cache = new Recent<string, OpenedObject>(new ManualClock(), openedBytes)
+    const cache = new TtlCache<string, OpenedObject>(new ManualClock(), openedBytes)
     cache.set('used', opened(1, 1))
     for (let i = 0; i < 200; i++) {
       cache.set(`k${i}`, opened(i, 512))
@@ -28,7 +28,7 @@ describe('recently opened objects', () => {
   })
 
   it('count once when they are replaced or removed', () => {
-    const cache = new Recent<string, OpenedObject>(new ManualClock(), openedBytes)
+    const cache = new TtlCache<string, OpenedObject>(new ManualClock(), openedBytes)
     for (let i = 0; i < 100; i++) cache.set('k', opened(i, 4))
     const one = cache.bytes
     cache.delete('k')

@@ -1,11 +1,11 @@
 /** When a read is late, and how often a second replica may be asked. */
 
 import { expect } from 'chai'
-import { HedgeBudget, LateTime } from '../../../src/sdk/transport/hedging.ts'
+import { HedgeBudget, SlowThreshold } from '../../../src/sdk/transport/hedging.ts'
 
 describe('hedging', () => {
   it('calls a read late after what 95 of 100 needed, within bounds', () => {
-    const time = new LateTime()
+    const time = new SlowThreshold()
     expect(time.lateMs, 'before anything is known').to.equal(50)
     for (let i = 0; i < 64; i++) time.observe(i % 10 === 0 ? 30 : 3)
     expect(time.lateMs).to.be.within(25, 37)
@@ -16,7 +16,7 @@ describe('hedging', () => {
   })
 
   it('does not call a read late that is hardly slower than all the others', () => {
-    const time = new LateTime()
+    const time = new SlowThreshold()
     for (let i = 0; i < 64; i++) time.observe(20 + i / 64)
     expect(time.lateMs).to.be.greaterThan(36)
   })

@@ -117,7 +117,7 @@ describe('replica choice', () => {
       order.push(next.target.disk)
     expect(order).to.deep.equal([1, 2, 3, 5, 4, 6])
     choice.heard(away.target, clock.monotonicMs())
-    expect(choice.isAway(away.target)).to.equal(false)
+    expect(choice.isUnavailable(away.target)).to.equal(false)
   })
 
   it('prefers the own zone until its disk has twice the load', () => {

@@ -19,7 +19,7 @@ import {
   writeIdentity,
 } from '../../../src/meta/common/identity.ts'
 import { encodeEntry, entryKey } from '../../../src/meta/wal/format.ts'
-import { type NodeStores, openPlace } from '../../../src/meta/wal/backend.ts'
+import { type NodeStores, openBackend } from '../../../src/meta/wal/backend.ts'
 import type { RaftLog } from '../../../src/meta/wal/types.ts'
 import { bootRaft, openVerified } from '../../../src/meta/raft/boot.ts'
 import { type Content, emptyContent, Journal } from './journal.ts'
@@ -58,7 +58,7 @@ function storesOf(journal: Journal): NodeStores {
 
 async function open(content: Content, format: LogFormat): Promise<Opened & { readonly state: string }> {
   const journal = new Journal(content)
-  const place = await openPlace(storesOf(journal), format)
+  const place = await openBackend(storesOf(journal), format)
   const slots = await HardStateSlots.open(journal.files, owner)
   const { store, recovered, hardState } = await openVerified(place, slots, journal.applied, cacheBytes)
   const { base, lastIndex } = recovered
@@ -76,7 +76,7 @@ async function open(content: Content, format: LogFormat): Promise<Opened & { rea
 /** A log of six entries in terms 1, 1, 1, 2, 2, 2, of which three are applied; term 2. */
 async function sixEntries(format: LogFormat): Promise<Content> {
   const journal = new Journal(emptyContent)
-  const place = await openPlace(storesOf(journal), format)
+  const place = await openBackend(storesOf(journal), format)
   await place.create(config, { index: 1, term: 1, type: 'config', payload: encodeConfig(config) })
   const slots = await HardStateSlots.open(journal.files, owner)
   await slots.save({ term: 1, vote: '' })
@@ -280,7 +280,7 @@ describe('sim: raft storage at every crash point of the move into segments', () 
       config,
       ready: true,
     })
-    const place = await openPlace(storesOf(journal), logFormats.level)
+    const place = await openBackend(storesOf(journal), logFormats.level)
     const { store } = await place.open(cacheBytes)
     await store.beginInstall(mark(10, 2))
     journal.replaceState(10)

@@ -7,7 +7,7 @@ import { expect } from 'chai'
 import type { AppendTask } from '../../../src/core/raft/ready.ts'
 import { simMetrics } from '../../../src/sim/world/sinks.ts'
 import type { Entry, HardState } from '../../../src/core/raft/types.ts'
-import { type LaneHost, Lanes } from '../../../src/meta/raft/pipelines.ts'
+import { type PipelineHost, Pipelines } from '../../../src/meta/raft/pipelines.ts'
 
 describe('sim: lanes of a meta node', () => {
   it('compact the log only below what the state has on disk', () => {
@@ -28,7 +28,7 @@ describe('sim: lanes of a meta node', () => {
       lowSpace: () => false,
       snapshotsReached: () => 100,
     }
-    const lanes = new Lanes(host as unknown as LaneHost)
+    const lanes = new Pipelines(host as unknown as PipelineHost)
     lanes.tick()
     expect(compacted).to.deep.equal([])
     durable = 60
@@ -54,7 +54,7 @@ describe('sim: lanes of a meta node', () => {
       pump: () => {},
       fatal: (error: unknown) => seen.push(String(error)),
     }
-    const lanes = new Lanes(host as unknown as LaneHost)
+    const lanes = new Pipelines(host as unknown as PipelineHost)
     const task = { seq: 1, truncateFrom: undefined, entries, hardState, commit: 0, mustSync: true, sendAfter: [] }
     const append: AppendTask = task
     lanes.carryOut({ send: [], append, apply: undefined, fetches: [], snapshots: [], reads: [], droppedReads: [] })

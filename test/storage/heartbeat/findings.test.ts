@@ -6,7 +6,7 @@ import { Attach } from '../../../src/storage/heartbeat/attach.ts'
 import { ClientLoad } from '../../../src/storage/rpc/client-load.ts'
 import { Disks } from '../../../src/storage/disks.ts'
 import { Findings } from '../../../src/storage/heartbeat/findings.ts'
-import { lostDisk } from '../../../src/storage/unavailable-disk.ts'
+import { unavailableDisk } from '../../../src/storage/unavailable-disk.ts'
 import type { DiskEngine } from '../../../src/storage/types.ts'
 import { ManualClock } from '../../support/fakes/manual-clock.ts'
 import { turn } from '../../support/turns.ts'
@@ -35,7 +35,13 @@ describe('storage node: findings', () => {
     const env = { clock, entropy, log: silentLog, metrics: silentMetrics, net: meta.net } as unknown as Env
     let found: (chunk: number, finding: string) => void = () => undefined
     const engine: DiskEngine = {
-      ...lostDisk({ id: 'a'.repeat(32), path: '/disk', clusterId: undefined, clusterIncarnation: 1, reason: '' }),
+      ...unavailableDisk({
+        id: 'a'.repeat(32),
+        path: '/disk',
+        clusterId: undefined,
+        clusterIncarnation: 1,
+        reason: '',
+      }),
       onCorrupt: (handler) => (found = handler),
       onFailed: () => undefined,
       adopt: async () => undefined,
@@ -92,7 +98,7 @@ describe('storage node: findings', () => {
 
   it('are known to meta before it is to compare their disk', () => {
     const findings = new Findings()
-    const engine = lostDisk({ id: 'a', path: '/disk', clusterId: undefined, clusterIncarnation: 1, reason: '' })
+    const engine = unavailableDisk({ id: 'a', path: '/disk', clusterId: undefined, clusterIncarnation: 1, reason: '' })
     expect(findings.comparisons('a', 1)).to.equal(1)
     findings.add({ chunk: 82, slot: { number: 1, engine }, finding: 'it cannot be read' })
     expect(findings.comparisons('a', 2)).to.equal(1)

@@ -6,9 +6,9 @@ import { emptyBytes } from '../../../src/base/bytes.ts'
 import { isStoreError, StoreError } from '../../../src/model/errors.ts'
 import { limits } from '../../../src/model/limits.ts'
 import type { Duplex } from '../../../src/ports/net.ts'
-import { Admission, RoomWatch, SendRoom } from '../../../src/storage/rpc/limits.ts'
+import { Admission, ArenaStallDetector, SendBudget } from '../../../src/storage/rpc/limits.ts'
 import { type ChunkStreamDeps, serveChunkStream } from '../../../src/storage/rpc/chunk-stream.ts'
-import { GivenIds } from '../../../src/storage/rpc/leased-ids.ts'
+import { LeasedIds } from '../../../src/storage/rpc/leased-ids.ts'
 import type { holdfast } from '../../../src/wire/messages.ts'
 import { ManualClock } from '../../support/fakes/manual-clock.ts'
 import { turn } from '../../support/turns.ts'
@@ -16,7 +16,7 @@ import { turn } from '../../support/turns.ts'
 const chunkBytes = limits.chunkBytesDefault
 
 /** Of disks that may be written to, whatever the id. */
-const takesAll = { checkWritable: () => undefined, ids: new GivenIds(new ManualClock(), () => undefined) }
+const takesAll = { checkWritable: () => undefined, ids: new LeasedIds(new ManualClock(), () => undefined) }
 
 /** Serves a stream that takes all that is sent; gives how a message of the client arrives. */
 function serve(
@@ -93,7 +93,7 @@ describe('bounds of a storage node', () => {
         return { abort: () => taken-- }
       },
     }
-    const slot = { engine, number: 1, failed: false, room: new RoomWatch() }
+    const slot = { engine, number: 1, failed: false, room: new ArenaStallDetector() }
     const deps = {
       disks: { ...takesAll, forPut: () => slot },
       clock: new ManualClock(),
@@ -109,12 +109,12 @@ describe('bounds of a storage node', () => {
   })
 
   it('takes a disk for stuck when nobody gets room and no bytes come for those that have it, not while they come slowly', () => {
-    const room = new RoomWatch()
+    const room = new ArenaStallDetector()
     const lackedUntil = (endMs: number, movedBytes: number): boolean => {
       let isStuck = false
       for (let ms = endMs - 10_000; ms <= endMs; ms += 100) {
         room.moved(movedBytes)
-        isStuck = room.lacks(ms)
+        isStuck = room.recordShortage(ms)
       }
       return isStuck
     }
@@ -126,7 +126,7 @@ describe('bounds of a storage node', () => {
     const full = new StoreError('NO_SPACE', 'no room above the reserve')
     const engine = { tryBeginPut: () => undefined, beginPut: () => Promise.reject(full) }
     const clock = new ManualClock()
-    const slot = { engine, number: 1, room: new RoomWatch() }
+    const slot = { engine, number: 1, room: new ArenaStallDetector() }
     const deps = {
       disks: { ...takesAll, forPut: () => slot },
       clock,
@@ -154,7 +154,7 @@ describe('bounds of a storage node', () => {
       commit: () => new Promise((resolve) => written.push(() => resolve({ root: emptyBytes, blockSums: emptyBytes }))),
       abort: () => aborted++,
     }
-    const slot = { engine: { tryBeginPut: () => writer }, number: 1, failed: false, room: new RoomWatch() }
+    const slot = { engine: { tryBeginPut: () => writer }, number: 1, failed: false, room: new ArenaStallDetector() }
     let inflightBytes = 0
     const deps = {
       disks: { ...takesAll, checkContact: () => undefined, forPut: () => slot },
@@ -224,26 +224,26 @@ describe('bounds of a storage node', () => {
   })
 
   it('gives room for bytes on their way out in the order that it was asked for', async () => {
-    const room = new SendRoom()
+    const room = new SendBudget()
     expect(room.take(108 << 20, false)).to.equal(undefined)
     const order: string[] = []
     const large = room.take(88 << 20, false)?.then(() => order.push('large'))
     const small = room.take(10 << 20, false)?.then(() => order.push('small'))
-    expect(room.isCrowded, 'the small one does not overtake').to.equal(true)
+    expect(room.isContended, 'the small one does not overtake').to.equal(true)
     room.giveBack(108 << 20)
     await Promise.all([large, small])
     expect(order).to.deep.equal(['large', 'small'])
-    expect(room.isCrowded).to.equal(false)
+    expect(room.isContended).to.equal(false)
     expect(room.take(31 << 20, false), 'what was given out is counted').to.not.equal(undefined)
   })
 
   it('calls a disk stuck when nobody got room for two seconds, not when it is busy or was asked long ago', () => {
-    const watch = new RoomWatch()
-    for (let nowMs = 0; nowMs < 2000; nowMs += 500) expect(watch.lacks(nowMs)).to.equal(false)
-    expect(watch.lacks(2000)).to.equal(true)
-    watch.given()
-    expect(watch.lacks(2100), 'it moves').to.equal(false)
-    expect(watch.lacks(4000)).to.equal(false)
-    expect(watch.lacks(60_000), 'another lack').to.equal(false)
+    const watch = new ArenaStallDetector()
+    for (let nowMs = 0; nowMs < 2000; nowMs += 500) expect(watch.recordShortage(nowMs)).to.equal(false)
+    expect(watch.recordShortage(2000)).to.equal(true)
+    watch.recordAdmission()
+    expect(watch.recordShortage(2100), 'it moves').to.equal(false)
+    expect(watch.recordShortage(4000)).to.equal(false)
+    expect(watch.recordShortage(60_000), 'another lack').to.equal(false)
   })
 })

@@ -112,7 +112,7 @@ export class Transfer {
     this.#run = run
     this.#job = job
     this.#progress = run.progress(job.verb, 0)
-    this.#failures = new Failures(job.verb, (text) => this.#tell(text))
+    this.#failures = new Failures(job.verb, (text) => this.#report(text))
     if (job.target.kind === 'remote') return
     this.#writer = new DirectoryWriter({
       root: job.target.text,
@@ -160,7 +160,7 @@ export class Transfer {
       await this.#writer?.close(hasDeleted)
       if (!hasDeleted && this.#pending > 0) {
         if (this.#job.verb === 'sync') this.totals.extra += this.#pending
-        this.#tell(`nothing is deleted, because not everything was copied (${plural(this.#pending, 'name')} kept)`)
+        this.#report(`nothing is deleted, because not everything was copied (${plural(this.#pending, 'name')} kept)`)
       }
     }
   }
@@ -184,18 +184,18 @@ export class Transfer {
     }
   }
 
-  #tell(text: string): void {
+  #report(text: string): void {
     this.#progress.end()
     this.#run.surroundings.stderr.write(`holdfast: ${text}\n`)
   }
 
   #warn(text: string): void {
-    if (!this.#warned.has(text)) this.#tell(text)
+    if (!this.#warned.has(text)) this.#report(text)
     this.#warned.add(text)
   }
 
   #skip(path: string, why: string): void {
-    this.#tell(`${quotePath(path)} is skipped: ${why}`)
+    this.#report(`${quotePath(path)} is skipped: ${why}`)
     this.totals.skipped++
   }
 
@@ -204,7 +204,7 @@ export class Transfer {
   }
 
   async #settle({ source, target }: Pair, signal: AbortSignal): Promise<void> {
-    if (isItem(source)) return this.#bring(source, isItem(target) ? target : undefined, signal)
+    if (isItem(source)) return this.#transferItem(source, isItem(target) ? target : undefined, signal)
     if (source?.kind === 'failed') throw source.error
     if (source?.kind === 'skipped') this.#skip(source.path, source.why)
     if (source?.kind === 'temporary') this.#skip(source.path, 'it is the temporary file of a download')
@@ -251,7 +251,7 @@ export class Transfer {
     if (removal.kind !== 'directory') this.totals.deleted++
   }
 
-  async #bring(source: Item, target: Item | undefined, signal: AbortSignal): Promise<void> {
+  async #transferItem(source: Item, target: Item | undefined, signal: AbortSignal): Promise<void> {
     const { verb } = this.#job
     if (source.kind === 'object' && source.hiddenBy !== undefined && this.#writer !== undefined) {
       const other = `${source.object.bucket}/${source.hiddenBy}`

@@ -50,7 +50,9 @@ export function takeChunk(tx: Transaction, chunk: CommittedChunk, intake: Intake
   checkChunk(chunk, intake)
   const known = getChunk(tx, chunk.id)
   const record = known === undefined ? newChunk(tx, chunk, intake) : knownChunk(tx, chunk, intake, known)
-  const counted = record.replicas.filter((replica) => countsOn(liveDisk(tx, intake, replica.disk), replica)).length
+  const counted = record.replicas.filter((replica) =>
+    isValidReplica(liveDisk(tx, intake, replica.disk), replica),
+  ).length
   const needed = copiesNeeded(intake.concern, intake.copies)
   if (counted < needed) {
     refuse(
@@ -90,7 +92,7 @@ function liveDisk(tx: Transaction, intake: Intake, disk: number): DiskRecord | u
 }
 
 /** True if a replica is valid: current, on a live disk that has the same generation or was reconciled since. */
-export function countsOn(disk: DiskRecord | undefined, replica: ReplicaRecord): boolean {
+export function isValidReplica(disk: DiskRecord | undefined, replica: ReplicaRecord): boolean {
   if (replica.state !== 'current' || disk?.live !== true) return false
   return disk.generation === replica.generation || disk.reconciled
 }

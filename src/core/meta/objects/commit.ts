@@ -93,7 +93,7 @@ export function commit(tx: Transaction, body: CommitBody): Reply {
  * Dry run before any data is uploaded: refuses the changes if a commit would be refused now. Returns the bytes left
  * under the quotas. The caller must discard `tx`.
  */
-export function foresee(tx: Transaction, changes: readonly Change[]): number {
+export function dryRunCommit(tx: Transaction, changes: readonly Change[]): number {
   const totals = new Totals(tx)
   for (const { operation, bucket, before, source } of changes.map((change) => plan(tx, totals, change))) {
     count(bucket, before, operation.kind === 'put' ? operation : source)

@@ -43,7 +43,7 @@ export function noteLostCopy(
   putManifest(tx, commitId, { ...manifest, durable: Math.min(manifest.durable, left, copies) })
 }
 
-interface Promised {
+interface WriteRequirement {
   readonly copies: number
   readonly concern: WriteConcern
 }
@@ -53,14 +53,14 @@ export function isRecountDue(
   { version }: Pick<ClusterRecord, 'version'>,
   losses: number,
   manifest: ManifestRecord,
-  { concern, copies }: Promised,
+  { concern, copies }: WriteRequirement,
 ): boolean {
   if (version < lossesVersion) return false
   return manifest.losses !== losses || manifest.durable < copiesNeeded(concern, copies)
 }
 
 /** Refuses the commit of a staged upload that may have too few replicas for its write concern. */
-export function checkCopies(tx: Transaction, id: string, manifest: ManifestRecord, promised: Promised): void {
+export function checkCopies(tx: Transaction, id: string, manifest: ManifestRecord, promised: WriteRequirement): void {
   const losses = lossesOf(tx)
   if (!isRecountDue(tx.cluster(), losses, manifest, promised)) return
   if (manifest.losses !== losses) {

@@ -92,8 +92,8 @@ export function stagePage(tx: Transaction, staged: StagedPage): void {
   )
   demand(page < manifestPagesMax, `page ${page} of upload ${commitId} is too high: use less than ${manifestPagesMax}`)
   const before = getManifest(tx, commitId)
-  const isGivenUp = before === undefined ? page > 0 : before.state === 'dropping'
-  if (isGivenUp && tx.cluster().version >= manyLeasesVersion) {
+  const isAborted = before === undefined ? page > 0 : before.state === 'dropping'
+  if (isAborted && tx.cluster().version >= manyLeasesVersion) {
     refuse('FENCED', `upload ${commitId} is not staging any more: write the object again`)
   }
   if (before !== undefined && page < before.pages) {

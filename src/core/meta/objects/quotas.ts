@@ -21,7 +21,7 @@ export function setQuota(tx: Transaction, body: Extract<Command, { kind: 'setQuo
   tx.put(keys.bucket(name), bucketRecord, { ...mustBucket(tx, name), bytesMax, objectsMax })
 }
 
-interface Bounds {
+interface QuotaLimits {
   readonly bytesMax: number
   readonly objectsMax: number
 }
@@ -42,7 +42,7 @@ export function bytesLeft(tx: Transaction, { buckets }: Before): number {
   )
 }
 
-function check(what: string, before: Usage, after: Usage, { bytesMax, objectsMax }: Bounds): void {
+function check(what: string, before: Usage, after: Usage, { bytesMax, objectsMax }: QuotaLimits): void {
   if (bytesMax > 0 && after.bytes > bytesMax && after.bytes > before.bytes) {
     refuse(
       'QUOTA_EXCEEDED',

@@ -40,7 +40,7 @@ export function storedCopies(replicas: readonly ReplicaRecord[]): number {
  * A chunk's position in `repairClasses`, by its stored replicas; undefined if it needs no work. A corrupt replica of a
  * fully replicated chunk counts as surplus, so that the quarantined bytes get trimmed.
  */
-export function shortClass(chunk: Pick<ChunkRecord, 'copies' | 'replicas'>): number | undefined {
+export function storedRepairClass(chunk: Pick<ChunkRecord, 'copies' | 'replicas'>): number | undefined {
   const copies = storedCopies(chunk.replicas)
   if (copies < chunk.copies) {
     if (copies <= 1) return lastCopy
@@ -51,13 +51,13 @@ export function shortClass(chunk: Pick<ChunkRecord, 'copies' | 'replicas'>): num
 }
 
 /** True while an object, an upload or a pin references the chunk. */
-export function isHeld(chunk: Pick<ChunkRecord, 'references' | 'pinned'>): boolean {
+export function isReferenced(chunk: Pick<ChunkRecord, 'references' | 'pinned'>): boolean {
   return chunk.references > 0 || chunk.pinned
 }
 
 /** True once all replicas of an unreferenced chunk are marked for deletion. This is irreversible. */
 export function isReclaimed(chunk: ChunkRecord): boolean {
-  return !isHeld(chunk) && chunk.replicas.every((replica) => replica.state === 'deleting')
+  return !isReferenced(chunk) && chunk.replicas.every((replica) => replica.state === 'deleting')
 }
 
 export function getChunk(tx: Transaction, id: ChunkId): ChunkRecord | undefined {
@@ -80,22 +80,22 @@ export function putChunk(
     replicas.length <= limits.replicasMax,
     `chunk ${formatChunkId(id)} lists at most ${limits.replicasMax} replicas`,
   )
-  const held = isHeld(next)
-  if (!held && replicas.length === 0) {
+  const referenced = isReferenced(next)
+  if (!referenced && replicas.length === 0) {
     forgetChunk(tx, id, before)
     return
   }
-  const waiting = !held && replicas.some((replica) => replica.state !== 'deleting')
+  const waiting = !referenced && replicas.some((replica) => replica.state !== 'deleting')
   const after: ChunkRecord = {
     ...next,
     replicas,
-    garbageMs: held ? 0 : next.garbageMs === 0 ? sinceMs : next.garbageMs,
+    garbageMs: referenced ? 0 : next.garbageMs === 0 ? sinceMs : next.garbageMs,
   }
   tx.put(keys.chunk(id), chunkRecord, after)
   if (before === undefined) tx.count({ chunks: tx.counters.chunks + 1 })
-  moveMirrors(tx, id, before, after)
-  moveShort(tx, id, before, after)
-  moveGarbage(tx, id, before, waiting ? after.garbageMs : undefined)
+  updateDiskIndex(tx, id, before, after)
+  updateRepairIndex(tx, id, before, after)
+  updateGarbageIndex(tx, id, before, waiting ? after.garbageMs : undefined)
   tx.effect({ kind: 'chunk', chunk: id })
   if (waiting && after.garbageMs !== before?.garbageMs)
     tx.effect({ kind: 'garbage', chunk: id, sinceMs: after.garbageMs })
@@ -103,7 +103,7 @@ export function putChunk(
 
 /** Drops `missing` entries once the chunk is fully replicated or unreferenced. They only serve to report losses. */
 function tidyReplicas(chunk: ChunkRecord): readonly ReplicaRecord[] {
-  const enough = storedCopies(chunk.replicas) >= chunk.copies || !isHeld(chunk)
+  const enough = storedCopies(chunk.replicas) >= chunk.copies || !isReferenced(chunk)
   return enough ? chunk.replicas.filter((replica) => replica.state !== 'missing') : chunk.replicas
 }
 
@@ -111,13 +111,13 @@ function forgetChunk(tx: Transaction, id: ChunkId, before: ChunkRecord | undefin
   if (before === undefined) return
   tx.del(keys.chunk(id))
   tx.count({ chunks: totalLeft(tx, tx.counters.chunks - 1, 'chunks') })
-  moveMirrors(tx, id, before, undefined)
-  moveShort(tx, id, before, undefined)
-  moveGarbage(tx, id, before, undefined)
+  updateDiskIndex(tx, id, before, undefined)
+  updateRepairIndex(tx, id, before, undefined)
+  updateGarbageIndex(tx, id, before, undefined)
   tx.effect({ kind: 'chunk', chunk: id })
 }
 
-function moveMirrors(
+function updateDiskIndex(
   tx: Transaction,
   id: ChunkId,
   before: ChunkRecord | undefined,
@@ -135,7 +135,7 @@ function moveMirrors(
 }
 
 /** Derives the disk -> chunk index entries from an encoded chunk record. */
-export function mirrorsOf(id: ChunkId, stored: Uint8Array): { key: Uint8Array; value: Uint8Array }[] {
+export function diskIndexEntriesOf(id: ChunkId, stored: Uint8Array): { key: Uint8Array; value: Uint8Array }[] {
   const { copies, replicas } = decode(rawChunkRecord, stored)
   const value = encode(diskChunkRecord, { copies, replicas })
   return replicas.map(({ disk }) => ({ key: keys.diskChunk(disk, id), value }))
@@ -152,14 +152,14 @@ function sameReplicas(a: readonly ReplicaRecord[], b: readonly ReplicaRecord[]):
 }
 
 /** Updates the repair-class index. The time since which the chunk is under-replicated survives a class change. */
-function moveShort(
+function updateRepairIndex(
   tx: Transaction,
   id: ChunkId,
   before: ChunkRecord | undefined,
   after: ChunkRecord | undefined,
 ): void {
-  const from = before !== undefined && isHeld(before) ? shortClass(before) : undefined
-  const to = after !== undefined && isHeld(after) ? shortClass(after) : undefined
+  const from = before !== undefined && isReferenced(before) ? storedRepairClass(before) : undefined
+  const to = after !== undefined && isReferenced(after) ? storedRepairClass(after) : undefined
   if (from === to) return
   const since = from === undefined || from === surplus ? undefined : tx.get(keys.short(from, id), shortRecord)?.sinceMs
   if (from !== undefined) tx.del(keys.short(from, id))
@@ -168,7 +168,12 @@ function moveShort(
 }
 
 /** Moves the garbage entry to `sinceMs`, or removes it. */
-function moveGarbage(tx: Transaction, id: ChunkId, before: ChunkRecord | undefined, sinceMs: number | undefined): void {
+function updateGarbageIndex(
+  tx: Transaction,
+  id: ChunkId,
+  before: ChunkRecord | undefined,
+  sinceMs: number | undefined,
+): void {
   const had = before !== undefined && before.garbageMs !== 0 && !isReclaimed(before)
   if (had && before.garbageMs !== sinceMs) tx.del(keys.garbage(before.garbageMs, id))
   if (sinceMs !== undefined && (!had || before.garbageMs !== sinceMs)) tx.put(keys.garbage(sinceMs, id), noValue, true)
@@ -187,7 +192,7 @@ export function dropReference(tx: Transaction, id: ChunkId, sinceMs: number): vo
 /** Drops the pin of `chunk put`. */
 export function unpinChunk(tx: Transaction, id: ChunkId): void {
   const chunk = getChunk(tx, id)
-  if (chunk === undefined || !isHeld(chunk)) {
+  if (chunk === undefined || !isReferenced(chunk)) {
     refuse('NOT_FOUND', `chunk ${formatChunkId(id)} does not exist: check the id`)
   }
   if (chunk.references > 0) {
@@ -197,7 +202,7 @@ export function unpinChunk(tx: Transaction, id: ChunkId): void {
 }
 
 /** Makes room for one more replica by dropping a `missing` entry, or else one on a dead disk. Undefined if neither. */
-export function withRoom(
+export function withFreeSlot(
   replicas: readonly ReplicaRecord[],
   isLive: (disk: DiskNumber) => boolean,
 ): readonly ReplicaRecord[] | undefined {

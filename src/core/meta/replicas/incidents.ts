@@ -30,7 +30,7 @@ const keptMax = 1000
 /** Old incidents evicted per new one. */
 const forgetMax = 8
 /** Ids scanned per eviction. After a long-open incident closes, most ids that follow it are already gone. */
-const looksMax = 256
+const scanMax = 256
 const decisionsMax = 64
 const textMax = 300
 const disksMax = 1024
@@ -87,7 +87,7 @@ export function openIncident(tx: Transaction, body: Extract<Command, { kind: 'op
 
 /** Evicts the oldest closed incidents over the limit, skipping open ones. Returns the first id not scanned. */
 function forgetOld(tx: Transaction, from: number, newest: number): number {
-  const end = Math.min(newest - keptMax + 1, from + looksMax)
+  const end = Math.min(newest - keptMax + 1, from + scanMax)
   let next = from
   for (let forgotten = 0; next < end && forgotten < forgetMax; next++) {
     const record = tx.get(keys.incident(next), incidentRecord)

@@ -9,8 +9,8 @@
 import type { ChunkId, DiskNumber } from '../../../model/ids.ts'
 import { formatChunkId } from '../../../model/ids.ts'
 import { majority } from '../../../model/limits.ts'
-import { countsOn } from '../objects/acks.ts'
-import { getChunk, isHeld, isReclaimed, putChunk, withRoom } from './chunks.ts'
+import { isValidReplica } from '../objects/acks.ts'
+import { getChunk, isReferenced, isReclaimed, putChunk, withFreeSlot } from './chunks.ts'
 import type { Command, ReplicaChange } from '../schema/commands.ts'
 import { keys } from '../schema/keys.ts'
 import { noteRepaired } from './incidents.ts'
@@ -32,7 +32,7 @@ export function changeReplicas(tx: Transaction, changes: readonly ReplicaChange[
     if (chunk === undefined || disk === undefined || !disk.live || disk.generation !== change.generation) continue
     const replica = chunk.replicas.find((one) => one.disk === change.disk)
     if (change.change === 'copied' || change.change === 'repaired') copied(tx, change, chunk, replica)
-    else if (replica !== undefined) worsened(tx, change, chunk, replica)
+    else if (replica !== undefined) applyReplicaFault(tx, change, chunk, replica)
   }
 }
 
@@ -62,7 +62,7 @@ function forgetRemoved(tx: Transaction, id: ChunkId, enough: number): void {
   const rest = chunk.replicas.filter((replica) => {
     if (!removed.includes(replica)) return true
     // Keep only a good replica that may still be needed: it records where the data was.
-    return replica.state === 'current' && isHeld(chunk) && sound.length < enough
+    return replica.state === 'current' && isReferenced(chunk) && sound.length < enough
   })
   if (rest.length < chunk.replicas.length) putChunk(tx, id, { ...chunk, replicas: rest })
 }
@@ -73,10 +73,10 @@ export function forgetReplicas(tx: Transaction, number: DiskNumber, chunks: read
   for (const id of chunks) forgetRemoved(tx, id, majority(getChunk(tx, id)?.copies ?? 0))
 }
 
-function worsened(tx: Transaction, change: ReplicaChange, chunk: ChunkRecord, replica: ReplicaRecord): void {
+function applyReplicaFault(tx: Transaction, change: ReplicaChange, chunk: ChunkRecord, replica: ReplicaRecord): void {
   const { state } = replica
-  if (change.change !== 'copy-failed' && countsOn(getDisk(tx, change.disk), replica)) {
-    const left = chunk.replicas.filter((one) => one !== replica && countsOn(getDisk(tx, one.disk), one))
+  if (change.change !== 'copy-failed' && isValidReplica(getDisk(tx, change.disk), replica)) {
+    const left = chunk.replicas.filter((one) => one !== replica && isValidReplica(getDisk(tx, one.disk), one))
     noteLostCopy(tx, chunk, left.length)
   }
   const overdue = chunk.committedMs + copyingDeadlineMs <= tx.nowMs
@@ -101,7 +101,7 @@ function setReplica(tx: Transaction, id: ChunkId, chunk: ChunkRecord, replica: R
     putChunk(tx, id, { ...chunk, replicas: chunk.replicas.with(at, replica) })
     return
   }
-  const room = withRoom(chunk.replicas, (disk) => getDisk(tx, disk)?.live === true)
+  const room = withFreeSlot(chunk.replicas, (disk) => getDisk(tx, disk)?.live === true)
   if (room !== undefined) putChunk(tx, id, { ...chunk, replicas: [...room, replica] })
 }
 
@@ -165,7 +165,7 @@ export function trim(tx: Transaction, body: Extract<Command, { kind: 'trim' }>):
 export function reclaim(tx: Transaction, graceMs: number, chunks: readonly ChunkId[]): void {
   for (const id of chunks) {
     const chunk = getChunk(tx, id)
-    if (chunk === undefined || isHeld(chunk) || isReclaimed(chunk)) continue
+    if (chunk === undefined || isReferenced(chunk) || isReclaimed(chunk)) continue
     if (chunk.garbageMs + graceMs > tx.nowMs) continue
     if (writerIsOpen(tx, id)) {
       // The writer may still commit the chunk. Requeue it behind those that can be reclaimed now.

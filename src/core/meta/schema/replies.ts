@@ -79,12 +79,12 @@ export function decodeReply(stored: Uint8Array, asked: SessionCommand): Reply {
 
 function refusedBefore(asked: SessionCommand, why: ErrorCode): Reply {
   const { meaning } = errorTable[why]
-  const message = `${wordsOf(asked)} was refused before (${meaning}): check the current state and send a new request`
+  const message = `${describeCall(asked)} was refused before (${meaning}): check the current state and send a new request`
   return { ok: false, code: why, message }
 }
 
 /** Describes a call for an error message. Which of several operations was refused is not stored. */
-function wordsOf(asked: SessionCommand): string {
+function describeCall(asked: SessionCommand): string {
   if (asked.kind === 'createBucket' || asked.kind === 'deleteBucket') return `${asked.kind} ${quote(asked.name)}`
   const operations = asked.kind === 'commit' ? asked.operations : []
   const [first] = operations

@@ -95,7 +95,7 @@ function planAdd(config: ClusterConfig, member: Member): Plan {
   if (witness !== undefined) return { why: `${witness.id} is the witness already` }
   const voters = votersOf(config).length
   if (voters !== 2) return { why: `a witness needs exactly two voters, and there are ${voters}` }
-  return { config: { members, outgoing: decidersOf(config) } }
+  return { config: { members, outgoing: quorumMembersOf(config) } }
 }
 
 function planPromote(config: ClusterConfig, member: Member, facts: ChangeFacts): Plan {
@@ -107,12 +107,12 @@ function planPromote(config: ClusterConfig, member: Member, facts: ChangeFacts):
   }
   const lag = facts.lag(id)
   if (lag !== undefined) return { why: `${id} is not ready to be a voter: ${lag}` }
-  return { config: { ...replace(config, { ...member, role: 'voter' }), outgoing: decidersOf(config) } }
+  return { config: { ...replace(config, { ...member, role: 'voter' }), outgoing: quorumMembersOf(config) } }
 }
 
 function planRemove(config: ClusterConfig, member: Member, facts: ChangeFacts): Plan {
   const { id, role } = member
-  const outgoing = decidersOf(config)
+  const outgoing = quorumMembersOf(config)
   if (role === 'learner')
     return { config: { members: config.members.filter((other) => other !== member), outgoing: [] } }
   if (role === 'witness') return { config: { ...replace(config, { ...member, role: 'leaving-witness' }), outgoing } }
@@ -134,7 +134,7 @@ function votersOf(config: ClusterConfig): NodeId[] {
 }
 
 /** The voters and witnesses, which form the quorum outside a joint change. */
-function decidersOf(config: ClusterConfig): NodeId[] {
+function quorumMembersOf(config: ClusterConfig): NodeId[] {
   return config.members.filter(({ role }) => role === 'voter' || role === 'witness').map(({ id }) => id)
 }
 

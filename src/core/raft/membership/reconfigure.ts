@@ -21,7 +21,7 @@ const promotionLag = 1024
 /** Election timeouts for which the leader tries to notify a removed member. */
 const departureTimeouts = 4
 /** Replies needed from a removed member after notifying it. The first may answer an earlier message. */
-const toldEnough = 2
+const removalRepliesNeeded = 2
 
 export function change(state: RaftState, wanted: MemberChange): ChangeResult {
   const { log } = state
@@ -60,11 +60,11 @@ export function settleConfig(state: RaftState): void {
   const { index, config } = log.config
   if (index > log.commit || log.commit < state.firstOwnIndex) return
   if (config.outgoing.length > 0) appendConfig(state, leaveJoint(config))
-  else if (!state.isVoter) stepAside(state)
+  else if (!state.isVoter) stepDownRemoved(state)
 }
 
 /** Transfers leadership or steps down, once this leader's removal is committed. */
-function stepAside(state: RaftState): void {
+function stepDownRemoved(state: RaftState): void {
   if (state.transferee !== '') return
   const successor = bestSuccessor(state)
   if (successor === undefined || !transferTo(state, successor)) state.becomeFollower(state.term, '')
@@ -90,12 +90,12 @@ export function tickDepartures(state: RaftState): void {
 }
 
 /** Tracks the notification of a removed member. Called for each heartbeat sent and each reply (`answered`). */
-export function noteTold(state: RaftState, id: NodeId, progress: Progress, answered: boolean): void {
+export function trackRemovalNotice(state: RaftState, id: NodeId, progress: Progress, answered: boolean): void {
   if (progress.departing === 0) return
   const knows = Math.min(progress.match, state.log.commit) >= progress.departing
   if (!answered) {
-    if (knows) progress.told = Math.max(1, progress.told)
+    if (knows) progress.removalNotices = Math.max(1, progress.removalNotices)
     return
   }
-  if (progress.told > 0 && ++progress.told > toldEnough) state.progress.delete(id)
+  if (progress.removalNotices > 0 && ++progress.removalNotices > removalRepliesNeeded) state.progress.delete(id)
 }

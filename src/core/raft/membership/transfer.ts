@@ -17,7 +17,7 @@ export function transferTo(state: RaftState, to: NodeId): boolean {
   if (state.role !== 'leader' || !state.progress.has(to) || state.roster.roleOf(to) !== 'voter') return false
   state.transferee = to
   state.transferElapsed = 0
-  state.lease.giveUp()
+  state.lease.disable()
   handOver(state)
   return true
 }

@@ -40,12 +40,12 @@ export function witnessEnd(state: RaftState): number {
       others.reduce((best, { match }) => Math.max(best, match), 0),
     )
   const near = others.find(
-    (other) => other.state === 'replicate' && lastIndex - other.match <= nearEntries && !isLate(state, other),
+    (other) => other.state === 'replicate' && lastIndex - other.match <= nearEntries && !isLagging(state, other),
   )
   return Math.min(durable, near?.match ?? durable)
 }
 
-function isLate(state: RaftState, other: Progress): boolean {
+function isLagging(state: RaftState, other: Progress): boolean {
   return other.silence >= state.electionTicks || state.pairWait >= state.electionTicks
 }
 
@@ -66,14 +66,14 @@ export function considerSolo(state: RaftState, ticks: number): void {
     state.pairWait = 0
   } else state.pairWait += ticks
   if (!state.solo) {
-    if (!others.every((other) => isLate(state, other)) || !hearsWitness(state)) return
+    if (!others.every((other) => isLagging(state, other)) || !hearsWitness(state)) return
     state.solo = true
     if (state.soloIndex <= state.log.commit) state.soloIndex = state.appendOwn('solo', emptyBytes).index
     return
   }
   const sent = [...state.progress.values()].filter(({ witness }) => witness).map(({ furthest }) => furthest)
   const all = Math.max(state.log.commit, state.soloIndex, ...sent)
-  if (others.some((other) => other.state === 'replicate' && !isLate(state, other) && other.match >= all)) {
+  if (others.some((other) => other.state === 'replicate' && !isLagging(state, other) && other.match >= all)) {
     state.solo = false
   }
 }

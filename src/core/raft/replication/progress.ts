@@ -42,7 +42,7 @@ export class Progress {
   /** Index of the entry that removed the member, or 0, and its notification state (../membership/reconfigure.ts). */
   departing = 0
   departingTicks = 0
-  told = 0
+  removalNotices = 0
   #inFlight: InFlight[] = []
   #inFlightBytes = 0
 
@@ -139,13 +139,13 @@ export class Progress {
     }
     if (this.state !== 'probe' || this.next - 1 !== rejected) return false
     this.paused = false
-    if (rejected === this.match) this.#followAnew()
+    if (rejected === this.match) this.#startNewSession()
     this.next = Math.max(this.match + 1, Math.min(rejected, candidate + 1))
     return true
   }
 
   /** Starts a new session. If the rejection was merely stale, this costs one extra probe. */
-  #followAnew(): void {
+  #startNewSession(): void {
     const losses = Math.floor(this.session / lossStep)
     this.session = (this.session % lossStep) + ((losses % lossesMax) + 1) * lossStep
     this.match = 0

@@ -12,14 +12,14 @@
 import type { ChunkRecord } from '../../../core/meta/schema/records.ts'
 import { isStoreError, StoreError } from '../../../model/errors.ts'
 import type { ChunkId, DiskNumber } from '../../../model/ids.ts'
-import type { GivenUp } from './pending-deletion.ts'
+import type { PendingDeletion } from './pending-deletion.ts'
 import type { Sessions } from '../nodes/sessions.ts'
-import { Alarm, Pump, type Term } from '../runtime/leader-context.ts'
+import { Alarm, Worker, type LeaderContext } from '../runtime/leader-context.ts'
 
 export interface DeleteParts {
   readonly sessions: Sessions
   /** The subset of `marked` that is safe to delete from the disk now. */
-  mayGo(disk: DiskNumber, given: readonly GivenUp[]): Promise<ReadonlySet<ChunkId>>
+  safeToDelete(disk: DiskNumber, marked: readonly PendingDeletion[]): Promise<ReadonlySet<ChunkId>>
   /** The subset of `chunks` that are orphans on the disk after a barrier, excluding in-flight copies. */
   orphans(disk: DiskNumber, chunks: readonly ChunkId[]): Promise<ChunkId[]>
   /** True if the disk must send a full report before it is valid again. */
@@ -36,7 +36,7 @@ interface DiskQueue {
   readonly outstanding: Set<ChunkId>
   /** In `deleting`, but still needed at the last check. */
   readonly needed: Set<ChunkId>
-  readonly pump: Pump
+  readonly worker: Worker
 }
 
 /** Ids per command: well below the limit of 4,096, so that a node answers within the deadline. */
@@ -52,7 +52,7 @@ const neededEachMs = 1
 const neededMax = 65_536
 
 export class Deletes {
-  readonly #term: Term
+  readonly #context: LeaderContext
   readonly #sessions: Sessions
   readonly #parts: DeleteParts
   readonly #disks = new Map<DiskNumber, DiskQueue>()
@@ -61,11 +61,11 @@ export class Deletes {
   readonly #neededAlarm: Alarm
   #pending = 0
 
-  constructor(term: Term, parts: DeleteParts) {
-    this.#term = term
+  constructor(context: LeaderContext, parts: DeleteParts) {
+    this.#context = context
     this.#parts = parts
     this.#sessions = parts.sessions
-    this.#neededAlarm = new Alarm(term, () => this.#lookAtNeeded())
+    this.#neededAlarm = new Alarm(context, () => this.#recheckNeeded())
   }
 
   /** A replica that a committed entry moved to `deleting`. */
@@ -87,12 +87,12 @@ export class Deletes {
 
   /** Deletes are no longer held. */
   resume(): void {
-    for (const { pump } of this.#disks.values()) pump.kick()
+    for (const { worker } of this.#disks.values()) worker.kick()
   }
 
   /** Called when the disk's node attached or the disk was fenced. */
   wake(disk: DiskNumber): void {
-    this.#disks.get(disk)?.pump.kick()
+    this.#disks.get(disk)?.worker.kick()
   }
 
   #put(disk: DiskNumber, chunk: ChunkId, into: Set<ChunkId>): void {
@@ -103,15 +103,15 @@ export class Deletes {
     }
     into.add(chunk)
     this.#pending++
-    this.#queue(disk).pump.kick()
+    this.#queue(disk).worker.kick()
   }
 
   #queue(disk: DiskNumber): DiskQueue {
     const known = this.#disks.get(disk)
     if (known !== undefined) return known
-    const pump = new Pump(this.#term, 'delete replicas', () => this.#pass(disk))
+    const worker = new Worker(this.#context, 'delete replicas', () => this.#pass(disk))
     const sets = { chunks: new Set<ChunkId>(), orphans: new Set<ChunkId>(), outstanding: new Set<ChunkId>() }
-    const queue: DiskQueue = { ...sets, needed: new Set(), pump }
+    const queue: DiskQueue = { ...sets, needed: new Set(), worker }
     this.#disks.set(disk, queue)
     return queue
   }
@@ -131,7 +131,7 @@ export class Deletes {
         this.#parts.ended(away)
         return
       }
-      if (this.#term.deletesHeld) return
+      if (this.#context.deletesHeld) return
       await this.#batch(disk, queue, queue.chunks, true)
       await this.#batch(disk, queue, queue.orphans, false)
     }
@@ -140,7 +140,7 @@ export class Deletes {
   async #batch(disk: DiskNumber, queue: DiskQueue, from: Set<ChunkId>, committed: boolean): Promise<void> {
     const session = this.#sessions.ofDisk(disk)
     const generation = session?.disks.find((known) => known.number === disk)?.generation
-    if (session === undefined || generation === undefined || from.size === 0 || this.#term.deletesHeld) return
+    if (session === undefined || generation === undefined || from.size === 0 || this.#context.deletesHeld) return
     const chosen = firstOf(from, batchMax)
     for (const id of chosen) {
       from.delete(id)
@@ -151,19 +151,19 @@ export class Deletes {
       const ids = committed ? await this.#deleting(disk, chosen) : await this.#parts.orphans(disk, chosen)
       if (ids.length === 0) return
       // Deletes may have been held during the check.
-      if (this.#term.deletesHeld) throw new StoreError('UNAVAILABLE', 'delete replicas: deletes are held')
-      const done = await session.orders.give({ delete: { disk, generation, ids } }, deadlineMs)
+      if (this.#context.deletesHeld) throw new StoreError('UNAVAILABLE', 'delete replicas: deletes are held')
+      const done = await session.orders.send({ delete: { disk, generation, ids } }, deadlineMs)
       const kept = new Set(done.ids)
       const gone = ids.filter((id) => !kept.has(id))
       if (committed && gone.length > 0) await this.#deleted(disk, done.generation, gone)
-      if (!committed) this.#term.log.info('orphans deleted', { disk, chunks: gone.length })
-      this.#term.env.metrics.count('holdfast_deleted_replicas_total', gone.length)
+      if (!committed) this.#context.log.info('orphans deleted', { disk, chunks: gone.length })
+      this.#context.env.metrics.count('holdfast_deleted_replicas_total', gone.length)
     } catch (error) {
       // Retry only what will not be found again. A disk scan finds `deleting` replicas, and a full report follows a
       // hold of deletes or a disk failure. Nothing reports an orphan again after a broken stream.
-      const found = committed || this.#term.deletesHeld
+      const found = committed || this.#context.deletesHeld
       const over = !isStoreError(error) || error.code === 'DISK_FAILED' || (error.code === 'UNAVAILABLE' && found)
-      if (!over) this.#term.after(1000, () => chosen.forEach((id) => this.#put(disk, id, from)))
+      if (!over) this.#context.after(1000, () => chosen.forEach((id) => this.#put(disk, id, from)))
       throw error
     } finally {
       for (const id of chosen) queue.outstanding.delete(id)
@@ -183,21 +183,21 @@ export class Deletes {
 
   /** The chunks whose replica on the disk is still in `deleting`, a final state, and is safe to delete. */
   async #deleting(disk: DiskNumber, chunks: readonly ChunkId[]): Promise<ChunkId[]> {
-    const records = await this.#term.queries.chunks(chunks)
-    const isGivenUp = (record: ChunkRecord): boolean =>
+    const records = await this.#context.queries.chunks(chunks)
+    const isPendingDeletion = (record: ChunkRecord): boolean =>
       record.replicas.some((one) => one.disk === disk && one.state === 'deleting')
-    const given = chunks.flatMap((chunk, i) => {
+    const marked = chunks.flatMap((chunk, i) => {
       const record = records[i]
-      return record !== undefined && isGivenUp(record) ? [{ chunk, record }] : []
+      return record !== undefined && isPendingDeletion(record) ? [{ chunk, record }] : []
     })
-    const gone = await this.#parts.mayGo(disk, given)
+    const gone = await this.#parts.safeToDelete(disk, marked)
     const { needed } = this.#queue(disk)
-    for (const { chunk } of given) if (!gone.has(chunk) && needed.size < neededMax) needed.add(chunk)
-    if (needed.size > 0) this.#neededAlarm.setEarlier(this.#term.nowMs() + neededMs + needed.size * neededEachMs)
-    return given.flatMap(({ chunk }) => (gone.has(chunk) ? [chunk] : []))
+    for (const { chunk } of marked) if (!gone.has(chunk) && needed.size < neededMax) needed.add(chunk)
+    if (needed.size > 0) this.#neededAlarm.setEarlier(this.#context.nowMs() + neededMs + needed.size * neededEachMs)
+    return marked.flatMap(({ chunk }) => (gone.has(chunk) ? [chunk] : []))
   }
 
-  #lookAtNeeded(): void {
+  #recheckNeeded(): void {
     for (const [disk, { needed, chunks }] of this.#disks) {
       const again = [...needed]
       needed.clear()
@@ -208,9 +208,9 @@ export class Deletes {
   async #deleted(disk: DiskNumber, generation: number, chunks: readonly ChunkId[]): Promise<void> {
     for (let at = 0; at < chunks.length; at += notedMax) {
       const noted = chunks.slice(at, at + notedMax)
-      const reply = await this.#term.propose({ kind: 'deleted', disk, generation, chunks: noted })
+      const reply = await this.#context.propose({ kind: 'deleted', disk, generation, chunks: noted })
       if (!reply.ok)
-        this.#term.log.warn('deleted replicas not noted', { disk, code: reply.code, reason: reply.message })
+        this.#context.log.warn('deleted replicas not noted', { disk, code: reply.code, reason: reply.message })
     }
   }
 }

@@ -8,7 +8,7 @@
 
 import { StoreError } from '../../../model/errors.ts'
 import type { ChunkId } from '../../../model/ids.ts'
-import { Alarm, Pump, type Term } from '../runtime/leader-context.ts'
+import { Alarm, Worker, type LeaderContext } from '../runtime/leader-context.ts'
 
 /** With 8 replicas each, an entry touches less than 4,096 records. */
 const reclaimMax = 400
@@ -25,7 +25,7 @@ interface TrashedManifest {
 }
 
 /** A lower bound on the timestamps in a time-ordered key range. */
-class Front {
+class RangeStart {
   #ms = 0
   /** The earliest entry added since the last scan began, which that scan may have missed. */
   #newMs = Number.POSITIVE_INFINITY
@@ -46,64 +46,64 @@ class Front {
 }
 
 export class Garbage {
-  readonly #term: Term
-  readonly #pump: Pump
-  readonly #trashPump: Pump
+  readonly #context: LeaderContext
+  readonly #worker: Worker
+  readonly #trashWorker: Worker
   readonly #alarm: Alarm
   readonly #trashAlarm: Alarm
-  readonly #front = new Front()
-  readonly #trashFront = new Front()
+  readonly #start = new RangeStart()
+  readonly #trashStart = new RangeStart()
   #pages = 1
 
-  constructor(term: Term) {
-    this.#term = term
-    this.#pump = new Pump(term, 'reclaim garbage', () => this.#reclaim())
-    this.#trashPump = new Pump(term, 'empty the trash', () => this.#emptyTrash())
-    this.#alarm = new Alarm(term, () => this.#pump.kick())
-    this.#trashAlarm = new Alarm(term, () => this.#trashPump.kick())
+  constructor(context: LeaderContext) {
+    this.#context = context
+    this.#worker = new Worker(context, 'reclaim garbage', () => this.#reclaim())
+    this.#trashWorker = new Worker(context, 'empty the trash', () => this.#emptyTrash())
+    this.#alarm = new Alarm(context, () => this.#worker.kick())
+    this.#trashAlarm = new Alarm(context, () => this.#trashWorker.kick())
   }
 
   /** At the start of a term, and when deletes are no longer held. */
   start(): void {
-    this.#pump.kick()
-    this.#trashPump.kick()
+    this.#worker.kick()
+    this.#trashWorker.kick()
   }
 
   /** A chunk lost its last reference at `sinceMs` (wall). */
   garbage(sinceMs: number): void {
-    this.#front.added(sinceMs)
+    this.#start.added(sinceMs)
     this.#alarm.setEarlier(this.#overMs(sinceMs))
   }
 
   /** A manifest went to the trash at `sinceMs` (wall). */
   trash(sinceMs: number): void {
-    this.#trashFront.added(sinceMs)
+    this.#trashStart.added(sinceMs)
     this.#trashAlarm.setEarlier(this.#overMs(sinceMs))
   }
 
   /** When the grace period from `sinceMs` (wall) ends. At least 50 ms ahead, which limits passes to 20 a second. */
   #overMs(sinceMs: number): number {
-    const overMs = this.#term.fromWallMs(sinceMs + this.#term.config.gcGraceMs) + 1
-    return Math.max(overMs, this.#term.nowMs() + 50)
+    const overMs = this.#context.fromWallMs(sinceMs + this.#context.config.gcGraceMs) + 1
+    return Math.max(overMs, this.#context.nowMs() + 50)
   }
 
   async #reclaim(): Promise<void> {
-    const graceMs = this.#term.config.gcGraceMs
+    const graceMs = this.#context.config.gcGraceMs
     const list = (beforeMs: number, limit: number): Promise<{ chunk: ChunkId; sinceMs: number }[]> =>
-      this.#front.list((fromMs) => this.#term.queries.garbage(beforeMs, limit, fromMs))
+      this.#start.list((fromMs) => this.#context.queries.garbage(beforeMs, limit, fromMs))
     for (;;) {
       // `start` resumes this.
-      if (this.#term.deletesHeld) return
-      const beforeMs = this.#term.env.clock.wallMs() - graceMs
+      if (this.#context.deletesHeld) return
+      const beforeMs = this.#context.env.clock.wallMs() - graceMs
       const due = beforeMs < 0 ? [] : await list(beforeMs, reclaimMax)
       if (due.length === 0) break
-      const reply = await this.#term.propose({ kind: 'reclaim', graceMs, chunks: due.map((entry) => entry.chunk) })
+      const reply = await this.#context.propose({ kind: 'reclaim', graceMs, chunks: due.map((entry) => entry.chunk) })
       if (!reply.ok) throw new StoreError(reply.code, `reclaim ${due.length} chunks: ${reply.message}`)
-      this.#term.log.info('unreferenced chunks reclaimed', { chunks: due.length })
+      this.#context.log.info('unreferenced chunks reclaimed', { chunks: due.length })
       const first = (await list(beforeMs, 1))[0]
       // Back off if the entry survived its reclaim.
       if (first !== undefined && first.chunk === due[0]?.chunk) {
-        this.#alarm.setEarlier(this.#term.nowMs() + 1000)
+        this.#alarm.setEarlier(this.#context.nowMs() + 1000)
         return
       }
     }
@@ -113,16 +113,16 @@ export class Garbage {
 
   async #emptyTrash(): Promise<void> {
     const list = (beforeMs: number, limit: number): Promise<(TrashedManifest & { readonly sinceMs: number })[]> =>
-      this.#trashFront.list((fromMs) => this.#term.queries.trash(beforeMs, limit, fromMs))
+      this.#trashStart.list((fromMs) => this.#context.queries.trash(beforeMs, limit, fromMs))
     for (;;) {
       // Trashed objects may have to be restored. `start` resumes this.
-      if (this.#term.deletesHeld) return
-      const beforeMs = this.#term.env.clock.wallMs() - this.#term.config.gcGraceMs
+      if (this.#context.deletesHeld) return
+      const beforeMs = this.#context.env.clock.wallMs() - this.#context.config.gcGraceMs
       const trashed = beforeMs < 0 ? [] : await list(beforeMs, this.#pages)
       if (trashed.length === 0) break
-      const startMs = this.#term.nowMs()
+      const startMs = this.#context.nowMs()
       await Promise.all(trashed.map((one) => this.#dropPage(one)))
-      const isLong = this.#term.nowMs() - startMs > roundMs
+      const isLong = this.#context.nowMs() - startMs > roundMs
       this.#pages = Math.min(pagesMax, Math.max(1, isLong ? this.#pages / 2 : this.#pages * 2))
     }
     const next = (await list(Number.MAX_SAFE_INTEGER - 1, 1))[0]
@@ -130,7 +130,7 @@ export class Garbage {
   }
 
   async #dropPage({ manifest, nextPage }: TrashedManifest): Promise<void> {
-    const reply = await this.#term.propose({ kind: 'dropPage', manifest, page: nextPage })
+    const reply = await this.#context.propose({ kind: 'dropPage', manifest, page: nextPage })
     if (!reply.ok) throw new StoreError(reply.code, `drop a page of a deleted manifest: ${reply.message}`)
   }
 }

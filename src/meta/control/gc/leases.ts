@@ -9,7 +9,7 @@ import { IndexedHeap } from '../../../base/heap.ts'
 import { StoreError } from '../../../model/errors.ts'
 import { type ChunkId, type DiskNumber, formatChunkId, type LeaseId, leaseSpan } from '../../../model/ids.ts'
 import type { Session, Sessions } from '../nodes/sessions.ts'
-import { Alarm, Pump, type Term } from '../runtime/leader-context.ts'
+import { Alarm, Worker, type LeaderContext } from '../runtime/leader-context.ts'
 import type { Topology } from '../nodes/topology.ts'
 
 export interface LeaseParts {
@@ -35,7 +35,7 @@ const againMs = 5000
 const heldMs = 600_000
 
 export class Leases {
-  readonly #term: Term
+  readonly #context: LeaderContext
   readonly #parts: LeaseParts
   /** The first id that was never leased. */
   idsEnd: ChunkId = 0
@@ -45,30 +45,30 @@ export class Leases {
   readonly #toSweep = new Set<LeaseId>()
   /** Leases whose sweep must be repeated later. */
   readonly #later = new Set<LeaseId>()
-  readonly #expiryPump: Pump
-  readonly #sweepPump: Pump
+  readonly #expiryWorker: Worker
+  readonly #sweepWorker: Worker
   readonly #expiryAlarm: Alarm
   readonly #sweepAlarm: Alarm
 
-  constructor(term: Term, parts: LeaseParts) {
-    this.#term = term
+  constructor(context: LeaderContext, parts: LeaseParts) {
+    this.#context = context
     this.#parts = parts
-    this.#expiryPump = new Pump(term, 'expire writer leases', () => this.#expire())
-    this.#sweepPump = new Pump(term, 'sweep expired leases', () => this.#sweepAll())
-    this.#expiryAlarm = new Alarm(term, () => this.#expiryPump.kick())
-    this.#sweepAlarm = new Alarm(term, () => {
+    this.#expiryWorker = new Worker(context, 'expire writer leases', () => this.#expire())
+    this.#sweepWorker = new Worker(context, 'sweep expired leases', () => this.#sweepAll())
+    this.#expiryAlarm = new Alarm(context, () => this.#expiryWorker.kick())
+    this.#sweepAlarm = new Alarm(context, () => {
       for (const id of this.#later) this.#toSweep.add(id)
       this.#later.clear()
-      this.#sweepPump.kick()
+      this.#sweepWorker.kick()
     })
   }
 
   async load(): Promise<void> {
     // The remaining leases do not give this value, because swept ones are forgotten.
-    this.idsEnd = (await this.#term.queries.cluster())?.nextChunk ?? 0
+    this.idsEnd = (await this.#context.queries.cluster())?.nextChunk ?? 0
     let from = 0
     for (;;) {
-      const page = await this.#term.queries.leases(from, pageLeases)
+      const page = await this.#context.queries.leases(from, pageLeases)
       for (const { id, record } of page) this.#note(id, record.open, record.end, record.expiresMs)
       const last = page.at(-1)
       if (last === undefined || page.length < pageLeases) break
@@ -85,7 +85,7 @@ export class Leases {
 
   /** Retries waiting sweeps after a node attached, a disk changed or deletes resumed. */
   wake(): void {
-    if (this.#later.size > 0) this.#sweepAlarm.setEarlier(this.#term.nowMs() + 100)
+    if (this.#later.size > 0) this.#sweepAlarm.setEarlier(this.#context.nowMs() + 100)
   }
 
   get openCount(): number {
@@ -111,28 +111,28 @@ export class Leases {
 
   #schedule(): void {
     const first = this.#expiry.peek()
-    this.#expiryAlarm.set(first === undefined ? undefined : this.#term.fromWallMs(first.value) + 1)
-    if (this.#toSweep.size > 0) this.#sweepPump.kick()
+    this.#expiryAlarm.set(first === undefined ? undefined : this.#context.fromWallMs(first.value) + 1)
+    if (this.#toSweep.size > 0) this.#sweepWorker.kick()
   }
 
   async #expire(): Promise<void> {
     for (;;) {
       const first = this.#expiry.peek()
-      if (first === undefined || first.value > this.#term.env.clock.wallMs()) break
+      if (first === undefined || first.value > this.#context.env.clock.wallMs()) break
       const id = first.key
-      const record = await this.#term.queries.lease(id)
+      const record = await this.#context.queries.lease(id)
       if (record === undefined || !record.open) {
         this.#open.delete(id)
         this.#expiry.delete(id)
         continue
       }
-      if (record.expiresMs > this.#term.env.clock.wallMs()) {
+      if (record.expiresMs > this.#context.env.clock.wallMs()) {
         this.#expiry.set(id, record.expiresMs)
         continue
       }
       // If a renewal commits first, the lease is checked again at its new expiry.
-      await this.#term.propose({ kind: this.#term.version >= lapseVersion ? 'lapseLease' : 'expireLease', id })
-      if (!this.#open.has(id)) this.#term.log.debug('writer lease expired', { lease: formatChunkId(id) })
+      await this.#context.propose({ kind: this.#context.version >= lapseVersion ? 'lapseLease' : 'expireLease', id })
+      if (!this.#open.has(id)) this.#context.log.debug('writer lease expired', { lease: formatChunkId(id) })
     }
     this.#schedule()
   }
@@ -142,28 +142,28 @@ export class Leases {
       const ids = [...this.#toSweep].sort((a, b) => a - b).slice(0, sweepMax)
       for (const id of ids) this.#toSweep.delete(id)
       const ranges = await this.#ranges(ids)
-      await this.#term.barrier()
+      await this.#context.barrier()
       for (const range of ranges) {
         const clean = await this.#sweep(range).catch((error: unknown) => {
-          this.#term.report('sweep an expired lease', error)
+          this.#context.report('sweep an expired lease', error)
           return false
         })
-        this.#term.check()
+        this.#context.check()
         for (const id of range.leases) {
-          const forgotten = clean && (await this.#term.propose({ kind: 'forgetLease', id })).ok
+          const forgotten = clean && (await this.#context.propose({ kind: 'forgetLease', id })).ok
           if (!forgotten) this.#later.add(id)
         }
       }
     }
     if (this.#later.size === 0) return
-    this.#sweepAlarm.setEarlier(this.#term.nowMs() + (this.#term.deletesHeld ? heldMs : againMs))
+    this.#sweepAlarm.setEarlier(this.#context.nowMs() + (this.#context.deletesHeld ? heldMs : againMs))
   }
 
   /** Merges adjacent expired leases into ranges. */
   async #ranges(ids: readonly LeaseId[]): Promise<Range[]> {
     const ranges: Range[] = []
     for (const id of ids) {
-      const record = await this.#term.queries.lease(id)
+      const record = await this.#context.queries.lease(id)
       if (record === undefined || record.open) continue
       const last = ranges.at(-1)
       if (last !== undefined && last.to === id) {
@@ -192,7 +192,7 @@ export class Leases {
       let at = 0
       let from = page.from
       while (at < page.ids.length) {
-        const entries = await this.#term.queries.diskChunks(disk, from, 1024, page.until)
+        const entries = await this.#context.queries.diskChunks(disk, from, 1024, page.until)
         const known = new Set(entries.map((entry) => entry.chunk))
         const last = entries.length < 1024 ? page.until : (entries.at(-1)?.chunk ?? page.until) + 1
         for (; at < page.ids.length; at++) {
@@ -209,12 +209,12 @@ export class Leases {
 
   async #abortUploads(lease: LeaseId): Promise<void> {
     for (;;) {
-      const manifests = await this.#term.queries.uploads(lease, 128)
+      const manifests = await this.#context.queries.uploads(lease, 128)
       if (manifests.length === 0) return
       for (const manifest of manifests) {
-        const reply = await this.#term.propose({ kind: 'abortUpload', manifest })
+        const reply = await this.#context.propose({ kind: 'abortUpload', manifest })
         if (!reply.ok) throw new StoreError(reply.code, `abort an upload of an expired lease: ${reply.message}`)
-        this.#term.log.info('upload of an expired lease aborted', { lease: formatChunkId(lease), manifest })
+        this.#context.log.info('upload of an expired lease aborted', { lease: formatChunkId(lease), manifest })
       }
     }
   }

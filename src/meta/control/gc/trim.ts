@@ -5,15 +5,15 @@
  * Deleting is never urgent, so a chunk is skipped while one of its nodes is suspected or detached.
  */
 
-import { isHeld } from '../../../core/meta/replicas/chunks.ts'
+import { isReferenced } from '../../../core/meta/replicas/chunks.ts'
 import type { ChunkRecord } from '../../../core/meta/schema/records.ts'
 import { type CountedCopy, surplusCopy } from '../../../core/repair/class.ts'
 import { type ChunkId, type DiskNumber, formatChunkId } from '../../../model/ids.ts'
 import { repairClasses } from '../../../model/states.ts'
 import { restMs } from '../placement/balance.ts'
-import { type Evidence, type Kept, type Proof, proveKept, provenOf } from '../verify/replica-verifier.ts'
+import { type ReplicaVerifier, type Kept, type Proof, proveKept, provenOf } from '../verify/replica-verifier.ts'
 import type { Session, Sessions } from '../nodes/sessions.ts'
-import { Alarm, Pump, type Term } from '../runtime/leader-context.ts'
+import { Alarm, Worker, type LeaderContext } from '../runtime/leader-context.ts'
 import type { Topology } from '../nodes/topology.ts'
 
 interface Decision extends Kept {
@@ -34,10 +34,10 @@ const pageChunks = 512
 const surplusIndex = repairClasses.indexOf('surplus')
 
 export class Trim {
-  readonly #term: Term
+  readonly #context: LeaderContext
   readonly #topology: Topology
   readonly #sessions: Sessions
-  readonly #evidence: Evidence
+  readonly #verifier: ReplicaVerifier
   /** The disk that the balancer is moving the chunk off. */
   readonly #moving: (chunk: ChunkId) => DiskNumber | undefined
   readonly #chunks = new Set<ChunkId>()
@@ -49,26 +49,26 @@ export class Trim {
   #roundEndMs = 0
   /** Recently verified chunks, oldest first, with the session of the victim's node. */
   readonly #proven = new Map<ChunkId, { readonly atMs: number; readonly session: Session | undefined }>()
-  readonly #pump: Pump
+  readonly #worker: Worker
   readonly #alarm: Alarm
 
   constructor(
-    term: Term,
+    context: LeaderContext,
     topology: Topology,
     sessions: Sessions,
-    evidence: Evidence,
+    verifier: ReplicaVerifier,
     moving: (chunk: ChunkId) => DiskNumber | undefined,
   ) {
     this.#moving = moving
-    this.#term = term
+    this.#context = context
     this.#topology = topology
     this.#sessions = sessions
-    this.#evidence = evidence
-    this.#pump = new Pump(term, 'trim surplus replicas', () => this.#pass())
-    this.#alarm = new Alarm(term, () => {
+    this.#verifier = verifier
+    this.#worker = new Worker(context, 'trim surplus replicas', () => this.#pass())
+    this.#alarm = new Alarm(context, () => {
       for (const chunk of this.#later) this.#chunks.add(chunk)
       this.#later.clear()
-      this.#pump.kick()
+      this.#worker.kick()
     })
   }
 
@@ -81,7 +81,7 @@ export class Trim {
     if (this.#later.has(chunk)) return
     if (this.size < chunksMax) this.#chunks.add(chunk)
     else this.#leftFrom = Math.min(chunk, this.#leftFrom ?? chunk)
-    this.#pump.kick()
+    this.#worker.kick()
   }
 
   /** Consumes the proof of a recent trim of this replica. Returns false if there is none. */
@@ -89,11 +89,11 @@ export class Trim {
     const proven = this.#proven.get(chunk)
     this.#proven.delete(chunk)
     if (proven?.session === undefined || proven.session !== this.#sessions.ofDisk(disk)) return false
-    return proven.atMs + provenMs > this.#term.nowMs()
+    return proven.atMs + provenMs > this.#context.nowMs()
   }
 
   #proved(chunk: ChunkId, victim: DiskNumber): void {
-    const nowMs = this.#term.nowMs()
+    const nowMs = this.#context.nowMs()
     for (const [old, { atMs }] of this.#proven) {
       if (atMs + provenMs > nowMs) break
       this.#proven.delete(old)
@@ -104,23 +104,23 @@ export class Trim {
 
   /** Deletes are no longer held. */
   resume(): void {
-    this.#pump.kick()
+    this.#worker.kick()
   }
 
   async #pass(): Promise<void> {
-    while (!this.#term.deletesHeld && (this.#chunks.size > 0 || (await this.#takeLeft()))) {
+    while (!this.#context.deletesHeld && (this.#chunks.size > 0 || (await this.#takeLeft()))) {
       const decisions: Decision[] = []
       for (const chunk of this.#chunks) {
         if (decisions.length >= batchMax) break
         this.#chunks.delete(chunk)
-        const decision = this.#decide(chunk, await this.#term.queries.chunk(chunk))
+        const decision = this.#decide(chunk, await this.#context.queries.chunk(chunk))
         if (decision === 'later') this.#later.add(chunk)
         else if (decision !== 'none') decisions.push(decision)
       }
-      if (decisions.length > 0) await this.#carryOut(decisions)
+      if (decisions.length > 0) await this.#verifyAndTrim(decisions)
     }
     const { size } = this.#later
-    if (size > 0) this.#alarm.setEarlier(this.#term.nowMs() + retryMs + size * retryEachMs)
+    if (size > 0) this.#alarm.setEarlier(this.#context.nowMs() + retryMs + size * retryEachMs)
   }
 
   /** Requeues a page of dropped chunks. Returns false if there are none, or no space yet. */
@@ -128,7 +128,7 @@ export class Trim {
     const from = this.#leftFrom
     if (from === undefined || this.size > chunksMax - pageChunks) return false
     this.#leftFrom = undefined
-    const page = await this.#term.queries.short(surplusIndex, from, pageChunks)
+    const page = await this.#context.queries.short(surplusIndex, from, pageChunks)
     for (const { chunk } of page) this.add(chunk)
     const last = page.at(-1)
     if (last !== undefined) this.#leftFrom = Math.min(last.chunk + 1, this.#leftFrom ?? Number.POSITIVE_INFINITY)
@@ -136,14 +136,14 @@ export class Trim {
   }
 
   #decide(chunk: ChunkId, record: ChunkRecord | undefined): Decision | 'later' | 'none' {
-    if (record === undefined || !isHeld(record)) return 'none'
+    if (record === undefined || !isReferenced(record)) return 'none'
     const counted = this.#topology.counted(record.replicas, this.#moving(chunk))
     const corrupt = record.replicas.find((replica) => replica.state === 'corrupt')?.disk
     if (counted.length < record.copies || (counted.length === record.copies && corrupt === undefined)) return 'none'
     const ready = (copy: CountedCopy): boolean =>
-      (copy.firm || copy.leaving) && this.#sessions.ofDisk(copy.disk) !== undefined
+      (copy.healthy || copy.leaving) && this.#sessions.ofDisk(copy.disk) !== undefined
     if (!counted.every(ready)) return 'later'
-    const victim = corrupt ?? surplusCopy(counted, (disk) => this.#burden(disk))
+    const victim = corrupt ?? surplusCopy(counted, (disk) => this.#victimRank(disk))
     if (victim === undefined) return 'none'
     this.#goes(victim, record.length)
     const keepers = counted.map((copy) => copy.disk).filter((disk) => disk !== victim)
@@ -151,7 +151,7 @@ export class Trim {
   }
 
   #goes(disk: DiskNumber, bytes: number): void {
-    const nowMs = this.#term.nowMs()
+    const nowMs = this.#context.nowMs()
     if (nowMs >= this.#roundEndMs) {
       this.#going.clear()
       this.#roundEndMs = nowMs + restMs
@@ -160,31 +160,31 @@ export class Trim {
   }
 
   /** Victim rank: the disk's fullness. A flapping node ranks highest, since each outage re-replicates its data. */
-  #burden(disk: DiskNumber): number {
+  #victimRank(disk: DiskNumber): number {
     const node = this.#topology.nodeOf(disk)
     return node === undefined || this.#topology.isSteady(node)
       ? this.#topology.fullness(disk, this.#going.get(disk))
       : 2
   }
 
-  async #carryOut(decisions: readonly Decision[]): Promise<void> {
-    const proofs = await proveKept(this.#term, this.#evidence, decisions)
+  async #verifyAndTrim(decisions: readonly Decision[]): Promise<void> {
+    const proofs = await proveKept(this.#context, this.#verifier, decisions)
     await Promise.all(decisions.map((decision) => this.#trim(decision, proofs)))
   }
 
   async #trim(decision: Decision, proofs: ReadonlyMap<DiskNumber, Proof>): Promise<void> {
     const { chunk, bytes, victim, wanted } = decision
     const proof = provenOf(decision, proofs)
-    if (proof.length < wanted || this.#term.deletesHeld) {
+    if (proof.length < wanted || this.#context.deletesHeld) {
       this.#goes(victim, -bytes)
       this.#later.add(chunk)
       return
     }
     this.#proved(chunk, victim)
-    const reply = await this.#term.propose({ kind: 'trim', chunk, disk: victim, proof })
+    const reply = await this.#context.propose({ kind: 'trim', chunk, disk: victim, proof })
     if (!reply.ok) this.#goes(victim, -bytes)
     const fields = { chunk: formatChunkId(chunk), disk: victim, proof: proof.map((ack) => ack.disk).join(',') }
-    if (reply.ok) this.#term.log.debug('surplus copy given up', fields)
-    else this.#term.log.warn('trim was refused', { ...fields, code: reply.code, reason: reply.message })
+    if (reply.ok) this.#context.log.debug('surplus copy given up', fields)
+    else this.#context.log.warn('trim was refused', { ...fields, code: reply.code, reason: reply.message })
   }
 }

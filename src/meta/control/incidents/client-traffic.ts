@@ -11,7 +11,7 @@ import type { NodeId } from '../../../model/ids.ts'
 import type { holdfast } from '../../../wire/messages.ts'
 import type { ServiceLevel } from '../../../core/meta/schema/records.ts'
 import type { ClientFacts } from '../nodes/heartbeat.ts'
-import { Alarm, type Term } from '../runtime/leader-context.ts'
+import { Alarm, type LeaderContext } from '../runtime/leader-context.ts'
 
 /** The length of the baseline before a failure. */
 export const beforeMs = 60_000
@@ -19,20 +19,20 @@ export const beforeMs = 60_000
 const noteEveryMs = 10_000
 
 export class ClientTraffic {
-  readonly #term: Term
+  readonly #context: LeaderContext
   readonly meter = new TrafficMeter()
   readonly #heardMs = new Map<NodeId, number>()
   readonly #noting: Alarm
 
-  constructor(term: Term) {
-    this.#term = term
-    this.#noting = new Alarm(term, () => this.#note())
+  constructor(context: LeaderContext) {
+    this.#context = context
+    this.#noting = new Alarm(context, () => this.#note())
   }
 
   /** Takes a node's client load since its last heartbeat. Undefined if the node does not measure it. */
   heard(node: NodeId, clients: ClientFacts | undefined): void {
     if (clients === undefined) return
-    const nowMs = this.#term.nowMs()
+    const nowMs = this.#context.nowMs()
     const beforeMs = this.#heardMs.get(node)
     this.#heardMs.set(node, nowMs)
     const { puts, putMs, putBytes, gets, getMs, getBytes, failures, cpuMs } = clients
@@ -51,26 +51,26 @@ export class ClientTraffic {
   }
 
   #note(): void {
-    const nowMs = this.#term.nowMs()
+    const nowMs = this.#context.nowMs()
     const level = serviceLevel(this.meter, nowMs - beforeMs, nowMs)
-    if (level === undefined || this.#term.version < 2) return
-    this.#term.run('record the service level', async () => {
-      await this.#term.propose({ kind: 'noteService', level })
+    if (level === undefined || this.#context.version < 2) return
+    this.#context.run('record the service level', async () => {
+      await this.#context.propose({ kind: 'noteService', level })
     })
   }
 
   /** The service level committed in the minute before `wallMs`. Undefined if there were no clients. */
   async noted(wallMs: number): Promise<ServiceLevel | undefined> {
-    const noted = await this.#term.queries.service()
+    const noted = await this.#context.queries.service()
     return noted === undefined || noted.atMs < wallMs - beforeMs ? undefined : noted.level
   }
 
   status(): holdfast.v1.ServiceStatus.$Properties {
-    const { windowMs, puts, gets, errorRate, cpu } = this.meter.rates(this.#term.nowMs())
-    return { windowMs, puts: told(puts), gets: told(gets), errorRate, cpu }
+    const { windowMs, puts, gets, errorRate, cpu } = this.meter.rates(this.#context.nowMs())
+    return { windowMs, puts: toClientCalls(puts), gets: toClientCalls(gets), errorRate, cpu }
   }
 }
 
-function told({ perSecond, bytesPerSecond, meanWaitMs }: CallRates): holdfast.v1.ClientCalls.$Properties {
+function toClientCalls({ perSecond, bytesPerSecond, meanWaitMs }: CallRates): holdfast.v1.ClientCalls.$Properties {
   return { perSecond, bytesPerSecond, meanWaitUs: Math.round(meanWaitMs * 1000) }
 }

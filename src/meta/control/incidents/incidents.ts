@@ -23,7 +23,7 @@ import { beforeMs } from './client-traffic.ts'
 import type { Absence } from '../nodes/health-control.ts'
 import type { LeaderLoss } from '../../common/types.ts'
 import { IncidentProgress, type Note, type ProgressParts } from './progress.ts'
-import { Alarm, Pump, type Term } from '../runtime/leader-context.ts'
+import { Alarm, Worker, type LeaderContext } from '../runtime/leader-context.ts'
 import type { DiskView, NodeView } from '../nodes/views.ts'
 
 export interface IncidentParts extends ProgressParts {
@@ -35,7 +35,7 @@ interface IncidentTimes {
   readonly recover: Histogram
 }
 
-const lookMs = 1000
+const pollMs = 1000
 /** In an empty cluster younger than this, leader changes are part of startup and not incidents. */
 const startingMs = 30_000
 const pageEntries = 4096
@@ -43,7 +43,7 @@ const pageEntries = 4096
 const zoneNodesMin = 2
 
 export class Incidents {
-  readonly #term: Term
+  readonly #context: LeaderContext
   readonly #parts: IncidentParts
   readonly #open = new Map<number, IncidentRecord>()
   /** When the latest incident of a kind and subject was closed; wall clock. */
@@ -56,21 +56,21 @@ export class Incidents {
   /** Incidents being proposed, by kind and subject, with the first repair scheduled meanwhile. */
   readonly #opening = new Map<string, Pick<IncidentRecord, 'kind' | 'disks'> & { decision: Note | undefined }>()
   readonly #stale = new Set<number>()
-  readonly #reload: Pump
-  readonly #look: Pump
+  readonly #reload: Worker
+  readonly #poll: Worker
   readonly #alarm: Alarm
   /** Created up front, so that the first incident shows in a rate. */
   readonly #times: Readonly<Record<IncidentKind, IncidentTimes>>
   #loaded = false
 
-  constructor(term: Term, parts: IncidentParts) {
-    this.#term = term
+  constructor(context: LeaderContext, parts: IncidentParts) {
+    this.#context = context
     this.#parts = parts
-    this.#progress = new IncidentProgress(term, parts)
-    this.#reload = new Pump(term, 'read incidents', () => this.#read())
-    this.#look = new Pump(term, 'follow incidents', () => this.#follow())
-    this.#alarm = new Alarm(term, () => this.#look.kick())
-    const { metrics } = term.env
+    this.#progress = new IncidentProgress(context, parts)
+    this.#reload = new Worker(context, 'read incidents', () => this.#read())
+    this.#poll = new Worker(context, 'follow incidents', () => this.#follow())
+    this.#alarm = new Alarm(context, () => this.#poll.kick())
+    const { metrics } = context.env
     for (const kind of incidentKinds) metrics.count('holdfast_incidents_opened_total', 0, { kind })
     const timesOf = (kind: IncidentKind): IncidentTimes => ({
       detect: metrics.histogram('holdfast_incident_detect_seconds', { kind }),
@@ -95,22 +95,22 @@ export class Incidents {
 
   /** Loads open incidents and records failures that happened without a leader. Needs cluster version 2. */
   async load(loss: LeaderLoss | undefined): Promise<void> {
-    if (this.#loaded || this.#term.version < 2) return
-    const head = await this.#term.queries.incidents()
-    if (head === undefined) await this.#term.propose({ kind: 'trackIncidents' })
+    if (this.#loaded || this.#context.version < 2) return
+    const head = await this.#context.queries.incidents()
+    if (head === undefined) await this.#context.propose({ kind: 'trackIncidents' })
     else {
-      for (const { id, record } of await this.#term.queries.incidentsFrom(0, head.next)) this.#know(id, record)
+      for (const { id, record } of await this.#context.queries.incidentsFrom(0, head.next)) this.#track(id, record)
     }
     this.#loaded = true
     if (loss !== undefined && !(await this.#isStarting(head))) await this.#leaderLost(loss)
     for (const disk of this.#parts.topology.disks.values()) this.diskChanged(disk)
     for (const node of this.#parts.topology.nodes.values()) this.nodeChanged(node)
-    this.#look.kick()
+    this.#poll.kick()
   }
 
   async #isStarting(head: IncidentsRecord | undefined): Promise<boolean> {
-    if (head !== undefined && this.#term.env.clock.wallMs() - head.sinceMs > startingMs) return false
-    const { queries } = this.#term
+    if (head !== undefined && this.#context.env.clock.wallMs() - head.sinceMs > startingMs) return false
+    const { queries } = this.#context
     return (await queries.applied())?.chunks === 0 && (await queries.buckets('', 1)).length === 0
   }
 
@@ -120,8 +120,8 @@ export class Incidents {
   }
 
   /** Repair became idle, so an incident may have reached full redundancy. */
-  repairRested(): void {
-    this.#look.kick()
+  repairIdle(): void {
+    this.#poll.kick()
   }
 
   changed(id: number): void {
@@ -130,12 +130,12 @@ export class Incidents {
   }
 
   nodeChanged(node: NodeView, before?: NodeRecord): void {
-    this.#look.kick()
+    this.#poll.kick()
     // A reactivated node is down until it registers, which is not a failure.
     if (before?.mode === 'decommissioned') return
     const { id, record } = node
     if (!this.#loaded || !isGone(node) || this.#wasClosed('node', id, record.sinceMs)) return
-    const dark = this.#darkZone(record.zone)
+    const dark = this.#downZone(record.zone)
     if (dark !== undefined) this.#zoneGone(record.zone, dark)
     else {
       const decision = 'fenced: nothing it acknowledged from here on counts until it has registered and reported'
@@ -145,13 +145,13 @@ export class Incidents {
 
   /** `before`: the disk's previous record in this term. */
   diskChanged(disk: DiskView, before?: DiskRecord): void {
-    this.#look.kick()
+    this.#poll.kick()
     const { number, record, reason } = disk
     const subject = `${record.node}/${number}`
     if (!this.#loaded || record.state !== 'failed' || record.removed) return
     // Records have no failure time, so a failure that this term did not observe may already be recorded.
     if ((before === undefined || before.state === 'failed') && this.#wasClosed('disk', subject, 0)) return
-    const nowMs = this.#term.nowMs()
+    const nowMs = this.#context.nowMs()
     const went = { lastGoodMs: nowMs, detectedMs: nowMs, reason: reason === '' ? 'the disk failed' : reason }
     this.#opens('disk', subject, [number], went, 'its copies count as lost; the other disks of the node go on')
   }
@@ -159,7 +159,7 @@ export class Incidents {
   corrupt(disk: DiskNumber, finding: string): void {
     const node = this.#parts.topology.nodeOf(disk)?.id
     if (!this.#loaded || node === undefined) return
-    const nowMs = this.#term.nowMs()
+    const nowMs = this.#context.nowMs()
     for (const [id, record] of this.#open) {
       if (record.kind === 'corruption' && record.verifiedMs > 0 && record.disks.includes(disk))
         this.#progress.foundMore(id)
@@ -171,7 +171,7 @@ export class Incidents {
   /** A copy was scheduled for a chunk with these replicas. */
   ordered(replicas: readonly ReplicaRecord[], need: RepairClass, from: NodeId, to: NodeId): void {
     const decision = (): Note => ({
-      decidedMs: this.#term.env.clock.wallMs(),
+      decidedMs: this.#context.env.clock.wallMs(),
       decisions: [`repair began: chunks that are ${need} first, the first copy from ${from} to ${to}`],
     })
     for (const [id, record] of this.#open) {
@@ -189,7 +189,7 @@ export class Incidents {
    * was declared down.
    */
   lastSignMs({ id, record: { zone, sinceMs } }: NodeView): number {
-    const earliestMs = sinceMs - 2 * this.#term.config.health.downMs
+    const earliestMs = sinceMs - 2 * this.#context.config.health.downMs
     const incident = [this.#latest.get(`node ${id}`), this.#latest.get(`zone ${zone}`)].find(
       (one) => one !== undefined && one.detectedMs >= earliestMs,
     )
@@ -200,7 +200,7 @@ export class Incidents {
   #wentAt(node: NodeId, sinceMs: number): Absence {
     const known = this.#parts.absence(node)
     if (known !== undefined) return known
-    const atMs = this.#term.fromWallMs(sinceMs)
+    const atMs = this.#context.fromWallMs(sinceMs)
     return { lastGoodMs: atMs, detectedMs: atMs, reason: 'it was down when this leader took office' }
   }
 
@@ -210,7 +210,7 @@ export class Incidents {
   }
 
   /** The zone's nodes, if there are at least two and all are down. */
-  #darkZone(zone: string): readonly NodeView[] | undefined {
+  #downZone(zone: string): readonly NodeView[] | undefined {
     const nodes = [...this.#parts.topology.nodes.values()].filter(
       ({ record }) => record.zone === zone && record.mode !== 'decommissioned',
     )
@@ -240,25 +240,25 @@ export class Incidents {
   #opens(of: IncidentKind, subject: string, disks: readonly DiskNumber[], went: Absence, decision: string): void {
     for (const { kind, subject: known } of this.#open.values()) if (kind === of && known === subject) return
     this.#opening.set(`${of} ${subject}`, { kind: of, disks, decision: undefined })
-    this.#term.run('open an incident', async () => {
-      const applied = await this.#term.queries.applied()
+    this.#context.run('open an incident', async () => {
+      const applied = await this.#context.queries.applied()
       const meanBytes = applied === undefined || applied.chunks === 0 ? 0 : applied.bytes / applied.chunks
       const chunksAtRisk = of === 'corruption' ? 1 : await this.#chunksOn(disks)
       const level = serviceLevel(this.#parts.traffic.meter, went.lastGoodMs - beforeMs, went.lastGoodMs)
-      const reply = await this.#term.propose({
+      const reply = await this.#context.propose({
         kind: 'openIncident',
         of,
         subject,
         cause: went.reason,
         disks,
-        lastGoodMs: this.#term.toWallMs(went.lastGoodMs),
-        detectedMs: this.#term.toWallMs(went.detectedMs),
+        lastGoodMs: this.#context.toWallMs(went.lastGoodMs),
+        detectedMs: this.#context.toWallMs(went.detectedMs),
         chunksAtRisk,
         bytesAtRisk: Math.round(chunksAtRisk * meanBytes),
         before: level === undefined ? [] : [level],
         decisions: [decision],
       })
-      if (!reply.ok) this.#term.log.warn('incident not recorded', { of, subject, reason: reply.message })
+      if (!reply.ok) this.#context.log.warn('incident not recorded', { of, subject, reason: reply.message })
     })
   }
 
@@ -275,7 +275,7 @@ export class Incidents {
   async #listedOn(disk: DiskNumber): Promise<number> {
     let listed = 0
     for (let from = 0, pages = 0; listed === pages * pageEntries; pages++) {
-      for await (const { chunk } of this.#term.queries.walkDisk(disk, from, pageEntries)) {
+      for await (const { chunk } of this.#context.queries.scanDisk(disk, from, pageEntries)) {
         listed++
         from = chunk + 1
       }
@@ -285,7 +285,7 @@ export class Incidents {
 
   /** Records the leaderless period before this term. */
   async #leaderLost({ leader, lastHeardMs, detectedMs }: LeaderLoss): Promise<void> {
-    const own = this.#term.config.id
+    const own = this.#context.config.id
     const what =
       leader === undefined
         ? {
@@ -300,23 +300,23 @@ export class Incidents {
             cause: leader === own ? `${leader} led and lost its majority` : `${leader} led and fell silent`,
             disks: [],
           }
-    const lastGoodMs = this.#term.toWallMs(lastHeardMs)
+    const lastGoodMs = this.#context.toWallMs(lastHeardMs)
     // A previous leader may already have recorded it.
     if (this.#wasClosed(what.of, what.subject, lastGoodMs)) return
     const level = await this.#parts.traffic.noted(lastGoodMs)
-    await this.#term.propose({
+    await this.#context.propose({
       kind: 'openIncident',
       ...what,
       lastGoodMs,
-      detectedMs: this.#term.toWallMs(detectedMs),
+      detectedMs: this.#context.toWallMs(detectedMs),
       chunksAtRisk: 0,
       bytesAtRisk: 0,
       before: level === undefined ? [] : [level],
-      decisions: [`${own} was elected in term ${this.#term.number}`],
+      decisions: [`${own} was elected in term ${this.#context.term}`],
     })
   }
 
-  #know(id: number, record: IncidentRecord): void {
+  #track(id: number, record: IncidentRecord): void {
     const { kind, subject, closedMs, lastGoodMs, detectedMs } = record
     const isLatest = detectedMs >= (this.#latest.get(`${kind} ${subject}`)?.detectedMs ?? 0)
     if (isLatest && (kind === 'node' || kind === 'zone'))
@@ -335,27 +335,27 @@ export class Incidents {
   async #read(): Promise<void> {
     for (const id of this.#stale) {
       this.#stale.delete(id)
-      const record = await this.#term.queries.incident(id)
+      const record = await this.#context.queries.incident(id)
       if (record === undefined) continue
       const { kind, subject, cause, closedMs } = record
       // Two changes can be read together, and the record then read again.
       if (closedMs > 0 && this.#closed.get(`${kind} ${subject}`) === closedMs) continue
       const isNew = !this.#open.has(id)
-      this.#know(id, record)
+      this.#track(id, record)
       if (isNew) {
-        this.#term.log.warn('incident opened', { incident: id, kind, subject, cause })
+        this.#context.log.warn('incident opened', { incident: id, kind, subject, cause })
         this.#opened(id, `${kind} ${subject}`)
       }
-      if (closedMs > 0) this.#term.log.info('incident closed', { incident: id, kind, subject })
+      if (closedMs > 0) this.#context.log.info('incident closed', { incident: id, kind, subject })
       this.#measure(record, isNew)
     }
-    this.#look.kick()
+    this.#poll.kick()
   }
 
   /** The current leader counts each opening and closing. Sum over all meta nodes for the total. */
   #measure({ kind, lastGoodMs, detectedMs, verifiedMs, closedMs }: IncidentRecord, isNew: boolean): void {
     if (isNew) {
-      this.#term.env.metrics.count('holdfast_incidents_opened_total', 1, { kind })
+      this.#context.env.metrics.count('holdfast_incidents_opened_total', 1, { kind })
       this.#times[kind].detect.observe((detectedMs - lastGoodMs) / 1000)
     }
     if (closedMs > 0 && verifiedMs > 0) this.#times[kind].recover.observe((verifiedMs - lastGoodMs) / 1000)
@@ -371,11 +371,11 @@ export class Incidents {
   }
 
   #note(id: number, note: Note): void {
-    this.#term.run('note an incident', () => this.#propose(id, note))
+    this.#context.run('note an incident', () => this.#propose(id, note))
   }
 
   async #propose(id: number, note: Note): Promise<void> {
-    await this.#term.propose({
+    await this.#context.propose({
       kind: 'noteIncident',
       id,
       decidedMs: 0,
@@ -397,7 +397,7 @@ export class Incidents {
       const note = await this.#progress.next(id, record)
       if (note !== undefined) await this.#propose(id, note)
     }
-    if (this.#open.size > 0) this.#alarm.setEarlier(this.#term.nowMs() + lookMs)
+    if (this.#open.size > 0) this.#alarm.setEarlier(this.#context.nowMs() + pollMs)
   }
 }
 

@@ -4,7 +4,7 @@ import { compareService, tolerancesDefault } from '../../../core/health/service.
 import type { IncidentRecord, IncidentsRecord } from '../../../core/meta/schema/records.ts'
 import { StoreError } from '../../../model/errors.ts'
 import type { holdfast } from '../../../wire/messages.ts'
-import type { Term } from '../runtime/leader-context.ts'
+import type { LeaderContext } from '../runtime/leader-context.ts'
 
 export type IncidentsReply = holdfast.v1.IncidentsReply.$Properties
 
@@ -19,8 +19,11 @@ interface Known {
   readonly record: IncidentRecord
 }
 
-export async function listIncidents(term: Term, request: holdfast.v1.IncidentsRequest): Promise<IncidentsReply> {
-  const { queries } = term
+export async function listIncidents(
+  context: LeaderContext,
+  request: holdfast.v1.IncidentsRequest,
+): Promise<IncidentsReply> {
+  const { queries } = context
   const head = await queries.incidents()
   if (request.id > 0) {
     const record = await queries.incident(request.id)
@@ -31,25 +34,25 @@ export async function listIncidents(term: Term, request: holdfast.v1.IncidentsRe
           : `the recorded ids are ${head.from} to ${head.next - 1}`
       throw new StoreError('NOT_FOUND', `incident ${request.id} is not recorded: ${known}`)
     }
-    return { incidents: [told({ id: request.id, record }, true)] }
+    return { incidents: [toIncident({ id: request.id, record }, true)] }
   }
   if (head === undefined) return { incidents: [], summary: {} }
   const all = await queries.incidentsFrom(0, head.next)
   const below = request.before === 0 ? all : all.filter(({ id }) => id < request.before)
   const page = below.slice(-(request.limit || incidentsDefault)).reverse()
-  const summary = summaryOf(head, all, term.env.clock.wallMs(), request.windowMs || windowDefaultMs)
-  return { incidents: page.map((known) => told(known, false)), summary }
+  const summary = summaryOf(head, all, context.env.clock.wallMs(), request.windowMs || windowDefaultMs)
+  return { incidents: page.map((known) => toIncident(known, false)), summary }
 }
 
 /** The open incidents and the newest closed ones, for the status. */
-export async function latestIncidents(term: Term): Promise<holdfast.v1.Incident.$Properties[]> {
-  const head = await term.queries.incidents()
+export async function latestIncidents(context: LeaderContext): Promise<holdfast.v1.Incident.$Properties[]> {
+  const head = await context.queries.incidents()
   if (head === undefined) return []
   const oldestOpen = head.open.slice(-latestMax)
-  const newest = await term.queries.incidentsFrom(Math.max(head.from, head.next - latestMax), head.next)
+  const newest = await context.queries.incidentsFrom(Math.max(head.from, head.next - latestMax), head.next)
   const known = new Map(newest.map((one) => [one.id, one]))
   for (const id of oldestOpen) {
-    const record = known.has(id) ? undefined : await term.queries.incident(id)
+    const record = known.has(id) ? undefined : await context.queries.incident(id)
     if (record !== undefined) known.set(id, { id, record })
   }
   const openFirst = (one: Known): number => (one.record.closedMs === 0 ? 0 : 1)
@@ -57,10 +60,10 @@ export async function latestIncidents(term: Term): Promise<holdfast.v1.Incident.
     .sort((a, b) => openFirst(a) - openFirst(b) || b.id - a.id)
     .slice(0, latestMax)
     .sort((a, b) => b.id - a.id)
-    .map((one) => told(one, false))
+    .map((one) => toIncident(one, false))
 }
 
-function told({ id, record }: Known, whole: boolean): holdfast.v1.Incident.$Properties {
+function toIncident({ id, record }: Known, whole: boolean): holdfast.v1.Incident.$Properties {
   const { kind, subject, cause, unverified, decisions, before, after, ...figures } = record
   return {
     id,

@@ -11,7 +11,7 @@ import type { IncidentRecord } from '../../../core/meta/schema/records.ts'
 import type { DiskNumber } from '../../../model/ids.ts'
 import { beforeMs, type ClientTraffic } from './client-traffic.ts'
 import { openOf } from '../verify/findings.ts'
-import type { Proposal, Term } from '../runtime/leader-context.ts'
+import type { Proposal, LeaderContext } from '../runtime/leader-context.ts'
 import type { Topology } from '../nodes/topology.ts'
 
 export interface ProgressParts {
@@ -45,23 +45,23 @@ const serviceMaxMs = 300_000
 const gapWaitMs = 100
 
 export class IncidentProgress {
-  readonly #term: Term
+  readonly #context: LeaderContext
   readonly #parts: ProgressParts
   /** Incidents that had full redundancy at the last check. */
-  readonly #whole = new Set<number>()
+  readonly #fullyReplicated = new Set<number>()
   /** Verified incidents whose disk has shown new corruption since. */
   readonly #again = new Set<number>()
   /** Wall time since which chunks have been lost or writes refused, as seen by this leader. */
   readonly #outSinceMs = new Map<number, number>()
   /** When this term's first entry was committed, so that clients could write again. */
-  readonly #inOfficeMs: number
+  readonly #leaderSinceMs: number
   /** When a client that was delayed by the leader change was last answered. */
   #waitedMs: number | undefined
 
-  constructor(term: Term, parts: ProgressParts) {
-    this.#term = term
+  constructor(context: LeaderContext, parts: ProgressParts) {
+    this.#context = context
     this.#parts = parts
-    this.#inOfficeMs = term.env.clock.wallMs()
+    this.#leaderSinceMs = context.env.clock.wallMs()
   }
 
   /** Starts tracking an open incident, possibly one from an earlier term. */
@@ -70,7 +70,7 @@ export class IncidentProgress {
   }
 
   forget(id: number): void {
-    this.#whole.delete(id)
+    this.#fullyReplicated.delete(id)
     this.#again.delete(id)
     this.#outSinceMs.delete(id)
   }
@@ -82,7 +82,7 @@ export class IncidentProgress {
 
   /** A client was answered after it had spent `waitedMs` looking for the leader. */
   waited(waitedMs: number): void {
-    if (waitedMs >= gapWaitMs) this.#waitedMs = this.#term.nowMs()
+    if (waitedMs >= gapWaitMs) this.#waitedMs = this.#context.nowMs()
   }
 
   /** The next update to the incident, if any. */
@@ -92,13 +92,13 @@ export class IncidentProgress {
   }
 
   async #repaired(id: number, record: IncidentRecord): Promise<Note | undefined> {
-    const wallMs = this.#term.env.clock.wallMs()
+    const wallMs = this.#context.env.clock.wallMs()
     if (record.kind === 'meta-leader') {
-      const atMs = Math.max(this.#inOfficeMs, record.detectedMs)
+      const atMs = Math.max(this.#leaderSinceMs, record.detectedMs)
       return { decidedMs: atMs, wholeMs: atMs, verifiedMs: atMs, outageMs: Math.max(1, atMs - record.lastGoodMs) }
     }
     if (record.kind === 'cluster' && record.outageMs === 0) {
-      return { outageMs: Math.max(1, this.#inOfficeMs - record.lastGoodMs) }
+      return { outageMs: Math.max(1, this.#leaderSinceMs - record.lastGoodMs) }
     }
     const lost = this.#parts.lost()
     const lostNow = lost === record.chunksLost ? {} : { chunksLost: [lost] }
@@ -108,12 +108,12 @@ export class IncidentProgress {
     const sinceMs = isOut ? undefined : this.#outSinceMs.get(id)
     const outage = sinceMs === undefined ? {} : { outageMs: record.outageMs + Math.max(1, wallMs - sinceMs) }
     if (sinceMs !== undefined) this.#outSinceMs.delete(id)
-    if (!(await this.#isWhole(record))) {
-      this.#whole.delete(id)
+    if (!(await this.#isFullyReplicated(record))) {
+      this.#fullyReplicated.delete(id)
       return lost === record.chunksLost && sinceMs === undefined ? undefined : { ...lostNow, ...outage }
     }
-    if (!this.#whole.has(id)) {
-      this.#whole.add(id)
+    if (!this.#fullyReplicated.has(id)) {
+      this.#fullyReplicated.add(id)
       const decisions = ['every chunk has its copies again: those that were repaired are read once more']
       return { ...lostNow, ...outage, wholeMs: wallMs, ...(record.unverified > 0 ? { decisions } : {}) }
     }
@@ -122,12 +122,12 @@ export class IncidentProgress {
     return { ...lostNow, ...outage, verifiedMs: wallMs }
   }
 
-  async #isWhole({ kind, disks }: IncidentRecord): Promise<boolean> {
+  async #isFullyReplicated({ kind, disks }: IncidentRecord): Promise<boolean> {
     if (!this.#parts.scanned() || this.#parts.missed() > 0) return false
     if (kind === 'corruption') {
-      const findings = await this.#term.queries.findings()
+      const findings = await this.#context.queries.findings()
       const own = findings.filter(({ disk }) => disks.includes(disk))
-      return (await openOf(this.#term.queries, own)).size === 0
+      return (await openOf(this.#context.queries, own)).size === 0
     }
     // After a cluster restart, nodes count as up until they time out.
     if (kind === 'cluster' && !disks.every((disk) => this.#parts.attached(disk) || !this.#isUp(disk))) return false
@@ -146,8 +146,8 @@ export class IncidentProgress {
   /** After T3, checks whether client latency is back at its baseline. */
   #afterwards(record: IncidentRecord): Note | undefined {
     const { meter } = this.#parts.traffic
-    const nowMs = this.#term.nowMs()
-    const verifiedMs = this.#term.fromWallMs(record.verifiedMs)
+    const nowMs = this.#context.nowMs()
+    const verifiedMs = this.#context.fromWallMs(record.verifiedMs)
     if (nowMs < verifiedMs + afterMs) return undefined
     const isGap = record.kind === 'meta-leader' || record.kind === 'cluster'
     // Storage nodes do not see the wait for a leader, so clients report it themselves.
@@ -155,14 +155,14 @@ export class IncidentProgress {
     const [before] = record.before
     // Without clients there is nothing to compare.
     if (before === undefined && waitedMs === undefined) return { close: true }
-    const fromMs = this.#term.fromWallMs(record.lastGoodMs)
+    const fromMs = this.#context.fromWallMs(record.lastGoodMs)
     const slowMs = before === undefined ? undefined : lastSlowMs(meter, fromMs, nowMs, before, tolerancesDefault)
     const lateMs = Math.max(slowMs ?? 0, waitedMs ?? 0)
     if (nowMs < lateMs + steadyMs) return nowMs < verifiedMs + serviceMaxMs ? undefined : stillSlow
     const after = serviceLevel(meter, Math.max(verifiedMs, nowMs - beforeMs, lateMs), nowMs)
     if (after === undefined && waitedMs === undefined) return { close: true }
     const neverMs = isGap ? record.lastGoodMs + record.outageMs : record.detectedMs
-    const atMs = lateMs === 0 ? neverMs : this.#term.toWallMs(lateMs)
+    const atMs = lateMs === 0 ? neverMs : this.#context.toWallMs(lateMs)
     return { close: true, after: after === undefined ? [] : [after], steadyMs: atMs }
   }
 }

@@ -12,7 +12,7 @@ import { isNodeId, type NodeId } from '../../../model/ids.ts'
 import { shortList } from '../../../model/short-list.ts'
 import { storageMethods } from '../../../wire/methods.ts'
 import type { Session, Sessions } from './sessions.ts'
-import { Alarm, type Term } from '../runtime/leader-context.ts'
+import { Alarm, type LeaderContext } from '../runtime/leader-context.ts'
 import type { Topology } from './topology.ts'
 
 const probeTimeoutMs = 3000
@@ -34,20 +34,25 @@ interface Probe {
 }
 
 export class AddressWatch {
-  readonly #term: Term
+  readonly #context: LeaderContext
   readonly #topology: Topology
   readonly #sessions: Sessions
-  readonly #speaks: (node: NodeId) => boolean
+  readonly #isHeartbeating: (node: NodeId) => boolean
   readonly #watched = new WeakMap<Session, Watched>()
   readonly #alarm: Alarm
 
-  /** `speaks`: true while the node's heartbeats arrive. */
-  constructor(term: Term, topology: Topology, sessions: Sessions, speaks: (node: NodeId) => boolean) {
-    this.#term = term
+  /** `isHeartbeating`: true while the node's heartbeats arrive. */
+  constructor(
+    context: LeaderContext,
+    topology: Topology,
+    sessions: Sessions,
+    isHeartbeating: (node: NodeId) => boolean,
+  ) {
+    this.#context = context
     this.#topology = topology
     this.#sessions = sessions
-    this.#speaks = speaks
-    this.#alarm = new Alarm(term, () => this.#judge())
+    this.#isHeartbeating = isHeartbeating
+    this.#alarm = new Alarm(context, () => this.#evaluate())
   }
 
   heartbeat(session: Session, machine: string): void {
@@ -55,19 +60,19 @@ export class AddressWatch {
     const watched = { machine, probeFailure: '' }
     this.#watched.set(session, watched)
     this.changed()
-    if (machine !== '') this.#term.run('check the addresses of a node', () => this.#watch(session, watched))
+    if (machine !== '') this.#context.run('check the addresses of a node', () => this.#watch(session, watched))
   }
 
   /** A node attached or left, or its record changed. */
   changed(): void {
-    this.#alarm.setEarlier(this.#term.nowMs() + batchMs)
+    this.#alarm.setEarlier(this.#context.nowMs() + batchMs)
   }
 
   #addressesOf(node: NodeId): readonly string[] {
     return this.#topology.nodes.get(node)?.record.addresses ?? []
   }
 
-  #judge(): void {
+  #evaluate(): void {
     const nodes = this.#sessions.all().map((session) => {
       const { machine = '', probeFailure = '' } = this.#watched.get(session) ?? {}
       return { id: session.node, addresses: this.#addressesOf(session.node), machine, probeFailure }
@@ -77,7 +82,7 @@ export class AddressWatch {
   }
 
   async #watch(session: Session, watched: Watched): Promise<void> {
-    const clusterId = (await this.#term.queries.cluster())?.clusterId ?? ''
+    const clusterId = (await this.#context.queries.cluster())?.clusterId ?? ''
     let failures = 0
     while (this.#sessions.of(session.node) === session) {
       const addresses = judgedAddresses(this.#addressesOf(session.node))
@@ -85,17 +90,22 @@ export class AddressWatch {
       const isFound = probes.some(({ failure }) => failure === '')
       const failed = probes.find(({ isOther }) => isOther) ?? (isFound ? undefined : probes[0])
       // A node that is paused or cut off fails the probe too, but its address is not the cause.
-      failures = failed !== undefined && this.#speaks(session.node) ? failures + 1 : 0
+      failures = failed !== undefined && this.#isHeartbeating(session.node) ? failures + 1 : 0
       const failure = failures > 1 ? (failed?.failure ?? '') : ''
       if (failure !== watched.probeFailure) this.changed()
       watched.probeFailure = failure
-      await this.#term.sleep(failed === undefined ? intervalMs : retryMs)
+      await this.#context.sleep(failed === undefined ? intervalMs : retryMs)
     }
   }
 
   async #probe(address: string, node: NodeId, clusterId: string): Promise<Probe> {
     try {
-      const reply = await this.#term.env.net.call(address, storageMethods.identify, {}, { timeoutMs: probeTimeoutMs })
+      const reply = await this.#context.env.net.call(
+        address,
+        storageMethods.identify,
+        {},
+        { timeoutMs: probeTimeoutMs },
+      )
       const isForeign = reply.clusterId !== '' && reply.clusterId !== clusterId
       if (reply.node === node && !isForeign) return { failure: '', isOther: false }
       const other = isForeign || !isNodeId(reply.node) ? 'a node of another cluster' : `node ${reply.node}`

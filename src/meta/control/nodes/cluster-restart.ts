@@ -7,7 +7,7 @@
  */
 
 import type { NodeId } from '../../../model/ids.ts'
-import type { Term } from '../runtime/leader-context.ts'
+import type { LeaderContext } from '../runtime/leader-context.ts'
 import type { NodeView } from './views.ts'
 
 /** Each node that starts extends the wait by this much. */
@@ -16,14 +16,14 @@ const nextMs = 10_000
 const allMs = 60_000
 
 export class ClusterRestart {
-  readonly #term: Term
+  readonly #context: LeaderContext
   readonly #endMs: number
   readonly #awaited = new Set<NodeId>()
   #untilMs = 0
 
-  constructor(term: Term) {
-    this.#term = term
-    this.#endMs = term.nowMs() + allMs
+  constructor(context: LeaderContext) {
+    this.#context = context
+    this.#endMs = context.nowMs() + allMs
   }
 
   /** Takes the nodes at the start of the term. */
@@ -33,7 +33,7 @@ export class ClusterRestart {
 
   /** A known node registered with a new process. */
   started(): void {
-    this.#untilMs = Math.min(this.#term.nowMs() + nextMs, this.#endMs)
+    this.#untilMs = Math.min(this.#context.nowMs() + nextMs, this.#endMs)
   }
 
   heard(node: NodeId): void {

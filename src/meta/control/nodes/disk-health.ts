@@ -9,7 +9,7 @@ import { type SpeedFigures, SlowWatch } from '../../../core/health/slow.ts'
 import type { HealthFinding } from '../../../model/health-codes.ts'
 import type { DiskNumber } from '../../../model/ids.ts'
 import type { DiskState } from '../../../model/states.ts'
-import type { Term } from '../runtime/leader-context.ts'
+import type { LeaderContext } from '../runtime/leader-context.ts'
 import type { Topology } from './topology.ts'
 import type { DiskView, NodeView } from './views.ts'
 
@@ -24,24 +24,24 @@ const restart = 'restart the node, which rebuilds the index from the log'
 export function shownHealth(disk: DiskView): { readonly state: DiskState; readonly reason: string } {
   if (disk.absent) return { state: 'failed', reason: 'its node runs without it' }
   const { state } = disk.record
-  if (disk.restartMends) return { state, reason: `${disk.reason || 'its index is damaged'}; ${restart}` }
+  if (disk.restartRepairs) return { state, reason: `${disk.reason || 'its index is damaged'}; ${restart}` }
   if (state === 'ok' && disk.slow !== undefined) return { state: 'suspect', reason: disk.slow }
   return { state, reason: disk.reason }
 }
 
 /** Periodically compares the latency of all disks until the term ends. */
 export class SlowDisks {
-  readonly #term: Term
+  readonly #context: LeaderContext
   readonly #topology: Topology
   readonly #watch = new SlowWatch()
 
-  constructor(term: Term, topology: Topology) {
-    this.#term = term
+  constructor(context: LeaderContext, topology: Topology) {
+    this.#context = context
     this.#topology = topology
   }
 
   start(): void {
-    this.#term.after(windowMs, () => {
+    this.#context.after(windowMs, () => {
       this.#window()
       this.start()
     })
@@ -58,8 +58,8 @@ export class SlowDisks {
       const reason = slow.get(disk.number)
       if ((reason === undefined) === (disk.slow === undefined)) continue
       const fields = { disk: disk.number, node: disk.record.node }
-      if (reason === undefined) this.#term.log.info('disk is no longer slow', fields)
-      else this.#term.log.warn('disk is slow', { ...fields, reason })
+      if (reason === undefined) this.#context.log.info('disk is no longer slow', fields)
+      else this.#context.log.warn('disk is slow', { ...fields, reason })
       this.#topology.setSlow(disk.number, reason)
     }
   }
@@ -79,12 +79,12 @@ export function diskCodes(disks: Iterable<DiskView>, nodes: Iterable<NodeView>):
   const here = [...disks].filter((disk) => !disk.absent).sort((a, b) => a.number - b.number)
   const inState = (state: DiskState): string[] =>
     here.filter((disk) => shownHealth(disk).state === state).map((disk) => nameOf(disk))
-  const isMendable = (disk: DiskView): boolean => disk.restartMends && disk.record.state === 'failed'
-  const mendable = here.filter(isMendable).map((disk) => nameOf(disk, disk.reason))
+  const isRepairable = (disk: DiskView): boolean => disk.restartRepairs && disk.record.state === 'failed'
+  const repairable = here.filter(isRepairable).map((disk) => nameOf(disk, disk.reason))
   const faults = [...nodes].flatMap((node) =>
     node.faults.map(({ path, reason }) => `${path} of ${node.id} cannot be opened: ${reason}`),
   )
-  const broken = here.filter((disk) => disk.record.state === 'failed' && !disk.restartMends)
+  const broken = here.filter((disk) => disk.record.state === 'failed' && !disk.restartRepairs)
   const failed = broken.map((disk) => nameOf(disk))
   const readOnly = inState('read-only')
   const suspect = inState('suspect')
@@ -93,7 +93,7 @@ export function diskCodes(disks: Iterable<DiskView>, nodes: Iterable<NodeView>):
   if (failed.length > 0) failures.push(`failed: ${listed(failed)}; replace the disk: ${runbook}`)
   // Do not advise replacement: a healthy disk may have been configured twice. The reason says what to do.
   if (faults.length > 0) failures.push(`${listed(faults)}; see ${runbook}`)
-  if (mendable.length > 0) failures.push(`failed: ${listed(mendable)}; ${restart}`)
+  if (repairable.length > 0) failures.push(`failed: ${listed(repairable)}; ${restart}`)
   if (failures.length > 0) codes.push({ code: 'DISK_FAILED', severity: 'warning', summary: failures.join('; ') })
   if (readOnly.length > 0) {
     const summary = `read-only: ${listed(readOnly)}; repair the filesystem, then restart the node: ${runbook}`

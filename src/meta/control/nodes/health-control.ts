@@ -13,13 +13,13 @@ import type { NodeId } from '../../../model/ids.ts'
 import { storageMethods } from '../../../wire/methods.ts'
 import type { LeaderLoss } from '../../common/types.ts'
 import type { Sessions } from './sessions.ts'
-import { Alarm, type Term } from '../runtime/leader-context.ts'
+import { Alarm, type LeaderContext } from '../runtime/leader-context.ts'
 import type { Topology } from './topology.ts'
 import type { NodeView } from './views.ts'
 
 const probeTimeoutMs = 500
 /** A timer this late means that the process was paused, not merely busy. */
-const oversleptMs = 1000
+const pausedMs = 1000
 
 /** How a node went down. Times are monotonic. */
 export interface Absence {
@@ -30,7 +30,7 @@ export interface Absence {
 }
 
 export class HealthControl {
-  readonly #term: Term
+  readonly #context: LeaderContext
   readonly #topology: Topology
   readonly #sessions: Sessions
   readonly #watch: HealthWatch
@@ -41,13 +41,13 @@ export class HealthControl {
   readonly #loss: LeaderLoss | undefined
 
   /** `loss`: set if the previous leader stopped responding. Nodes that never attach count as last seen then. */
-  constructor(term: Term, topology: Topology, sessions: Sessions, loss?: LeaderLoss) {
+  constructor(context: LeaderContext, topology: Topology, sessions: Sessions, loss?: LeaderLoss) {
     this.#loss = loss
-    this.#term = term
+    this.#context = context
     this.#topology = topology
     this.#sessions = sessions
-    this.#watch = new HealthWatch(term.config.health)
-    this.#alarm = new Alarm(term, () => this.feed({ kind: 'time' }))
+    this.#watch = new HealthWatch(context.config.health)
+    this.#alarm = new Alarm(context, () => this.feed({ kind: 'time' }))
   }
 
   /** Starts a fresh timeout for every known node. */
@@ -65,26 +65,26 @@ export class HealthControl {
   }
 
   feed(event: HealthEvent): void {
-    const nowMs = this.#term.nowMs()
+    const nowMs = this.#context.nowMs()
     const dueMs = this.#watch.nextMs()
     // After a process or machine pause, timers fire before the pending heartbeats are read.
-    if (dueMs !== undefined && nowMs - dueMs > oversleptMs) {
-      this.#term.log.info('this leader did not run for a while', { lateMs: Math.round(nowMs - dueMs) })
+    if (dueMs !== undefined && nowMs - dueMs > pausedMs) {
+      this.#context.log.info('this leader did not run for a while', { lateMs: Math.round(nowMs - dueMs) })
       this.#watch.feed({ kind: 'overslept' }, nowMs)
     }
-    for (const verdict of this.#watch.feed(event, this.#term.nowMs())) this.#carryOut(verdict)
+    for (const verdict of this.#watch.feed(event, this.#context.nowMs())) this.#applyVerdict(verdict)
     this.#alarm.set(this.#watch.nextMs())
   }
 
   silentMs(node: NodeId): number {
-    return this.#watch.silentMs(node, this.#term.nowMs()) ?? 0
+    return this.#watch.silentMs(node, this.#context.nowMs()) ?? 0
   }
 
   /** Nodes with live disks whose heartbeats are not arriving. They may be dead, which will be known soon. */
   unheard(): NodeId[] {
     const counts = ({ health, record }: NodeView): boolean =>
       health !== 'down' && record.disks.some((disk) => this.#topology.disks.get(disk)?.record.live === true)
-    const nodes = [...this.#topology.nodes.values()].filter((node) => counts(node) && !this.speaks(node.id))
+    const nodes = [...this.#topology.nodes.values()].filter((node) => counts(node) && !this.isHeartbeating(node.id))
     return nodes.map(({ id }) => id).sort()
   }
 
@@ -96,7 +96,7 @@ export class HealthControl {
   /** Handles a committed change of a node's record. If the node was fenced, its session must register again. */
   recordChanged(node: NodeView): void {
     const down = node.record.health === 'down'
-    if (this.#watch.silentMs(node.id, this.#term.nowMs()) === undefined) this.#known(node)
+    if (this.#watch.silentMs(node.id, this.#context.nowMs()) === undefined) this.#known(node)
     else if (down !== (this.#watch.health(node.id) === 'down') && this.#sessions.of(node.id) === undefined) {
       // The record and the detector disagree, and the node has no session. A node that registered is suspected until
       // its first heartbeat.
@@ -109,45 +109,45 @@ export class HealthControl {
     this.#sessions.fence(node.id, 'it was declared down')
   }
 
-  #carryOut(verdict: HealthVerdict): void {
+  #applyVerdict(verdict: HealthVerdict): void {
     const { node } = verdict
     if (verdict.kind === 'probe') {
-      this.#term.run('probe a node', () => this.#probe(node))
+      this.#context.run('probe a node', () => this.#probe(node))
       return
     }
     if (verdict.kind === 'up') this.#absences.delete(node)
-    else if (!this.#absences.has(node) && !this.speaks(node)) {
-      const detectedMs = this.#term.nowMs()
+    else if (!this.#absences.has(node) && !this.isHeartbeating(node)) {
+      const detectedMs = this.#context.nowMs()
       const heardMs = detectedMs - this.silentMs(node)
       const lastGoodMs =
         this.#sessions.versionOf(node) > 0 ? heardMs : Math.min(heardMs, this.#loss?.lastHeardMs ?? heardMs)
       this.#absences.set(node, { lastGoodMs, detectedMs, reason: verdict.reason })
     }
     if (verdict.kind === 'down') {
-      this.#term.log.warn('node down', { node, reason: verdict.reason })
+      this.#context.log.warn('node down', { node, reason: verdict.reason })
       this.#topology.setHealth(node, this.#watch.orderly(node) ? 'down' : 'suspected', verdict.reason)
-      this.#term.run('fence a node', () => this.#fence(node))
+      this.#context.run('fence a node', () => this.#fence(node))
       return
     }
     const { reason } = verdict
-    if (verdict.kind === 'up') this.#term.log.info('node up', { node, reason })
-    else if (this.#watch.orderly(node)) this.#term.log.info('node stopped in order', { node })
-    else this.#term.log.warn('node suspected', { node, reason })
+    if (verdict.kind === 'up') this.#context.log.info('node up', { node, reason })
+    else if (this.#watch.orderly(node)) this.#context.log.info('node stopped in order', { node })
+    else this.#context.log.warn('node suspected', { node, reason })
     this.#noteAbsence(node, verdict.kind)
     const stopped = verdict.kind === 'suspected' && this.#watch.orderly(node)
     const view = this.#topology.nodes.get(node)
-    if (view !== undefined) view.stoppedMs = stopped ? this.#term.nowMs() : undefined
+    if (view !== undefined) view.stoppedMs = stopped ? this.#context.nowMs() : undefined
     this.#topology.setHealth(node, stopped ? 'down' : verdict.kind, verdict.reason)
   }
 
   /** True while the node's heartbeats arrive, whether or not clients can reach it. */
-  speaks(node: NodeId): boolean {
-    return this.#sessions.of(node) !== undefined && this.silentMs(node) < this.#term.config.health.suspectMs / 2
+  isHeartbeating(node: NodeId): boolean {
+    return this.#sessions.of(node) !== undefined && this.silentMs(node) < this.#context.config.health.suspectMs / 2
   }
 
   /** A graceful shutdown or maintenance does not count as flapping. */
   #noteAbsence(node: NodeId, kind: 'up' | 'suspected'): void {
-    const nowMs = this.#term.nowMs()
+    const nowMs = this.#context.nowMs()
     const view = this.#topology.nodes.get(node)
     if (view === undefined) return
     if (kind === 'up') this.#flaps.back(node, nowMs)
@@ -156,14 +156,14 @@ export class HealthControl {
     if (view.unsteady === undefined) return
     const { steadyAtMs, absences } = view.unsteady
     const steadyInMs = Math.round(steadyAtMs - nowMs)
-    this.#term.log.warn('node comes and goes', { node, absences, steadyInMs })
+    this.#context.log.warn('node comes and goes', { node, absences, steadyInMs })
   }
 
   async #fence(node: NodeId): Promise<void> {
     const incarnation = this.#topology.nodes.get(node)?.record.incarnation
     if (incarnation === undefined) return
-    const reply = await this.#term.propose({ kind: 'nodeDown', node, incarnation })
-    if (!reply.ok) this.#term.log.warn('node was not fenced', { node, code: reply.code, reason: reply.message })
+    const reply = await this.#context.propose({ kind: 'nodeDown', node, incarnation })
+    if (!reply.ok) this.#context.log.warn('node was not fenced', { node, code: reply.code, reason: reply.message })
     // Refresh explicitly: a node that never registered in this term has no session to end.
     this.#topology.nodeChanged(node)
   }
@@ -175,14 +175,14 @@ export class HealthControl {
       outcome = await this.#dial(address)
       if (outcome === 'alive') break
     }
-    if (!this.#term.over) this.feed({ kind: 'probed', node, outcome })
+    if (!this.#context.ended) this.feed({ kind: 'probed', node, outcome })
   }
 
   /** Any reply, even an error about chunk 0, shows that the process is alive. */
   async #dial(address: string): Promise<ProbeOutcome> {
     try {
       const request = { id: 0, offset: 0, length: 0, disk: 0 }
-      await this.#term.env.net.call(address, storageMethods.getChunk, request, { timeoutMs: probeTimeoutMs })
+      await this.#context.env.net.call(address, storageMethods.getChunk, request, { timeoutMs: probeTimeoutMs })
       return 'alive'
     } catch (error) {
       if (isStoreError(error) && error.code === 'UNAVAILABLE') return 'refused'

@@ -18,7 +18,7 @@ export interface DiskFacts {
   /** The reason for `state`. */
   readonly reason: string
   /** The index is damaged, and a node restart rebuilds it. */
-  readonly restartMends: boolean
+  readonly restartRepairs: boolean
   readonly speed: SpeedFigures
 }
 
@@ -96,16 +96,16 @@ export function heartbeatFacts(
     .slice(0, disksPerNodeMax)
     .map(({ path, reason }) => ({ path: oneLine(path), reason: oneLine(reason) }))
   const inflightBytes = safeCounter(heartbeat.inflightBytes, 'inflight_bytes')
-  const { check: told } = heartbeat
-  const check = told ? { suspect: told.suspect, reason: oneLine(told.reason) } : undefined
+  const { check: reported } = heartbeat
+  const check = reported ? { suspect: reported.suspect, reason: oneLine(reported.reason) } : undefined
   const { complete } = heartbeat
   const machine = oneLine(heartbeat.machine)
   return { inflightBytes, disks, corrupt, faults, complete, machine, check, clients: clientLoad(heartbeat.clients) }
 }
 
 /** If a node does not report live bytes, all its used bytes count as chunk data. */
-function liveBytes({ liveBytes: told, chunks, usedBytes }: holdfast.v1.DiskReport): number {
-  return told === 0 && chunks > 0 ? safeCounter(usedBytes, 'used_bytes') : safeCounter(told, 'live_bytes')
+function liveBytes({ liveBytes: reported, chunks, usedBytes }: holdfast.v1.DiskReport): number {
+  return reported === 0 && chunks > 0 ? safeCounter(usedBytes, 'used_bytes') : safeCounter(reported, 'live_bytes')
 }
 
 function clientLoad(load: holdfast.v1.ClientLoad | null | undefined): ClientFacts | undefined {
@@ -141,7 +141,7 @@ export function diskFacts(report: holdfast.v1.DiskReport): DiskFacts {
     freeForNewBytes: safeCounter(report.freeForNewBytes, 'free_for_new_bytes'),
     chunks: safeCounter(report.chunks, 'chunks'),
     reason: oneLine(report.reason),
-    restartMends: report.restartMends,
+    restartRepairs: report.restartMends,
     speed: {
       syncMs: safeCounter(report.syncUs, 'sync_us') / 1000,
       readMs: safeCounter(report.readUs, 'read_us') / 1000,

@@ -9,17 +9,21 @@
 import type { DiskChunkRecord } from '../../../core/meta/schema/records.ts'
 import { StoreError } from '../../../model/errors.ts'
 import type { NodeId } from '../../../model/ids.ts'
-import type { Term } from '../runtime/leader-context.ts'
+import type { LeaderContext } from '../runtime/leader-context.ts'
 import type { Topology } from './topology.ts'
 import type { DiskView } from './views.ts'
 
 /** Read in a few milliseconds. */
 const pageEntries = 2048
 /** A node waits 10 s for its registration. If the check takes longer than this, the disk counts as needed. */
-const lookMs = 5000
+const checkMs = 5000
 
 /** True when a chunk is under-replicated, counting its available replicas and those on the disks `here`. */
-function isShort(topology: Topology, here: ReadonlySet<string>, { copies, replicas }: DiskChunkRecord): boolean {
+function isUnderReplicated(
+  topology: Topology,
+  here: ReadonlySet<string>,
+  { copies, replicas }: DiskChunkRecord,
+): boolean {
   const there = new Set(topology.counted(replicas).map(({ disk }) => disk))
   for (const { disk, state } of replicas) {
     const id = topology.disks.get(disk)?.record.id
@@ -30,27 +34,27 @@ function isShort(topology: Topology, here: ReadonlySet<string>, { copies, replic
 
 /** True when replicas on `missing` are still needed. */
 async function isNeeded(
-  term: Term,
+  context: LeaderContext,
   topology: Topology,
   missing: DiskView,
   here: ReadonlySet<string>,
 ): Promise<boolean> {
-  const untilMs = term.nowMs() + lookMs
+  const untilMs = context.nowMs() + checkMs
   for (let from = 0; ; ) {
-    const page = await term.queries.diskChunks(missing.number, from, pageEntries)
+    const page = await context.queries.diskChunks(missing.number, from, pageEntries)
     // The disk is not fenced yet, so its replicas have not been repaired.
     if (missing.record.live && page.length > 0) return true
-    if (page.some(({ record }) => isShort(topology, here, record))) return true
+    if (page.some(({ record }) => isUnderReplicated(topology, here, record))) return true
     const last = page.at(-1)
     if (last === undefined || page.length < pageEntries) return false
-    if (term.nowMs() > untilMs) return true
+    if (context.nowMs() > untilMs) return true
     from = last.chunk + 1
   }
 }
 
 /** Throws CONDITION_FAILED if `node` registers with `disks` and a needed disk is missing. */
 export async function checkMissing(
-  term: Term,
+  context: LeaderContext,
   topology: Topology,
   node: NodeId,
   disks: readonly string[],
@@ -59,7 +63,7 @@ export async function checkMissing(
   for (const number of topology.nodes.get(node)?.record.disks ?? []) {
     const view = topology.disks.get(number)
     if (view?.record.node !== node || view.record.removed || here.has(view.record.id)) continue
-    if (!(await isNeeded(term, topology, view, here))) continue
+    if (!(await isNeeded(context, topology, view, here))) continue
     throw new StoreError(
       'CONDITION_FAILED',
       `it is empty, but disk ${number} of node ${node} is missing and its replicas are still needed: mount that disk and restart the node; if it is permanently lost, start the node once with --empty-disk accept`,

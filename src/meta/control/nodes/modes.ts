@@ -8,7 +8,7 @@
 import type { DiskChunkRecord, NodeRecord } from '../../../core/meta/schema/records.ts'
 import type { ChunkId, DiskNumber, NodeId } from '../../../model/ids.ts'
 import { majority } from '../../../model/limits.ts'
-import { Alarm, Pump, type Term } from '../runtime/leader-context.ts'
+import { Alarm, Worker, type LeaderContext } from '../runtime/leader-context.ts'
 import type { Topology } from './topology.ts'
 import type { NodeView } from './views.ts'
 
@@ -18,31 +18,31 @@ const forgetMax = 256
 /** Chunks tracked individually. Beyond this, the disk is scanned again. */
 const goneMax = 65_536
 /** How often to check whether a removed disk is empty. Reading one key is cheaper than tracking each repair. */
-const lookMs = 2_000
+const pollMs = 2_000
 /** Commands and fields of this file need this cluster version. */
 const modesVersion = 2
 
 export class Modes {
-  readonly #term: Term
+  readonly #context: LeaderContext
   readonly #topology: Topology
   /** True when no node can take another replica of the chunk. */
-  readonly #placeless: (chunk: ChunkId) => boolean
+  readonly #hasNoTarget: (chunk: ChunkId) => boolean
   readonly #maintenance: Alarm
   readonly #removed = new Set<DiskNumber>()
   /** Removed disks to scan: initially, and whenever replicas elsewhere become valid. */
-  readonly #toWalk = new Set<DiskNumber>()
+  readonly #toScan = new Set<DiskNumber>()
   /** Replicas pending deletion on removed disks. No node will delete them, so they are only forgotten. */
   readonly #gone = new Map<DiskNumber, Set<ChunkId>>()
-  readonly #removal: Pump
-  readonly #look: Alarm
+  readonly #removal: Worker
+  readonly #pollAlarm: Alarm
 
-  constructor(term: Term, topology: Topology, placeless: (chunk: ChunkId) => boolean) {
-    this.#term = term
+  constructor(context: LeaderContext, topology: Topology, hasNoTarget: (chunk: ChunkId) => boolean) {
+    this.#context = context
     this.#topology = topology
-    this.#placeless = placeless
-    this.#maintenance = new Alarm(term, () => this.#endMaintenance())
-    this.#removal = new Pump(term, 'forget removed disks', () => this.#forget())
-    this.#look = new Alarm(term, () => this.#removal.kick())
+    this.#hasNoTarget = hasNoTarget
+    this.#maintenance = new Alarm(context, () => this.#endMaintenance())
+    this.#removal = new Worker(context, 'forget removed disks', () => this.#forget())
+    this.#pollAlarm = new Alarm(context, () => this.#removal.kick())
   }
 
   start(): void {
@@ -53,28 +53,28 @@ export class Modes {
   changed(node: NodeView, before: NodeRecord | undefined): void {
     this.#watch(node)
     if (before !== undefined && before.mode !== node.record.mode) {
-      this.#term.log.info('node mode changed', { node: node.id, from: before.mode, to: node.record.mode })
+      this.#context.log.info('node mode changed', { node: node.id, from: before.mode, to: node.record.mode })
     }
   }
 
   removed(disk: DiskNumber): void {
     if (this.#removed.has(disk)) return
     this.#removed.add(disk)
-    this.#toWalk.add(disk)
+    this.#toScan.add(disk)
     this.#removal.kick()
   }
 
   /** The disk is not removed. If its node was reactivated, deletions on it are carried out normally again. */
   kept(disk: DiskNumber): void {
     if (!this.#removed.delete(disk)) return
-    this.#toWalk.delete(disk)
+    this.#toScan.delete(disk)
     this.#gone.delete(disk)
   }
 
   /** Another disk became valid, so more replicas on removed disks may be dispensable. */
   counts(): void {
     if (this.#removed.size === 0) return
-    for (const disk of this.#removed) this.#toWalk.add(disk)
+    for (const disk of this.#removed) this.#toScan.add(disk)
     this.#removal.kick()
   }
 
@@ -84,36 +84,36 @@ export class Modes {
     const gone = this.#gone.get(disk) ?? new Set()
     this.#gone.set(disk, gone)
     if (gone.size < goneMax) gone.add(chunk)
-    else this.#toWalk.add(disk)
-    this.#look.setEarlier(this.#term.nowMs() + lookMs)
+    else this.#toScan.add(disk)
+    this.#pollAlarm.setEarlier(this.#context.nowMs() + pollMs)
     return true
   }
 
   /** Gives a node that shut down gracefully time to restart before repair begins. */
   stopped(node: NodeId): void {
-    const { stopGraceMs } = this.#term.config.repair
-    if (stopGraceMs === 0 || this.#term.version < modesVersion) return
+    const { stopGraceMs } = this.#context.config.repair
+    if (stopGraceMs === 0 || this.#context.version < modesVersion) return
     if (this.#topology.nodes.get(node)?.record.mode !== 'active') return
-    const untilMs = this.#term.env.clock.wallMs() + stopGraceMs
-    this.#term.run('record a graceful shutdown', async () => {
-      await this.#term.propose({ kind: 'maintain', node, untilMs, stopped: true })
+    const untilMs = this.#context.env.clock.wallMs() + stopGraceMs
+    this.#context.run('record a graceful shutdown', async () => {
+      await this.#context.propose({ kind: 'maintain', node, untilMs, stopped: true })
     })
   }
 
   #watch(node: NodeView): void {
     if (node.record.mode !== 'maintenance') return
-    this.#maintenance.setEarlier(this.#term.fromWallMs(node.record.maintenanceUntilMs))
+    this.#maintenance.setEarlier(this.#context.fromWallMs(node.record.maintenanceUntilMs))
   }
 
   #endMaintenance(): void {
-    const nowMs = this.#term.env.clock.wallMs()
+    const nowMs = this.#context.env.clock.wallMs()
     for (const { id, record } of this.#topology.nodes.values()) {
       if (record.mode !== 'maintenance') continue
       const untilMs = record.maintenanceUntilMs
-      if (untilMs > nowMs) this.#maintenance.setEarlier(this.#term.fromWallMs(untilMs))
+      if (untilMs > nowMs) this.#maintenance.setEarlier(this.#context.fromWallMs(untilMs))
       else {
-        this.#term.run('end a maintenance', async () => {
-          await this.#term.propose({ kind: 'endMaintenance', node: id, untilMs })
+        this.#context.run('end a maintenance', async () => {
+          await this.#context.propose({ kind: 'endMaintenance', node: id, untilMs })
         })
       }
     }
@@ -121,30 +121,30 @@ export class Modes {
 
   async #forget(): Promise<void> {
     for (const disk of this.#removed) {
-      if (this.#toWalk.delete(disk)) await this.#walk(disk)
+      if (this.#toScan.delete(disk)) await this.#scan(disk)
       const gone = [...(this.#gone.get(disk) ?? [])].sort((a, b) => a - b)
       this.#gone.delete(disk)
       await this.#forgetReplicas(disk, gone)
-      const [first] = await this.#term.queries.diskChunks(disk, 0, 1)
+      const [first] = await this.#context.queries.diskChunks(disk, 0, 1)
       if (first !== undefined) {
         // Repair may have found no target for this chunk. Then similar chunks can be forgotten too.
-        if (this.#isMissable(disk, first)) this.#toWalk.add(disk)
+        if (this.#isDispensable(disk, first)) this.#toScan.add(disk)
         continue
       }
       this.#removed.delete(disk)
       // If the disk was reactivated meanwhile, `apply` ignores this.
-      await this.#term.propose({ kind: 'forgetDisk', disk })
-      this.#term.log.info('removed disk forgotten: nothing is listed on it', { disk })
+      await this.#context.propose({ kind: 'forgetDisk', disk })
+      this.#context.log.info('removed disk forgotten: nothing is listed on it', { disk })
     }
-    if (this.#removed.size > 0) this.#look.setEarlier(this.#term.nowMs() + lookMs)
+    if (this.#removed.size > 0) this.#pollAlarm.setEarlier(this.#context.nowMs() + pollMs)
   }
 
   /** Forgets the replicas that are dispensable now. The rest go as repair replaces them. */
-  async #walk(disk: DiskNumber): Promise<void> {
+  async #scan(disk: DiskNumber): Promise<void> {
     let from: ChunkId = 0
     for (;;) {
-      const page = await this.#term.queries.diskChunks(disk, from, pageEntries)
-      const missed = page.filter((entry) => this.#isMissable(disk, entry))
+      const page = await this.#context.queries.diskChunks(disk, from, pageEntries)
+      const missed = page.filter((entry) => this.#isDispensable(disk, entry))
       await this.#forgetReplicas(
         disk,
         missed.map(({ chunk }) => chunk),
@@ -159,19 +159,19 @@ export class Modes {
    * True when the removed disk's replica can be forgotten: the chunk is fully replicated, or has a majority and no
    * target for more, which may never change. If the disk returns, reconciliation finds its replicas again.
    */
-  #isMissable(
+  #isDispensable(
     disk: DiskNumber,
     { chunk, record }: { readonly chunk: ChunkId; readonly record: DiskChunkRecord },
   ): boolean {
     const own = record.replicas.find((replica) => replica.disk === disk)
     if (own?.state !== 'current') return true
     const counted = this.#topology.counted(record.replicas).length
-    return counted >= record.copies || (counted >= majority(record.copies) && this.#placeless(chunk))
+    return counted >= record.copies || (counted >= majority(record.copies) && this.#hasNoTarget(chunk))
   }
 
   async #forgetReplicas(disk: DiskNumber, chunks: readonly ChunkId[]): Promise<void> {
     for (let at = 0; at < chunks.length; at += forgetMax) {
-      await this.#term.propose({ kind: 'forgetReplicas', disk, chunks: chunks.slice(at, at + forgetMax) })
+      await this.#context.propose({ kind: 'forgetReplicas', disk, chunks: chunks.slice(at, at + forgetMax) })
     }
   }
 }

@@ -14,7 +14,7 @@ import { limits } from '../../../model/limits.ts'
 import type { Timer } from '../../../ports/clock.ts'
 import type { Duplex } from '../../../ports/net.ts'
 import type { holdfast } from '../../../wire/messages.ts'
-import type { Term } from '../runtime/leader-context.ts'
+import type { LeaderContext } from '../runtime/leader-context.ts'
 
 export type NodeStream = Duplex<holdfast.v1.MetaOrder.$Properties, holdfast.v1.NodeMessage>
 export type OrderBody = Pick<
@@ -67,15 +67,15 @@ const spanGrowthMax = 1024
 
 export class Orders {
   readonly node: NodeId
-  readonly #term: Term
+  readonly #context: LeaderContext
   readonly #stream: NodeStream
   readonly #nextOrder: () => number
   readonly #outstanding = new Map<number, Outstanding>()
   #closed: StoreError | undefined
 
-  constructor(term: Term, node: NodeId, stream: NodeStream, nextOrder: () => number) {
+  constructor(context: LeaderContext, node: NodeId, stream: NodeStream, nextOrder: () => number) {
     this.node = node
-    this.#term = term
+    this.#context = context
     this.#stream = stream
     this.#nextOrder = nextOrder
   }
@@ -84,7 +84,7 @@ export class Orders {
    * Sends one command. Rejects with the node's error, TIMEOUT, OVERLOADED if too many are outstanding, or UNAVAILABLE
    * if the stream closed (the command may have run).
    */
-  give(body: OrderBody, deadlineMs: number): Promise<OrderDone> {
+  send(body: OrderBody, deadlineMs: number): Promise<OrderDone> {
     return new Promise((resolve, reject) => {
       const page = (): void => undefined
       this.#send(body, deadlineMs, { done: resolve, page, fail: reject })
@@ -211,11 +211,11 @@ export class Orders {
       return 0
     }
     const order = this.#nextOrder()
-    const timer = this.#term.after(deadlineMs * 1.5 + 1000, () => {
+    const timer = this.#context.after(deadlineMs * 1.5 + 1000, () => {
       this.#take(order)?.fail(new StoreError('TIMEOUT', `node ${this.node} did not answer a command in time`))
     })
     this.#outstanding.set(order, { ...waiting, timer })
-    this.#stream.send({ ...body, order, term: this.#term.fence, deadlineMs })
+    this.#stream.send({ ...body, order, term: this.#context.fence, deadlineMs })
     return order
   }
 }

@@ -17,10 +17,10 @@ import { hexId, safeCounter } from '../../../wire/checks.ts'
 import type { holdfast } from '../../../wire/messages.ts'
 import { diskFacts, disksPerNodeMax } from './heartbeat.ts'
 import type { NodeStream } from './orders.ts'
-import { notLeader, type Term } from '../runtime/leader-context.ts'
+import { notLeader, type LeaderContext } from '../runtime/leader-context.ts'
 
 /** The process that currently represents a node. */
-interface Speaker {
+interface NodeProcess {
   readonly node: NodeId
   readonly incarnation: string
   readonly disks: readonly { readonly id: string }[]
@@ -33,8 +33,8 @@ export interface RegistrationHost {
   /** The disk is known, and was not removed. */
   keeps(disk: string): boolean
   /** The node's attached process, if any. */
-  of(node: NodeId): Speaker | undefined
-  all(): readonly Speaker[]
+  of(node: NodeId): NodeProcess | undefined
+  all(): readonly NodeProcess[]
   isOpen(stream: NodeStream): boolean
   /** Reserves slots for new disks. Returns a function that releases them. Throws OVERLOADED at the disk limit. */
   coming(disks: readonly string[]): () => void
@@ -61,12 +61,12 @@ interface Latest {
 
 /** The last messages of a dead process, and the end of its stream, arrive within this time. */
 const remnantMs = 500
-const lookMs = 100
+const pollMs = 100
 /** A process silent for this long is replaced whatever `suspectMs` is, because the new one waits only 10 s. */
 const silentMaxMs = 5000
 
 export class Registrations {
-  readonly #term: Term
+  readonly #context: LeaderContext
   readonly #host: RegistrationHost
   readonly #latest = new Map<NodeId, Latest>()
   /** Known nodes that follow a later incarnation of the cluster, and which. */
@@ -74,8 +74,8 @@ export class Registrations {
   /** The highest such incarnation seen from any node. */
   #incarnationSeen = 0
 
-  constructor(term: Term, host: RegistrationHost) {
-    this.#term = term
+  constructor(context: LeaderContext, host: RegistrationHost) {
+    this.#context = context
     this.#host = host
   }
 
@@ -91,9 +91,9 @@ export class Registrations {
 
   /** Registers the stream's node. Throws if the request is invalid, or the process may not represent the node. */
   async register(stream: NodeStream, request: holdfast.v1.Register): Promise<Registered> {
-    this.#term.check()
-    const cluster = await this.#term.queries.cluster()
-    if (cluster === undefined) throw notLeader(this.#term.replicator)
+    this.#context.check()
+    const cluster = await this.#context.queries.cluster()
+    if (cluster === undefined) throw notLeader(this.#context.replicator)
     if (request.clusterId !== '' && request.clusterId !== cluster.clusterId) {
       throw new StoreError(
         'WRONG_CLUSTER',
@@ -103,7 +103,7 @@ export class Registrations {
     if (!isNodeId(request.node)) {
       throw new StoreError('INVALID_ARGUMENT', 'register: the node id is not valid: use a-z, 0-9, ".", "_" and "-"')
     }
-    this.#checkFence(request, (await this.#term.queries.node(request.node)) !== undefined)
+    this.#checkFence(request, (await this.#context.queries.node(request.node)) !== undefined)
     if (request.versionMax < cluster.version) {
       throw new StoreError(
         'INCOMPATIBLE_VERSION',
@@ -116,20 +116,20 @@ export class Registrations {
     const disks = told.disks.filter(({ id, state }) => state !== 'failed' || this.#host.keeps(id))
     const proposal = { ...told, disks }
     const ids = disks.map((disk) => disk.id)
-    const stayAway = this.#host.coming(ids)
+    const release = this.#host.coming(ids)
     try {
-      const turns = this.#comes(stream, request)
+      const turns = this.#recordLatest(stream, request)
       if (request.disks.some((disk) => disk.blank)) await this.#host.blank(proposal.node, ids)
       await this.#reserveIds(request, cluster.nextChunk)
       const reply = await turns.run(() => {
         if (!this.isLatest(request.node, stream)) throw overtaken(request.node)
-        return this.#term.propose(proposal)
+        return this.#context.propose(proposal)
       })
       if (!reply.ok) throw new StoreError(reply.code, reply.message)
       if (reply.kind !== 'registered') throw new StoreError('INTERNAL', 'registerNode was answered by another reply')
       return { cluster, disks: reply.disks, address: proposal.addresses[0] ?? '' }
     } catch (error) {
-      stayAway()
+      release()
       throw error
     }
   }
@@ -137,8 +137,8 @@ export class Registrations {
   /** Throws LOCKED if another live process has the same node id or disk. The two would replace each other endlessly. */
   async #checkAlone(stream: NodeStream, request: holdfast.v1.Register): Promise<void> {
     const { node } = request
-    const sinceMs = this.#term.nowMs()
-    const silentMs = Math.min(silentMaxMs, this.#term.config.health.suspectMs)
+    const sinceMs = this.#context.nowMs()
+    const silentMs = Math.min(silentMaxMs, this.#context.config.health.suspectMs)
     while (this.#host.isOpen(stream)) {
       const there = this.#rivalOf(request)
       if (there === undefined) return
@@ -149,14 +149,14 @@ export class Registrations {
             : `a disk of node ${node} is a copy of one that node ${there.node} at ${there.address} uses: give this node an empty directory`
         throw new StoreError('LOCKED', why)
       }
-      if (this.#term.nowMs() - sinceMs > silentMs) return
-      await this.#term.sleep(lookMs)
+      if (this.#context.nowMs() - sinceMs > silentMs) return
+      await this.#context.sleep(pollMs)
     }
     throw wentAway(node)
   }
 
   /** Another process with this node id or one of its disk ids, as when a directory was cloned before first use. */
-  #rivalOf({ node, incarnation, disks }: holdfast.v1.Register): Speaker | undefined {
+  #rivalOf({ node, incarnation, disks }: holdfast.v1.Register): NodeProcess | undefined {
     const there = this.#host.of(node)
     if (there !== undefined && there.incarnation !== incarnation) return there
     const ids = new Set(disks.map(({ id }) => id))
@@ -164,7 +164,7 @@ export class Registrations {
   }
 
   /** Records the node's latest registration. Throws if a newer one from the same process has already arrived. */
-  #comes(stream: NodeStream, { node, incarnation, sequence }: holdfast.v1.Register): Mutex {
+  #recordLatest(stream: NodeStream, { node, incarnation, sequence }: holdfast.v1.Register): Mutex {
     const before = this.#latest.get(node)
     // Older versions send no sequence number, so the last to arrive wins.
     if (before?.incarnation === incarnation && sequence < before.sequence) throw overtaken(node)
@@ -175,13 +175,13 @@ export class Registrations {
 
   /** Rejects a node that has seen a later leader. After a recovery or restore, that is permanent. */
   #checkFence({ node, termSeen }: holdfast.v1.Register, isKnown: boolean): void {
-    if (termSeen <= this.#term.fence) return
-    const [seen, own] = [incarnationOf(termSeen), incarnationOf(this.#term.fence)]
-    if (seen <= own) throw notLeader(this.#term.replicator)
+    if (termSeen <= this.#context.fence) return
+    const [seen, own] = [incarnationOf(termSeen), incarnationOf(this.#context.fence)]
+    if (seen <= own) throw notLeader(this.#context.replicator)
     const why = `node ${node} has followed cluster incarnation ${seen}, but these meta nodes have ${own}: stop them; if they are the latest recovery, recover again until their incarnation is higher; if they are the latest restore, restore again with --seen ${seen}`
     // Log only once: nodes retry every second.
     if (seen > this.#incarnationSeen)
-      this.#term.log.warn('a storage node follows a later incarnation', { node, seen, own, reason: why })
+      this.#context.log.warn('a storage node follows a later incarnation', { node, seen, own, reason: why })
     this.#incarnationSeen = Math.max(this.#incarnationSeen, seen)
     if (isKnown) this.#gone.set(node, seen)
     throw new StoreError('FENCED', why)
@@ -195,12 +195,12 @@ export class Registrations {
     let highest = 0
     for (const disk of request.disks) highest = Math.max(highest, safeCounter(disk.chunkIdMax, 'chunk_id_max'))
     if (highest < nextChunk) return
-    if (this.#term.version < versionOf('reserveChunkIds', this.#term.toldIncarnation > 1)) return
-    this.#term.log.warn('a disk holds chunks newer than the metadata', {
+    if (this.#context.version < versionOf('reserveChunkIds', this.#context.appliedIncarnation > 1)) return
+    this.#context.log.warn('a disk holds chunks newer than the metadata', {
       node: request.node,
       chunk: formatChunkId(highest),
     })
-    const reply = await this.#term.propose({ kind: 'reserveChunkIds', above: highest + 1 })
+    const reply = await this.#context.propose({ kind: 'reserveChunkIds', above: highest + 1 })
     if (!reply.ok) throw new StoreError(reply.code, `register ${request.node}: ${reply.message}`)
   }
 }

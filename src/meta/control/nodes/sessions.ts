@@ -11,7 +11,7 @@ import type { holdfast } from '../../../wire/messages.ts'
 import { type HeartbeatFacts, heartbeatFacts } from './heartbeat.ts'
 import { type NodeStream, Orders } from './orders.ts'
 import { overtaken, type RegistrationHost, Registrations, wentAway } from './registrations.ts'
-import { notLeader, type Term } from '../runtime/leader-context.ts'
+import { notLeader, type LeaderContext } from '../runtime/leader-context.ts'
 
 export interface SessionDisk {
   readonly id: string
@@ -42,7 +42,7 @@ export interface SessionEvents extends Pick<RegistrationHost, 'keeps' | 'coming'
 }
 
 export class Sessions {
-  readonly #term: Term
+  readonly #context: LeaderContext
   readonly #events: SessionEvents
   readonly #loaded: Promise<void>
   readonly #byNode = new Map<NodeId, Session>()
@@ -53,11 +53,11 @@ export class Sessions {
   #orders = 0
 
   /** Registrations wait for `loaded`, because they need the topology. */
-  constructor(term: Term, events: SessionEvents, loaded: Promise<void>) {
-    this.#term = term
+  constructor(context: LeaderContext, events: SessionEvents, loaded: Promise<void>) {
+    this.#context = context
     this.#events = events
     this.#loaded = loaded
-    this.#registrations = new Registrations(term, {
+    this.#registrations = new Registrations(context, {
       of: (node) => this.of(node),
       all: () => this.all(),
       isOpen: (stream) => this.#streams.has(stream),
@@ -136,7 +136,7 @@ export class Sessions {
 
   /** The term is over. */
   end(): void {
-    const error = notLeader(this.#term.replicator)
+    const error = notLeader(this.#context.replicator)
     for (const session of this.#byNode.values()) session.orders.gone(error)
     for (const stream of this.#streams) stream.destroy(error)
     this.#byNode.clear()
@@ -146,16 +146,16 @@ export class Sessions {
   async #register(stream: NodeStream, request: holdfast.v1.Register): Promise<Session> {
     await this.#loaded
     const { cluster, disks, address } = await this.#registrations.register(stream, request)
-    this.#term.check()
+    this.#context.check()
     const { node, incarnation } = request
     if (!this.#streams.has(stream)) throw wentAway(node)
-    const orders = new Orders(this.#term, node, stream, () => ++this.#orders)
+    const orders = new Orders(this.#context, node, stream, () => ++this.#orders)
     const told = request.disks.map(({ id }) => disks.find((disk) => disk.id === id))
-    const heardMs = this.#term.nowMs()
+    const heardMs = this.#context.nowMs()
     const session: Session = { node, incarnation, disks: [...disks], told, orders, address, heardMs }
     this.#versions.set(node, request.versionMax)
     stream.send({
-      term: this.#term.fence,
+      term: this.#context.fence,
       registered: {
         clusterId: cluster.clusterId,
         disks: disks.map((disk) => ({ ...disk })),
@@ -169,7 +169,7 @@ export class Sessions {
   #enter(session: Session): void {
     const before = this.#byNode.get(session.node)
     if (before !== undefined) {
-      this.#term.log.info('node attached again, its older stream ends', { node: session.node })
+      this.#context.log.info('node attached again, its older stream ends', { node: session.node })
       this.#leaveDisks(before)
     }
     this.#byNode.set(session.node, session)
@@ -183,7 +183,7 @@ export class Sessions {
     if (this.#byNode.get(session.node) !== session) return
     this.#byNode.delete(session.node)
     this.#leaveDisks(session)
-    if (!this.#term.over) this.#events.lost(session, orderly)
+    if (!this.#context.ended) this.#events.lost(session, orderly)
   }
 
   /** A disk that was moved to another node stays with that one. */
@@ -193,7 +193,7 @@ export class Sessions {
 
   #message(session: Session, stream: NodeStream, message: holdfast.v1.NodeMessage): void {
     if (this.#byNode.get(session.node) !== session) return
-    session.heardMs = this.#term.nowMs()
+    session.heardMs = this.#context.nowMs()
     this.#events.heard(session)
     try {
       if (message.heartbeat) this.#heartbeat(session, stream, message.heartbeat)
@@ -206,8 +206,8 @@ export class Sessions {
 
   /** The meta nodes' advertised addresses, or the configured ones until those are known. */
   #metaAddresses(): string[] {
-    const told = this.#term.replicator.status().peers.flatMap((peer) => peer.addresses)
-    return told.length > 0 ? told : this.#term.config.peers.map((peer) => peer.address)
+    const told = this.#context.replicator.status().peers.flatMap((peer) => peer.addresses)
+    return told.length > 0 ? told : this.#context.config.peers.map((peer) => peer.address)
   }
 
   #heartbeat(session: Session, stream: NodeStream, heartbeat: holdfast.v1.Heartbeat): void {
@@ -216,9 +216,9 @@ export class Sessions {
       if (this.#byNode.get(session.node) !== session) return
       const { idsEnd } = this.#events
       const beat = { sequence: heartbeat.sequence, meta: this.#metaAddresses(), idsEnd }
-      stream.send({ term: this.#term.fence, beat })
+      stream.send({ term: this.#context.fence, beat })
     }
     if (waits === undefined) answer()
-    else waits.then(answer).catch((error: unknown) => this.#term.report('findings of a heartbeat', error))
+    else waits.then(answer).catch((error: unknown) => this.#context.report('findings of a heartbeat', error))
   }
 }

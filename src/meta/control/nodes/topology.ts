@@ -8,7 +8,7 @@
  * - A replica is valid only while its disk is live and reconciled, and its node is not known to be down.
  */
 
-import { withRoom } from '../../../core/meta/replicas/chunks.ts'
+import { withFreeSlot } from '../../../core/meta/replicas/chunks.ts'
 import type { DiskRecord, NodeRecord, ReplicaRecord, StoredReplicaState } from '../../../core/meta/schema/records.ts'
 import { lossChance } from '../../../core/placement/copysets.ts'
 import { PlacementTable } from '../../../core/placement/placement.ts'
@@ -21,13 +21,13 @@ import type { Health, ReplicaState } from '../../../model/states.ts'
 import type { holdfast } from '../../../wire/messages.ts'
 import type { HeartbeatFacts } from './heartbeat.ts'
 import { SharedFilesystems } from './shared-filesystems.ts'
-import { Pump, type Term } from '../runtime/leader-context.ts'
+import { Worker, type LeaderContext } from '../runtime/leader-context.ts'
 import {
   comesBack,
   type DiskView,
   diskView,
-  isAway,
-  isFirm,
+  isUnavailable,
+  isHealthy,
   isSuspect,
   type NodeView,
   shownReplicaState,
@@ -40,7 +40,7 @@ export interface TopologyEvents {
   /** Its node runs without the disk. */
   gone(disk: DiskNumber): void
   /** A disk began to accept new replicas or moves, or its `healthy` flag changed. */
-  worth(): void
+  diskQualityChanged(): void
   /** The number of zones grew, so chunks in too few zones can be spread. */
   zones(): void
 }
@@ -55,47 +55,47 @@ const keptBytesMax = 8 * 2 ** 30
 /** Until the next heartbeat, a copy counts at twice its length: if it does not fit an extent, the rest is wasted. */
 const unheardCopyFactor = 2
 /** Weight factor of a flapping node: the last choice, but still usable. */
-const unsteadyShare = 1 / 1024
+const flappingShare = 1 / 1024
 
 export class Topology {
   readonly nodes = new Map<NodeId, NodeView>()
   readonly disks = new Map<DiskNumber, DiskView>()
   /** Disks on which corruption was found. Their replicas pending deletion can no longer be assumed intact. */
-  readonly rotten = new Set<DiskNumber>()
+  readonly disksWithCorruption = new Set<DiskNumber>()
   readonly filesystems = new SharedFilesystems()
   readonly placement: PlacementTable
-  readonly #term: Term
+  readonly #context: LeaderContext
   readonly #events: TopologyEvents
   /** Ids of disks that are being registered. */
   readonly #expected = new Set<string>()
   readonly #staleNodes = new Set<NodeId>()
   readonly #staleDisks = new Set<DiskNumber>()
-  readonly #refresh: Pump
+  readonly #refresh: Worker
   #zones: number | undefined
   #memberZones: number | undefined
   #loaded = false
 
-  constructor(term: Term, events: TopologyEvents) {
-    this.#term = term
+  constructor(context: LeaderContext, events: TopologyEvents) {
+    this.#context = context
     this.#events = events
-    this.placement = new PlacementTable(term.config.placement.scatterWidth)
-    this.#refresh = new Pump(term, 'refresh the view of nodes', () => this.#reload())
+    this.placement = new PlacementTable(context.config.placement.scatterWidth)
+    this.#refresh = new Worker(context, 'refresh the view of nodes', () => this.#reload())
   }
 
   async load(): Promise<void> {
-    for (const { id, record } of await this.#term.queries.nodes()) this.#setNode(id, record)
-    for (const { number, record } of await this.#term.queries.disks()) this.#setDisk(number, record)
+    for (const { id, record } of await this.#context.queries.nodes()) this.#setNode(id, record)
+    for (const { number, record } of await this.#context.queries.disks()) this.#setDisk(number, record)
     this.#loaded = true
-    this.#tellScatter()
+    this.#logScatter()
     this.#refresh.kick()
   }
 
-  #tellScatter(): void {
-    const { scatterWidth } = this.#term.config.placement
+  #logScatter(): void {
+    const { scatterWidth } = this.#context.config.placement
     const nodes = this.nodes.size
     if (scatterWidth === 0 || nodes < 3) return
     const chance = Number(lossChance(nodes, 3, scatterWidth).toPrecision(2))
-    this.#term.log.info('copies are kept in groups of nodes', {
+    this.#context.log.info('copies are kept in groups of nodes', {
       scatterWidth,
       nodes,
       lossChanceOfThreeFailures: chance,
@@ -144,7 +144,7 @@ export class Topology {
     if (health === 'up' || reason !== '') view.healthReason = health === 'up' ? '' : reason
     if (view.health === health) return
     view.health = health
-    view.turnedMs = this.#term.nowMs()
+    view.turnedMs = this.#context.nowMs()
     this.#reweighNode(view)
   }
 
@@ -194,7 +194,7 @@ export class Topology {
       this.filesystems.set(disk, usage.filesystem)
       disk.heard = true
       disk.reason = usage.reason
-      disk.restartMends = usage.restartMends
+      disk.restartRepairs = usage.restartRepairs
       disk.speed = usage.speed
       disk.placedBytes = 0
       disk.copiedBytes = 0
@@ -204,14 +204,14 @@ export class Topology {
 
   /** True unless the node has been flapping recently. */
   isSteady({ unsteady }: NodeView): boolean {
-    return (unsteady?.steadyAtMs ?? 0) <= this.#term.nowMs()
+    return (unsteady?.steadyAtMs ?? 0) <= this.#context.nowMs()
   }
 
   /** The disk rejected a copy for lack of space. The first heartbeat after `refusalMs` restores its weight. */
   refused(disk: DiskNumber): void {
     const view = this.disks.get(disk)
     if (view === undefined) return
-    view.refusedUntilMs = this.#term.nowMs() + refusalMs
+    view.refusedUntilMs = this.#context.nowMs() + refusalMs
     this.#reweigh(view)
   }
 
@@ -227,13 +227,14 @@ export class Topology {
       if (replica.state !== 'current') continue
       const disk = this.disks.get(replica.disk)
       const node = disk === undefined ? undefined : this.nodes.get(disk.record.node)
-      if (disk === undefined || node === undefined || !disk.record.reconciled || isAway(disk.record, node)) continue
+      if (disk === undefined || node === undefined || !disk.record.reconciled || isUnavailable(disk.record, node))
+        continue
       const leaving = node.record.mode === 'draining'
       const { disk: number } = replica
       out.push({
         disk: number,
         zone: node.record.zone,
-        firm: isFirm(disk, node) && !leaving,
+        healthy: isHealthy(disk, node) && !leaving,
         leaving: leaving || number === moving,
       })
     }
@@ -247,14 +248,14 @@ export class Topology {
       const view = this.disks.get(replica.disk)
       if (replica.state !== 'current' || view === undefined || !comesBack(view)) continue
       const { record } = view
-      if (!record.reconciled || isAway(record, this.nodes.get(record.node))) disks.push(replica.disk)
+      if (!record.reconciled || isUnavailable(record, this.nodes.get(record.node))) disks.push(replica.disk)
     }
     return disks
   }
 
   /** True when the replica list has a free slot. */
   hasRoom(replicas: readonly ReplicaRecord[]): boolean {
-    return withRoom(replicas, (disk) => this.disks.get(disk)?.record.live === true) !== undefined
+    return withFreeSlot(replicas, (disk) => this.disks.get(disk)?.record.live === true) !== undefined
   }
 
   /** Counts the replicas in planned downtime, with the wall time by which all should be back. */
@@ -264,9 +265,9 @@ export class Topology {
     for (const replica of replicas) {
       const node = replica.state === 'current' ? this.nodeOf(replica.disk) : undefined
       const disk = this.disks.get(replica.disk)
-      if (node === undefined || disk === undefined || !isAway(disk.record, node) || !comesBack(disk)) continue
+      if (node === undefined || disk === undefined || !isUnavailable(disk.record, node) || !comesBack(disk)) continue
       const away = node.record.mode === 'maintenance'
-      const isBack = node.record.health === 'up' && node.graceUntilMs > this.#term.env.clock.wallMs()
+      const isBack = node.record.health === 'up' && node.graceUntilMs > this.#context.env.clock.wallMs()
       if (!away && !isBack) continue
       copies++
       untilMs = Math.max(untilMs, away ? node.record.maintenanceUntilMs : node.graceUntilMs)
@@ -321,11 +322,11 @@ export class Topology {
 
   replicaState(disk: DiskNumber, stored: StoredReplicaState): ReplicaState {
     const record = this.disks.get(disk)?.record
-    return shownReplicaState(record, stored, record !== undefined && isAway(record, this.nodes.get(record.node)))
+    return shownReplicaState(record, stored, record !== undefined && isUnavailable(record, this.nodes.get(record.node)))
   }
 
-  restartMends(disk: DiskNumber): boolean {
-    return this.disks.get(disk)?.restartMends === true
+  restartRepairs(disk: DiskNumber): boolean {
+    return this.disks.get(disk)?.restartRepairs === true
   }
 
   addresses(numbers: Iterable<DiskNumber>): holdfast.v1.DiskAddress.$Properties[] {
@@ -374,13 +375,13 @@ export class Topology {
   /** The placement weight by free space, ignoring the disk's state. 0: the disk accepts nothing. */
   roomWeight(disk: DiskView, node: NodeView): number {
     if (node.health !== 'up' || node.record.mode !== 'active' || !disk.record.live || disk.unlisted) return 0
-    if (disk.refusedUntilMs > this.#term.nowMs()) return 0
+    if (disk.refusedUntilMs > this.#context.nowMs()) return 0
     // The next chunk might not fit.
     if (disk.freeForNewBytes < limits.chunkBytesMax) return 0
     // Clients prefetch placements and use few of them, so placed bytes lower the weight but never to zero.
     const shareBytes = disk.freeForNewBytes / this.filesystems.groupOf(disk).length
     const freeBytes = Math.max(shareBytes - disk.placedBytes, limits.chunkBytesMax)
-    return ((this.isSteady(node) ? 1 : unsteadyShare) * freeBytes) / (1 + node.inflightBytes / inflightHalvingBytes)
+    return ((this.isSteady(node) ? 1 : flappingShare) * freeBytes) / (1 + node.inflightBytes / inflightHalvingBytes)
   }
 
   /** Bytes that the disk accepts for drains and rebalancing. */
@@ -395,7 +396,7 @@ export class Topology {
   #setNode(id: NodeId, record: NodeRecord): void {
     const known = this.nodes.get(id)
     if (known === undefined) {
-      const [health, turnedMs] = [record.health, this.#term.nowMs()]
+      const [health, turnedMs] = [record.health, this.#context.nowMs()]
       const told = { healthReason: '', inflightBytes: 0, faults: [], check: undefined, unsteady: undefined }
       this.nodes.set(id, {
         id,
@@ -435,7 +436,7 @@ export class Topology {
     this.#staleNodes.clear()
     this.#staleDisks.clear()
     for (const id of nodes) {
-      const record = await this.#term.queries.node(id)
+      const record = await this.#context.queries.node(id)
       if (record === undefined) continue
       const before = this.nodes.get(id)?.record
       this.#setNode(id, record)
@@ -445,7 +446,7 @@ export class Topology {
       this.#events.node(view, before)
     }
     for (const number of disks) {
-      const record = await this.#term.queries.disk(number)
+      const record = await this.#context.queries.disk(number)
       if (record === undefined) {
         const view = this.disks.get(number)
         if (view !== undefined) this.filesystems.set(view, '')
@@ -470,14 +471,14 @@ export class Topology {
   #reweigh(disk: DiskView): void {
     const node = this.nodes.get(disk.record.node)
     if (node === undefined) return
-    const { weight: before, takesMoves: tookMoves, firm: wasFirm } = disk
-    disk.firm = isFirm(disk, node)
+    const { weight: before, takesMoves: tookMoves, healthy: wasHealthy } = disk
+    disk.healthy = isHealthy(disk, node)
     disk.weight = this.#weight(disk)
     disk.takesMoves = this.roomForMoves(disk) > 0
     const { number, weight, filesystem } = disk
     this.placement.set({ disk: number, node: node.id, zone: node.record.zone, weight, filesystem })
     const takesMore = (before === 0 && disk.weight > 0) || (disk.takesMoves && !tookMoves)
-    if (takesMore || disk.firm !== wasFirm) this.#events.worth()
+    if (takesMore || disk.healthy !== wasHealthy) this.#events.diskQualityChanged()
   }
 
   #weight(disk: DiskView, node = this.nodes.get(disk.record.node)): number {

@@ -25,7 +25,7 @@ export interface DiskView {
   /** The reported reason for the disk's state. */
   reason: string
   /** The node reports a damaged index, which a restart rebuilds. */
-  restartMends: boolean
+  restartRepairs: boolean
   speed: SpeedFigures
   /** Set to the reason while the disk is slower than its peers. */
   slow: string | undefined
@@ -42,7 +42,7 @@ export interface DiskView {
   /** Bytes of copies that ended since the last heartbeat. */
   copiedBytes: number
   /** The last result of `isHealthy`. */
-  firm: boolean
+  healthy: boolean
   /** Placement weight. 0: accepts no new replicas. */
   weight: number
   /** Has space for drains and rebalancing. */
@@ -88,7 +88,7 @@ export function diskView(number: DiskNumber, record: DiskRecord): DiskView {
     filesystem: '',
     heard: false,
     reason: '',
-    restartMends: false,
+    restartRepairs: false,
     speed: { syncMs: 0, readMs: 0 },
     slow: undefined,
     absent: false,
@@ -97,7 +97,7 @@ export function diskView(number: DiskNumber, record: DiskRecord): DiskView {
     placedBytes: 0,
     copyingBytes: 0,
     copiedBytes: 0,
-    firm: true,
+    healthy: true,
     weight: 0,
     takesMoves: false,
   }
@@ -110,7 +110,7 @@ export function isSuspect(disk: DiskView, node: NodeView): boolean {
 }
 
 /** True when nothing suggests that the disk will fail soon. */
-export function isFirm(disk: DiskView, node: NodeView): boolean {
+export function isHealthy(disk: DiskView, node: NodeView): boolean {
   return node.health === 'up' && disk.record.state === 'ok' && !isSuspect(disk, node)
 }
 
@@ -120,7 +120,7 @@ export function comesBack({ record, gone }: DiskView): boolean {
 }
 
 /** True when the disk is unreadable: it is fenced, or its node shut down gracefully and is not fenced yet. */
-export function isAway(disk: DiskRecord, node: NodeView | undefined): boolean {
+export function isUnavailable(disk: DiskRecord, node: NodeView | undefined): boolean {
   return !disk.live || node?.health === 'down'
 }
 

@@ -9,13 +9,13 @@
  * Invariants: at most `marksMax` chunks move at once; none while any is under-replicated; no move loses a zone.
  */
 
-import { isHeld } from '../../../core/meta/replicas/chunks.ts'
+import { isReferenced } from '../../../core/meta/replicas/chunks.ts'
 import type { ReplicaRecord } from '../../../core/meta/schema/records.ts'
 import { type BalancePlan, type DiskFill, planBalance } from '../../../core/placement/balance.ts'
 import type { ChunkId, DiskNumber, ZoneId } from '../../../model/ids.ts'
 import type { holdfast } from '../../../wire/messages.ts'
 import type { Repair } from '../repair/repair.ts'
-import { Alarm, Pump, type Term } from '../runtime/leader-context.ts'
+import { Alarm, Worker, type LeaderContext } from '../runtime/leader-context.ts'
 import type { Topology } from '../nodes/topology.ts'
 
 const marksMax = 64
@@ -23,12 +23,12 @@ const pageEntries = 256
 /** Pages per disk and pass, so that a disk with few movable chunks does not delay the others. */
 const pagesMax = 16
 /** Polling interval. Moves are not urgent. */
-const lookMs = 2_000
+const pollMs = 2_000
 /** On a mostly idle disk, compaction reclaims the space of moved chunks within this time. */
 export const restMs: number = 30 * 60_000
 
 export class Balance {
-  readonly #term: Term
+  readonly #context: LeaderContext
   readonly #topology: Topology
   readonly #repair: () => Repair
   /** Replicas marked as leaving, by chunk. */
@@ -36,7 +36,7 @@ export class Balance {
   /** Bytes that are still to be moved off each disk in this round. */
   readonly #left = new Map<DiskNumber, number>()
   readonly #cursors = new Map<DiskNumber, ChunkId>()
-  readonly #pump: Pump
+  readonly #worker: Worker
   readonly #alarm: Alarm
   #takers: ReadonlySet<DiskNumber> = new Set()
   #takerZones: ReadonlySet<ZoneId> = new Set()
@@ -45,17 +45,17 @@ export class Balance {
   #restUntilMs = 0
   #movedBytes = 0
 
-  constructor(term: Term, topology: Topology, repair: () => Repair) {
-    this.#term = term
+  constructor(context: LeaderContext, topology: Topology, repair: () => Repair) {
+    this.#context = context
     this.#topology = topology
     this.#repair = repair
-    this.#pump = new Pump(term, 'balance disks', () => this.#pass())
-    this.#alarm = new Alarm(term, () => this.#pump.kick())
+    this.#worker = new Worker(context, 'balance disks', () => this.#pass())
+    this.#alarm = new Alarm(context, () => this.#worker.kick())
   }
 
   settingsChanged(): void {
     this.#restUntilMs = 0
-    this.#pump.kick()
+    this.#worker.kick()
   }
 
   /** The disk that the chunk is being moved off. */
@@ -114,7 +114,7 @@ export class Balance {
   }
 
   async #plan(tolerance: number): Promise<BalancePlan> {
-    const leastWanted = (await this.#repair().leastWanted.find()) ?? 1
+    const leastWanted = (await this.#repair().minReplication.find()) ?? 1
     // Each disk of a shared filesystem reports all of it. The plan sums disks, so it gets an equal part for each.
     const parts = this.#disks().map((fill) => {
       const view = this.#topology.disks.get(fill.disk)
@@ -125,7 +125,7 @@ export class Balance {
   }
 
   async #toleranceSet(): Promise<number> {
-    return (await this.#term.queries.repair())?.balanceTolerance ?? 0
+    return (await this.#context.queries.repair())?.balanceTolerance ?? 0
   }
 
   async #pass(): Promise<void> {
@@ -137,19 +137,19 @@ export class Balance {
       return
     }
     if (this.#repair().queue.short === 0) await this.#mark()
-    this.#alarm.setEarlier(this.#term.nowMs() + lookMs)
+    this.#alarm.setEarlier(this.#context.nowMs() + pollMs)
   }
 
   /** Unmarks chunks that have moved or cannot move. */
   async #settle(): Promise<void> {
     const chunks = [...this.#marks.keys()]
-    const records = await this.#term.queries.chunks(chunks)
+    const records = await this.#context.queries.chunks(chunks)
     for (const [i, chunk] of chunks.entries()) {
       const mark = this.#marks.get(chunk)
       const record = records[i]
       const own = record?.replicas.find((replica) => replica.disk === mark?.disk)
       // Deleted meanwhile, which does not count as a move.
-      if (record === undefined || !isHeld(record)) this.#marks.delete(chunk)
+      if (record === undefined || !isReferenced(record)) this.#marks.delete(chunk)
       else if (mark !== undefined && (own === undefined || own.state !== 'current')) {
         this.#movedBytes += mark.bytes
         this.#left.set(mark.disk, Math.max(0, (this.#left.get(mark.disk) ?? 0) - mark.bytes))
@@ -164,7 +164,7 @@ export class Balance {
   }
 
   async #mark(): Promise<void> {
-    const nowMs = this.#term.nowMs()
+    const nowMs = this.#context.nowMs()
     if (this.#left.size === 0) {
       if (nowMs < this.#restUntilMs) return
       const plan = await this.#plan(this.#tolerance)
@@ -207,12 +207,12 @@ export class Balance {
     let left = bytes
     for (let pages = 0; pages < pagesMax && left > 0 && this.#marks.size < marksMax; pages++) {
       const from = this.#cursors.get(disk) ?? 0
-      const page = await this.#term.queries.diskChunks(disk, from, pageEntries)
+      const page = await this.#context.queries.diskChunks(disk, from, pageEntries)
       const last = page.at(-1)
-      const records = await this.#term.queries.chunks(page.map(({ chunk }) => chunk))
+      const records = await this.#context.queries.chunks(page.map(({ chunk }) => chunk))
       for (const [i, { chunk, record }] of page.entries()) {
         const stored = records[i]
-        const length = stored !== undefined && isHeld(stored) ? stored.length : 0
+        const length = stored !== undefined && isReferenced(stored) ? stored.length : 0
         const whole = this.#topology.counted(record.replicas).length === record.copies
         if (this.#marks.size >= marksMax || left <= 0) {
           this.#cursors.set(disk, chunk)

@@ -14,7 +14,7 @@ interface Pool {
   freeBytes: number
 }
 
-export class DrainRoom {
+export class DrainCapacity {
   /** Bytes to move, and how many of them fit. */
   moveBytes = 0
   roomBytes = 0

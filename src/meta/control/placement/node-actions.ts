@@ -14,9 +14,9 @@ import { limits, majority } from '../../../model/limits.ts'
 import type { Mode } from '../../../model/states.ts'
 import type { holdfast } from '../../../wire/messages.ts'
 import { discardedOf } from '../repair/discarded.ts'
-import { DrainRoom } from './drain-capacity.ts'
+import { DrainCapacity } from './drain-capacity.ts'
 import { type Floors, refusedWithout } from './write-capacity.ts'
-import type { Proposal, Term } from '../runtime/leader-context.ts'
+import type { Proposal, LeaderContext } from '../runtime/leader-context.ts'
 import type { Topology } from '../nodes/topology.ts'
 import { comesBack, type NodeView } from '../nodes/views.ts'
 
@@ -25,7 +25,7 @@ export type NodeAction = (typeof nodeActions)[number]
 export const maintenanceMaxMs: number = 7 * 24 * 60 * 60 * 1000
 const maintenanceDefaultMs = 30 * 60 * 1000
 
-export interface NodeDirection {
+export interface NodeActionRequest {
   readonly node: NodeId
   readonly action: NodeAction
   /** 0: 30 min. */
@@ -50,31 +50,31 @@ const examplesMax = 10
 const exactMax = 4096
 
 /** Computes the impact, and performs the action if it is safe or forced. Throws NOT_FOUND, CONDITION_FAILED. */
-async function directNode(
-  term: Term,
+async function runNodeAction(
+  context: LeaderContext,
   topology: Topology,
-  direction: NodeDirection,
+  request: NodeActionRequest,
 ): Promise<holdfast.v1.DirectNodeReply.$Properties> {
-  const { node: id, action, disk, force } = direction
+  const { node: id, action, disk, force } = request
   const node = topology.nodes.get(id)
   if (node === undefined) {
     throw new StoreError('NOT_FOUND', `${action} node ${id}: it is not registered: "holdfast node ls" lists them`)
   }
-  const impact = action === 'activate' ? noImpact() : await impactOf(term, topology, node, direction)
+  const impact = action === 'activate' ? noImpact() : await impactOf(context, topology, node, request)
   // A running node must be drained before removal. A single removable disk is not in use, so it needs no drain.
   const unmoved = action === 'remove' && disk === 0 && node.health !== 'down' && impact.chunks > 0
   const cannotEnd = impact.stuck > 0 || impact.roomBytes < impact.moveBytes
   const isHarmful = action === 'drain' ? cannotEnd : impact.belowFloor > 0 || unmoved
   const hurts = isHarmful || impact.fewerZones > 0 || impact.putsRefused !== ''
   if (action === 'show' || (action !== 'activate' && hurts && !force)) return { done: false, impact }
-  const reply = await term.propose(commandOf(term, direction))
+  const reply = await context.propose(commandOf(context, request))
   if (!reply.ok) throw new StoreError(reply.code, reply.message)
   return { done: true, impact }
 }
 
-function commandOf(term: Term, { node, action, forMs, disk }: NodeDirection): Proposal {
+function commandOf(context: LeaderContext, { node, action, forMs, disk }: NodeActionRequest): Proposal {
   if (action === 'maintenance') {
-    const untilMs = term.env.clock.wallMs() + (forMs === 0 ? maintenanceDefaultMs : forMs)
+    const untilMs = context.env.clock.wallMs() + (forMs === 0 ? maintenanceDefaultMs : forMs)
     return { kind: 'maintain', node, untilMs, stopped: false }
   }
   if (action === 'remove') return { kind: 'remove', node, disk }
@@ -87,7 +87,7 @@ function noImpact(): Impact {
 }
 
 /** The inputs to `impactOnChunk`. */
-interface Around {
+interface ImpactInputs {
   readonly topology: Topology
   readonly modes: ModeByNode
   readonly floors: Floors
@@ -101,33 +101,33 @@ interface Around {
 }
 
 async function impactOf(
-  term: Term,
+  context: LeaderContext,
   topology: Topology,
   node: NodeView,
-  { action, disk: only }: NodeDirection,
+  { action, disk: only }: NodeActionRequest,
 ): Promise<Impact> {
   const impact = noImpact()
   const worst: Ranked[] = []
   // Read the modes from the state, because the topology may not show the previous action yet.
-  const modes = new Map((await term.queries.nodes()).map(({ id, record }) => [id, record.mode]))
-  const floors = term.config.placement
+  const modes = new Map((await context.queries.nodes()).map(({ id, record }) => [id, record.mode]))
+  const floors = context.config.placement
   const disks = only === 0 ? node.record.disks : [only]
   const takers = nodesBeside(topology, modes, node)
   const others = new Set(takers.map(({ id }) => id))
   const zones = new Set(takers.map(({ record }) => record.zone))
-  const around = { topology, modes, floors, disks, drains: action === 'drain', others, zones }
+  const inputs = { topology, modes, floors, disks, drains: action === 'drain', others, zones }
   const leaving = [...topology.nodes.values()].filter(
     (other) => other !== node && other.health !== 'down' && modes.get(other.id) === 'draining',
   )
-  const room = new DrainRoom(topology, takers, leaving)
+  const room = new DrainCapacity(topology, takers, leaving)
   for (const disk of disks) {
     let from: ChunkId = 0
     for (;;) {
-      const page = await term.queries.diskChunks(disk, from, pageEntries)
-      const fates = page.flatMap(({ chunk, record }) => fateOf(around, chunk, record, disk) ?? [])
-      const matter = fates.filter(({ counts }) => counts.some((name) => impact[name] < exactMax))
-      const { unused, lengths } = await lookUp(term, matter)
-      for (const { chunk, counts, rank, moves, wanted, keepers } of fates) {
+      const page = await context.queries.diskChunks(disk, from, pageEntries)
+      const impacts = page.flatMap(({ chunk, record }) => impactOnChunk(inputs, chunk, record, disk) ?? [])
+      const matter = impacts.filter(({ counts }) => counts.some((name) => impact[name] < exactMax))
+      const { unused, lengths } = await lookUp(context, matter)
+      for (const { chunk, counts, rank, moves, wanted, keepers } of impacts) {
         if (unused.has(chunk)) continue
         for (const name of counts) impact[name]++
         if (rank !== undefined) remember(worst, { chunk, rank })
@@ -163,17 +163,17 @@ function meanBytesOn(topology: Topology, disk: DiskNumber): number {
  * of chunks, so the caller passes only some.
  */
 async function lookUp(
-  term: Term,
+  context: LeaderContext,
   chunks: readonly { readonly chunk: ChunkId }[],
 ): Promise<{ readonly unused: ReadonlySet<ChunkId>; readonly lengths: ReadonlyMap<ChunkId, number> }> {
-  const records = await term.queries.chunks(chunks.map(({ chunk }) => chunk))
+  const records = await context.queries.chunks(chunks.map(({ chunk }) => chunk))
   const entries = chunks.map(({ chunk }, i) => ({ chunk, record: records[i] }))
-  const unused = await discardedOf(term.queries, entries)
+  const unused = await discardedOf(context.queries, entries)
   return { unused, lengths: new Map(entries.map(({ chunk, record }) => [chunk, record?.length ?? 0])) }
 }
 
 /** The action's impact on one chunk. */
-interface Fate {
+interface ChunkImpact {
   readonly chunk: ChunkId
   /** The counters that it increments. */
   readonly counts: readonly Count[]
@@ -187,8 +187,13 @@ interface Fate {
 }
 
 /** Undefined unless `disk` has a current replica, or the chunk's only remaining one is pending deletion there. */
-function fateOf(around: Around, chunk: ChunkId, record: DiskChunkRecord, disk: DiskNumber): Fate | undefined {
-  const { topology, modes, floors, disks, drains } = around
+function impactOnChunk(
+  inputs: ImpactInputs,
+  chunk: ChunkId,
+  record: DiskChunkRecord,
+  disk: DiskNumber,
+): ChunkImpact | undefined {
+  const { topology, modes, floors, disks, drains } = inputs
   const { copies: wanted, replicas } = record
   const own = replicas.find((replica) => replica.disk === disk)?.state
   const copies = topology.counted(replicas)
@@ -203,7 +208,7 @@ function fateOf(around: Around, chunk: ChunkId, record: DiskChunkRecord, disk: D
   // A down node's replicas are already unavailable, so removing it cannot violate --min-copies.
   const isBelow = left.length < Math.max(majority(wanted), Math.min(floors.minCopies, wanted, now.length))
   const kept = counted.filter(({ goes, mode }) => !goes && mode !== 'draining')
-  const places = placesFor(around, kept)
+  const places = placesFor(inputs, kept)
   // A full replica list has no slot for the new replica before the old one is gone.
   const isStuck = places.nodes < wanted || wanted >= limits.replicasMax
   const zonesNow = distinct((drains ? counted : now).map(({ zone }) => zone))
@@ -230,7 +235,7 @@ function isGone({ disks, nodes }: Topology, disk: DiskNumber): boolean {
 
 /** Counts the nodes and zones that can hold the chunk afterwards: targets, and nodes that keep a replica. */
 function placesFor(
-  { others, zones }: Around,
+  { others, zones }: ImpactInputs,
   kept: readonly { readonly node: NodeId; readonly zone: ZoneId }[],
 ): { readonly nodes: number; readonly zones: number } {
   const further = kept.filter(({ node }) => !others.has(node))
@@ -257,19 +262,19 @@ function remember(worst: Ranked[], one: Ranked): void {
 }
 
 /** Runs the admin actions on storage nodes. Actions that take a node or a disk out of service run one at a time. */
-export class NodeDirector {
-  readonly #term: Term
+export class NodeAdmin {
+  readonly #context: LeaderContext
   readonly #topology: Topology
   readonly #takingAway = new Mutex()
 
-  constructor(term: Term, topology: Topology) {
-    this.#term = term
+  constructor(context: LeaderContext, topology: Topology) {
+    this.#context = context
     this.#topology = topology
   }
 
   /** Rejects with NOT_FOUND, CONDITION_FAILED, or INCOMPATIBLE_VERSION while the cluster version is too low. */
-  direct(direction: NodeDirection): Promise<holdfast.v1.DirectNodeReply.$Properties> {
-    const direct = (): ReturnType<typeof directNode> => directNode(this.#term, this.#topology, direction)
-    return takesAway(direction.action) ? this.#takingAway.run(direct) : direct()
+  run(request: NodeActionRequest): Promise<holdfast.v1.DirectNodeReply.$Properties> {
+    const run = (): ReturnType<typeof runNodeAction> => runNodeAction(this.#context, this.#topology, request)
+    return takesAway(request.action) ? this.#takingAway.run(run) : run()
   }
 }

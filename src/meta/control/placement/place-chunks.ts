@@ -10,14 +10,14 @@ import type { DiskNumber } from '../../../model/ids.ts'
 import { limits } from '../../../model/limits.ts'
 import { safeCounter } from '../../../wire/checks.ts'
 import type { holdfast } from '../../../wire/messages.ts'
-import { belowFloors, noRoom, roomsIn, roomSoon, withHope } from './write-capacity.ts'
-import type { Term } from '../runtime/leader-context.ts'
+import { belowFloors, noRoom, capacitiesIn, expectedCapacity, withRetryHint } from './write-capacity.ts'
+import type { LeaderContext } from '../runtime/leader-context.ts'
 import type { Topology } from '../nodes/topology.ts'
 import { isSuspect } from '../nodes/views.ts'
 
 /** Throws INVALID_ARGUMENT, NO_SPACE or NO_PLACEMENT. */
 export function placeChunks(
-  term: Term,
+  context: LeaderContext,
   topology: Topology,
   request: holdfast.v1.PlaceRequest.$Properties,
 ): holdfast.v1.PlaceReply.$Properties {
@@ -29,12 +29,17 @@ export function placeChunks(
   const used = new Set<DiskNumber>()
   const placements: { disks: DiskNumber[] }[] = []
   for (let i = 0; i < chunks; i++) {
-    const disks = chooseDisks(term, topology, { copies, exclude, have })
+    const disks = chooseDisks(context, topology, { copies, exclude, have })
     if (disks.length === 0 && exclude.length === 0) {
-      throw withHope(noRoom(topology), roomSoon(topology, term.nowMs()), copies + have.length, term.config.placement)
+      throw withRetryHint(
+        noRoom(topology),
+        expectedCapacity(topology, context.nowMs()),
+        copies + have.length,
+        context.config.placement,
+      )
     }
     // A client that gets no replacement disk decides by its own write concern.
-    if (disks.length > 0) checkFloors(term, topology, [...have, ...disks], copies + have.length)
+    if (disks.length > 0) checkFloors(context, topology, [...have, ...disks], copies + have.length)
     for (const disk of disks) {
       used.add(disk)
       topology.placed(disk, chunkBytes)
@@ -42,27 +47,27 @@ export function placeChunks(
     placements.push({ disks })
   }
   const isShort = placements.some(({ disks }) => disks.length < copies)
-  const others = isShort ? othersOf(term, topology) : { full: 0, away: 0 }
-  const { minZones } = term.config.placement
+  const others = isShort ? othersOf(context, topology) : { full: 0, away: 0 }
+  const { minZones } = context.config.placement
   const zonesUp = topology.placement.openZones
   const zonesAway = Math.max(0, topology.memberZones - zonesUp)
   return { placements, disks: topology.addresses(used), minZones, zonesUp, zonesAway, ...others }
 }
 
 /** Counts the nodes that accept no chunks now: full ones, and ones expected back soon. */
-function othersOf(term: Term, topology: Topology): { full: number; away: number } {
-  const { now, emptied } = roomsIn(topology)
-  return { full: emptied.nodes - now.nodes, away: roomSoon(topology, term.nowMs()).nodes - now.nodes }
+function othersOf(context: LeaderContext, topology: Topology): { full: number; away: number } {
+  const { now, emptied } = capacitiesIn(topology)
+  return { full: emptied.nodes - now.nodes, away: expectedCapacity(topology, context.nowMs()).nodes - now.nodes }
 }
 
 /** Throws NO_SPACE or NO_PLACEMENT if the placement violates --min-copies or --min-zones. */
-function checkFloors(term: Term, topology: Topology, disks: readonly DiskNumber[], wanted: number): void {
+function checkFloors(context: LeaderContext, topology: Topology, disks: readonly DiskNumber[], wanted: number): void {
   const zones = new Set(disks.map((disk) => topology.nodeOf(disk)?.record.zone)).size
-  const { minCopies, minZones } = term.config.placement
+  const { minCopies, minZones } = context.config.placement
   if (disks.length >= Math.min(minCopies, wanted) && zones >= Math.min(minZones, wanted)) return
-  const floors = term.config.placement
-  const below = belowFloors({ nodes: disks.length, zones }, roomsIn(topology).emptied, wanted, floors)
-  if (below !== undefined) throw withHope(below, roomSoon(topology, term.nowMs()), wanted, floors)
+  const floors = context.config.placement
+  const below = belowFloors({ nodes: disks.length, zones }, capacitiesIn(topology).emptied, wanted, floors)
+  if (below !== undefined) throw withRetryHint(below, expectedCapacity(topology, context.nowMs()), wanted, floors)
 }
 
 interface Wanted {
@@ -71,8 +76,8 @@ interface Wanted {
   readonly have: readonly DiskNumber[]
 }
 
-function chooseDisks(term: Term, topology: Topology, { copies, exclude, have }: Wanted): DiskNumber[] {
-  const unit = (): number => term.env.entropy.unit()
+function chooseDisks(context: LeaderContext, topology: Topology, { copies, exclude, have }: Wanted): DiskNumber[] {
+  const unit = (): number => context.env.entropy.unit()
   const disks = topology.placement.choose({ copies, exclude, have }, unit)
   if (disks.length === copies) return disks
   const table = new PlacementTable()

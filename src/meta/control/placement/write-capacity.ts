@@ -8,7 +8,7 @@ import type { Topology } from '../nodes/topology.ts'
 import { comesBack, type DiskView, isSuspect, type NodeView } from '../nodes/views.ts'
 
 /** Nodes that a default put needs. */
-const ordinaryLeast = majority(copiesDefault)
+const defaultPutNodes = majority(copiesDefault)
 /** A down node is expected back for this long, which covers a reboot. */
 const returnMs = 5 * 60_000
 /** Retry delay while nodes are expected back. */
@@ -17,20 +17,20 @@ const againMs = 300
 export type Floors = Pick<MetaConfig['placement'], 'minCopies' | 'minZones'>
 
 /** The number of nodes that can each take a replica, and of their zones. */
-export interface Room {
+export interface WriteCapacity {
   readonly nodes: number
   readonly zones: number
 }
 
-export interface Rooms {
+export interface WriteCapacities {
   /** Writable now, including suspect disks. */
-  readonly now: Room
+  readonly now: WriteCapacity
   /** The same if no disk were full. */
-  readonly emptied: Room
+  readonly emptied: WriteCapacity
 }
 
 /** `among` selects the nodes to count. */
-export function roomsIn(topology: Topology, among: (node: NodeView) => boolean = () => true): Rooms {
+export function capacitiesIn(topology: Topology, among: (node: NodeView) => boolean = () => true): WriteCapacities {
   const now = new Set<NodeView>()
   const emptied = new Set<NodeView>()
   for (const disk of topology.disks.values()) {
@@ -40,18 +40,18 @@ export function roomsIn(topology: Topology, among: (node: NodeView) => boolean =
     if (takes) now.add(node)
     if (takes || isFull(disk, node)) emptied.add(node)
   }
-  return { now: roomOf(now), emptied: roomOf(emptied) }
+  return { now: capacityOf(now), emptied: capacityOf(emptied) }
 }
 
 /** The write capacity once the expected nodes are back. */
-export function roomSoon(topology: Topology, nowMs: number): Room {
+export function expectedCapacity(topology: Topology, nowMs: number): WriteCapacity {
   const soon = new Set<NodeView>()
   for (const disk of topology.disks.values()) {
     const node = topology.nodes.get(disk.record.node)
     if (node === undefined) continue
     if (hasRoom(topology, disk, node) || isExpected(disk, node, nowMs)) soon.add(node)
   }
-  return roomOf(soon)
+  return capacityOf(soon)
 }
 
 function hasRoom(topology: Topology, disk: DiskView, node: NodeView): boolean {
@@ -65,7 +65,7 @@ function isExpected(disk: DiskView, { health, turnedMs, record }: NodeView, nowM
   return comesBack(disk) && disk.record.state !== 'read-only' && disk.freeForNewBytes >= limits.chunkBytesMax
 }
 
-function roomOf(nodes: ReadonlySet<NodeView>): Room {
+function capacityOf(nodes: ReadonlySet<NodeView>): WriteCapacity {
   return { nodes: nodes.size, zones: new Set([...nodes].map(({ record }) => record.zone)).size }
 }
 
@@ -79,8 +79,8 @@ function adviceFor(isForRoom: boolean): string {
   return isForRoom ? 'the others are full: add disks or remove objects' : 'bring nodes back or add some'
 }
 
-interface Lack {
-  readonly of: keyof Room
+interface Shortfall {
+  readonly of: keyof WriteCapacity
   /** For example, `1 zone`. */
   readonly found: string
   readonly least: number
@@ -88,8 +88,8 @@ interface Lack {
 }
 
 /** How `found` falls short of --min-copies or --min-zones, if it does. */
-function lackOf(found: Room, wanted: number, floors: Floors): Lack | undefined {
-  const check = (of: keyof Room, floor: number, option: string): Lack | undefined => {
+function shortfallOf(found: WriteCapacity, wanted: number, floors: Floors): Shortfall | undefined {
+  const check = (of: keyof WriteCapacity, floor: number, option: string): Shortfall | undefined => {
     const least = Math.min(floor, wanted)
     if (found[of] >= least) return undefined
     return { of, found: `${found[of]} ${found[of] === 1 ? of.slice(0, -1) : of}`, least, option }
@@ -98,10 +98,15 @@ function lackOf(found: Room, wanted: number, floors: Floors): Lack | undefined {
 }
 
 /** The error for such a shortfall, if any. `emptied`: the capacity if no disk were full. */
-export function belowFloors(room: Room, emptied: Room, wanted: number, floors: Floors): StoreError | undefined {
-  const lack = lackOf(room, wanted, floors)
-  if (lack === undefined) return undefined
-  const { of, found, least, option } = lack
+export function belowFloors(
+  room: WriteCapacity,
+  emptied: WriteCapacity,
+  wanted: number,
+  floors: Floors,
+): StoreError | undefined {
+  const shortfall = shortfallOf(room, wanted, floors)
+  if (shortfall === undefined) return undefined
+  const { of, found, least, option } = shortfall
   const isForRoom = emptied[of] >= least
   return new StoreError(
     isForRoom ? 'NO_SPACE' : 'NO_PLACEMENT',
@@ -110,8 +115,8 @@ export function belowFloors(room: Room, emptied: Room, wanted: number, floors: F
 }
 
 /** Adds a retry delay to the error if the missing nodes are expected back soon. */
-export function withHope(refusal: StoreError, soon: Room, wanted: number, floors: Floors): StoreError {
-  if (soon.nodes === 0 || lackOf(soon, wanted, floors) !== undefined) return refusal
+export function withRetryHint(refusal: StoreError, soon: WriteCapacity, wanted: number, floors: Floors): StoreError {
+  if (soon.nodes === 0 || shortfallOf(soon, wanted, floors) !== undefined) return refusal
   return new StoreError(refusal.code, refusal.message, { details: { retryAfterMs: againMs } })
 }
 
@@ -149,7 +154,7 @@ export function noRoom({ disks, nodes }: Pick<Topology, 'disks' | 'nodes'>): Sto
 
 /** Reports PUTS_REFUSED if default puts (three replicas, two acknowledgements) cannot be placed. */
 export function putCodes(topology: Topology, floors: Floors): HealthFinding[] {
-  const { now, emptied } = roomsIn(topology)
+  const { now, emptied } = capacitiesIn(topology)
   const found = (why: string): HealthFinding[] => [
     { code: 'PUTS_REFUSED', severity: 'critical', summary: `new objects are refused: ${why}` },
   ]
@@ -159,14 +164,14 @@ export function putCodes(topology: Topology, floors: Floors): HealthFinding[] {
   if (below !== undefined) return found(`a new chunk cannot be placed: ${whyOf(below)}`)
   if (!isTooFew(now, topology)) return []
   return found(
-    `${now.nodes} node can take a chunk now, but a default put needs ${ordinaryLeast}: ${adviceFor(emptied.nodes >= ordinaryLeast)}`,
+    `${now.nodes} node can take a chunk now, but a default put needs ${defaultPutNodes}: ${adviceFor(emptied.nodes >= defaultPutNodes)}`,
   )
 }
 
-function isTooFew({ nodes }: Room, topology: Topology): boolean {
+function isTooFew({ nodes }: WriteCapacity, topology: Topology): boolean {
   // A single-node cluster is intentional, and is meant for single-replica objects.
   const members = [...topology.nodes.values()].filter(({ record }) => record.mode !== 'decommissioned').length
-  return nodes < ordinaryLeast && members >= ordinaryLeast
+  return nodes < defaultPutNodes && members >= defaultPutNodes
 }
 
 /** Why default puts would be refused without this node. Empty if they would not be, or already are. */
@@ -177,11 +182,12 @@ export function refusedWithout(
   without: NodeView,
 ): string {
   const whyWith = (among: (node: NodeView) => boolean): string => {
-    const { now } = roomsIn(topology, among)
-    const lack = lackOf(now, copiesDefault, floors)
-    if (lack !== undefined) return `only ${lack.found} could take chunks, but ${lack.option} requires ${lack.least}`
+    const { now } = capacitiesIn(topology, among)
+    const shortfall = shortfallOf(now, copiesDefault, floors)
+    if (shortfall !== undefined)
+      return `only ${shortfall.found} could take chunks, but ${shortfall.option} requires ${shortfall.least}`
     return isTooFew(now, topology)
-      ? `only ${now.nodes} node could take chunks, but a default put needs ${ordinaryLeast}`
+      ? `only ${now.nodes} node could take chunks, but a default put needs ${defaultPutNodes}`
       : ''
   }
   return whyWith(active) === '' ? whyWith((node) => node !== without && active(node)) : ''

@@ -9,7 +9,7 @@ import { type SpanDigest, SpanDigester } from '../../../core/chunk/span-digest.t
 import { isStoreError } from '../../../model/errors.ts'
 import { type ChunkId, type DiskNumber, leaseSpan } from '../../../model/ids.ts'
 import type { Orders } from '../nodes/orders.ts'
-import type { Term } from '../runtime/leader-context.ts'
+import type { LeaderContext } from '../runtime/leader-context.ts'
 
 export interface IdRange {
   readonly from: ChunkId
@@ -26,8 +26,8 @@ const everything: IdRange = { from: 0, to: Number.MAX_SAFE_INTEGER }
 
 /** `deadlineMs` applies to each command. `progress` is called after each step. */
 export async function* differences(
-  term: Term,
-  orders: Pick<Orders, 'give'>,
+  context: LeaderContext,
+  orders: Pick<Orders, 'send'>,
   disk: DiskNumber,
   deadlineMs: number,
   progress: () => void,
@@ -43,7 +43,7 @@ export async function* differences(
   let at = 0
   /** Adjacent differing spans are merged. The gaps between them are empty. */
   let open: IdRange | undefined
-  for await (const known of knownSpans(term, disk, progress)) {
+  for await (const known of knownSpans(context, disk, progress)) {
     for (let held = digests[at]; held !== undefined && held.from < known.from; held = digests[++at]) {
       open = joined(open, held)
     }
@@ -63,14 +63,14 @@ function joined(open: IdRange | undefined, { from }: SpanDigest): IdRange {
 
 /** The disk's digests. At 16 bytes per 65,536 leased ids, a few thousand spans fit in memory easily. */
 async function heldSpans(
-  orders: Pick<Orders, 'give'>,
+  orders: Pick<Orders, 'send'>,
   disk: DiskNumber,
   deadlineMs: number,
   progress: () => void,
 ): Promise<SpanDigest[]> {
   const spans: SpanDigest[] = []
   for (let from = 0; ; ) {
-    const { digests, digestsUntil } = await orders.give({ digestIds: { disk, from } }, deadlineMs)
+    const { digests, digestsUntil } = await orders.send({ digestIds: { disk, from } }, deadlineMs)
     progress()
     for (const digest of digests) if (digest.from >= from) spans.push(digest)
     if (!(digestsUntil > from)) return spans
@@ -78,12 +78,12 @@ async function heldSpans(
   }
 }
 
-async function* knownSpans(term: Term, disk: DiskNumber, progress: () => void): AsyncGenerator<KnownSpan> {
+async function* knownSpans(context: LeaderContext, disk: DiskNumber, progress: () => void): AsyncGenerator<KnownSpan> {
   const digester = new SpanDigester()
   let allCurrent = true
   let from = 0
   for (;;) {
-    const page = await term.queries.diskChunks(disk, from, entriesPage)
+    const page = await context.queries.diskChunks(disk, from, entriesPage)
     progress()
     for (const { chunk, record } of page) {
       const ended = digester.add(chunk)

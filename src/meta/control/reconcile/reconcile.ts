@@ -13,7 +13,7 @@ import type { ReportPage } from '../nodes/orders.ts'
 import type { Session, SessionDisk } from '../nodes/sessions.ts'
 import { ReportLeases } from './report-leases.ts'
 import { type StrayParts, Strays } from './strays.ts'
-import type { Term } from '../runtime/leader-context.ts'
+import type { LeaderContext } from '../runtime/leader-context.ts'
 
 export interface ReconcileParts extends StrayParts {
   /** Asks repair to recheck the chunk. */
@@ -54,7 +54,7 @@ interface Reporting {
 
 export class Reconcile {
   readonly strays: Strays
-  readonly #term: Term
+  readonly #context: LeaderContext
   readonly #parts: ReconcileParts
   /** Attached disks with a pending or running report: when they attached, and when the last page arrived. */
   readonly #reporting = new Map<DiskNumber, Reporting>()
@@ -66,11 +66,11 @@ export class Reconcile {
   /** Disks not compared since deletes resumed, which may still hold orphans. */
   readonly #toClear = new Set<DiskNumber>()
 
-  constructor(term: Term, parts: ReconcileParts) {
-    this.#term = term
+  constructor(context: LeaderContext, parts: ReconcileParts) {
+    this.#context = context
     this.#parts = parts
-    this.#leases = new ReportLeases(term)
-    this.strays = new Strays(term, parts)
+    this.#leases = new ReportLeases(context)
+    this.strays = new Strays(context, parts)
   }
 
   /** Reconciles the disks of a newly attached node, one at a time. */
@@ -83,11 +83,11 @@ export class Reconcile {
         if (this.#toClear.has(disk.number)) this.again(session, disk.number)
         continue
       }
-      const report = { attachedMs: this.#term.nowMs(), pageMs: undefined }
+      const report = { attachedMs: this.#context.nowMs(), pageMs: undefined }
       awaited.set(disk.number, report)
       this.#reporting.set(disk.number, report)
     }
-    this.#term.run('reconcile the disks of a node', () => this.#untilDone(session, awaited))
+    this.#context.run('reconcile the disks of a node', () => this.#untilDone(session, awaited))
   }
 
   /** Compares a reconciled disk again. Its replicas stay valid meanwhile. */
@@ -96,7 +96,7 @@ export class Reconcile {
     if (disk === undefined) return
     const underWay = this.#again.has(disk)
     this.#again.set(disk, underWay)
-    if (!underWay) this.#term.run('compare a disk again', () => this.#untilEqual(session, disk))
+    if (!underWay) this.#context.run('compare a disk again', () => this.#untilEqual(session, disk))
   }
 
   async #untilEqual(session: Session, disk: SessionDisk): Promise<void> {
@@ -104,7 +104,7 @@ export class Reconcile {
       do {
         this.#again.set(disk, false)
         for (let tries = 1; !(await this.#reconcile(session, disk, tries, true)); tries++) {
-          await this.#term.sleep(retryMs)
+          await this.#context.sleep(retryMs)
         }
       } while (this.#again.get(disk) === true)
     } finally {
@@ -138,7 +138,7 @@ export class Reconcile {
     const report = this.#reporting.get(disk)
     if (report === undefined) return 0
     const { attachedMs, pageMs } = report
-    if (need !== 'last-copy') return attachedMs + quietFor((pageMs ?? this.#term.nowMs()) - attachedMs, settleMs)
+    if (need !== 'last-copy') return attachedMs + quietFor((pageMs ?? this.#context.nowMs()) - attachedMs, settleMs)
     // Reporting takes seconds where copying takes minutes, and urgent copies would slow both it and the clients.
     const untilMs = pageMs === undefined ? 0 : quietFor(pageMs - attachedMs, settleMs / 2)
     return attachedMs + Math.min(lastCopyMs, Math.max(settleMs, untilMs))
@@ -159,21 +159,22 @@ export class Reconcile {
         if (over && this.#reporting.get(disk.number) === awaited.get(disk.number)) this.#reporting.delete(disk.number)
       }
       left = again
-      if (left.length > 0) await this.#term.sleep(retryMs)
+      if (left.length > 0) await this.#context.sleep(retryMs)
     }
   }
 
   /** Returns false if it must be retried. */
   async #reconcile(session: Session, disk: SessionDisk, tries: number, again = false): Promise<boolean> {
-    this.#term.check()
-    const record = await this.#term.queries.disk(disk.number)
+    this.#context.check()
+    const record = await this.#context.queries.disk(disk.number)
     if (record === undefined || record.generation !== disk.generation || !record.live) return true
     try {
-      if (again || !record.reconciled || this.#term.deletesHeld) await this.#compare(session, disk, deadlineOf(tries))
+      if (again || !record.reconciled || this.#context.deletesHeld)
+        await this.#compare(session, disk, deadlineOf(tries))
     } catch (error) {
       // A detached node reconciles when it attaches again. Other errors are retried.
       if (isStoreError(error) && error.code === 'UNAVAILABLE') return true
-      this.#term.report('reconcile a disk', error)
+      this.#context.report('reconcile a disk', error)
       return false
     }
     return true
@@ -181,19 +182,19 @@ export class Reconcile {
 
   async #compare(session: Session, disk: SessionDisk, deadlineMs: number): Promise<void> {
     const lease = await this.#leases.take()
-    const startedMs = this.#term.nowMs()
+    const startedMs = this.#context.nowMs()
     const compared = this.#compared
-    const mayClear = !this.#term.deletesHeld
+    const mayClear = !this.#context.deletesHeld
     this.strays.recount(disk.number)
     const findings: Findings = { absent: [], returned: [], unknown: [], missing: 0, orphans: 0 }
     const report = this.#reporting.get(disk.number)
     const progress = (): void => {
       lease.progress()
-      if (report !== undefined) report.pageMs = this.#term.nowMs()
+      if (report !== undefined) report.pageMs = this.#context.nowMs()
     }
     if (report !== undefined) report.pageMs = startedMs
     try {
-      for await (const { from, to } of differences(this.#term, session.orders, disk.number, deadlineMs, progress)) {
+      for await (const { from, to } of differences(this.#context, session.orders, disk.number, deadlineMs, progress)) {
         await session.orders.report(disk.number, from, to, deadlineMs, async (page) => {
           await this.#comparePage(disk.number, page, findings)
           await this.#settle(disk, findings)
@@ -205,16 +206,16 @@ export class Reconcile {
     }
     compared.add(disk.number)
     if (mayClear) this.#toClear.delete(disk.number)
-    const reply = await this.#term.propose({ kind: 'reconciled', disk: disk.number, generation: disk.generation })
+    const reply = await this.#context.propose({ kind: 'reconciled', disk: disk.number, generation: disk.generation })
     const fields = {
       disk: disk.number,
       node: session.node,
       missing: findings.missing,
       orphans: findings.orphans,
-      tookMs: Math.round(this.#term.nowMs() - startedMs),
+      tookMs: Math.round(this.#context.nowMs() - startedMs),
     }
-    if (reply.ok) this.#term.log.info('disk reconciled', fields)
-    else this.#term.log.warn('disk not reconciled', { ...fields, code: reply.code, reason: reply.message })
+    if (reply.ok) this.#context.log.info('disk reconciled', fields)
+    else this.#context.log.warn('disk not reconciled', { ...fields, code: reply.code, reason: reply.message })
   }
 
   /** Merges the sorted ids of the page with the sorted entries of the same range. */
@@ -222,7 +223,7 @@ export class Reconcile {
     let at = 0
     let from = page.from
     for (;;) {
-      const entries = await this.#term.queries.diskChunks(disk, from, entriesPage, page.until)
+      const entries = await this.#context.queries.diskChunks(disk, from, entriesPage, page.until)
       for (const { chunk, record } of entries) {
         for (let id = page.ids[at]; id !== undefined && id < chunk; id = page.ids[at]) {
           findings.unknown.push(id)
@@ -258,8 +259,8 @@ export class Reconcile {
   /** Acts on the findings and clears their lists. */
   async #settle(disk: SessionDisk, findings: Findings): Promise<void> {
     const absent = findings.absent.splice(0)
-    if (absent.length > 0) findings.missing += await this.#parts.evidence.miss(disk.number, absent)
-    await this.strays.welcome(disk.number, findings.returned.splice(0))
+    if (absent.length > 0) findings.missing += await this.#parts.verifier.confirmMissing(disk.number, absent)
+    await this.strays.adopt(disk.number, findings.returned.splice(0))
     findings.orphans += await this.strays.unknown(disk.number, findings.unknown.splice(0))
   }
 }

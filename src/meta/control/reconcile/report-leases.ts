@@ -6,7 +6,7 @@
  */
 
 import type { Timer } from '../../../ports/clock.ts'
-import type { Term } from '../runtime/leader-context.ts'
+import type { LeaderContext } from '../runtime/leader-context.ts'
 
 const leasesMax = 4
 const idleMs = 15_000
@@ -19,12 +19,12 @@ export interface ReportLease {
 }
 
 export class ReportLeases {
-  readonly #term: Term
+  readonly #context: LeaderContext
   readonly #waiting: ((lease: ReportLease) => void)[] = []
   #taken = 0
 
-  constructor(term: Term) {
-    this.#term = term
+  constructor(context: LeaderContext) {
+    this.#context = context
   }
 
   /** First come, first served. Never resolves when the term ends meanwhile. */
@@ -56,7 +56,7 @@ export class ReportLeases {
     }
     const progress = (): void => {
       timer?.cancel()
-      if (!over) timer = this.#term.after(idleMs, end)
+      if (!over) timer = this.#context.after(idleMs, end)
     }
     progress()
     return { progress, end }

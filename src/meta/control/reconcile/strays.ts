@@ -7,19 +7,19 @@
  * are kept. The target of an abandoned copy is checked later, since the copy may have arrived.
  */
 
-import { isHeld } from '../../../core/meta/replicas/chunks.ts'
+import { isReferenced } from '../../../core/meta/replicas/chunks.ts'
 import { isStoreError } from '../../../model/errors.ts'
 import type { ChunkId, DiskNumber, NodeId } from '../../../model/ids.ts'
-import type { Changes } from '../runtime/replica-changes.ts'
+import type { ReplicaChanges } from '../runtime/replica-changes.ts'
 import type { Deletes } from '../gc/deletes.ts'
-import { change, type Evidence, type Kept, proveKept, provenOf } from '../verify/replica-verifier.ts'
-import { Alarm, Pump, type Term } from '../runtime/leader-context.ts'
+import { change, type ReplicaVerifier, type Kept, proveKept, provenOf } from '../verify/replica-verifier.ts'
+import { Alarm, Worker, type LeaderContext } from '../runtime/leader-context.ts'
 import type { Topology } from '../nodes/topology.ts'
 
 export interface StrayParts {
   readonly topology: Topology
-  readonly changes: Changes
-  readonly evidence: Evidence
+  readonly changes: ReplicaChanges
+  readonly verifier: ReplicaVerifier
   readonly deletes: Deletes
   /** True when the chunk's id is in a lease that is open now. */
   inOpenLease(chunk: ChunkId): boolean
@@ -49,7 +49,7 @@ interface Spare extends Kept {
 }
 
 /** Strays, classified. */
-interface Sorted {
+interface Classified {
   /** Unreferenced chunks. */
   readonly orphans: ChunkId[]
   readonly spares: Spare[]
@@ -59,23 +59,23 @@ interface Sorted {
 }
 
 export class Strays {
-  readonly #term: Term
+  readonly #context: LeaderContext
   readonly #parts: StrayParts
   /** Replicas being verified for adoption. */
-  readonly #welcoming = new Set<string>()
+  readonly #adopting = new Set<string>()
   /** Abandoned copies that may have arrived, by disk. */
   readonly #doubts = new Map<DiskNumber, Set<ChunkId>>()
-  readonly #doubtPump: Pump
+  readonly #doubtWorker: Worker
   readonly #doubtAlarm: Alarm
   #doubtsCount = 0
   /** Orphans seen while deletes are held, by disk. */
   readonly #heldBack = new Map<DiskNumber, Set<ChunkId>>()
 
-  constructor(term: Term, parts: StrayParts) {
-    this.#term = term
+  constructor(context: LeaderContext, parts: StrayParts) {
+    this.#context = context
     this.#parts = parts
-    this.#doubtPump = new Pump(term, 'check abandoned copies', () => this.#lookAtDoubts())
-    this.#doubtAlarm = new Alarm(term, () => this.#doubtPump.kick())
+    this.#doubtWorker = new Worker(context, 'check abandoned copies', () => this.#checkDoubts())
+    this.#doubtAlarm = new Alarm(context, () => this.#doubtWorker.kick())
   }
 
   /** Records an abandoned copy. Dropped if too many wait, since the next report finds it. */
@@ -84,7 +84,7 @@ export class Strays {
     const chunks = this.#doubts.get(disk) ?? new Set<ChunkId>()
     if (!chunks.has(chunk)) this.#doubtsCount++
     this.#doubts.set(disk, chunks.add(chunk))
-    this.#doubtAlarm.setEarlier(this.#term.nowMs() + doubtMs)
+    this.#doubtAlarm.setEarlier(this.#context.nowMs() + doubtMs)
   }
 
   /** The orphans kept because deletes are held, for the disks that have reported. */
@@ -123,13 +123,13 @@ export class Strays {
    */
   async unknown(disk: DiskNumber, chunks: readonly ChunkId[]): Promise<number> {
     if (chunks.length === 0) return 0
-    const { orphans: unheld, spares, wanted, newer } = await this.#sort(disk, chunks)
+    const { orphans: unheld, spares, wanted, newer } = await this.#classify(disk, chunks)
     const orphans = [...unheld, ...spares.map(({ chunk }) => chunk)]
-    if (newer > 0) this.#term.log.warn('chunks newer than the metadata are kept', { disk, chunks: newer })
-    if (this.#term.deletesHeld) this.#holdBack(disk, orphans)
+    if (newer > 0) this.#context.log.warn('chunks newer than the metadata are kept', { disk, chunks: newer })
+    if (this.#context.deletesHeld) this.#holdBack(disk, orphans)
     else this.#parts.deletes.addOrphans(disk, orphans)
     for (const chunk of wanted) this.#heldBack.get(disk)?.delete(chunk)
-    await this.welcome(disk, wanted)
+    await this.adopt(disk, wanted)
     return orphans.length
   }
 
@@ -145,7 +145,7 @@ export class Strays {
    * them to the disk meanwhile.
    */
   async orphans(disk: DiskNumber, chunks: readonly ChunkId[]): Promise<ChunkId[]> {
-    const { orphans, spares, wanted } = await this.#sort(disk, chunks)
+    const { orphans, spares, wanted } = await this.#classify(disk, chunks)
     // Other replicas were lost since these were found. They may be the last, and nothing else tracks them.
     for (const chunk of wanted) this.doubt(disk, chunk)
     const read = spares.splice(0, sparesMax)
@@ -158,9 +158,9 @@ export class Strays {
 
   /** Verifies the listed replicas, and returns the strays that are then safe to delete. */
   async #spared(disk: DiskNumber, spares: readonly Spare[]): Promise<ChunkId[]> {
-    const proofs = await proveKept(this.#term, this.#parts.evidence, spares)
+    const proofs = await proveKept(this.#context, this.#parts.verifier, spares)
     // Classify again, because the verification may have invalidated replicas.
-    const now = await this.#sort(
+    const now = await this.#classify(
       disk,
       spares.map(({ chunk }) => chunk),
     )
@@ -176,10 +176,10 @@ export class Strays {
   }
 
   /** Classifies the disk's chunks after a barrier. Chunks that are listed on the disk are omitted. */
-  async #sort(disk: DiskNumber, chunks: readonly ChunkId[]): Promise<Sorted> {
-    await this.#term.barrier()
+  async #classify(disk: DiskNumber, chunks: readonly ChunkId[]): Promise<Classified> {
+    await this.#context.barrier()
     const { topology, inOpenLease, copying } = this.#parts
-    const cluster = await this.#term.queries.cluster()
+    const cluster = await this.#context.queries.cluster()
     const orphans: ChunkId[] = []
     const spares: Spare[] = []
     const wanted: ChunkId[] = []
@@ -190,11 +190,11 @@ export class Strays {
         continue
       }
       // Check this before reading the record, so that a copy that ends in between is in the record.
-      if (copying(disk, chunk) || this.#welcoming.has(`${disk}/${chunk}`)) continue
+      if (copying(disk, chunk) || this.#adopting.has(`${disk}/${chunk}`)) continue
       const isOpen = inOpenLease(chunk)
-      const record = await this.#term.queries.chunk(chunk)
+      const record = await this.#context.queries.chunk(chunk)
       if (record?.replicas.some((replica) => replica.disk === disk) === true) continue
-      if (record === undefined || !isHeld(record)) {
+      if (record === undefined || !isReferenced(record)) {
         if (!isOpen) orphans.push(chunk)
         continue
       }
@@ -207,7 +207,7 @@ export class Strays {
     return { orphans, spares, wanted, newer }
   }
 
-  async #lookAtDoubts(): Promise<void> {
+  async #checkDoubts(): Promise<void> {
     for (const disk of [...this.#doubts.keys()].sort((a, b) => a - b)) {
       const chunks = [...(this.#doubts.get(disk) ?? [])].sort((a, b) => a - b)
       this.#doubts.delete(disk)
@@ -216,16 +216,16 @@ export class Strays {
       // A fenced or unreconciled disk will send a full report anyway.
       if (record?.live !== true || !record.reconciled) continue
       try {
-        const { missing } = await this.#parts.evidence.missing(disk, chunks)
+        const { missing } = await this.#parts.verifier.missing(disk, chunks)
         const gone = new Set(missing)
         await this.unknown(
           disk,
           chunks.filter((chunk) => !gone.has(chunk)),
         )
       } catch (error) {
-        this.#term.check()
+        this.#context.check()
         if (!isStoreError(error) || error.code !== 'UNAVAILABLE') {
-          this.#term.report('check abandoned copies', error)
+          this.#context.report('check abandoned copies', error)
         }
         for (const chunk of chunks) this.doubt(disk, chunk)
       }
@@ -233,16 +233,16 @@ export class Strays {
   }
 
   /** Verifies replicas that are present but not valid, and commits the intact ones. */
-  async welcome(disk: DiskNumber, returned: readonly ChunkId[]): Promise<void> {
-    const { deletes, evidence, changes } = this.#parts
+  async adopt(disk: DiskNumber, returned: readonly ChunkId[]): Promise<void> {
+    const { deletes, verifier, changes } = this.#parts
     const chunks = returned.filter((chunk) => !deletes.pending(disk, chunk))
     if (chunks.length === 0) return
-    for (const chunk of chunks) this.#welcoming.add(`${disk}/${chunk}`)
+    for (const chunk of chunks) this.#adopting.add(`${disk}/${chunk}`)
     try {
-      const { generation, intact } = await evidence.prove(disk, chunks)
+      const { generation, intact } = await verifier.prove(disk, chunks)
       await changes.add(intact.map((chunk) => change(chunk, disk, generation, 'copied', '')))
     } finally {
-      for (const chunk of chunks) this.#welcoming.delete(`${disk}/${chunk}`)
+      for (const chunk of chunks) this.#adopting.delete(`${disk}/${chunk}`)
     }
   }
 }

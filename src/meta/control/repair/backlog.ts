@@ -6,20 +6,20 @@
 
 import type { AppliedRecord } from '../../../core/meta/schema/records.ts'
 import { budgetRules } from '../../../core/repair/budget.ts'
-import type { LotView } from '../../../core/repair/group.ts'
+import type { GroupView } from '../../../core/repair/group.ts'
 import type { ChunkId, NodeId } from '../../../model/ids.ts'
 import { limits, majority } from '../../../model/limits.ts'
-import { type ParkReason, type RepairClass, repairClasses, shortClasses } from '../../../model/states.ts'
+import { type ParkReason, type RepairClass, repairClasses, underReplicatedClasses } from '../../../model/states.ts'
 import type { holdfast } from '../../../wire/messages.ts'
 import type { ChunkFacts } from './chunk-facts.ts'
 import type { LastCopySize, MeasuredChunks } from '../status/last-copy-bytes.ts'
-import { placeless, type Repair } from './repair.ts'
+import { noTargetReasons, type Repair } from './repair.ts'
 import { concernsClass } from './holds.ts'
-import type { Term } from '../runtime/leader-context.ts'
+import type { LeaderContext } from '../runtime/leader-context.ts'
 import type { Topology } from '../nodes/topology.ts'
 
 /** Chunks parked for these reasons stay parked until a node joins or returns. */
-const hopeless: readonly ParkReason[] = [...placeless, 'source-away']
+const blocked: readonly ParkReason[] = [...noTargetReasons, 'source-away']
 const examplesMax = 10
 
 export type Stored = Pick<AppliedRecord, 'chunks' | 'bytes'>
@@ -55,18 +55,18 @@ export function etaSeconds(
   nowMs: number,
 ): number {
   const { queue } = repair
-  const classes: readonly RepairClass[] = repair.short > 0 ? shortClasses : ['misplaced']
+  const classes: readonly RepairClass[] = repair.short > 0 ? underReplicatedClasses : ['misplaced']
   const left = classes.filter((name) => queue.count(name) > 0)
   if (left.length === 0 || repair.lost.size > 0) return 0
   const countParked = (reasons: readonly ParkReason[]): number =>
     queue.countParked((reason, { class: need }) => reasons.includes(reason) && left.includes(need))
-  if (left.some((name) => queue.isHeld(name)) || countParked(hopeless) > 0) return 0
+  if (left.some((name) => queue.isHeld(name)) || countParked(blocked) > 0) return 0
   const takers = takersOf(topology)
-  const waiting = queue.lots
-    .filter((lot) => lot.state === 'waiting' && left.includes(lot.class))
+  const waiting = queue.groups
+    .filter((group) => group.state === 'waiting' && left.includes(group.class))
     .sort((a, b) => b.readyMs - a.readyMs)
   const pace = paceOf(repair, takers.size)
-  if (pace === 0 || waiting.some(({ facts }) => !canBeFull(topology, takers, facts))) return 0
+  if (pace === 0 || waiting.some(({ facts }) => !canFullyReplicate(topology, takers, facts))) return 0
   const count = repair.short > 0 ? queue.short : queue.count('misplaced') - countParked(['no-better-zone'])
   const bytes = repair.short > 0 ? remainingBytes(repair, stored, lastCopies.short) : count * meanBytes(repair, stored)
   let seconds = bytes / pace
@@ -98,15 +98,19 @@ function takersOf({ disks }: Topology): ReadonlySet<NodeId> {
 }
 
 /** True when there are enough nodes to fully replicate such a chunk, even if no down node returns. */
-function canBeFull(topology: Topology, takers: ReadonlySet<NodeId>, { wanted, replicas }: ChunkFacts): boolean {
+function canFullyReplicate(topology: Topology, takers: ReadonlySet<NodeId>, { wanted, replicas }: ChunkFacts): boolean {
   const holders = topology.counted(replicas).map(({ disk }) => topology.nodeOf(disk)?.id ?? '')
   return holders.length + [...takers].filter((node) => !holders.includes(node)).length >= wanted
 }
 
 /** The nodes that repair is waiting for. Chunks in retry backoff wait for no node. */
-export function waitsOf(term: Term, { queue }: Repair, topology: Topology): holdfast.v1.RepairWait.$Properties[] {
+export function waitsOf(
+  context: LeaderContext,
+  { queue }: Repair,
+  topology: Topology,
+): holdfast.v1.RepairWait.$Properties[] {
   const waits = new Map<NodeId, { chunks: number; readyMs: number }>()
-  for (const { state, attempts, size, readyMs, facts } of queue.lots) {
+  for (const { state, attempts, size, readyMs, facts } of queue.groups) {
     if (state !== 'waiting' || attempts > 0) continue
     const nodes = new Set(topology.returnable(facts.replicas).flatMap((disk) => topology.nodeOf(disk)?.id ?? []))
     for (const node of nodes) {
@@ -118,8 +122,8 @@ export function waitsOf(term: Term, { queue }: Repair, topology: Topology): hold
   return sorted.map(([node, { chunks, readyMs }]) => ({
     node,
     chunks,
-    endsInMs: Math.max(0, Math.round(readyMs - term.nowMs())),
-    untilMs: term.toWallMs(readyMs),
+    endsInMs: Math.max(0, Math.round(readyMs - context.nowMs())),
+    untilMs: context.toWallMs(readyMs),
   }))
 }
 
@@ -135,16 +139,16 @@ export function belowFloorOf({ queue }: Repair, topology: Topology, from: Repair
   const running = queue.runningCopies().filter(({ item }) => isBelow(item.class, item.facts))
   const examples = running.slice(0, examplesMax).map(({ item }) => item.chunk)
   let count = running.length
-  for (const lot of queue.lots) {
-    if (!isBelow(lot.class, lot.facts)) continue
-    count += lot.size
-    remember(examples, lot)
+  for (const group of queue.groups) {
+    if (!isBelow(group.class, group.facts)) continue
+    count += group.size
+    remember(examples, group)
   }
   return { belowFloor: count, belowFloorExamples: examples }
 }
 
-function remember(examples: ChunkId[], lot: LotView<ChunkFacts>): void {
-  for (const chunk of lot.chunks()) {
+function remember(examples: ChunkId[], group: GroupView<ChunkFacts>): void {
+  for (const chunk of group.chunks()) {
     if (examples.length >= examplesMax) return
     examples.push(chunk)
   }

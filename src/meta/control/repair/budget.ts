@@ -10,7 +10,7 @@ import { Pacer } from '../../../core/repair/pacer.ts'
 import type { CopyPlan } from '../../../core/repair/slots.ts'
 import type { NodeId } from '../../../model/ids.ts'
 import type { RepairPreset } from '../../../model/states.ts'
-import type { Term } from '../runtime/leader-context.ts'
+import type { LeaderContext } from '../runtime/leader-context.ts'
 
 interface NodePace {
   readonly budget: NodeBudget
@@ -31,27 +31,27 @@ const namedMax = 5
 const copyBytesMin = 128 * 1024
 
 export class RepairBudget {
-  readonly #term: Term
+  readonly #context: LeaderContext
   readonly #nodes = new Map<NodeId, NodePace>()
   /** Nodes that were throttled at their last charge. Planning checks only these. */
-  readonly #shut = new Set<NodeId>()
+  readonly #throttled = new Set<NodeId>()
   readonly #all = new Pacer(Number.POSITIVE_INFINITY)
   #rules: BudgetRules = budgetRules.balanced
 
-  constructor(term: Term) {
-    this.#term = term
+  constructor(context: LeaderContext) {
+    this.#context = context
   }
 
   /** `rateMax` 0: no cap. */
   set(preset: RepairPreset, rateMax: number): void {
     this.#rules = budgetRules[preset]
-    this.#all.setRate(rateMax === 0 ? Number.POSITIVE_INFINITY : rateMax, this.#term.nowMs())
+    this.#all.setRate(rateMax === 0 ? Number.POSITIVE_INFINITY : rateMax, this.#context.nowMs())
   }
 
   /** Takes the client load from a heartbeat. Undefined if the node does not measure it. */
   heard(node: NodeId, clients: ClientLoad | undefined): void {
     if (clients === undefined) return
-    const nowMs = this.#term.nowMs()
+    const nowMs = this.#context.nowMs()
     const pace = this.#paceOf(node)
     pace.budget.sample({ ...clients, copiedBytes: pace.copiedBytes, elapsedMs: nowMs - pace.heardMs }, this.#rules)
     pace.pacer.setRate(pace.budget.rate, nowMs)
@@ -61,35 +61,35 @@ export class RepairBudget {
 
   lost(node: NodeId): void {
     this.#nodes.delete(node)
-    this.#shut.delete(node)
+    this.#throttled.delete(node)
   }
 
   /** True while the operator's cluster-wide cap is exhausted. */
   get capped(): boolean {
-    return !this.#all.isOpen(this.#term.nowMs())
+    return !this.#all.isOpen(this.#context.nowMs())
   }
 
   isFree(node: NodeId): boolean {
-    return this.#nodes.get(node)?.pacer.isOpen(this.#term.nowMs()) ?? true
+    return this.#nodes.get(node)?.pacer.isOpen(this.#context.nowMs()) ?? true
   }
 
   /** Nodes whose budget is exhausted. */
   get spent(): NodeId[] {
-    for (const node of this.#shut) if (this.isFree(node)) this.#shut.delete(node)
-    return [...this.#shut]
+    for (const node of this.#throttled) if (this.isFree(node)) this.#throttled.delete(node)
+    return [...this.#throttled]
   }
 
   /** When the next exhausted budget reopens. Undefined if none is exhausted. */
   get nextMs(): number | undefined {
-    const nowMs = this.#term.nowMs()
-    const shut = this.spent.flatMap((node) => this.#nodes.get(node)?.pacer ?? [])
-    if (!this.#all.isOpen(nowMs)) shut.push(this.#all)
-    return shut.length === 0 ? undefined : Math.min(...shut.map(({ openMs }) => openMs))
+    const nowMs = this.#context.nowMs()
+    const throttled = this.spent.flatMap((node) => this.#nodes.get(node)?.pacer ?? [])
+    if (!this.#all.isOpen(nowMs)) throttled.push(this.#all)
+    return throttled.length === 0 ? undefined : Math.min(...throttled.map(({ openMs }) => openMs))
   }
 
   /** Charges a copy to both nodes. `charged`: the estimate that was already charged for it. */
   charge({ source, target, urgent }: CopyPlan & { readonly urgent: boolean }, bytes: number, charged?: number): void {
-    const nowMs = this.#term.nowMs()
+    const nowMs = this.#context.nowMs()
     if (urgent) this.#all.overrun(bytes, nowMs)
     else this.#all.charge(bytes - (charged ?? 0), nowMs)
     const before = charged === undefined ? 0 : Math.max(copyBytesMin, charged)
@@ -99,23 +99,23 @@ export class RepairBudget {
       pace.copiedBytes += cost
       if (urgent) pace.pacer.overrun(before + cost, nowMs)
       else pace.pacer.charge(cost, nowMs)
-      if (!pace.pacer.isOpen(nowMs)) this.#shut.add(node)
+      if (!pace.pacer.isOpen(nowMs)) this.#throttled.add(node)
     }
   }
 
   view(): BudgetView {
-    const bound = [...this.#nodes].filter(([, { budget }]) => Number.isFinite(budget.rate))
-    const slowed = bound.filter(([, { budget }]) => budget.slowed).map(([node]) => node)
+    const limited = [...this.#nodes].filter(([, { budget }]) => Number.isFinite(budget.rate))
+    const slowed = limited.filter(([, { budget }]) => budget.slowed).map(([node]) => node)
     const cap = this.#all.rate
-    const sum = bound.reduce((total, [, { budget }]) => total + budget.rate, 0)
-    if (cap < (bound.length === 0 ? Number.POSITIVE_INFINITY : sum)) {
+    const sum = limited.reduce((total, [, { budget }]) => total + budget.rate, 0)
+    if (cap < (limited.length === 0 ? Number.POSITIVE_INFINITY : sum)) {
       return { bytesPerSecond: Math.round(cap), reason: 'set by an operator' }
     }
-    if (bound.length === 0) return { bytesPerSecond: 0, reason: 'no client traffic' }
+    if (limited.length === 0) return { bytesPerSecond: 0, reason: 'no client traffic' }
     const more = slowed.length > namedMax ? ` and ${slowed.length - namedMax} more` : ''
     const reason =
       slowed.length === 0
-        ? `client traffic on ${bound.length} nodes, latency is normal`
+        ? `client traffic on ${limited.length} nodes, latency is normal`
         : `client latency is elevated on ${slowed.slice(0, namedMax).join(', ')}${more}`
     return { bytesPerSecond: Math.round(sum), reason }
   }
@@ -124,7 +124,7 @@ export class RepairBudget {
     let pace = this.#nodes.get(node)
     if (pace === undefined) {
       const budget = new NodeBudget()
-      pace = { budget, pacer: new Pacer(budget.rate), heardMs: this.#term.nowMs(), copiedBytes: 0 }
+      pace = { budget, pacer: new Pacer(budget.rate), heardMs: this.#context.nowMs(), copiedBytes: 0 }
       this.#nodes.set(node, pace)
     }
     return pace

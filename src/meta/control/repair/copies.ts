@@ -4,19 +4,19 @@
  * Invariant: a new replica is valid only after `copied` or `repaired` commits with the acknowledged disk generation.
  */
 
-import { isHeld } from '../../../core/meta/replicas/chunks.ts'
+import { isReferenced } from '../../../core/meta/replicas/chunks.ts'
 import type { RepairItem } from '../../../core/repair/queue.ts'
 import { isStoreError } from '../../../model/errors.ts'
 import { type ChunkId, type DiskNumber, formatChunkId, type NodeId } from '../../../model/ids.ts'
-import type { Changes } from '../runtime/replica-changes.ts'
+import type { ReplicaChanges } from '../runtime/replica-changes.ts'
 import type { ChunkFacts } from './chunk-facts.ts'
-import { change, type Evidence } from '../verify/replica-verifier.ts'
+import { change, type ReplicaVerifier } from '../verify/replica-verifier.ts'
 import type { RepairBudget } from './budget.ts'
 import { coarse, type Plan } from './planner.ts'
 import type { Sessions } from '../nodes/sessions.ts'
-import type { Term } from '../runtime/leader-context.ts'
+import type { LeaderContext } from '../runtime/leader-context.ts'
 import type { Topology } from '../nodes/topology.ts'
-import { worthOf } from './redundancy.ts'
+import { redundancyOf } from './redundancy.ts'
 
 /** A chunk's failed copies since it became under-replicated. */
 export interface CopyFailures {
@@ -28,7 +28,7 @@ export interface CopyFailures {
 
 type CopyItem = Pick<RepairItem<ChunkFacts>, 'chunk' | 'class' | 'attempts'>
 
-/** `over`: the leader term ended, so the result is irrelevant. */
+/** `ended`: the leader term ended, so the result is irrelevant. */
 export type CopyOutcome =
   | { readonly kind: 'made'; readonly bytes: number }
   | { readonly kind: 'unneeded' }
@@ -41,8 +41,8 @@ type Landed = (bytes: number) => void
 export interface CopyParts {
   readonly topology: Topology
   readonly sessions: Sessions
-  readonly changes: Changes
-  readonly evidence: Evidence
+  readonly changes: ReplicaChanges
+  readonly verifier: ReplicaVerifier
   /** The disk that the balancer is moving the chunk off. */
   moving(chunk: ChunkId): DiskNumber | undefined
   /** A copy replaced one or all of the corrupt replicas on `disks`. `source` is 0 if unknown. */
@@ -61,13 +61,13 @@ const copyDeadlineMaxMs = 600_000
 const copyNotMade: readonly string[] = ['CORRUPT', 'CONFLICT', 'NOT_FOUND', 'NO_SPACE', 'DISK_FAILED']
 const replaceMax = 4096
 const failuresMax = 4096
-const lateMax = 3
+const timedOutMax = 3
 const backoffMs = 1000
 const backoffMaxMs = 30_000
 const lastCopyBackoffMaxMs = 5000
 
 export class RepairCopies {
-  readonly #term: Term
+  readonly #context: LeaderContext
   readonly #parts: CopyParts
   readonly #budget: RepairBudget
   readonly #running = new Set<string>()
@@ -75,8 +75,8 @@ export class RepairCopies {
   /** Recent failures, oldest first. */
   readonly #failures = new Map<ChunkId, CopyFailures>()
 
-  constructor(term: Term, parts: CopyParts, budget: RepairBudget) {
-    this.#term = term
+  constructor(context: LeaderContext, parts: CopyParts, budget: RepairBudget) {
+    this.#context = context
     this.#parts = parts
     this.#budget = budget
   }
@@ -101,7 +101,7 @@ export class RepairCopies {
       this.#replaceNext.delete(key)
       return bytes === undefined ? { kind: 'unneeded' } : { kind: 'made', bytes }
     } catch (error) {
-      return this.#term.over ? { kind: 'over' } : { kind: 'failed', retryMs: this.#failed(item, plan, error) }
+      return this.#context.ended ? { kind: 'over' } : { kind: 'failed', retryMs: this.#failed(item, plan, error) }
     } finally {
       this.#running.delete(key)
     }
@@ -116,14 +116,14 @@ export class RepairCopies {
   ): Promise<number | undefined> {
     const { chunk, attempts } = item
     const { topology, sessions, changes } = this.#parts
-    const record = await this.#term.queries.chunk(chunk)
-    if (record === undefined || !isHeld(record)) return undefined
+    const record = await this.#context.queries.chunk(chunk)
+    if (record === undefined || !isReferenced(record)) return undefined
     const stored = record.replicas.find((replica) => replica.disk === plan.targetDisk)?.state
     // The plan may be stale. Never overwrite a valid replica or one pending deletion.
     if (stored === 'current' || stored === 'deleting') return undefined
     // The chunk may have become healthy meanwhile.
     const facts = { wanted: record.copies, replicas: record.replicas, moving: this.#parts.moving(chunk) }
-    const { need } = worthOf(topology, facts)
+    const { need } = redundancyOf(topology, facts)
     if (need === 'none' || need === 'surplus') return undefined
     // Other copies of the same round may have been larger than estimated.
     if (item.class === 'misplaced' && topology.disks.get(plan.targetDisk)?.takesMoves === false) return undefined
@@ -136,10 +136,10 @@ export class RepairCopies {
     const copy = { disk: plan.targetDisk, chunk, length, root, sources, replace }
     const deadlineMs = Math.min(copyDeadlineMaxMs, copyDeadlineMs * 2 ** attempts)
     topology.copying(plan.targetDisk, length)
-    const done = await session.orders.give({ copy }, deadlineMs).finally(() => topology.copied(plan.targetDisk, length))
-    for (const disk of done.ids) if (plan.sourceDisks.includes(disk)) this.#parts.evidence.report(chunk, disk)
+    const done = await session.orders.send({ copy }, deadlineMs).finally(() => topology.copied(plan.targetDisk, length))
+    for (const disk of done.ids) if (plan.sourceDisks.includes(disk)) this.#parts.verifier.report(chunk, disk)
     // Cluster version 1 has no `repaired`.
-    const news = this.#term.version >= 2 ? 'repaired' : 'copied'
+    const news = this.#context.version >= 2 ? 'repaired' : 'copied'
     const counts = changes.gather([change(chunk, plan.targetDisk, done.generation, news, '')])
     // Commit at once: the chunk is at risk, or its next copy is planned only after this commit.
     if (item.class === 'last-copy' || item.class === 'at-risk') changes.flush()
@@ -152,8 +152,8 @@ export class RepairCopies {
     this.#parts.repaired(chunk, stored === 'corrupt' ? [plan.targetDisk] : corrupt, done.source)
     const from = topology.nodeOf(done.source)?.id
     const fields = { chunk: formatChunkId(chunk), disk: plan.targetDisk, node: plan.target, from }
-    if (replace) this.#term.log.info('corrupt replica replaced', fields)
-    else this.#term.log.debug('chunk copied', fields)
+    if (replace) this.#context.log.info('corrupt replica replaced', fields)
+    else this.#context.log.debug('chunk copied', fields)
     return length
   }
 
@@ -162,8 +162,8 @@ export class RepairCopies {
     const { chunk } = item
     const code = isStoreError(error) ? error.code : 'INTERNAL'
     const reason = error instanceof Error ? error.message : String(error)
-    this.#term.env.metrics.count('holdfast_repair_failures_total')
-    this.#term.log.warn('repair copy failed', {
+    this.#context.env.metrics.count('holdfast_repair_failures_total')
+    this.#context.log.warn('repair copy failed', {
       chunk: formatChunkId(chunk),
       disk: plan.targetDisk,
       from: plan.source,
@@ -175,17 +175,17 @@ export class RepairCopies {
     if (!copyNotMade.includes(code)) this.#parts.doubt(plan.targetDisk, chunk)
     if (code === 'NO_SPACE') this.#parts.topology.refused(plan.targetDisk)
     if (code === 'CORRUPT' || code === 'NOT_FOUND' || code === 'DATA_LOST') {
-      for (const disk of plan.sourceDisks) this.#parts.evidence.report(chunk, disk)
+      for (const disk of plan.sourceDisks) this.#parts.verifier.report(chunk, disk)
     }
     this.#noteFailure(chunk, `${code}: ${reason}`, code === 'TIMEOUT' ? [plan.target] : [])
     const capMs = item.class === 'last-copy' ? lastCopyBackoffMaxMs : backoffMaxMs
-    return coarse(this.#term.nowMs()) + Math.min(capMs, backoffMs * 2 ** Math.min(item.attempts, 10)) + backoffMs
+    return coarse(this.#context.nowMs()) + Math.min(capMs, backoffMs * 2 ** Math.min(item.attempts, 10)) + backoffMs
   }
 
-  #noteFailure(chunk: ChunkId, lastError: string, tooLate: readonly NodeId[]): void {
+  #noteFailure(chunk: ChunkId, lastError: string, timedOut: readonly NodeId[]): void {
     const known = this.#failures.get(chunk)
     const attempts = (known?.attempts ?? 0) + 1
-    const late = [...(known?.late ?? []), ...tooLate].slice(-lateMax)
+    const late = [...(known?.late ?? []), ...timedOut].slice(-timedOutMax)
     this.#failures.delete(chunk)
     this.#failures.set(chunk, { attempts, lastError, late })
     const oldest = this.#failures.keys().next().value

@@ -5,11 +5,11 @@
  * A chunk is discarded only if all its references are found in the trash, because objects can share chunks.
  */
 
-import { isHeld } from '../../../core/meta/replicas/chunks.ts'
+import { isReferenced } from '../../../core/meta/replicas/chunks.ts'
 import type { ChunkRecord } from '../../../core/meta/schema/records.ts'
 import type { ChunkId, CommitId } from '../../../model/ids.ts'
 import type { MetaQueries } from '../../state/queries.ts'
-import { Pump, type Term } from '../runtime/leader-context.ts'
+import { Worker, type LeaderContext } from '../runtime/leader-context.ts'
 
 interface Entry {
   readonly chunk: ChunkId
@@ -21,7 +21,7 @@ interface Entry {
 export async function discardedOf(queries: MetaQueries, entries: readonly Entry[]): Promise<Set<ChunkId>> {
   const trash = new Trash(queries)
   const isDiscarded = async ({ chunk, record }: Entry): Promise<boolean> => {
-    return record === undefined || !isHeld(record) || (!record.pinned && (await trash.hasAll(chunk, record)))
+    return record === undefined || !isReferenced(record) || (!record.pinned && (await trash.hasAll(chunk, record)))
   }
   const discarded = await Promise.all(entries.map(isDiscarded))
   return new Set(entries.flatMap(({ chunk }, i) => (discarded[i] ? [chunk] : [])))
@@ -96,26 +96,26 @@ interface RepairView {
  * While chunks are lost, rechecks the chunks of deleted objects. Their records stay unchanged during the grace period.
  */
 export class Discards {
-  readonly #term: Term
+  readonly #context: LeaderContext
   readonly #repair: RepairView
-  readonly #pump: Pump
+  readonly #worker: Worker
   readonly #manifests = new Set<string>()
 
-  constructor(term: Term, repair: RepairView) {
-    this.#term = term
+  constructor(context: LeaderContext, repair: RepairView) {
+    this.#context = context
     this.#repair = repair
-    this.#pump = new Pump(term, 'recheck the chunks of deleted objects', () => this.#look())
+    this.#worker = new Worker(context, 'recheck the chunks of deleted objects', () => this.#look())
   }
 
   /** The manifest went to the trash. */
   add(manifest: string): void {
     if (this.#repair.lost.size === 0 && this.#repair.isClear) return
     this.#manifests.add(manifest)
-    this.#pump.kick()
+    this.#worker.kick()
   }
 
   async #look(): Promise<void> {
-    const { queries } = this.#term
+    const { queries } = this.#context
     for (const id of this.#manifests) {
       this.#manifests.delete(id)
       const pages = (await queries.manifest(id))?.pages ?? 0

@@ -10,16 +10,16 @@
 
 import type { DiskChunkRecord } from '../../../core/meta/schema/records.ts'
 import type { ChunkId, DiskNumber } from '../../../model/ids.ts'
-import type { Reading } from '../runtime/stale-read-tracker.ts'
-import { Alarm, Pump, type Term } from '../runtime/leader-context.ts'
+import type { TrackedRead } from '../runtime/stale-read-tracker.ts'
+import { Alarm, Worker, type LeaderContext } from '../runtime/leader-context.ts'
 
 export interface DiskScanParts {
   /** Starts tracking the chunks that change while a page is read. */
-  reading(): Reading
-  /** Handles one entry. `overtaken`: the chunk changed during the read. */
-  look(disk: DiskNumber, chunk: ChunkId, record: DiskChunkRecord, overtaken: boolean): void
+  reading(): TrackedRead
+  /** Handles one entry. `isStale`: the chunk changed during the read. */
+  visit(disk: DiskNumber, chunk: ChunkId, record: DiskChunkRecord, isStale: boolean): void
   /** After each slice of a page. */
-  looked(): void
+  sliceDone(): void
   /** True if the queue has dropped entries since the last call. */
   overflowed(): boolean
   /** True when the queue has space for a rescan. */
@@ -35,37 +35,37 @@ const sliceMs = 2
 const stepEntries = 32
 const roomRetryMs = 1000
 /** A background scan pauses after each page for this multiple of the page's duration. */
-const calmPauses = 3
+const backgroundPauses = 3
 
 export class DiskScan {
-  readonly #term: Term
+  readonly #context: LeaderContext
   readonly #parts: DiskScanParts
   readonly #urgent = new Set<DiskNumber>()
-  readonly #calm = new Set<DiskNumber>()
+  readonly #background = new Set<DiskNumber>()
   readonly #again = new Set<DiskNumber>()
-  readonly #pump: Pump
+  readonly #worker: Worker
   readonly #alarm: Alarm
   #done = false
-  #walking = false
+  #scanning = false
 
-  constructor(term: Term, parts: DiskScanParts) {
-    this.#term = term
+  constructor(context: LeaderContext, parts: DiskScanParts) {
+    this.#context = context
     this.#parts = parts
-    this.#pump = new Pump(term, 'scan the chunks of a disk', () => this.#pass())
-    this.#alarm = new Alarm(term, () => this.#retry())
+    this.#worker = new Worker(context, 'scan the chunks of a disk', () => this.#pass())
+    this.#alarm = new Alarm(context, () => this.#retry())
   }
 
   /** True once all requested scans have finished. */
   get complete(): boolean {
-    return this.#done && !this.#walking && this.#urgent.size + this.#calm.size + this.#again.size === 0
+    return this.#done && !this.#scanning && this.#urgent.size + this.#background.size + this.#again.size === 0
   }
 
   add(disk: DiskNumber, urgent: boolean): void {
     if (urgent) {
-      this.#calm.delete(disk)
+      this.#background.delete(disk)
       this.#urgent.add(disk)
-    } else if (!this.#urgent.has(disk)) this.#calm.add(disk)
-    this.#pump.kick()
+    } else if (!this.#urgent.has(disk)) this.#background.add(disk)
+    this.#worker.kick()
   }
 
   /** A chunk on these disks did not fit the queue. Schedules a rescan of one of them, a `preferred` one if possible. */
@@ -74,26 +74,26 @@ export class DiskScan {
     const disk = disks.find(preferred) ?? disks[0]
     if (disk === undefined) return
     this.#again.add(disk)
-    this.#alarm.setEarlier(this.#term.nowMs() + roomRetryMs)
+    this.#alarm.setEarlier(this.#context.nowMs() + roomRetryMs)
   }
 
   async #pass(): Promise<void> {
     for (;;) {
-      await this.#walkUrgent()
-      const disk = this.#calm.values().next().value
+      await this.#scanUrgent()
+      const disk = this.#background.values().next().value
       if (disk === undefined) break
-      this.#calm.delete(disk)
-      await this.#walk(disk, false).catch((error: unknown) => this.#keep(this.#calm, disk, error))
+      this.#background.delete(disk)
+      await this.#scan(disk, false).catch((error: unknown) => this.#keep(this.#background, disk, error))
     }
-    this.#walking = false
+    this.#scanning = false
     this.#done = true
-    if (this.#again.size > 0) this.#alarm.setEarlier(this.#term.nowMs() + roomRetryMs)
+    if (this.#again.size > 0) this.#alarm.setEarlier(this.#context.nowMs() + roomRetryMs)
   }
 
-  async #walkUrgent(): Promise<void> {
+  async #scanUrgent(): Promise<void> {
     for (const disk of this.#urgent) {
       this.#urgent.delete(disk)
-      await this.#walk(disk, true).catch((error: unknown) => this.#keep(this.#urgent, disk, error))
+      await this.#scan(disk, true).catch((error: unknown) => this.#keep(this.#urgent, disk, error))
     }
   }
 
@@ -103,12 +103,12 @@ export class DiskScan {
     throw error
   }
 
-  async #walk(disk: DiskNumber, urgent: boolean): Promise<void> {
+  async #scan(disk: DiskNumber, urgent: boolean): Promise<void> {
     let from = 0
     let limit = pageEntries
     for (;;) {
-      this.#walking = true
-      const startedMs = this.#term.nowMs()
+      this.#scanning = true
+      const startedMs = this.#context.nowMs()
       const next = await this.#page(disk, from, limit)
       if (next === undefined) break
       from = next
@@ -116,9 +116,9 @@ export class DiskScan {
         limit = Math.min(2 * limit, pageEntriesMax)
         continue
       }
-      const tookMs = this.#term.nowMs() - startedMs
-      if (tookMs > 0) await this.#term.sleep(tookMs * calmPauses)
-      await this.#walkUrgent()
+      const tookMs = this.#context.nowMs() - startedMs
+      if (tookMs > 0) await this.#context.sleep(tookMs * backgroundPauses)
+      await this.#scanUrgent()
     }
     if (this.#parts.overflowed()) this.#again.add(disk)
   }
@@ -128,19 +128,19 @@ export class DiskScan {
     const reading = this.#parts.reading()
     let last = from
     let seen = 0
-    let untilMs = this.#term.nowMs() + sliceMs
+    let untilMs = this.#context.nowMs() + sliceMs
     try {
-      for await (const { chunk, record } of this.#term.queries.walkDisk(disk, from, limit)) {
-        if (seen > 0 && seen % stepEntries === 0 && (seen % sliceEntries === 0 || this.#term.nowMs() >= untilMs)) {
-          this.#parts.looked()
-          await this.#term.sleep(0)
-          untilMs = this.#term.nowMs() + sliceMs
+      for await (const { chunk, record } of this.#context.queries.scanDisk(disk, from, limit)) {
+        if (seen > 0 && seen % stepEntries === 0 && (seen % sliceEntries === 0 || this.#context.nowMs() >= untilMs)) {
+          this.#parts.sliceDone()
+          await this.#context.sleep(0)
+          untilMs = this.#context.nowMs() + sliceMs
         }
-        this.#parts.look(disk, chunk, record, reading.overtaken(chunk))
+        this.#parts.visit(disk, chunk, record, reading.isStale(chunk))
         last = chunk
         seen++
       }
-      if (seen > 0) this.#parts.looked()
+      if (seen > 0) this.#parts.sliceDone()
       return seen < limit ? undefined : last + 1
     } finally {
       reading.end()
@@ -149,11 +149,11 @@ export class DiskScan {
 
   #retry(): void {
     if (!this.#parts.room()) {
-      this.#alarm.setEarlier(this.#term.nowMs() + roomRetryMs)
+      this.#alarm.setEarlier(this.#context.nowMs() + roomRetryMs)
       return
     }
-    for (const disk of this.#again) this.#calm.add(disk)
+    for (const disk of this.#again) this.#background.add(disk)
     this.#again.clear()
-    this.#pump.kick()
+    this.#worker.kick()
   }
 }

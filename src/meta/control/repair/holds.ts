@@ -9,7 +9,7 @@ import { repairDefault, type RepairRecord } from '../../../core/meta/schema/reco
 import { stormOf } from '../../../core/repair/storm.ts'
 import { type RepairClass, repairClasses, type RepairHold } from '../../../model/states.ts'
 import type { Sessions } from '../nodes/sessions.ts'
-import { Alarm, Pump, type Term } from '../runtime/leader-context.ts'
+import { Alarm, Worker, type LeaderContext } from '../runtime/leader-context.ts'
 import type { Topology } from '../nodes/topology.ts'
 
 export interface ActiveHold {
@@ -38,24 +38,24 @@ export function concernsClass({ from }: ActiveHold, need: RepairClass): boolean 
 export class RepairHolds {
   /** The operator's settings. */
   settings: RepairRecord = repairDefault
-  readonly #term: Term
+  readonly #context: LeaderContext
   readonly #topology: Topology
   readonly #sessions: Sessions
   readonly #changed: () => void
   readonly #alarm: Alarm
-  readonly #reload: Pump
+  readonly #reload: Worker
   #safeUntilMs: number
   #active: readonly ActiveHold[] = []
 
   /** `changed` is called when the held classes or the settings change. */
-  constructor(term: Term, topology: Topology, sessions: Sessions, changed: () => void) {
-    this.#term = term
+  constructor(context: LeaderContext, topology: Topology, sessions: Sessions, changed: () => void) {
+    this.#context = context
     this.#topology = topology
     this.#sessions = sessions
     this.#changed = changed
-    this.#safeUntilMs = term.nowMs() + safeMs
-    this.#alarm = new Alarm(term, () => this.update())
-    this.#reload = new Pump(term, 'read the settings of repair', () => this.load())
+    this.#safeUntilMs = context.nowMs() + safeMs
+    this.#alarm = new Alarm(context, () => this.update())
+    this.#reload = new Worker(context, 'read the settings of repair', () => this.load())
   }
 
   get active(): readonly ActiveHold[] {
@@ -68,7 +68,7 @@ export class RepairHolds {
   }
 
   async load(): Promise<void> {
-    this.settings = (await this.#term.queries.repair()) ?? repairDefault
+    this.settings = (await this.#context.queries.repair()) ?? repairDefault
     this.update()
     this.#changed()
   }
@@ -81,22 +81,22 @@ export class RepairHolds {
   update(): void {
     const before = this.from
     const known = new Set(this.#active.map(({ hold }) => hold))
-    this.#active = [this.#safeMode(), this.stormAt(this.#term.nowMs()), this.#pause()].filter(
+    this.#active = [this.#safeMode(), this.stormAt(this.#context.nowMs()), this.#pause()].filter(
       (hold) => hold !== undefined,
     )
     for (const { hold, from, reason } of this.#active) {
       if (known.delete(hold)) continue
       // Only a storm is a warning: a pause is intentional, and safe mode lasts seconds.
-      if (hold === 'storm') this.#term.log.warn('repair is held by a storm', { from, reason })
-      else this.#term.log.info('repair is held', { hold, from, reason })
+      if (hold === 'storm') this.#context.log.warn('repair is held by a storm', { from, reason })
+      else this.#context.log.info('repair is held', { hold, from, reason })
     }
-    for (const hold of known) this.#term.log.info('repair is no longer held', { hold })
+    for (const hold of known) this.#context.log.info('repair is no longer held', { hold })
     this.#alarm.set(this.#active.length === 0 ? undefined : Math.min(...this.#active.map(({ untilMs }) => untilMs)))
     if (this.from !== before) this.#changed()
   }
 
   #safeMode(): ActiveHold | undefined {
-    if (this.#safeUntilMs <= this.#term.nowMs()) return undefined
+    if (this.#safeUntilMs <= this.#context.nowMs()) return undefined
     let expected = 0
     let present = 0
     for (const { number, record } of this.#topology.disks.values()) {
@@ -114,27 +114,27 @@ export class RepairHolds {
 
   /** The storm brake at `atMs`, assuming that no node returns. A node counts as down once its maintenance ends. */
   stormAt(atMs: number): ActiveHold | undefined {
-    const { stormMs } = this.#term.config.repair
+    const { stormMs } = this.#context.config.repair
     if (stormMs === 0) return undefined
     const nodes = [...this.#topology.nodes.values()]
       .filter(({ record }) => record.mode !== 'decommissioned')
       .map(({ id, record }) => {
-        const isExpected = record.mode === 'maintenance' && this.#term.fromWallMs(record.maintenanceUntilMs) > atMs
+        const isExpected = record.mode === 'maintenance' && this.#context.fromWallMs(record.maintenanceUntilMs) > atMs
         const gone = record.health === 'down' && !isExpected
         return { id, zone: record.zone, downMs: gone ? record.sinceMs : undefined }
       })
-    const storm = stormOf(nodes, this.settings.resumedMs, stormMs, this.#term.toWallMs(atMs))
+    const storm = stormOf(nodes, this.settings.resumedMs, stormMs, this.#context.toWallMs(atMs))
     if (storm === undefined) return undefined
-    return { hold: 'storm', from: 'degraded', untilMs: this.#term.fromWallMs(storm.untilMs), reason: storm.reason }
+    return { hold: 'storm', from: 'degraded', untilMs: this.#context.fromWallMs(storm.untilMs), reason: storm.reason }
   }
 
   #pause(): ActiveHold | undefined {
     const { pausedUntilMs, pausedAll } = this.settings
-    if (pausedUntilMs <= this.#term.env.clock.wallMs()) return undefined
+    if (pausedUntilMs <= this.#context.env.clock.wallMs()) return undefined
     const from = pausedFrom(pausedAll)
     const reason = pausedAll
       ? 'an operator paused all repair'
       : 'an operator paused repair, except for chunks with one replica left'
-    return { hold: 'paused', from, untilMs: this.#term.fromWallMs(pausedUntilMs), reason }
+    return { hold: 'paused', from, untilMs: this.#context.fromWallMs(pausedUntilMs), reason }
   }
 }

@@ -10,7 +10,7 @@ import { lostCountedMax } from '../../../model/lost.ts'
 
 /** Tells whether a disk's index is known to be damaged. */
 export interface IndexLookup {
-  restartMends(disk: DiskNumber): boolean
+  restartRepairs(disk: DiskNumber): boolean
 }
 
 /**
@@ -19,7 +19,7 @@ export interface IndexLookup {
  */
 export function mayReturn(replicas: readonly ReplicaRecord[], disks: IndexLookup): boolean {
   return replicas.some(({ disk, state }) => {
-    if (state === 'corrupt') return disks.restartMends(disk)
+    if (state === 'corrupt') return disks.restartRepairs(disk)
     return state === 'current' || state === 'deleting'
   })
 }
@@ -27,14 +27,14 @@ export function mayReturn(replicas: readonly ReplicaRecord[], disks: IndexLookup
 export class LostChunks {
   readonly #chunks = new Set<ChunkId>()
   /** The subset with no intact replica on any disk. */
-  readonly #ruined = new Set<ChunkId>()
+  readonly #unrecoverable = new Set<ChunkId>()
   readonly #max: number
-  readonly #lookAgain: () => void
+  readonly #rescan: () => void
   #leftOut = false
 
-  /** `lookAgain` is called when there is space for the omitted chunks. */
-  constructor(lookAgain: () => void, max = lostCountedMax) {
-    this.#lookAgain = lookAgain
+  /** `rescan` is called when there is space for the omitted chunks. */
+  constructor(rescan: () => void, max = lostCountedMax) {
+    this.#rescan = rescan
     this.#max = max
   }
 
@@ -43,7 +43,7 @@ export class LostChunks {
   }
 
   get ruined(): number {
-    return this.#ruined.size
+    return this.#unrecoverable.size
   }
 
   get isFull(): boolean {
@@ -63,15 +63,15 @@ export class LostChunks {
       return false
     }
     this.#chunks.add(chunk)
-    if (returns) this.#ruined.delete(chunk)
-    else this.#ruined.add(chunk)
+    if (returns) this.#unrecoverable.delete(chunk)
+    else this.#unrecoverable.add(chunk)
     return !known
   }
 
   delete(chunk: ChunkId): void {
-    this.#ruined.delete(chunk)
+    this.#unrecoverable.delete(chunk)
     if (!this.#chunks.delete(chunk) || !this.#leftOut || this.#chunks.size > this.#max / 2) return
     this.#leftOut = false
-    this.#lookAgain()
+    this.#rescan()
   }
 }

@@ -4,7 +4,7 @@ import { Ring } from '../../../base/ring.ts'
 import type { RepairQueue } from '../../../core/repair/queue.ts'
 import { repairClasses } from '../../../model/states.ts'
 import { limits } from '../../../model/limits.ts'
-import type { Term } from '../runtime/leader-context.ts'
+import type { LeaderContext } from '../runtime/leader-context.ts'
 
 type AnyQueue = Pick<RepairQueue<never, unknown>, 'count' | 'running' | 'size'>
 
@@ -18,7 +18,7 @@ export class RepairMeter {
   repairedBytes = 0
   /** Recent bytes per second, excluding the idle time before. 0 until the first copy. */
   pace = 0
-  readonly #term: Term
+  readonly #context: LeaderContext
   readonly #samples = new Ring<{ atMs: number; bytes: number }>(samplesMax)
   #windowBytes = 0
   /** When copying resumed after at least 10 s idle. */
@@ -27,8 +27,8 @@ export class RepairMeter {
   #sinceMs: number | undefined
   #before = { chunks: 0, bytes: 0 }
 
-  constructor(term: Term) {
-    this.#term = term
+  constructor(context: LeaderContext) {
+    this.#context = context
   }
 
   /** Mean size of the repaired chunks. */
@@ -45,21 +45,21 @@ export class RepairMeter {
   /** `count` copies were started. */
   started(queue: AnyQueue, count: number): void {
     this.#expire()
-    if (this.#samples.length === 0 && queue.running === count) this.#workingSinceMs = this.#term.nowMs()
+    if (this.#samples.length === 0 && queue.running === count) this.#workingSinceMs = this.#context.nowMs()
     if (this.#sinceMs !== undefined) return
-    this.#sinceMs = this.#term.nowMs()
+    this.#sinceMs = this.#context.nowMs()
     this.#before = { chunks: this.repaired, bytes: this.repairedBytes }
     const counts = Object.fromEntries(repairClasses.map((name) => [name, queue.count(name)]))
-    this.#term.log.info('repair started', counts)
+    this.#context.log.info('repair started', counts)
   }
 
   /** A copy reached its target. */
   landed(bytes: number): void {
     this.#expire()
     if (this.#samples.full) this.#windowBytes -= this.#samples.shift()?.bytes ?? 0
-    this.#samples.push({ atMs: this.#term.nowMs(), bytes })
+    this.#samples.push({ atMs: this.#context.nowMs(), bytes })
     this.#windowBytes += bytes
-    const workedMs = Math.max(workedMinMs, this.#term.nowMs() - this.#workingSinceMs)
+    const workedMs = Math.max(workedMinMs, this.#context.nowMs() - this.#workingSinceMs)
     this.pace = (this.#windowBytes * 1000) / Math.min(workedMs, this.#spanMs)
   }
 
@@ -67,17 +67,17 @@ export class RepairMeter {
   copied(bytes: number): void {
     this.repaired++
     this.repairedBytes += bytes
-    this.#term.env.metrics.count('holdfast_repair_chunks_total')
-    this.#term.env.metrics.count('holdfast_repair_bytes_total', bytes)
+    this.#context.env.metrics.count('holdfast_repair_chunks_total')
+    this.#context.env.metrics.count('holdfast_repair_bytes_total', bytes)
   }
 
   /** Called when the queue changed. */
   settled(queue: AnyQueue): void {
     if (this.#sinceMs === undefined || queue.running > 0 || queue.size > 0) return
-    this.#term.log.info('repair finished', {
+    this.#context.log.info('repair finished', {
       chunks: this.repaired - this.#before.chunks,
       bytes: this.repairedBytes - this.#before.bytes,
-      tookMs: Math.round(this.#term.nowMs() - this.#sinceMs),
+      tookMs: Math.round(this.#context.nowMs() - this.#sinceMs),
     })
     this.#sinceMs = undefined
   }
@@ -85,18 +85,18 @@ export class RepairMeter {
   /** Mean rate over the last 10 s, or since copying resumed, but over at least one second. */
   bytesPerSecond(): number {
     this.#expire()
-    const workedMs = Math.max(1000, this.#term.nowMs() - this.#workingSinceMs)
+    const workedMs = Math.max(1000, this.#context.nowMs() - this.#workingSinceMs)
     return Math.round((this.#windowBytes * 1000) / Math.min(workedMs, this.#spanMs))
   }
 
   /** The time that the samples cover. Shorter than the window if the ring overflowed. */
   get #spanMs(): number {
     const first = this.#samples.full ? this.#samples.peek() : undefined
-    return first === undefined ? windowMs : Math.max(workedMinMs, this.#term.nowMs() - first.atMs)
+    return first === undefined ? windowMs : Math.max(workedMinMs, this.#context.nowMs() - first.atMs)
   }
 
   #expire(): void {
-    const beforeMs = this.#term.nowMs() - windowMs
+    const beforeMs = this.#context.nowMs() - windowMs
     for (;;) {
       const first = this.#samples.peek()
       if (first === undefined || first.atMs >= beforeMs) return

@@ -13,9 +13,9 @@ import type { ParkReason, RepairClass } from '../../../model/states.ts'
 import type { ChunkFacts } from './chunk-facts.ts'
 import type { RepairBudget } from './budget.ts'
 import type { Sessions } from '../nodes/sessions.ts'
-import type { Term } from '../runtime/leader-context.ts'
+import type { LeaderContext } from '../runtime/leader-context.ts'
 import type { Topology } from '../nodes/topology.ts'
-import { type Worth, worthOf } from './redundancy.ts'
+import { type Redundancy, redundancyOf } from './redundancy.ts'
 
 export interface Plan extends CopyPlan {
   /** Bypasses the rate limit. */
@@ -25,7 +25,7 @@ export interface Plan extends CopyPlan {
   readonly sourceDisks: readonly DiskNumber[]
 }
 
-interface Judgement extends Worth {
+interface Classification extends Redundancy {
   readonly class: RepairClass
   readonly readyMs: number
 }
@@ -43,7 +43,7 @@ export interface PlannerParts {
   takesMoved(disk: DiskNumber): boolean
 }
 
-type Source = Pick<CountedCopy, 'disk' | 'firm'>
+type Source = Pick<CountedCopy, 'disk' | 'healthy'>
 type Target = DiskNumber | { readonly reason: ParkReason; readonly alone?: boolean }
 
 /** Ages are rounded to this, so that chunks that lost a replica together share a repair group. */
@@ -58,10 +58,10 @@ export function kindOf({ wanted, replicas, moving = 0 }: ChunkFacts): string {
 }
 
 export class Planner {
-  readonly #term: Term
+  readonly #context: LeaderContext
   readonly #parts: PlannerParts
   readonly #budget: RepairBudget
-  readonly #lateFor: (chunk: ChunkId) => readonly NodeId[]
+  readonly #timedOutFor: (chunk: ChunkId) => readonly NodeId[]
   /** When each node went down. Converted once, because the offset between the two clocks jitters. */
   readonly #down = new Map<NodeId, { readonly wallMs: number; readonly sinceMs: number }>()
   /** Nodes with no budget left, and nodes with no free space. Cached for one round. */
@@ -70,12 +70,17 @@ export class Planner {
   /** Disks whose remaining space is reserved for client writes and urgent copies. */
   #kept: readonly DiskNumber[] | undefined
 
-  /** `lateFor`: the target nodes that timed out for the chunk. */
-  constructor(term: Term, parts: PlannerParts, budget: RepairBudget, lateFor: (chunk: ChunkId) => readonly NodeId[]) {
-    this.#term = term
+  /** `timedOutFor`: the target nodes that timed out for the chunk. */
+  constructor(
+    context: LeaderContext,
+    parts: PlannerParts,
+    budget: RepairBudget,
+    timedOutFor: (chunk: ChunkId) => readonly NodeId[],
+  ) {
+    this.#context = context
     this.#parts = parts
     this.#budget = budget
-    this.#lateFor = lateFor
+    this.#timedOutFor = timedOutFor
   }
 
   /** Called before a round of plans. */
@@ -90,19 +95,19 @@ export class Planner {
    * more replicas are unavailable than are lacking, only the most recent ones count.
    */
   since({ wanted, replicas }: ChunkFacts, counted: readonly CountedCopy[]): number {
-    const nowMs = coarse(this.#term.nowMs())
+    const nowMs = coarse(this.#context.nowMs())
     const away = this.#parts.topology.returnable(replicas)
-    const went = away.map((disk) => this.#wentMs(disk, nowMs)).sort((a, b) => b - a)
+    const went = away.map((disk) => this.#downSinceMs(disk, nowMs)).sort((a, b) => b - a)
     return went[Math.min(went.length, wanted - counted.length) - 1] ?? nowMs
   }
 
-  #wentMs(disk: DiskNumber, nowMs: number): number {
+  #downSinceMs(disk: DiskNumber, nowMs: number): number {
     const node = this.#parts.topology.nodeOf(disk)
     if (node?.record.health !== 'down') return nowMs
     const wallMs = node.record.sinceMs
     let known = this.#down.get(node.id)
     if (known?.wallMs !== wallMs) {
-      known = { wallMs, sinceMs: this.#term.fromWallMs(wallMs) }
+      known = { wallMs, sinceMs: this.#context.fromWallMs(wallMs) }
       this.#down.set(node.id, known)
     }
     return Math.min(nowMs, known.sinceMs)
@@ -111,11 +116,11 @@ export class Planner {
   readyMs(need: RepairClass, facts: ChunkFacts, counted: readonly CountedCopy[], sinceMs: number): number {
     const { topology, settledMs, awaitedMs } = this.#parts
     const returnable = topology.returnable(facts.replicas)
-    let readyMs = sinceMs + waitMs(need, facts.wanted, counted, returnable.length, this.#term.config.repair)
+    let readyMs = sinceMs + waitMs(need, facts.wanted, counted, returnable.length, this.#context.config.repair)
     // Even a last replica waits while a node or the whole cluster restarts.
     for (const disk of returnable) {
       const { stoppedMs } = topology.nodeOf(disk) ?? {}
-      if (stoppedMs !== undefined) readyMs = Math.max(readyMs, stoppedMs + this.#term.config.health.downMs)
+      if (stoppedMs !== undefined) readyMs = Math.max(readyMs, stoppedMs + this.#context.config.health.downMs)
       readyMs = Math.max(readyMs, awaitedMs(this.#node(disk)))
     }
     const expected = topology.expected(facts.replicas)
@@ -124,7 +129,7 @@ export class Planner {
     const isDrained = counted.some((copy) => copy.leaving && copy.disk !== facts.moving)
     if (need !== 'last-copy' && !isDrained && waitsForReturn(facts.wanted, counted, expected.copies)) {
       // Rounded, so that clock jitter does not split up the chunks that wait for the same node.
-      readyMs = Math.max(readyMs, coarse(this.#term.fromWallMs(expected.untilMs)) + ageMs)
+      readyMs = Math.max(readyMs, coarse(this.#context.fromWallMs(expected.untilMs)) + ageMs)
     }
     for (const replica of facts.replicas) {
       if (replica.state === 'current') readyMs = Math.max(readyMs, settledMs(replica.disk, need))
@@ -133,21 +138,21 @@ export class Planner {
   }
 
   /** The group's current class and start time. Undefined if no copy is needed. */
-  judge({ facts, sinceMs }: Pick<RepairItem<ChunkFacts>, 'facts' | 'sinceMs'>): Judgement | undefined {
-    const worth = worthOf(this.#parts.topology, facts)
-    const { need, counted } = worth
+  classify({ facts, sinceMs }: Pick<RepairItem<ChunkFacts>, 'facts' | 'sinceMs'>): Classification | undefined {
+    const redundancy = redundancyOf(this.#parts.topology, facts)
+    const { need, counted } = redundancy
     if (need === 'none' || need === 'lost' || need === 'surplus') return undefined
-    return { ...worth, class: need, readyMs: this.readyMs(need, facts, counted, sinceMs) }
+    return { ...redundancy, class: need, readyMs: this.readyMs(need, facts, counted, sinceMs) }
   }
 
   plan(item: RepairItem<ChunkFacts>, slots: SlotView): PlanAnswer<Plan> {
-    const now = this.judge(item)
+    const now = this.classify(item)
     if (now === undefined) return { kind: 'drop' }
     const { class: need, readyMs, counted, spared } = now
-    if (need !== item.class || readyMs > this.#term.nowMs()) return { kind: 'again', class: need, readyMs }
+    if (need !== item.class || readyMs > this.#context.nowMs()) return { kind: 'again', class: need, readyMs }
     const urgent = need === 'last-copy'
     if (!urgent && this.#budget.capped) return { kind: 'park', reason: 'budget' }
-    const copies = counted.length > 0 ? counted : withBad(spared, item.facts.replicas)
+    const copies = counted.length > 0 ? counted : salvageSources(spared, item.facts.replicas)
     const sources = this.#sources(item.chunk, copies, slots, urgent)
     if (typeof sources === 'string') return { kind: 'park', reason: sources }
     const target = this.#targetFor(item, counted, slots, urgent)
@@ -169,18 +174,18 @@ export class Planner {
   ): [DiskNumber, ...DiskNumber[]] | ParkReason {
     const reachable = copies.filter((copy) => this.#parts.sessions.ofDisk(copy.disk) !== undefined)
     if (reachable.length === 0) return 'source-away'
-    const firmFirst = reachable.sort((a, b) => Number(b.firm) - Number(a.firm) || a.disk - b.disk)
-    const best = firmFirst.filter((copy) => copy.firm === firmFirst[0]?.firm)
+    const healthyFirst = reachable.sort((a, b) => Number(b.healthy) - Number(a.healthy) || a.disk - b.disk)
+    const best = healthyFirst.filter((copy) => copy.healthy === healthyFirst[0]?.healthy)
     const free = best.filter((copy) => slots.sourceFree(this.#node(copy.disk)))
     const turn = urgent ? free : free.filter((copy) => this.#budget.isFree(this.#node(copy.disk)))
     const first = turn[chunk % Math.max(1, turn.length)]
     if (first === undefined) return free.length === 0 ? 'source-busy' : 'budget'
-    return [first.disk, ...firmFirst.map((copy) => copy.disk).filter((disk) => disk !== first.disk)]
+    return [first.disk, ...healthyFirst.map((copy) => copy.disk).filter((disk) => disk !== first.disk)]
   }
 
   /** A node that timed out for this chunk is used again only if no other node can take it, even later. */
   #targetFor(item: RepairItem<ChunkFacts>, counted: readonly CountedCopy[], slots: SlotView, urgent: boolean): Target {
-    const late = this.#lateFor(item.chunk)
+    const late = this.#timedOutFor(item.chunk)
     const target = this.#target(item, counted, slots, urgent, late)
     if (late.length === 0 || typeof target === 'number') return target
     const isBusy = target.reason === 'target-busy' || target.reason === 'budget'
@@ -275,7 +280,7 @@ export class Planner {
   #choose(staying: readonly CountedCopy[], moves: boolean, exclude: readonly DiskNumber[]): DiskNumber | undefined {
     const { placement } = this.#parts.topology
     const have = staying.map((copy) => copy.disk)
-    const disk = placement.choose({ copies: 1, exclude, have }, () => this.#term.env.entropy.unit())[0]
+    const disk = placement.choose({ copies: 1, exclude, have }, () => this.#context.env.entropy.unit())[0]
     if (disk === undefined || !moves) return disk
     return has(staying, placement.zoneOf(disk)) ? undefined : disk
   }
@@ -312,9 +317,9 @@ export class Planner {
 }
 
 /** Sources of last resort. Replicas pending deletion are usually intact; corrupt ones allow block salvage. */
-function withBad(spared: readonly DiskNumber[], replicas: readonly ReplicaRecord[]): Source[] {
+function salvageSources(spared: readonly DiskNumber[], replicas: readonly ReplicaRecord[]): Source[] {
   const bad = replicas.filter(({ state }) => state === 'corrupt')
-  return [...spared.map((disk) => ({ disk, firm: true })), ...bad.map(({ disk }) => ({ disk, firm: false }))]
+  return [...spared.map((disk) => ({ disk, healthy: true })), ...bad.map(({ disk }) => ({ disk, healthy: false }))]
 }
 
 function has(copies: readonly CountedCopy[], zone: ZoneId | undefined): boolean {

@@ -11,18 +11,18 @@ import type { DiskNumber } from '../../../model/ids.ts'
 import type { ChunkFacts } from './chunk-facts.ts'
 import { isSingleZone } from './single-zone.ts'
 import type { Topology } from '../nodes/topology.ts'
-import { isAway } from '../nodes/views.ts'
+import { isUnavailable } from '../nodes/views.ts'
 
-export interface Worth {
+export interface Redundancy {
   readonly need: RepairNeed
   readonly counted: readonly CountedCopy[]
   /** Disks with replicas pending deletion. Empty unless the chunk has no valid replica. */
   readonly spared: readonly DiskNumber[]
 }
 
-export function worthOf(topology: Topology, { wanted, replicas, moving }: ChunkFacts): Worth {
+export function redundancyOf(topology: Topology, { wanted, replicas, moving }: ChunkFacts): Redundancy {
   const counted = topology.counted(replicas, moving)
-  const spared = counted.length > 0 ? [] : givenUpOn(topology, replicas)
+  const spared = counted.length > 0 ? [] : pendingDeletionOn(topology, replicas)
   const need = classify(wanted, counted, topology.zones, spared.length > 0)
   return { need: need === 'none' && isSingleZone(topology, wanted, counted) ? 'misplaced' : need, counted, spared }
 }
@@ -31,9 +31,14 @@ export function worthOf(topology: Topology, { wanted, replicas, moving }: ChunkF
  * Available disks with a replica pending deletion. Skips disks with corruption, since corrupt replicas get that state
  * too.
  */
-function givenUpOn({ disks, nodes, rotten }: Topology, replicas: readonly ReplicaRecord[]): DiskNumber[] {
+function pendingDeletionOn(
+  { disks, nodes, disksWithCorruption: rotten }: Topology,
+  replicas: readonly ReplicaRecord[],
+): DiskNumber[] {
   return replicas.flatMap(({ disk, state }) => {
     const record = state === 'deleting' ? disks.get(disk)?.record : undefined
-    return record?.reconciled === true && !rotten.has(disk) && !isAway(record, nodes.get(record.node)) ? [disk] : []
+    return record?.reconciled === true && !rotten.has(disk) && !isUnavailable(record, nodes.get(record.node))
+      ? [disk]
+      : []
   })
 }

@@ -6,27 +6,27 @@
  */
 
 import { IndexedHeap } from '../../../base/heap.ts'
-import { isHeld } from '../../../core/meta/replicas/chunks.ts'
+import { isReferenced } from '../../../core/meta/replicas/chunks.ts'
 import type { ChunkRecord, ReplicaRecord } from '../../../core/meta/schema/records.ts'
 import { type PlanAnswer, type RepairItem, RepairQueue } from '../../../core/repair/queue.ts'
 import type { SlotView } from '../../../core/repair/slots.ts'
 import { type ChunkId, type DiskNumber, formatChunkId, type NodeId } from '../../../model/ids.ts'
-import { type ParkReason, type RepairClass, repairClasses, shortClasses } from '../../../model/states.ts'
+import { type ParkReason, type RepairClass, repairClasses, underReplicatedClasses } from '../../../model/states.ts'
 import type { ChunkFacts } from './chunk-facts.ts'
 import { discardedOf } from './discarded.ts'
 import { copyingMs } from '../verify/replica-verifier.ts'
 import { LastCopyBytes } from '../status/last-copy-bytes.ts'
-import { LeastWanted } from '../status/min-replication.ts'
+import { MinReplicationFactor } from '../status/min-replication.ts'
 import { LostChunks, mayReturn } from './lost-chunks.ts'
-import { type Reading, Readings } from '../runtime/stale-read-tracker.ts'
+import { type TrackedRead, StaleReadTracker } from '../runtime/stale-read-tracker.ts'
 import { RepairBudget } from './budget.ts'
 import { type CopyFailures, type CopyOutcome, type CopyParts, RepairCopies } from './copies.ts'
 import { RepairHolds } from './holds.ts'
 import { RepairMeter } from './meter.ts'
 import { coarse, kindOf, type Plan, Planner, type PlannerParts } from './planner.ts'
-import { RuinedChunks } from './salvage.ts'
-import { Alarm, Pump, type Term } from '../runtime/leader-context.ts'
-import { type Worth, worthOf } from './redundancy.ts'
+import { Salvage } from './salvage.ts'
+import { Alarm, Worker, type LeaderContext } from '../runtime/leader-context.ts'
+import { type Redundancy, redundancyOf } from './redundancy.ts'
 
 export interface RepairParts extends PlannerParts, CopyParts {
   /** A chunk is over-replicated. */
@@ -34,7 +34,7 @@ export interface RepairParts extends PlannerParts, CopyParts {
   /** A chunk has no valid replica left. */
   lost(chunk: ChunkId): void
   /** Requests a rescan of all disks, because the set of lost chunks overflowed. */
-  walkAgain(): void
+  rescanAll(): void
   /** An under-replicated chunk did not fit the queue. */
   leftOut(replicas: readonly ReplicaRecord[]): void
   /** A copy was scheduled for a chunk with these replicas. */
@@ -42,7 +42,7 @@ export interface RepairParts extends PlannerParts, CopyParts {
   /** Copies finished or failed, and their slots have been refilled. */
   copyEnded(): void
   /** All finished copies have been processed, and no under-replicated chunk is being copied. */
-  rested(): void
+  becameIdle(): void
 }
 
 /** About 100 MB when it is full. */
@@ -53,7 +53,7 @@ const dirtyPage = 64
 /** Time limit of one planning round, after which the controller yields. */
 const roundMs = 2
 /** Park reasons that mean that no target exists. */
-export const placeless: readonly ParkReason[] = ['no-target', 'no-space', 'list-full']
+export const noTargetReasons: readonly ParkReason[] = ['no-target', 'no-space', 'list-full']
 
 export class Repair {
   readonly queue: RepairQueue<Plan, ChunkFacts>
@@ -62,13 +62,13 @@ export class Repair {
   readonly budget: RepairBudget
   readonly lost: LostChunks
   readonly lastCopyBytes: LastCopyBytes
-  readonly leastWanted: LeastWanted
-  readonly #term: Term
+  readonly minReplication: MinReplicationFactor
+  readonly #context: LeaderContext
   readonly #parts: RepairParts
   readonly #dirty = new Set<ChunkId>()
   /** Dirty chunks that may be under-replicated and are not queued yet. */
   readonly #unclear = new Set<ChunkId>()
-  readonly #dirtyPump: Pump
+  readonly #dirtyPump: Worker
   readonly #planner: Planner
   readonly #alarm: Alarm
   readonly #budgetAlarm: Alarm
@@ -76,47 +76,47 @@ export class Repair {
   readonly #deferred = new IndexedHeap<ChunkId, number>((a, b) => a - b)
   readonly #deferredAlarm: Alarm
   readonly #copies: RepairCopies
-  readonly #ruined: RuinedChunks
-  readonly #readings = new Readings(dirtyMax, (chunk) => this.changed(chunk))
+  readonly #salvage: Salvage
+  readonly #staleReads = new StaleReadTracker(dirtyMax, (chunk) => this.changed(chunk))
   #dirtyOverflow = false
-  /** A copy has ended since the last `rested` call. */
+  /** A copy has ended since the last `becameIdle` call. */
   #hasCopied = false
   /** Copies have ended in this event-loop iteration. */
   #isReplacing = false
 
-  constructor(term: Term, parts: RepairParts) {
-    this.#term = term
+  constructor(context: LeaderContext, parts: RepairParts) {
+    this.#context = context
     this.#parts = parts
-    this.queue = new RepairQueue(term.config.repair, queueMax, ({ replicas }) => parts.leftOut(replicas))
-    this.lost = new LostChunks(() => parts.walkAgain())
-    this.lastCopyBytes = new LastCopyBytes(term, this.queue)
-    this.leastWanted = new LeastWanted(term)
-    this.meter = new RepairMeter(term)
-    this.budget = new RepairBudget(term)
-    this.holds = new RepairHolds(term, parts.topology, parts.sessions, () => this.#heldAnew())
-    this.#copies = new RepairCopies(term, parts, this.budget)
-    this.#planner = new Planner(term, parts, this.budget, (chunk) => this.#copies.failuresOf(chunk)?.late ?? [])
-    this.#ruined = new RuinedChunks(term, parts, this.#copies, () => this.holds.from === 'last-copy')
-    this.#dirtyPump = new Pump(term, 'check changed chunks', () => this.#lookAtDirty())
-    this.#alarm = new Alarm(term, () => this.schedule())
-    this.#budgetAlarm = new Alarm(term, () => {
+    this.queue = new RepairQueue(context.config.repair, queueMax, ({ replicas }) => parts.leftOut(replicas))
+    this.lost = new LostChunks(() => parts.rescanAll())
+    this.lastCopyBytes = new LastCopyBytes(context, this.queue)
+    this.minReplication = new MinReplicationFactor(context)
+    this.meter = new RepairMeter(context)
+    this.budget = new RepairBudget(context)
+    this.holds = new RepairHolds(context, parts.topology, parts.sessions, () => this.#holdsChanged())
+    this.#copies = new RepairCopies(context, parts, this.budget)
+    this.#planner = new Planner(context, parts, this.budget, (chunk) => this.#copies.failuresOf(chunk)?.late ?? [])
+    this.#salvage = new Salvage(context, parts, this.#copies, () => this.holds.from === 'last-copy')
+    this.#dirtyPump = new Worker(context, 'check changed chunks', () => this.#checkDirty())
+    this.#alarm = new Alarm(context, () => this.schedule())
+    this.#budgetAlarm = new Alarm(context, () => {
       this.queue.wake('budget')
       this.schedule()
     })
-    this.#deferredAlarm = new Alarm(term, () => this.#lookAtDeferred())
+    this.#deferredAlarm = new Alarm(context, () => this.#checkDeferred())
   }
 
   /** The record of a chunk changed, or may have. */
   changed(chunk: ChunkId): void {
     if (this.#dirty.size >= dirtyMax) this.#dirtyOverflow = true
     else this.#dirty.add(chunk)
-    this.#readings.changed(chunk)
+    this.#staleReads.changed(chunk)
     this.#dirtyPump.kick()
   }
 
   /** Starts tracking the changes during a read. The caller must call `end`. */
-  reading(): Reading {
-    return this.#readings.begin()
+  trackRead(): TrackedRead {
+    return this.#staleReads.begin()
   }
 
   /** Known under-replicated chunks, including lost ones. */
@@ -130,14 +130,15 @@ export class Repair {
       Math.max(1, wanted - this.#parts.topology.counted(replicas).length)
     let missing = 0
     for (const { item } of this.queue.runningCopies())
-      if (shortClasses.includes(item.class)) missing += lacks(item.facts)
-    for (const lot of this.queue.lots) if (shortClasses.includes(lot.class)) missing += lot.size * lacks(lot.facts)
+      if (underReplicatedClasses.includes(item.class)) missing += lacks(item.facts)
+    for (const group of this.queue.groups)
+      if (underReplicatedClasses.includes(group.class)) missing += group.size * lacks(group.facts)
     return missing
   }
 
   /** True while an under-replicated chunk is being copied. */
   get copiesShort(): boolean {
-    return this.queue.runningCopies().some(({ item }) => shortClasses.includes(item.class))
+    return this.queue.runningCopies().some(({ item }) => underReplicatedClasses.includes(item.class))
   }
 
   /**
@@ -149,20 +150,22 @@ export class Repair {
     const nodes = [...this.#parts.topology.nodes.values()].filter(({ record }) => record.mode !== 'decommissioned')
     const asBefore = this.queue.countParked(
       (reason, { class: need, facts }) =>
-        placeless.includes(reason) && shortClasses.includes(need) && this.#hasAll(facts, nodes.length),
+        noTargetReasons.includes(reason) && underReplicatedClasses.includes(need) && this.#hasAll(facts, nodes.length),
     )
     return this.short - asBefore
   }
 
   /** True when the chunk needs a replica and no node can take it. */
-  isPlaceless(chunk: ChunkId): boolean {
+  hasNoTarget(chunk: ChunkId): boolean {
     const at = this.queue.get(chunk)?.at
-    return placeless.some((reason) => reason === at)
+    return noTargetReasons.some((reason) => reason === at)
   }
 
   /** Counts the chunks of these classes that have no target. Visits every repair group. */
   stuck(classes: readonly RepairClass[]): number {
-    return this.queue.countParked((reason, { class: need }) => placeless.includes(reason) && classes.includes(need))
+    return this.queue.countParked(
+      (reason, { class: need }) => noTargetReasons.includes(reason) && classes.includes(need),
+    )
   }
 
   /** True when every listed replica is valid, or every node has one. */
@@ -194,13 +197,13 @@ export class Repair {
   /** Retries the parked chunks after a change in the cluster. */
   unpark(): void {
     this.queue.wakeParked()
-    this.#ruined.wake()
+    this.#salvage.wake()
     this.schedule()
   }
 
   /** Reclassifies the queue after a change in replica health or free space. */
   reconsider(): void {
-    this.queue.reclassify((like) => this.#planner.judge(like))
+    this.queue.reclassify((like) => this.#planner.classify(like))
     this.unpark()
   }
 
@@ -215,12 +218,12 @@ export class Repair {
 
   /** Scans one page, and returns the start of the next. */
   async #scanShortPage(classIndex: number, from: ChunkId): Promise<ChunkId | undefined> {
-    const reading = this.reading()
+    const reading = this.trackRead()
     try {
-      const page = await this.#term.queries.short(classIndex, from, shortPage)
+      const page = await this.#context.queries.short(classIndex, from, shortPage)
       const records = await this.#records(page.map(({ chunk }) => chunk))
       for (const [i, { chunk, sinceMs }] of page.entries()) {
-        if (!reading.overtaken(chunk)) this.#look(chunk, records[i], this.#term.fromWallMs(sinceMs))
+        if (!reading.isStale(chunk)) this.#checkChunk(chunk, records[i], this.#context.fromWallMs(sinceMs))
       }
       const last = page.at(-1)
       return last === undefined || page.length < shortPage ? undefined : last.chunk + 1
@@ -241,22 +244,22 @@ export class Repair {
   consider(chunk: ChunkId, facts: ChunkFacts): void {
     const known = { ...facts, moving: this.#parts.moving(chunk) }
     // Computed only once: a new leader does this for every replica in the cluster.
-    const worth = worthOf(this.#parts.topology, known)
+    const redundancy = redundancyOf(this.#parts.topology, known)
     const copying = facts.replicas.some((replica) => replica.state === 'copying')
-    const none = facts.wanted > 0 && worth.counted.length === 0
-    if (worth.need === 'lost' && this.lost.isFull) this.lost.leaveOut()
+    const none = facts.wanted > 0 && redundancy.counted.length === 0
+    if (redundancy.need === 'lost' && this.lost.isFull) this.lost.leaveOut()
     // Forces a rescan of the disk, since no other index lists chunks whose disks are down.
     else if (none && this.#dirty.size >= dirtyMax) this.queue.overflowed = true
     else if (copying || none) {
       if (none) this.#unclear.add(chunk)
       this.changed(chunk)
-    } else this.#judge(chunk, known, worth, undefined)
+    } else this.#enqueue(chunk, known, redundancy, undefined)
   }
 
   /** Starts all copies that can start. Called after any change that may allow more. */
   schedule(): void {
-    if (this.#term.over) return
-    const nowMs = this.#term.nowMs()
+    if (this.#context.ended) return
+    const nowMs = this.#context.nowMs()
     const expectedBytes = this.meter.meanBytes
     this.queue.expect(this.meter.recentBytes)
     this.#planner.begin()
@@ -269,55 +272,55 @@ export class Repair {
       }
       return answer
     }
-    const started = this.queue.start(nowMs, planOf, () => this.#term.nowMs() - nowMs >= roundMs)
+    const started = this.queue.start(nowMs, planOf, () => this.#context.nowMs() - nowMs >= roundMs)
     if (started.length > 0) this.meter.started(this.queue, started.length)
     for (const { item, plan } of started) {
       this.#parts.ordered(item.facts.replicas, item.class, plan.source, plan.target)
-      this.#term.run('repair a chunk', async () => {
+      this.#context.run('repair a chunk', async () => {
         const landed = (bytes: number): void => this.#landed(item.chunk, bytes)
         this.#copied(item.chunk, await this.#copies.make(item, plan, expectedBytes, landed))
       })
     }
     this.#alarm.set(this.queue.nextMs(nowMs))
     // If all budgets are open by now, fire at once: this call replaces the alarm that would have woken the queue.
-    this.#budgetAlarm.set(this.queue.isParked('budget') ? (this.budget.nextMs ?? this.#term.nowMs()) : undefined)
+    this.#budgetAlarm.set(this.queue.isParked('budget') ? (this.budget.nextMs ?? this.#context.nowMs()) : undefined)
     this.meter.settled(this.queue)
   }
 
-  #heldAnew(): void {
+  #holdsChanged(): void {
     const { preset, rateMax } = this.holds.settings
     this.budget.set(preset, rateMax)
     this.queue.heldFrom = this.holds.from
     this.queue.wake('budget')
-    this.#ruined.wake()
+    this.#salvage.wake()
     this.schedule()
   }
 
-  async #lookAtDirty(): Promise<void> {
+  async #checkDirty(): Promise<void> {
     while (this.#dirty.size > 0) {
       const chunks: ChunkId[] = []
       for (const chunk of this.#dirty) {
         this.#dirty.delete(chunk)
         if (chunks.push(chunk) === dirtyPage) break
       }
-      await this.#lookAt(chunks)
+      await this.#checkChunks(chunks)
       if (this.#dirty.size === 0) this.schedule()
     }
     if (this.#hasCopied && this.isClear && !this.copiesShort) {
       this.#hasCopied = false
-      this.#parts.rested()
+      this.#parts.becameIdle()
     }
     if (!this.#dirtyOverflow) return
     this.#dirtyOverflow = false
     await this.scanShort()
   }
 
-  async #lookAt(chunks: readonly ChunkId[]): Promise<void> {
-    const reading = this.reading()
+  async #checkChunks(chunks: readonly ChunkId[]): Promise<void> {
+    const reading = this.trackRead()
     try {
       const records = await this.#records(chunks)
       for (const [i, chunk] of chunks.entries()) {
-        if (!reading.overtaken(chunk)) this.#look(chunk, records[i], undefined)
+        if (!reading.isStale(chunk)) this.#checkChunk(chunk, records[i], undefined)
       }
     } finally {
       reading.end()
@@ -327,7 +330,7 @@ export class Repair {
 
   /** Reads chunk records. A lost chunk that no object refers to yields undefined. */
   async #records(chunks: readonly ChunkId[]): Promise<(ChunkRecord | undefined)[]> {
-    const { queries } = this.#term
+    const { queries } = this.#context
     const records = await queries.chunks(chunks)
     const entries = chunks.map((chunk, i) => ({ chunk, record: records[i] }))
     const { topology } = this.#parts
@@ -336,28 +339,28 @@ export class Repair {
     return entries.map(({ chunk, record }) => (discarded.has(chunk) ? undefined : record))
   }
 
-  #look(chunk: ChunkId, record: ChunkRecord | undefined, sinceMs: number | undefined): void {
-    if (record === undefined || !isHeld(record)) {
+  #checkChunk(chunk: ChunkId, record: ChunkRecord | undefined, sinceMs: number | undefined): void {
+    if (record === undefined || !isReferenced(record)) {
       this.queue.drop(chunk)
       this.lost.delete(chunk)
-      this.leastWanted.forget(chunk)
+      this.minReplication.forget(chunk)
       return
     }
     if (this.#stillCopying(chunk, record)) return
     const facts = { wanted: record.copies, replicas: record.replicas, moving: this.#parts.moving(chunk) }
-    this.#judge(chunk, facts, worthOf(this.#parts.topology, facts), sinceMs)
+    this.#enqueue(chunk, facts, redundancyOf(this.#parts.topology, facts), sinceMs)
   }
 
   /** True while in-flight client writes may still complete the chunk's replicas. */
   #stillCopying(chunk: ChunkId, record: ChunkRecord): boolean {
     const copying = record.replicas.filter((replica) => replica.state === 'copying')
     if (copying.length === 0) return false
-    const { topology, sessions, evidence } = this.#parts
-    const committedMs = Math.min(this.#term.nowMs(), this.#term.fromWallMs(record.committedMs))
-    evidence.watchCopying(chunk, record.replicas, committedMs)
+    const { topology, sessions, verifier } = this.#parts
+    const committedMs = Math.min(this.#context.nowMs(), this.#context.fromWallMs(record.committedMs))
+    verifier.watchCopying(chunk, record.replicas, committedMs)
     const awaited = copying.filter((replica) => sessions.ofDisk(replica.disk) !== undefined).length
     const untilMs = committedMs + copyingMs
-    if (untilMs <= this.#term.nowMs() || this.#deferred.size >= dirtyMax) return false
+    if (untilMs <= this.#context.nowMs() || this.#deferred.size >= dirtyMax) return false
     if (topology.counted(record.replicas).length + awaited < record.copies) return false
     this.#deferred.set(chunk, untilMs)
     this.#deferredAlarm.setEarlier(untilMs)
@@ -365,11 +368,11 @@ export class Repair {
     return true
   }
 
-  #lookAtDeferred(): void {
+  #checkDeferred(): void {
     for (;;) {
       const first = this.#deferred.peek()
       if (first === undefined) return
-      if (first.value > this.#term.nowMs()) {
+      if (first.value > this.#context.nowMs()) {
         this.#deferredAlarm.setEarlier(first.value)
         return
       }
@@ -378,15 +381,15 @@ export class Repair {
     }
   }
 
-  #judge(chunk: ChunkId, facts: ChunkFacts, { need, counted }: Worth, sinceMs: number | undefined): void {
+  #enqueue(chunk: ChunkId, facts: ChunkFacts, { need, counted }: Redundancy, sinceMs: number | undefined): void {
     const { topology } = this.#parts
-    if (facts.wanted > 0) this.leastWanted.saw(chunk, facts.wanted)
+    if (facts.wanted > 0) this.minReplication.saw(chunk, facts.wanted)
     if (need !== 'lost') this.lost.delete(chunk)
     else if (this.lost.add(chunk, mayReturn(facts.replicas, this.#parts.topology))) {
-      this.#term.log.debug('chunk without a copy', { chunk: formatChunkId(chunk) })
+      this.#context.log.debug('chunk without a copy', { chunk: formatChunkId(chunk) })
       this.#parts.lost(chunk)
     }
-    if (need === 'lost') this.#ruined.add(chunk, facts.replicas)
+    if (need === 'lost') this.#salvage.add(chunk, facts.replicas)
     const quarantined =
       counted.length >= facts.wanted &&
       facts.wanted > 0 &&
@@ -431,8 +434,8 @@ export class Repair {
   #replace(): void {
     if (this.#isReplacing) return
     this.#isReplacing = true
-    this.#term.run('start further copies', async () => {
-      await this.#term.turn()
+    this.#context.run('start further copies', async () => {
+      await this.#context.turn()
       this.#isReplacing = false
       this.schedule()
       if (this.queue.running === 0) this.#parts.changes.flush()

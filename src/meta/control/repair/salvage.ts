@@ -8,13 +8,13 @@
  */
 
 import { IndexedHeap } from '../../../base/heap.ts'
-import { isHeld } from '../../../core/meta/replicas/chunks.ts'
+import { isReferenced } from '../../../core/meta/replicas/chunks.ts'
 import type { ReplicaRecord } from '../../../core/meta/schema/records.ts'
 import type { ChunkId, DiskNumber } from '../../../model/ids.ts'
 import type { RepairCopies } from './copies.ts'
 import type { PlannerParts } from './planner.ts'
-import { Alarm, Pump, type Term } from '../runtime/leader-context.ts'
-import { worthOf } from './redundancy.ts'
+import { Alarm, Worker, type LeaderContext } from '../runtime/leader-context.ts'
+import { redundancyOf } from './redundancy.ts'
 
 interface Waiting {
   readonly dueMs: number
@@ -30,30 +30,30 @@ const firstMs = 1000
 const factor = 8
 const longestMs = 6 * 3_600_000
 
-export class RuinedChunks {
-  readonly #term: Term
+export class Salvage {
+  readonly #context: LeaderContext
   readonly #parts: Pick<PlannerParts, 'topology' | 'sessions' | 'beingDeleted'>
   readonly #copies: RepairCopies
   readonly #isPaused: () => boolean
   readonly #waiting = new IndexedHeap<ChunkId, Waiting>((a, b) => a.dueMs - b.dueMs)
   /** Chunks that had no target, or were held by a pause. */
-  readonly #placeless = new Set<ChunkId>()
-  readonly #pump: Pump
+  readonly #noTarget = new Set<ChunkId>()
+  readonly #worker: Worker
   readonly #alarm: Alarm
 
   /** `isPaused`: true while even last replicas are not repaired. */
   constructor(
-    term: Term,
+    context: LeaderContext,
     parts: Pick<PlannerParts, 'topology' | 'sessions' | 'beingDeleted'>,
     copies: RepairCopies,
     isPaused: () => boolean,
   ) {
-    this.#term = term
+    this.#context = context
     this.#parts = parts
     this.#copies = copies
     this.#isPaused = isPaused
-    this.#pump = new Pump(term, 'salvage chunks', () => this.#pass())
-    this.#alarm = new Alarm(term, () => this.#pump.kick())
+    this.#worker = new Worker(context, 'salvage chunks', () => this.#pass())
+    this.#alarm = new Alarm(context, () => this.#worker.kick())
   }
 
   /** Adds a chunk that has no valid replica. */
@@ -63,13 +63,13 @@ export class RuinedChunks {
 
   /** Retries the chunks that had no target, after a change in the cluster. */
   wake(): void {
-    for (const chunk of this.#placeless) this.#wait(chunk, 0)
-    this.#placeless.clear()
+    for (const chunk of this.#noTarget) this.#wait(chunk, 0)
+    this.#noTarget.clear()
   }
 
   #wait(chunk: ChunkId, attempts: number): void {
     if (this.#waiting.size >= chunksMax && !this.#waiting.has(chunk)) return
-    const dueMs = this.#term.nowMs() + Math.min(longestMs, firstMs * factor ** attempts)
+    const dueMs = this.#context.nowMs() + Math.min(longestMs, firstMs * factor ** attempts)
     this.#waiting.set(chunk, { dueMs, attempts })
     this.#alarm.setEarlier(dueMs)
   }
@@ -79,7 +79,7 @@ export class RuinedChunks {
       const due: Promise<void>[] = []
       while (due.length < atOnce) {
         const first = this.#waiting.peek()
-        if (first === undefined || first.value.dueMs > this.#term.nowMs()) break
+        if (first === undefined || first.value.dueMs > this.#context.nowMs()) break
         this.#waiting.pop()
         due.push(this.#try(first.key, first.value.attempts))
       }
@@ -91,9 +91,9 @@ export class RuinedChunks {
 
   async #try(chunk: ChunkId, attempts: number): Promise<void> {
     const { topology } = this.#parts
-    const record = await this.#term.queries.chunk(chunk)
-    if (record === undefined || !isHeld(record)) return
-    if (worthOf(topology, { wanted: record.copies, replicas: record.replicas }).need !== 'lost') return
+    const record = await this.#context.queries.chunk(chunk)
+    if (record === undefined || !isReferenced(record)) return
+    if (redundancyOf(topology, { wanted: record.copies, replicas: record.replicas }).need !== 'lost') return
     const sourceDisks = this.#sources(record.replicas)
     const targetDisk = this.#isPaused() ? undefined : this.#target(chunk, record.replicas)
     const source = topology.nodeOf(sourceDisks[0] ?? 0)?.id
@@ -103,7 +103,7 @@ export class RuinedChunks {
       const { kind } = await this.#copies.make({ chunk, class: 'last-copy', attempts }, plan, 0)
       if (kind !== 'failed') return
     }
-    if (targetDisk === undefined && this.#placeless.size < chunksMax) this.#placeless.add(chunk)
+    if (targetDisk === undefined && this.#noTarget.size < chunksMax) this.#noTarget.add(chunk)
     // If the chunk was added again meanwhile, keep that earlier retry.
     if (!this.#waiting.has(chunk)) this.#wait(chunk, attempts + 1)
   }
@@ -126,7 +126,7 @@ export class RuinedChunks {
     const own = this.#disksWith('corrupt', replicas).find(takes)
     if (own !== undefined || !topology.hasRoom(replicas)) return own
     const exclude = replicas.map(({ disk }) => disk)
-    const unit = (): number => this.#term.env.entropy.unit()
+    const unit = (): number => this.#context.env.entropy.unit()
     return topology.placement.choose({ copies: 1, exclude, have: [] }, unit).find(takes)
   }
 }

@@ -20,6 +20,6 @@ export function countSingleZone(topology: Topology, queue: RepairQueue<CopyPlan,
   const matches = ({ wanted, replicas }: ChunkFacts): boolean =>
     isSingleZone(topology, wanted, topology.counted(replicas))
   let count = queue.runningCopies().filter(({ item }) => item.class !== 'surplus' && matches(item.facts)).length
-  for (const { facts, size } of queue.lots) if (matches(facts)) count += size
+  for (const { facts, size } of queue.groups) if (matches(facts)) count += size
   return count
 }

@@ -29,8 +29,8 @@ export interface ControlDeps {
 
 const retryMs = 100
 
-export class Term {
-  readonly number: number
+export class LeaderContext {
+  readonly term: number
   readonly env: Env
   readonly log: Log
   readonly config: MetaConfig
@@ -41,7 +41,7 @@ export class Term {
   readonly #timers = new Set<Timer>()
 
   constructor(number: number, env: Env, deps: ControlDeps, config: MetaConfig) {
-    this.number = number
+    this.term = number
     this.env = env
     this.log = env.log.with({ term: number })
     this.config = config
@@ -56,18 +56,18 @@ export class Term {
   }
 
   /** The cluster incarnation as recorded in the state machine. */
-  get toldIncarnation(): number {
+  get appliedIncarnation(): number {
     return this.#machine.cluster()?.incarnation ?? 1
   }
 
   /** Increases with every metadata recovery, even before the state machine has recorded it. */
   get incarnation(): number {
-    return Math.max(this.toldIncarnation, this.replicator.clusterIncarnation())
+    return Math.max(this.appliedIncarnation, this.replicator.clusterIncarnation())
   }
 
   /** The fencing token sent with every command. Storage nodes reject tokens lower than one they have seen. */
   get fence(): number {
-    return fenceOf(this.number, this.incarnation)
+    return fenceOf(this.term, this.incarnation)
   }
 
   /** While true, no replica is deleted or marked for deletion (docs/RULES.md, rule 2). */
@@ -76,7 +76,7 @@ export class Term {
     return cluster === undefined || cluster.deletesHeld || this.incarnation > cluster.incarnation
   }
 
-  get over(): boolean {
+  get ended(): boolean {
     return this.#abort.signal.aborted
   }
 
@@ -113,7 +113,7 @@ export class Term {
         // The cast is needed because the spread loses the union's discriminant.
         const command = { ...proposal, nowMs: this.env.clock.wallMs() } as Command
         const own = this.replicator.clusterIncarnation()
-        checkProposal(command, { version: this.version, lowSpace: false, told: this.toldIncarnation, own })
+        checkProposal(command, { version: this.version, lowSpace: false, told: this.appliedIncarnation, own })
         return await this.replicator.propose(encodeCommand(command))
       } catch (error) {
         if (!isStoreError(error) || (error.code !== 'UNAVAILABLE' && error.code !== 'OVERLOADED')) throw error
@@ -139,17 +139,17 @@ export class Term {
 
   /** Throws NOT_LEADER when the term is over. */
   check(): void {
-    if (this.over) throw notLeader(this.replicator)
+    if (this.ended) throw notLeader(this.replicator)
   }
 
   /** Runs a background task. Logs its failure, unless the cause is the end of the term. */
   run(what: string, work: () => Promise<void>): void {
-    if (this.over) return
+    if (this.ended) return
     work().catch((error: unknown) => this.report(what, error))
   }
 
   report(what: string, error: unknown): void {
-    if (this.over || (isStoreError(error) && error.code === 'NOT_LEADER')) return
+    if (this.ended || (isStoreError(error) && error.code === 'NOT_LEADER')) return
     const reason = error instanceof Error ? error.message : String(error)
     if (!isStoreError(error)) this.log.error('control activity failed', { what, reason })
     // Nodes may go down at any time. That is logged elsewhere, and the task resumes when the node returns.
@@ -159,10 +159,10 @@ export class Term {
 
   /** A timer that does not fire after the end of the term. */
   after(delayMs: number, handler: () => void): Timer {
-    if (this.over) return { cancel: () => undefined }
+    if (this.ended) return { cancel: () => undefined }
     const inner = this.env.clock.after(Math.max(0, delayMs), () => {
       this.#timers.delete(timer)
-      if (!this.over) handler()
+      if (!this.ended) handler()
     })
     const timer: Timer = {
       cancel: () => {
@@ -190,11 +190,11 @@ export class Term {
       }
       const timer = this.env.clock.after(delayMs, () => {
         unlisten()
-        if (this.over) reject(notLeader(this.replicator))
+        if (this.ended) reject(notLeader(this.replicator))
         else resolve()
       })
       const unlisten = onAbort(this.#abort.signal, ended)
-      if (this.over) ended()
+      if (this.ended) ended()
     })
   }
 }
@@ -208,15 +208,15 @@ export function notLeader(replicator: Replicator): StoreError {
 }
 
 /** Runs one pass at a time. Kicks during a pass cause exactly one more. A failed pass is retried after a second. */
-export class Pump {
-  readonly #term: Term
+export class Worker {
+  readonly #context: LeaderContext
   readonly #what: string
   readonly #pass: () => Promise<void>
   #running = false
   #again = false
 
-  constructor(term: Term, what: string, pass: () => Promise<void>) {
-    this.#term = term
+  constructor(context: LeaderContext, what: string, pass: () => Promise<void>) {
+    this.#context = context
     this.#what = what
     this.#pass = pass
   }
@@ -227,7 +227,7 @@ export class Pump {
       return
     }
     this.#running = true
-    this.#term.run(this.#what, () => this.#loop())
+    this.#context.run(this.#what, () => this.#loop())
   }
 
   async #loop(): Promise<void> {
@@ -235,10 +235,10 @@ export class Pump {
       do {
         this.#again = false
         await this.#pass()
-      } while (this.#again && !this.#term.over)
+      } while (this.#again && !this.#context.ended)
     } catch (error) {
-      this.#term.report(this.#what, error)
-      this.#term.after(1000, () => this.kick())
+      this.#context.report(this.#what, error)
+      this.#context.after(1000, () => this.kick())
     } finally {
       this.#running = false
     }
@@ -247,14 +247,14 @@ export class Pump {
 
 /** A single timer that can be rescheduled. */
 export class Alarm {
-  readonly #term: Term
-  readonly #ring: () => void
+  readonly #context: LeaderContext
+  readonly #fire: () => void
   #timer: Timer | undefined
   #atMs = Number.POSITIVE_INFINITY
 
-  constructor(term: Term, ring: () => void) {
-    this.#term = term
-    this.#ring = ring
+  constructor(context: LeaderContext, fire: () => void) {
+    this.#context = context
+    this.#fire = fire
   }
 
   /** Replaces the deadline with `atMs` (monotonic). Undefined cancels it. */
@@ -265,10 +265,10 @@ export class Alarm {
     this.#timer = undefined
     this.#atMs = wanted
     if (!Number.isFinite(wanted)) return
-    this.#timer = this.#term.after(wanted - this.#term.nowMs(), () => {
+    this.#timer = this.#context.after(wanted - this.#context.nowMs(), () => {
       this.#timer = undefined
       this.#atMs = Number.POSITIVE_INFINITY
-      this.#ring()
+      this.#fire()
     })
   }
 

@@ -9,7 +9,7 @@
 import type { ReplicaChange } from '../../../core/meta/schema/commands.ts'
 import { StoreError } from '../../../model/errors.ts'
 import type { ChunkId, DiskNumber } from '../../../model/ids.ts'
-import { Alarm, Pump, type Term } from './leader-context.ts'
+import { Alarm, Worker, type LeaderContext } from './leader-context.ts'
 
 interface Waiting {
   readonly change: ReplicaChange
@@ -18,9 +18,9 @@ interface Waiting {
 }
 
 /** Detects whether replicas on one disk are replaced during a verification. */
-export interface Look {
+export interface ReplicaWatch {
   /** True if the chunk's replica has not been replaced since the watch began. */
-  isOf(chunk: ChunkId): boolean
+  isUnchanged(chunk: ChunkId): boolean
   end(): void
 }
 
@@ -30,27 +30,27 @@ const gatherMs = 200
 /** Batch size that triggers a flush. An entry is applied synchronously, so it grows only while the log lags. */
 const gatheredMax = 32
 
-export class Changes {
-  readonly #term: Term
-  readonly #pump: Pump
+export class ReplicaChanges {
+  readonly #context: LeaderContext
+  readonly #worker: Worker
   readonly #alarm: Alarm
   /** A flush has been requested. */
   #due = false
   #waiting: Waiting[] = []
   /** For each watch, the replicas that have not been replaced. */
-  readonly #looks = new Set<{ readonly disk: DiskNumber; readonly chunks: Set<ChunkId> }>()
+  readonly #watches = new Set<{ readonly disk: DiskNumber; readonly chunks: Set<ChunkId> }>()
 
-  constructor(term: Term) {
-    this.#term = term
-    this.#pump = new Pump(term, 'propose replica changes', () => this.#pass())
-    this.#alarm = new Alarm(term, () => this.flush())
+  constructor(context: LeaderContext) {
+    this.#context = context
+    this.#worker = new Worker(context, 'propose replica changes', () => this.#pass())
+    this.#alarm = new Alarm(context, () => this.flush())
   }
 
   /** Starts watching these replicas. The caller must call `end`. */
-  look(disk: DiskNumber, chunks: readonly ChunkId[]): Look {
-    const look = { disk, chunks: new Set(chunks) }
-    this.#looks.add(look)
-    return { isOf: (chunk) => look.chunks.has(chunk), end: () => void this.#looks.delete(look) }
+  watch(disk: DiskNumber, chunks: readonly ChunkId[]): ReplicaWatch {
+    const watch = { disk, chunks: new Set(chunks) }
+    this.#watches.add(watch)
+    return { isUnchanged: (chunk) => watch.chunks.has(chunk), end: () => void this.#watches.delete(watch) }
   }
 
   /** Resolves when the changes are applied. `apply` drops any with an outdated generation. */
@@ -62,26 +62,26 @@ export class Changes {
 
   /** Like `add`, but waits up to 200 ms, or until `flush`, to batch with other changes. */
   async gather(changes: readonly ReplicaChange[]): Promise<void> {
-    this.#term.check()
+    this.#context.check()
     if (changes.length === 0) return
     if (this.#waiting.length + changes.length > waitingMax) {
       throw new StoreError('OVERLOADED', 'too many replica changes are waiting to be committed')
     }
     const applied = changes.map((change) => this.#one(change))
     if (this.#waiting.length >= gatheredMax) this.flush()
-    else this.#alarm.setEarlier(this.#term.nowMs() + gatherMs)
+    else this.#alarm.setEarlier(this.#context.nowMs() + gatherMs)
     await Promise.all(applied)
   }
 
   flush(): void {
     if (this.#waiting.length === 0) return
     this.#due = true
-    this.#pump.kick()
+    this.#worker.kick()
   }
 
   #one(change: ReplicaChange): Promise<void> {
     if (change.change === 'copied' || change.change === 'repaired') {
-      for (const { disk, chunks } of this.#looks) if (disk === change.disk) chunks.delete(change.chunk)
+      for (const { disk, chunks } of this.#watches) if (disk === change.disk) chunks.delete(change.chunk)
     }
     return new Promise((done, failed) => void this.#waiting.push({ change, done, failed }))
   }
@@ -93,7 +93,7 @@ export class Changes {
       this.#due = this.#waiting.length > 0
       this.#alarm.set(undefined)
       try {
-        const reply = await this.#term.propose({ kind: 'replicas', changes: batch.map((waiting) => waiting.change) })
+        const reply = await this.#context.propose({ kind: 'replicas', changes: batch.map((waiting) => waiting.change) })
         if (!reply.ok) throw new StoreError(reply.code, reply.message)
         for (const waiting of batch) waiting.done()
       } catch (error) {

@@ -2,29 +2,29 @@
 
 import type { ChunkId } from '../../../model/ids.ts'
 
-export interface Reading {
+export interface TrackedRead {
   /** True if the chunk changed since the read began. The change handler rechecks such a chunk. */
-  overtaken(chunk: ChunkId): boolean
+  isStale(chunk: ChunkId): boolean
   end(): void
 }
 
-export class Readings {
+export class StaleReadTracker {
   readonly #max: number
-  readonly #lookAgain: (chunk: ChunkId) => void
+  readonly #recheck: (chunk: ChunkId) => void
   readonly #running = new Set<Set<ChunkId>>()
 
   /** Keeps at most `max` changes per read. Beyond that, every chunk is treated as stale and rechecked. */
-  constructor(max: number, lookAgain: (chunk: ChunkId) => void) {
+  constructor(max: number, recheck: (chunk: ChunkId) => void) {
     this.#max = max
-    this.#lookAgain = lookAgain
+    this.#recheck = recheck
   }
 
-  begin(): Reading {
+  begin(): TrackedRead {
     const changed = new Set<ChunkId>()
     this.#running.add(changed)
     return {
-      overtaken: (chunk) => {
-        if (changed.size > this.#max) this.#lookAgain(chunk)
+      isStale: (chunk) => {
+        if (changed.size > this.#max) this.#recheck(chunk)
         return changed.size > this.#max || changed.has(chunk)
       },
       end: () => void this.#running.delete(changed),

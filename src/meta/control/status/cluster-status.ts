@@ -11,7 +11,7 @@ import type { RepairClass } from '../../../model/states.ts'
 import type { holdfast } from '../../../wire/messages.ts'
 import { addressCodes } from '../nodes/address-watch.ts'
 import { diskCodes, shownHealth } from '../nodes/disk-health.ts'
-import { judge, openOf } from '../verify/findings.ts'
+import { withStates, openOf } from '../verify/findings.ts'
 import type { HealthControl } from '../nodes/health-control.ts'
 import type { Incidents } from '../incidents/incidents.ts'
 import { putCodes } from '../placement/write-capacity.ts'
@@ -22,7 +22,7 @@ import { repairSummary } from './repair-status.ts'
 import type { ScrubControl } from '../verify/scrub-control.ts'
 import type { Sessions } from '../nodes/sessions.ts'
 import { countSingleZone } from '../repair/single-zone.ts'
-import type { Term } from '../runtime/leader-context.ts'
+import type { LeaderContext } from '../runtime/leader-context.ts'
 import type { Topology } from '../nodes/topology.ts'
 import type { Trim } from '../gc/trim.ts'
 import type { NodeView } from '../nodes/views.ts'
@@ -60,32 +60,32 @@ export interface Counts {
   readonly singleZone: number
 }
 
-export async function controlStatus(term: Term, sources: StatusSources): Promise<ControlStatus> {
-  const applied = await term.queries.applied()
-  const findings = (await term.queries.findings()).sort((a, b) => b.foundMs - a.foundMs || a.chunk - b.chunk)
-  const open = await openOf(term.queries, findings)
-  const newest = await judge(term.queries, findings.slice(0, corruptionsMax))
+export async function controlStatus(context: LeaderContext, sources: StatusSources): Promise<ControlStatus> {
+  const applied = await context.queries.applied()
+  const findings = (await context.queries.findings()).sort((a, b) => b.foundMs - a.foundMs || a.chunk - b.chunk)
+  const open = await openOf(context.queries, findings)
+  const newest = await withStates(context.queries, findings.slice(0, corruptionsMax))
   const foundOn = await sources.scrub.nodesOf(findings)
   const lastCopies = await sources.repair.lastCopyBytes.measure()
   const counts = countsOf(sources.repair, sources.topology)
   const total = applied?.chunks ?? 0
   const codes = [
-    ...outdatedCodes(sources, term.incarnation),
+    ...outdatedCodes(sources, context.incarnation),
     ...addressCodes(sources.topology),
-    ...codesOf(term, sources, counts, open.size),
+    ...codesOf(context, sources, counts, open.size),
     ...(await replicaCodes(sources, counts)),
-    ...putCodes(sources.topology, term.config.placement),
+    ...putCodes(sources.topology, context.config.placement),
   ]
   const verdict = verdictOf(counts, codes)
   const stored = applied ?? nothingStored
-  const repair = repairSummary(term, sources.topology, sources.repair, stored, lastCopies, sources.trim.size)
+  const repair = repairSummary(context, sources.topology, sources.repair, stored, lastCopies, sources.trim.size)
   return {
     verdict,
     summary: summaryOf(verdict, counts, codes, repair.etaSeconds),
     codes,
     notices: sources.topology.filesystems.notices(),
     canLose: await canLose(sources, counts),
-    nodes: nodesStatus(term, sources),
+    nodes: nodesStatus(context, sources),
     chunks: {
       total,
       // The lost count is capped, so any other chunk may be lost too.
@@ -124,7 +124,7 @@ export function countsOf(repair: Repair, topology: Topology): Counts {
 
 async function canLose(sources: StatusSources, counts: Counts): Promise<number> {
   if (!sources.scanned() || counts.lost > 0 || counts.lastCopy > 0) return 0
-  const wanted = await sources.repair.leastWanted.find()
+  const wanted = await sources.repair.minReplication.find()
   if (wanted === undefined) return sources.topology.nodes.size
   // No chunk is at its last replica, so every under-replicated one has at least two.
   return Math.max(0, counts.short > 0 ? Math.min(1, wanted - 1) : wanted - 1)
@@ -190,7 +190,7 @@ function chunkCodes(repair: Repair, { lost, lastCopy, atRisk, degraded, singleZo
   return codes
 }
 
-function codesOf(term: Term, sources: StatusSources, counts: Counts, open: number): HealthFinding[] {
+function codesOf(context: LeaderContext, sources: StatusSources, counts: Counts, open: number): HealthFinding[] {
   const codes = chunkCodes(sources.repair, counts)
   const nodes = [...sources.topology.nodes.values()].sort((a, b) => (a.id < b.id ? -1 : 1))
   const missed = nodes.filter((node) => node.health === 'down' && node.record.mode !== 'decommissioned')
@@ -214,7 +214,7 @@ function codesOf(term: Term, sources: StatusSources, counts: Counts, open: numbe
     )
   }
   codes.push(...diskCodes(sources.topology.disks.values(), nodes))
-  for (const hold of sources.repair.holds.active) codes.push(...holdCode(hold, term.nowMs()))
+  for (const hold of sources.repair.holds.active) codes.push(...holdCode(hold, context.nowMs()))
   const drained = nodes.filter(({ record }) => record.mode === 'draining').map(({ id }) => id)
   const stuck = drained.length === 0 ? 0 : sources.repair.stuck(['misplaced'])
   if (stuck > 0) {
@@ -232,7 +232,7 @@ function codesOf(term: Term, sources: StatusSources, counts: Counts, open: numbe
 async function replicaCodes({ topology, repair }: StatusSources, { short }: Counts): Promise<HealthFinding[]> {
   if (short === 0) return []
   const nodes = [...topology.nodes.values()].filter(({ record }) => record.mode !== 'decommissioned').length
-  const wanted = await repair.leastWanted.mostAbove(nodes)
+  const wanted = await repair.minReplication.mostAbove(nodes)
   if (wanted === undefined) return []
   const summary = `data was stored with ${wanted} replicas, but each replica needs its own node and the cluster has only ${plural(nodes, 'storage node')}`
   return [{ code: 'REPLICAS_UNMET', severity: 'warning', summary }]
@@ -247,7 +247,7 @@ function holdCode({ hold, reason, untilMs }: ActiveHold, nowMs: number): HealthF
   return [{ code: 'STORM_BRAKE', severity: 'critical', summary }]
 }
 
-function nodesStatus(term: Term, sources: StatusSources): holdfast.v1.NodeStatus.$Properties[] {
+function nodesStatus(context: LeaderContext, sources: StatusSources): holdfast.v1.NodeStatus.$Properties[] {
   // A removed node is shown while replicas are still listed on its disks.
   const nodes = [...sources.topology.nodes.values()]
     .filter(({ record }) => record.mode !== 'decommissioned' || record.disks.length > 0)
@@ -258,7 +258,7 @@ function nodesStatus(term: Term, sources: StatusSources): holdfast.v1.NodeStatus
     zone: node.record.zone,
     health: node.health,
     mode: node.record.mode,
-    silentMs: Math.round(silentMsOf(term, sources, node)),
+    silentMs: Math.round(silentMsOf(context, sources, node)),
     disks: [...node.record.disks]
       .sort((a, b) => a - b)
       .flatMap((number) => {
@@ -274,29 +274,33 @@ function nodesStatus(term: Term, sources: StatusSources): holdfast.v1.NodeStatus
         return [{ number, id, ...shownHealth(disk), generation, reconciled, ...figures, ...space }]
       }),
     faults: node.faults.map(({ path, reason }) => ({ path, reason })),
-    reason: reasonOf(term, node, sources.sessions.laterOf(node.id)),
+    reason: reasonOf(context, node, sources.sessions.laterOf(node.id)),
     addressProblem: node.addressProblem,
   }))
 }
 
 /** Time since the node was last heard from. The leader's timer starts with its term, so older records count too. */
-function silentMsOf(term: Term, { health, incidents }: StatusSources, node: NodeView): number {
+function silentMsOf(context: LeaderContext, { health, incidents }: StatusSources, node: NodeView): number {
   const ownMs = health.silentMs(node.id)
-  if (node.health === 'up' || health.speaks(node.id)) return ownMs
-  const recordedMs = node.record.health === 'down' ? term.fromWallMs(incidents.lastSignMs(node)) : undefined
-  const lastSignMs = health.absence(node.id)?.lastGoodMs ?? recordedMs ?? term.nowMs()
-  return Math.max(ownMs, term.nowMs() - lastSignMs)
+  if (node.health === 'up' || health.isHeartbeating(node.id)) return ownMs
+  const recordedMs = node.record.health === 'down' ? context.fromWallMs(incidents.lastSignMs(node)) : undefined
+  const lastSignMs = health.absence(node.id)?.lastGoodMs ?? recordedMs ?? context.nowMs()
+  return Math.max(ownMs, context.nowMs() - lastSignMs)
 }
 
 /** Explains the node's health, and how long its mode lasts. */
-function reasonOf(term: Term, { record, healthReason, check, unsteady }: NodeView, later: number | undefined): string {
-  const nowMs = term.nowMs()
+function reasonOf(
+  context: LeaderContext,
+  { record, healthReason, check, unsteady }: NodeView,
+  later: number | undefined,
+): string {
+  const nowMs = context.nowMs()
   if (later !== undefined) return `follows incarnation ${later} of the cluster, not these meta nodes`
   if (record.mode === 'decommissioned')
     return 'removed: listed until each of its chunks has a majority of its replicas elsewhere'
   const parts = healthReason === '' ? [] : [healthReason]
   if (record.mode === 'maintenance') {
-    const leftMs = Math.max(0, term.fromWallMs(record.maintenanceUntilMs) - nowMs)
+    const leftMs = Math.max(0, context.fromWallMs(record.maintenanceUntilMs) - nowMs)
     parts.push(`maintenance ends in ${duration(Math.ceil(leftMs / 1000))}`)
   }
   if (check !== undefined && (check.suspect || check.reason !== '')) {

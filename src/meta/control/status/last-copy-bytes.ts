@@ -8,7 +8,7 @@
 import type { RepairQueue } from '../../../core/repair/queue.ts'
 import type { ChunkId } from '../../../model/ids.ts'
 import type { RepairClass } from '../../../model/states.ts'
-import type { Term } from '../runtime/leader-context.ts'
+import type { LeaderContext } from '../runtime/leader-context.ts'
 
 export interface LastCopySize {
   /** Total size of the last-replica chunks whose length is known. */
@@ -45,12 +45,12 @@ const atOnceMax = 16_384
 const othersMax = 1024
 
 export class LastCopyBytes {
-  readonly #term: Term
+  readonly #context: LeaderContext
   readonly #queue: Pick<RepairQueue<never, unknown>, 'chunksOf' | 'count'>
   #lengths: ReadonlyMap<ChunkId, number> = new Map()
 
-  constructor(term: Term, queue: Pick<RepairQueue<never, unknown>, 'chunksOf' | 'count'>) {
-    this.#term = term
+  constructor(context: LeaderContext, queue: Pick<RepairQueue<never, unknown>, 'chunksOf' | 'count'>) {
+    this.#context = context
     this.#queue = queue
   }
 
@@ -92,13 +92,13 @@ export class LastCopyBytes {
       if (length !== undefined) add(chunk, length)
       else if (unknown.length < round.reads) unknown.push(chunk)
       if (++seen === limit) break
-      if (seen % sliceChunks === 0 && this.#queue.count(of) > atOnceMax) await this.#term.turn()
+      if (seen % sliceChunks === 0 && this.#queue.count(of) > atOnceMax) await this.#context.turn()
     }
     round.reads -= unknown.length
     for (let at = 0; at < unknown.length; at += readAtOnce) {
-      if (at > 0) await this.#term.turn()
+      if (at > 0) await this.#context.turn()
       const page = unknown.slice(at, at + readAtOnce)
-      const records = await this.#term.queries.chunks(page)
+      const records = await this.#context.queries.chunks(page)
       // A chunk without a record was deleted meanwhile.
       for (const [i, chunk] of page.entries()) add(chunk, records[i]?.length ?? 0)
     }

@@ -8,7 +8,7 @@
 
 import type { ChunkId } from '../../../model/ids.ts'
 import { discardedOf } from '../repair/discarded.ts'
-import type { Term } from '../runtime/leader-context.ts'
+import type { LeaderContext } from '../runtime/leader-context.ts'
 
 /** Chunks remembered per replication factor. */
 const chunksMax = 16_384
@@ -21,13 +21,13 @@ interface Group {
   leftOut: boolean
 }
 
-export class LeastWanted {
-  readonly #term: Pick<Term, 'queries'>
+export class MinReplicationFactor {
+  readonly #context: Pick<LeaderContext, 'queries'>
   readonly #max: number
   readonly #groups = new Map<number, Group>()
 
-  constructor(term: Pick<Term, 'queries'>, max = chunksMax) {
-    this.#term = term
+  constructor(context: Pick<LeaderContext, 'queries'>, max = chunksMax) {
+    this.#context = context
     this.#max = max
   }
 
@@ -63,7 +63,7 @@ export class LeastWanted {
   }
 
   async #isNeeded({ chunks, leftOut }: Group): Promise<boolean> {
-    const { queries } = this.#term
+    const { queries } = this.#context
     for (let limit = pageFirst; chunks.size > 0; limit = Math.min(pageMax, 2 * limit)) {
       const page = firstOf(chunks, limit)
       const records = await queries.chunks(page)

@@ -1,6 +1,6 @@
 /** Builds the replies for `repair status` and `chunk why`. */
 
-import { isHeld } from '../../../core/meta/replicas/chunks.ts'
+import { isReferenced } from '../../../core/meta/replicas/chunks.ts'
 import type { ChunkRecord, ReplicaRecord } from '../../../core/meta/schema/records.ts'
 import type { QueuePlace } from '../../../core/repair/queue.ts'
 import type { ChunkId } from '../../../model/ids.ts'
@@ -23,11 +23,11 @@ import {
   waitsOf,
 } from '../repair/backlog.ts'
 import type { Plan } from '../repair/planner.ts'
-import type { Term } from '../runtime/leader-context.ts'
+import type { LeaderContext } from '../runtime/leader-context.ts'
 import type { Topology } from '../nodes/topology.ts'
 import type { Trim } from '../gc/trim.ts'
-import { isAway } from '../nodes/views.ts'
-import { worthOf } from '../repair/redundancy.ts'
+import { isUnavailable } from '../nodes/views.ts'
+import { redundancyOf } from '../repair/redundancy.ts'
 
 type Status = Required<holdfast.v1.RepairStatus.$Properties>
 /** The controllers' part of the reply. The rest comes from StatChunk. */
@@ -54,7 +54,7 @@ const unneeded =
 
 /** The repair section of the cluster status. */
 export function repairSummary(
-  term: Term,
+  context: LeaderContext,
   topology: Topology,
   repair: Repair,
   stored: Stored,
@@ -68,7 +68,7 @@ export function repairSummary(
     running: queue.running,
     parked: Object.fromEntries(queue.parkedCounts()),
     bytesPerSecond: queue.size === 0 ? 0 : meter.bytesPerSecond(),
-    etaSeconds: etaSeconds(repair, topology, stored, lastCopies, term.nowMs()),
+    etaSeconds: etaSeconds(repair, topology, stored, lastCopies, context.nowMs()),
     repaired: meter.repaired,
     repairedBytes: meter.repairedBytes,
     $unknowns: [],
@@ -76,14 +76,14 @@ export function repairSummary(
 }
 
 async function repairDetails(
-  term: Term,
+  context: LeaderContext,
   topology: Topology,
   repair: Repair,
   surplus: number,
 ): Promise<holdfast.v1.RepairStatusReply.$Properties> {
-  const stored = (await term.queries.applied()) ?? nothingStored
+  const stored = (await context.queries.applied()) ?? nothingStored
   const measured = await repair.lastCopyBytes.measure()
-  const nowMs = term.nowMs()
+  const nowMs = context.nowMs()
   const { preset, rateMax } = repair.holds.settings
   const { bytesPerSecond, reason } = repair.budget.view()
   const copies = repair.queue
@@ -91,7 +91,7 @@ async function repairDetails(
     .filter(({ landed }) => !landed)
     .slice(0, copiesMax)
   return {
-    repair: repairSummary(term, topology, repair, stored, measured, surplus),
+    repair: repairSummary(context, topology, repair, stored, measured, surplus),
     copies: copies.map(({ item, plan, startedMs }) => ({
       chunk: item.chunk,
       class: item.class,
@@ -117,14 +117,14 @@ async function repairDetails(
     ruined: repair.lost.ruined,
     short: repair.queue.short,
     shortBytes: remainingBytes(repair, stored, measured.short),
-    waits: waitsOf(term, repair, topology),
+    waits: waitsOf(context, repair, topology),
     ...belowFloorOf(repair, topology),
   }
 }
 
 /** `record` is current. The queue may lag slightly behind it. */
 async function whyChunk(
-  term: Term,
+  context: LeaderContext,
   topology: Topology,
   repair: Repair,
   chunk: ChunkId,
@@ -133,14 +133,16 @@ async function whyChunk(
   const { copies, replicas } = record
   // A deleted chunk is repaired during its grace period, but is never reported as lost.
   const hasCopy = topology.counted(replicas).length > 0
-  const isNeeded = hasCopy ? isHeld(record) : !(await discardedOf(term.queries, [{ chunk, record }])).has(chunk)
-  const { need, counted } = worthOf(topology, { wanted: isNeeded ? copies : 0, replicas })
+  const isNeeded = hasCopy
+    ? isReferenced(record)
+    : !(await discardedOf(context.queries, [{ chunk, record }])).has(chunk)
+  const { need, counted } = redundancyOf(topology, { wanted: isNeeded ? copies : 0, replicas })
   const place = repair.queue.get(chunk)
   const failures = repair.failuresOf(chunk)
   const ahead = place?.at === 'ready' ? repair.queue.ahead(chunk) : 0
   const held = need === 'lost' ? holdOfLost(repair, replicas) : holdOf(repair, place)
   const startsMs = Math.max(place?.item.readyMs ?? 0, held?.untilMs ?? 0)
-  const readyInMs = place?.at === 'waiting' ? Math.max(0, Math.ceil(startsMs - term.nowMs())) : 0
+  const readyInMs = place?.at === 'waiting' ? Math.max(0, Math.ceil(startsMs - context.nowMs())) : 0
   const summary =
     need === 'lost' ? lostSummary(replicas, topology, held) : summaryOf(need, place, held, ahead, readyInMs)
   return {
@@ -156,7 +158,7 @@ async function whyChunk(
     readyInMs,
     attempts: failures?.attempts ?? 0,
     lastError: failures?.lastError ?? '',
-    heldUntilMs: held === undefined ? 0 : term.toWallMs(held.untilMs),
+    heldUntilMs: held === undefined ? 0 : context.toWallMs(held.untilMs),
   }
 }
 
@@ -221,7 +223,7 @@ function reasonOf(topology: Topology, { disk, state }: ReplicaRecord, needed: bo
   const node = topology.nodeOf(disk)
   if (state === 'deleting') {
     if (!needed) return 'pending deletion'
-    return view === undefined || isAway(view.record, node)
+    return view === undefined || isUnavailable(view.record, node)
       ? 'pending deletion and unavailable: used as a repair source when its disk returns'
       : 'pending deletion: kept as a repair source until there are enough other replicas'
   }
@@ -233,7 +235,7 @@ function reasonOf(topology: Topology, { disk, state }: ReplicaRecord, needed: bo
   }
   if (view.record.state === 'failed') return 'its disk failed'
   if (view.gone) return `${node.id} runs without this disk: valid again only if the disk is put back`
-  if (isAway(view.record, node)) return `${node.id} is down: available again when the node returns`
+  if (isUnavailable(view.record, node)) return `${node.id} is down: available again when the node returns`
   if (!view.record.reconciled) return `${node.id} is back and is still reporting its replicas`
   if (node.health !== 'up') return `valid; ${node.id} is ${node.health}`
   if (node.record.mode !== 'active') return `valid; ${node.id} is in mode ${node.record.mode}`
@@ -248,9 +250,9 @@ export class RepairReport {
   /** The redundancy of a chunk with this record, and what repair does about it. */
   readonly whyChunk: (chunk: ChunkId, record: AskedChunk) => Promise<WhyPart>
 
-  constructor(term: Term, topology: Topology, repair: Repair, trim: Pick<Trim, 'size'>) {
-    this.details = () => repairDetails(term, topology, repair, trim.size)
+  constructor(context: LeaderContext, topology: Topology, repair: Repair, trim: Pick<Trim, 'size'>) {
+    this.details = () => repairDetails(context, topology, repair, trim.size)
     this.heldByPause = (all) => belowFloorOf(repair, topology, pausedFrom(all))
-    this.whyChunk = (chunk, record) => whyChunk(term, topology, repair, chunk, record)
+    this.whyChunk = (chunk, record) => whyChunk(context, topology, repair, chunk, record)
   }
 }

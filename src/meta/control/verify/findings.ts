@@ -11,13 +11,16 @@ import type { DiskNumber, NodeId } from '../../../model/ids.ts'
 import type { MetaQueries } from '../../state/queries.ts'
 import { discardedOf } from '../repair/discarded.ts'
 
-interface JudgedFinding {
+interface FindingWithState {
   readonly finding: FindingRecord
   /** `deleted`: the chunk is unreferenced, or the replica was removed with its disk and not yet replaced. */
   readonly state: 'quarantined' | 'repaired' | 'deleted'
 }
 
-export async function judge(queries: MetaQueries, findings: readonly FindingRecord[]): Promise<JudgedFinding[]> {
+export async function withStates(
+  queries: MetaQueries,
+  findings: readonly FindingRecord[],
+): Promise<FindingWithState[]> {
   if (findings.length === 0) return []
   const records = await queries.chunks(findings.map(({ chunk }) => chunk))
   const discarded = await discardedOf(
@@ -57,6 +60,6 @@ export async function openOf(
   findings: readonly FindingRecord[],
 ): Promise<ReadonlySet<FindingRecord>> {
   const unrepaired = findings.filter(({ repaired }) => !repaired)
-  const judged = await judge(queries, unrepaired)
+  const judged = await withStates(queries, unrepaired)
   return new Set(judged.flatMap(({ finding, state }) => (state === 'quarantined' ? [finding] : [])))
 }

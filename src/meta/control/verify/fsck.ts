@@ -5,7 +5,7 @@
  * The client holds the cursor, so the leader keeps no state and a failover costs one page. Unreferenced chunks pass.
  */
 
-import { isHeld } from '../../../core/meta/replicas/chunks.ts'
+import { isReferenced } from '../../../core/meta/replicas/chunks.ts'
 import { concerns } from '../../../core/meta/replicas/incidents.ts'
 import type { ChunkRecord, IncidentRecord, ObjectRecord } from '../../../core/meta/schema/records.ts'
 import { hasManifest } from '../../../core/meta/objects/manifests.ts'
@@ -15,15 +15,15 @@ import { isStoreError, StoreError } from '../../../model/errors.ts'
 import type { holdfast } from '../../../wire/messages.ts'
 import type { Caller } from '../../rpc/callers.ts'
 import { discardedOf } from '../repair/discarded.ts'
-import type { Evidence } from './replica-verifier.ts'
+import type { ReplicaVerifier } from './replica-verifier.ts'
 import type { HealthControl } from '../nodes/health-control.ts'
 import { mayReturn } from '../repair/lost-chunks.ts'
 import type { Reconcile } from '../reconcile/reconcile.ts'
 import type { Sessions } from '../nodes/sessions.ts'
-import type { Term } from '../runtime/leader-context.ts'
+import type { LeaderContext } from '../runtime/leader-context.ts'
 import type { Topology } from '../nodes/topology.ts'
 import type { NodeView } from '../nodes/views.ts'
-import { worthOf } from '../repair/redundancy.ts'
+import { redundancyOf } from '../repair/redundancy.ts'
 
 /** Chunks per reply, for a metadata check and for a deep check. */
 const chunksMax = 2048
@@ -39,9 +39,9 @@ const namedMax = 8
 type Problem = holdfast.v1.ChunkProblem.$Properties & { readonly chunk: ChunkId }
 
 export interface FsckParts {
-  readonly term: Term
+  readonly context: LeaderContext
   readonly topology: Topology
-  readonly evidence: Evidence
+  readonly verifier: ReplicaVerifier
   readonly health: Pick<HealthControl, 'unheard'>
   readonly sessions: Pick<Sessions, 'ofDisk'>
   readonly reconcile: Pick<Reconcile, 'settledMs'>
@@ -66,14 +66,14 @@ function checkHeard({ health }: FsckParts): void {
  * Likewise for a chunk that seems lost while its disk is reconciling, as all are after a cluster restart. Waits as long
  * as last-replica repair does.
  */
-function checkReported({ term, topology, sessions, reconcile }: FsckParts, { replicas }: ChunkRecord): void {
+function checkReported({ context, topology, sessions, reconcile }: FsckParts, { replicas }: ChunkRecord): void {
   for (const { disk, state } of replicas) {
     const view = topology.disks.get(disk)
     if ((state !== 'current' && state !== 'deleting') || view?.record.live !== true) continue
     if (view.record.reconciled || view.unlisted || sessions.ofDisk(disk) === undefined) continue
     const untilMs = reconcile.settledMs(disk, 'last-copy')
     // 0: the report just finished, and the topology lags behind.
-    if (untilMs === 0 || untilMs > term.nowMs())
+    if (untilMs === 0 || untilMs > context.nowMs())
       throw notYet(`storage ${view.record.node} is back and is still reporting its replicas`)
   }
 }
@@ -88,31 +88,31 @@ export async function checkChunks(
   from: ChunkId,
   deep: boolean,
 ): Promise<holdfast.v1.CheckChunksReply.$Properties> {
-  const { term, topology, caller } = parts
-  await term.barrier()
+  const { context, topology, caller } = parts
+  await context.barrier()
   checkHeard(parts)
   caller?.check()
   const limit = deep ? deepChunksMax : chunksMax
-  const page = await term.queries.chunksFrom(from, limit)
-  const held = page.filter(({ record }) => isHeld(record))
+  const page = await context.queries.chunksFrom(from, limit)
+  const held = page.filter(({ record }) => isReferenced(record))
   const read = deep ? await readCopies(parts, held) : { copies: 0, bad: [], unread: 0 }
   const reply = { chunks: held.length, short: 0, lost: 0, ruined: 0, bytes: 0 }
   const badCopies = deep ? [...knownBad(topology, held), ...read.bad] : []
   const bad = new Set(read.bad.map(({ chunk, disk }) => `${chunk}/${disk}`))
   const failures = await failuresFor(
-    term,
+    context,
     topology,
     held.map(({ record }) => record),
   )
   const checked = held.map(({ chunk, record }) => {
     const isGood = (disk: DiskNumber): boolean => !bad.has(`${chunk}/${disk}`)
-    const worth = worthOf(topology, { wanted: record.copies, replicas: record.replicas })
-    const counted = worth.counted.filter(({ disk }) => isGood(disk))
-    return { chunk, record, counted, lost: counted.length === 0 && !worth.spared.some(isGood) }
+    const redundancy = redundancyOf(topology, { wanted: record.copies, replicas: record.replicas })
+    const counted = redundancy.counted.filter(({ disk }) => isGood(disk))
+    return { chunk, record, counted, lost: counted.length === 0 && !redundancy.spared.some(isGood) }
   })
   const spoiled = new Set(badCopies.map(({ chunk }) => chunk))
   const harmed = checked.filter(({ chunk, counted }) => counted.length === 0 || spoiled.has(chunk))
-  const discarded = await discardedOf(term.queries, harmed)
+  const discarded = await discardedOf(context.queries, harmed)
   // Skip deleted chunks, which would otherwise be reported until their grace period ends.
   const problems = badCopies.filter(({ chunk }) => !discarded.has(chunk))
   for (const { chunk, record, counted, lost } of checked) {
@@ -133,7 +133,7 @@ export async function checkChunks(
       copies,
       counted: counted.length,
       kind,
-      sinceMs: awaySince(term, topology, record, failures),
+      sinceMs: awaySince(context, topology, record, failures),
     })
   }
   const next = page.length < limit ? 0 : (page.at(-1)?.chunk ?? 0) + 1
@@ -142,19 +142,19 @@ export async function checkChunks(
 
 /** If any chunk is lost, the retained incidents, newest first. Only they record when a disk or replica failed. */
 async function failuresFor(
-  term: Term,
+  context: LeaderContext,
   topology: Topology,
   records: readonly (ChunkRecord | undefined)[],
 ): Promise<IncidentRecord[]> {
   if (records.every((record) => record === undefined || topology.counted(record.replicas).length > 0)) return []
-  const head = await term.queries.incidents()
+  const head = await context.queries.incidents()
   if (head === undefined) return []
-  return (await term.queries.incidentsFrom(head.from, head.next)).map(({ record }) => record).reverse()
+  return (await context.queries.incidentsFrom(head.from, head.next)).map(({ record }) => record).reverse()
 }
 
 /** Wall time at which the chunk last lost a replica. 0 if unknown. */
 function awaySince(
-  term: Term,
+  context: LeaderContext,
   topology: Topology,
   { replicas }: ChunkRecord,
   failures: readonly IncidentRecord[],
@@ -166,7 +166,7 @@ function awaySince(
     const node = topology.nodeOf(replica.disk)
     const wentMs =
       replica.state === 'current' && node?.health === 'down'
-        ? wentAt(term, node)
+        ? wentAt(context, node)
         : failures.find((failure) => concerns(failure, [replica]))?.detectedMs
     sinceMs = Math.max(sinceMs, wentMs ?? 0)
   }
@@ -174,8 +174,8 @@ function awaySince(
 }
 
 /** After a graceful shutdown, the node's record is updated only if and when it times out. */
-function wentAt(term: Term, { record, stoppedMs }: NodeView): number {
-  return stoppedMs === undefined ? record.sinceMs : term.toWallMs(stoppedMs)
+function wentAt(context: LeaderContext, { record, stoppedMs }: NodeView): number {
+  return stoppedMs === undefined ? record.sinceMs : context.toWallMs(stoppedMs)
 }
 
 interface CopiesRead {
@@ -198,13 +198,13 @@ function knownBad(
 
 /** Verifies every valid replica, or those pending deletion if no other is left. All disks run in parallel. */
 async function readCopies(
-  { term, topology, evidence }: FsckParts,
+  { context, topology, verifier }: FsckParts,
   page: readonly { readonly chunk: ChunkId; readonly record: ChunkRecord }[],
 ): Promise<CopiesRead> {
   const byDisk = new Map<DiskNumber, ChunkId[]>()
   const needed = new Set<ChunkId>()
   for (const { chunk, record } of page) {
-    const { counted, spared } = worthOf(topology, { wanted: record.copies, replicas: record.replicas })
+    const { counted, spared } = redundancyOf(topology, { wanted: record.copies, replicas: record.replicas })
     if (spared.length > 0) needed.add(chunk)
     for (const disk of [...counted.map((copy) => copy.disk), ...spared]) {
       byDisk.set(disk, [...(byDisk.get(disk) ?? []), chunk])
@@ -216,15 +216,15 @@ async function readCopies(
   await Promise.all(
     [...byDisk].map(async ([disk, chunks]) => {
       try {
-        const proof = await evidence.examine(disk, chunks)
-        const isBad = (chunk: ChunkId): boolean => needed.has(chunk) || !proof.givenUp.includes(chunk)
+        const proof = await verifier.examine(disk, chunks)
+        const isBad = (chunk: ChunkId): boolean => needed.has(chunk) || !proof.pendingDeletion.includes(chunk)
         const corrupt = proof.corrupt.filter(isBad)
         copies += proof.intact.length + corrupt.length
         const place = { disk, node: topology.nodeOf(disk)?.id ?? '' }
         for (const chunk of corrupt) bad.push({ chunk, ...place, kind: 'corrupt' })
         for (const chunk of proof.missing.filter(isBad)) bad.push({ chunk, ...place, kind: 'missing' })
       } catch (error) {
-        term.check()
+        context.check()
         if (!isStoreError(error)) throw error
         unread += chunks.length
       }
@@ -238,17 +238,17 @@ export async function checkObjects(
   parts: FsckParts,
   place: holdfast.v1.FsckPlace | null | undefined,
 ): Promise<holdfast.v1.CheckObjectsReply.$Properties> {
-  const { term, caller } = parts
-  await term.barrier()
+  const { context, caller } = parts
+  await context.barrier()
   checkHeard(parts)
   caller?.check()
   const from = place?.bucket ?? ''
-  const bucket = (await term.queries.buckets(from, bucketsAtOnce)).at(0)
+  const bucket = (await context.queries.buckets(from, bucketsAtOnce)).at(0)
   if (bucket === undefined) return {}
   const { name, record } = bucket
   const within = name === from && place !== null && place !== undefined ? place : undefined
   const startKey = within === undefined ? new Uint8Array(0) : utf8(within.page > 0 ? within.key : `${within.key}\0`)
-  const objects = await term.queries.objects(record.number, new Uint8Array(0), startKey, objectsMax)
+  const objects = await context.queries.objects(record.number, new Uint8Array(0), startKey, objectsMax)
   const walk = { ...parts, named: new Set(place?.named) }
   const damage: holdfast.v1.ObjectDamage.$Properties[] = []
   const uses: holdfast.v1.ChunkUse.$Properties[] = []
@@ -321,7 +321,7 @@ async function checkObject(
   const named: ChunkId[] = []
   let chunks = 0
   let offset = start
-  const pages = hasManifest(object) ? ((await walk.term.queries.manifest(object.manifest))?.pages ?? 0) : 0
+  const pages = hasManifest(object) ? ((await walk.context.queries.manifest(object.manifest))?.pages ?? 0) : 0
   for (let page = from; page < pages; page++) {
     if (chunks >= chunksMax) return { damage, named, chunks, next: { page, offset } }
     const read = await checkPage(walk, object, page, offset)
@@ -334,7 +334,7 @@ async function checkObject(
 }
 
 function isLost(topology: Topology, { copies, replicas }: ChunkRecord): boolean {
-  return worthOf(topology, { wanted: copies, replicas }).need === 'lost'
+  return redundancyOf(topology, { wanted: copies, replicas }).need === 'lost'
 }
 
 interface PageRead {
@@ -346,19 +346,19 @@ interface PageRead {
 }
 
 async function checkPage(walk: Walk, object: ObjectRecord, page: number, from: number): Promise<PageRead> {
-  const { term, topology, named } = walk
+  const { context, topology, named } = walk
   // The page is missing if the object was replaced or deleted meanwhile.
-  const entries = (await term.queries.page(object.manifest, page)) ?? []
+  const entries = (await context.queries.page(object.manifest, page)) ?? []
   const ids = entries.map(({ id }) => id)
-  const records = await term.queries.chunks(ids)
-  const failures = await failuresFor(term, topology, records)
+  const records = await context.queries.chunks(ids)
+  const failures = await failuresFor(context, topology, records)
   const damage: PageRead['damage'] = []
   let offset = from
   for (const [i, { id, length }] of entries.entries()) {
     const record = records[i]
     if (record !== undefined && isLost(topology, record)) {
       checkReported(walk, record)
-      damage.push({ offset, length, sinceMs: awaySince(term, topology, record, failures), chunk: id })
+      damage.push({ offset, length, sinceMs: awaySince(context, topology, record, failures), chunk: id })
     }
     offset += length
   }

@@ -6,8 +6,8 @@
  */
 
 import type { ChunkId, DiskNumber } from '../../../model/ids.ts'
-import type { Evidence } from './replica-verifier.ts'
-import { Alarm, Pump, type Term } from '../runtime/leader-context.ts'
+import type { ReplicaVerifier } from './replica-verifier.ts'
+import { Alarm, Worker, type LeaderContext } from '../runtime/leader-context.ts'
 import type { Topology } from '../nodes/topology.ts'
 
 interface Copy {
@@ -15,9 +15,9 @@ interface Copy {
   readonly disk: DiskNumber
 }
 
-export interface RereadParts {
+export interface PostRepairParts {
   readonly topology: Pick<Topology, 'disks'>
-  readonly evidence: Pick<Evidence, 'examine'>
+  readonly verifier: Pick<ReplicaVerifier, 'examine'>
   /** True while the disk's node is attached. */
   attached(disk: DiskNumber): boolean
   /** True while under-replicated chunks are being copied. */
@@ -29,42 +29,42 @@ const pageCopies = 256
 const heldMaxMs = 600_000
 const retryMs = 5000
 
-export class Rereads {
-  readonly #term: Term
-  readonly #parts: RereadParts
-  readonly #pump: Pump
+export class PostRepairVerification {
+  readonly #context: LeaderContext
+  readonly #parts: PostRepairParts
+  readonly #worker: Worker
   readonly #alarm: Alarm
   /** When verification began to wait for repair. Undefined if it is not waiting. */
   #heldSinceMs: number | undefined
 
-  constructor(term: Term, parts: RereadParts) {
-    this.#term = term
+  constructor(context: LeaderContext, parts: PostRepairParts) {
+    this.#context = context
     this.#parts = parts
-    this.#pump = new Pump(term, 'verify repaired replicas', () => this.#pass())
-    this.#alarm = new Alarm(term, () => this.#pump.kick())
+    this.#worker = new Worker(context, 'verify repaired replicas', () => this.#pass())
+    this.#alarm = new Alarm(context, () => this.#worker.kick())
   }
 
   /** Called when replicas were repaired or a node attached. */
   wake(): void {
-    this.#pump.kick()
+    this.#worker.kick()
   }
 
   /** Called when a repair copy succeeded or failed. */
   copyEnded(): void {
-    if (this.#heldSinceMs !== undefined && !this.#parts.repairing()) this.#pump.kick()
+    if (this.#heldSinceMs !== undefined && !this.#parts.repairing()) this.#worker.kick()
   }
 
   async #pass(): Promise<void> {
-    const overdue = this.#heldSinceMs !== undefined && this.#term.nowMs() >= this.#heldSinceMs + heldMaxMs
+    const overdue = this.#heldSinceMs !== undefined && this.#context.nowMs() >= this.#heldSinceMs + heldMaxMs
     let from: Copy = { chunk: 0, disk: 0 }
     for (;;) {
       if (!overdue && this.#parts.repairing()) {
-        this.#heldSinceMs ??= this.#term.nowMs()
+        this.#heldSinceMs ??= this.#context.nowMs()
         this.#alarm.setEarlier(this.#heldSinceMs + heldMaxMs)
         return
       }
       this.#heldSinceMs = undefined
-      const page = await this.#term.queries.unverified(from.chunk, from.disk, pageCopies)
+      const page = await this.#context.queries.unverified(from.chunk, from.disk, pageCopies)
       const byDisk = new Map<DiskNumber, ChunkId[]>()
       for (const { chunk, disk } of page) byDisk.set(disk, [...(byDisk.get(disk) ?? []), chunk])
       const disks = [...byDisk].sort(([a], [b]) => a - b)
@@ -77,25 +77,25 @@ export class Rereads {
 
   async #read(disk: DiskNumber, chunks: readonly ChunkId[]): Promise<void> {
     // Replicas on a fenced disk are repaired elsewhere, and verified there.
-    if (this.#parts.topology.disks.get(disk)?.record.live !== true) return this.#tell(disk, [], chunks)
+    if (this.#parts.topology.disks.get(disk)?.record.live !== true) return this.#commit(disk, [], chunks)
     if (!this.#parts.attached(disk)) return
     try {
-      const { intact, missing, corrupt, replaced } = await this.#parts.evidence.examine(disk, chunks)
+      const { intact, missing, corrupt, replaced } = await this.#parts.verifier.examine(disk, chunks)
       // A replaced replica is listed again, and verified in a later pass.
       const stays = (chunk: ChunkId): boolean => !replaced.includes(chunk)
-      await this.#tell(disk, intact.filter(stays), [...missing, ...corrupt].filter(stays))
+      await this.#commit(disk, intact.filter(stays), [...missing, ...corrupt].filter(stays))
     } catch (error) {
-      if (this.#term.over) return
-      this.#term.report('verify repaired replicas', error)
-      this.#alarm.setEarlier(this.#term.nowMs() + retryMs)
+      if (this.#context.ended) return
+      this.#context.report('verify repaired replicas', error)
+      this.#alarm.setEarlier(this.#context.nowMs() + retryMs)
     }
   }
 
-  async #tell(disk: DiskNumber, intact: readonly ChunkId[], gone: readonly ChunkId[]): Promise<void> {
+  async #commit(disk: DiskNumber, intact: readonly ChunkId[], gone: readonly ChunkId[]): Promise<void> {
     const copies = [
       ...intact.map((chunk) => ({ chunk, disk, intact: true })),
       ...gone.map((chunk) => ({ chunk, disk, intact: false })),
     ]
-    if (copies.length > 0) await this.#term.propose({ kind: 'copiesRead', copies })
+    if (copies.length > 0) await this.#context.propose({ kind: 'copiesRead', copies })
   }
 }

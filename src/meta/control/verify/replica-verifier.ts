@@ -10,10 +10,10 @@ import type { ReplicaChange } from '../../../core/meta/schema/commands.ts'
 import type { ReplicaRecord } from '../../../core/meta/schema/records.ts'
 import { StoreError } from '../../../model/errors.ts'
 import type { ChunkId, DiskNumber } from '../../../model/ids.ts'
-import type { Changes } from '../runtime/replica-changes.ts'
+import type { ReplicaChanges } from '../runtime/replica-changes.ts'
 import type { Orders } from '../nodes/orders.ts'
 import type { Sessions } from '../nodes/sessions.ts'
-import { Alarm, Pump, type Term } from '../runtime/leader-context.ts'
+import { Alarm, Worker, type LeaderContext } from '../runtime/leader-context.ts'
 
 interface Verdict {
   /** The disk generation under which the reads ran. */
@@ -30,7 +30,7 @@ export interface Examination extends Proof {
   /** Replicas that were replaced during the check, so the result does not apply. */
   readonly replaced: readonly ChunkId[]
   /** Missing or corrupt replicas that were already pending deletion or unlisted. Their absence is expected. */
-  readonly givenUp: readonly ChunkId[]
+  readonly pendingDeletion: readonly ChunkId[]
 }
 
 /** Chunks that a disk does not serve. */
@@ -44,10 +44,10 @@ interface Lookup {
 /** The time that a commit's `copying` replicas have to arrive (docs/RULES.md, rule 10). */
 export const copyingMs = 10_000
 /** Stragglers usually finish quickly, so an early check makes them valid sooner. A miss then is ignored. */
-const firstLookMs = 1000
+const firstCheckMs = 1000
 /** A margin, so that the entry's wall-clock timestamp is past the deadline too. */
 const slackMs = 100
-const lookMs = 10_000
+const lookupMs = 10_000
 const checkBatch = 1024
 const verifyBatch = 16
 const verifyMs = 60_000
@@ -62,28 +62,28 @@ interface Copying {
   readonly endMs: number
 }
 
-export class Evidence {
-  readonly #term: Term
+export class ReplicaVerifier {
+  readonly #context: LeaderContext
   readonly #sessions: Sessions
-  readonly #changes: Changes
+  readonly #changes: ReplicaChanges
   readonly #copying = new IndexedHeap<string, Copying>((a, b) => a.dueMs - b.dueMs)
   readonly #copyingAlarm: Alarm
-  readonly #copyingPump: Pump
+  readonly #copyingWorker: Worker
   readonly #reports = new Map<string, { chunk: ChunkId; disk: DiskNumber }>()
-  readonly #reportPump: Pump
+  readonly #reportWorker: Worker
 
-  constructor(term: Term, sessions: Sessions, changes: Changes) {
-    this.#term = term
+  constructor(context: LeaderContext, sessions: Sessions, changes: ReplicaChanges) {
+    this.#context = context
     this.#sessions = sessions
     this.#changes = changes
-    this.#copyingPump = new Pump(term, 'check pending replicas', () => this.#lookForCopies())
-    this.#copyingAlarm = new Alarm(term, () => this.#copyingPump.kick())
-    this.#reportPump = new Pump(term, 'verify reported replicas', () => this.#lookAtReports())
+    this.#copyingWorker = new Worker(context, 'check pending replicas', () => this.#checkCopying())
+    this.#copyingAlarm = new Alarm(context, () => this.#copyingWorker.kick())
+    this.#reportWorker = new Worker(context, 'verify reported replicas', () => this.#verifyReports())
   }
 
   /** The expected root of each chunk. Empty for unknown chunks. */
   async #roots(chunks: readonly ChunkId[]): Promise<Uint8Array[]> {
-    const records = await this.#term.queries.chunks(chunks)
+    const records = await this.#context.queries.chunks(chunks)
     return records.map((record) => record?.root ?? new Uint8Array(0))
   }
 
@@ -96,7 +96,7 @@ export class Evidence {
     for (let at = 0; at < chunks.length; at += checkBatch) {
       const ids = chunks.slice(at, at + checkBatch)
       const roots = await this.#roots(ids)
-      const done = await this.#orders(disk).give({ check: { disk, ids, roots } }, lookMs)
+      const done = await this.#orders(disk).send({ check: { disk, ids, roots } }, lookupMs)
       generation = done.generation
       for (const id of done.ids) if (asked.has(id)) missing.push(id)
       for (const id of done.quarantined) if (asked.has(id)) quarantined.push(id)
@@ -105,7 +105,7 @@ export class Evidence {
   }
 
   /** Like `missing`, but reports quarantined replicas as corrupt. */
-  async #look(disk: DiskNumber, chunks: readonly ChunkId[]): Promise<Verdict> {
+  async #lookUp(disk: DiskNumber, chunks: readonly ChunkId[]): Promise<Verdict> {
     const { generation, missing, quarantined } = await this.missing(disk, chunks)
     const kept = new Set(quarantined)
     return { generation, missing: missing.filter((chunk) => !kept.has(chunk)), corrupt: quarantined }
@@ -113,7 +113,7 @@ export class Evidence {
 
   /** Looks the chunks up and reads them in full on the disk. Rejects like `missing`. */
   async prove(disk: DiskNumber, chunks: readonly ChunkId[]): Promise<Proof> {
-    const { missing, corrupt } = await this.#look(disk, chunks)
+    const { missing, corrupt } = await this.#lookUp(disk, chunks)
     const gone = new Set([...missing, ...corrupt])
     const held = chunks.filter((chunk) => !gone.has(chunk))
     const bad = new Set<ChunkId>()
@@ -121,7 +121,7 @@ export class Evidence {
     for (let at = 0; at < held.length; at += verifyBatch) {
       const ids = held.slice(at, at + verifyBatch)
       const roots = await this.#roots(ids)
-      const done = await this.#orders(disk).give({ verify: { disk, ids, roots } }, verifyMs)
+      const done = await this.#orders(disk).send({ verify: { disk, ids, roots } }, verifyMs)
       if (at > 0 && done.generation !== generation) {
         throw new StoreError('FENCED', `disk ${disk} changed its generation during a verification`)
       }
@@ -134,17 +134,17 @@ export class Evidence {
 
   /** Like `prove`, and commits the missing and corrupt replicas that it finds. */
   examine(disk: DiskNumber, chunks: readonly ChunkId[]): Promise<Examination> {
-    return this.#condemn(disk, chunks, async () => {
+    return this.#commitFindings(disk, chunks, async () => {
       const proof = await this.prove(disk, chunks)
       // Read this before the commit, which may remove a missing replica from the record.
-      return { ...proof, givenUp: await this.#givenUp(disk, [...proof.missing, ...proof.corrupt]) }
+      return { ...proof, pendingDeletion: await this.#pendingDeletion(disk, [...proof.missing, ...proof.corrupt]) }
     })
   }
 
   /** The chunks whose replica on the disk is pending deletion or unlisted. */
-  async #givenUp(disk: DiskNumber, chunks: readonly ChunkId[]): Promise<ChunkId[]> {
+  async #pendingDeletion(disk: DiskNumber, chunks: readonly ChunkId[]): Promise<ChunkId[]> {
     if (chunks.length === 0) return []
-    const records = await this.#term.queries.chunks(chunks)
+    const records = await this.#context.queries.chunks(chunks)
     return chunks.filter((_, i) => {
       const state = records[i]?.replicas.find((replica) => replica.disk === disk)?.state
       return state === undefined || state === 'deleting'
@@ -152,29 +152,29 @@ export class Evidence {
   }
 
   /** Confirms by lookup that replicas are missing or corrupt, commits that, and returns their number. */
-  async miss(disk: DiskNumber, chunks: readonly ChunkId[]): Promise<number> {
-    const { missing, corrupt } = await this.#condemn(disk, chunks, () => this.#look(disk, chunks))
+  async confirmMissing(disk: DiskNumber, chunks: readonly ChunkId[]): Promise<number> {
+    const { missing, corrupt } = await this.#commitFindings(disk, chunks, () => this.#lookUp(disk, chunks))
     return missing.length + corrupt.length
   }
 
   /** Commits the results of `find`, except for replicas that were replaced while it ran. */
-  async #condemn<T extends Verdict>(
+  async #commitFindings<T extends Verdict>(
     disk: DiskNumber,
     chunks: readonly ChunkId[],
     find: () => Promise<T>,
   ): Promise<T & Pick<Examination, 'replaced'>> {
-    const look = this.#changes.look(disk, chunks)
+    const watch = this.#changes.watch(disk, chunks)
     try {
       const found = await find()
       const { generation, missing, corrupt } = found
       const finding = 'its bytes are not intact'
       await this.#changes.add([
-        ...missing.filter(look.isOf).map((chunk) => change(chunk, disk, generation, 'missing', '')),
-        ...corrupt.filter(look.isOf).map((chunk) => change(chunk, disk, generation, 'corrupt', finding)),
+        ...missing.filter(watch.isUnchanged).map((chunk) => change(chunk, disk, generation, 'missing', '')),
+        ...corrupt.filter(watch.isUnchanged).map((chunk) => change(chunk, disk, generation, 'corrupt', finding)),
       ])
-      return { ...found, replaced: chunks.filter((chunk) => !look.isOf(chunk)) }
+      return { ...found, replaced: chunks.filter((chunk) => !watch.isUnchanged(chunk)) }
     } finally {
-      look.end()
+      watch.end()
     }
   }
 
@@ -182,7 +182,7 @@ export class Evidence {
   report(chunk: ChunkId, disk: DiskNumber): void {
     if (this.#reports.size >= reportsMax) return
     this.#reports.set(`${disk}/${chunk}`, { chunk, disk })
-    this.#reportPump.kick()
+    this.#reportWorker.kick()
   }
 
   /** Tracks the `copying` replicas of a chunk. `committedMs` is monotonic. */
@@ -195,7 +195,7 @@ export class Evidence {
       }
       if (this.#copying.has(key) || this.#copying.size >= copyingMax) continue
       const endMs = committedMs + copyingMs + slackMs
-      const dueMs = Math.min(endMs, Math.max(this.#term.nowMs(), committedMs + firstLookMs))
+      const dueMs = Math.min(endMs, Math.max(this.#context.nowMs(), committedMs + firstCheckMs))
       this.#copying.set(key, { chunk, disk: replica.disk, dueMs, endMs })
     }
     this.#schedule()
@@ -206,8 +206,8 @@ export class Evidence {
     if (next !== undefined) this.#copyingAlarm.setEarlier(next + 50)
   }
 
-  async #lookForCopies(): Promise<void> {
-    const nowMs = this.#term.nowMs()
+  async #checkCopying(): Promise<void> {
+    const nowMs = this.#context.nowMs()
     const byDisk = new Map<DiskNumber, Copying[]>()
     for (;;) {
       const first = this.#copying.peek()?.value
@@ -218,11 +218,11 @@ export class Evidence {
       byDisk.set(first.disk, list)
     }
     const disks = [...byDisk.keys()].sort((a, b) => a - b)
-    await Promise.all(disks.map((disk) => this.#lookOnDisk(disk, byDisk.get(disk) ?? [])))
+    await Promise.all(disks.map((disk) => this.#checkOnDisk(disk, byDisk.get(disk) ?? [])))
     this.#schedule()
   }
 
-  async #lookOnDisk(disk: DiskNumber, looked: readonly Copying[]): Promise<void> {
+  async #checkOnDisk(disk: DiskNumber, looked: readonly Copying[]): Promise<void> {
     try {
       const { generation, missing } = await this.missing(
         disk,
@@ -232,7 +232,7 @@ export class Evidence {
       const changes: ReplicaChange[] = []
       for (const copying of looked) {
         if (!gone.has(copying.chunk)) changes.push(change(copying.chunk, disk, generation, 'copied', ''))
-        else if (copying.endMs <= this.#term.nowMs()) {
+        else if (copying.endMs <= this.#context.nowMs()) {
           changes.push(change(copying.chunk, disk, generation, 'copy-failed', ''))
         } else this.#again(copying, copying.endMs)
       }
@@ -240,8 +240,8 @@ export class Evidence {
     } catch (error) {
       // A detached node is scanned when it attaches again. A busy one is retried.
       if (this.#sessions.ofDisk(disk) === undefined) return
-      this.#term.report('check pending replicas', error)
-      for (const copying of looked) this.#again(copying, this.#term.nowMs() + lookMs)
+      this.#context.report('check pending replicas', error)
+      for (const copying of looked) this.#again(copying, this.#context.nowMs() + lookupMs)
     }
   }
 
@@ -249,19 +249,19 @@ export class Evidence {
     if (this.#copying.size < copyingMax) this.#copying.set(`${copying.disk}/${copying.chunk}`, { ...copying, dueMs })
   }
 
-  async #lookAtReports(): Promise<void> {
+  async #verifyReports(): Promise<void> {
     for (;;) {
       const first = this.#reports.entries().next().value
       if (first === undefined) return
       const [key, { chunk, disk }] = first
       this.#reports.delete(key)
-      const record = await this.#term.queries.chunk(chunk)
+      const record = await this.#context.queries.chunk(chunk)
       const stored = record?.replicas.find((replica) => replica.disk === disk)
       if (stored?.state !== 'current') continue
       try {
         await this.examine(disk, [chunk])
       } catch (error) {
-        this.#term.report('verify a reported replica', error)
+        this.#context.report('verify a reported replica', error)
       }
     }
   }
@@ -285,8 +285,8 @@ export interface Kept {
 
 /** Verifies the replicas to be kept, on all disks in parallel. A disk that fails to answer yields no proof. */
 export async function proveKept(
-  term: Term,
-  evidence: Pick<Evidence, 'examine'>,
+  context: LeaderContext,
+  verifier: Pick<ReplicaVerifier, 'examine'>,
   kept: readonly Kept[],
 ): Promise<ReadonlyMap<DiskNumber, Proof>> {
   const wanted = new Map<DiskNumber, ChunkId[]>()
@@ -298,9 +298,9 @@ export async function proveKept(
   await Promise.all(
     disks.map(async ([disk, chunks]) => {
       try {
-        proofs.set(disk, await evidence.examine(disk, chunks))
+        proofs.set(disk, await verifier.examine(disk, chunks))
       } catch (error) {
-        term.report('verify the remaining replicas', error)
+        context.report('verify the remaining replicas', error)
       }
     }),
   )

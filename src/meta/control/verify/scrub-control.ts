@@ -10,9 +10,9 @@ import { asStoreError, StoreError } from '../../../model/errors.ts'
 import type { ChunkId, DiskNumber, NodeId } from '../../../model/ids.ts'
 import type { ScrubStatus } from '../../../model/scrub.ts'
 import type { holdfast } from '../../../wire/messages.ts'
-import { formerNodes, judge } from './findings.ts'
+import { formerNodes, withStates } from './findings.ts'
 import type { Session, Sessions } from '../nodes/sessions.ts'
-import type { Term } from '../runtime/leader-context.ts'
+import type { LeaderContext } from '../runtime/leader-context.ts'
 import type { Topology } from '../nodes/topology.ts'
 
 export const scrubActions = ['start', 'pause', 'resume'] as const
@@ -31,7 +31,7 @@ function keyOf({ chunk, disk, foundMs }: FindingRecord): string {
 }
 
 export class ScrubControl {
-  readonly #term: Term
+  readonly #context: LeaderContext
   readonly #sessions: Sessions
   readonly #topology: Topology
   readonly #reports = new Map<DiskNumber, ScrubStatus>()
@@ -40,8 +40,8 @@ export class ScrubControl {
   /** The former nodes of forgotten disks with findings. Empty string if unknown. */
   #former: ReadonlyMap<DiskNumber, NodeId> = new Map()
 
-  constructor(term: Term, sessions: Sessions, topology: Topology) {
-    this.#term = term
+  constructor(context: LeaderContext, sessions: Sessions, topology: Topology) {
+    this.#context = context
     this.#sessions = sessions
     this.#topology = topology
   }
@@ -60,8 +60,8 @@ export class ScrubControl {
   repaired(chunk: ChunkId, disks: readonly DiskNumber[], source: DiskNumber): void {
     const node = this.#topology.nodeOf(source)?.id
     if (node === undefined || disks.length === 0) return
-    this.#term.run('record the source of a repair', async () => {
-      const findings = (await this.#term.queries.findings()).sort((a, b) => b.foundMs - a.foundMs)
+    this.#context.run('record the source of a repair', async () => {
+      const findings = (await this.#context.queries.findings()).sort((a, b) => b.foundMs - a.foundMs)
       for (const disk of disks) {
         const finding = findings.find((one) => one.chunk === chunk && one.disk === disk)
         // The source was intact when read, so its finding came later.
@@ -95,8 +95,8 @@ export class ScrubControl {
 
   /** Like `summary`, plus the findings and their all-time count. */
   async status(): Promise<ScrubReply> {
-    const applied = await this.#term.queries.applied()
-    const findings = await this.#term.queries.findings()
+    const applied = await this.#context.queries.applied()
+    const findings = await this.#context.queries.findings()
     findings.sort((a, b) => b.foundMs - a.foundMs || a.chunk - b.chunk)
     const nodes = await this.nodesOf(findings)
     const listed = await this.#judge(findings.slice(0, findingsMax), nodes)
@@ -114,7 +114,7 @@ export class ScrubControl {
       else nodes.set(disk, node)
     }
     if ([...gone].some((disk) => !this.#former.has(disk))) {
-      const former = await formerNodes(this.#term.queries, gone)
+      const former = await formerNodes(this.#context.queries, gone)
       this.#former = new Map([...gone].map((disk) => [disk, former.get(disk) ?? '']))
     }
     for (const disk of gone) nodes.set(disk, this.#former.get(disk) ?? '')
@@ -125,7 +125,7 @@ export class ScrubControl {
     findings: readonly FindingRecord[],
     nodes: ReadonlyMap<DiskNumber, NodeId>,
   ): Promise<holdfast.v1.ScrubFinding.$Properties[]> {
-    const judged = await judge(this.#term.queries, findings)
+    const judged = await withStates(this.#context.queries, findings)
     return judged.map(({ finding, state }) => {
       const source = finding.repaired ? (this.#sources.get(keyOf(finding)) ?? '') : ''
       const node = nodes.get(finding.disk) ?? ''
@@ -135,7 +135,7 @@ export class ScrubControl {
   }
 
   /** Sends the action to one node, or to all attached nodes if `node` is empty. Throws NOT_FOUND if none matches. */
-  async direct(action: ScrubAction, node: NodeId): Promise<{ disks: number; refused: string[] }> {
+  async run(action: ScrubAction, node: NodeId): Promise<{ disks: number; refused: string[] }> {
     const asked = this.#sessions.all().filter((session) => node === '' || session.node === node)
     if (asked.length === 0) {
       const who = node === '' ? 'no storage node is attached' : `storage node ${node} is not attached`
@@ -145,10 +145,10 @@ export class ScrubControl {
     let disks = 0
     const give = async (session: Session, disk: DiskNumber): Promise<void> => {
       try {
-        await session.orders.give({ scrub: { disk, action } }, orderMs)
+        await session.orders.send({ scrub: { disk, action } }, orderMs)
         disks++
       } catch (error) {
-        this.#term.check()
+        this.#context.check()
         refused.push(`${session.node}, disk ${disk}: ${asStoreError(error, `${action} the scrub`).message}`)
       }
     }

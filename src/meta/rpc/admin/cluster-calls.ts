@@ -14,7 +14,7 @@ import type { Caller } from '../callers.ts'
 import type { Leadership } from '../../control/leadership.ts'
 import type { AwaitedDisk } from '../../control/reconcile/reconcile.ts'
 import type { HandlerDeps, MetaCalls } from '../deps.ts'
-import { finish, mustLead, proposeTo } from '../propose.ts'
+import { finish, requireLeader, proposeTo } from '../propose.ts'
 import { checkNode, toSetQuota } from '../requests.ts'
 import { membersStatus, storageVersions } from './status.ts'
 
@@ -32,18 +32,18 @@ export function createAdminCalls(deps: HandlerDeps) {
     removeMetaMember: (request) => removeMember(deps, request),
     transferLeadership: (request) => transfer(deps, request),
     versionStatus: async () => {
-      mustLead(deps)
+      requireLeader(deps)
       await deps.control.loadedLeader()
       return versionStatus(deps)
     },
     raiseVersion: (request) => raiseVersion(deps, request),
     deletesStatus: async () => {
-      mustLead(deps)
+      requireLeader(deps)
       await deps.control.loadedLeader()
       return deletesStatus(deps)
     },
     resumeDeletes: async ({ giveUp }, ticket) => {
-      mustLead(deps)
+      requireLeader(deps)
       await deps.control.loadedLeader()
       if (!giveUp) checkReported(deps)
       await proposeTo(deps, { kind: 'resumeDeletes', nowMs: now() }, ticket)
@@ -53,7 +53,7 @@ export function createAdminCalls(deps: HandlerDeps) {
 }
 
 async function listQuotas(deps: HandlerDeps, caller: Caller): Promise<holdfast.v1.ListQuotasReply.$Properties> {
-  mustLead(deps)
+  requireLeader(deps)
   await caller.wait(deps.replicator.barrier())
   const image = await deps.machine.snapshotQueries()
   try {
@@ -87,7 +87,7 @@ async function addMember(
   if (!isAddress(address)) {
     throw new StoreError('INVALID_ARGUMENT', `field address ${quote(address)} is not host:port`)
   }
-  mustLead(deps)
+  requireLeader(deps)
   const counts = await within(deps, deps.replicator.addMember(id, address), false)
   return { members: membersStatus(deps.replicator.status()), catchingUp: !counts }
 }
@@ -98,7 +98,7 @@ async function removeMember(
 ): Promise<holdfast.v1.MetaMembersReply.$Properties> {
   const { id, force } = request
   checkNode(id, 'id')
-  mustLead(deps)
+  requireLeader(deps)
   const { peers } = deps.replicator.status()
   const doing = `remove meta node ${id}`
   const leaving = peers.find((peer) => peer.id === id)
@@ -134,7 +134,7 @@ async function transfer(
 ): Promise<holdfast.v1.TransferLeadershipReply.$Properties> {
   const { to } = request
   if (to !== '') checkNode(to, 'to')
-  mustLead(deps)
+  requireLeader(deps)
   const startedMs = deps.env.clock.monotonicMs()
   const { id } = deps.replicator.status()
   const leader = await deps.replicator.transfer(to === '' ? undefined : to)
@@ -159,7 +159,7 @@ async function raiseVersion(
   request: holdfast.v1.RaiseVersionRequest,
 ): Promise<holdfast.v1.VersionStatusReply.$Properties> {
   const wanted = safeCounter(request.version, 'version')
-  mustLead(deps)
+  requireLeader(deps)
   // Wait for the topology, or storage nodes would be missing from the version check.
   await deps.control.loadedLeader()
   const status = versionStatus(deps)

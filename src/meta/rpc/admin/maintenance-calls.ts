@@ -11,12 +11,12 @@ import type { Leadership } from '../../control/leadership.ts'
 import { maintenanceMaxMs, nodeActions } from '../../control/placement/node-actions.ts'
 import { scrubActions } from '../../control/verify/scrub-control.ts'
 import type { HandlerDeps, MetaCalls } from '../deps.ts'
-import { mustLead, proposeTo } from '../propose.ts'
+import { requireLeader, proposeTo } from '../propose.ts'
 import { boundedCount, checkNode, chosenTime, toPauseRepair, toSetRepair } from '../requests.ts'
 
 type RepairStatus = holdfast.v1.RepairStatusReply.$Properties
 
-export function createUpkeepCalls(deps: HandlerDeps) {
+export function createMaintenanceCalls(deps: HandlerDeps) {
   const { control } = deps
   const now = (): number => deps.env.clock.wallMs()
   const repairStatus = async (): Promise<RepairStatus> => (await control.loadedLeader()).repairReport.details()
@@ -26,23 +26,23 @@ export function createUpkeepCalls(deps: HandlerDeps) {
   }
   return {
     scrubStatus: async () => {
-      mustLead(deps)
+      requireLeader(deps)
       return control.leader().scrub.status()
     },
     directScrub: async (request) => {
       if (request.node !== '') checkNode(request.node, 'node')
-      mustLead(deps)
+      requireLeader(deps)
       const action = nameOf(request.action, scrubActions, 'action')
-      return control.leader().scrub.direct(action, request.node)
+      return control.leader().scrub.run(action, request.node)
     },
     repairStatus: async () => {
-      mustLead(deps)
+      requireLeader(deps)
       return repairStatus()
     },
     pauseRepair: async (request) => {
       const command = toPauseRepair(request, now())
       if (request.force) return changeRepair(command)
-      mustLead(deps)
+      requireLeader(deps)
       const held = (await control.loadedLeader()).repairReport.heldByPause(request.all)
       // A pause of all repair always needs `force`: a chunk that drops to its last replica would stay there.
       if (!request.all && held.belowFloor === 0) return changeRepair(command)
@@ -59,26 +59,26 @@ export function createUpkeepCalls(deps: HandlerDeps) {
         disk: safeCounter(request.disk, 'disk', 0xffff_ffff),
         force: request.force,
       }
-      mustLead(deps)
-      return (await control.loadedLeader()).nodeDirector.direct(direction)
+      requireLeader(deps)
+      return (await control.loadedLeader()).nodeAdmin.run(direction)
     },
     balance: async ({ change, tolerance }) => {
       const wanted = safeCounter(tolerance, 'tolerance', 50)
-      mustLead(deps)
+      requireLeader(deps)
       await control.loadedLeader()
       if (change) await proposeTo(deps, { kind: 'setBalance', nowMs: now(), tolerance: wanted })
       return control.leader().balance.status(wanted)
     },
     checkChunks: async (request, _ticket, caller) => {
       const from = safeCounter(request.from, 'from')
-      mustLead(deps)
+      requireLeader(deps)
       return checkChunks(fsckParts(await control.loadedLeader(), caller), from, request.deep)
     },
     checkObjects: async (place, _ticket, caller) => {
       safeCounter(place.page, 'page', 0xffff_ffff)
       safeCounter(place.offset, 'offset')
       boundedCount(place.named, 'named', 0, limits.namedChunksMax)
-      mustLead(deps)
+      requireLeader(deps)
       return checkObjects(fsckParts(await control.loadedLeader(), caller), place)
     },
     incidents: async (request) => {
@@ -86,15 +86,15 @@ export function createUpkeepCalls(deps: HandlerDeps) {
       safeCounter(request.before, 'before')
       safeCounter(request.limit, 'limit', incidentsMax)
       safeCounter(request.windowMs, 'window_ms')
-      mustLead(deps)
-      return listIncidents((await control.loadedLeader()).term, request)
+      requireLeader(deps)
+      return listIncidents((await control.loadedLeader()).context, request)
     },
   } satisfies Partial<MetaCalls>
 }
 
 export function fsckParts(
-  { term, topology, evidence, health, sessions, reconcile }: Leadership,
+  { context, topology, verifier, health, sessions, reconcile }: Leadership,
   caller?: Caller,
 ): FsckParts {
-  return { term, topology, evidence, health, sessions, reconcile, caller }
+  return { context, topology, verifier, health, sessions, reconcile, caller }
 }

@@ -5,7 +5,7 @@ import { newestVersion } from '../../../model/version.ts'
 import type { holdfast } from '../../../wire/messages.ts'
 import type { Leadership } from '../../control/leadership.ts'
 import type { MetaMachine } from '../../state/machine.ts'
-import { isCrowded } from '../../raft/free-space.ts'
+import { quorumLacksSpace } from '../../raft/free-space.ts'
 import type { PeerStatus, Replicator, ReplicatorStatus } from '../../common/types.ts'
 
 export type ControlPart = Pick<
@@ -103,7 +103,7 @@ function metaCodes(raft: ReplicatorStatus, version: number): HealthFinding[] {
   }
   const low = namesOf(raft, (peer) => peer.lowSpace)
   if (low.length > 0) {
-    const isRefused = low.includes(raft.id) || isCrowded(raft.peers)
+    const isRefused = low.includes(raft.id) || quorumLacksSpace(raft.peers)
     const effect = isRefused
       ? 'new writes are refused'
       : 'it stops when its disk is full, and refuses new writes if it becomes leader'

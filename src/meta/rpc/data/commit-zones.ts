@@ -1,6 +1,6 @@
 /** Counts the zones that hold the replicas of a write, by the committed records of disks and nodes (docs/RULES.md, rule 10). */
 
-import { copiesNeeded, countsOn } from '../../../core/meta/objects/acks.ts'
+import { copiesNeeded, isValidReplica } from '../../../core/meta/objects/acks.ts'
 import type { CommittedChunk } from '../../../core/meta/schema/commands.ts'
 import type { ChunkRecord } from '../../../core/meta/schema/records.ts'
 import { StoreError } from '../../../model/errors.ts'
@@ -32,7 +32,7 @@ export function acknowledgedZones(points: Points, { acks }: CommittedChunk): num
 /** The fewest zones that hold current replicas of one of these chunks. 0 when there is no chunk. */
 export function leastZones(points: Points, chunks: readonly (ChunkRecord | undefined)[]): number {
   const zones = chunks.map((chunk) =>
-    countZones(points, chunk?.replicas.filter((replica) => countsOn(points.disk(replica.disk), replica)) ?? []),
+    countZones(points, chunk?.replicas.filter((replica) => isValidReplica(points.disk(replica.disk), replica)) ?? []),
   )
   return zones.length === 0 ? 0 : Math.min(...zones)
 }

@@ -6,7 +6,7 @@
  */
 
 import { compareBytes, toHex, utf8 } from '../../../base/bytes.ts'
-import { isHeld } from '../../../core/meta/replicas/chunks.ts'
+import { isReferenced } from '../../../core/meta/replicas/chunks.ts'
 import { hasManifest } from '../../../core/meta/objects/manifests.ts'
 import { bucketsMax } from '../../../core/meta/objects/buckets.ts'
 import { keyAfterPrefix } from '../../../core/meta/schema/keys.ts'
@@ -191,7 +191,7 @@ export async function statChunk(
 ): Promise<holdfast.v1.StatChunkReply.$Properties> {
   const id: ChunkId = chunkId(request.id, 'id')
   const record = view.points.chunk(id)
-  if (record === undefined || !isHeld(record)) {
+  if (record === undefined || !isReferenced(record)) {
     throw new StoreError('NOT_FOUND', `chunk ${formatChunkId(id)} does not exist: check the id`)
   }
   const replicas = toReplicas(disks, record)

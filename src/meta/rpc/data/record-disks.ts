@@ -25,6 +25,6 @@ export function recordDisks(points: MetaPoints): DiskLookup {
     replicaState: (number: DiskNumber, stored: StoredReplicaState): ReplicaState =>
       shownReplicaState(points.disk(number), stored),
     // Only heartbeats carry this.
-    restartMends: () => false,
+    restartRepairs: () => false,
   }
 }

@@ -4,12 +4,12 @@
  * entry names.
  */
 
-import { copiesNeeded, countsOn } from '../../../core/meta/objects/acks.ts'
+import { copiesNeeded, isValidReplica } from '../../../core/meta/objects/acks.ts'
 import type { Command, Operation } from '../../../core/meta/schema/commands.ts'
 import { isRecountDue } from '../../../core/meta/objects/losses.ts'
 import type { ChunkRecord } from '../../../core/meta/schema/records.ts'
 import type { HandlerDeps } from '../deps.ts'
-import { mustLead, proposeTo } from '../propose.ts'
+import { requireLeader, proposeTo } from '../propose.ts'
 
 /** Maximum recounts per call while losses continue. After that the commit is refused, and the client retries. */
 const roundsMax = 4
@@ -52,12 +52,12 @@ async function leastCopies(deps: HandlerDeps, manifest: string, pages: number): 
     // A chunk from another commit (possible at cluster version 1) would not report its losses to this upload. A damaged
     // state may have an old page whose chunks are about to be deleted.
     if (chunk?.commitId !== manifest || chunk.references === 0) return 0
-    const counted = chunk.replicas.filter((replica) => countsOn(points.disk(replica.disk), replica))
+    const counted = chunk.replicas.filter((replica) => isValidReplica(points.disk(replica.disk), replica))
     return Math.min(counted.length, chunk.copies)
   }
   let least = Number.MAX_SAFE_INTEGER
   for (let number = 0; number < pages; number++) {
-    mustLead(deps)
+    requireLeader(deps)
     const page = await queries.page(manifest, number)
     if (page === undefined) return 0
     for (const chunk of await queries.chunks(page.map(({ id }) => id))) least = Math.min(least, copiesOf(chunk))

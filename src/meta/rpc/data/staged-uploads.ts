@@ -10,7 +10,7 @@ import { EtagBuilder } from '../../../core/object/sums.ts'
 import type { Caller } from '../callers.ts'
 import { leastZones } from './commit-zones.ts'
 import type { HandlerDeps } from '../deps.ts'
-import { mustLead, withLeader } from '../propose.ts'
+import { requireLeader, withLeader } from '../propose.ts'
 import { recount, type Staged } from './recount.ts'
 
 export interface UploadSummary {
@@ -31,7 +31,7 @@ export class StagedUploads {
 
   /** Resolves to undefined when the manifest or one of its pages does not exist. */
   prepare(staged: Staged, caller: Caller): Promise<UploadSummary | undefined> {
-    mustLead(this.#deps)
+    requireLeader(this.#deps)
     let running = this.#running.get(staged.manifest)
     if (running === undefined) {
       running = this.#run(staged)
@@ -64,7 +64,7 @@ async function summarize(deps: HandlerDeps, manifest: string): Promise<UploadSum
   const etag = new EtagBuilder()
   let zones = Number.MAX_SAFE_INTEGER
   for (let number = 0; number < pages; number++) {
-    mustLead(deps)
+    requireLeader(deps)
     const page = await queries.page(manifest, number)
     if (page === undefined) return undefined
     for (const { length, root } of page) etag.add(length, root)

@@ -5,17 +5,17 @@ import { quote } from '../../../model/names.ts'
 import type { MetaQueries } from '../../state/queries.ts'
 
 /** Maximum number of buckets compared, to keep the hint cheap. */
-const lookedAtMax = 1_000
+const comparedMax = 1_000
 /** Maximum edit distance of a suggestion. */
 const changesMax = 2
 
 /** The NOT_FOUND of a bucket, with the closest existing name in its message and details when there is one. */
 export async function bucketNotFound(queries: MetaQueries, name: string): Promise<StoreError> {
-  const buckets = await queries.buckets('', lookedAtMax)
+  const buckets = await queries.buckets('', comparedMax)
   let best: string | undefined
   let bestChanges = changesMax + 1
   for (const bucket of buckets) {
-    const changes = changedLetters(name, bucket.name)
+    const changes = editDistance(name, bucket.name)
     if (changes >= bestChanges) continue
     best = bucket.name
     bestChanges = changes
@@ -30,7 +30,7 @@ export async function bucketNotFound(queries: MetaQueries, name: string): Promis
  * The Levenshtein distance, or more than `changesMax` if it exceeds that. Computes only a band of the matrix, because
  * any client can trigger a thousand comparisons.
  */
-export function changedLetters(a: string, b: string): number {
+export function editDistance(a: string, b: string): number {
   const tooMany = changesMax + 1
   if (Math.abs(a.length - b.length) > changesMax) return tooMany
   let above = Array.from({ length: b.length + 2 }, (_, i) => i)

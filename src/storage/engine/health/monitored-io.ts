@@ -8,7 +8,7 @@
  * its I/O, because the descriptor could be reused. Ages exclude process pauses, so a pause is never taken for a hang.
  */
 
-import { PassingSet } from '../../../base/churn-map.ts'
+import { ChurnSet } from '../../../base/churn-map.ts'
 import { type IoKind, ioErrorClass } from '../../../core/health/disk.ts'
 import type { Clock, Timer } from '../../../ports/clock.ts'
 import type { ExtentFile, ExtentFiles } from '../../../ports/extents.ts'
@@ -18,11 +18,11 @@ import type { DiskDeps, DiskGate } from '../types.ts'
 
 const tickMsMax = 1000
 /** A failed read is retried once after this delay: enough for a multipath failover, while a bad sector stays bad. */
-const secondLookMs = 100
+const readRetryMs = 100
 /** Retry delay for an index write that ran out of descriptors. */
-const lackMs = 250
+const shortageRetryMs = 250
 /** Timeout multiplier for slow operations: creating an extent, flushing or opening the index. */
-const patient = 4
+const slowIoFactor = 4
 
 export interface IoTask {
   readonly kind: IoKind
@@ -38,7 +38,7 @@ export interface IoTask {
   readonly landed?: () => void
 }
 
-interface Flight {
+interface PendingIo {
   readonly task: IoTask
   readonly startMs: number
   /** Running time of the process at the start. */
@@ -51,7 +51,7 @@ interface Waiting {
   readonly reject: (error: Error) => void
 }
 
-export class IoWatch {
+export class IoMonitor {
   readonly #gate: DiskGate
   readonly #clock: Clock
   readonly #atOnce: number
@@ -59,7 +59,7 @@ export class IoWatch {
   readonly #lackingMs: number
   readonly #underWay: DiskDeps['underWay'] | undefined
   /** Oldest first. */
-  readonly #flights = new PassingSet<Flight>()
+  readonly #flights = new ChurnSet<PendingIo>()
   #running = 0
   #reading = 0
   #urgent: Waiting[] = []
@@ -111,7 +111,7 @@ export class IoWatch {
    * Retries `io` while the process is out of descriptors or memory. The time is limited: after failing to create a
    * table, LevelDB refuses all writes until it is reopened.
    */
-  async insist<T>(io: () => Promise<T>): Promise<T> {
+  async retryOnShortage<T>(io: () => Promise<T>): Promise<T> {
     const untilMs = this.#clock.monotonicMs() + this.#lackingMs
     for (;;) {
       try {
@@ -120,7 +120,7 @@ export class IoWatch {
         const over = this.#gate.closing || this.#clock.monotonicMs() >= untilMs
         if (over || ioErrorClass(error) !== 'other') throw error
       }
-      await this.pause(lackMs)
+      await this.pause(shortageRetryMs)
     }
   }
 
@@ -135,7 +135,7 @@ export class IoWatch {
   }
 
   #start<T>(task: IoTask, io: () => Promise<T>, resolve: (value: T) => void, reject: (error: unknown) => void): void {
-    const flight: Flight = { task, startMs: this.#clock.monotonicMs(), startRunMs: this.#runMs, reject }
+    const flight: PendingIo = { task, startMs: this.#clock.monotonicMs(), startRunMs: this.#runMs, reject }
     this.#flights.add(flight)
     this.#underWay?.add(flight)
     this.#running++
@@ -157,7 +157,7 @@ export class IoWatch {
     )
   }
 
-  #landed(flight: Flight): void {
+  #landed(flight: PendingIo): void {
     const { task } = flight
     task.landed?.()
     this.#underWay?.delete(flight)
@@ -168,7 +168,7 @@ export class IoWatch {
   }
 
   /** Elapsed time, excluding process pauses. */
-  #took({ startMs, startRunMs }: Flight): number {
+  #took({ startMs, startRunMs }: PendingIo): number {
     const ranMs = this.#runMs - startRunMs + 2 * this.#tickMs
     return Math.min(this.#clock.monotonicMs() - startMs, ranMs)
   }
@@ -185,13 +185,13 @@ export class IoWatch {
     this.#runMs += Math.min(nowMs - this.#seenMs, 2 * this.#tickMs)
     for (const { task, startRunMs } of this.#flights) {
       const ageMs = (this.#runMs - startRunMs) / (task.patience ?? 1)
-      if (ageMs > 0 && this.#gate.ioWaiting(task.kind, ageMs)) this.#giveUp()
+      if (ageMs > 0 && this.#gate.ioWaiting(task.kind, ageMs)) this.#abandonAll()
     }
     if (this.#flights.size > 0) this.#arm()
   }
 
   /** Rejects all pending I/Os. Their later results are ignored. */
-  #giveUp(): void {
+  #abandonAll(): void {
     const { failure } = this.#gate
     if (failure === undefined) return
     const flights = [...this.#flights]
@@ -212,7 +212,7 @@ function placeOf({ place, offset }: IoTask): string {
   return offset === undefined ? place : `${place}:${offset}`
 }
 
-class WatchedFile implements ExtentFile {
+class MonitoredFile implements ExtentFile {
   readonly number: number
   readonly size: number
   readonly durable?: boolean
@@ -220,7 +220,7 @@ class WatchedFile implements ExtentFile {
   readonly writeAll?: (pieces: readonly Uint8Array[], offset: number) => Promise<void>
   readonly hasName?: () => Promise<boolean>
   readonly #file: ExtentFile
-  readonly #watch: IoWatch
+  readonly #watch: IoMonitor
   readonly #place: string
   /** I/Os in flight on the descriptor, including abandoned ones. */
   #using = 0
@@ -230,7 +230,7 @@ class WatchedFile implements ExtentFile {
     if (this.#using === 0) this.#unused?.()
   }
 
-  constructor(file: ExtentFile, watch: IoWatch) {
+  constructor(file: ExtentFile, watch: IoMonitor) {
     this.number = file.number
     this.size = file.size
     this.#file = file
@@ -274,7 +274,7 @@ class WatchedFile implements ExtentFile {
       return await this.#run('read', offset, io)
     } catch (error) {
       if (ioErrorClass(error) !== 'io') throw error
-      await this.#watch.pause(secondLookMs)
+      await this.#watch.pause(readRetryMs)
       return this.#run('read', offset, io)
     }
   }
@@ -295,12 +295,12 @@ class WatchedFile implements ExtentFile {
   }
 }
 
-export function watchExtents(files: ExtentFiles, watch: IoWatch): ExtentFiles {
+export function monitorExtents(files: ExtentFiles, watch: IoMonitor): ExtentFiles {
   const run = <T>(kind: IoKind, place: string, io: () => Promise<T>, patience = 1): Promise<T> =>
     watch.run({ kind, place, patience }, io)
   const look = <T>(place: string, io: () => Promise<T>): Promise<T> =>
     watch.run({ kind: 'lookup', place, quiet: true }, io)
-  const wrap = (file: ExtentFile): ExtentFile => new WatchedFile(file, watch)
+  const wrap = (file: ExtentFile): ExtentFile => new MonitoredFile(file, watch)
   const sizeOf = (number: number): Promise<number | undefined> => look(`${number}`, () => files.sizeOf(number))
   const open = (number: number, durable: boolean | undefined): Promise<ExtentFile> =>
     run('lookup', `${number}`, () => files.open(number, durable))
@@ -310,7 +310,7 @@ export function watchExtents(files: ExtentFiles, watch: IoWatch): ExtentFiles {
       return await open(number, durable)
     } catch (error) {
       if (ioErrorClass(error) !== 'io' || (await sizeOf(number)) === undefined) throw error
-      await watch.pause(secondLookMs)
+      await watch.pause(readRetryMs)
       return open(number, durable)
     }
   }
@@ -328,7 +328,7 @@ export function watchExtents(files: ExtentFiles, watch: IoWatch): ExtentFiles {
       ? {}
       : {
           punch: (number, ranges) =>
-            watch.run({ kind: 'write', place: `${number}`, patience: patient, quiet: true }, () =>
+            watch.run({ kind: 'write', place: `${number}`, patience: slowIoFactor, quiet: true }, () =>
               punch(number, ranges),
             ),
         }),
@@ -338,7 +338,7 @@ export function watchExtents(files: ExtentFiles, watch: IoWatch): ExtentFiles {
       ? {}
       : {
           ballast: (bytes) =>
-            watch.run({ kind: 'write', place: 'ballast', patience: patient, quiet: true }, () => ballast(bytes)),
+            watch.run({ kind: 'write', place: 'ballast', patience: slowIoFactor, quiet: true }, () => ballast(bytes)),
         }),
     ...(scratch === undefined ? {} : { scratch }),
     ...(directScratch === undefined ? {} : { directScratch }),
@@ -347,7 +347,8 @@ export function watchExtents(files: ExtentFiles, watch: IoWatch): ExtentFiles {
     arena: (size) => files.arena(size),
     list: () => look('list', () => files.list()),
     sizeOf,
-    create: async (number, size) => wrap(await run('write', `${number}`, () => files.create(number, size), patient)),
+    create: async (number, size) =>
+      wrap(await run('write', `${number}`, () => files.create(number, size), slowIoFactor)),
     open: async (number, durable) => wrap(await openTwice(number, durable)),
     rename: (from, to) => run('write', `${from}`, () => files.rename(from, to)),
     remove: (number) => run('write', `${number}`, () => files.remove(number)),
@@ -356,7 +357,7 @@ export function watchExtents(files: ExtentFiles, watch: IoWatch): ExtentFiles {
 }
 
 /** Detects hangs only. The caller decides whether an error matters. */
-export function watchFiles(files: Files, watch: IoWatch): Files {
+export function monitorFiles(files: Files, watch: IoMonitor): Files {
   const run = <T>(name: string, io: () => Promise<T>): Promise<T> =>
     watch.run({ kind: 'lookup', place: name, quiet: true }, io)
   return {
@@ -369,8 +370,8 @@ export function watchFiles(files: Files, watch: IoWatch): Files {
   }
 }
 
-export function watchKv(factory: KvFactory, watch: IoWatch): KvFactory {
-  const quiet = { kind: 'lookup', quiet: true, patience: patient } as const
+export function monitorKv(factory: KvFactory, watch: IoMonitor): KvFactory {
+  const quiet = { kind: 'lookup', quiet: true, patience: slowIoFactor } as const
   const check = factory.check?.bind(factory)
   const probeLock = factory.probeLock?.bind(factory)
   const rename = factory.rename?.bind(factory)
@@ -392,28 +393,31 @@ export function watchKv(factory: KvFactory, watch: IoWatch): KvFactory {
         }),
     open: async (name) => {
       const kv = await watch.run({ ...quiet, place: name }, () => factory.open(name))
-      return watchedKv(kv, watch)
+      return monitoredKv(kv, watch)
     },
     destroy: (name) => watch.run({ ...quiet, place: name }, () => factory.destroy(name)),
   }
 }
 
-function watchedKv(kv: Kv, watch: IoWatch): Kv {
+function monitoredKv(kv: Kv, watch: IoMonitor): Kv {
   const lookup = { kind: 'lookup', place: 'index' } as const
   return {
     get: (key) => watch.run(lookup, () => kv.get(key)),
     getSync: (key) => kv.getSync(key),
     batch: (operations, options) =>
-      watch.run({ kind: 'index', place: 'index' }, () => watch.insist(() => kv.batch(operations, options))),
-    iterate: (range) => watchedIterate(kv, range, watch),
+      watch.run({ kind: 'index', place: 'index' }, () => watch.retryOnShortage(() => kv.batch(operations, options))),
+    iterate: (range) => monitoredIterate(kv, range, watch),
     snapshot: () => kv.snapshot(),
-    flush: () => watch.run({ kind: 'index', place: 'index', patience: patient }, () => watch.insist(() => kv.flush())),
+    flush: () =>
+      watch.run({ kind: 'index', place: 'index', patience: slowIoFactor }, () =>
+        watch.retryOnShortage(() => kv.flush()),
+      ),
     close: async () => {
       // Closing waits for pending work, including LevelDB's compaction, which may hang.
       const closing = kv.close()
       closing.catch(() => undefined)
       if (watch.hung) return
-      const task = { kind: 'lookup', place: 'index', quiet: true, patience: patient } as const
+      const task = { kind: 'lookup', place: 'index', quiet: true, patience: slowIoFactor } as const
       await watch.outlast(task, closing).catch((error: unknown) => {
         if (!watch.hung) throw error
       })
@@ -421,7 +425,7 @@ function watchedKv(kv: Kv, watch: IoWatch): Kv {
   }
 }
 
-async function* watchedIterate(kv: Kv, range: KvRange, watch: IoWatch): AsyncGenerator<KvEntry> {
+async function* monitoredIterate(kv: Kv, range: KvRange, watch: IoMonitor): AsyncGenerator<KvEntry> {
   const entries = kv.iterate(range)[Symbol.asyncIterator]()
   try {
     for (;;) {

@@ -12,7 +12,7 @@ import { sectorBytes } from '../../../core/chunk/position.ts'
 import { isStoreError } from '../../../model/errors.ts'
 import type { Timer } from '../../../ports/clock.ts'
 import type { ExtentFile } from '../../../ports/extents.ts'
-import { tendBallast } from '../space/ballast.ts'
+import { maintainBallast } from '../space/ballast.ts'
 import type { ExtentTable } from '../log/extent-table.ts'
 import { readIdentity } from '../recovery/identity-file.ts'
 import type { OpenDisk } from '../parts.ts'
@@ -46,7 +46,7 @@ export class Probe {
     this.#timer = this.#parts.deps.clock.after(this.#parts.everyMs, () => {
       this.#timer = undefined
       this.run()
-        .catch((error: unknown) => this.#couldNot(error))
+        .catch((error: unknown) => this.#logFailure(error))
         .finally(() => this.#arm())
     })
   }
@@ -57,7 +57,7 @@ export class Probe {
   }
 
   /** Only logs: the monitor has already judged the failed I/O. */
-  #couldNot(error: unknown): void {
+  #logFailure(error: unknown): void {
     const { deps, gate, path } = this.#parts
     if (gate.closing || (isStoreError(error) && error.code === 'NO_SPACE')) return
     deps.log.warn('the probe of a disk did not work', { disk: path, reason: String(error) })
@@ -73,7 +73,7 @@ export class Probe {
       await this.#checkExtents()
       if (gate.refusal !== undefined) return
       // First, because the probe's write may need the space.
-      await tendBallast(deps.extents, reserveBytes)
+      await maintainBallast(deps.extents, reserveBytes)
       this.#parts.onRun()
       const file = await deps.extents.openProbe?.()
       if (file === undefined) return
@@ -83,7 +83,7 @@ export class Probe {
         await file.close()
       }
     })
-    gate.look()
+    gate.evaluate()
   }
 
   async #checkIdentity(): Promise<void> {
@@ -106,7 +106,7 @@ export class Probe {
    */
   async #checkExtents(): Promise<void> {
     const { gate, table } = this.#parts
-    const [first, ...others] = await table.nameless()
+    const [first, ...others] = await table.unlinked()
     if (first === undefined) return
     const what = others.length === 0 ? `extent ${first} was` : `extent ${first} and ${others.length} others were`
     gate.refuseWrites(`${what} removed or replaced while the node was running: drain the node, then restart it`)

@@ -17,7 +17,7 @@ const recordOverhead = 400
 const blockIds = 65_536
 const blocksMax = 1024
 
-interface Remembered {
+interface CachedRecord {
   readonly record: ChunkRecord
   readonly bytes: number
 }
@@ -40,15 +40,15 @@ export interface Reading {
   readonly changes: number
 }
 
-export class IndexMemory {
+export class IndexCache {
   /** Least recently used first. */
-  readonly #records = new Map<ChunkId, Remembered>()
+  readonly #records = new Map<ChunkId, CachedRecord>()
   readonly #reads = new Map<ChunkId, Reads>()
   readonly #changing = new Map<ChunkId, number>()
   readonly #tops = new Map<number, Top>()
   #bytes = 0
 
-  recall(id: ChunkId): ChunkRecord | undefined {
+  get(id: ChunkId): ChunkRecord | undefined {
     const found = this.#records.get(id)
     if (found === undefined) return undefined
     this.#records.delete(id)

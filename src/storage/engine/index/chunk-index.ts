@@ -27,7 +27,7 @@ import type { Sum } from '../../../core/chunk/sums.ts'
 import { equalBytes, getU64, toHex } from '../../../base/bytes.ts'
 import type { ChunkId } from '../../../model/ids.ts'
 import type { Kv, KvOperation } from '../../../ports/kv.ts'
-import { IndexMemory } from './cache.ts'
+import { IndexCache } from './cache.ts'
 import type { Recount } from './space-accounting.ts'
 
 /** Limit on remembered ids with quarantined bytes. */
@@ -40,7 +40,7 @@ const rootAtMax = 32
 const unreadable = new Uint8Array(0)
 
 /** `damaged`: a record exists but fails its checksum. */
-export type Held =
+export type IndexLookup =
   | { readonly kind: 'held'; readonly record: ChunkRecord }
   | { readonly kind: 'damaged' }
   | { readonly kind: 'none' }
@@ -48,7 +48,7 @@ export type Held =
 export class ChunkIndex {
   readonly #kv: Kv
   readonly #sum: Sum
-  readonly #memory = new IndexMemory()
+  readonly #cache = new IndexCache()
   /** Ids that have or had quarantined bytes. Complete once `#quarantinesRead` resolves to true. */
   readonly #quarantined = new Set<ChunkId>()
   /** Resolves to false if reading failed. Each id is then looked up. */
@@ -59,23 +59,23 @@ export class ChunkIndex {
     this.#sum = sum
   }
 
-  recall(id: ChunkId): ChunkRecord | undefined {
-    return this.#memory.recall(id)
+  cached(id: ChunkId): ChunkRecord | undefined {
+    return this.#cache.get(id)
   }
 
   /** `fresh` bypasses the cache. */
-  async get(id: ChunkId, fresh = false): Promise<Held> {
-    if (!fresh && this.#memory.isAbsent(id)) return { kind: 'none' }
-    const remembered = fresh ? undefined : this.#memory.recall(id)
+  async get(id: ChunkId, fresh = false): Promise<IndexLookup> {
+    if (!fresh && this.#cache.isAbsent(id)) return { kind: 'none' }
+    const remembered = fresh ? undefined : this.#cache.get(id)
     if (remembered !== undefined) return { kind: 'held', record: remembered }
-    const reading = this.#memory.startReading(id)
+    const reading = this.#cache.startReading(id)
     let record: ChunkRecord | undefined
     let value: Uint8Array | undefined
     try {
       value = await this.#kv.get(indexKeys.chunk(id))
       if (value !== undefined) record = decodeChunkRecord(id, value, this.#sum)
     } finally {
-      this.#memory.endReading(reading, record, value?.length ?? 0)
+      this.#cache.endReading(reading, record, value?.length ?? 0)
     }
     if (value === undefined) {
       await this.#learnBlock(id)
@@ -91,8 +91,8 @@ export class ChunkIndex {
   async *getAll(
     ids: readonly ChunkId[],
     failed?: (id: ChunkId, error: unknown) => void,
-  ): AsyncGenerator<readonly [ChunkId, Held], void, void> {
-    const look = (id: ChunkId): Promise<Held | undefined> =>
+  ): AsyncGenerator<readonly [ChunkId, IndexLookup], void, void> {
+    const look = (id: ChunkId): Promise<IndexLookup | undefined> =>
       this.get(id).catch((error: unknown) => {
         if (failed === undefined) throw error
         failed(id, error)
@@ -110,16 +110,16 @@ export class ChunkIndex {
 
   /** Finds the highest stored id in the block of `id`, so that new ids above it need no lookup. */
   async #learnBlock(id: ChunkId): Promise<void> {
-    const block = this.#memory.unknownBlock(id)
+    const block = this.#cache.unknownBlock(id)
     if (block === undefined) return
     const { from, to } = block
     try {
       let highest = 0
       const range = { gte: indexKeys.chunk(from), lt: indexKeys.chunk(to), reverse: true, limit: 1 }
       for await (const { key } of this.#kv.iterate(range)) highest = numberOfKey(key)
-      this.#memory.blockKnown(from, highest)
+      this.#cache.blockKnown(from, highest)
     } catch (error) {
-      this.#memory.blockUnknown(from)
+      this.#cache.blockUnknown(from)
       throw error
     }
   }
@@ -133,7 +133,7 @@ export class ChunkIndex {
   }
 
   async has(id: ChunkId): Promise<boolean> {
-    if (this.#memory.isAbsent(id)) return false
+    if (this.#cache.isAbsent(id)) return false
     return (await this.#kv.get(indexKeys.chunk(id))) !== undefined
   }
 
@@ -222,7 +222,7 @@ export class ChunkIndex {
 
   /** Writes changes, unsynced. Callers keep one call in flight. */
   async apply(changes: readonly IndexChange[]): Promise<void> {
-    this.#memory.changing(changes)
+    this.#cache.changing(changes)
     for (const { type, key } of changes) {
       const added = type === 'put' && isQuarantineKey(key)
       if (added && this.#quarantined.size <= quarantinesMax) this.#quarantined.add(numberOfKey(key))
@@ -230,7 +230,7 @@ export class ChunkIndex {
     try {
       await this.#kv.batch(changes as readonly KvOperation[], { sync: false })
     } finally {
-      this.#memory.changed(changes)
+      this.#cache.changed(changes)
     }
   }
 

@@ -8,7 +8,12 @@
  */
 
 import type { ExtentRanking } from '../../../core/chunk/compaction.ts'
-import { isSaidAgain, type Location, type LogRecord, type QuarantineLogRecord } from '../../../core/chunk/record.ts'
+import {
+  isRepeatedQuarantine,
+  type Location,
+  type LogRecord,
+  type QuarantineLogRecord,
+} from '../../../core/chunk/record.ts'
 import { Tombstones } from '../../../core/chunk/tombstones.ts'
 
 /** Totals counted from the index. */
@@ -20,7 +25,7 @@ export interface Recount {
   readonly exact: boolean
 }
 
-export class Ledger {
+export class SpaceAccounting {
   readonly ranking: ExtentRanking
   readonly tombstones = new Tombstones()
   readonly #live = new Map<number, number>()
@@ -87,7 +92,7 @@ export class Ledger {
   seal(extent: number, size: number, end: number | undefined, holes = 0): void {
     if (!this.#live.has(extent)) this.#add(extent, 0)
     this.ranking.seal(extent, size, end, this.liveBytes(extent), this.pinnedBytes(extent), holes)
-    this.ranking.setNotes(extent, this.tombstones.noteBytes(extent))
+    this.ranking.setTombstoneBytes(extent, this.tombstones.tombstoneBytes(extent))
   }
 
   /** The figure stays until the file is free, because a file without one counts as having reappeared. */
@@ -101,7 +106,7 @@ export class Ledger {
     this.#live.delete(extent)
     this.#dirty.add(extent)
     const changed = this.tombstones.gone(extent, this.#live.size)
-    for (const other of changed) this.ranking.setNotes(other, this.tombstones.noteBytes(other))
+    for (const other of changed) this.ranking.setTombstoneBytes(other, this.tombstones.tombstoneBytes(other))
     return changed
   }
 
@@ -109,7 +114,7 @@ export class Ledger {
   apply(record: LogRecord, location: Location): number[] {
     this.tombstones.note(location.extent, record, location.span)
     if (record.kind === 'quarantine') {
-      if (isSaidAgain(record)) return []
+      if (isRepeatedQuarantine(record)) return []
       this.#chunks--
       this.#pin(record.location.extent, record.location.span)
       return []
@@ -156,11 +161,11 @@ export class Ledger {
   }
 
   /** `listener` is called after every batch of records. */
-  onBooked(listener: () => void): void {
+  onBatchApplied(listener: () => void): void {
     this.#listener = listener
   }
 
-  booked(): void {
+  batchApplied(): void {
     this.#listener?.()
   }
 

@@ -22,7 +22,7 @@ import { ioErrorClass } from '../../../core/health/disk.ts'
 import { isStoreError, StoreError } from '../../../model/errors.ts'
 import type { Files } from '../../../ports/files.ts'
 import type { Kv, KvEntry, KvFactory, KvRange } from '../../../ports/kv.ts'
-import { ballastBytesMax, giveBallast, giveFreeExtent, makeIndexRoom } from '../space/ballast.ts'
+import { ballastBytesMax, shrinkBallast, removeFreeExtent, makeIndexRoom } from '../space/ballast.ts'
 import { ChunkIndex } from './chunk-index.ts'
 import type { DiskDeps } from '../types.ts'
 
@@ -54,7 +54,7 @@ export interface RebuildMark {
   readonly reason: string
 }
 
-const untold: RebuildMark = { state: 'done', reason: 'meta has not registered the disk since' }
+const doneMark: RebuildMark = { state: 'done', reason: 'meta has not registered the disk since' }
 
 /** Reads the marker. An unparsable one requests a rebuild, which is harmless. */
 export async function readMark(files: Files): Promise<RebuildMark | undefined> {
@@ -69,13 +69,13 @@ async function writeMark(files: Files, { state, reason }: RebuildMark): Promise<
 }
 
 /** Requests a rebuild at the next start. */
-export function wantRebuild(files: Files, reason: string): Promise<void> {
+export function requestRebuild(files: Files, reason: string): Promise<void> {
   return writeMark(files, { state: 'wanted', reason })
 }
 
 /** Call once the rebuilt index has a checkpoint. */
 export async function rebuildDone({ files, kv }: DiskDeps): Promise<void> {
-  await writeMark(files, untold)
+  await writeMark(files, doneMark)
   await dropKept(kv)
 }
 
@@ -86,7 +86,7 @@ async function dropKept(kv: KvFactory): Promise<void> {
 /** Sets an intact index aside during a manual rebuild. The disk falls back to it if the rebuild does not finish. */
 export async function keepIndex({ files, kv }: DiskDeps): Promise<void> {
   if (kv.rename === undefined) return
-  await wantRebuild(files, keptReason)
+  await requestRebuild(files, keptReason)
   await kv.rename(indexName, keptName)
 }
 
@@ -102,7 +102,7 @@ export async function restoreIndex({ files, kv }: DiskDeps): Promise<boolean> {
   if (mark?.state !== 'wanted' || mark.reason !== keptReason) return false
   if ((await kv.rename?.(keptName, indexName)) !== true) return false
   // Meta may not know of an earlier rebuild yet. A full filesystem may have no space for the marker.
-  await writeMark(files, untold).catch(() => forgetRebuild(files))
+  await writeMark(files, doneMark).catch(() => forgetRebuild(files))
   return true
 }
 
@@ -126,7 +126,7 @@ async function crashesOf(files: Files): Promise<number> {
   return bytes === undefined ? 0 : 1 + (Number.parseInt(fromUtf8(bytes) ?? '', 10) || 0)
 }
 
-export function closedInOrder(files: Files): Promise<void> {
+export function markCleanShutdown(files: Files): Promise<void> {
   return files.remove(openName)
 }
 
@@ -191,7 +191,7 @@ export async function openStore({ kv, extents }: DiskDeps, path: string, sum: Su
       return await kv.open(indexName)
     } catch (error) {
       if (ioErrorClass(error) !== 'full') throw error
-      if ((await giveBallast(extents)) || (await giveFreeExtent(extents, sum))) continue
+      if ((await shrinkBallast(extents)) || (await removeFreeExtent(extents, sum))) continue
       const mib = ballastBytesMax / 1024 / 1024
       const message = `open the index of disk ${path}: its filesystem is full; free ${mib} MiB there and start again`
       throw new StoreError('NO_SPACE', message, { cause: error })
@@ -223,7 +223,7 @@ interface Loaded {
 }
 
 /** The saved checkpoint and accounting, or one line on why the index cannot be trusted. */
-export async function readBooks(index: ChunkIndex, used: boolean): Promise<Loaded | string> {
+export async function readSavedState(index: ChunkIndex, used: boolean): Promise<Loaded | string> {
   try {
     const checkpoint = await index.checkpoint()
     const live = await index.liveBytes()
@@ -268,7 +268,7 @@ export async function loadIndex(
     reason ??= error instanceof Error ? error.message : String(error)
   } else if (reason === undefined) {
     const index = new ChunkIndex(guard.wrap(opened.kv), sum)
-    const books = await readBooks(index, used).catch(async (error: unknown) => {
+    const books = await readSavedState(index, used).catch(async (error: unknown) => {
       await index.close().catch(() => undefined)
       throw error
     })
@@ -277,7 +277,7 @@ export async function loadIndex(
   }
   if (distrust === undefined) deps.log.error('the index is damaged and is rebuilt', { disk: path, reason })
   else deps.log.info('the index is rebuilt', { disk: path, reason })
-  if (mark?.state !== 'wanted') await wantRebuild(deps.files, reason)
+  if (mark?.state !== 'wanted') await requestRebuild(deps.files, reason)
   await opened.kv?.close()
   await deps.kv.destroy(indexName)
   const index = new ChunkIndex(guard.wrap(await openStore(deps, path, sum)), sum)

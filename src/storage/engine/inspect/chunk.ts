@@ -10,11 +10,11 @@ import type { Files } from '../../../ports/files.ts'
 import type { Kv } from '../../../ports/kv.ts'
 import { ChunkIndex } from '../index/chunk-index.ts'
 import type { HeldExtent } from '../log/extent-table.ts'
-import { ExtentWalk, walkBufferBytes } from '../log/extent-walk.ts'
+import { ExtentScanner, scanBufferBytes } from '../log/extent-walk.ts'
 import { readExtentHeaders } from '../log/read-header.ts'
 import { isUnreadable } from '../recovery/read-errors.ts'
 
-export interface InspectWorld {
+export interface InspectDeps {
   readonly files: Files
   readonly extents: ExtentFiles
   /** The index; undefined when it does not open, for `indexReason`. */
@@ -59,9 +59,9 @@ export async function badPayload(
   return undefined
 }
 
-/** True when the log has the chunk where the index says. `buffer` of `walkBufferBytes`. */
+/** True when the log has the chunk where the index says. `buffer` of `scanBufferBytes`. */
 export async function isInLog(
-  { extents, sum }: InspectWorld,
+  { extents, sum }: InspectDeps,
   id: ChunkId,
   { location }: ChunkRecord,
   buffer: Uint8Array,
@@ -70,7 +70,7 @@ export async function isInLog(
   try {
     const { header } = await readExtentHeaders(file, sum)
     const held: HeldExtent = { sequence: location.extent, file, header, release: () => undefined }
-    const walk = new ExtentWalk(held, sum, buffer)
+    const walk = new ExtentScanner(held, sum, buffer)
     for await (const group of walk.groups(location.group, location.group + 1)) {
       const { contents } = await walk.contents(group)
       return contents.some(
@@ -83,7 +83,7 @@ export async function isInLog(
   }
 }
 
-export async function inspectChunk(world: InspectWorld, id: ChunkId): Promise<ChunkInspection> {
+export async function inspectChunk(world: InspectDeps, id: ChunkId): Promise<ChunkInspection> {
   const { extents, kv, sum } = world
   const index = kv === undefined ? undefined : new ChunkIndex(kv, sum)
   const known = (await index?.get(id)) ?? { kind: 'none' as const }
@@ -97,7 +97,7 @@ export async function inspectChunk(world: InspectWorld, id: ChunkId): Promise<Ch
   if ((await extents.sizeOf(location.extent)) === undefined) {
     return { id, state: 'held', record, finding: `its extent ${location.extent} is missing` }
   }
-  if (!(await isInLog(world, id, record, new Uint8Array(walkBufferBytes))))
+  if (!(await isInLog(world, id, record, new Uint8Array(scanBufferBytes))))
     return { id, state: 'held', record, finding: 'its record in the log is damaged' }
   const file = await extents.open(location.extent)
   try {

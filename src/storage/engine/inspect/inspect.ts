@@ -22,10 +22,10 @@ import { type ChunkId, formatChunkId } from '../../../model/ids.ts'
 import type { ExtentFile } from '../../../ports/extents.ts'
 import { ChunkIndex } from '../index/chunk-index.ts'
 import type { HeldExtent } from '../log/extent-table.ts'
-import { type Content, ExtentWalk, walkBufferBytes } from '../log/extent-walk.ts'
+import { type Content, ExtentScanner, scanBufferBytes } from '../log/extent-walk.ts'
 import { readIdentity } from '../recovery/identity-file.ts'
-import { readBooks, readMark } from '../index/state.ts'
-import { badPayload, type InspectWorld, isInLog, isSamePlace } from './chunk.ts'
+import { readSavedState, readMark } from '../index/state.ts'
+import { badPayload, type InspectDeps, isInLog, isSamePlace } from './chunk.ts'
 import { readExtentHeaders } from '../log/read-header.ts'
 import { type NextStart, nextStart } from './next-start.ts'
 import { cameBack } from '../recovery/lost-extents.ts'
@@ -87,10 +87,10 @@ function showPlace({ extent, offset }: Position): string {
 }
 
 class Inspector {
-  readonly #world: InspectWorld
+  readonly #world: InspectDeps
   readonly #options: InspectOptions
   readonly #index: ChunkIndex | undefined
-  readonly #buffer = new Uint8Array(walkBufferBytes)
+  readonly #buffer = new Uint8Array(scanBufferBytes)
   readonly #findings: string[] = []
   readonly #notes: string[] = []
   /**
@@ -101,7 +101,7 @@ class Inspector {
   /** Ids with records after the checkpoint. Their index entries are out of date. */
   readonly #repeated = new Set<ChunkId>()
   /** Findings for each chunk's last record. If `at` is set, the finding counts only below the watermark. */
-  readonly #rotten = new Map<ChunkId, { readonly finding: string; readonly at: Position | undefined }>()
+  readonly #corruptChunks = new Map<ChunkId, { readonly finding: string; readonly at: Position | undefined }>()
   /** Everything before it was synced. */
   #watermark: Position = { extent: 0, offset: 0 }
   #goesOn = false
@@ -118,7 +118,7 @@ class Inspector {
   #corrupt = 0
   #toReplay = 0
 
-  constructor(world: InspectWorld, options: InspectOptions) {
+  constructor(world: InspectDeps, options: InspectOptions) {
     this.#world = world
     this.#options = options
     this.#index = world.kv === undefined ? undefined : new ChunkIndex(world.kv, world.sum)
@@ -139,7 +139,7 @@ class Inspector {
     for (const number of numbers) previous = await this.#extent(number, end, reports, previous)
     if (this.#index === undefined) this.#judgeLog()
     this.#judgeBytes()
-    const inIndex = await this.#books(reports, new Set(numbers))
+    const inIndex = await this.#countIndex(reports, new Set(numbers))
     const inIndexNotInLog = inIndex.chunks - this.#matched
     if (inIndexNotInLog > 0) await this.#findUnmet(reports)
     const inLogNotInIndex = this.#judgeOpen(checkpoint, inIndex.chunks)
@@ -174,7 +174,7 @@ class Inspector {
     if (mark?.state === 'done') this.#notes.push('its index was rebuilt, and it has yet to report in full to meta')
     const isKept = this.#world.indexIsKept === true
     if (isKept) this.#notes.push('an index rebuild did not finish: the next start uses the old index')
-    const books = this.#index === undefined ? this.#world.indexReason : await readBooks(this.#index, used)
+    const books = this.#index === undefined ? this.#world.indexReason : await readSavedState(this.#index, used)
     const damage = used && typeof books === 'string' ? books : undefined
     if (damage !== undefined) this.#found(`index: ${damage}`)
     const checkpoint = typeof books === 'string' ? undefined : books.checkpoint
@@ -241,7 +241,7 @@ class Inspector {
     end: Position,
     previous: { report: ExtentReport; last: number } | undefined,
   ): Promise<number> {
-    const walk = new ExtentWalk(held, this.#world.sum, this.#buffer)
+    const walk = new ExtentScanner(held, this.#world.sum, this.#buffer)
     let expected = firstGroupOffset
     let first = true
     for await (const group of walk.groups(firstGroupOffset, held.file.size - sectorBytes)) {
@@ -309,12 +309,12 @@ class Inspector {
       if (!equalBytes(known.record.root, record.root))
         this.#found(`chunk ${formatChunkId(record.id)}: log and index name different content`)
       const finding = await this.#findingOf(file, content, record, known.record)
-      if (finding !== undefined) this.#rotten.set(record.id, { finding, at: undefined })
+      if (finding !== undefined) this.#corruptChunks.set(record.id, { finding, at: undefined })
       else if (content.inline !== undefined || this.#options.payload) this.#verified++
     } else if (this.#index === undefined) this.#follow(record.id, await this.#findingOf(file, content, record))
     else if (behind !== undefined) {
       const finding = await this.#findingOf(file, content, record)
-      if (finding !== undefined) this.#rotten.set(record.id, { finding, at: behind })
+      if (finding !== undefined) this.#corruptChunks.set(record.id, { finding, at: behind })
     } else if (known?.kind === 'none') this.#follow(record.id)
   }
 
@@ -337,7 +337,7 @@ class Inspector {
 
   /** A record after the checkpoint supersedes earlier findings for the chunk. */
   #repeat(id: ChunkId): void {
-    this.#rotten.delete(id)
+    this.#corruptChunks.delete(id)
     if (this.#repeated.size < openIdsMax) this.#repeated.add(id)
     else this.#overflow = true
   }
@@ -350,13 +350,13 @@ class Inspector {
   /** Without an index: the chunks that a rebuild will find. */
   #judgeLog(): void {
     for (const [id, finding] of this.#openIds) {
-      if (finding !== undefined) this.#rotten.set(id, { finding, at: undefined })
+      if (finding !== undefined) this.#corruptChunks.set(id, { finding, at: undefined })
       else this.#verified++
     }
   }
 
   #judgeBytes(): void {
-    for (const [id, { finding, at }] of this.#rotten) {
+    for (const [id, { finding, at }] of this.#corruptChunks) {
       if (at !== undefined && !isBefore(at, this.#watermark)) continue
       this.#corrupt++
       this.#found(`chunk ${formatChunkId(id)}: ${finding}`)
@@ -364,7 +364,7 @@ class Inspector {
   }
 
   /** Counts the index's chunks and fills in the extents' byte figures. */
-  async #books(reports: readonly ExtentReport[], files: ReadonlySet<number>) {
+  async #countIndex(reports: readonly ExtentReport[], files: ReadonlySet<number>) {
     if (this.#index === undefined) return { chunks: 0, quarantined: 0 }
     const byExtent = new Map(reports.map((report) => [report.extent, report]))
     let chunks = 0
@@ -429,7 +429,7 @@ class Inspector {
 }
 
 /** Undefined if the directory holds no disk. Throws INCOMPATIBLE_VERSION or CORRUPT for a bad identity file. */
-export async function inspectDisk(world: InspectWorld, options: InspectOptions): Promise<DiskInspection | undefined> {
+export async function inspectDisk(world: InspectDeps, options: InspectOptions): Promise<DiskInspection | undefined> {
   const identity = await readIdentity(world.files, options.path, world.sum)
   const numbers = await world.extents.list()
   if (identity === undefined && numbers.length === 0) return undefined

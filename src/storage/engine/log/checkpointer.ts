@@ -10,7 +10,7 @@ import { comparePositions, type Position } from '../../../core/chunk/position.ts
 import type { Clock, Timer } from '../../../ports/clock.ts'
 import type { ChunkIndex } from '../index/chunk-index.ts'
 import type { ExtentTable } from './extent-table.ts'
-import type { Ledger } from '../index/space-accounting.ts'
+import type { SpaceAccounting } from '../index/space-accounting.ts'
 import type { DiskGate } from '../types.ts'
 
 /** Bytes of group heads that trigger a checkpoint. Limits what replay must read. */
@@ -22,7 +22,7 @@ const reclaimMs = 1000
 
 export interface CheckpointerParts {
   readonly index: ChunkIndex
-  readonly ledger: Ledger
+  readonly ledger: SpaceAccounting
   readonly table: ExtentTable
   readonly gate: DiskGate
   readonly clock: Clock
@@ -141,9 +141,9 @@ export class Checkpointer {
       if (!ledger.isEmpty(emptied)) this.#emptied.delete(emptied)
       else if (ledger.tombstones.settled(emptied, (other) => table.has(other))) this.#retire(emptied)
       // Rewriting an extent of needed tombstones would only fill another one.
-      else if (!ledger.ranking.isNoted(emptied)) this.#unsettled.add(emptied)
+      else if (!ledger.ranking.isMostlyTombstones(emptied)) this.#unsettled.add(emptied)
     }
-    if (this.#unsettled.size > 0) ledger.booked()
+    if (this.#unsettled.size > 0) ledger.batchApplied()
   }
 
   #retire(extent: number): void {

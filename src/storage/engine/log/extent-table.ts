@@ -21,7 +21,7 @@ import type { ExtentFile, ExtentFiles, FileRange } from '../../../ports/extents.
 import { type ExtentOptions, FreeExtents, type Purpose } from './free-extents.ts'
 import { readExtentHeader } from './read-header.ts'
 import { isUnreadable } from '../recovery/read-errors.ts'
-import type { Space } from '../space/filesystem-space.ts'
+import type { FilesystemSpace } from '../space/filesystem-space.ts'
 
 /** Idle files kept open. */
 const openMax = 256
@@ -56,7 +56,7 @@ export class ExtentTable {
   readonly #files: ExtentFiles
   readonly #free: FreeExtents
   readonly #options: ExtentOptions
-  readonly #space: Space
+  readonly #space: FilesystemSpace
   readonly #sum: Sum
   readonly #clock: Clock
   readonly #entries = new Map<number, Entry>()
@@ -71,7 +71,14 @@ export class ExtentTable {
   #again: Timer | undefined
   #closed = false
 
-  constructor(files: ExtentFiles, options: ExtentOptions, space: Space, entropy: Entropy, sum: Sum, clock: Clock) {
+  constructor(
+    files: ExtentFiles,
+    options: ExtentOptions,
+    space: FilesystemSpace,
+    entropy: Entropy,
+    sum: Sum,
+    clock: Clock,
+  ) {
     this.#files = files
     this.#free = new FreeExtents(files, options, space, entropy, sum)
     this.#options = options
@@ -128,7 +135,7 @@ export class ExtentTable {
     return out.sort((a, b) => a - b)
   }
 
-  isAlone(sequence: number): boolean {
+  hasSingleHolder(sequence: number): boolean {
     return this.#entries.get(sequence)?.holders === 1
   }
 
@@ -155,7 +162,7 @@ export class ExtentTable {
   }
 
   /** Open extents whose files were removed or replaced. Their data is lost when the process ends. */
-  async nameless(): Promise<number[]> {
+  async unlinked(): Promise<number[]> {
     const out: number[] = []
     // Iterate over a copy, because each use reorders the map.
     const open = [...this.#open]
@@ -166,7 +173,7 @@ export class ExtentTable {
       try {
         if ((await file.hasName?.()) === false) out.push(entry.sequence)
       } finally {
-        this.#letGo(entry)
+        this.#release(entry)
       }
     }
     return out
@@ -186,7 +193,7 @@ export class ExtentTable {
       if (isUnreadable(error)) entry.unfit = true
       throw error
     } finally {
-      this.#letGo(entry)
+      this.#release(entry)
     }
   }
 
@@ -208,12 +215,12 @@ export class ExtentTable {
     const release = (): void => {
       if (!held) return
       held = false
-      this.#letGo(entry)
+      this.#release(entry)
     }
     return { sequence: entry.sequence, file, header, release }
   }
 
-  #letGo(entry: Entry): void {
+  #release(entry: Entry): void {
     entry.holders--
     if (entry.retired !== undefined && entry.holders === 0) this.#recycle(entry)
   }
@@ -368,7 +375,7 @@ export class ExtentTable {
 
   /** Removes the free files that an idle disk does not need. */
   trim(): Promise<void> {
-    return this.#making.run(() => this.#free.trimAtRest())
+    return this.#making.run(() => this.#free.trimIdle())
   }
 
   /** Closes all files. A retired file that a reader still holds is freed at the next start. */

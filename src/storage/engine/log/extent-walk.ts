@@ -22,7 +22,7 @@ import { isUnreadable } from '../recovery/read-errors.ts'
 
 /** Read at once while looking for headers. */
 const windowBytes = 128 * 1024
-export const walkBufferBytes: number = groupHeadBytesMax
+export const scanBufferBytes: number = groupHeadBytesMax
 /** The scan fails after this many unreadable sectors: each may take seconds, and so many suggest a bad cable. */
 const unreadableMax = 64
 
@@ -33,7 +33,7 @@ export interface Content {
   readonly inline: Uint8Array | undefined
 }
 
-export class ExtentWalk {
+export class ExtentScanner {
   readonly #held: HeldExtent
   readonly #sum: Sum
   readonly #buffer: Uint8Array

@@ -14,10 +14,10 @@ import { ioErrorClass } from '../../../core/health/disk.ts'
 import { StoreError } from '../../../model/errors.ts'
 import type { Entropy } from '../../../ports/entropy.ts'
 import type { ExtentFile, ExtentFiles } from '../../../ports/extents.ts'
-import type { Space } from '../space/filesystem-space.ts'
+import type { FilesystemSpace } from '../space/filesystem-space.ts'
 
 /** Free files kept on an idle disk. Others are removed. */
-const freeAtRest = 2
+const freeWhenIdle = 2
 /**
  * Free files kept on a busy disk: overwriting takes half the time of writing new space. They are also limited to
  * `freePart` of the filesystem's free bytes, which other programs may need.
@@ -42,7 +42,7 @@ export interface ExtentOptions {
 export class FreeExtents {
   readonly #files: ExtentFiles
   readonly #options: ExtentOptions
-  readonly #space: Space
+  readonly #space: FilesystemSpace
   readonly #entropy: Entropy
   readonly #sum: Sum
   readonly #headerSector: Uint8Array
@@ -50,7 +50,7 @@ export class FreeExtents {
   #nextSequence = 1
   #refused = false
 
-  constructor(files: ExtentFiles, options: ExtentOptions, space: Space, entropy: Entropy, sum: Sum) {
+  constructor(files: ExtentFiles, options: ExtentOptions, space: FilesystemSpace, entropy: Entropy, sum: Sum) {
     this.#files = files
     this.#options = options
     this.#space = space
@@ -76,7 +76,7 @@ export class FreeExtents {
   }
 
   get hasSpare(): boolean {
-    return this.#free.length > freeAtRest
+    return this.#free.length > freeWhenIdle
   }
 
   /** Prevents reuse of sequence numbers up to `sequence`. */
@@ -112,7 +112,7 @@ export class FreeExtents {
         await this.#files.rename(free.number, sequence)
         await this.#writeHeader(await this.#files.open(sequence), sequence, free.size)
       } catch (error) {
-        await this.#takeBack([sequence, free.number])
+        await this.#rollBack([sequence, free.number])
         throw error
       }
       return { sequence, size: free.size }
@@ -123,7 +123,7 @@ export class FreeExtents {
       this.#refused = false
       await this.#space.refresh().catch(() => undefined)
     } catch (error) {
-      await this.#takeBack([sequence])
+      await this.#rollBack([sequence])
       await this.#space.refresh().catch(() => undefined)
       const keptBytes = this.#options.reserveBytes * keptOfReserve.move
       this.#refused = ioErrorClass(error) === 'full' && this.#space.writableBytes >= size + keptBytes
@@ -145,7 +145,7 @@ export class FreeExtents {
    * Returns a file to the free list after a failed operation, under the first of `names` that exists. Without
    * preallocation, the next attempt then reuses this file and does not create another.
    */
-  async #takeBack(names: readonly number[]): Promise<void> {
+  async #rollBack(names: readonly number[]): Promise<void> {
     for (const number of names) {
       const size = await this.#files.sizeOf(number).catch(() => undefined)
       if (size === undefined) continue
@@ -185,13 +185,13 @@ export class FreeExtents {
     return this.#trim(isShort ? 0 : freeInUse)
   }
 
-  trimAtRest(): Promise<void> {
-    return this.#trim(freeAtRest)
+  trimIdle(): Promise<void> {
+    return this.#trim(freeWhenIdle)
   }
 
   async #trim(most: number): Promise<void> {
     const affordable = Math.floor((this.#space.freeBytes * freePart) / this.#options.extentBytes)
-    const kept = Math.min(most, Math.max(freeAtRest, affordable))
+    const kept = Math.min(most, Math.max(freeWhenIdle, affordable))
     while (this.#free.length > kept) {
       const first = this.#free.shift()
       if (first === undefined) return
@@ -199,7 +199,7 @@ export class FreeExtents {
         await this.#files.remove(first.number)
       } catch (error) {
         // The file may be gone despite the error, so list it again only if it exists.
-        await this.#takeBack([first.number])
+        await this.#rollBack([first.number])
         throw error
       }
     }

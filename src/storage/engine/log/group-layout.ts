@@ -92,7 +92,7 @@ export class GroupLayout {
   }
 
   /** Discards the groups laid out after the given end. */
-  takeBack({ tail, chain }: LogEnd): void {
+  rollBack({ tail, chain }: LogEnd): void {
     this.#tail = tail
     this.#chain = chain
     this.#salt = sumOf(this.#parts.sum, [this.#salt])

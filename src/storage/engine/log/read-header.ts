@@ -6,7 +6,7 @@ import { sectorBytes } from '../../../core/chunk/position.ts'
 import type { Sum } from '../../../core/chunk/sums.ts'
 import { isStoreError, StoreError } from '../../../model/errors.ts'
 import type { ExtentFile, ExtentFiles } from '../../../ports/extents.ts'
-import { isUnreadable, PassingError } from '../recovery/read-errors.ts'
+import { isUnreadable, TransientReadError } from '../recovery/read-errors.ts'
 
 /**
  * The first intact copy that names this file; undefined if both are damaged. Throws if none is intact and one is
@@ -28,7 +28,7 @@ export async function readExtentHeader(file: ExtentFile, sum: Sum): Promise<Exte
     refuseNewer(file.number, sector, sum)
   }
   if (failure === undefined) return undefined
-  if (isUnreadable(failure)) throw new PassingError(`the header of extent ${file.number} cannot be read`, failure)
+  if (isUnreadable(failure)) throw new TransientReadError(`the header of extent ${file.number} cannot be read`, failure)
   throw failure
 }
 

@@ -30,7 +30,7 @@ import {
   type LogItem,
   type Placed,
 } from './group-layout.ts'
-import type { Ledger } from '../index/space-accounting.ts'
+import type { SpaceAccounting } from '../index/space-accounting.ts'
 import { dropTail } from '../recovery/replay.ts'
 import type { DiskGate } from '../types.ts'
 
@@ -87,7 +87,7 @@ function writeRuns(file: ExtentFile, writes: readonly GroupWrite[]): Promise<voi
 export interface LogParts extends LayoutParts {
   readonly table: ExtentTable
   readonly index: ChunkIndex
-  readonly ledger: Ledger
+  readonly ledger: SpaceAccounting
   readonly checkpointer: Checkpointer
   readonly gate: DiskGate
   readonly clock: Clock
@@ -103,7 +103,7 @@ export class LogWriter {
   #active: HeldExtent | undefined
   #synced: Position
   /** End offset of any rolled-back groups in the active extent. */
-  #takenBack = 0
+  #rolledBackEnd = 0
   #queue: Pending[] = []
   #written: Batch[] = []
   #syncedBatches: Batch[] = []
@@ -111,7 +111,7 @@ export class LogWriter {
   #syncing: Promise<void> | undefined
   #indexing: Promise<void> | undefined
   /** The accounted log position and its extent's size; undefined until there is an active extent. */
-  #booked: { readonly end: Position; readonly size: number } | undefined
+  #accounted: { readonly end: Position; readonly size: number } | undefined
   #markWanted = false
   #unmarked = false
   #leaveWanted = false
@@ -125,19 +125,19 @@ export class LogWriter {
   constructor(parts: LogParts, active: HeldExtent | undefined, tail: Position, chain: Uint8Array) {
     this.#parts = parts
     this.#active = active
-    this.#booked = active === undefined ? undefined : { end: tail, size: active.header?.size ?? active.file.size }
+    this.#accounted = active === undefined ? undefined : { end: tail, size: active.header?.size ?? active.file.size }
     this.#layout = new GroupLayout(parts, { tail, chain })
     this.#synced = tail
   }
 
   /** Schedules a watermark even though nothing was appended. */
-  oweMark(): void {
+  scheduleWatermark(): void {
     this.#unmarked = true
     this.#watchIdle()
   }
 
   /** Moves the log to a new extent, if there is space, so that the active one can be compacted. */
-  leave(): void {
+  requestRoll(): void {
     if (this.#finished) return
     this.#leaveWanted = true
     // The new extent's first group records where the old one ended.
@@ -156,7 +156,7 @@ export class LogWriter {
     const busy = this.#writing !== undefined || this.#syncing !== undefined || this.#early?.ended === false
     if (busy || this.#finished || gate.refusal !== undefined || this.#leaveWanted) return undefined
     const { offset } = this.#layout.tail
-    if (this.#active === undefined || this.#takenBack > offset || !this.#fits(slot.length, false)) return undefined
+    if (this.#active === undefined || this.#rolledBackEnd > offset || !this.#fits(slot.length, false)) return undefined
     if (clock.monotonicMs() < this.#earlyFromMs) return undefined
     this.#early = new EarlyWrites(this.#active.file, offset, slot, earlyBytes)
     return this.#early
@@ -209,7 +209,7 @@ export class LogWriter {
     await this.#early?.settled()
     this.#active?.release()
     this.#active = undefined
-    return this.#takenBack <= this.#layout.tail.offset
+    return this.#rolledBackEnd <= this.#layout.tail.offset
   }
 
   async #settle(): Promise<void> {
@@ -279,8 +279,8 @@ export class LogWriter {
     const full = results.every(
       (r) => r.status === 'fulfilled' || (isStoreError(r.reason) && r.reason.code === 'NO_SPACE'),
     )
-    this.#takenBack = Math.max(this.#takenBack, tail.offset)
-    this.#layout.takeBack(before)
+    this.#rolledBackEnd = Math.max(this.#rolledBackEnd, tail.offset)
+    this.#layout.rollBack(before)
     // The batch may have included the closing watermark.
     this.#unmarked = true
     const error: Error = full ? (failed.reason as Error) : this.#parts.gate.stop('writing', failed.reason)
@@ -312,12 +312,12 @@ export class LogWriter {
 
   async #roll(needed: number, purpose: Purpose): Promise<void> {
     const end = this.#layout.tail
-    if (this.#takenBack > end.offset) {
+    if (this.#rolledBackEnd > end.offset) {
       // Erase rolled-back groups, which would otherwise fall below later watermarks.
       const blank = this.#parts.packing.subarray(0, sectorBytes).fill(0)
-      await dropTail(this.#parts, { end, tail: this.#takenBack }, blank)
+      await dropTail(this.#parts, { end, tail: this.#rolledBackEnd }, blank)
     }
-    this.#takenBack = 0
+    this.#rolledBackEnd = 0
     const tail = purpose === 'note' ? 0 : urgentTailBytes
     const next = await this.#parts.table.next(needed + tail, purpose)
     this.#active?.release()
@@ -425,12 +425,12 @@ export class LogWriter {
     let heads = 0
     for (const batch of batches) {
       heads += batch.headBytes
-      if (this.#booked !== undefined && this.#booked.end.extent !== batch.end.extent) {
-        const { end, size } = this.#booked
+      if (this.#accounted !== undefined && this.#accounted.end.extent !== batch.end.extent) {
+        const { end, size } = this.#accounted
         ledger.seal(end.extent, size, end.offset)
         emptied.push(end.extent)
       }
-      this.#booked = { end: batch.end, size: batch.extent.header?.size ?? batch.extent.file.size }
+      this.#accounted = { end: batch.end, size: batch.extent.header?.size ?? batch.extent.file.size }
       for (const { item, location } of batch.placed) emptied.push(...ledger.apply(item.record, location))
     }
     const last = batches.at(-1)
@@ -440,7 +440,7 @@ export class LogWriter {
       batch.extent.release()
       for (const { item, location } of batch.placed) item.resolve(location)
     }
-    ledger.booked()
+    ledger.batchApplied()
   }
 
   #watchIdle(): void {

@@ -9,7 +9,7 @@
 import type { Clock } from '../../../ports/clock.ts'
 import type { ExtentFile } from '../../../ports/extents.ts'
 import type { ExtentTable, HeldExtent } from '../log/extent-table.ts'
-import { isUnreadable, PassingError } from './read-errors.ts'
+import { isUnreadable, TransientReadError } from './read-errors.ts'
 
 /** Nearly all transient errors end within this time. A bad sector delays opening by as much. */
 const againMs = 3000
@@ -58,7 +58,7 @@ export class FailedReads {
   }
 
   /** Waits, then throws TransientReadError if a failed read now succeeds. */
-  async lookAgain(table: ExtentTable, clock: Clock): Promise<void> {
+  async retry(table: ExtentTable, clock: Clock): Promise<void> {
     if (this.any) await new Promise<void>((resolve) => clock.after(againMs, resolve))
     for (const { extent, offset, length } of this.#places.values()) {
       const held = await table.hold(extent)
@@ -70,7 +70,7 @@ export class FailedReads {
       } finally {
         held?.release()
       }
-      throw new PassingError(`extent ${extent} has intermittent read errors at offset ${offset}`)
+      throw new TransientReadError(`extent ${extent} has intermittent read errors at offset ${offset}`)
     }
   }
 }

@@ -9,7 +9,7 @@ import type { Sum } from '../../../core/chunk/sums.ts'
 import type { ChunkId } from '../../../model/ids.ts'
 import type { ExtentFile, ExtentFiles } from '../../../ports/extents.ts'
 import type { ChunkIndex } from '../index/chunk-index.ts'
-import { ExtentWalk, walkBufferBytes } from '../log/extent-walk.ts'
+import { ExtentScanner, scanBufferBytes } from '../log/extent-walk.ts'
 import { readExtentHeader } from '../log/read-header.ts'
 
 const pageRecords = 512
@@ -22,7 +22,7 @@ interface Gap {
 
 async function gapsOf(file: ExtentFile, sum: Sum, buffer: Uint8Array): Promise<Gap[]> {
   const header = await readExtentHeader(file, sum)
-  const walk = new ExtentWalk({ sequence: file.number, file, header, release: () => undefined }, sum, buffer)
+  const walk = new ExtentScanner({ sequence: file.number, file, header, release: () => undefined }, sum, buffer)
   const gaps: Gap[] = []
   let at = firstGroupOffset
   for await (const group of walk.groups(at, file.size - sectorBytes)) {
@@ -46,7 +46,7 @@ export type Gaps = ReadonlyMap<number, readonly Gap[]>
 /** The ranges of the log with no readable records. Throws if an extent cannot be opened or read. */
 export async function gapsOfLog(extents: ExtentFiles, sum: Sum): Promise<Gaps> {
   const gaps = new Map<number, readonly Gap[]>()
-  const buffer = new Uint8Array(walkBufferBytes)
+  const buffer = new Uint8Array(scanBufferBytes)
   for (const number of await extents.list()) {
     const file = await extents.open(number)
     try {

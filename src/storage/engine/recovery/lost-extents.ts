@@ -14,10 +14,10 @@ import type { ChunkId } from '../../../model/ids.ts'
 import type { ExtentFiles } from '../../../ports/extents.ts'
 import type { ChunkIndex } from '../index/chunk-index.ts'
 import type { ExtentTable } from '../log/extent-table.ts'
-import { ExtentWalk, walkBufferBytes } from '../log/extent-walk.ts'
+import { ExtentScanner, scanBufferBytes } from '../log/extent-walk.ts'
 import { FailedReads } from './failed-reads.ts'
 import { readExtentHeader } from '../log/read-header.ts'
-import { PassingError } from './read-errors.ts'
+import { TransientReadError } from './read-errors.ts'
 
 /** Records checked and quarantined per batch. */
 const pageRecords = 256
@@ -53,9 +53,9 @@ export async function hasGroups(files: ExtentFiles, number: number, sum: Sum): P
     const header = await readExtentHeader(file, sum)
     const reads = new FailedReads()
     const held = reads.follow({ sequence: number, file, header, release: () => undefined })
-    const walk = new ExtentWalk(held, sum, new Uint8Array(walkBufferBytes))
+    const walk = new ExtentScanner(held, sum, new Uint8Array(scanBufferBytes))
     const first = await walk.groups(firstGroupOffset, file.size - sectorBytes).next()
-    if (first.done === true && reads.any) throw new PassingError(`extent ${number} cannot be read`)
+    if (first.done === true && reads.any) throw new TransientReadError(`extent ${number} cannot be read`)
     return first.done !== true
   } finally {
     await file.close()
@@ -70,7 +70,7 @@ export function cameBack(number: number): string {
 /** True if the file is smaller than its header says, or both headers are damaged. False if they are unreadable. */
 async function isShort(table: ExtentTable, sequence: number): Promise<boolean> {
   const held = await table.hold(sequence).catch((error: unknown) => {
-    if (error instanceof PassingError) return 'unreadable' as const
+    if (error instanceof TransientReadError) return 'unreadable' as const
     throw error
   })
   if (held === 'unreadable') return false

@@ -9,7 +9,7 @@ export function isUnreadable(error: unknown): boolean {
 }
 
 /** A read error that may be transient, so nothing may be concluded about the log. */
-export class PassingError extends StoreError {
+export class TransientReadError extends StoreError {
   constructor(what: string, cause?: unknown) {
     const reason = cause instanceof Error ? ` (${cause.message})` : ''
     super('IO', `${what}${reason}: check the disk and its cable, then restart the node`, { cause })

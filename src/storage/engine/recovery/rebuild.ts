@@ -31,7 +31,7 @@ export interface RebuildReport {
   readonly corrupt: readonly { readonly id: ChunkId; readonly finding: string; readonly known: boolean }[]
 }
 
-interface Before {
+interface OldIndex {
   readonly isSound: boolean
   /** Its chunk count after a clean shutdown, if nothing was written since. */
   readonly chunks: number | undefined
@@ -39,13 +39,13 @@ interface Before {
   readonly hidden: readonly ChunkId[]
 }
 
-const nothing: Before = { isSound: false, chunks: undefined, hidden: [] }
+const nothing: OldIndex = { isSound: false, chunks: undefined, hidden: [] }
 
 /**
  * Handles an error reading the old index. A corrupt index counts as empty. Any other may be intact and know more than
  * the log, so it is discarded only after an I/O error and with `discard`.
  */
-function nothingOf(error: unknown, path: string, discard: boolean): Before {
+function nothingOf(error: unknown, path: string, discard: boolean): OldIndex {
   if (isStoreError(error) && error.code === 'CORRUPT') return nothing
   if (isStoreError(error) && error.code === 'LOCKED') throw inUse(path, error)
   const kind = ioErrorClass(error)
@@ -57,7 +57,7 @@ function nothingOf(error: unknown, path: string, discard: boolean): Before {
   throw new StoreError('IO', message, { cause: error })
 }
 
-async function lookBefore(deps: DiskDeps, path: string, sum: Sum, discard: boolean): Promise<Before> {
+async function inspectOldIndex(deps: DiskDeps, path: string, sum: Sum, discard: boolean): Promise<OldIndex> {
   let kv: Kv
   try {
     // Opening a damaged store, or reading a damaged table, may end the process.
@@ -75,7 +75,7 @@ async function lookBefore(deps: DiskDeps, path: string, sum: Sum, discard: boole
   }
 }
 
-async function askIndex(index: ChunkIndex, gaps: Gaps): Promise<Before> {
+async function askIndex(index: ChunkIndex, gaps: Gaps): Promise<OldIndex> {
   const checkpoint = await index.checkpoint()
   if (checkpoint === 'damaged' || checkpoint === undefined) return nothing
   const hidden = await hiddenChunks(index, gaps)
@@ -83,7 +83,7 @@ async function askIndex(index: ChunkIndex, gaps: Gaps): Promise<Before> {
 }
 
 /** Verifies the hidden chunks, which appends them to the log again. Skips those that find no space. */
-async function tellLog(deps: DiskDeps, options: DiskOptions, hidden: readonly ChunkId[]): Promise<void> {
+async function appendHiddenChunks(deps: DiskDeps, options: DiskOptions, hidden: readonly ChunkId[]): Promise<void> {
   const disk = await openDisk(deps, options)
   try {
     for (const id of hidden) {
@@ -97,23 +97,23 @@ async function tellLog(deps: DiskDeps, options: DiskOptions, hidden: readonly Ch
 }
 
 /** Inspects the old index after bringing it and the log up to date with each other. */
-async function levelled(deps: DiskDeps, options: DiskOptions, sum: Sum, discard: boolean): Promise<Before> {
-  const before = await lookBefore(deps, options.path, sum, discard)
+async function reconciled(deps: DiskDeps, options: DiskOptions, sum: Sum, discard: boolean): Promise<OldIndex> {
+  const before = await inspectOldIndex(deps, options.path, sum, discard)
   // A rebuild is already due.
   if ((await readMark(deps.files))?.state === 'wanted') return { ...before, isSound: false, hidden: [] }
   const { isSound, chunks, hidden } = before
   if (!isSound || (hidden.length === 0 && chunks !== undefined)) return before
-  await tellLog(deps, options, hidden).catch((error: unknown) => {
+  await appendHiddenChunks(deps, options, hidden).catch((error: unknown) => {
     // Without hidden chunks only the count is missing, and the disk may need the rebuild to open at all.
     if (hidden.length > 0) throw error
   })
-  const after = await lookBefore(deps, options.path, sum, discard)
+  const after = await inspectOldIndex(deps, options.path, sum, discard)
   // Prefer the earlier count, which includes chunks found lost meanwhile.
   return { ...after, chunks: chunks ?? after.chunks }
 }
 
 /** Restores the old index after a failed rebuild, and explains a lack of space. */
-async function giveUp(deps: DiskDeps, path: string, error: unknown): Promise<never> {
+async function abandonRebuild(deps: DiskDeps, path: string, error: unknown): Promise<never> {
   // Another process has the disk now, so leave its files alone.
   if (isStoreError(error) && error.code === 'LOCKED') throw error
   const left = (await restoreIndex(deps)) ? 'the index was left as it is' : 'the index was not rebuilt'
@@ -141,7 +141,7 @@ export async function rebuildIndex(
   }
   await refuseInUse(deps, options.path)
   await restoreIndex(deps)
-  const { isSound, chunks: chunksBefore, hidden } = await levelled(deps, options, sum, discard)
+  const { isSound, chunks: chunksBefore, hidden } = await reconciled(deps, options, sum, discard)
   const { length: left } = hidden
   if (left > 0 && !discard) {
     throw new StoreError(
@@ -159,7 +159,7 @@ export async function rebuildIndex(
   }
   const disk = await (isSound ? keepIndex(deps) : Promise.resolve())
     .then(() => openDisk(deps, { ...options, rebuildIndex: true, onReplayed }))
-    .catch((error: unknown) => giveUp(deps, options.path, error))
+    .catch((error: unknown) => abandonRebuild(deps, options.path, error))
   const corrupt: RebuildReport['corrupt'][number][] = []
   disk.onCorrupt((id, finding) => corrupt.push({ id, finding, known: !suspects.includes(id) }))
   const { chunks } = disk.status()

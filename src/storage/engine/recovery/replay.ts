@@ -17,15 +17,15 @@ import type { ChunkId } from '../../../model/ids.ts'
 import { limits } from '../../../model/limits.ts'
 import type { ChunkIndex } from '../index/chunk-index.ts'
 import type { ExtentTable, HeldExtent } from '../log/extent-table.ts'
-import { type Content, ExtentWalk, walkBufferBytes } from '../log/extent-walk.ts'
+import { type Content, ExtentScanner, scanBufferBytes } from '../log/extent-walk.ts'
 import type { FailedReads } from './failed-reads.ts'
-import type { Ledger } from '../index/space-accounting.ts'
+import type { SpaceAccounting } from '../index/space-accounting.ts'
 import { isUnreadable } from './read-errors.ts'
 
 export interface ReplayParts {
   readonly table: ExtentTable
   readonly index: ChunkIndex
-  readonly ledger: Ledger
+  readonly ledger: SpaceAccounting
   readonly sum: Sum
 }
 
@@ -85,7 +85,7 @@ async function isComplete(held: HeldExtent, contents: readonly Content[], sum: S
  * True if a large payload was hole-punched, which happens only after a delete or move: it reads as zeros although its
  * checksums say otherwise. Blocks that really are zeros are skipped.
  */
-async function isGivenBack(held: HeldExtent, record: PutRecord, payload: number, sum: Sum): Promise<boolean> {
+async function isPunched(held: HeldExtent, record: PutRecord, payload: number, sum: Sum): Promise<boolean> {
   for (let at = 0; at < record.length; at += limits.blockBytes) {
     const length = Math.min(limits.blockBytes, record.length - at)
     // The first sector is nearly always non-zero.
@@ -99,7 +99,7 @@ async function isGivenBack(held: HeldExtent, record: PutRecord, payload: number,
 }
 
 /** Applies records to the index and the space accounting. */
-class Repeater {
+class Replayer {
   readonly #parts: ReplayParts
   readonly #rebuilding: boolean
   readonly suspects = new Set<ChunkId>()
@@ -144,8 +144,7 @@ class Repeater {
     const frees = place === undefined ? [] : [freedBy(place, true)]
     const large = record.kind === 'put' && inline === undefined
     // A punched chunk is dead, and so is every older copy of it.
-    if (large && (await isGivenBack(held, record, location.payload, sum)))
-      return { kind: 'delete', id: record.id, frees }
+    if (large && (await isPunched(held, record, location.payload, sum))) return { kind: 'delete', id: record.id, frees }
     // A delete frees all quarantined bytes of the chunk; a put frees only those that it lists.
     const isFreed = ({ extent, payload }: Freed): boolean =>
       record.kind === 'delete' || record.frees.some((freed) => freed.extent === extent && freed.payload === payload)
@@ -179,7 +178,7 @@ class Repeater {
   }
 }
 
-interface Survey {
+interface HeaderScan {
   readonly watermark: Position
   /**
    * Where to stop in each extent: after its last intact group, or where the next extent says that it ended. Groups past
@@ -193,7 +192,12 @@ interface Survey {
 /** True for the first group after a switch of extents. */
 const isFirst = ({ offset, before }: FoundGroup): boolean => offset === firstGroupOffset && before.extent > 0
 
-async function survey(parts: ReplayParts, start: ReplayStart, buffer: Uint8Array, reads: FailedReads): Promise<Survey> {
+async function scanHeaders(
+  parts: ReplayParts,
+  start: ReplayStart,
+  buffer: Uint8Array,
+  reads: FailedReads,
+): Promise<HeaderScan> {
   let watermark = laterOf(start.from, start.indexed)
   const ends = new Map<number, number>()
   const tails = new Map<number, number>()
@@ -202,7 +206,7 @@ async function survey(parts: ReplayParts, start: ReplayStart, buffer: Uint8Array
     if (held === undefined) continue
     try {
       const from = extent === start.from.extent ? start.from.offset : firstGroupOffset
-      const walk = new ExtentWalk(reads.follow(held), parts.sum, buffer)
+      const walk = new ExtentScanner(reads.follow(held), parts.sum, buffer)
       for await (const group of walk.groups(from, held.file.size - sectorBytes)) {
         watermark = laterOf(watermark, group.watermark)
         // The previous extent was recycled, so the chain cannot be checked. But recycling needs a checkpoint in a later
@@ -222,16 +226,16 @@ async function survey(parts: ReplayParts, start: ReplayStart, buffer: Uint8Array
 
 /** Replays the log from `start`. Writes only the index, and syncs the groups it accepts. Failed reads go to `reads`. */
 export async function replay(parts: ReplayParts, start: ReplayStart, reads: FailedReads): Promise<ReplayResult> {
-  const buffer = new Uint8Array(walkBufferBytes)
-  const { watermark, ends, tails } = await survey(parts, start, buffer, reads)
+  const buffer = new Uint8Array(scanBufferBytes)
+  const { watermark, ends, tails } = await scanHeaders(parts, start, buffer, reads)
   const walk = new RecoveryWalk({ from: start.from, chain: start.chain, watermark })
-  const repeater = new Repeater(parts, start.chain === undefined)
+  const replayer = new Replayer(parts, start.chain === undefined)
   let groups = 0
   let torn = false
   let synced = 0
   const damage: Damage[] = []
 
-  const step = async (held: HeldExtent, extentWalk: ExtentWalk, group: FoundGroup): Promise<boolean> => {
+  const step = async (held: HeldExtent, extentWalk: ExtentScanner, group: FoundGroup): Promise<boolean> => {
     const verdict = walk.judge(group)
     if (verdict === 'stop') return false
     const { contents, whole } = await extentWalk.contents(group)
@@ -245,7 +249,7 @@ export async function replay(parts: ReplayParts, start: ReplayStart, reads: Fail
     } else if (!whole) {
       damage.push({ from: { extent: group.extent, offset: group.offset }, to: groupEnd(group) })
     }
-    await repeater.repeat(contents, held)
+    await replayer.repeat(contents, held)
     groups++
     return true
   }
@@ -256,7 +260,7 @@ export async function replay(parts: ReplayParts, start: ReplayStart, reads: Fail
     const held = reads.follow(found)
     try {
       const from = extent === start.from.extent ? start.from.offset : firstGroupOffset
-      const extentWalk = new ExtentWalk(held, parts.sum, buffer)
+      const extentWalk = new ExtentScanner(held, parts.sum, buffer)
       for await (const group of extentWalk.groups(from, until)) {
         torn = !(await step(held, extentWalk, group))
         if (torn) break
@@ -267,7 +271,7 @@ export async function replay(parts: ReplayParts, start: ReplayStart, reads: Fail
   }
   walk.finish()
   damage.push(...walk.damage)
-  const suspects = [...repeater.suspects].sort((a, b) => a - b)
+  const suspects = [...replayer.suspects].sort((a, b) => a - b)
   const { end, chain = new Uint8Array(8) } = walk
   return { end, chain, groups, damage, suspects, torn, tail: tails.get(end.extent) ?? 0 }
 }
@@ -284,11 +288,11 @@ export async function dropTail(
   const held = end.offset < tail ? await parts.table.hold(end.extent) : undefined
   if (held === undefined) return
   try {
-    const buffer = new Uint8Array(walkBufferBytes)
+    const buffer = new Uint8Array(scanBufferBytes)
     // Repeat, because erasing a header may expose an older group under it.
     for (let found = true; found; ) {
       found = false
-      for await (const group of new ExtentWalk(held, parts.sum, buffer).groups(end.offset, tail)) {
+      for await (const group of new ExtentScanner(held, parts.sum, buffer).groups(end.offset, tail)) {
         await held.file.write(blank, group.offset)
         found = true
       }

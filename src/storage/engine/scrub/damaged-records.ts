@@ -16,14 +16,14 @@ import { asStoreError } from '../../../model/errors.ts'
 import { type ChunkId, formatChunkId } from '../../../model/ids.ts'
 import { limits } from '../../../model/limits.ts'
 import type { HeldExtent } from '../log/extent-table.ts'
-import { wantRebuild } from '../index/state.ts'
+import { requestRebuild } from '../index/state.ts'
 import type { OpenDisk } from '../parts.ts'
 import { findingOf, readPayload } from './verify.ts'
 
 /** What replacing a corrupt index record frees: one chunk, and no known bytes. */
 export const placeUnknown: Freed = { extent: 0, payload: 0, span: 0, held: true }
 /** Reported ids to remember. Beyond this, ids may be reported again. */
-const toldMax = 4096
+const reportedMax = 4096
 const finding = 'its record in the index is damaged'
 
 export interface DamagedParts extends OpenDisk {
@@ -42,7 +42,7 @@ export interface LogCopy {
 
 export class DamagedRecords {
   readonly #disk: DamagedParts
-  readonly #told = new Set<ChunkId>()
+  readonly #reported = new Set<ChunkId>()
   readonly #stopped = new AbortController()
   #marking: Promise<void> | undefined
   /** A corrupt index record was found, so the next start rebuilds the index. */
@@ -59,9 +59,9 @@ export class DamagedRecords {
     const damaged = await this.#disk.locks.run([id], async () => {
       if (!(await this.#isDamaged(id))) return false
       this.isIndexDamaged = true
-      if (this.#told.has(id)) return true
-      if (this.#told.size >= toldMax) this.#told.clear()
-      this.#told.add(id)
+      if (this.#reported.has(id)) return true
+      if (this.#reported.size >= reportedMax) this.#reported.clear()
+      this.#reported.add(id)
       this.#disk.report(id, finding)
       return true
     })
@@ -86,7 +86,7 @@ export class DamagedRecords {
 
   /** The chunk was replaced or deleted. */
   forget(id: ChunkId): void {
-    this.#told.delete(id)
+    this.#reported.delete(id)
   }
 
   /** Cancels waits for arena space. */
@@ -107,7 +107,7 @@ export class DamagedRecords {
   #mark(reason = 'a record in it is damaged'): Promise<void> {
     const { deps, parts, gate, path } = this.#disk
     if (this.#marking === undefined && gate.refusal !== undefined) return Promise.resolve()
-    const mark = (): Promise<void> => wantRebuild(deps.files, reason)
+    const mark = (): Promise<void> => requestRebuild(deps.files, reason)
     this.#marking ??= parts.guard.marks.run(mark).catch((error: unknown) => {
       this.#marking = undefined
       const { message } = asStoreError(error, 'mark the index')
@@ -174,7 +174,7 @@ export class DamagedRecords {
       const frees = [placeUnknown, hidden, ...shadows]
       // This may be the last good copy, so it may use part of the reserve.
       await log.append({ record: { kind: 'put', id, length, lease, root, blockSums, frees }, ...content, move: true })
-      this.#told.delete(id)
+      this.#reported.delete(id)
       this.#disk.healed(id, finding)
       await this.#mark()
       return true

@@ -41,7 +41,7 @@ interface Waiting {
   readonly waitMs: number
 }
 
-export class SecondLooks {
+export class QuarantineRecheck {
   readonly #disk: OpenDisk
   /** A separate verifier, so that slow failing reads block no other checks. */
   readonly #verifier: Verifier
@@ -52,10 +52,10 @@ export class SecondLooks {
   #page: ChunkId[] = []
   #from: ChunkId | undefined
   #timer: Timer | undefined
-  #looking = false
+  #running = false
   #restMs = 0
   #isNews = false
-  #toldMs = Number.NEGATIVE_INFINITY
+  #reportedMs = Number.NEGATIVE_INFINITY
   readonly #stopped = new AbortController()
   /** How often restored chunks made a reconciliation by meta necessary. */
   returns = 0
@@ -110,7 +110,7 @@ export class SecondLooks {
 
   #arm(): void {
     const dueInMs = this.#dueInMs()
-    if (this.#looking || this.#stopped.signal.aborted || dueInMs === undefined) return
+    if (this.#running || this.#stopped.signal.aborted || dueInMs === undefined) return
     this.#timer?.cancel()
     this.#timer = this.#disk.deps.clock.after(Math.max(this.#restMs, dueInMs), () => {
       this.#run().catch((error: unknown) => {
@@ -124,7 +124,7 @@ export class SecondLooks {
     // Restoring needs a write, and a read-only disk stays so until the next start.
     if (gate.refusal !== undefined || gate.closing) return
     const startMs = this.#nowMs()
-    this.#looking = true
+    this.#running = true
     try {
       await work.run(() => this.#step())
     } catch (error) {
@@ -133,7 +133,7 @@ export class SecondLooks {
       this.#from = undefined
       deps.log.warn('the scrub could not go on', { disk: path, reason: asStoreError(error, 'look again').message })
     } finally {
-      this.#looking = false
+      this.#running = false
     }
     this.#restMs = this.#nowMs() - startMs
     this.#arm()
@@ -143,15 +143,16 @@ export class SecondLooks {
     if (this.#page.length === 0 && this.#from !== undefined) await this.#turnPage(this.#from)
     const id = this.#page.shift()
     const first = this.#waiting.peek()
-    if (id !== undefined) await this.#look(id, 0)
-    else if (first !== undefined && first.value.dueMs <= this.#nowMs()) await this.#look(first.key, first.value.waitMs)
+    if (id !== undefined) await this.#recheck(id, 0)
+    else if (first !== undefined && first.value.dueMs <= this.#nowMs())
+      await this.#recheck(first.key, first.value.waitMs)
     if (this.#leftOut && this.#waiting.size <= waitingMax / 2) {
       this.#leftOut = false
       this.#from = 0
     }
-    if (!this.#isNews || (this.#dueInMs() === 0 && this.#nowMs() - this.#toldMs < newsMs)) return
+    if (!this.#isNews || (this.#dueInMs() === 0 && this.#nowMs() - this.#reportedMs < newsMs)) return
     this.#isNews = false
-    this.#toldMs = this.#nowMs()
+    this.#reportedMs = this.#nowMs()
     this.returns++
   }
 
@@ -162,11 +163,11 @@ export class SecondLooks {
     this.#page = [...new Set(found.map(({ id }) => id))]
   }
 
-  async #look(id: ChunkId, waitedMs: number): Promise<void> {
+  async #recheck(id: ChunkId, waitedMs: number): Promise<void> {
     const { deps, gate, path } = this.#disk
     this.#waiting.delete(id)
     try {
-      if (!(await this.#takeBack(id))) return
+      if (!(await this.#restore(id))) return
       this.#isNews = true
       deps.log.info('a chunk is out of quarantine', { disk: path, chunk: formatChunkId(id) })
     } catch (error) {
@@ -195,7 +196,7 @@ export class SecondLooks {
   }
 
   /** False if the replica is corrupt or must not be restored. Throws if it is unreadable or there is no space. */
-  async #takeBack(id: ChunkId): Promise<boolean> {
+  async #restore(id: ChunkId): Promise<boolean> {
     const { arena, parts, sum } = this.#disk
     const place = await this.#placeOf(id)
     const held = place === undefined ? undefined : await parts.table.hold(place.extent)

@@ -26,7 +26,7 @@ import type { ScrubStatus } from '../../types.ts'
 import type { OpenDisk } from '../parts.ts'
 import type { Replicas } from '../replicas.ts'
 import { Suspects, suspectExtentsMax, type Walking } from './suspects.ts'
-import { ScrubWalk, type WalkParts } from './walk.ts'
+import { ExtentScrub, type WalkParts } from './walk.ts'
 
 /** Delay after startup, when the node is busy. */
 const firstStepMs = 10_000
@@ -108,7 +108,7 @@ export class Scrubber {
     const { index } = this.#disk.parts
     this.#cursor = (await index.scrubCursor()) ?? emptyCursor
     for (const { extent } of await index.quarantines(suspectExtentsMax)) this.#suspects.addExtent(extent)
-    if (this.#cursor.running) this.#takeUp()
+    if (this.#cursor.running) this.#loadRemaining()
     if (this.#on || this.#cursor.hurried) this.#arm(firstStepMs)
     if (this.#on) this.#disk.work.run(() => this.#suspectDenied()).catch(() => undefined)
   }
@@ -329,8 +329,8 @@ export class Scrubber {
     }
     this.#walk = undefined
     this.#meter.reset()
-    this.#takeUp()
-    this.#disk.replicas.secondLooks.all()
+    this.#loadRemaining()
+    this.#disk.replicas.recheck.all()
     this.#disk.deps.log.info('scrub pass begins', {
       disk: this.#disk.path,
       pass: pass + 1,
@@ -339,7 +339,7 @@ export class Scrubber {
   }
 
   /** Lists the extents left at the cursor and updates the total. */
-  #takeUp(): void {
+  #loadRemaining(): void {
     const { table, ledger } = this.#disk.parts
     const { extent, until, scannedBytes } = this.#cursor
     this.#left = table.sequences(extent, until)
@@ -374,7 +374,7 @@ export class Scrubber {
     const liveBytes = ledger.liveBytes(extent)
     const bound = extent === position.extent ? { limit: position.offset } : { expectedBytes: liveBytes }
     this.#notes.delete(extent)
-    return { walk: new ScrubWalk(this.#walkParts, extent, bound), liveBytes }
+    return { walk: new ExtentScrub(this.#walkParts, extent, bound), liveBytes }
   }
 
   async #extentDone(liveBytes: number): Promise<void> {

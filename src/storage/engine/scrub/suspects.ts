@@ -13,7 +13,7 @@ import { type ChunkId, formatChunkId } from '../../../model/ids.ts'
 import { limits } from '../../../model/limits.ts'
 import type { OpenDisk } from '../parts.ts'
 import type { Replicas } from '../replicas.ts'
-import type { ScrubWalk } from './walk.ts'
+import type { ExtentScrub } from './walk.ts'
 
 const chunksMax = 4096
 export const suspectExtentsMax = 64
@@ -24,7 +24,7 @@ const sweepShare = 0.1
 
 /** An extent being scrubbed. */
 export interface Walking {
-  readonly walk: ScrubWalk
+  readonly walk: ExtentScrub
   /** Accounted live bytes at the start. */
   readonly liveBytes: number
 }
@@ -74,7 +74,7 @@ export class Suspects {
   }
 
   /** Queues a scrubbed extent for a sweep if it is flawed. */
-  walked(walk: ScrubWalk): void {
+  walked(walk: ExtentScrub): void {
     if (walk.isFlawed(this.#disk.parts.ledger.liveBytes(walk.extent))) this.#flawed.add(walk.extent)
   }
 

@@ -42,7 +42,7 @@ export interface WalkParts {
   readonly index: ChunkIndex
   readonly sum: Sum
   readonly verifier: Verifier
-  readonly replicas: Pick<Replicas, 'bad' | 'damaged' | 'healIndex' | 'healLog'>
+  readonly replicas: Pick<Replicas, 'handleCorrupt' | 'damaged' | 'healIndex' | 'healLog'>
   /** Reports a damaged header copy, or an unreadable index entry. */
   onDamage(extent: number, finding: string): void
 }
@@ -67,7 +67,7 @@ function unlessFull(healing: Promise<boolean>, otherwise: boolean): Promise<bool
   })
 }
 
-export class ScrubWalk {
+export class ExtentScrub {
   readonly extent: number
   readonly #parts: WalkParts
   readonly #expected: number
@@ -111,7 +111,7 @@ export class ScrubWalk {
     } catch (error) {
       // A resource shortage says nothing about the extent, and is retried.
       if (ioErrorClass(error) === 'other') throw error
-      this.#giveUp()
+      this.#abandon()
     }
     if (held === undefined) {
       // The extent was recycled. Its live chunks are checked at their new locations.
@@ -126,7 +126,7 @@ export class ScrubWalk {
     }
   }
 
-  #giveUp(): number {
+  #abandon(): number {
     this.#flawed = true
     this.#ended = true
     return 0
@@ -138,7 +138,7 @@ export class ScrubWalk {
       this.#headers = false
       bytes += await this.#checkHeaders(held, read)
     }
-    if (held.header === undefined) return bytes + this.#giveUp()
+    if (held.header === undefined) return bytes + this.#abandon()
     if (this.#large !== undefined) return bytes + (await this.#checkMore(this.#large, held, read))
     return bytes + (await this.#checkWindow(held, read))
   }
@@ -174,10 +174,10 @@ export class ScrubWalk {
       window = await read(held, this.#at, wanted)
     } catch (error) {
       if (ioErrorClass(error) === 'other') throw error
-      return this.#giveUp()
+      return this.#abandon()
     }
     if (window.length < wanted) this.#flawed = true
-    if (window.length < sectorBytes) return this.#giveUp()
+    if (window.length < sectorBytes) return this.#abandon()
     await this.#checkGroups(held, window)
     return window.length
   }
@@ -205,7 +205,7 @@ export class ScrubWalk {
       const head = headBytes(group.framesBytes)
       if (from + head > window.length) {
         if (from > 0) return
-        this.#giveUp()
+        this.#abandon()
         return
       }
       const { frames, whole } = readFrames(window.subarray(from, from + head), group, nonce, this.#parts.sum)
@@ -246,7 +246,7 @@ export class ScrubWalk {
     if (record === undefined) return
     const { replicas, sum } = this.#parts
     if (!sameContent(put, record)) {
-      await replicas.bad(put.id, record, recordsDiffer)
+      await replicas.handleCorrupt(put.id, record, recordsDiffer)
       return
     }
     if (group.payloadBytes > 0) {
@@ -261,7 +261,7 @@ export class ScrubWalk {
     const finding = `block ${bad} does not match its checksum`
     // Without space to heal it, the chunk is still served from the index.
     const isKept = await unlessFull(replicas.healLog(put.id, record, finding), true)
-    if (!isKept) await replicas.bad(put.id, record, finding)
+    if (!isKept) await replicas.handleCorrupt(put.id, record, finding)
   }
 
   /** The chunk's record if the index has it at this location; `damaged` if the record is corrupt. */
@@ -307,7 +307,7 @@ export class ScrubWalk {
   }
 
   async #foundBad(large: Large, finding: string): Promise<void> {
-    await this.#parts.replicas.bad(large.id, large.record, finding)
+    await this.#parts.replicas.handleCorrupt(large.id, large.record, finding)
     this.#pass(large)
   }
 

@@ -20,11 +20,11 @@ const bytesMin = 64 * 1024
 /** A running disk stops shrinking the ballast at this fraction, which the next start needs. */
 const keptInUse = 1 / 4
 /** How many of the newest extents are searched for a free one. Free files are among the newest. */
-const lookedAtMax = 64
+const extentsCheckedMax = 64
 const pieceBytes = 1024 * 1024
 
 /** Halves the ballast. Returns false if there is none or that fails. */
-export async function giveBallast(extents: ExtentFiles): Promise<boolean> {
+export async function shrinkBallast(extents: ExtentFiles): Promise<boolean> {
   try {
     const held = (await extents.ballast?.()) ?? 0
     if (held === 0) return false
@@ -38,17 +38,17 @@ export async function giveBallast(extents: ExtentFiles): Promise<boolean> {
 /** Before the index is opened. */
 export async function makeIndexRoom(extents: ExtentFiles): Promise<void> {
   const held = (await extents.ballast?.()) ?? 0
-  if (held > 0 && (await extents.space()).free < held) await giveBallast(extents)
+  if (held > 0 && (await extents.space()).free < held) await shrinkBallast(extents)
 }
 
 /** Shrinks the ballast if the index may soon run out of space, or restores it. The next call retries any failure. */
-export async function tendBallast(extents: ExtentFiles, reserveBytes: number): Promise<void> {
+export async function maintainBallast(extents: ExtentFiles, reserveBytes: number): Promise<void> {
   if (extents.ballast === undefined) return
   const wanted = Math.floor(Math.min(ballastBytesMax, reserveBytes * partOfReserve) / sectorBytes) * sectorBytes
   try {
     const held = await extents.ballast()
     const { free } = await extents.space()
-    if (free < held / 2 && held > wanted * keptInUse) await giveBallast(extents)
+    if (free < held / 2 && held > wanted * keptInUse) await shrinkBallast(extents)
     else if (held < wanted && free + held >= 2 * wanted) await extents.ballast(wanted)
   } catch {
     return
@@ -76,8 +76,8 @@ async function isBlank(extents: ExtentFiles, number: number): Promise<boolean> {
  * Frees space on a disk without ballast by removing a recycled or prepared extent; false if there is none. This is safe
  * without the lock: the index was just found unlocked, and another process would have no space to open it either.
  */
-export async function giveFreeExtent(extents: ExtentFiles, sum: Sum): Promise<boolean> {
-  const numbers = (await extents.list()).sort((a, b) => b - a).slice(0, lookedAtMax)
+export async function removeFreeExtent(extents: ExtentFiles, sum: Sum): Promise<boolean> {
+  const numbers = (await extents.list()).sort((a, b) => b - a).slice(0, extentsCheckedMax)
   for (const [i, number] of numbers.entries()) {
     const isAhead = i === 0 && numbers.length > 1
     if ((await useOf(extents, number, sum)) !== 'free' && !(isAhead && (await isBlank(extents, number)))) continue

@@ -7,8 +7,8 @@
  * needed tombstones is scanned first. One extent is compacted at a time. Work stops at once on close or failure.
  */
 
-import { liveRatioWanted, movedBytes, pressureOf, type Room } from '../../../core/chunk/compaction.ts'
-import { Pace } from '../../../core/chunk/pace.ts'
+import { liveRatioWanted, movedBytes, pressureOf, type DiskSpace } from '../../../core/chunk/compaction.ts'
+import { BackgroundThrottle } from '../../../core/chunk/pace.ts'
 import { firstGroupOffset } from '../../../core/chunk/position.ts'
 import { ioErrorClass } from '../../../core/health/disk.ts'
 import { asStoreError, isStoreError } from '../../../model/errors.ts'
@@ -16,7 +16,7 @@ import { limits } from '../../../model/limits.ts'
 import type { Timer } from '../../../ports/clock.ts'
 import type { HeldExtent } from '../log/extent-table.ts'
 import { Mover, type MoverParts } from './mover.ts'
-import { Puncher } from './hole-puncher.ts'
+import { HolePuncher } from './hole-puncher.ts'
 import type { CompactionOptions } from '../types.ts'
 
 /** Delay before compacting, because further deletes may follow and save moves. */
@@ -35,21 +35,21 @@ function isShortage(error: unknown): boolean {
 }
 
 /** Expected errors, which are retried. */
-function isPassing(error: unknown): boolean {
+function isTransient(error: unknown): boolean {
   return isShortage(error) || (isStoreError(error) && error.code === 'NO_SPACE')
 }
 
 export interface CompactorParts extends MoverParts {
   readonly options: CompactionOptions
   /** Space of the disk; `writable` is what moves may take. */
-  readonly room: () => Room
+  readonly room: () => DiskSpace
 }
 
 export class Compactor {
   readonly #disk: CompactorParts
-  readonly #pace: Pace
+  readonly #pace: BackgroundThrottle
   readonly #mover: Mover
-  readonly #puncher: Puncher
+  readonly #puncher: HolePuncher
   readonly #stopped = new AbortController()
   /** Extents that were busy during hole punching. Nothing else may trigger a retry. */
   readonly #later = new Set<number>()
@@ -60,20 +60,20 @@ export class Compactor {
 
   constructor(disk: CompactorParts) {
     this.#disk = disk
-    this.#pace = new Pace(disk.options.bytesPerSecond, this.#nowMs())
+    this.#pace = new BackgroundThrottle(disk.options.bytesPerSecond, this.#nowMs())
     const pass = {
       signal: this.#stopped.signal,
       over: () => this.#over,
       allow: (bytes: number) => this.#allow(bytes),
-      moved: (bytes: number) => this.#show(bytes, 1),
+      moved: (bytes: number) => this.#recordMetrics(bytes, 1),
       failed: (error: unknown) => this.#failed(error),
     }
     this.#mover = new Mover(disk, pass)
-    this.#puncher = new Puncher(disk, pass, disk.options.punchBytes)
-    disk.parts.ledger.onBooked(() => this.look())
+    this.#puncher = new HolePuncher(disk, pass, disk.options.punchBytes)
+    disk.parts.ledger.onBatchApplied(() => this.schedule())
     // Resume after a stop for lack of space, even without client writes.
-    disk.parts.table.onFreed(() => this.look())
-    this.#show(0, 0)
+    disk.parts.table.onFreed(() => this.schedule())
+    this.#recordMetrics(0, 0)
   }
 
   #nowMs(): number {
@@ -81,9 +81,9 @@ export class Compactor {
   }
 
   /** Records client activity; `ms` is the latency of a write. */
-  client(ms?: number): void {
-    this.#pace.client(this.#nowMs())
-    if (ms !== undefined) this.#pace.took(ms)
+  recordClientActivity(ms?: number): void {
+    this.#pace.recordActivity(this.#nowMs())
+    if (ms !== undefined) this.#pace.recordLatency(ms)
   }
 
   stop(): void {
@@ -98,7 +98,7 @@ export class Compactor {
   }
 
   /** Starts or schedules compaction if there is work. */
-  look(): void {
+  schedule(): void {
     if (this.#running || this.#over) return
     const { ranking } = this.#disk.parts.ledger
     if (this.#disk.parts.checkpointer.unsettled !== undefined) return this.#start()
@@ -107,7 +107,7 @@ export class Compactor {
       else this.#startIn(settleMs)
     } else if (this.#isHeadWanted()) this.#startIn(settleMs)
     else if (this.#disk.parts.table.hasSpare && this.#idleInMs() === 0) this.#start()
-    else if ((ranking.untidy || this.#disk.parts.table.hasSpare) && this.#idleInMs() > 0)
+    else if ((ranking.hasExcessWaste || this.#disk.parts.table.hasSpare) && this.#idleInMs() > 0)
       this.#startIn(this.#idleInMs())
   }
 
@@ -133,9 +133,9 @@ export class Compactor {
   #pick(): number | undefined {
     const { ledger, checkpointer } = this.#disk.parts
     const { ranking } = ledger
-    const idle = ranking.untidy && this.#idleInMs() === 0
+    const idle = ranking.hasExcessWaste && this.#idleInMs() === 0
     const ratio = liveRatioWanted(this.#disk.options.liveRatio, this.#pressure(), idle)
-    return ranking.pick(ratio, this.#disk.room().writable, checkpointer.position.extent, this.#puncher.able)
+    return ranking.pick(ratio, this.#disk.room().writable, checkpointer.position.extent, this.#puncher.supported)
   }
 
   /**
@@ -145,7 +145,7 @@ export class Compactor {
   #isHeadWanted(): boolean {
     const { ledger, checkpointer, log } = this.#disk.parts
     const { extent, offset } = checkpointer.position
-    const live = ledger.liveBytes(extent) + ledger.tombstones.noteBytes(extent)
+    const live = ledger.liveBytes(extent) + ledger.tombstones.tombstoneBytes(extent)
     const written = offset - firstGroupOffset
     const { free, writable, reserve } = this.#disk.room()
     const { roomBytes = limits.chunkBytesMax, liveRatio } = this.#disk.options
@@ -153,7 +153,7 @@ export class Compactor {
     // Require a gain of an eighth of `roomBytes`, so that one round's own writes do not trigger the next.
     if (lackingBytes <= 0 || written - live < Math.max(lackingBytes, roomBytes / 8)) return false
     if (live >= written * liveRatioWanted(liveRatio, this.#pressure(), false)) return false
-    return this.#puncher.able || (ledger.pinnedBytes(extent) === 0 && movedBytes(live) <= writable - log.roomBytes)
+    return this.#puncher.supported || (ledger.pinnedBytes(extent) === 0 && movedBytes(live) <= writable - log.roomBytes)
   }
 
   #start(): void {
@@ -170,17 +170,17 @@ export class Compactor {
       )
       .finally(() => {
         this.#running = false
-        this.#show(0, 0)
+        this.#recordMetrics(0, 0)
         if (this.#over) return
         if (again > 0) this.#startIn(again)
-        else this.look()
+        else this.schedule()
       })
   }
 
   #failed(error: unknown): void {
     if (this.#over) return
     const { code, message } = asStoreError(error, 'compact')
-    if (isPassing(error)) return
+    if (isTransient(error)) return
     this.#disk.deps.log.warn('compaction met a failure', {
       disk: this.#disk.path,
       code,
@@ -201,14 +201,14 @@ export class Compactor {
       }
       const next = this.#pick()
       if (next === undefined) {
-        if (this.#isHeadWanted()) this.#disk.parts.log.leave()
+        if (this.#isHeadWanted()) this.#disk.parts.log.requestRoll()
         else if (this.#idleInMs() === 0) await this.#disk.parts.table.trim()
         return
       }
       try {
         if (await this.#compact(next)) continue
       } catch (error) {
-        if (this.#over || isPassing(error)) throw error
+        if (this.#over || isTransient(error)) throw error
         this.#failed(error)
       }
       // Skip an extent that could not be emptied until its figures change, so that it does not block others.
@@ -257,7 +257,7 @@ export class Compactor {
           return false
         }
         if (punched > 0) return true
-        ranking.setSolid(extent)
+        ranking.markFullyPunched(extent)
         if (!movable) return !this.#over
       }
       if (!this.#over) await this.#empty(held)
@@ -293,7 +293,7 @@ export class Compactor {
     return !this.#over
   }
 
-  #show(bytes: number, chunks: number): void {
+  #recordMetrics(bytes: number, chunks: number): void {
     const { metrics } = this.#disk.deps
     const { ranking } = this.#disk.parts.ledger
     metrics.count('holdfast_disk_compaction_bytes_total', bytes)

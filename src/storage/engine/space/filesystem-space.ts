@@ -8,7 +8,7 @@ import type { ExtentFiles } from '../../../ports/extents.ts'
 
 const freshMs = 1000
 
-export class Space {
+export class FilesystemSpace {
   readonly #extents: ExtentFiles
   readonly #clock: Clock
   #free = 0

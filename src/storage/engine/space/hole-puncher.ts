@@ -13,7 +13,7 @@ import type { FoundGroup } from '../../../core/chunk/group.ts'
 import { firstGroupOffset, sectorBytes } from '../../../core/chunk/position.ts'
 import type { ChunkId } from '../../../model/ids.ts'
 import type { FileRange } from '../../../ports/extents.ts'
-import { ExtentWalk, walkBufferBytes } from '../log/extent-walk.ts'
+import { ExtentScanner, scanBufferBytes } from '../log/extent-walk.ts'
 import type { HeldExtent } from '../log/extent-table.ts'
 import type { MoverParts, MoverPass } from './mover.ts'
 
@@ -36,23 +36,23 @@ interface Findings {
   readonly dead: readonly FileRange[]
 }
 
-export class Puncher {
+export class HolePuncher {
   readonly #disk: MoverParts
   readonly #pass: MoverPass
   readonly #leastBytes: number
-  #able: boolean
+  #supported: boolean
   #buffer: Uint8Array | undefined
 
   constructor(disk: MoverParts, pass: MoverPass, leastBytes: number = punchBytesDefault) {
     this.#disk = disk
     this.#pass = pass
     this.#leastBytes = leastBytes
-    this.#able = disk.parts.table.canPunch
+    this.#supported = disk.parts.table.canPunch
   }
 
   /** False once the filesystem has reported that it cannot punch holes. */
-  get able(): boolean {
-    return this.#able
+  get supported(): boolean {
+    return this.#supported
   }
 
   /** Punches the dead large payloads of a held extent. Returns the bytes freed, or `later` if the extent is busy. */
@@ -61,19 +61,19 @@ export class Puncher {
     const extent = held.sequence
     const booked = ledger.liveBytes(extent)
     const pinned = ledger.pinnedBytes(extent)
-    if (!this.#able) return 0
-    const found = await this.#look(held)
+    if (!this.#supported) return 0
+    const found = await this.#scan(held)
     if (found === undefined || found.dead.length === 0) return 0
     if (!(await checkpointer.covered(this.#pass.signal))) return 'later'
     if (ledger.liveBytes(extent) !== booked || ledger.pinnedBytes(extent) !== pinned) return 'later'
     if (found.liveBytes !== booked) return 0
-    return (await this.#isLeft(extent)) ? this.#giveBack(extent, found.dead) : 'later'
+    return (await this.#awaitReaders(extent)) ? this.#punchRanges(extent, found.dead) : 'later'
   }
 
   /** Undefined if the dead payloads cannot be determined. */
-  async #look(held: HeldExtent): Promise<Findings | undefined> {
-    this.#buffer ??= this.#disk.deps.extents.arena(walkBufferBytes)
-    const walk = new ExtentWalk(held, this.#disk.sum, this.#buffer, true)
+  async #scan(held: HeldExtent): Promise<Findings | undefined> {
+    this.#buffer ??= this.#disk.deps.extents.arena(scanBufferBytes)
+    const walk = new ExtentScanner(held, this.#disk.sum, this.#buffer, true)
     const dead: FileRange[] = []
     let liveBytes = 0
     let records = 0
@@ -105,16 +105,16 @@ export class Puncher {
   }
 
   /** Waits briefly for readers that may still use deleted chunks. Later readers find only live ones. */
-  async #isLeft(extent: number): Promise<boolean> {
+  async #awaitReaders(extent: number): Promise<boolean> {
     const { deps, parts, replicas } = this.#disk
     for (let i = 0; i < waits && !this.#pass.over(); i++) {
-      if (parts.table.isAlone(extent) && !replicas.isLooking) return true
+      if (parts.table.hasSingleHolder(extent) && !replicas.hasPendingLookup) return true
       await new Promise<void>((resolve) => deps.clock.after(waitMs, resolve))
     }
     return false
   }
 
-  async #giveBack(extent: number, dead: readonly FileRange[]): Promise<number> {
+  async #punchRanges(extent: number, dead: readonly FileRange[]): Promise<number> {
     const { deps, parts, path } = this.#disk
     const holes = async (): Promise<number> => (await deps.extents.holesOf?.(extent)) ?? 0
     const before = await holes()
@@ -128,7 +128,7 @@ export class Puncher {
         this.#pass.failed(error)
         break
       }
-      this.#able = false
+      this.#supported = false
       deps.log.info('the filesystem takes no parts of files back: chunks are moved instead', { disk: path })
       break
     }

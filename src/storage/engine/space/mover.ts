@@ -17,15 +17,15 @@ import {
   type Location,
   type LogRecord,
   type PutRecord,
-  quarantineAgain,
+  repeatQuarantine,
   type QuarantineLogRecord,
 } from '../../../core/chunk/record.ts'
 import { isIntact } from '../../../core/chunk/sums.ts'
-import { noteName, shadowsOf, WrittenAgain } from '../../../core/chunk/tombstones.ts'
+import { tombstoneKey, shadowsOf, RewrittenTombstones } from '../../../core/chunk/tombstones.ts'
 import { isStoreError } from '../../../model/errors.ts'
 import type { ChunkId } from '../../../model/ids.ts'
 import type { LogCopy } from '../scrub/damaged-records.ts'
-import { type Content, ExtentWalk, walkBufferBytes } from '../log/extent-walk.ts'
+import { type Content, ExtentScanner, scanBufferBytes } from '../log/extent-walk.ts'
 import type { HeldExtent } from '../log/extent-table.ts'
 import type { OpenDisk } from '../parts.ts'
 import type { Replicas } from '../replicas.ts'
@@ -57,7 +57,7 @@ export interface MoverPass {
 export class Mover {
   readonly #disk: MoverParts
   readonly #pass: MoverPass
-  readonly #again = new WrittenAgain()
+  readonly #again = new RewrittenTombstones()
   #buffer: Uint8Array | undefined
 
   constructor(disk: MoverParts, pass: MoverPass) {
@@ -67,8 +67,8 @@ export class Mover {
 
   /** Moves the chunks that a scan finds, and rewrites needed tombstones. False if stopped early. */
   async walk(held: HeldExtent): Promise<boolean> {
-    this.#buffer ??= this.#disk.deps.extents.arena(walkBufferBytes)
-    const walk = new ExtentWalk(held, this.#disk.sum, this.#buffer, true)
+    this.#buffer ??= this.#disk.deps.extents.arena(scanBufferBytes)
+    const walk = new ExtentScanner(held, this.#disk.sum, this.#buffer, true)
     let batch: Content[] = []
     let bytes = 0
     const flush = async (): Promise<void> => {
@@ -122,44 +122,44 @@ export class Mover {
 
   /** Moves a small chunk or rewrites a tombstone, under the id's lock. */
   async #moveSmall({ record, location, inline }: Content, held: HeldExtent): Promise<void> {
-    if (record.kind === 'quarantine') return this.#sayAgain(record, location.extent)
+    if (record.kind === 'quarantine') return this.#repeatQuarantine(record, location.extent)
     const { id } = record
     const shadows = shadowsOf(record.frees, location.extent, (extent) => this.#inUse(extent))
     if (inline === undefined && shadows.length === 0) return
-    let rotten: ChunkRecord | 'damaged' | undefined
+    let corrupt: ChunkRecord | 'damaged' | undefined
     await this.#disk.locks.run([id], async () => {
       const current = inline === undefined ? undefined : await this.#current(id, location)
-      if (current === undefined || inline === undefined) return this.#carry(id, shadows, location.extent)
+      if (current === undefined || inline === undefined) return this.#repeatDelete(id, shadows, location.extent)
       if (current === 'damaged') {
-        rotten = current
+        corrupt = current
         return
       }
       if (!isIntact(this.#disk.sum, inline, current)) {
-        rotten = current
+        corrupt = current
         return
       }
       await this.#append(id, current, shadows, { inline })
     })
-    if (rotten === undefined) return
-    if (rotten === 'damaged') {
+    if (corrupt === undefined) return
+    if (corrupt === 'damaged') {
       if (record.kind === 'put') await this.#restore({ put: record, location, inline, shadows }, held)
       return
     }
     const finding = 'its bytes in the log do not match their checksum'
     const { replicas } = this.#disk
-    if (!(await replicas.healLog(id, rotten, finding))) await replicas.bad(id, rotten, finding)
+    if (!(await replicas.healLog(id, corrupt, finding))) await replicas.handleCorrupt(id, corrupt, finding)
   }
 
   /** Rewrites a quarantine record while its bytes are kept in another extent. */
-  #sayAgain(record: QuarantineLogRecord, from: number): Promise<void> {
+  #repeatQuarantine(record: QuarantineLogRecord, from: number): Promise<void> {
     const { id, location } = record
     return this.#disk.locks.run([id], async () => {
       const { index, log } = this.#disk.parts
       const { extent, payload } = location
-      const note = noteName('quarantine', id, location)
+      const note = tombstoneKey('quarantine', id, location)
       if (extent === from || !this.#inUse(extent) || this.#isElsewhere(note, from)) return
       if (!(await index.isQuarantined(id, extent, payload))) return
-      this.#again.add(note, (await log.append({ record: quarantineAgain(record), move: true })).extent)
+      this.#again.add(note, (await log.append({ record: repeatQuarantine(record), move: true })).extent)
     })
   }
 
@@ -170,12 +170,12 @@ export class Mover {
   }
 
   /** Rewrites a delete, under the id's lock. Skipped if the chunk exists again: it then shadows older copies itself. */
-  async #carry(id: ChunkId, shadows: readonly Freed[], from: number): Promise<void> {
+  async #repeatDelete(id: ChunkId, shadows: readonly Freed[], from: number): Promise<void> {
     const { index, log } = this.#disk.parts
-    const frees = shadows.filter((place) => !this.#isElsewhere(noteName('delete', id, place), from))
+    const frees = shadows.filter((place) => !this.#isElsewhere(tombstoneKey('delete', id, place), from))
     if (frees.length === 0 || (await index.has(id)) || (await index.quarantinesOf(id)).length > 0) return
     const { extent } = await log.append({ record: { kind: 'delete', id, frees }, move: true })
-    for (const place of frees) this.#again.add(noteName('delete', id, place), extent)
+    for (const place of frees) this.#again.add(tombstoneKey('delete', id, place), extent)
   }
 
   /** Under the id's lock, which was held since `current` was looked up. */
@@ -208,7 +208,7 @@ export class Mover {
     const shadows = shadowsOf(put.frees, place.extent, (extent) => this.#inUse(extent))
     const seen = await this.#current(id, place)
     if (seen === undefined) {
-      if (shadows.length > 0) await locks.run([id], () => this.#carry(id, shadows, place.extent))
+      if (shadows.length > 0) await locks.run([id], () => this.#repeatDelete(id, shadows, place.extent))
       return
     }
     if (!(await this.#pass.allow(2 * place.span))) return
@@ -217,7 +217,7 @@ export class Mover {
     try {
       const finding = await findingOf(readPayload(sum, seen, seen.location, held, slot.bytes))
       if (finding !== undefined) {
-        await replicas.bad(id, seen, finding)
+        await replicas.handleCorrupt(id, seen, finding)
         return
       }
       await locks.run([id], async () => {

@@ -3,12 +3,12 @@
  * part of it. Invariant: incoming chunks count as written, so every admitted chunk fits.
  */
 
-import type { Room } from '../../../core/chunk/compaction.ts'
+import type { DiskSpace } from '../../../core/chunk/compaction.ts'
 import { StoreError } from '../../../model/errors.ts'
 import { keptOfReserve } from '../log/free-extents.ts'
 import type { DiskParts } from '../parts.ts'
 
-export class DiskRoom {
+export class WriteBudget {
   readonly #path: string
   readonly #parts: Pick<DiskParts, 'space' | 'table' | 'log'>
   readonly #reserveBytes: number
@@ -47,7 +47,7 @@ export class DiskRoom {
   }
 
   /** A part of the reserve is left for the index and for deletes. */
-  get forMoves(): Room {
+  get forMoves(): DiskSpace {
     const reserve = this.#reserveBytes
     const { totalBytes: total } = this.#parts.space
     return { free: this.#leaving(1) + reserve, writable: this.#leaving(keptOfReserve.move), total, reserve }

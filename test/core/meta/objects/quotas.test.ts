@@ -4,7 +4,7 @@ import { expect } from 'chai'
 import fc from 'fast-check'
 import type { Operation } from '../../../../src/core/meta/schema/commands.ts'
 import { keys } from '../../../../src/core/meta/schema/keys.ts'
-import { foresee } from '../../../../src/core/meta/objects/commit.ts'
+import { dryRunCommit } from '../../../../src/core/meta/objects/commit.ts'
 import { bucketRecord } from '../../../../src/core/meta/schema/records.ts'
 import { StateView, Transaction } from '../../../../src/core/meta/view.ts'
 import type { StoreError } from '../../../../src/model/errors.ts'
@@ -44,7 +44,7 @@ class Store {
     const applied = this.world.applied()
     const tx = new Transaction(new StateView(this.world, applied), applied.index, applied.term, applied.timeMs)
     try {
-      return foresee(tx, operations)
+      return dryRunCommit(tx, operations)
     } catch (error) {
       return (error as StoreError).code
     }

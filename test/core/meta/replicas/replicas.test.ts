@@ -1,7 +1,7 @@
 /** Replicas after their commit: shortfall classes, findings, trim, reclaim, deletion (docs/RULES.md, rules 3, 4, 12). */
 
 import { expect } from 'chai'
-import { shortClass } from '../../../../src/core/meta/replicas/chunks.ts'
+import { storedRepairClass } from '../../../../src/core/meta/replicas/chunks.ts'
 import { keys } from '../../../../src/core/meta/schema/keys.ts'
 import {
   diskChunkRecord,
@@ -85,7 +85,7 @@ describe('replicas', () => {
         generation: 1,
         state: letters[letter] ?? 'missing',
       }))
-      const index = shortClass({ copies, replicas })
+      const index = storedRepairClass({ copies, replicas })
       expect(index === undefined ? undefined : repairClasses[index]).to.equal(name)
     })
   }

@@ -7,7 +7,7 @@ import { StoreError } from '../../../../src/model/errors.ts'
 import { limits } from '../../../../src/model/limits.ts'
 import { Deletes } from '../../../../src/meta/control/gc/deletes.ts'
 import type { Sessions } from '../../../../src/meta/control/nodes/sessions.ts'
-import { Term } from '../../../../src/meta/control/runtime/leader-context.ts'
+import { LeaderContext } from '../../../../src/meta/control/runtime/leader-context.ts'
 import { turns } from '../../../support/turns.ts'
 
 const disk = 7
@@ -63,7 +63,7 @@ class Desk {
     }
     const replicator = { propose, clusterIncarnation: () => 1 }
     const machine = { queries, cluster: () => ({ version: 2, incarnation: 1, deletesHeld: this.held }) }
-    const term = new Term(1, env as never, { machine, replicator } as never, {} as never)
+    const term = new LeaderContext(1, env as never, { machine, replicator } as never, {} as never)
     const give = async (order: { delete: { ids: readonly number[] } }): Promise<unknown> => {
       const refusal = this.refusals.shift()
       if (refusal !== undefined) throw refusal
@@ -74,7 +74,8 @@ class Desk {
     const sessions = { ofDisk: (one: number) => (one === disk ? session : undefined) } as unknown as Sessions
     this.deletes = new Deletes(term, {
       sessions,
-      mayGo: async (_disk, given) => new Set(given.flatMap(({ chunk }) => (this.needed.has(chunk) ? [] : [chunk]))),
+      safeToDelete: async (_disk, given) =>
+        new Set(given.flatMap(({ chunk }) => (this.needed.has(chunk) ? [] : [chunk]))),
       orphans: async (_disk, chunks) => {
         this.pendingAtLook &&= chunks.every((id) => this.deletes.pending(disk, id))
         return chunks.filter((id) => this.orphans.has(id))

@@ -3,7 +3,7 @@
 import { expect } from 'chai'
 import type { MetaConfig } from '../../../../src/config/types.ts'
 import type { Env } from '../../../../src/ports/env.ts'
-import { type ControlDeps, Term } from '../../../../src/meta/control/runtime/leader-context.ts'
+import { type ControlDeps, LeaderContext } from '../../../../src/meta/control/runtime/leader-context.ts'
 import { Garbage } from '../../../../src/meta/control/gc/garbage.ts'
 import { ManualClock } from '../../../support/fakes/manual-clock.ts'
 import { turn } from '../../../support/turns.ts'
@@ -38,7 +38,7 @@ class Trash {
     const cluster = () => ({ version: 9, incarnation: 1, deletesHeld: false })
     const replicator = { propose, clusterIncarnation: () => 1 }
     const deps = { machine: { queries, cluster }, replicator } as unknown as ControlDeps
-    this.garbage = new Garbage(new Term(1, env, deps, { gcGraceMs: 1000 } as MetaConfig))
+    this.garbage = new Garbage(new LeaderContext(1, env, deps, { gcGraceMs: 1000 } as MetaConfig))
   }
 
   async empty(entryMs: number): Promise<void> {

@@ -2,7 +2,7 @@
 
 import { expect } from 'chai'
 import { repairClasses } from '../../../../src/model/states.ts'
-import { Term } from '../../../../src/meta/control/runtime/leader-context.ts'
+import { LeaderContext } from '../../../../src/meta/control/runtime/leader-context.ts'
 import { Trim } from '../../../../src/meta/control/gc/trim.ts'
 import { ManualClock } from '../../../support/fakes/manual-clock.ts'
 import { ControlWorld } from '../world.ts'
@@ -44,14 +44,14 @@ class Desk {
     }
     const propose = async (): Promise<unknown> => ({ ok: true, kind: 'done' })
     const machine = { queries, cluster: () => ({ version: 2, incarnation: 1, deletesHeld: this.held }) }
-    const term = new Term(
+    const term = new LeaderContext(
       1,
       env as never,
       { machine, replicator: { propose, clusterIncarnation: () => 1 } } as never,
       {} as never,
     )
     const topology = {
-      counted: () => replicas.map(({ disk }) => ({ disk, zone: `z${disk}`, firm: true, leaving: false })),
+      counted: () => replicas.map(({ disk }) => ({ disk, zone: `z${disk}`, healthy: true, leaving: false })),
       fullness: () => 0.5,
       nodeOf: nothing,
     }

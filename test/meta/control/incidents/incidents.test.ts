@@ -374,7 +374,7 @@ describe('controllers: incidents', () => {
     await world.advance(1000)
     world.leads = true
     const nowMs = world.clock.monotonicMs()
-    world.control.become(++world.term, { leader, lastHeardMs: nowMs - lastMs, detectedMs: nowMs - foundMs })
+    world.control.becomeLeader(++world.term, { leader, lastHeardMs: nowMs - lastMs, detectedMs: nowMs - foundMs })
   }
 
   it('are none for leaders that come and go while the processes of a new cluster start', async () => {
@@ -397,7 +397,7 @@ describe('controllers: incidents', () => {
     world.resign()
     await world.advance(20_000)
     world.leads = true
-    world.control.become(++world.term, {
+    world.control.becomeLeader(++world.term, {
       leader: undefined,
       lastHeardMs: world.clock.monotonicMs() - 20_000,
       detectedMs: world.clock.monotonicMs(),

@@ -1,7 +1,7 @@
 /** The room for a drain when the other nodes share a filesystem. */
 
 import { expect } from 'chai'
-import { DrainRoom } from '../../../../src/meta/control/placement/drain-capacity.ts'
+import { DrainCapacity } from '../../../../src/meta/control/placement/drain-capacity.ts'
 import type { Topology } from '../../../../src/meta/control/nodes/topology.ts'
 import type { NodeView } from '../../../../src/meta/control/nodes/views.ts'
 
@@ -11,7 +11,7 @@ function roomOn(filesystems: readonly string[]): number {
     filesystems.map((filesystem, number) => [number, { number, filesystem, record: { node: `s${number}` } }]),
   )
   const takers = filesystems.map((_, number) => ({ record: { disks: [number] } }))
-  const room = new DrainRoom(
+  const room = new DrainCapacity(
     { disks, roomForMoves: () => 100 } as unknown as Topology,
     takers as unknown as NodeView[],
     [],

@@ -5,7 +5,7 @@ import fc from 'fast-check'
 import { leaseSpan } from '../../../../src/model/ids.ts'
 import { differences } from '../../../../src/meta/control/reconcile/differences.ts'
 import type { Orders } from '../../../../src/meta/control/nodes/orders.ts'
-import type { Term } from '../../../../src/meta/control/runtime/leader-context.ts'
+import type { LeaderContext } from '../../../../src/meta/control/runtime/leader-context.ts'
 import { digestsOf } from '../../../../src/sim/cluster/agent.ts'
 
 const disk = 7
@@ -21,14 +21,14 @@ async function ranges(held: readonly number[], known: ReadonlyMap<number, State>
       entries.filter(({ chunk }) => chunk >= from).slice(0, limit),
   }
   // A node that tells one span at a time.
-  const give = async ({ digestIds }: Parameters<Orders['give']>[0]) => {
+  const give = async ({ digestIds }: Parameters<Orders['send']>[0]) => {
     const [digest, next] = digestsOf(held).filter(({ from }) => from >= (digestIds?.from ?? 0))
     const digests = digest === undefined ? [] : [digest]
     return { generation: 1, ids: [], quarantined: [], bytes: 0, source: 0, digests, digestsUntil: next?.from ?? 0 }
   }
   const found = []
   const nothing = (): void => undefined
-  for await (const range of differences({ queries } as unknown as Term, { give }, disk, 1000, nothing))
+  for await (const range of differences({ queries } as unknown as LeaderContext, { send: give }, disk, 1000, nothing))
     found.push(range)
   return found
 }

@@ -2,7 +2,7 @@
 
 import { expect } from 'chai'
 import { RepairBudget } from '../../../../src/meta/control/repair/budget.ts'
-import type { Term } from '../../../../src/meta/control/runtime/leader-context.ts'
+import type { LeaderContext } from '../../../../src/meta/control/runtime/leader-context.ts'
 
 const copies = 50
 const plan = { source: 's1', target: 's2', urgent: false }
@@ -12,7 +12,7 @@ describe('repair budget', () => {
   /** How long a node with clients takes no further copy after some of so many bytes each, which were taken for larger ones. */
   function closedMs(bytes: number): number {
     let nowMs = 0
-    const budget = new RepairBudget({ nowMs: () => nowMs } as Term)
+    const budget = new RepairBudget({ nowMs: () => nowMs } as LeaderContext)
     budget.set('balanced', 0)
     const clients = { puts: 10, putMs: 2, gets: 0, getMs: 0 }
     budget.heard('s1', clients)
@@ -26,14 +26,14 @@ describe('repair budget', () => {
   }
 
   it('has others wait while last copies go through, and not for all their bytes afterwards', () => {
-    const budget = new RepairBudget({ nowMs: () => 0 } as Term)
+    const budget = new RepairBudget({ nowMs: () => 0 } as LeaderContext)
     budget.set('balanced', 4 * MiB)
     for (let i = 0; i < copies; i++) budget.charge({ ...plan, urgent: true }, 4 * MiB)
     expect(budget.nextMs).to.equal(1000)
   })
 
   it('follows a new cap at once, with what is still owed', () => {
-    const budget = new RepairBudget({ nowMs: () => 0 } as Term)
+    const budget = new RepairBudget({ nowMs: () => 0 } as LeaderContext)
     budget.set('balanced', MiB)
     budget.charge(plan, 8 * MiB)
     budget.set('balanced', 4 * MiB)

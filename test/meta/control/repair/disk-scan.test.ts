@@ -3,7 +3,7 @@
 import { expect } from 'chai'
 import { StoreError } from '../../../../src/model/errors.ts'
 import { DiskScan } from '../../../../src/meta/control/repair/disk-scan.ts'
-import { Term } from '../../../../src/meta/control/runtime/leader-context.ts'
+import { LeaderContext } from '../../../../src/meta/control/runtime/leader-context.ts'
 import { ManualClock } from '../../../support/fakes/manual-clock.ts'
 import { turns } from '../../../support/turns.ts'
 
@@ -12,22 +12,22 @@ function nothing(): void {
 }
 
 /** A term in whose state each disk lists the chunks from 1 to `chunks`; `read` is told each entry that is taken. */
-function termWith(clock: ManualClock, chunks: number, read: (disk: number) => void): Term {
+function termWith(clock: ManualClock, chunks: number, read: (disk: number) => void): LeaderContext {
   const log = { debug: nothing, info: nothing, warn: nothing, error: nothing, with: () => log }
-  async function* walkDisk(disk: number, from: number, limit: number): AsyncGenerator<{ chunk: number }> {
+  async function* scanDisk(disk: number, from: number, limit: number): AsyncGenerator<{ chunk: number }> {
     for (let chunk = Math.max(1, from); chunk <= chunks && chunk < Math.max(1, from) + limit; chunk++) {
       read(disk)
       yield { chunk }
     }
   }
-  const deps = { machine: { queries: { walkDisk } }, replicator: {} }
-  return new Term(1, { log, clock } as never, deps as never, {} as never)
+  const deps = { machine: { queries: { scanDisk } }, replicator: {} }
+  return new LeaderContext(1, { log, clock } as never, deps as never, {} as never)
 }
 
 const idle = {
   reading: () => ({ overtaken: () => false, end: nothing }),
-  look: nothing,
-  looked: nothing,
+  visit: nothing,
+  sliceDone: nothing,
   overflowed: () => false,
   room: () => true,
 }
@@ -47,7 +47,7 @@ describe('controllers: walks over disks', () => {
         termWith(clock, chunks, () => read++),
         {
           ...idle,
-          look: (_disk, chunk) => {
+          visit: (_disk, chunk) => {
             kept = Math.max(kept, read - seen.push(chunk))
             if (entryMs > 0) clock.advance(entryMs)
           },
@@ -73,7 +73,7 @@ describe('controllers: walks over disks', () => {
       }
       const scan = new DiskScan(termWith(clock, 1000, failOnce), {
         ...idle,
-        look: (_disk, chunk) => void seen.add(chunk),
+        visit: (_disk, chunk) => void seen.add(chunk),
       })
       scan.add(1, urgent)
       for (; !scan.complete; clock.advance(1000)) await turns(1)

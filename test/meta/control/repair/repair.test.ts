@@ -333,14 +333,14 @@ describe('controllers: repair', () => {
     const chunk = await world.chunk(lease, 0, 3, [1, 2, 3])
     // A walk over the disk begins, and gets its page only after the replica was found missing and judged.
     const { queries } = world.machine
-    const walkDisk = queries.walkDisk.bind(queries)
+    const scanDisk = queries.scanDisk.bind(queries)
     let pages = 0
     let release = (): void => undefined
     const held = new Promise<void>((resolve) => {
       release = resolve
     })
-    queries.walkDisk = async function* (disk, from, limit) {
-      for await (const entry of walkDisk(disk, from, limit)) {
+    queries.scanDisk = async function* (disk, from, limit) {
+      for await (const entry of scanDisk(disk, from, limit)) {
         if (disk === world.node(2).disk && pages++ === 0) await held
         yield entry
       }

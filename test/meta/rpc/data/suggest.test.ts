@@ -1,12 +1,12 @@
 /** How far names are from each other: exact for close ones, and no work for those that are not. */
 
 import { expect } from 'chai'
-import { changedLetters } from '../../../../src/meta/rpc/data/suggest.ts'
+import { editDistance } from '../../../../src/meta/rpc/data/suggest.ts'
 
 describe('suggestions for buckets', () => {
   it('counts one and two changed letters, and says of others only that they are more', () => {
     const changes = (pairs: readonly string[]) =>
-      pairs.map((pair) => changedLetters(...(pair.split(' ') as [string, string])))
+      pairs.map((pair) => editDistance(...(pair.split(' ') as [string, string])))
     expect(changes(['photos photos', 'photos fotos', 'photos photo', 'photos phottos', 'photos hpotos'])).to.deep.equal(
       [0, 2, 1, 1, 2],
     )

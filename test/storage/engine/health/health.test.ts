@@ -6,7 +6,7 @@ import { expect } from 'chai'
 import { StoreError } from '../../../../src/model/errors.ts'
 import type { ExtentFile } from '../../../../src/ports/extents.ts'
 import { openDisk } from '../../../../src/storage/engine/open.ts'
-import { IoWatch, watchExtents } from '../../../../src/storage/engine/health/monitored-io.ts'
+import { IoMonitor, monitorExtents } from '../../../../src/storage/engine/health/monitored-io.ts'
 import { DiskGate, type DiskOptions } from '../../../../src/storage/engine/types.ts'
 import type { DiskEngine } from '../../../../src/storage/types.ts'
 import { Device } from '../../../support/disk/device.ts'
@@ -284,10 +284,10 @@ describe('disk health', () => {
     it('leaves other disks their threads: few I/Os of a disk are under way at once, and reads leave room for writes', async () => {
       const clock = new ManualClock()
       const gate = new DiskGate('/disk', { clock, metrics: silentMetrics })
-      const watch = new IoWatch(gate, clock, 30_000, 4)
+      const watch = new IoMonitor(gate, clock, 30_000, 4)
       const device = new Device()
       const world = new DiskWorld()
-      const files = watchExtents(device.extents(world.deps.extents), watch)
+      const files = monitorExtents(device.extents(world.deps.extents), watch)
       const file = await files.create(1, 1 << 20)
       device.hang('read')
       device.hang('sync')
@@ -306,9 +306,9 @@ describe('disk health', () => {
     it('is not begun on a failed disk, nor goes on waiting for its turn there', async () => {
       const clock = new ManualClock()
       const gate = new DiskGate('/disk', { clock, metrics: silentMetrics })
-      const watch = new IoWatch(gate, clock, 30_000, 3)
+      const watch = new IoMonitor(gate, clock, 30_000, 3)
       const device = new Device()
-      const file = await watchExtents(device.extents(new DiskWorld().deps.extents), watch).create(1, 1 << 20)
+      const file = await monitorExtents(device.extents(new DiskWorld().deps.extents), watch).create(1, 1 << 20)
       device.hang('write')
       const ends = Array.from({ length: 8 }, () => ending(file.write(new Uint8Array(4096), 0)))
       await turns(30)
@@ -323,12 +323,12 @@ describe('disk health', () => {
     it('keeps the descriptor of its file: it is closed when the I/O is back, not before', async () => {
       const clock = new ManualClock()
       const gate = new DiskGate('/disk', { clock, metrics: silentMetrics })
-      const watch = new IoWatch(gate, clock, 30_000)
+      const watch = new IoMonitor(gate, clock, 30_000)
       const world = new DiskWorld()
       const device = new Device()
       let closed = 0
       const inner = device.extents(world.deps.extents)
-      const file = await watchExtents(
+      const file = await monitorExtents(
         {
           ...inner,
           create: async (number, size) => ({ ...(await inner.create(number, size)), close: async () => void closed++ }),

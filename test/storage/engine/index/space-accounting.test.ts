@@ -2,8 +2,8 @@
 
 import { expect } from 'chai'
 import { ExtentRanking } from '../../../../src/core/chunk/compaction.ts'
-import { type Location, quarantineAgain } from '../../../../src/core/chunk/record.ts'
-import { Ledger } from '../../../../src/storage/engine/index/space-accounting.ts'
+import { type Location, repeatQuarantine } from '../../../../src/core/chunk/record.ts'
+import { SpaceAccounting } from '../../../../src/storage/engine/index/space-accounting.ts'
 
 const root = new Uint8Array(8)
 const at = (extent: number, payload: number, span: number): Location => ({
@@ -16,7 +16,7 @@ const at = (extent: number, payload: number, span: number): Location => ({
 
 describe('ledger', () => {
   it('does not free quarantined bytes when the books of their extent are put right', () => {
-    const ledger = new Ledger(0, new Map(), new ExtentRanking(100_000))
+    const ledger = new SpaceAccounting(0, new Map(), new ExtentRanking(100_000))
     const put = (id: number, location: Location): void => {
       ledger.apply({ kind: 'put', id, length: 1, lease: 1, root, blockSums: root, frees: [] }, location)
     }
@@ -37,12 +37,12 @@ describe('ledger', () => {
   })
 
   it('has an extent looked through that says which bytes elsewhere are quarantined, and counts it once however often it is said', () => {
-    const ledger = new Ledger(0, new Map(), new ExtentRanking(100_000))
+    const ledger = new SpaceAccounting(0, new Map(), new ExtentRanking(100_000))
     const rotten = at(1, 8192, 8192)
     ledger.apply({ kind: 'put', id: 1, length: 1, lease: 1, root, blockSums: root, frees: [] }, rotten)
     const record = { kind: 'quarantine', id: 1, location: rotten, finding: 'rot' } as const
     ledger.apply(record, at(2, 8192, 100))
-    ledger.apply(quarantineAgain(record), at(3, 8192, 100))
+    ledger.apply(repeatQuarantine(record), at(3, 8192, 100))
     expect([ledger.chunks, ledger.liveBytes(1), ledger.pinnedBytes(1)]).to.deep.equal([0, 8192, 8192])
     for (const extent of [2, 3]) {
       expect(ledger.tombstones.settled(extent, (other) => other === 1)).to.equal(false)

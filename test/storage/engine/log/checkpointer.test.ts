@@ -5,7 +5,7 @@ import { ExtentRanking } from '../../../../src/core/chunk/compaction.ts'
 import { Checkpointer } from '../../../../src/storage/engine/log/checkpointer.ts'
 import type { ChunkIndex } from '../../../../src/storage/engine/index/chunk-index.ts'
 import type { ExtentTable } from '../../../../src/storage/engine/log/extent-table.ts'
-import { Ledger } from '../../../../src/storage/engine/index/space-accounting.ts'
+import { SpaceAccounting } from '../../../../src/storage/engine/index/space-accounting.ts'
 import { DiskGate } from '../../../../src/storage/engine/types.ts'
 import { ManualClock } from '../../../support/fakes/manual-clock.ts'
 import { turns } from '../../../support/turns.ts'
@@ -21,7 +21,7 @@ function slowly() {
     {
       index: index as unknown as ChunkIndex,
       table: table as unknown as ExtentTable,
-      ledger: new Ledger(0, new Map(), new ExtentRanking(1 << 20)),
+      ledger: new SpaceAccounting(0, new Map(), new ExtentRanking(1 << 20)),
       gate: new DiskGate('/disk'),
       clock,
     },

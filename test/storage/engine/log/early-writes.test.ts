@@ -179,7 +179,7 @@ describe('disk engine, a large chunk on its way in', () => {
         const appended = append.call(this, item)
         const leave = async (): Promise<void> => {
           for (let step = 0; step < steps; step++) await Promise.resolve()
-          this.leave()
+          this.requestRoll()
         }
         return leave().then(() => appended)
       }

@@ -4,7 +4,7 @@ import { expect } from 'chai'
 import { StoreError } from '../../../../src/model/errors.ts'
 import type { ExtentFile, ExtentFiles } from '../../../../src/ports/extents.ts'
 import { ExtentTable } from '../../../../src/storage/engine/log/extent-table.ts'
-import { Space } from '../../../../src/storage/engine/space/filesystem-space.ts'
+import { FilesystemSpace } from '../../../../src/storage/engine/space/filesystem-space.ts'
 import { ManualClock } from '../../../support/fakes/manual-clock.ts'
 import { MemoryExtents } from '../../../support/fakes/memory-extents.ts'
 import { seeded, testHasher } from '../../../support/disk/world.ts'
@@ -19,7 +19,7 @@ function tableOver(files: ExtentFiles): ExtentTable {
   const options = { extentBytes: size, reserveBytes: 0, diskId: new Uint8Array(16) }
   const clock = new ManualClock()
   const sum = testHasher.sumInto.bind(testHasher)
-  return new ExtentTable(files, options, new Space(files, clock), entropy, sum, clock)
+  return new ExtentTable(files, options, new FilesystemSpace(files, clock), entropy, sum, clock)
 }
 
 async function settled(): Promise<void> {

@@ -3,7 +3,7 @@
 import type { VNode } from 'preact'
 import { plural, showBytes, showTime } from '../cli/format.ts'
 import type { LiveState } from '../console/protocol.ts'
-import { useQuery } from './ask.ts'
+import { useQuery } from './api.ts'
 import { linkTo } from './route.ts'
 import { Panel, Pending, StatusIcon, showAgo, showCount, showShare, showSpan, Table, type Tone } from './labels.tsx'
 import type { Incident, IncidentsPage, ServiceCheck } from '../sdk/api/incident-types.ts'

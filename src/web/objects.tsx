@@ -5,7 +5,7 @@ import { useState } from 'preact/hooks'
 import { plural, showBytes, showName, showTime } from '../cli/format.ts'
 import type { BucketsPage, LiveState, ObjectPage, ObjectsPage } from '../console/protocol.ts'
 import type { ChunkExplained, ListEntry } from '../sdk/api/types.ts'
-import { useQuery } from './ask.ts'
+import { useQuery } from './api.ts'
 import { linkTo } from './route.ts'
 import { Panel, Pending, StatusIcon, showCount, Table, type Tone, ErrorNote } from './labels.tsx'
 

@@ -4,7 +4,7 @@
  * Invariants: a small request never overtakes a large one, so no waiter starves. An aborted waiter leaves at once and acquires nothing.
  */
 
-import { LinkedQueue } from '../line.ts'
+import { LinkedQueue } from '../linked-queue.ts'
 import { onAbort } from './on-abort.ts'
 
 type ErrorOf = (signal: AbortSignal) => Error

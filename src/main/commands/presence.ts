@@ -11,7 +11,7 @@ import type { NetClient } from '../../ports/net.ts'
 import type { Presence } from '../../meta/recovery/recover.ts'
 import { raftMethods } from '../../wire/methods.ts'
 import { adminPortOffset } from '../node/listen.ts'
-import { clusterServed } from '../local/node-pages.ts'
+import { clusterServed } from '../local/node-http.ts'
 
 const connectMs = 1500
 const answerMs = 3000

@@ -18,7 +18,7 @@ import { makeDirectory } from '../process/directories.ts'
 import { flipPieces } from './damage.ts'
 import { DrillPauses } from './pauses.ts'
 import { DrillProxies } from './proxies.ts'
-import { cpuOf, untilReady } from '../local/node-pages.ts'
+import { cpuOf, untilReady } from '../local/node-http.ts'
 import { NodeProcess } from '../local/node-process.ts'
 import { findPorts } from '../local/ports.ts'
 import {

@@ -14,7 +14,7 @@ import { type ClusterFile, clusterFilePath, readClusterFile, reviveSignal } from
 import { adminPortOffset } from '../node/listen.ts'
 import { flipPieces } from './damage.ts'
 import { DrillPauses } from './pauses.ts'
-import { cpuOf, untilReady } from '../local/node-pages.ts'
+import { cpuOf, untilReady } from '../local/node-http.ts'
 
 const run = promisify(execFile)
 const commandTimeoutMs = 120_000

@@ -6,7 +6,7 @@
  * To keep calls cheap, each stream has one timer for all deadlines, and no call has an AbortSignal.
  */
 
-import { DeadlineTimer } from '../../base/async/first-due.ts'
+import { DeadlineTimer } from '../../base/async/deadline-timer.ts'
 import { onAbort } from '../../base/async/on-abort.ts'
 import { ChurnMap } from '../../base/churn-map.ts'
 import { StoreError } from '../../model/errors.ts'

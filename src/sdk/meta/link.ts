@@ -7,7 +7,7 @@
 
 import { PauseAwareClock } from '../../base/async/pause-aware-clock.ts'
 import { ChurnMap } from '../../base/churn-map.ts'
-import { DeadlineTimer } from '../../base/async/first-due.ts'
+import { DeadlineTimer } from '../../base/async/deadline-timer.ts'
 import { onAbort } from '../../base/async/on-abort.ts'
 import { StoreError, withOutcome } from '../../model/errors.ts'
 import type { Clock } from '../../ports/clock.ts'

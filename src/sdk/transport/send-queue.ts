@@ -8,7 +8,7 @@
  */
 
 import { ChurnMap } from '../../base/churn-map.ts'
-import { LinkedQueue, type QueueNode } from '../../base/line.ts'
+import { LinkedQueue, type QueueNode } from '../../base/linked-queue.ts'
 import { limits } from '../../model/limits.ts'
 import type { Clock } from '../../ports/clock.ts'
 import type { holdfast } from '../../wire/messages.ts'

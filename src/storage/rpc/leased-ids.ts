@@ -6,7 +6,7 @@
  * the answer to a heartbeat sent after the put arrived. Older leaders report no ids; then all ids are accepted.
  */
 
-import { DeadlineTimer } from '../../base/async/first-due.ts'
+import { DeadlineTimer } from '../../base/async/deadline-timer.ts'
 import { onAbort } from '../../base/async/on-abort.ts'
 import { StoreError } from '../../model/errors.ts'
 import { type ChunkId, formatChunkId } from '../../model/ids.ts'

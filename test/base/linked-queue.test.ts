@@ -1,7 +1,7 @@
 /** A waiting line: order, and leaving from anywhere. */
 
 import { expect } from 'chai'
-import { LinkedQueue } from '../../src/base/line.ts'
+import { LinkedQueue } from '../../src/base/linked-queue.ts'
 
 describe('Line', () => {
   it('serves in order and lets anybody leave from anywhere, once', () => {

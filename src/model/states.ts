@@ -1,4 +1,4 @@
-/** The state enumerations (docs/ARCHITECTURE.md, "Words"). Each list is append-only, because positions are stored. */
+/** The state enumerations (docs/ARCHITECTURE.md, "Glossary"). Each list is append-only, because positions are stored. */
 
 /** Node health, as the failure detector sees it. */
 export const healthStates = ['up', 'suspected', 'down'] as const

@@ -25,7 +25,7 @@ function termWith(clock: ManualClock, chunks: number, read: (disk: number) => vo
 }
 
 const idle = {
-  reading: () => ({ overtaken: () => false, end: nothing }),
+  reading: () => ({ isStale: () => false, end: nothing }),
   visit: nothing,
   sliceDone: nothing,
   overflowed: () => false,

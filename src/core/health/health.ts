@@ -160,7 +160,7 @@ export class HealthWatch {
     watched.attached = false
     watched.orderly = orderly
     if (watched.health === 'down') return
-    this.#suspect(watched, orderly ? 'said goodbye' : 'its stream broke', nowMs, verdicts)
+    this.#suspect(watched, orderly ? 'shut down gracefully' : 'connection lost', nowMs, verdicts)
   }
 
   #suspect(watched: Watched, reason: string, nowMs: number, verdicts: HealthVerdict[]): void {
@@ -195,9 +195,9 @@ export class HealthWatch {
     if (!watched.unreachable && watched.against >= missesSuspected) {
       watched.unreachable = true
       watched.against = 0
-      this.#suspect(watched, 'it is heard, but does not answer at its address', nowMs, verdicts)
+      this.#suspect(watched, 'sends heartbeats, but is unreachable at its address', nowMs, verdicts)
     } else if (watched.unreachable && watched.against >= answersUp) {
-      verdicts.push({ kind: 'up', node: watched.id, reason: 'answers at its address again' })
+      verdicts.push({ kind: 'up', node: watched.id, reason: 'reachable at its address again' })
       settleUp(watched, watched.heardMs)
     } else if (watched.unreachable || watched.against > 0) watched.probeMs = nowMs + otherProbeMs
   }
@@ -241,10 +241,10 @@ export class HealthWatch {
       const silentMs = nowMs - watched.heardMs
       // Compared as `#schedule` computes it: `nowMs - heardMs >= downMs` can round the other way and never be reached.
       if (nowMs >= watched.heardMs + this.#times.downMs) {
-        if (watched.health === 'up') verdicts.push({ kind: 'suspected', node: watched.id, reason: 'silent' })
-        this.#down(watched, `silent for ${Math.round(silentMs)} ms`, verdicts)
+        if (watched.health === 'up') verdicts.push({ kind: 'suspected', node: watched.id, reason: 'no heartbeat' })
+        this.#down(watched, `no heartbeat for ${Math.round(silentMs)} ms`, verdicts)
       } else if (watched.health === 'up' && nowMs >= watched.heardMs + this.#times.suspectMs) {
-        this.#suspect(watched, `silent for ${Math.round(silentMs)} ms`, nowMs, verdicts)
+        this.#suspect(watched, `no heartbeat for ${Math.round(silentMs)} ms`, nowMs, verdicts)
       } else this.#probeIfDue(watched, nowMs, verdicts)
       this.#schedule(watched)
     }
@@ -279,7 +279,7 @@ function heard(watched: Watched, nowMs: number, verdicts: HealthVerdict[]): void
   if (!watched.attached || watched.health === 'down') return
   watched.heardMs = nowMs
   if (watched.health === 'up' || watched.unreachable) return
-  verdicts.push({ kind: 'up', node: watched.id, reason: 'heard again' })
+  verdicts.push({ kind: 'up', node: watched.id, reason: 'heartbeats resumed' })
   settleUp(watched, nowMs)
 }
 

@@ -138,7 +138,7 @@ export class Incidents {
     const dark = this.#downZone(record.zone)
     if (dark !== undefined) this.#zoneGone(record.zone, dark)
     else {
-      const decision = 'fenced: nothing it acknowledged from here on counts until it has registered and reported'
+      const decision = 'fenced: its acknowledgements are invalid until it registers again and reports its replicas'
       this.#opens('node', id, record.disks, this.#wentAt(id, record.sinceMs), decision)
     }
   }
@@ -153,7 +153,13 @@ export class Incidents {
     if ((before === undefined || before.state === 'failed') && this.#wasClosed('disk', subject, 0)) return
     const nowMs = this.#context.nowMs()
     const went = { lastGoodMs: nowMs, detectedMs: nowMs, reason: reason === '' ? 'the disk failed' : reason }
-    this.#opens('disk', subject, [number], went, 'its copies count as lost; the other disks of the node go on')
+    this.#opens(
+      'disk',
+      subject,
+      [number],
+      went,
+      'its replicas are treated as lost; the other disks of the node stay in service',
+    )
   }
 
   corrupt(disk: DiskNumber, finding: string): void {
@@ -165,14 +171,20 @@ export class Incidents {
         this.#progress.foundMore(id)
     }
     const went = { lastGoodMs: nowMs, detectedMs: nowMs, reason: finding }
-    this.#opens('corruption', `${node}/${disk}`, [disk], went, 'quarantined: it is replaced from a verified copy')
+    this.#opens(
+      'corruption',
+      `${node}/${disk}`,
+      [disk],
+      went,
+      'quarantined: the replica is rebuilt from a verified one',
+    )
   }
 
   /** A copy was scheduled for a chunk with these replicas. */
   ordered(replicas: readonly ReplicaRecord[], need: RepairClass, from: NodeId, to: NodeId): void {
     const decision = (): Note => ({
       decidedMs: this.#context.env.clock.wallMs(),
-      decisions: [`repair began: chunks that are ${need} first, the first copy from ${from} to ${to}`],
+      decisions: [`repair started with ${need} chunks; first copy from ${from} to ${to}`],
     })
     for (const [id, record] of this.#open) {
       if (record.decidedMs > 0 || this.#decided.has(id) || !concerns(record, replicas)) continue
@@ -201,7 +213,7 @@ export class Incidents {
     const known = this.#parts.absence(node)
     if (known !== undefined) return known
     const atMs = this.#context.fromWallMs(sinceMs)
-    return { lastGoodMs: atMs, detectedMs: atMs, reason: 'it was down when this leader took office' }
+    return { lastGoodMs: atMs, detectedMs: atMs, reason: 'it was already down when this leader was elected' }
   }
 
   #wasClosed(kind: IncidentKind, subject: string, sinceMs: number): boolean {
@@ -233,7 +245,7 @@ export class Incidents {
         detectedMs: Math.min(...went.map(({ detectedMs }) => detectedMs)),
         reason: `all ${nodes.length} nodes of the zone are down: ${names}`,
       },
-      'fenced: nothing they acknowledged from here on counts until they have registered and reported',
+      'fenced: their acknowledgements are invalid until they register again and report their replicas',
     )
   }
 
@@ -291,13 +303,13 @@ export class Incidents {
         ? {
             of: 'cluster' as const,
             subject: 'stopped',
-            cause: 'most meta nodes ended at once and nobody had stopped them: a power cut, or they were killed',
+            cause: 'a majority of meta nodes stopped without a clean shutdown: a power failure, or they were killed',
             disks: [...this.#parts.topology.disks.keys()],
           }
         : {
             of: 'meta-leader' as const,
             subject: leader,
-            cause: leader === own ? `${leader} led and lost its majority` : `${leader} led and fell silent`,
+            cause: leader === own ? `leader ${leader} lost its quorum` : `leader ${leader} stopped responding`,
             disks: [],
           }
     const lastGoodMs = this.#context.toWallMs(lastHeardMs)

@@ -33,7 +33,7 @@ export type Note = Partial<Omit<Extract<Proposal, { kind: 'noteIncident' }>, 'ki
 
 const stillSlow: Note = {
   close: true,
-  decisions: ['clients still wait longer than before: closed without a fourth time'],
+  decisions: ['client latency is still above its baseline: closed without T4'],
 }
 
 /** Latency must stay at its baseline for this long. */
@@ -114,7 +114,7 @@ export class IncidentProgress {
     }
     if (!this.#fullyReplicated.has(id)) {
       this.#fullyReplicated.add(id)
-      const decisions = ['every chunk has its copies again: those that were repaired are read once more']
+      const decisions = ['every chunk is fully replicated again: verifying the repaired replicas']
       return { ...lostNow, ...outage, wholeMs: wallMs, ...(record.unverified > 0 ? { decisions } : {}) }
     }
     if (record.unverified > 0) return undefined

@@ -22,7 +22,7 @@ const restart = 'restart the node, which rebuilds the index from the log'
 
 /** The state of a disk in the status, and why. */
 export function shownHealth(disk: DiskView): { readonly state: DiskState; readonly reason: string } {
-  if (disk.absent) return { state: 'failed', reason: 'its node runs without it' }
+  if (disk.absent) return { state: 'failed', reason: 'missing from its node' }
   const { state } = disk.record
   if (disk.restartRepairs) return { state, reason: `${disk.reason || 'its index is damaged'}; ${restart}` }
   if (state === 'ok' && disk.slow !== undefined) return { state: 'suspect', reason: disk.slow }

@@ -167,7 +167,7 @@ export class ReplicaVerifier {
     try {
       const found = await find()
       const { generation, missing, corrupt } = found
-      const finding = 'its bytes are not intact'
+      const finding = 'the replica failed verification'
       await this.#changes.add([
         ...missing.filter(watch.isUnchanged).map((chunk) => change(chunk, disk, generation, 'missing', '')),
         ...corrupt.filter(watch.isUnchanged).map((chunk) => change(chunk, disk, generation, 'corrupt', finding)),

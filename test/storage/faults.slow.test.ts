@@ -93,7 +93,7 @@ describe('storage node in trouble', () => {
     await until(() => failed().includes(1), 'the first one is told')
     expect(world.fatals).deep.equal([])
     disks[1]?.hang('index')
-    expect(world.fatals[0]?.message).match(/^disks \/d1, \/d2 do not answer/)
+    expect(world.fatals[0]?.message).match(/^disks \/d1, \/d2 are not responding/)
     await until(() => world.meta.received.some(({ goodbye }) => Boolean(goodbye)), 'it says goodbye')
     expect(Math.max(...failed())).equal(1)
   })
@@ -106,7 +106,7 @@ describe('storage node in trouble', () => {
     await until(() => world.meta.heartbeats().at(-1)?.disks.length === 2, 'both are told')
     expect(world.fatals).deep.equal([])
     disk.hang('index')
-    expect(world.fatals[0]?.message).match(/^disks \/d1, \/d2 do not answer/)
+    expect(world.fatals[0]?.message).match(/^disks \/d1, \/d2 are not responding/)
   })
 
   it('gives up a put that gets no bytes, though its stream is used, and takes its memory back', async () => {
@@ -294,7 +294,7 @@ describe('storage node in trouble', () => {
     const bytes = chunkBytes(100_000)
     for (const disk of [1, 2]) client.put(disk, { id: disk, disk }, bytes)
     await until(() => client.answered(1) && client.answered(2), 'both are answered')
-    expect(node.notReady()).match(/every disk of it has failed/)
+    expect(node.notReady()).match(/all disks have failed/)
     await until(() => world.meta.diskStates() === 'failed,failed', 'meta hears of it')
     const states = node.samples().filter(({ name, value }) => name === 'holdfast_disk_state' && value === 1)
     expect(states.map(({ labels }) => labels?.['state'])).deep.equal(['failed', 'failed'])

@@ -241,7 +241,7 @@ describe('the golden disk of format 1', () => {
   it('is refused in one sentence when it is of a newer format', async () => {
     const world = await goldenWorld(true)
     await world.files.write('identity', utf8('{"format":2}'))
-    await expectRefusal(world, /has format 2, this program knows up to 1: use a newer Holdfast/)
+    await expectRefusal(world, /has format 2, but this release supports only up to 1: use a newer Holdfast/)
   })
 
   it('is refused in one sentence when an extent is of a newer version', async () => {
@@ -254,7 +254,10 @@ describe('the golden disk of format 1', () => {
       sector.set(sumOf(sum, [sector.subarray(0, 64)]), 64)
       await file.write(sector, at)
     }
-    await expectRefusal(world, /extent 1 has format version 2, this program knows up to 1: use a newer Holdfast/)
+    await expectRefusal(
+      world,
+      /extent 1 has format version 2, but this release supports only up to 1: use a newer Holdfast/,
+    )
   })
 })
 

@@ -71,7 +71,10 @@ describe('health of a disk', () => {
       expect(health.verdict(i).state).equal('ok')
       health.error('read', 'io', 'EIO', `1:${i}`, i)
     }
-    expect(health.verdict(10)).deep.equal({ state: 'suspect', reason: '3 places could not be read within 10 minutes' })
+    expect(health.verdict(10)).deep.equal({
+      state: 'suspect',
+      reason: '3 locations could not be read within 10 minutes',
+    })
     // One of three is forgotten: below the threshold it came in by, and still not ok.
     expect(health.verdict(errorWindowMs).state).equal('suspect')
     expect(health.verdict(errorWindowMs + errorsSuspect).state).equal('ok')

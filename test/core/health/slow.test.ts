@@ -32,7 +32,7 @@ describe('slow disks', () => {
         Array.from({ length: windowsSlow }, () => slowOne),
       ),
     ).deep.equal(['', '', '', '4'])
-    expect(watch.window(slowOne).get(4)).match(/slow against its peers: .* up to 900 ms, theirs 3 ms/)
+    expect(watch.window(slowOne).get(4)).match(/slower than its peers: p90 of .* is 900 ms, peer median 3 ms/)
     expect(
       run(
         watch,

@@ -76,7 +76,7 @@ describe('client sessions', () => {
       ok: false,
       code: 'NOT_FOUND',
       message:
-        'delete of "photos/k" was refused before (no such bucket, object, chunk or node): look how things are now, and ask anew',
+        'delete of "photos/k" was refused before (no such bucket, object, chunk or node): check the current state and send a new request',
     })
     // Which of several it was is not kept.
     world.ok({ kind: 'commit', commitId: id(9), lease: 0, operations: [world.put('here', [], { size: 0 })] })

@@ -83,14 +83,14 @@ const bad: { from: string[]; change: MemberChange; facts?: ChangeFacts; why: str
   {
     from: ['a', 'b', 'c'],
     change: add('w', 'witness'),
-    why: 'a witness stands beside exactly two voters, and there are 3',
+    why: 'a witness needs exactly two voters, and there are 3',
   },
-  { from: ['a'], change: add('w', 'witness'), why: 'a witness stands beside exactly two voters, and there are 1' },
+  { from: ['a'], change: add('w', 'witness'), why: 'a witness needs exactly two voters, and there are 1' },
   { from: ['a', 'b', 'w:witness'], change: add('x', 'witness'), why: 'w is the witness already' },
   {
     from: ['a', 'b', 'c:learner', 'w:witness'],
     change: { kind: 'promote', id: 'c' },
-    why: 'a witness stands beside two voters: remove the witness w first',
+    why: 'a cluster with a witness can have only two voters: remove the witness w first',
   },
   {
     from: ['a', 'b', 'w:witness'],
@@ -101,7 +101,7 @@ const bad: { from: string[]; change: MemberChange; facts?: ChangeFacts; why: str
     from: ['a', 'b', 'c'],
     change: { kind: 'remove', id: 'b' },
     facts: silent('c'),
-    why: 'no majority would answer after it, because c is silent',
+    why: 'no majority would remain after the change, because of no response from c',
   },
 ]
 

@@ -156,7 +156,7 @@ describe('losses of copies', () => {
     const { chunks } = page([1, 2, 3])
     const pin = { kind: 'commitChunks', commitId: id(8), lease, copies: 3, concern: 'all' } as const
     world.ok({ ...pin, chunks: chunks.slice(7, 8) })
-    expect(world.refused(page([1, 2, 3]), 'CONFLICT')).to.include('came with another commit: use a fresh id')
+    expect(world.refused(page([1, 2, 3]), 'CONFLICT')).to.include('belongs to another commit: use a fresh id')
   })
 
   it('are not made good by a count from before them', () => {

@@ -305,7 +305,9 @@ describe('raft witness', () => {
     net.tick(14)
     const refused = net.node('a').raft.change({ kind: 'remove', id: 'w' })
     expect(refused).to.deep.include({ reason: 'invalid' })
-    expect('why' in refused && refused.why).to.equal('no majority would answer after it, because b is silent')
+    expect('why' in refused && refused.why).to.equal(
+      'no majority would remain after the change, because of no response from b',
+    )
   })
 
   it('a dead full member is replaced: removed by the other one and the witness, then a new one is promoted', () => {

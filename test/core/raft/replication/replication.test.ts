@@ -196,7 +196,9 @@ describe('raft replication', () => {
           [1, 3, 3],
           [1, 3, 3, 3],
         ]) {
-          expect(() => answer(terms, prevIndex, compacted), `${place}: ${terms.join()}`).to.throw('was decided')
+          expect(() => answer(terms, prevIndex, compacted), `${place}: ${terms.join()}`).to.throw(
+            /committed log entry \d+ conflicts/,
+          )
         }
       }
     }
@@ -221,7 +223,7 @@ describe('raft replication', () => {
     net.propose('b', 'z')
     net.settle()
     net.heal()
-    expect(() => net.tick(10)).to.throw(`entry ${index} of its log was decided, and the leader b has another one`)
+    expect(() => net.tick(10)).to.throw(`committed log entry ${index} conflicts with the log of leader b`)
     expect(net.node('b').raft.matchOf('a')).to.be.below(index)
   })
 

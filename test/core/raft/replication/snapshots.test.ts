@@ -72,7 +72,9 @@ describe('raft snapshots', () => {
     const { raft } = net.node('b')
     expect(raft.offerSnapshot(offerTo('b', 1, 1, 2))).to.equal(false)
     expect(net.node('b').work().at(-1)).to.include({ kind: 'appendReply', accepted: true, index: 1 })
-    expect(() => raft.offerSnapshot(offerTo('b', 2, 1, 2)), 'of another log').to.throw('was decided')
+    expect(() => raft.offerSnapshot(offerTo('b', 2, 1, 2)), 'of another log').to.throw(
+      /committed log entry \d+ conflicts/,
+    )
   })
 
   it('a candidate takes the snapshot of the leader of its term (scenario 66)', () => {

@@ -107,7 +107,7 @@ describe('disk health', () => {
       device.fail('read', undefined)
       expect(told).deep.equal([1, 2, 3])
       expect(disk.status().state).equal('suspect')
-      expect(disk.status().reason).match(/3 places could not be read/)
+      expect(disk.status().reason).match(/3 locations could not be read/)
       expect(await get(disk, 4)).deep.equal(large)
       await put(disk, 5, small)
       await pass(world.clock, 10 * 60_000 + 1000)
@@ -381,7 +381,7 @@ describe('disk health', () => {
       await pass(world.clock, 11_000)
       await turns(30)
       expect(disk.status().state).equal('failed')
-      expect(disk.status().reason).match(/reads back as something else/)
+      expect(disk.status().reason).match(/reads back differently/)
       await disk.close()
     })
 

@@ -134,8 +134,10 @@ describe('real processes: compatibility with the release 0.2.0', () => {
     const flags = ['--id', 'm1', '--listen', address, '--data', join(directory, 'copy')]
     await run(cliPath, ['restore', backup, ...flags, '--copy'])
     const copy = spawnCli(['meta', ...flags, '--peers', `m1=${address}`])
-    const store = await connect({ meta: address, retryMs: 120_000 })
+    const store = await connect({ meta: address })
     try {
+      // A new client fails quickly while nothing listens.
+      await until('the restored meta node answers', () => store.buckets.list())
       expect(await catalogueOf(store)).to.deep.equal(data.catalogue)
     } finally {
       await store.close()

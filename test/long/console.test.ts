@@ -70,7 +70,7 @@ if (browserPath === undefined) {
       expect(up.output()).to.include(`Watch it at ${file.console}`)
       await page.goto(file.console ?? '')
       await checkPage(page, 'Healthy')
-      await page.getByText('Every chunk has all its copies').waitFor()
+      await page.getByText('Every chunk is fully replicated').waitFor()
       const [victim] = file.storage
       if (victim === undefined) throw new Error('there is no storage node')
       process.kill(victim.pid, 'SIGKILL')

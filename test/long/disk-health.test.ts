@@ -128,9 +128,9 @@ describe('real processes: one disk of two', () => {
     await restart()
     const status = await until('it is reported', async () => {
       const now = await cluster.status()
-      return failure(now).includes('does not open') ? now : undefined
+      return failure(now).includes('cannot be opened') ? now : undefined
     })
-    expect(failure(status)).to.include(`${second} of two does not open: `)
+    expect(failure(status)).to.include(`${second} of two cannot be opened: `)
     await put(4)
   })
 
@@ -151,7 +151,7 @@ describe('real processes: one disk of two', () => {
     })
     expect(status.codes).to.deep.equal([])
     expect(disksOf(status).filter((disk) => disk.state === 'ok')).to.have.length(2)
-    expect(disksOf(status).find((disk) => disk.state !== 'ok')?.reason).to.equal('its node runs without it')
+    expect(disksOf(status).find((disk) => disk.state !== 'ok')?.reason).to.equal('missing from its node')
     await put(4)
     await allThere()
     await expectWhole(cluster)

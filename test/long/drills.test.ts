@@ -75,11 +75,11 @@ describe('long: drills', () => {
     it('says whom it would hit, and does it with --yes: the node is killed, replaced, and back', async () => {
       const asked = await drill('kill-storage-node', '--dir', directory)
       expect(asked.code, asked.stderr).to.equal(4)
-      expect(asked.stderr).to.match(/not done: kill-storage-node would hit s2 of .*: --yes does it\n$/)
+      expect(asked.stderr).to.match(/nothing was done: kill-storage-node would hit s2 of .*: add --yes to run it\n$/)
       const ended = await drill('kill-storage-node', '--dir', directory, '--yes')
       expect(ended.code, ended.stderr).to.equal(0)
       check(JSON.parse(ended.stdout) as DrillReport)
-      expect(up.output()).to.match(/storage node s2 was started again/)
+      expect(up.output()).to.match(/storage node s2 was restarted/)
       expect((await runCli(['ls', '--dir', directory])).stdout).not.to.match(/holdfast-drill/)
     })
 
@@ -95,11 +95,12 @@ esac`
       const { meta } = JSON.parse(await readFile(join(directory, 'cluster.json'), 'utf8')) as {
         meta: { address: string }[]
       }
-      const place = ['--meta', meta.map(({ address }) => address).join(','), '--hands', hands, '--yes']
-      const refused = await drill('kill-meta-leader', ...place)
+      const place = ['--meta', meta.map(({ address }) => address).join(','), '--yes']
+      // --hands is the old name of --fault-command.
+      const refused = await drill('kill-meta-leader', ...place, '--hands', hands)
       expect(refused.code, refused.stderr).to.equal(4)
-      expect(refused.stderr).to.match(/nobody can kill or start a node/)
-      const ended = await drill('pause-node', ...place)
+      expect(refused.stderr).to.match(/there is no way to kill or start a node/)
+      const ended = await drill('pause-node', ...place, '--fault-command', hands)
       expect(ended.code, ended.stderr).to.equal(0)
       check(JSON.parse(ended.stdout) as DrillReport)
     })

@@ -50,7 +50,7 @@ describe('real processes: meta members', () => {
     expect(Object.keys(await roles()).sort()).to.deep.equal(['m1', 'm2', 'm3', 'm4'])
     await load.goesOn()
     await cluster.untilReady('m4')
-    expect(await cluster.ok(['meta', 'add', `m4=${node.address}`])).to.contain('member already')
+    expect(await cluster.ok(['meta', 'add', `m4=${node.address}`])).to.contain('already a member')
   })
 
   it('hands leadership to a node of choice, without a failed put', async () => {

@@ -37,7 +37,7 @@ describe('real processes: the 0.1 program after a raise that it missed', () => {
     await until('status says what to do', async () => {
       const { codes } = await cluster.status()
       const summary = codes.find(({ code }) => code === 'META_DOWN')?.summary ?? ''
-      if (summary.includes(`the program of ${id} is too old for version 2: upgrade it`)) return true
+      if (summary.includes(`the binary on ${id} is too old for version 2: upgrade it`)) return true
       throw new Error(summary)
     })
   }
@@ -65,7 +65,7 @@ describe('real processes: the 0.1 program after a raise that it missed', () => {
     start('m5', oldCli)
     await until('m5 says why', () => {
       const output = cluster.node('m5').running?.output() ?? ''
-      if (/raft peer refused this node.*the program of m5 knows 1: upgrade it/.test(output)) return true
+      if (/raft peer refused this node.*but m5 supports only version 1: upgrade it/.test(output)) return true
       throw new Error(output)
     })
     await untilTold('m5')

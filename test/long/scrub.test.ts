@@ -32,7 +32,7 @@ describe('real processes: the scrub', () => {
   /** Asks for a pass and waits until every disk has done one more. */
   async function pass(): Promise<ScrubDetails> {
     const before = new Map((await scrub()).disks.map((disk) => [disk.disk, disk.pass]))
-    expect(await cluster.ok(['scrub', 'start'])).to.include('scrub of 4 disks: a pass begins')
+    expect(await cluster.ok(['scrub', 'start'])).to.include('scrub of 4 disks: started')
     return until('a pass on every disk', async () => {
       const now = await scrub()
       const left = now.disks.filter((disk) => disk.state === 'running' || disk.pass <= (before.get(disk.disk) ?? 0))
@@ -50,7 +50,7 @@ describe('real processes: the scrub', () => {
     expect(done.scannedBytes).to.equal(done.totalBytes)
     expect(done.totalBytes).to.be.greaterThan(9_000_000)
     expect((await cluster.status()).scrub).to.include({ found: 0, open: 0, totalBytes: done.totalBytes })
-    expect(await cluster.ok(['scrub', 'status'])).to.match(/^scrub: 100 % of .*, debt none; 0 findings, 0 open\n/)
+    expect(await cluster.ok(['scrub', 'status'])).to.match(/^last scrub: [^;]+ UTC; 0 findings, 0 open\n/)
   })
 
   it('finds a flipped byte that nobody reads, and has it repaired from a verified copy', async () => {

@@ -57,7 +57,7 @@ describe('real processes: a disk that is not mounted', () => {
       const { code, stderr } = await cluster.ended('s1')
       expect(code).to.equal(6)
       const last = stderr.trim().split('\n').at(-1)
-      expect(last).to.match(/^holdfast: open disk .*s1: it is empty, while disk \d+ of node s1 is missing/)
+      expect(last).to.match(/^holdfast: open disk .*s1: it is empty, but disk \d+ of node s1 is missing/)
       expect(last).to.include('--empty-disk accept')
     }
     expect((await nodeOf('s1'))?.disks).to.have.length(1)
@@ -92,7 +92,7 @@ describe('real processes: a disk that is not mounted', () => {
       return (now?.faults.length ?? 0) > 0 ? now : undefined
     })
     expect(node.faults[0]?.path).to.equal(second)
-    expect(node.faults[0]?.reason).to.match(/^it is empty, while disk \d+ of node s2 is missing/)
+    expect(node.faults[0]?.reason).to.match(/^it is empty, but disk \d+ of node s2 is missing/)
     await put(4)
     await cluster.kill('s2', 'SIGTERM')
     await rm(second, { recursive: true })

@@ -70,14 +70,14 @@ describe('real processes: backup and restore', () => {
   }
 
   it('is not restored while its cluster runs, and leaves nothing behind', async () => {
-    expect(await refusal()).to.contain('runs the cluster')
+    expect(await refusal()).to.contain('is still running the cluster of this backup')
   })
 
   it('is not restored while its cluster is only paused', async () => {
     const metas = cluster.nodes.filter((node) => node.kind === 'meta')
     for (const { id } of metas) process.kill(cluster.pid(id), 'SIGSTOP')
     try {
-      expect(await refusal()).to.contain('takes connections and does not answer')
+      expect(await refusal()).to.contain('accepts connections but does not answer')
     } finally {
       for (const { id } of metas) process.kill(cluster.pid(id), 'SIGCONT')
     }

@@ -21,8 +21,8 @@ describe('holdfast as a process', () => {
       const args = ['ls', '--dir', dir, '--timeout', '100ms']
       return (await spawnCli(args, { env: { HOLDFAST_META: address } }).ended).stderr
     }
-    expect(await ls('127.0.0.1:1')).to.match(/^holdfast: HOLDFAST_META wins over --dir: .* at 127.0.0.1:1, not /)
-    expect(await ls('127.0.0.1:2')).not.to.include('wins over')
+    expect(await ls('127.0.0.1:1')).to.match(/^holdfast: HOLDFAST_META overrides --dir: .* at 127.0.0.1:1, not /)
+    expect(await ls('127.0.0.1:2')).not.to.include('overrides')
     rmSync(dir, { recursive: true })
   })
 

@@ -70,7 +70,7 @@ describe('real processes: one flipped byte', () => {
       const { code, stdout } = await cluster.run(['fsck', '--deep'])
       return code === 0 ? stdout : undefined
     })
-    expect(clean).to.match(/^whole: every chunk has all its copies/)
+    expect(clean).to.match(/^healthy: every chunk is fully replicated/)
   })
 
   it('in three copies of different chunks, on three nodes, is found in each, and all are repaired', async () => {
@@ -129,7 +129,7 @@ describe('real processes: one flipped byte', () => {
     expect(await codeOf(whole.bytes())).to.equal('DATA_LOST')
     const why = await until('the bytes are named', async () => {
       const { stdout } = await cluster.run(['chunk', 'why', chunk?.id ?? ''])
-      return stdout.includes('failed copies') ? stdout : undefined
+      return stdout.includes('failed attempts') ? stdout : undefined
     })
     expect(why).to.include(`bytes ${block} to ${block + 65_535} intact`)
   })

@@ -83,12 +83,12 @@ describe('metrics of real nodes', () => {
       }
       // Of a healthy cluster that nobody uses now there is nothing to tell here.
       const quiet = [
-        'Disks that are not ok',
-        'Done in',
+        'Unhealthy disks',
+        'Time remaining',
         'Failed calls',
-        'Failures told to clients',
-        'Metadata calls',
-        'Waiting, by reason',
+        'Client errors',
+        'Call latency',
+        'Blocked, by reason',
       ]
       expect(silent.filter((title) => !quiet.includes(title))).to.deep.equal([])
       await until('the rules were looked at', async () => {

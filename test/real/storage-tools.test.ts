@@ -209,7 +209,7 @@ describe('storage inspect and rebuild-index', () => {
     const { report, code } = await inspect(disk)
     expect([code, report.verdict, report.start]).to.deep.equal(['CORRUPT', 'damaged', 'refused'])
     expect(report.chunks).to.include({ verified: 7, corrupt: 0 })
-    expect(report.advice).to.match(/^restore .*identity from a backup; without one replace the disk/)
+    expect(report.advice).to.match(/^restore .*identity from a backup; without one, replace the disk/)
     expect(await codeOf(openDisk(await realDeps(disk), realOptions(disk)))).to.equal('CORRUPT')
     expect(await codeOf(runRebuildIndex(disk, {}, () => undefined))).to.equal('CORRUPT')
     const { code: exit, stdout, stderr } = await runCli(['storage', 'inspect', disk])

@@ -1,4 +1,4 @@
-/** Traces as an operator gets them: real processes with a real OpenTelemetry SDK, by the file and the words of docs/operating/traces.md. */
+/** Traces as an operator gets them: real processes with a real OpenTelemetry SDK, by the file and the words of docs/operating/monitoring.md#traces. */
 
 import { resolve } from 'node:path'
 import { expect } from 'chai'

@@ -58,7 +58,7 @@ export class MemoryKvFactory implements KvFactory {
     if (this.corrupt) throw new StoreError('CORRUPT', 'open store: damaged')
     const store = this.#stores.get(name) ?? new Store()
     this.#stores.set(name, store)
-    if (store.open) throw new StoreError('LOCKED', 'open store: another process has it')
+    if (store.open) throw new StoreError('LOCKED', 'open store: another process has locked it')
     if ((await this.freeBytes()) === 0) throw new StoreError('NO_SPACE', 'open store: No space left on device')
     store.open = true
     return memoryKv(store, this.faults)

@@ -108,7 +108,7 @@ class FakeControl {
   }
 
   leader(): Leadership {
-    if (this.current === undefined) throw new StoreError('NOT_LEADER', 'this meta node does not lead')
+    if (this.current === undefined) throw new StoreError('NOT_LEADER', 'this meta node is not the leader')
     return this.current
   }
 

@@ -25,7 +25,7 @@ describe('controllers: two storage nodes of one name', () => {
       second.attach()
       await world.advance(2000)
       expect(second.ended?.code).to.equal('LOCKED')
-      expect(second.ended?.message).to.match(/^node s1 runs at s1:1 already: give this one another --id/)
+      expect(second.ended?.message).to.match(/^node s1 is already running at s1:1: give this node a different --id/)
       expect(world.node(1).attached).to.equal(true)
       expect(await world.machine.queries.disk(world.node(1).disk)).to.deep.equal(before)
     })

@@ -75,7 +75,9 @@ describe('controllers: a recovered cluster', () => {
     await world.advance(15_000)
     const { codes, nodes } = await world.control.status()
     expect(codes[0]).to.include({ code: 'META_OUTDATED', severity: 'critical' })
-    expect(codes[0]?.summary).to.match(/incarnation 3 of the cluster, and storage s1 follows 4.*stop these meta nodes/)
+    expect(codes[0]?.summary).to.match(
+      /cluster incarnation 3, but storage s1 follows incarnation 4.*stop these meta nodes/,
+    )
     expect(nodes[0]?.reason).to.equal('follows incarnation 4 of the cluster, not these meta nodes')
   })
 

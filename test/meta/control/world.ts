@@ -277,7 +277,7 @@ export class ControlWorld {
 
   #replicator(): Replicator {
     const check = (): void => {
-      if (!this.leads) throw new StoreError('NOT_LEADER', 'this meta node does not lead')
+      if (!this.leads) throw new StoreError('NOT_LEADER', 'this meta node is not the leader')
     }
     return {
       start: async () => undefined,

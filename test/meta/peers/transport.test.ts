@@ -128,7 +128,7 @@ describe('raft transport', () => {
     expect(pair.b.messages).to.have.length(1)
     expect(pair.b.transport.reachable('a')).to.equal(false)
     const refusal = pair.a.events.find(({ event }) => event === 'raft peer refused this node')
-    expect(refusal?.fields?.['reason']).to.match(/runs version 2, the program of a knows 1: upgrade it/)
+    expect(refusal?.fields?.['reason']).to.match(/runs version 2, but a supports only version 1: upgrade it/)
     pair.a.news = { ...pair.a.news, versionMax: 2 }
     await pair.run(2000)
     await pair.send(heartbeat)

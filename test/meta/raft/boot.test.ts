@@ -94,7 +94,7 @@ for (const [name, log] of Object.entries(logFormats))
         const left = (await HardStateSlots.open(node.stores.files, node.formation.identity)).value
         if (left?.term === 4) slot.set(kept)
       }
-      expect(await refusal(node.boot(3))).to.match(/the log knows of term 4 and the hard state only of term 3/)
+      expect(await refusal(node.boot(3))).to.match(/the log has term 4, but the hard state only of term 3/)
     })
 
     it('a state that is behind the log is brought forward: replay begins after what it has on disk', async () => {
@@ -133,7 +133,7 @@ for (const [name, log] of Object.entries(logFormats))
       const newer = await formed(log, 5, 5)
       await newer.store.append(undefined, [], { term: 4, vote: '' }, 5)
       await newer.close()
-      expect(await refusal(newer.boot(5))).to.contain('the log knows of term 4')
+      expect(await refusal(newer.boot(5))).to.contain('the log has term 4')
       const other = await formed(log, 5, 5)
       await other.store.append(undefined, [], { term: 3, vote: 'b' }, 5)
       await other.close()
@@ -167,7 +167,7 @@ for (const [name, log] of Object.entries(logFormats))
       await close()
       await stores.kv.destroy(logName)
       stores.extents.files.clear()
-      expect(await refusal(boot(0))).to.contain('the raft log of this node is gone')
+      expect(await refusal(boot(0))).to.contain('the raft log of this node is missing')
     })
 
     it('slots of another incarnation of the cluster are refused', async () => {
@@ -214,7 +214,7 @@ describe('raft identity', () => {
     stored[10] = (stored[10] as number) ^ 1
     expect(await refusal(readIdentity(files, 'start'))).to.match(/^CORRUPT start: raft-identity is damaged/)
     await writeIdentity(files, { ...inSegments, log: 2 })
-    expect(await refusal(readIdentity(files, 'start'))).to.match(/^INCOMPATIBLE_VERSION start: .*run the newer program/)
+    expect(await refusal(readIdentity(files, 'start'))).to.match(/^INCOMPATIBLE_VERSION start: .*run a newer version/)
   })
 
   it('is not made on a disk of a storage node', async () => {

@@ -289,7 +289,7 @@ describe('raft host', () => {
     const outcome = await cluster.outcome(leader.running.propose(new Uint8Array(1001)))
     if (!('error' in outcome) || !isStoreError(outcome.error)) throw new Error('not refused')
     expect(outcome.error.code).to.equal('INVALID_ARGUMENT')
-    expect(outcome.error.message).to.contain('1001 bytes, the most is 1000')
+    expect(outcome.error.message).to.contain('1001 bytes, the limit is 1000')
     expect(leader.running.status().commit).to.equal(commit)
     await cluster.propose(leader, 'x'.repeat(1000))
   })

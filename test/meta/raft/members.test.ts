@@ -205,7 +205,7 @@ describe('raft members', () => {
     await cluster.until('it stops again', () => host.fatal !== undefined)
     expect(leader.running.status().term).to.equal(term)
     const used = await refusal(cluster, leader.running.addMember(id, host.address))
-    expect(used.message).to.contain('earlier member')
+    expect(used.message).to.contain('former member')
     cluster.crash(host)
     cluster.wipe(host)
     await cluster.start(host)
@@ -287,7 +287,7 @@ describe('raft members', () => {
     expect(unknown.message).to.contain('no member')
     await remove(cluster, b.process.id)
     const last = await refusal(cluster, leader.running.removeMember(leader.process.id))
-    expect(last.message).to.contain('no other meta node decides')
+    expect(last.message).to.contain('there is no other voting meta node')
   })
 
   it('a cluster of version 1 changes no members', async () => {

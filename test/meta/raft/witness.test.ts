@@ -143,9 +143,7 @@ describe('raft witness', () => {
     await cluster.start(third)
     await cluster.run(1500)
     const refused = await cluster.outcome(leader.running.addMember('m3', third.address), 90_000)
-    expect('error' in refused && String(refused.error)).to.match(
-      /remove the one that is replaced first, or the witness/,
-    )
+    expect('error' in refused && String(refused.error)).to.match(/first remove the node being replaced, or the witness/)
     const removed = await cluster.outcome(leader.running.removeMember('w1'), 90_000)
     expect('value' in removed).to.equal(true)
     await cluster.until('it stops', () => witness.fatal !== undefined)

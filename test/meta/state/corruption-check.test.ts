@@ -183,7 +183,7 @@ describe('meta machine: rot in the files of the state', () => {
     await makeTable()
     await flip(await file('.ldb'), () => 20)
     const outcome = await repairState(stores(), 'state', false).catch(String)
-    expect(outcome).to.match(/how far the metadata state goes is lost.*: restore a backup/)
+    expect(outcome).to.match(/the record of the last applied entry is lost.*: restore a backup/)
     expect(await readdir(directory)).to.not.include('state.damaged-1')
   })
 

@@ -51,7 +51,9 @@ describe('controllers: a copy that was given up', () => {
     it(`is what others are made of when the rest is lost by ${how}, and is deleted then`, async () => {
       await giveUp()
       await lose(how)
-      expect((await why()).summary).to.equal('no copy counts now: it is back as soon as one of its disks is')
+      expect((await why()).summary).to.equal(
+        'no available replica: the chunk is readable again when one of its disks returns',
+      )
       world.node(1).restart()
       await world.until('whole', async () => (await world.copiesOf(chunk)).join() === 's2,s3')
       await world.until('deleted', () => !world.node(1).chunks.has(chunk))
@@ -83,7 +85,7 @@ describe('controllers: a copy that was given up', () => {
       full: 0,
     })
     expect(codes[0]?.summary).to.equal(
-      '1 chunk with one copy left; for 1 no node can take another copy: add one, or bring one back',
+      '1 chunk with one replica left; no node can take another replica for 1 of them: add a node or bring one back',
     )
     const repair = await world.control.repairStatus()
     expect(repair).to.include({ lost: 0, ruined: 0, short: 1, lastCopies: 1 })
@@ -92,7 +94,7 @@ describe('controllers: a copy that was given up', () => {
       need: 'last-copy',
       state: 'parked',
       reason: 'no-target',
-      summary: 'no further node may hold a copy: add one, or bring one back',
+      summary: 'no other node can hold a replica: add a node or bring one back',
     })
     for (const deep of [false, true]) {
       expect(await world.control.checkChunks(0, deep)).to.include({ short: 1, lost: 0, ruined: 0 })
@@ -115,7 +117,7 @@ describe('controllers: a copy that was given up', () => {
     world.node(1).restart()
     await world.advance(60_000)
     expect((await why()).worth?.[0]?.reason).to.equal(
-      'given up, and kept until there are enough others: one is made of it',
+      'pending deletion: kept as a repair source until there are enough other replicas',
     )
     expect(await direct('s1', 'remove')).to.deep.include({ done: false })
     world.resign()

@@ -44,7 +44,7 @@ describe('controllers: health of disks', () => {
     expect(failing.attached).to.equal(true)
     expect(await codes()).to.deep.equal({
       DISK_FAILED:
-        'failed: disk 1 of s1: syncing: EIO: i/o error, fdatasync; replace the disk: docs/operating/replace-a-disk.md',
+        'failed: disk 1 of s1: syncing: EIO: i/o error, fdatasync; replace the disk: docs/operating/disks.md',
     })
     expect(await diskOf(1)).to.include({ state: 'failed', reason: 'syncing: EIO: i/o error, fdatasync' })
     expect(placed()).not.to.include(1)
@@ -105,7 +105,7 @@ describe('controllers: health of disks', () => {
     await world.until('slow', () => world.events('disk is slow').length === 1, 70_000)
     expect(world.clock.monotonicMs()).to.be.greaterThan(30_000)
     expect(placed()).to.deep.equal([1, 3, 4, 5])
-    expect((await codes())['DISK_SUSPECT']).to.match(/disk 2 of s2: slow against its peers: .* 800 ms, theirs 1 ms/)
+    expect((await codes())['DISK_SUSPECT']).to.match(/disk 2 of s2: slower than its peers: .* 800 ms, peer median 1 ms/)
     expect(await diskOf(2)).to.deep.include({ state: 'suspect', syncUs: 800_000 })
     expect((await world.machine.queries.disk(2))?.state).to.equal('ok')
     expect(await world.copiesOf(chunk)).to.have.length(3)
@@ -133,7 +133,7 @@ describe('controllers: health of disks', () => {
     world.node(2).reason = 'writing: EIO'
     await world.advance(1000)
     expect((await codes())['DISK_FAILED']).to.equal(
-      `failed: disk 2 of s2: writing: EIO; replace the disk: docs/operating/replace-a-disk.md; failed: disk 1 of s1: ${node.reason}; ${restart}`,
+      `failed: disk 2 of s2: writing: EIO; replace the disk: docs/operating/disks.md; failed: disk 1 of s1: ${node.reason}; ${restart}`,
     )
     // It was restarted, and the copy is bad all the same.
     node.kill()
@@ -143,7 +143,7 @@ describe('controllers: health of disks', () => {
     node.restart()
     await world.until('up again', async () => (await codes())['NODE_DOWN'] === undefined, 5000)
     await world.advance(5000)
-    expect((await codes())['CHUNKS_LOST']).to.match(/no disk has a good copy any more/)
+    expect((await codes())['CHUNKS_LOST']).to.match(/no intact replica is left/)
   })
 
   it('names a directory that does not open, and no longer a disk that its node runs without', async () => {
@@ -153,7 +153,7 @@ describe('controllers: health of disks', () => {
     world.node(2).faults = [{ path: '/disks/b', reason: 'its identity file is damaged' }]
     await world.advance(1000)
     expect((await codes())['DISK_FAILED']).to.equal(
-      'failed: disk 1 of s1: writing: EIO; replace the disk: docs/operating/replace-a-disk.md; /disks/b of s2 does not open: its identity file is damaged; see docs/operating/replace-a-disk.md',
+      'failed: disk 1 of s1: writing: EIO; replace the disk: docs/operating/disks.md; /disks/b of s2 cannot be opened: its identity file is damaged; see docs/operating/disks.md',
     )
     world.node(2).faults = []
     // Somebody put another disk in its place.
@@ -168,7 +168,7 @@ describe('controllers: health of disks', () => {
     const { nodes } = await world.control.status()
     const shown = nodes[0]?.disks?.map(({ number, state, reason }) => ({ number, state, reason }))
     expect(shown).to.deep.equal([
-      { number: 1, state: 'failed', reason: 'its node runs without it' },
+      { number: 1, state: 'failed', reason: 'missing from its node' },
       { number: 4, state: 'ok', reason: '' },
     ])
   })

@@ -40,10 +40,10 @@ describe('controllers: a disk that its node runs without', () => {
 
   it('is waited for no more when the node is back without it, nor when another copy turns out to be bad', async () => {
     await makeDown()
-    expect(await worthOfGone()).to.equal('s2 is down: it counts again when that is back')
+    expect(await worthOfGone()).to.equal('s2 is down: available again when the node returns')
     replace()
     await world.until('repaired', isWhole, 3000)
-    expect(await worthOfGone()).to.equal('s2 runs without this disk: it counts again only when that is put back')
+    expect(await worthOfGone()).to.equal('s2 runs without this disk: valid again only if the disk is put back')
     const bad = world.node(3)
     bad.corrupt = [{ chunk, disk: bad.disk, finding: 'block 7 differs' }]
     await world.until('replaced', () => world.copied.length === 2, 3000)

@@ -53,7 +53,7 @@ describe('controllers: an empty disk while another one is missing', () => {
       world.node(2).state = 'failed'
     })
     expect(node.ended?.code).to.equal('CONDITION_FAILED')
-    expect(node.ended?.message).to.match(/^it is empty, while disk 1 of node s1 is missing/)
+    expect(node.ended?.message).to.match(/^it is empty, but disk 1 of node s1 is missing/)
     expect(disks).to.have.length(2)
   })
 })

@@ -229,9 +229,11 @@ describe('controllers: node modes', () => {
     await world.until('only what lies on it alone is listed', async () => (await listed(1)).join() === String(only))
     const { nodes, codes } = await world.control.status()
     expect(nodes.find(({ id }) => id === 's1')?.reason).to.match(/^removed: listed until/)
-    expect(codes.map(({ summary }) => summary).join()).to.include('for 1 no node can take another copy: add one')
+    expect(codes.map(({ summary }) => summary).join()).to.include(
+      'no node can take another replica for 1 of them: add a node',
+    )
     const advice = codes.find(({ code }) => code === 'CHUNKS_LOST')?.summary
-    expect(advice).to.include('take removed ones back with "holdfast node activate"')
+    expect(advice).to.include('reactivate removed ones with "holdfast node activate"')
     const record = await world.machine.queries.chunk(only)
     const [worth] = record === undefined ? [] : ((await world.control.whyChunk(only, record)).worth ?? [])
     expect(worth?.reason).to.match(/^removed with s1: .* "holdfast node activate s1"$/)

@@ -62,7 +62,9 @@ describe('controllers: health of nodes', () => {
     await world.advance(300)
     node.attach()
     await world.advance(1000)
-    expect((await shown('s1')).reason).to.match(/^away 5 times lately: new copies go to others for [34]m$/)
+    expect((await shown('s1')).reason).to.match(
+      /^flapping \(down 5 times recently\): new replicas go to other nodes for [34]m$/,
+    )
     expect(placedOn(node, 6)).to.equal(20)
   })
 
@@ -105,7 +107,7 @@ describe('controllers: health of nodes', () => {
     node.deaf = true
     await report()
     await world.until('it is suspected', async () => (await shown('s1')).health === 'suspected', 5000)
-    expect(await shown('s1')).to.include({ reason: 'it is heard, but does not answer at its address' })
+    expect(await shown('s1')).to.include({ reason: 'sends heartbeats, but is unreachable at its address' })
     expect(placedOn(node)).to.equal(0)
     await world.advance(30_000)
     expect((await shown('s1')).health).to.equal('suspected')

@@ -27,14 +27,14 @@ describe('controllers: floors and room of node modes', () => {
     for (let i = 0; i < 10; i++) await world.chunk(lease, i, 2, i < 5 ? [1, 2] : [3, 4])
     expect(await direct('s2', 'drain')).to.include({ done: true, fewerZones: 0, putsRefused: '' })
     await world.until('drained', async () => (await listed(2)) === 0)
-    const putsRefused = 'only 1 zone could take chunks, and --min-zones asks for 2'
+    const putsRefused = 'only 1 zone could take chunks, but --min-zones requires 2'
     expect(await direct('s4', 'drain')).to.include({ done: false, chunks: 10, fewerZones: 10, stuck: 0, putsRefused })
     expect(await direct('s4', 'maintenance')).to.include({ done: false, belowFloor: 10, putsRefused })
     expect(await direct('s4', 'show')).to.include({ putsRefused })
     expect(await refusal()).to.equal(undefined)
     expect((await direct('s4', 'drain', true)).done).to.equal(true)
     await world.until('drained', async () => (await listed(4)) === 0)
-    expect((await refusal())?.summary).to.include('--min-zones asks for 2')
+    expect((await refusal())?.summary).to.include('--min-zones requires 2')
     // They are refused already.
     expect(await direct('s5', 'maintenance')).to.include({ putsRefused: '' })
   })

@@ -18,10 +18,10 @@ describe('controllers: placement', () => {
     // What wants fewer copies is not held to more.
     world.node(2).kill()
     await world.until('down', async () => (await world.machine.queries.disk(2))?.live === false)
-    expect(place).to.throw('only 2 nodes can take it now, --min-copies asks for 3: bring nodes back or add some')
-    expect((await refusal())?.summary).to.match(/only 2 nodes can take it now, --min-copies asks for 3/)
+    expect(place).to.throw('only 2 nodes can take it now, but --min-copies requires 3: bring nodes back or add some')
+    expect((await refusal())?.summary).to.match(/only 2 nodes can take it now, but --min-copies requires 3/)
     const two = () => world.control.place({ chunks: 1, copies: 2, chunkBytes: 1000 })
-    expect(two).to.throw('only 1 zone can take it now, --min-zones asks for 2')
+    expect(two).to.throw('only 1 zone can take it now, but --min-zones requires 2')
     expect(world.control.place({ chunks: 1, copies: 1, chunkBytes: 1000 }).placements).to.have.length(1)
     world.node(2).restart()
     await world.until('back', () => {
@@ -47,7 +47,7 @@ describe('controllers: placement', () => {
   it('says in the status that ordinary puts are refused, as soon as one node is left, and why none is', async () => {
     world = await ControlWorld.make(['a', 'b', 'a'])
     const refusal = async () => (await world.control.status()).codes.find(({ code }) => code === 'PUTS_REFUSED')
-    const expected = [undefined, /1 node can take a chunk now, and ordinary puts need 2/, /no storage node is up/]
+    const expected = [undefined, /1 node can take a chunk now, but a default put needs 2/, /no storage node is up/]
     for (const [at, said] of expected.entries()) {
       world.node(at + 1).kill()
       await world.until('down', async () => (await world.machine.queries.disk(at + 1))?.live === false)
@@ -67,7 +67,7 @@ describe('controllers: placement', () => {
     world.node(2).freeForNewBytes = 0
     await world.advance(1000)
     const full =
-      'only 1 node can take it now, --min-copies asks for 2: the others are full: add disks or remove objects'
+      'only 1 node can take it now, but --min-copies requires 2: the others are full: add disks or remove objects'
     expect(() => place(3))
       .to.throw(full)
       .with.property('code', 'NO_SPACE')
@@ -119,7 +119,7 @@ describe('controllers: placement', () => {
     world.node(1).kill()
     await world.settle()
     expect(() => world.control.place({ chunks: 1, copies: 3, chunkBytes: 1000 }))
-      .to.throw('--min-copies asks for 3')
+      .to.throw('--min-copies requires 3')
       .with.deep.property('details', {})
   })
 

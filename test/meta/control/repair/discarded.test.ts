@@ -114,18 +114,18 @@ describe('controllers: chunks of deleted objects', () => {
     const lost = async () => (await world.control.status()).codes.find(({ code }) => code === 'CHUNKS_LOST')?.summary
     await world.until('lost', async () => (await lost()) !== undefined)
     expect(await lost()).to.match(
-      /^1 chunk without a copy now: no disk has a good copy any more: put the objects again/,
+      /^1 chunk with no available replica: no intact replica is left: upload the objects again/,
     )
     expect(await world.control.checkChunks(0, false)).to.include({ lost: 1, ruined: 1 })
     world.node(2).kill()
     await world.until('both', async () => (await lost())?.startsWith('2 chunks') === true)
-    expect(await lost()).to.match(/: bring nodes back, .*; of 1 no disk has a good copy any more/)
+    expect(await lost()).to.match(/: bring nodes back, .*; no intact replica is left of 1/)
     expect(await world.control.repairStatus()).to.include({ lost: 2, ruined: 1 })
     expect(await world.control.checkChunks(0, false)).to.include({ lost: 2, ruined: 1 })
     const why = async () => world.control.whyChunk(bad, (await world.machine.queries.chunk(bad)) ?? expect.fail())
-    expect((await why()).summary).to.contain('put the object again')
+    expect((await why()).summary).to.contain('upload the object again')
     await remove('cat')
-    expect((await why()).summary).to.contain('nothing refers to it any more')
+    expect((await why()).summary).to.contain('unreferenced: its replicas are deleted')
     expect((await why()).need).to.not.equal('lost')
     const state = async () => (await world.control.scrubStatus()).findings?.[0]?.state
     expect([await state(), (await world.control.status()).scrub.open]).to.deep.equal(['deleted', 0])

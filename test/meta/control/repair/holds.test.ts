@@ -82,19 +82,21 @@ describe('controllers: what holds repair', () => {
       world.control.whyChunk(degraded, (await world.machine.queries.chunk(degraded)) ?? unknown)
     world.node(1).kill()
     await world.until('short', async () => (await details()).short === 1, 5000)
-    expect((await why()).summary).to.match(/it is repaired in \d+ s/)
+    expect((await why()).summary).to.match(/repair starts in \d+ s/)
     await world.propose({ kind: 'pauseRepair', forMs: 7_200_000, all: false })
     await world.settle()
     const { state, summary, readyInMs, heldUntilMs } = await why()
     expect(state).to.equal('waiting')
-    expect(summary).to.equal('repair of degraded is held: an operator paused it; last copies are repaired')
+    expect(summary).to.equal(
+      'repair of degraded chunks is on hold: an operator paused repair, except for chunks with one replica left',
+    )
     expect(heldUntilMs).to.equal((await world.machine.queries.repair())?.pausedUntilMs)
     expect(readyInMs).to.be.within(7_190_000, 7_200_000)
     // One that is over before the wait changes nothing.
     await world.propose({ kind: 'pauseRepair', forMs: 1000, all: false })
     await world.settle()
     expect(await why()).to.include({ heldUntilMs: 0 })
-    expect((await why()).summary).to.match(/it is repaired in \d+ s/)
+    expect((await why()).summary).to.match(/repair starts in \d+ s/)
   })
 
   it('the storm brake holds what can wait when a zone goes, and lets go with its return', async () => {
@@ -182,14 +184,14 @@ describe('controllers: what holds repair', () => {
     for (let i = 0; i < 200; i++) chunks.push(await world.chunk(lease, i, 3, [1, 2, 3]))
     for (const node of world.nodes) node.clients = { puts: 10, putUs: 5000 }
     await world.advance(5000)
-    expect((await details()).budgetReason).to.include('do not wait longer')
+    expect((await details()).budgetReason).to.include('latency is normal')
     for (const node of world.nodes) node.copyAnswerMs = 100
     world.node(1).kill()
     await world.until('copying', () => world.copied.length > 0, 5000)
     for (const node of world.nodes) node.clients = { puts: 10, putUs: 500_000 }
     await world.until(
       'slowed',
-      async () => (await details()).budgetReason?.includes('wait longer than usual') === true,
+      async () => (await details()).budgetReason?.includes('client latency is elevated') === true,
       3000,
     )
     for (const node of world.nodes) node.clients = { puts: 0, gets: 0 }

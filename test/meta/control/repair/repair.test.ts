@@ -181,14 +181,14 @@ describe('controllers: repair', () => {
       (await world.control.whyChunk(chunk, (await world.machine.queries.chunk(chunk)) ?? whole)).summary
     world.node(1).kill()
     await world.until('lost', async () => (await world.control.status()).chunks.lost === 1)
-    expect(await summary()).to.include('it is back as soon as')
+    expect(await summary()).to.include('readable again when one of its disks returns')
     world.node(1).chunks.clear()
     world.node(1).attach()
     await world.until(
       'missed',
       async () => (await world.machine.queries.chunk(chunk))?.replicas[0]?.state === 'missing',
     )
-    expect(await summary()).to.include('no disk has a good copy any more')
+    expect(await summary()).to.include('no disk has an intact replica')
   })
 
   it('asks for nothing when a chunk has no copy that counts and nothing refers to it', async () => {
@@ -205,7 +205,7 @@ describe('controllers: repair', () => {
     expect(await why()).to.deep.include(deleted)
     await world.until('reclaimed', async () => (await record())?.replicas[0]?.state === 'deleting')
     expect(await why()).to.deep.include(deleted)
-    expect((await why()).summary).to.include('nothing refers to it any more')
+    expect((await why()).summary).to.include('unreferenced: its replicas are deleted')
     world.node(1).restart()
     await world.until('gone', async () => (await record()) === undefined)
   })

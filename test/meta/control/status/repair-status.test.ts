@@ -48,7 +48,7 @@ describe('controllers: what is left to repair', () => {
     world.node(1).kill()
     await world.until('short', async () => (await details()).short === 2)
     expect((await world.control.status()).summary).to.equal(
-      'data-lost: 1 chunk without a copy now, 1 chunk in one zone only, 2 chunks short of copies, 1 of them at 1 copy',
+      'data-lost: 1 chunk with no available replica, 1 chunk in one zone only, 2 chunks under-replicated, 1 of them with one replica left',
     )
     expect(await details()).to.include({ lost: 1, short: 2, lastCopies: 1 })
     expect(await world.control.checkChunks(0, false)).to.include({ lost: 1, short: 2 })

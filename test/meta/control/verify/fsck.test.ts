@@ -60,7 +60,7 @@ describe('controllers: fsck', () => {
     for (const check of [world.control.checkChunks(0, false), everyObject()]) {
       const error = await failureOf(check)
       expect(error).to.include({ code: 'OVERLOADED' })
-      expect(error.message).to.match(/^not known yet: the meta leader does not hear storage s1, s3, /)
+      expect(error.message).to.match(/^not known yet: the meta leader has no heartbeat from storage s1, s3, /)
     }
     await world.advance(500)
     expect(await world.control.checkChunks(0, false)).to.include({ chunks: 2, lost: 1 })
@@ -82,7 +82,7 @@ describe('controllers: fsck', () => {
     for (const check of [world.control.checkChunks(0, false), everyObject()]) {
       const error = await failureOf(check)
       expect(error).to.include({ code: 'OVERLOADED' })
-      expect(error.message).to.match(/^not known yet: storage s[12] is back and says what it has/)
+      expect(error.message).to.match(/^not known yet: storage s[12] is back and is still reporting its replicas/)
     }
     await world.advance(10_000)
     expect(await world.control.checkChunks(0, false)).to.include({ chunks: 2, short: 0, lost: 0 })

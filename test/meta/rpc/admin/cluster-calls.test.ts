@@ -172,7 +172,9 @@ describe('meta service, version 2', () => {
       ])
       const refused = await kit.refused(meta.raiseVersion, { version: 0 })
       expect(refused.code).to.equal('CONDITION_FAILED')
-      expect(refused.message).to.contain('meta m2 supports 1, meta m3 was not heard of, storage n2 was not heard of')
+      expect(refused.message).to.contain(
+        'meta m2 supports 1, meta m3 has not reported its version, storage n2 has not reported its version',
+      )
       expect((await kit.refused(meta.raiseVersion, { version: 3 })).code).to.equal('INVALID_ARGUMENT')
       kit.peerVersions.m2 = 2
       kit.peerVersions.m3 = 2
@@ -219,7 +221,7 @@ describe('meta service, version 2', () => {
       expect((await kit.refused(meta.removeMetaMember, { id: 'm9', force: true })).code).to.equal('NOT_FOUND')
       const refused = await kit.refused(meta.removeMetaMember, { id: 'm3' })
       expect(refused.code).to.equal('CONDITION_FAILED')
-      expect(refused.message).to.match(/the remaining 2 could not lose one more: .*, or force it$/)
+      expect(refused.message).to.match(/the remaining 2 would not tolerate a failure: .*, or force it$/)
       for (const address of ['m4', 'm4:99999', 'm4:0', 'not an address:1', '']) {
         expect((await kit.refused(meta.addMetaMember, { id: 'm4', address })).code).to.equal('INVALID_ARGUMENT')
       }
@@ -261,7 +263,7 @@ describe('meta service, version 2', () => {
     expect((await kit.refused(meta.setRepair, { bytesPerSecond: 1000 })).message).to.include('1 MiB')
     const tooLong = await kit.refused(meta.pauseRepair, { forMs: 25 * 3_600_000 })
     expect(tooLong.code).to.equal('INVALID_ARGUMENT')
-    expect(tooLong.message).to.match(/^a pause of repair lasts from 1s to 24h/)
+    expect(tooLong.message).to.match(/^a pause of repair must last from 1s to 24h/)
   })
 
   it('directs a node only by what makes sense', async () => {

@@ -30,7 +30,7 @@ describe('status of the meta nodes', () => {
     kit.status = () => ({ ...all, peers: all.peers.map((peer) => (peer.id === 'm3' ? { ...peer, ...m3 } : peer)) })
     await kit.log.command({ kind: 'raiseVersion', version: 2 })
     const { codes } = await kit.call(meta.status, {})
-    expect(codes[0]?.summary).to.match(/the program of m3 is too old for version 2: upgrade it$/)
+    expect(codes[0]?.summary).to.match(/the binary on m3 is too old for version 2: upgrade it$/)
   })
 
   it('says what to do while the metadata has one copy', async () => {

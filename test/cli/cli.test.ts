@@ -97,9 +97,9 @@ describe('command line', () => {
       [['get', 'photos/y', 'z', '--range', '5-2'], '--range'],
       [['rm', '-r', 'photos/y', '--if-match', '7'], '--if-match'],
       [['ls', '--timeout', 'soon'], 'is not a time'],
-      [['ls', '--timeout', '30d'], 'is out of bounds: use 1ms to 24d'],
-      [['repair', 'pause', '--for', '48h'], 'is out of bounds: use 1ms to 1d'],
-      [['node', 'maintenance', 's1', '--for', '200h'], 'is out of bounds: use 1ms to 7d'],
+      [['ls', '--timeout', '30d'], 'is out of range: use 1ms to 24d'],
+      [['repair', 'pause', '--for', '48h'], 'is out of range: use 1ms to 1d'],
+      [['node', 'maintenance', 's1', '--for', '200h'], 'is out of range: use 1ms to 7d'],
       [['bench', 'put', '--parallel', '0'], '--parallel'],
       [['bench', 'put', '--size', '0'], '--size'],
       [['bench', 'put', '--size', '10GiB'], 'use 1 to 1.0 GiB'],
@@ -131,9 +131,9 @@ describe('command line', () => {
     for (const [args, advice] of cases) {
       const { code, err } = await run(...args)
       expect(code, args.join(' ')).to.equal(3)
-      expect(err).to.equal(`holdfast: "photos/cats" is no object, but others are below it: ${advice}\n`)
+      expect(err).to.equal(`holdfast: "photos/cats" is not an object, but a prefix of other objects: ${advice}\n`)
     }
-    expect((await run('get', 'photos/cat', '-')).err).to.not.include('below')
+    expect((await run('get', 'photos/cat', '-')).err).to.not.include('prefix')
   })
 
   it('ends with 2 when help is asked for a command that does not exist', async () => {
@@ -162,7 +162,9 @@ describe('command line', () => {
     cluster.meta.before = () => new StoreError('NOT_LEADER', 'no leader is known')
     const shown = await run('status', '--timeout', '500ms')
     expect(shown.code, shown.err).to.equal(5)
-    expect(shown.out).to.match(/^no quorum: 1 of 1 meta node answer and none leads: they elect one within seconds/)
+    expect(shown.out).to.match(
+      /^no quorum: 1 of 1 meta node answer but there is no leader: they elect one within seconds/,
+    )
     expect(shown.out).to.match(/meta:7400 +yes/)
     const { code, out } = await run('status', '--json', '--timeout', '500ms')
     expect(code).to.equal(5)

@@ -11,7 +11,8 @@ import { until } from '../support/processes.ts'
 
 const healthy = {
   verdict: 'healthy',
-  summary: 'healthy: every chunk has its copies',
+  summary: 'healthy: every chunk is fully replicated',
+  nodes: [{ id: 's1', disks: [] }],
   chunks: { total: 5, full: 4, degraded: 1, lastCopy: 0, lost: 0 },
   repair: { bytesPerSecond: 7 },
 } as unknown as ClusterStatus

@@ -43,18 +43,18 @@ describe('console: who may ask', () => {
   it('refuses pages of other origins, also those on another port of this machine', () => {
     expect(ask({ origin: `http://${own}` })).to.equal('taken')
     for (const origin of ['http://evil.example', 'null', 'http://127.0.0.1:8000', 'http://localhost:7490']) {
-      expect(ask({ origin }), origin).to.match(/may not ask/)
+      expect(ask({ origin }), origin).to.match(/requests from origin .* are not allowed/)
     }
     for (const site of ['cross-site', 'same-site']) {
-      expect(ask({ 'sec-fetch-site': site, 'sec-fetch-mode': 'no-cors' }), site).to.match(/another site/)
+      expect(ask({ 'sec-fetch-site': site, 'sec-fetch-mode': 'no-cors' }), site).to.match(/cross-site requests/)
     }
   })
 
   it('lets a link of another site open the page, and nothing behind it', () => {
     const link = { 'sec-fetch-site': 'cross-site', 'sec-fetch-mode': 'navigate' }
     expect(ask(link, { path: '/' })).to.equal('taken')
-    expect(ask(link)).to.match(/another site/)
-    expect(ask(link, { path: '/', method: 'POST' })).to.match(/another site/)
+    expect(ask(link)).to.match(/cross-site requests/)
+    expect(ask(link, { path: '/', method: 'POST' })).to.match(/cross-site requests/)
   })
 
   it('takes changes only as JSON, which no form sends', () => {

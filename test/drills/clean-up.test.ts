@@ -106,7 +106,7 @@ describe('drills: cleaning up', () => {
     resume = () => {
       throw new StoreError('UNAVAILABLE', 'no way there')
     }
-    expect(await run()).to.equal('not everything was put back (s1): no way there')
+    expect(await run()).to.equal('clean-up is incomplete (s1): no way there')
     expect([...buckets]).to.deep.equal([])
   })
 })

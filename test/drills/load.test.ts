@@ -66,8 +66,8 @@ describe('drills: the load', () => {
     memory.objects.set(changed, bytes.with(bytes.length - 1, (bytes.at(-1) ?? 0) ^ 1))
     const { lost } = await load.verify()
     expect(lost).to.have.members([
-      `${gone} was acknowledged and is not there`,
-      `${changed} has other bytes than were acknowledged`,
+      `${gone} was acknowledged but is missing`,
+      `${changed} differs from the acknowledged content`,
     ])
   })
 

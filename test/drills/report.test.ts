@@ -19,9 +19,9 @@ const report: DrillReport = {
   timeline: [
     { name: 'T0', atMs: 0, what: 'killed s1' },
     { name: 'T1', atMs: 60, what: 'its stream broke' },
-    { name: 'T2', atMs: 5250, what: 'the first repair copy was ordered' },
+    { name: 'T2', atMs: 5250, what: 'first repair started' },
     { name: 'T3', atMs: 9000, what: 'whole' },
-    { name: 'T4', atMs: null, what: 'clients still wait' },
+    { name: 'T4', atMs: null, what: 'client latency is still high' },
   ],
   steps: [{ atMs: 3, text: 'killed s1' }],
   checks: [
@@ -47,8 +47,8 @@ describe('drills: the report', () => {
     const text = renderMarkdown(report)
     expect(text).to.match(/^# Drill: Kill a storage node\n\n\*\*NOT passed: throughput is out of tolerance\*\*/)
     expect(text).to.include('2026-01-31 23:59:58 UTC')
-    expect(text).to.include('| T2 | +5.3 s | the first repair copy was ordered |')
-    expect(text).to.include('| T4 | - | clients still wait |')
+    expect(text).to.include('| T2 | +5.3 s | first repair started |')
+    expect(text).to.include('| T4 | - | client latency is still high |')
     expect(text).to.include('| throughput | 100.0 calls/s | 80.0 calls/s | -10 % | FAILED |')
     expect(text).to.include('| cpu | - | - | +20 points | not measured |')
     const [bars = '', marks = ''] = /```text\n([^`]*)\n```/.exec(text)?.[1]?.split('\n') ?? []
@@ -74,7 +74,7 @@ describe('drills: the report', () => {
       checkWritable(file)
       checkWritable(taken)
       for (const bad of [dir, join(taken, 'drill.md'), join(dir, 'none', 'drill.md')]) {
-        expect(() => checkWritable(bad), bad).to.throw(/^--report .*(is a directory|no directory)/)
+        expect(() => checkWritable(bad), bad).to.throw(/^--report .*(is a directory|not a writable directory)/)
       }
       const said = { out: '', err: '' }
       const stdout = { write: (text: string) => (said.out += text) !== '' }

@@ -32,7 +32,7 @@ describe('drills: the check of the blast radius', () => {
       'more nodes than it can lose',
       { canLose: 1 },
       hit(['s1', 's3']),
-      /takes 2 storage nodes away, and no more than 1/,
+      /takes 2 storage nodes down, but only 1 can fail/,
     ],
     ['so many that nothing can be stored', { canLose: 3 }, hit(['s1', 's2', 's3']), /1 storage node would be left/],
     ['the majority of the meta nodes', {}, hit([], ['m1', 'm2']), /1 of 3 meta nodes would be left/],
@@ -40,13 +40,13 @@ describe('drills: the check of the blast radius', () => {
       'chunks that are short',
       { chunks: { ...healthy.chunks, full: 9, degraded: 1 } },
       hit(['s1']),
-      /1 chunks are short/,
+      /1 chunks are under-replicated/,
     ],
     [
       'a node that no leader has heard since all of them started',
       { nodes: [{ ...node('s1', 'a'), disks: node('s1', 'a').disks.map((disk) => ({ ...disk, heard: false })) }] },
       hit(['s2']),
-      /storage node s1 has yet to come/,
+      /storage node s1 has not connected to the leader yet/,
     ],
     ['a node that is down', { nodes: [node('s1', 'a', { health: 'down' })] }, hit(['s2']), /storage node s1 is down/],
     [
@@ -64,7 +64,7 @@ describe('drills: the check of the blast radius', () => {
     const restart = scenarios.find((one) => one.name === 'rolling-restart')?.selectTargets(healthy, 1) ?? hit([])
     expect(restart.storage.length + restart.meta.length).to.equal(7)
     expect(unsafeReason(healthy, restart)).to.equal(undefined)
-    expect(unsafeReason({ ...healthy, canLose: 0 }, restart)).to.match(/takes 1 storage node away/)
+    expect(unsafeReason({ ...healthy, canLose: 0 }, restart)).to.match(/takes 1 storage node down/)
   })
 
   it('refuses the power cut of a cluster that is in use, and goes through the nodes by seed', () => {
@@ -86,6 +86,6 @@ describe('drills: the check of the blast radius', () => {
     expect(otherFailure(down('s2'), hit(['s1']))).to.match(/s2 went down/)
     const away = healthy.meta.map((one) => (one.id === 'm3' ? { ...one, reachable: false } : one))
     expect(otherFailure({ ...healthy, meta: away }, hit(['s1'], ['m3']))).to.equal(undefined)
-    expect(otherFailure({ ...healthy, meta: away }, hit(['s1']))).to.match(/m3 went away/)
+    expect(otherFailure({ ...healthy, meta: away }, hit(['s1']))).to.match(/m3 became unreachable/)
   })
 })

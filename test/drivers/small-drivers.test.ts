@@ -57,7 +57,7 @@ describe('shell command', () => {
 
   it('is killed with all that it has started when it takes too long', async () => {
     const command = createCommand('sleep 300 & sleep 300')
-    expect(await command.run(50)).deep.equal({ exitCode: undefined, line: 'no end within 50 ms' })
+    expect(await command.run(50)).deep.equal({ exitCode: undefined, line: 'timed out after 50 ms' })
   })
 })
 

@@ -91,7 +91,7 @@ describe('operators’ commands', () => {
       const { code, out, err } = await run('meta', 'add', 'm4=10.0.0.4:7400', '--json')
       expect(code, err).to.equal(0)
       expect(JSON.parse(out)).to.deep.include({ id: 'm4', address: '10.0.0.4:7400', role: 'follower' })
-      expect(err).to.equal('m4 is a learner and catches up: entry 50 of 100\n'.repeat(2))
+      expect(err).to.equal('m4 is a learner and is catching up: entry 50 of 100\n'.repeat(2))
     })
 
     it('add ends with 5 after --timeout and says that the node goes on by itself', async () => {
@@ -100,14 +100,16 @@ describe('operators’ commands', () => {
       cluster.meta.before = (request) => (request.addMetaMember && ++asked > 1 ? 'hang' : undefined)
       const { code, err } = await run('meta', 'add', 'm4=10.0.0.4:7400', '--timeout', '300ms')
       expect(code).to.equal(5)
-      expect(err).to.match(/entry 50 of 100: it goes on by itself, look at "holdfast meta ls"\n$/)
+      expect(err).to.match(/entry 50 of 100: the change continues in the background, check "holdfast meta ls"\n$/)
     })
 
     it('add that nobody answered within --timeout says that the node may be a learner already', async () => {
       cluster.meta.before = (request) => (request.addMetaMember ? 'hang' : undefined)
       const { code, err } = await run('meta', 'add', 'm4=10.0.0.4:7400', '--timeout', '300ms')
       expect(code).to.equal(5)
-      expect(err).to.match(/m4 may be a learner already: it goes on by itself, look at "holdfast meta ls"\n$/)
+      expect(err).to.match(
+        /m4 may be a learner already: the change continues in the background, check "holdfast meta ls"\n$/,
+      )
     })
 
     it('remove shows what is left and does it when one more may fail', async () => {
@@ -137,11 +139,11 @@ describe('operators’ commands', () => {
     it('remove ends with 3 for a node that is none', async () => {
       const { code, err } = await run('meta', 'remove', 'n3', '--yes')
       expect(code).to.equal(3)
-      expect(err).to.include('"n3" is no meta node of this cluster: it has m1, m2, m3')
+      expect(err).to.include('"n3" is not a meta node of this cluster: it has m1, m2, m3')
     })
 
     it('transfer says who leads and how long nobody did', async () => {
-      expect((await run('meta', 'transfer', 'm3')).out).to.equal('m3 leads; 12 ms without a leader\n')
+      expect((await run('meta', 'transfer', 'm3')).out).to.equal('m3 is the leader; 12 ms without a leader\n')
       expect(await json('meta', 'transfer')).to.deep.equal({ leader: 'm2', tookMs: 12 })
     })
 
@@ -208,7 +210,7 @@ describe('operators’ commands', () => {
       const shown = await run('upgrade')
       expect(shown.code).to.equal(0)
       expect(shown.out).to.match(
-        /^version 1 is in force; every node supports version 2: .*--yes.*no way back[^]*s1 +storage +2\n/,
+        /^version 1 is active; every node supports version 2: .*--yes.*cannot be undone[^]*s1 +storage +2\n/,
       )
       expect(fake.version).to.equal(1)
       expect(await json('upgrade', '--yes')).to.deep.include({ version: 2, raised: true })
@@ -218,24 +220,26 @@ describe('operators’ commands', () => {
 
     it('names the nodes that were not heard of, and ends with 4 when told to go on', async () => {
       fake.versions.push({ id: 's2', kind: 'storage', versionMax: 0 })
-      expect((await run('upgrade')).out).to.match(/what s2 supports is not known[^]*s2 +storage +\?\n/)
+      expect((await run('upgrade')).out).to.match(/the supported version of s2 is unknown[^]*s2 +storage +\?\n/)
       const { code, err } = await run('upgrade', '--yes')
       expect(code).to.equal(4)
-      expect(err).to.match(/^holdfast: not done: version 1: what s2 supports[^\n]*\n$/)
+      expect(err).to.match(/^holdfast: not done: version 1: the supported version of s2[^\n]*\n$/)
       expect(fake.version).to.equal(1)
     })
   })
 
   describe('deletes', () => {
     it('are let go with --yes only, and what is lost by it is said', async () => {
-      expect((await run('deletes', 'status')).out).to.equal('deletes go on as usual\n')
+      expect((await run('deletes', 'status')).out).to.equal('deletes are running normally\n')
       const awaited = [{ node: 's3', disk: 7, attached: false }]
       Object.assign(fake, { held: true, incarnation: 2, unknownReplicas: 5, awaited })
       expect(await json('deletes', 'status')).to.deep.include({ held: true, incarnation: 2, awaited })
       expect((await run('deletes', 'status')).out).to.match(/s1 +3 +5 +0000000000010001 +0000000000010009\n/)
       const refused = await run('deletes', 'resume')
       expect([refused.code, refused.out]).to.deep.equal([4, ''])
-      expect(refused.err).to.match(/incarnation 2\): 5 replicas .* does not know.*disk 7 of s3 \(away\).*--give-up\n$/)
+      expect(refused.err).to.match(
+        /incarnation 2\): 5 replicas .* does not reference.*disk 7 of s3 \(unavailable\).*--give-up\n$/,
+      )
       expect((await run('deletes', 'resume', '--yes')).code).to.equal(4)
       expect(await json('deletes', 'resume', '--give-up', '--yes')).to.deep.include({ held: false })
       expect((await run('deletes', 'resume')).code, 'nothing is held').to.equal(0)
@@ -267,7 +271,9 @@ describe('operators’ commands', () => {
       }
       const { code, out, err } = await run('scrub', 'status')
       expect(code, err).to.equal(0)
-      expect(out).to.match(/^scrub: 25 % of 2.0 GiB, 1.0 MiB\/s, debt 2h 00m, paused on 1 disk; 300 findings, 1 open\n/)
+      expect(out).to.match(
+        /^last scrub: never; current pass 25 % of 2.0 GiB, 1.0 MiB\/s; overdue by 2h 00m; paused on 1 disk; 300 findings, 1 open\n/,
+      )
       expect(out).to.match(
         /s1 +1 +running +2 +50 % of 1.0 GiB +1.0 MiB\/s +2h 00m +2023-11-14 22:13:20 +never +1 +page cache\n/,
       )
@@ -282,10 +288,10 @@ describe('operators’ commands', () => {
     })
 
     it('begins, pauses and goes on, everywhere or on one node, and fails when a disk does not take it', async () => {
-      expect((await run('scrub', 'start')).out).to.equal('scrub of 4 disks: a pass begins\n')
+      expect((await run('scrub', 'start')).out).to.equal('scrub of 4 disks: started\n')
       expect(await json('scrub', 'pause', '--node', 's1')).to.deep.equal({ disks: 1, refused: [] })
       const { code, out } = await run('scrub', 'resume', '--node', 's4')
-      expect([code, out]).to.deep.equal([5, 'scrub of 1 disk: goes on\n! not on s4, disk 4: too old\n'])
+      expect([code, out]).to.deep.equal([5, 'scrub of 1 disk: resumed\n! failed on s4, disk 4: too old\n'])
       expect((await run('scrub', 'start', '--node', 'S 4')).code).to.equal(2)
       expect(fake.directed).to.deep.equal(['start all', 'pause s1', 'resume s4'])
     })
@@ -303,22 +309,22 @@ describe('operators’ commands', () => {
     expect(await json('node', 'maintenance', 's1', '--for', '10m')).to.deep.include({ node: 's1', done: true })
     await json('node', 'drain', 's1')
     expect((await run('node', 'remove', 's1', '--disk', '4')).out).to.equal(
-      'disk 4 of node s1 is removed: what it held is copied from the other nodes\n',
+      'disk 4 of node s1 is removed: its chunks are re-replicated from the other nodes\n',
     )
     expect(fake.directed).to.deep.equal(['maintenance s1 600000 0', 'drain s1 0 0', 'remove s1 0 4'])
     fake.impact = { chunks: 5, lost: 1, lastCopy: 2, belowFloor: 3, examples: [65536] }
     const refused = await run('node', 'remove', 's1', '--json')
     expect(`${refused.code} ${refused.out}`).to.match(/^4 \{"node":"s1","done":false,"impact":\{"chunks":5,"lost":1,/)
     expect(refused.err).to.equal(
-      'holdfast: not done: remove s1: it holds copies of 5 chunks; without it: 1 chunk without any copy, 2 chunks with one copy left (0000000000010000): drain it first, or give --yes\n',
+      'holdfast: not done: remove s1: it holds replicas of 5 chunks; without it: 1 chunk with no replica, 2 chunks with one replica left (0000000000010000): drain it first, or give --yes\n',
     )
     fake.impact = { chunks: 5, lost: 1, lastCopy: 0, belowFloor: 1, examples: [65536, 65537] }
-    expect((await run('node', 'remove', 's1')).err).to.include('1 chunk without any copy (0000000000010000):')
+    expect((await run('node', 'remove', 's1')).err).to.include('1 chunk with no replica (0000000000010000):')
     expect((await run('node', 'remove', 's1', '--yes')).out).to.equal(
-      'node s1 is removed, and its process is refused: 1 chunk that had no other copy cannot be read unless "holdfast node activate s1" takes it back; what else it held is copied from the other nodes\n',
+      'node s1 is removed, and can no longer register: 1 chunk that had no other replica cannot be read unless "holdfast node activate s1" restores the node; its other chunks are re-replicated from the other nodes\n',
     )
     expect((await run('node', 'remove', 's1', '--disk', '4', '--yes')).out).to.match(
-      /^disk 4 of node s1 is removed: 1 chunk that had no other copy cannot be read unless it is put back; /,
+      /^disk 4 of node s1 is removed: 1 chunk that had no other replica cannot be read unless the disk is reinstalled; /,
     )
     expect((await run('node', 'activate', 'S1')).code).to.equal(2)
     expect((await run('node', 'activate', 's9')).code).to.equal(3)
@@ -328,12 +334,12 @@ describe('operators’ commands', () => {
   it('say of a drain that cannot end whether nodes are missing or full', async () => {
     fake.impact = { chunks: 5, belowFloor: 1, stuck: 5 }
     expect((await run('node', 'drain', 's1')).err).to.match(
-      /5 chunks would stay, for want of another node or .*: add a node/,
+      /5 chunks would stay, because no other node is available or .*: add a node/,
     )
     const disks = [{ number: 4, state: 'ok', capacityBytes: 2 ** 30, usedBytes: 2 ** 30, freeForNewBytes: 0 }]
     fake.status = { nodes: [{ id: 's4', health: 'up', mode: 'active', disks }] }
     expect((await run('node', 'drain', 's1')).err).to.match(
-      /another node with room \(full: s4\) or .*: make room, add a node/,
+      /no other node has space \(full: s4\) or .*: free up space, add a node/,
     )
   })
 
@@ -341,15 +347,15 @@ describe('operators’ commands', () => {
     const mib = 2 ** 20
     fake.impact = { chunks: 5, belowFloor: 1, moveBytes: 320 * mib, roomBytes: 75 * mib }
     expect((await run('node', 'drain', 's1')).err).to.equal(
-      'holdfast: not done: drain s1: 320 MiB would have to move, and the other nodes have room for 75 MiB of it: make room, add a node, or give --yes to move what can be moved\n',
+      'holdfast: not done: drain s1: 320 MiB would have to move, and the other nodes have space for 75 MiB of it: free up space, add a node, or give --yes to move what can be moved\n',
     )
-    const putsRefused = 'only 1 zone could take chunks, and --min-zones asks for 2'
+    const putsRefused = 'only 1 zone could take chunks, but --min-zones requires 2'
     fake.impact = { chunks: 5, belowFloor: 1, fewerZones: 2, putsRefused, examples: [65536] }
     expect((await run('node', 'drain', 's1')).err).to.include(
-      `s1: it would leave 2 chunks in fewer zones than --min-zones asks for: add a node in another zone; new objects would be refused: ${putsRefused}, or`,
+      `s1: it would leave 2 chunks in fewer zones than --min-zones requires: add a node in another zone; new objects would be refused: ${putsRefused}, or`,
     )
     expect((await run('node', 'maintenance', 's1')).err).to.include(
-      `without it: 1 chunk below the floor of copies, 2 chunks in fewer zones than --min-zones asks for (0000000000010000); new objects would be refused: ${putsRefused}: wait for repair, add a node, or give --yes`,
+      `without it: 1 chunk below minimum replicas, 2 chunks in fewer zones than --min-zones requires (0000000000010000); new objects would be refused: ${putsRefused}: wait for repair, add a node, or give --yes`,
     )
   })
 
@@ -415,7 +421,7 @@ describe('operators’ commands', () => {
         codes: [
           { code: 'NODE_DOWN', severity: 'warning', summary: 'storage s2 down' },
           { code: 'FROM_THE_FUTURE', severity: 'warning', summary: 'who knows' },
-          { code: 'CHUNKS_LOST', severity: 'critical', summary: '2 chunks without a copy now' },
+          { code: 'CHUNKS_LOST', severity: 'critical', summary: '2 chunks with no available replica' },
         ],
         chunks: { total: 9, degraded: 2, lost: 2 },
         meta: [{ id: 'm2', role: 'follower', reachable: false }],
@@ -427,7 +433,7 @@ describe('operators’ commands', () => {
       const places = [...order, 'CHUNKS_LOST', 'NODE_DOWN', 'FROM_THE_FUTURE'].map((text) => out.indexOf(text))
       expect(places).to.deep.equal([...places].sort((a, b) => a - b))
       expect(places).not.to.include(-1)
-      expect(out).to.contain('"holdfast help lose-a-node"').and.contain('none leads; no answer from m2')
+      expect(out).to.contain('"holdfast help nodes/node-down"').and.contain('no leader; no answer from m2')
     })
 
     it('says so when nothing is wrong', async () => {

@@ -20,7 +20,7 @@ describe('fsck --deep', () => {
     expect(await fsck({ chunks: 4, copiesRead: 12 })).to.include({ code: 0 })
     const { code, out } = await fsck({ chunks: 4, copiesRead: 8, copiesUnread: 4 })
     expect(code).to.equal(5)
-    expect(out).to.include('8 copies read and compared; 4 NOT READ')
+    expect(out).to.include('8 replicas read and verified; 4 NOT READ')
     expect(await fsck({ chunks: 4, copiesRead: 8, copiesUnread: 4, lost: 1 })).to.include({ code: 6 })
   })
 
@@ -40,9 +40,9 @@ describe('fsck --deep', () => {
     const { code, out } = await fsck({ chunks: 4, copiesRead: 12, problems }, uses)
     expect(code).to.equal(6)
     const rows = out.split('\n').map((line) => line.trim().split(/ {2,}/))
-    const at = rows.findIndex((row) => row.includes('BAD COPY'))
+    const at = rows.findIndex((row) => row.includes('PROBLEM'))
     expect(rows.slice(at, at + 4).map((row) => row.slice(1))).to.deep.equal([
-      ['NODE', 'DISK', 'BAD COPY', 'OBJECT'],
+      ['NODE', 'DISK', 'PROBLEM', 'OBJECT'],
       ['s2', '7', 'corrupt', 'pets/cat'],
       ['s3', '8', 'missing', 'pets/cat and 1 more'],
       ['s3', '8', 'corrupt', '-'],
@@ -52,11 +52,9 @@ describe('fsck --deep', () => {
   it('asks for nodes only where one may have a good copy of what is lost', async () => {
     const said = async (lost: number, ruined: number) => (await fsck({ chunks: 4, lost, ruined })).out.split('\n')[0]
     expect(await said(2, 0)).to.match(
-      /^lost: some bytes have no copy now: bring nodes back, restart those with a failed disk/,
+      /^lost: some data has no available replica: bring nodes back, restart those with a failed disk/,
     )
-    expect(await said(2, 2)).to.match(/: no disk has a good copy any more: put the objects again/)
-    expect(await said(2, 1)).to.match(
-      /: bring nodes back, .*; of 1 no disk has a good copy any more: put their objects/,
-    )
+    expect(await said(2, 2)).to.match(/: no intact replica is left: upload the objects again/)
+    expect(await said(2, 1)).to.match(/: bring nodes back, .*; no intact replica is left of 1: upload their objects/)
   })
 })

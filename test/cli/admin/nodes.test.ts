@@ -50,7 +50,7 @@ describe('node ls', () => {
   it('does not say how full a node is that the leader has not heard of', () => {
     const unheard = disk(5, { heard: false, chunks: 0, freeForNewBytes: 0 })
     const shown = showNodes([{ ...up, health: 'down', disks: [unheard] }])
-    expect(shown.split('\n')[1]).to.match(/ - +not known of 90 GiB$/)
+    expect(shown.split('\n')[1]).to.match(/ - +unknown of 90 GiB$/)
     expect(showNodes([{ ...up, mode: 'draining', disks: [unheard] }])).to.not.include('drained')
   })
 

@@ -30,7 +30,7 @@ describe('repair commands', () => {
       },
       copies: [{ chunk: 65_536, class: 'last-copy', from: 's1', to: 's2', runningMs: 2000 }],
       holds: [{ hold: 'storm', from: 'degraded', endsInMs: 600_000, reason: 'zone a is gone' }],
-      budgetReason: 'no client is at work',
+      budgetReason: 'no client traffic',
       lastCopies: 2,
       lastCopyBytes: 2 ** 23,
       lastCopyBytesExact: true,
@@ -39,8 +39,10 @@ describe('repair commands', () => {
     }
     const { code, out, err } = await run('repair', 'status')
     expect(code, err).to.equal(0)
-    expect(out).to.match(/^repair: 11 chunks to copy, about 44 MiB; 2 of them at one copy, 8.0 MiB; 1m 30s to full/)
-    expect(out).to.include('storm: degraded and less urgent is held: zone a is gone; ends in 10m 00s\n')
+    expect(out).to.match(
+      /^repair: 11 chunks to copy, about 44 MiB; 2 of them with one replica, 8.0 MiB; 1m 30s to full/,
+    )
+    expect(out).to.include('storm: repairs of class degraded and lower are held: zone a is gone; ends in 10m 00s\n')
     expect(out).to.match(/preset +balanced, cap 200 MiB\/s\n[^]*no-target +3\n[^]*last-copy +s1 +s2 +2s/)
     expect(await json('repair', 'status')).to.deep.include({ budget: null, rateMax: 200 * 2 ** 20, short: 11 })
   })
@@ -55,18 +57,18 @@ describe('repair commands', () => {
       shortBytes: 2 ** 31,
       ...size,
     }
-    expect((await run('repair', 'status')).out).to.include('9 of them at one copy, at least 1.0 GiB\n')
+    expect((await run('repair', 'status')).out).to.include('9 of them with one replica, at least 1.0 GiB\n')
     fake.status = { verdict: 'at-risk', chunks: { total: 9, degraded: 9, lastCopy: 9, ...size } }
-    expect((await run('status')).out).to.include('(9 at one copy, at least 1.0 GiB), 0 lost')
+    expect((await run('status')).out).to.include('(9 with one replica, at least 1.0 GiB), 0 lost')
     fake.status = { ...fake.status, chunks: { ...fake.status.chunks, lastCopyBytesExact: true } }
-    expect((await run('status')).out).to.include('(9 at one copy, 1.0 GiB), 0 lost')
+    expect((await run('status')).out).to.include('(9 with one replica, 1.0 GiB), 0 lost')
   })
 
   it('does not pass the most lost chunks that are counted off as all', async () => {
     fake.repair = { preset: 'balanced', repair: {}, lost: 65_536 }
-    expect((await run('repair', 'status')).out).to.include('at least 65536 chunks without a copy now')
+    expect((await run('repair', 'status')).out).to.include('at least 65536 chunks with no available replica')
     fake.status = { verdict: 'data-lost', chunks: { total: 68_000, degraded: 65_536, lost: 65_536 } }
-    expect((await run('status')).out).to.include('65536 lost, and maybe all others')
+    expect((await run('status')).out).to.include('65536 lost, possibly more')
   })
 
   it('says what moves when nothing is short, and how long that takes where it can be told', async () => {
@@ -75,7 +77,7 @@ describe('repair commands', () => {
       repair: { queue: { misplaced: 1491, surplus: 1 }, running: 8, etaSeconds: 80 },
     }
     expect((await run('repair', 'status')).out).to.match(
-      /^repair: 1491 chunks to move; 1 chunk with a copy too many; 1m 20s to go\n/,
+      /^repair: 1491 chunks to move; 1 chunk over-replicated; 1m 20s to go\n/,
     )
     fake.repair = { preset: 'balanced', repair: { queue: { misplaced: 1491 }, running: 8 } }
     expect((await run('repair', 'status')).out).to.match(/^repair: 1491 chunks to move\n/)
@@ -130,7 +132,7 @@ describe('repair commands', () => {
     const waits = [{ node: 's3', chunks: 12, endsInMs: 192_000, untilMs }]
     fake.repair = { preset: 'balanced', repair: { queue: { degraded: 12 }, etaSeconds: 200 }, short: 12, waits }
     expect((await run('repair', 'status')).out).to.match(
-      /^repair: 12 chunks [^\n]* 3m 20s to full redundancy\n {2}waits on purpose for node s3 [^\n]* until 2026-01-31 14:05:00 UTC \(in 3m 12s\): 12 chunks\n/,
+      /^repair: 12 chunks [^\n]* 3m 20s to full redundancy\n {2}delayed while waiting for node s3 [^\n]* until 2026-01-31 14:05:00 UTC \(in 3m 12s\): 12 chunks\n/,
     )
     expect((await json('repair', 'status'))['waits']).to.deep.equal(waits)
   })

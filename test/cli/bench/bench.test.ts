@@ -24,7 +24,7 @@ describe('figures of a bench', () => {
     expect(shown)
       .to.match(/^put .*, write all .* 0\.50$/m)
       .and.to.match(/^get .* 0\.10$/m)
-      .and.to.match(/floor of a put +200 +3\.00/)
+      .and.to.match(/\(put baseline\) +200 +3\.00/)
   })
 
   it('of several sizes are each compared with the floor of their own', () => {
@@ -36,7 +36,7 @@ describe('figures of a bench', () => {
     expect(showFigures(outcomes, bySize))
       .to.match(/^put 4\.0 MiB.* 0\.50$/m)
       .and.to.match(/^put 64 KiB.* 1\.00$/m)
-      .and.to.match(/: 64 KiB, every copy in a file, the floor of a put +100 /)
+      .and.to.match(/: 64 KiB, one file per replica \(put baseline\) +100 /)
   })
 
   it('of metadata compare commits with small synced appends, and reads with nothing', () => {
@@ -72,12 +72,12 @@ describe('bench', () => {
 
   it('measures puts and gets, and leaves nothing behind unless it is told to', async () => {
     const quick = ['--time', '100ms', '--size', '1KiB', '--parallel', '4', '--json']
-    const kept = await bench('put', ...quick, '--keep', '--no-floors')
+    const kept = await bench('put', ...quick, '--keep', '--no-baselines')
     expect(kept.code, kept.err).to.equal(0)
     const [put] = (JSON.parse(kept.out) as { runs: { operations: number }[] }).runs
     // What was under way at the deadline is awaited and not counted.
     expect(cluster.meta.objects.size).to.be.at.least(Math.max(4, put?.operations ?? Number.NaN))
-    const got = await bench('get', ...quick, '--chunks', '--no-floors')
+    const got = await bench('get', ...quick, '--chunks', '--no-baselines')
     expect(got.code, got.err).to.equal(0)
     expect([...cluster.meta.buckets]).to.deep.equal(['photos'])
     expect(cluster.meta.objects.size).to.equal(0)
@@ -85,14 +85,14 @@ describe('bench', () => {
     await putOfOthers('1024/mine')
     cluster.meta.before = (request) =>
       request.createBucket ? new StoreError('ALREADY_EXISTS', 'there is such a bucket') : undefined
-    expect((await bench('put', ...quick, '--no-floors', '--bucket', 'photos')).code).to.equal(0)
+    expect((await bench('put', ...quick, '--no-baselines', '--bucket', 'photos')).code).to.equal(0)
     expect([...cluster.meta.objects.keys()]).to.deep.equal(['photos/1024/mine'])
     expect([...cluster.meta.buckets]).to.deep.equal(['photos'])
   })
 
   it('measures every combination of the values that it is given, and deletes the objects of each size', async () => {
     const lists = ['--size', '1KiB,2KiB', '--parallel', '4', '--write', 'all,quorum']
-    const { code, out, err } = await bench('put', ...lists, '--time', '20ms', '--json', '--no-floors')
+    const { code, out, err } = await bench('put', ...lists, '--time', '20ms', '--json', '--no-baselines')
     expect(code, err).to.equal(0)
     const { runs } = JSON.parse(out) as { runs: { size: number; inFlight: number; write: string }[] }
     expect(runs.map(({ size, inFlight, write }) => `${size} ${inFlight} ${write}`)).to.deep.equal([
@@ -105,18 +105,18 @@ describe('bench', () => {
   })
 
   it('refuses an unknown write concern, also one that gets have no use for', async () => {
-    const { err } = await bench('get', '--write', 'all,qourum', '--size', '1KiB', '--time', '20ms', '--no-floors')
+    const { err } = await bench('get', '--write', 'all,qourum', '--size', '1KiB', '--time', '20ms', '--no-baselines')
     expect(err).to.include('--write "qourum" is unknown')
   })
 
   it('refuses what it would tell wrong figures of', async () => {
-    expect((await bench('get', '--chunks', '--size', '32MiB', '--no-floors')).err).to.include('objects of one chunk')
-    expect((await bench('put', '--time', '2147483647ms', '--no-floors')).err).to.include('24h at most')
+    expect((await bench('get', '--chunks', '--size', '32MiB', '--no-baselines')).err).to.include('single-chunk objects')
+    expect((await bench('put', '--time', '2147483647ms', '--no-baselines')).err).to.include('24h at most')
   })
 
   it('measures metadata in a bucket of its own, and leaves nothing behind', async () => {
     await putOfOthers('mine')
-    const { code, out, err } = await bench('meta', '--time', '100ms', '--parallel', '4', '--json', '--no-floors')
+    const { code, out, err } = await bench('meta', '--time', '100ms', '--parallel', '4', '--json', '--no-baselines')
     expect(code, err).to.equal(0)
     const { runs } = JSON.parse(out) as { runs: { work: string; operations: number }[] }
     expect(runs.map(({ work }) => work)).to.deep.equal(['commit', 'stat'])

@@ -65,7 +65,7 @@ describe('get', () => {
   it('says of links that lead to nothing that can be written where they lead, and leaves them', async () => {
     await run('put', '-', 'photos/cat')
     const cases = [
-      ['round', 'round', 'links that lead to each other'],
+      ['round', 'round', 'too many levels of symbolic links'],
       ['lost', 'gone/file', /a link to ".*gone\/file": there is no such file or directory/],
       ['up', '.', 'it is a directory'],
     ] as const

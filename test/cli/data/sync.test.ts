@@ -152,7 +152,7 @@ describe('sync', () => {
     const { code, out, err } = await sync(`${dir}/from`, 'photos/x', '--delete', '--yes')
     expect([code, out, err.includes('b/c/: read ')]).to.deep.equal([
       1,
-      'copied: 1 (3 B), the same: 2, only at the destination: 1, failed: 1\n',
+      'copied: 1 (3 B), unchanged: 2, only at the destination: 1, failed: 1\n',
       true,
     ])
     expect([...here.meta.objects.keys()]).to.have.members(
@@ -167,7 +167,7 @@ describe('sync', () => {
     const kept = ['device', 'link/1', 'link/deep/2']
     for (const name of [...kept, 'link-1', 'other']) await using(here, (store) => store.put('photos', `x/${name}`, ''))
     const { code, out, err } = await sync(`${dir}/from`, 'photos/x', '--delete', '--yes')
-    expect([code, out]).to.deep.equal([0, 'copied: 2 (12 B), the same: 0, deleted: 2\n'])
+    expect([code, out]).to.deep.equal([0, 'copied: 2 (12 B), unchanged: 0, deleted: 2\n'])
     expect(err.match(/is skipped/g)?.length).to.equal(2)
     const names = ['a', 'elsewhere/1', ...kept].map((name) => `photos/x/${name}`)
     expect([...here.meta.objects.keys()]).to.have.members(names)

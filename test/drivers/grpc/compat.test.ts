@@ -108,7 +108,7 @@ describe('a gRPC port and strangers', () => {
       expect(status['grpc-status']).to.equal('3')
       const error = errorOfDetail(Buffer.from(String(status['holdfast-error-bin']), 'base64'))
       expect([error?.code, error?.outcome]).to.deep.equal(['INVALID_ARGUMENT', outcome])
-      expect(error?.message).to.match(/larger than 4194304.*divide it/)
+      expect(error?.message).to.match(/larger than the limit of 4194304.*split it/)
       expect(decodeURI(String(status['grpc-message']))).to.equal(error?.message)
     })
   }

@@ -211,7 +211,7 @@ describe('grpc drivers', () => {
       const address = await kit.start((server) => server.unary(echo, async (request) => request))
       const error = await failureOf(kit.client.call(address, other, text(''), { timeoutMs: 5000 }))
       expect(error.code).equal('INCOMPATIBLE_VERSION')
-      expect(error.message).includes('is it a node of another kind')
+      expect(error.message).includes('it may be another kind of node')
     })
 
     it('refuse a message above the bound', async () => {

@@ -73,7 +73,7 @@ describe('children of a process with extent files', () => {
     expect(missing.exitCode).to.equal(undefined)
     expect(missing.output).to.include('ENOENT')
     const command = createCommand(`[ -e ${directory}/quick ] || sleep 300`)
-    expect((await command.run(200)).line).to.equal('no end within 200 ms')
+    expect((await command.run(200)).line).to.equal('timed out after 200 ms')
     await writeFile(join(directory, 'quick'), '')
     await until('the command runs again', async () => (await command.run(60_000)).exitCode === 0)
   })

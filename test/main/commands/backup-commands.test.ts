@@ -47,7 +47,7 @@ describe('holdfast backup', () => {
     writeFileSync(file, 'years of work')
     const { code, err } = await run('backup', file)
     expect([code, readFileSync(file, 'utf8')]).to.deep.equal([4, 'years of work'])
-    expect(err).to.match(/thesis.txt.* is there and is no backup: name another file, or give --overwrite/)
+    expect(err).to.match(/thesis.txt.* exists and is not a backup: name another file, or give --overwrite/)
     expect((await run('backup', file, '--overwrite')).code).to.equal(0)
     expect(readFileSync(file)).to.deep.equal(backup)
   })

@@ -26,6 +26,6 @@ describe('bench repair', () => {
     expect(outcome).to.deep.include({ node: 's2', megabytesPerSecond: 100, ofFloor: 0.5 })
     expect(showRepair(outcome, floor))
       .to.match(/^copying 50 chunks, 191 MiB +2\.00 +100 +0\.50$/m)
-      .and.to.match(/^this machine: .* 200$/m)
+      .and.to.match(/^baseline: .* 200$/m)
   })
 })

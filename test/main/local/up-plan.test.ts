@@ -109,7 +109,7 @@ describe('plan of up', () => {
     expect(second.meta[1]).not.to.have.property('external')
     held = createServer().listen(plannedPort(second.meta[1]?.address ?? ''), '127.0.0.1')
     await new Promise((resolve) => held?.once('listening', resolve))
-    expect((await plan()).notes.join()).to.include('it runs')
+    expect((await plan()).notes.join()).to.include('it is already running')
   })
 
   it('refuses when the port of its own meta node is taken', async () => {

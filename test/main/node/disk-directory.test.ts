@@ -71,7 +71,7 @@ describe('directory of a disk', () => {
     const owners = await Promise.all(made.map((name) => lstat(join(directory, name))))
     expect(owners.map(({ uid }) => uid)).to.deep.equal([somebody, somebody, somebody, somebody, 0])
     expect(String(await withOwner(directory, denied))).to.contain(
-      `${directory} belongs to user ${somebody}, and this process runs as user 0: give the disk to it ("chown -R 0 ${directory}")`,
+      `${directory} belongs to user ${somebody}, and this process runs as user 0: change the owner ("chown -R 0 ${directory}")`,
     )
   })
 })

@@ -58,7 +58,7 @@ describe('commands that run nodes', () => {
   it('drill says before it begins what would make it vain', async () => {
     const nowhere = await run('drill', 'power-cut', '--report', join(dir, 'nowhere', 'x.md'))
     expect(nowhere.code).to.equal(2)
-    expect(nowhere.err).to.match(/nowhere is no directory that can be written to/)
+    expect(nowhere.err).to.match(/nowhere is not a writable directory/)
     const weekly = await run('drill', 'power-cut', '--live', '--schedule')
     expect(weekly.code).to.equal(2)
     expect(weekly.err).to.match(/needs --yes/)
@@ -66,7 +66,7 @@ describe('commands that run nodes', () => {
 
   it('drill does not take the local cluster for the one that a profile names', async () => {
     const { code, err } = await run('drill', 'power-cut', '--live', '--profile', 'prod')
-    expect([code, err.includes('--live with a profile: say with --hands')]).to.deep.equal([2, true])
+    expect([code, err.includes('--live with a profile: give --fault-command')]).to.deep.equal([2, true])
   })
 
   it('meta without one runs a node: what it needs is named', async () => {

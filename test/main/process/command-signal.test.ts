@@ -41,7 +41,7 @@ describe('signals during a drill', () => {
   it('ends at once when it is asked for the third time, having said so', () => {
     process.emit('SIGINT')
     process.emit('SIGINT')
-    expect(process.written.join('')).to.match(/once more ends it at once/)
+    expect(process.written.join('')).to.match(/interrupt once more to exit now/)
     process.emit('SIGTERM')
     expect(process.exits).to.deep.equal([1])
   })

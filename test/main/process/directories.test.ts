@@ -26,6 +26,6 @@ describe('make a directory', () => {
   })
 
   it('fails at once where the file system takes no directories', () => {
-    expect(() => makeDirectory('/proc/nope/logs')).to.throw(/"\/proc" takes no new directory/)
+    expect(() => makeDirectory('/proc/nope/logs')).to.throw(/cannot create a directory in "\/proc"/)
   })
 })

@@ -20,7 +20,7 @@ export function checkAcks(
   const inForce = new Map(storage.filter((one) => one.listening).map((one) => [one.disk, one.generation]))
   for (const { id, replicas } of chunks) {
     const counted = replicas.filter(({ disk, generation }) => inForce.get(disk) === generation).length
-    if (counted < needed) throw new StoreError('FENCED', `chunk ${id} has ${counted} acknowledgements in force`)
+    if (counted < needed) throw new StoreError('FENCED', `chunk ${id} has ${counted} valid acknowledgements`)
   }
 }
 

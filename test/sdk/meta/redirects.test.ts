@@ -63,7 +63,7 @@ describe('redirects', () => {
   it('are not needed to get past an address at which there is no meta node any more', async () => {
     const cluster = await createFakeCluster(1)
     cluster.net.listeners.set('storage:7400', (_path, stream) => {
-      stream.break(new StoreError('INCOMPATIBLE_VERSION', 'nothing there serves this call'))
+      stream.break(new StoreError('INCOMPATIBLE_VERSION', 'the node does not implement this call'))
       return { onBytes: () => undefined, onGone: () => undefined }
     })
     const store = createClient(cluster.env, { meta: ['storage:7400', 'meta:7400'], retryMs: 3000 })
@@ -71,7 +71,7 @@ describe('redirects', () => {
     await store.close()
     const lost = createClient(cluster.env, { meta: ['storage:7400'], retryMs: 500 })
     const failure: unknown = await lost.put('photos', 'cat', '').catch((error: unknown) => error)
-    expect(String(failure)).to.include('no meta node answers at storage:7400 (nothing there serves this call)')
+    expect(String(failure)).to.include('no meta node answers at storage:7400 (the node does not implement this call)')
     await lost.close()
   })
 })

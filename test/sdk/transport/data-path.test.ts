@@ -186,7 +186,7 @@ describe('the data path', () => {
     }
     expect(await failure()).to.match(/^DATA_LOST: .*: bring a node that held it back$/)
     cluster.meta.isRuined = true
-    expect(await failure()).to.match(/^DATA_LOST: .*: no disk has a good copy any more: put the objects again/)
+    expect(await failure()).to.match(/^DATA_LOST: .*: no intact replica is left: upload the objects again/)
   })
 
   it('comes back to a meta node that has too much to do when it was told to, not before', async () => {

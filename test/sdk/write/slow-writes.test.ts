@@ -104,14 +104,14 @@ describe('sdk: writes beside slow and broken disks', () => {
     for (const write of ['quorum', 'all'] as const) {
       const { code, outcome, details, message } = await failureOf(put('cat', write))
       expect([code, outcome, details.retryAfterMs], message).to.deep.equal(['OVERLOADED', 'definite', 40])
-      expect(message).to.include('has too much to do').and.not.include('bring nodes back')
+      expect(message).to.include('is overloaded').and.not.include('bring nodes back')
     }
   })
 
   it('do not keep away from a disk that refuses a late copy, whose bytes the caller may have changed since the answer', async () => {
     await put('warm')
     first.delayMs = () => 400
-    first.onPut = () => new StoreError('CORRUPT', 'what came does not match its checksum')
+    first.onPut = () => new StoreError('CORRUPT', 'the received data does not match its checksum')
     await put('cat', 'quorum')
     expect(first.putsOpen.size).to.equal(1)
     while (first.putsOpen.size > 0) await turn()

@@ -1,4 +1,4 @@
-/** A meta node whose clock is wrong: what it commits bears the time of the others. */
+/** A meta node with a wrong clock commits the time of the other members. */
 
 import { expect } from 'chai'
 import { decode } from '../../src/base/schema.ts'
@@ -71,7 +71,7 @@ function clusterOf(ids: readonly string[]): { world: World; hosts: MetaHost[]; f
 }
 
 describe('meta nodes whose clocks differ', () => {
-  it('commit no time from next year, whoever leads', async () => {
+  it('never commit a time from next year, whichever node is the leader', async () => {
     const led = new Set<string>()
     for (const wrong of ['m1', 'm2', 'm3']) {
       const { world, hosts, failed } = clusterOf(['m1', 'm2', 'm3'])

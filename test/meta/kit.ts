@@ -1,6 +1,6 @@
 /**
- * The Meta service alone: the real state machine over a store in memory, a replicator that applies at once, controllers
- * that know every disk as up, and a network that is two function calls but encodes every message.
+ * Test kit for the Meta service: the real state machine over an in-memory store, a replicator that applies at once,
+ * controllers that report every disk as up, and an in-process network that still encodes every message.
  */
 
 import type { Command } from '../../src/core/meta/schema/commands.ts'
@@ -38,7 +38,6 @@ export function memoryStores() {
   return { files: new MemoryFiles(faults), kv: new MemoryKvFactory(faults), faults }
 }
 
-/** A machine that is open. */
 export async function openMachine(stores: MetaStores): Promise<MetaMachine> {
   const machine = createMachine(stores)
   await machine.open()
@@ -82,7 +81,7 @@ class FakeControl {
   held = 0
   leases = 0
 
-  /** Has only the controllers, and the members of them, that the tests' calls use. */
+  /** Fakes only the controllers and members that the tested calls use. */
   get current(): Leadership | undefined {
     if (!this.leading) return undefined
     const awaited = (disk: number) => this.awaitedDisks.find((one) => one.disk === disk)
@@ -171,7 +170,7 @@ class FakeControl {
     return Promise.resolve({ preset: 'balanced' })
   }
 
-  /** Chunks that any pause would keep below their floor. */
+  /** Chunks that any repair pause would keep below their minimum replicas. */
   heldBelowFloor: number[] = []
 
   heldByPause() {
@@ -198,7 +197,7 @@ export class MetaKit implements NetServer {
   readonly peerVersions = { m1: 2, m2: 2, m3: 2 }
   lowSpace = false
   incarnation = 1
-  /** Changes of members that were asked for. */
+  /** Requested membership changes. */
   readonly changes: string[] = []
   leaderAddresses: string[] = ['m1:7400']
   barriers = 0
@@ -254,9 +253,9 @@ export class MetaKit implements NetServer {
     this.control.leading = role === 'leader'
   }
 
-  /** What a barrier brings. */
+  /** Runs during a barrier, to apply missing entries. */
   catchUp: (() => Promise<void>) | undefined
-  /** True: a barrier works although this node does not lead. */
+  /** If true, barriers succeed although this node is not the leader. */
   follows = false
 
   /** A founded cluster with four disks and bucket `photos`. Disks 1 and 2 are in one zone, 3 and 4 in another. */
@@ -355,7 +354,7 @@ export class TestSession {
   readonly replies: holdfast.v1.MetaReply[] = []
   ended = false
   paused = false
-  /** What `send` answers: false is a full send buffer. */
+  /** The result of `send`. False means a full send buffer. */
   room = true
   /** Bytes that wait to be sent. */
   queuedBytes = 0
@@ -380,7 +379,7 @@ export class TestSession {
     this.#onEnd()
   }
 
-  /** The client is gone. */
+  /** Disconnects the client. */
   break(): void {
     this.#onClose()
   }

@@ -28,7 +28,7 @@ export function hexId(number: number): string {
   return number.toString(16).padStart(32, '0')
 }
 
-/** Runs the simulated world's steps, each after all promises of the one before were followed up. */
+/** Runs simulation steps, letting all promise callbacks finish between them. */
 export function turns(step: () => boolean): Promise<void> {
   return new Promise((resolve, reject) => {
     const next = (): void => {
@@ -54,7 +54,7 @@ export class ListMachine implements StateMachine {
   #index = 0
   #durable = 0
   installed = 0
-  /** What is applied is not written any more. */
+  /** If true, applied commands are no longer persisted. */
   lazy = false
   /** Awaited before an image taken from now on is read. */
   reading: Promise<void> = Promise.resolve()
@@ -109,7 +109,7 @@ export class ListMachine implements StateMachine {
   beforeReady: (() => Promise<void>) | undefined
   duringSwap: (() => Promise<void>) | undefined
 
-  /** Added to the digest: a state that is not what it should be. */
+  /** Added to the digest to simulate a diverged state. */
   skew = 0
 
   digest(): number {
@@ -146,17 +146,17 @@ export class ListMachine implements StateMachine {
   }
 }
 
-/** How a host is started, where it differs from the rest. */
+/** Per-host start options. */
 export interface HostOptions {
   readonly peers?: readonly { readonly id: string; readonly address: string }[]
   readonly witness?: boolean
-  /** Highest version its program supports. */
+  /** Highest version that its binary supports. */
   readonly versionMax?: number
-  /** Cluster version that its state knows at the start. */
+  /** Cluster version of its state at startup. */
   readonly version?: number
   readonly advertise?: readonly string[]
   readonly reserveBytes?: number
-  /** Opens the state that it has in place of a list of commands. */
+  /** Opens a state machine to use instead of `ListMachine`. */
   readonly state?: (stores: NodeStores) => Promise<StateMachine>
 }
 
@@ -173,9 +173,9 @@ export class Host {
   fatal: Error | undefined
   leaderships: (number | undefined)[] = []
   losses: LeaderLoss[] = []
-  /** What it is told at its next start. */
+  /** Passed to the host at its next start. */
   diedMs = 0
-  /** What is written to its log. */
+  /** Observes writes to its raft log. */
   readonly log = new LogWatch()
   readonly extents: SimExtentDisk
   readonly #entropy: Entropy
@@ -195,7 +195,7 @@ export class Host {
     return this.replicator
   }
 
-  /** Its files and stores, for a program that is not the node. */
+  /** Its files and stores, for offline tools. */
   stores(): NodeStores {
     return {
       files: this.files.port(this.process),
@@ -254,7 +254,7 @@ export class Cluster {
     return host
   }
 
-  /** One more host, which does not run yet; its peers are those that were there before, and itself. */
+  /** Adds a host without starting it. Its peers are the existing hosts and itself. */
   join(id: string, options: HostOptions = {}): Host {
     const host = new Host(this.world, this.#random, id)
     this.hosts.push(host)
@@ -347,7 +347,7 @@ export class Cluster {
     host.extents.crash()
   }
 
-  /** The process stands still; its peers find its connections open and silent. */
+  /** Pauses the process. Its connections stay open but silent. */
   pause(host: Host): void {
     host.process.paused = true
   }
@@ -356,14 +356,14 @@ export class Cluster {
     this.world.resume(host.process)
   }
 
-  /** A new disk in the place of the old one. */
+  /** Replaces the host's disk with an empty one. */
   wipe(host: Host): void {
     host.kv.wipe()
     host.files.wipe()
     host.extents.wipe()
   }
 
-  /** Cuts or joins everything between `host` and all others. */
+  /** Partitions `host` from all others. */
   isolate(host: Host): void {
     for (const other of this.hosts) {
       this.net.cut(host.process, other.process)
@@ -381,9 +381,9 @@ export class Cluster {
     await this.world.run(this.world.nowMs + ms, () => {})
   }
 
-  /** The host that leads with announced leadership, in the highest term. */
+  /** The announced leader with the highest term. */
   leader(): Host | undefined {
-    // A paused host does not know better.
+    // A paused host may still believe that it is the leader.
     const leading = this.hosts.filter(
       (host) => host.process.alive && !host.process.paused && host.leaderships.at(-1) !== undefined,
     )

@@ -1,11 +1,11 @@
-/** The time of the cluster after a leader whose clock was ahead. */
+/** Cluster time after a leader whose clock was ahead. */
 
 import { expect } from 'chai'
 import { clusterClock } from '../../../src/meta/common/cluster-clock.ts'
 import { ManualClock } from '../../support/fakes/manual-clock.ts'
 
-describe('time of the cluster', () => {
-  it('is the wall clock, or goes on slowly from a committed time that is ahead until that has caught up', () => {
+describe('cluster time', () => {
+  it('follows the wall clock, or advances slowly from a future committed time until the wall clock catches up', () => {
     const clock = new ManualClock()
     const startMs = clock.wallMs()
     let committedMs = 0
@@ -18,7 +18,7 @@ describe('time of the cluster', () => {
     committedMs = startMs + 1000
     expect(sinceStart(0)).to.equal(1000)
     expect(sinceStart(200)).to.equal(1100)
-    // What is stamped with it is committed in turn.
+    // Timestamps from this clock are themselves committed.
     committedMs = startMs + 1100
     expect(sinceStart(200)).to.equal(1200)
     expect(sinceStart(1600)).to.equal(2000)

@@ -1,4 +1,4 @@
-/** Reconciling the disks of one node: each in its turn. */
+/** The disks of one node are reconciled independently. */
 
 import { expect } from 'chai'
 import { StoreError } from '../../../src/model/errors.ts'
@@ -13,7 +13,7 @@ function nothing(): void {
 }
 
 describe('controllers: disks of one node', () => {
-  it('compares the next disk while one cannot be compared', async () => {
+  it('reconciles the next disk while one cannot be reconciled', async () => {
     const clock = new ManualClock()
     const log = { debug: nothing, info: nothing, warn: nothing, error: nothing, with: () => log }
     const reconciled: number[] = []
@@ -30,13 +30,13 @@ describe('controllers: disks of one node', () => {
     const term = new LeaderContext(1, { log, clock } as never, { machine, replicator } as never, {} as never)
     const parts = { topology: { disks: new Map() } }
     const reconcile = new Reconcile(term, parts as never)
-    const give = async ({ digestIds }: { digestIds: { disk: number } }): Promise<object> => {
+    const send = async ({ digestIds }: { digestIds: { disk: number } }): Promise<object> => {
       if (digestIds.disk === 1) throw new StoreError('INTERNAL', 'the index cannot be read')
       reconciled.push(digestIds.disk)
       return { digests: [], digestsUntil: 0 }
     }
     const disks = [1, 2].map((number) => ({ id: `disk ${number}`, number, generation: 1 }))
-    reconcile.attached({ node: 's1', incarnation: '', disks, orders: { give } } as unknown as Session)
+    reconcile.attached({ node: 's1', incarnation: '', disks, orders: { send } } as unknown as Session)
     await turns(20)
     expect(reconciled).to.deep.equal([2])
     term.end()

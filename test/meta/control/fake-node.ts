@@ -1,6 +1,6 @@
 /**
- * A storage node as the controllers see it: it attaches, reports, does what it is ordered, and can lose, spoil and
- * forget chunks. Messages pass through the real codecs.
+ * A fake storage node for the controllers. It attaches, reports and executes commands, and can lose or corrupt chunks.
+ * Messages pass through the real codecs.
  */
 
 import { StoreError } from '../../../src/model/errors.ts'
@@ -71,7 +71,7 @@ class ServerEnd {
     })
   }
 
-  /** What comes while the stream is paused waits, in order. */
+  /** Messages that arrive while the stream is paused are queued in order. */
   #deliver(message: holdfast.v1.NodeMessage): void {
     if (this.#paused) this.#held.push(message)
     else this.deliver(message)
@@ -87,13 +87,13 @@ class ServerEnd {
   }
 }
 
-/** What a node sees of the world it lives in. */
+/** The part of the test world that a node uses. */
 interface Surroundings {
   readonly clock: ManualClock
   readonly nodes: readonly FakeNode[]
-  /** Chunks in the order in which copies of them were made. */
+  /** Chunks in the order in which they were copied. */
   readonly copied: number[]
-  /** The leader takes the stream of a node. */
+  /** Passes a node's stream to the leader. */
   accept(stream: NodeStream): void
 }
 
@@ -102,14 +102,14 @@ export class FakeNode {
   readonly id: string
   readonly zone: string
   diskId: string
-  /** Chunks on its disk: with good bytes, with bad ones, with bad ones that are in quarantine, or other content under the same id. */
+  /** Chunks on its disk: intact, corrupt, quarantined, or with different content under the same id. */
   readonly chunks = new Map<number, 'good' | 'bad' | 'quarantined' | 'other'>()
-  /** Orders it got, oldest first, in a short notation. */
+  /** Received commands, oldest first, in a short notation. */
   readonly orders: string[] = []
   readonly terms: number[] = []
-  /** No chunk id from here on was given out, as the leader said last. */
+  /** The first unallocated chunk id, as last reported by the leader. */
   idsEnd = 0
-  /** What each order to copy left it. */
+  /** The deadline of each copy command. */
   readonly copyDeadlines: number[] = []
   incarnation: string
   clusterId = ''
@@ -118,62 +118,62 @@ export class FakeNode {
   freeForNewBytes = 99 * gib
   capacityBytes = 100 * gib
   usedBytes = gib
-  /** Bytes of chunks among them; 0: an older program, which does not say. */
+  /** Bytes of live chunks. 0 simulates an older version, which does not report them. */
   liveBytes = 0
-  /** What it says of its disk's health. */
+  /** The disk health that it reports. */
   state = 'ok'
   reason = ''
   /** Its index is damaged. */
   restartMends = false
   syncUs = 1000
   faults: { path: string; reason: string }[] = []
-  /** False while directories of it are still being opened. */
+  /** False while some of its directories are still being opened. */
   complete = true
-  /** What its clients met since the last heartbeat; undefined: an older program. */
+  /** Client load since the last heartbeat. Undefined simulates an older version. */
   clients: holdfast.v1.ClientLoad.$Properties | undefined
   /** The next registration names a second disk, made of an empty directory. */
   blankDiskId: string | undefined
-  /** What its health command says; undefined: it has none. */
+  /** The result of its health command, if it has one. */
   check: holdfast.v1.NodeCheck.$Properties | undefined
-  /** Nobody reaches it, though it reaches the leader. */
+  /** The node is unreachable, although it can reach the leader. */
   deaf = false
   /** What it advertises; by default the address at which it listens. */
   addresses: string[] | undefined
   /** Empty, as from an older node, unless a test sets them. */
   machine = ''
   filesystem = ''
-  /** What it answers to orders to copy; empty: it copies. */
+  /** Error code for copy commands. Empty means success. */
   copyCode = ''
   alive = false
-  /** Orders are taken and never answered. */
+  /** Accepts commands and never answers. */
   mute = false
-  /** What it says of its scrub; undefined: an older program, which knows no such order either. */
+  /** Its scrub report. Undefined simulates an older version, which has no scrub command either. */
   scrub: holdfast.v1.ScrubReport.$Properties | undefined
-  /** Times that its disk lost what it cannot name. */
+  /** How often its disk lost chunks that it cannot identify. */
   unnamedLosses = 0
   /** Stays attached and sends no heartbeats. */
   silent = false
-  /** How long its next registrations are under way. */
+  /** How long its next registrations are in flight. */
   registerMs = 0
-  /** Registrations of this start of its process; undefined: an older program, which does not count them. */
+  /** Registrations since the process started. Undefined simulates an older version. */
   registrations: number | undefined = 0
-  /** How long it takes to say what it holds. */
+  /** Delay before it reports its chunks. */
   reportDelayMs = 0
   /** Ids in a page of a report. */
   pageIds = 4096
-  /** False: an older program, which lists everything. */
+  /** False simulates an older version, which lists all ids. */
   digests = true
-  /** What it answers when it is asked what its disk holds; empty: it says. */
+  /** Error code for report commands. Empty means success. */
   indexCode = ''
-  /** False: an older program, which does not say where a copy came from. */
+  /** False simulates an older version, which does not report the source of a copy. */
   tellsSource = true
-  /** True: of bad copies in quarantine, no two of which are bad in the same block, it makes a good one. */
+  /** If true, it salvages a chunk from quarantined replicas that are corrupt in different blocks. */
   mends = false
   /** How long it takes to copy. */
   copyMs = 0
-  /** How long it takes to answer a copy that is done. */
+  /** Delay before it answers a finished copy. */
   copyAnswerMs = 0
-  /** How long it takes to answer what it saw when it looked chunks up or read them. */
+  /** Delay before it answers a check or verify. */
   lookAnswerMs = 0
   /** How long it takes to delete. */
   deleteMs = 0
@@ -238,7 +238,7 @@ export class FakeNode {
     this.#end = end
   }
 
-  /** Another, empty disk is in its place. */
+  /** Replaces its disk with an empty one. */
   swapDisk(): void {
     this.diskId = hex(Number.parseInt(this.diskId, 16) + 0x1_0000)
     this.chunks.clear()
@@ -251,7 +251,7 @@ export class FakeNode {
     this.#end = undefined
   }
 
-  /** Stops in order: says goodbye first. */
+  /** Shuts down gracefully. */
   leave(): void {
     this.#end?.receive({ goodbye: {} })
     queueMicrotask(() => this.kill())
@@ -381,7 +381,7 @@ export class FakeNode {
       return { code: '', ids: check.ids.filter((id, i) => !held.has(id) || isOther(id, check.roots[i])) }
     }
     if (verify) {
-      // Its own sums fit whatever it holds.
+      // The node's own checksums always match its content.
       const bad = (id: number, i: number): boolean => {
         const held = this.chunks.get(id)
         return held === undefined || held === 'bad' || held === 'quarantined' || isOther(id, verify.roots[i])

@@ -1,4 +1,4 @@
-/** Taking and leaving office, placement, health as others see it. */
+/** Becoming leader and stepping down, placement, and reported node health. */
 
 import { expect } from 'chai'
 import { isStoreError } from '../../../src/model/errors.ts'
@@ -31,7 +31,7 @@ describe('controllers: leadership and placement', () => {
     expect(world.nodes.flatMap((node) => node.orders)).to.deep.equal([])
   })
 
-  it('answers nobody before it knows the nodes', async () => {
+  it('answers no request before it has loaded the nodes', async () => {
     world = await ControlWorld.make(['a', 'b', 'a'])
     world.resign()
     await world.settle()
@@ -56,7 +56,7 @@ describe('controllers: leadership and placement', () => {
     expect(world.control.place({ chunks: 1, copies: 3, chunkBytes: 1000 }).disks).to.have.length(3)
   })
 
-  it('serves last copies at once in a new term, others when the nodes had 10 s to attach', async () => {
+  it('repairs last replicas at once in a new term, and others after the nodes had 10 s to attach', async () => {
     world = await ControlWorld.make(['a', 'b', 'a', 'b', 'a', 'b'])
     const lease = await world.lease()
     const last = await world.chunk(lease, 0, 2, [1, 2])
@@ -71,7 +71,7 @@ describe('controllers: leadership and placement', () => {
       node.orders.length = 0
     }
     world.back()
-    // Node 6 stays away.
+    // Node 6 stays down.
     for (const node of world.nodes.slice(1, 5)) node.attach()
     await world.advance(2000)
     expect(world.copied).to.deep.equal([last])
@@ -106,7 +106,7 @@ describe('controllers: leadership and placement', () => {
     for (const node of world.nodes) node.kill()
     await world.advance(5000)
     world.back()
-    // Node 6 stays away.
+    // Node 6 stays down.
     for (const node of world.nodes.slice(0, 5)) {
       await world.advance(3000)
       node.restart()
@@ -125,7 +125,7 @@ describe('controllers: leadership and placement', () => {
     expect(world.copied).to.have.members([chunks[1], chunks[2], chunks[4]])
   })
 
-  it('finds by itself what is to be deleted when leadership starts', async () => {
+  it('finds pending deletions when it becomes leader', async () => {
     world = await ControlWorld.make(['a', 'b', 'a'])
     const lease = await world.lease(5000)
     const chunk = await world.chunk(lease, 0, 3, [1, 2, 3])
@@ -139,7 +139,7 @@ describe('controllers: leadership and placement', () => {
     await world.until('deleted', () => world.nodes.every((node) => !node.chunks.has(chunk)), 10_000)
   })
 
-  it('does not say how full a node is that has not spoken to this leader', async () => {
+  it('reports no usage for a node that has not reported to this leader', async () => {
     world = await ControlWorld.make(['a', 'b'])
     const unheard = async (): Promise<boolean[]> =>
       (await world.control.status()).nodes.flatMap(({ disks }) => (disks ?? []).map((disk) => disk.unheard === true))
@@ -154,7 +154,7 @@ describe('controllers: leadership and placement', () => {
     expect(await unheard()).to.deep.equal([true, false])
   })
 
-  it('keeps no timer after resigning', async () => {
+  it('keeps no timer after stepping down', async () => {
     world = await ControlWorld.make(['a', 'b'])
     for (const node of world.nodes) node.mute = true
     await world.control.reportReplica({ chunk: 70_000, disk: 1, code: 'CORRUPT' })
@@ -168,7 +168,7 @@ describe('controllers: leadership and placement', () => {
     expect(world.log.slice(before)).to.deep.equal([])
   })
 
-  it('places copies on distinct nodes over both zones, and none on a suspected node', async () => {
+  it('places replicas on distinct nodes in both zones, and none on a suspected node', async () => {
     world = await ControlWorld.make(['a', 'b', 'a', 'b'])
     await world.control.ready()
     for (const placement of world.control.place({ chunks: 50, copies: 3, chunkBytes: 1000 }).placements ?? []) {
@@ -186,7 +186,7 @@ describe('controllers: leadership and placement', () => {
     expect(world.control.place({ chunks: 1, copies: 4, chunkBytes: 1000 }).disks).to.have.length(4)
   })
 
-  it('gives nodes and chunks as gauges while it leads, and none when it does not', async () => {
+  it('exports node and chunk gauges only while it is the leader', async () => {
     world = await ControlWorld.make(['a', 'b', 'a'])
     const lease = await world.lease()
     await world.chunk(lease, 0, 3, [1, 2, 3])
@@ -232,7 +232,7 @@ describe('controllers: leadership and placement', () => {
     }
   })
 
-  it('suspects a node that stays attached and says nothing, and fences it at last', async () => {
+  it('suspects a node that stays attached but silent, and eventually fences it', async () => {
     world = await ControlWorld.make(['a', 'b'])
     const silent = world.node(1)
     silent.silent = true

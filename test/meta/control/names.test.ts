@@ -4,11 +4,11 @@ import { expect } from 'chai'
 import { FakeNode, hex } from './fake-node.ts'
 import { ControlWorld } from './world.ts'
 
-describe('controllers: two storage nodes of one name', () => {
+describe('controllers: two storage nodes with the same id', () => {
   let world: ControlWorld
   afterEach(() => world.stop())
 
-  /** Another process as node 1, with a disk of its own or with a copy of that of node 1. */
+  /** A second process as node 1, with its own disk or a copy of the disk of node 1. */
   async function secondOne(copied: boolean): Promise<FakeNode> {
     world = await ControlWorld.make(['a', 'b', 'c'])
     await world.advance(1000)
@@ -19,7 +19,7 @@ describe('controllers: two storage nodes of one name', () => {
   }
 
   for (const copied of [false, true]) {
-    it(`the one that is there stays, and the other is told where it is: ${copied ? 'a copied' : 'an own'} disk`, async () => {
+    it(`the running node stays, and the other is given its address: ${copied ? 'a copied' : 'an own'} disk`, async () => {
       const second = await secondOne(copied)
       const before = await world.machine.queries.disk(world.node(1).disk)
       second.attach()
@@ -31,7 +31,7 @@ describe('controllers: two storage nodes of one name', () => {
     })
   }
 
-  it('of two that come at once one is told to come again, and then where the other one is', async () => {
+  it('of two simultaneous registrations, one is told to retry and is then given the address of the other', async () => {
     const second = await secondOne(true)
     const first = world.node(1)
     first.kill()
@@ -45,7 +45,7 @@ describe('controllers: two storage nodes of one name', () => {
     expect(first.ended?.code).to.equal('LOCKED')
   })
 
-  it('one that says nothing any more gives way before the new one gives up, however patient the cluster is', async () => {
+  it('a silent node is replaced before the new one times out, however long the health timeouts are', async () => {
     const health = { heartbeatMs: 500, suspectMs: 60_000, downMs: 600_000 }
     world = await ControlWorld.make(['a', 'b', 'c'], { health })
     await world.advance(1000)
@@ -58,7 +58,7 @@ describe('controllers: two storage nodes of one name', () => {
     expect(world.node(1).attached).to.equal(false)
   })
 
-  it('one that says nothing any more, though its stream is open, gives way', async () => {
+  it('a silent node is replaced even if its stream is open', async () => {
     const second = await secondOne(true)
     world.node(1).silent = true
     second.attach()

@@ -1,4 +1,4 @@
-/** Controllers after a recovery of the metadata: nothing is deleted, orders carry the incarnation, and disks report anew. */
+/** Controllers after a metadata recovery: deletes are held, commands carry the incarnation, and disks report again. */
 
 import { expect } from 'chai'
 import { userMetadataOf } from '../../../src/core/meta/schema/records.ts'
@@ -7,7 +7,7 @@ import { leaseSpan } from '../../../src/model/ids.ts'
 import { FakeNode, hex } from './fake-node.ts'
 import { ControlWorld } from './world.ts'
 
-describe('the fence of orders', () => {
+describe('the fence of node commands', () => {
   it('puts the incarnation above every term', () => {
     expect(fenceOf(7, 1)).to.equal(7)
     expect(fenceOf(1, 2)).to.be.greaterThan(fenceOf(1_000_000_000, 1))
@@ -52,7 +52,7 @@ describe('controllers: a recovered cluster', () => {
   const orders = (kind: string): string[] =>
     world.nodes.flatMap((node) => node.orders.filter((order) => order.startsWith(kind)))
 
-  it('gives orders under its fence, and refuses a node that has seen a higher one', async () => {
+  it('sends commands with its fence, and refuses a node that has seen a higher one', async () => {
     world = await ControlWorld.make(['a', 'b', 'c'], {}, 2)
     world.resign()
     world.incarnation = 3
@@ -71,7 +71,7 @@ describe('controllers: a recovered cluster', () => {
     first?.attach()
     await world.settle()
     expect([first?.ended?.code, first?.attached]).to.deep.equal(['FENCED', false])
-    // Whoever asks here has to learn that these are the wrong meta nodes, not that a node is silent.
+    // The status must say that these are the wrong meta nodes, not that a storage node is silent.
     await world.advance(15_000)
     const { codes, nodes } = await world.control.status()
     expect(codes[0]).to.include({ code: 'META_OUTDATED', severity: 'critical' })
@@ -81,7 +81,7 @@ describe('controllers: a recovered cluster', () => {
     expect(nodes[0]?.reason).to.equal('follows incarnation 4 of the cluster, not these meta nodes')
   })
 
-  it('keeps nothing of a stranger that names itself with a megabyte, whatever it has seen', async () => {
+  it('keeps nothing of an unknown node with a megabyte-long id, whatever fence it has seen', async () => {
     world = await ControlWorld.make(['a', 'b', 'c'], {}, 2)
     const stranger = new FakeNode(world, 9, 'a')
     Object.assign(stranger, { id: 'x'.repeat(2 ** 20), termSeen: fenceOf(0, 4) })
@@ -99,7 +99,7 @@ describe('controllers: a recovered cluster', () => {
     world.resign()
     world.incarnation = 2
     await world.propose({ kind: 'recovered', incarnation: 2 })
-    // Written in the lost part of the old life: nobody knows it.
+    // Written in the lost part of the previous incarnation, so the metadata does not know it.
     world.node(1).chunks.set(lease + 9, 'good')
     world.back()
     for (const node of world.nodes) node.attach()
@@ -128,7 +128,7 @@ describe('controllers: a recovered cluster', () => {
     expect(world.control.heldBack()).to.deep.equal([])
   })
 
-  it('names the disks that have not said what they hold since deletes are held', async () => {
+  it('names the disks that have not reported since deletes were held', async () => {
     world = await ControlWorld.make(['a', 'b', 'c'], {}, 2)
     world.resign()
     world.incarnation = 2
@@ -149,7 +149,7 @@ describe('controllers: a recovered cluster', () => {
     expect(world.control.awaited()).to.deep.equal([away])
     third?.attach()
     await world.until('all compared', () => world.control.awaited().length === 0, 5000)
-    // What it held was looked at: that it goes again hides nothing.
+    // The disk has already reported, so going down again hides nothing.
     third?.kill()
     await world.advance(5000)
     expect(world.control.awaited()).to.deep.equal([])
@@ -171,7 +171,7 @@ describe('controllers: a recovered cluster', () => {
     await world.until('deleted', () => !node.chunks.has(lease + 9), 10_000)
   })
 
-  it('counts a copy that was too many, and is held back, when all others are gone', async () => {
+  it('uses a surplus replica whose deletion is held when all others are lost', async () => {
     world = await ControlWorld.make(['a', 'b', 'c'], {}, 2)
     const lease = await world.lease(5_000)
     const chunk = await world.chunk(lease, 0, 2, [1, 2])
@@ -192,7 +192,7 @@ describe('controllers: a recovered cluster', () => {
     expect(world.control.heldBack()).to.deep.equal([])
   })
 
-  it('does nothing while the state has not been told, at cluster version 1 too', async () => {
+  it('does nothing before the state has recorded the recovery, also at cluster version 1', async () => {
     world = await ControlWorld.make(['a', 'b'], {}, 1)
     const lease = await world.lease(5_000)
     const chunk = await world.chunk(lease, 0, 2, [1, 2])
@@ -216,14 +216,14 @@ describe('controllers: a recovered cluster', () => {
     await world.until('deleted', () => world.nodes.every((node) => node.chunks.size === 0), 120_000)
   })
 
-  it("takes no other content under a chunk's id for a copy, neither to count nor as proof to delete", async () => {
+  it('treats different content under a chunk id neither as a replica nor as proof that allows a delete', async () => {
     world = await ControlWorld.make(['a', 'b', 'a', 'b'], {}, 2)
     const lease = await world.lease()
     const chunk = await world.chunk(lease, 1, 3, [2, 3, 4])
     world.node(4).kill()
     world.node(1).kill()
     await world.until('down', async () => (await world.copiesOf(chunk)).length === 2)
-    // Written under the same id in a life of the cluster that was lost.
+    // Written under the same id in a lost incarnation of the cluster.
     world.node(1).chunks.set(chunk, 'other')
     const right = new Set(['s2', 's3', 's4'])
     let counted = 0
@@ -244,7 +244,7 @@ describe('controllers: a recovered cluster', () => {
     )
     expect(world.node(1).chunks.get(chunk)).to.equal('good')
     expect(world.node(1).orders).to.include(`copy ${chunk} replace`)
-    // A surplus is given up only for copies with the right content.
+    // A surplus replica is deleted only if the remaining ones have the right content.
     world.node(2).chunks.set(chunk, 'other')
     world.node(4).restart()
     await world.until(
@@ -276,7 +276,7 @@ describe('controllers: a recovered cluster', () => {
     expect((await world.machine.queries.chunk(chunk))?.references).to.equal(0)
   })
 
-  it('never hands out an id that a disk reports, and holds deletes when it sees one from the future', async () => {
+  it('never allocates an id that a disk reports, and holds deletes when it sees an unallocated one', async () => {
     world = await ControlWorld.make(['a', 'b'], {}, 2)
     const high = 65_536 * 40 + 3
     world.node(2).chunks.set(high, 'good')
@@ -289,7 +289,7 @@ describe('controllers: a recovered cluster', () => {
     expect(world.events('a disk holds chunks newer than the metadata').length).to.equal(1)
   })
 
-  it('refuses a disk whose ids would use up all there are', async () => {
+  it('refuses a disk whose ids would exhaust the id space', async () => {
     world = await ControlWorld.make(['a', 'b'], {}, 2)
     world.node(2).chunks.set(2 ** 52, 'good')
     world.node(2).kill()
@@ -327,7 +327,7 @@ describe('controllers: client sessions', () => {
     world.propose({ kind: 'openSession', session: session.toString(16).padStart(32, '0'), ttlMs })
   const left = async (): Promise<number> => world.machine.applied().sessions
 
-  it('are forgotten when their time is over, and not before, however many there are', async () => {
+  it('expire on time and not before, however many there are', async () => {
     world = await ControlWorld.make(['a'], {}, 2)
     for (let session = 1; session <= 40; session++) await open(session, 60_000)
     await open(100, 120_000)
@@ -353,7 +353,7 @@ describe('controllers: client sessions', () => {
     await world.advance(4_000)
     expect(await left()).to.equal(3)
     await world.advance(3_000)
-    // The id of the one that was closed is kept for as long as it could have lived.
+    // The id of a closed session is kept for as long as the session could have lived.
     expect(await left()).to.equal(1)
     await world.advance(5_000)
     expect(await left()).to.equal(0)

@@ -37,9 +37,9 @@ export interface LogEvent {
 export class ControlWorld {
   readonly clock = new ManualClock()
   readonly log: LogEvent[] = []
-  /** Timers of the controllers that are set now. */
+  /** Number of active controller timers. */
   timers = 0
-  /** Chunks in the order in which copies of them were made. */
+  /** Chunks in the order in which they were copied. */
   readonly copied: number[] = []
   nodes: FakeNode[] = []
   readonly machine: MetaMachine
@@ -71,7 +71,7 @@ export class ControlWorld {
     } satisfies NetServer)
   }
 
-  /** A cluster that leads in term 1, with storage nodes s1, s2, ... in the given zones, all attached. */
+  /** A cluster with a leader in term 1, and attached storage nodes s1, s2, ... in the given zones. */
   static async make(zones: readonly string[], config: Partial<MetaConfig> = {}, version = 1): Promise<ControlWorld> {
     const files = new Map<string, Uint8Array>()
     const memoryFiles: Files = {
@@ -99,7 +99,7 @@ export class ControlWorld {
     return node
   }
 
-  /** Of the last entry. */
+  /** Index of the last entry. */
   get index(): number {
     return this.#index
   }
@@ -108,13 +108,13 @@ export class ControlWorld {
     this.#acceptStream(stream)
   }
 
-  /** Of the cluster, as the replicator knows it. */
+  /** The cluster incarnation that the replicator reports. */
   incarnation = 1
 
-  /** Length of the chunks that are made. */
+  /** Length of new chunks. */
   chunkBytes = 1000
 
-  /** Another node leads from here on; `back` makes this one the leader again, in a later term, after the `loss` of that one. */
+  /** Steps down. `back` makes this node the leader again in a later term, after the `loss` of the other leader. */
   resign(): void {
     this.leads = false
     this.control.stepDown()
@@ -131,14 +131,14 @@ export class ControlWorld {
     await this.machine.close()
   }
 
-  /** The same after a test in which the controllers had no reason to log an error. */
+  /** Stops, and asserts that the controllers logged no error. */
   async stopWithoutErrors(): Promise<void> {
     const errors = this.log.filter(({ level }) => level === 'error')
     await this.stop()
     expect(errors).to.deep.equal([])
   }
 
-  /** Lets everything happen that happens without time passing. */
+  /** Runs all pending work without advancing time. */
   async settle(): Promise<void> {
     await turns(60)
   }
@@ -151,7 +151,7 @@ export class ControlWorld {
     await this.settle()
   }
 
-  /** Moves time on until `holds`, at most `limitMs`. */
+  /** Advances time until `holds`, by at most `limitMs`. */
   async until(what: string, holds: () => boolean | Promise<boolean>, limitMs = 60_000): Promise<void> {
     for (let passed = 0; passed <= limitMs; passed += 100) {
       if (await holds()) return
@@ -170,7 +170,7 @@ export class ControlWorld {
     return reply.id
   }
 
-  /** Commits a pinned chunk with copies on these nodes, which hold it; `copying`: nodes that were asked and may not. */
+  /** Commits a pinned chunk with replicas on these nodes. `copying`: nodes whose write was not acknowledged. */
   async chunk(
     lease: number,
     offset: number,
@@ -201,7 +201,10 @@ export class ControlWorld {
     return id
   }
 
-  /** Puts objects in the bucket "pets" with one commit: by key, the nodes of each chunk. Gives the chunks, in their order. `lease`: of the ids. */
+  /**
+   * Puts objects into bucket "pets" in one commit, given the nodes of each chunk by key. Returns the chunks in order.
+   * `lease` is the lease of their ids.
+   */
   async put(
     objects: Readonly<Record<string, readonly (readonly number[])[]>>,
     lease?: number,
@@ -230,7 +233,7 @@ export class ControlWorld {
     if (!reply.ok) throw new Error(`${reply.code}: ${reply.message}`)
   }
 
-  /** Copies of the chunk that count now, as node ids. */
+  /** The nodes with a valid replica of the chunk. */
   async copiesOf(chunk: number): Promise<string[]> {
     const record = await this.machine.queries.chunk(chunk)
     const counted = (record?.replicas ?? []).filter(

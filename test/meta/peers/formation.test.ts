@@ -1,4 +1,4 @@
-/** A member's directory was copied and is started elsewhere: it must not take the place of the one that runs. */
+/** A copy of a member's directory, started elsewhere, must not replace the running member. */
 
 import { expect } from 'chai'
 import type { MetaConfig } from '../../../src/config/types.ts'
@@ -13,7 +13,7 @@ import { codeOf } from '../../support/outcomes.ts'
 describe('a meta node at another address than its cluster knows', () => {
   const incarnation = hexId(7)
   const asked: string[] = []
-  /** How often m1 says that it hears the member. */
+  /** How many times m1 reports that it is in contact with the member. */
   let heard = 0
 
   /** `there` answers at the old address. */
@@ -50,7 +50,7 @@ describe('a meta node at another address than its cluster knows', () => {
   it('does not start while a process with the same directory runs there', async () => {
     const formation = await started(() => incarnation)
     expect(await codeOf(formation.checkAlone(['new:1', 'old:1']))).to.equal('LOCKED')
-    // It does not say where it is: it would be followed.
+    // The copy does not announce its address, because the cluster would switch to it.
     expect(asked).to.deep.equal(['old:1 '])
   })
 
@@ -64,13 +64,13 @@ describe('a meta node at another address than its cluster knows', () => {
     expect(asked).to.have.length(1)
   })
 
-  it('does not start at the same address either while the other members hear it', async () => {
+  it('does not start at the same address either while other members are in contact with it', async () => {
     const others = [
       { id: 'm1', address: 'm1:1' },
       { id: 'm2', address: 'm2:1' },
     ]
     const formation = await started(() => hexId(8))
-    // The process before this one died without a word.
+    // The previous process crashed.
     heard = 3
     await formation.checkAlone(['new:1'], others)
     expect(asked).to.have.length(8)
@@ -80,7 +80,7 @@ describe('a meta node at another address than its cluster knows', () => {
 })
 
 describe('a meta node that is asked by another member', () => {
-  it('says whether it hears that one now', async () => {
+  it('reports whether it is in contact with that member', async () => {
     const cluster = new Cluster(['m1', 'm2', 'm3'])
     await cluster.startAll()
     const leader = await cluster.untilLeader()

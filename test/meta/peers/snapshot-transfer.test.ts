@@ -1,4 +1,4 @@
-/** One snapshot on its way: what a receiver takes, and what it refuses, over the simulated network. */
+/** What the receiver of a snapshot accepts and refuses, over the simulated network. */
 
 import { expect } from 'chai'
 import { concatBytes } from '../../../src/base/bytes.ts'
@@ -55,7 +55,7 @@ function goodPieces(contents: readonly Uint8Array[]): Piece[] {
   return [...pieces, { ...head, piece: contents.length, data: total, sum: sum(total), last: true, message }]
 }
 
-/** A receiver that keeps what it installs, and somebody who sends it what the test says. */
+/** A receiver that records what it installs, and a scripted sender. */
 class Transfer {
   readonly world = new World({ turns })
   readonly net = new SimNet(this.world, new Seeded(7), {
@@ -134,7 +134,7 @@ class Transfer {
 const contents = [1, 2, 3, 4].map((fill) => new Uint8Array(100 + fill).fill(fill))
 
 describe('raft snapshot transfer', () => {
-  it('takes every piece in order and answers when it is installed', async () => {
+  it('receives all pieces in order and replies after the install', async () => {
     const transfer = new Transfer()
     await transfer.give(goodPieces(contents))
     expect(transfer.installed).to.deep.equal(concatBytes(contents))
@@ -142,14 +142,14 @@ describe('raft snapshot transfer', () => {
     expect(transfer.answers).to.deep.include({ installed: true, reason: '' })
   })
 
-  it('takes a mark without pieces, as a witness is sent', async () => {
+  it('accepts a marker without pieces, as sent to a witness', async () => {
     const transfer = new Transfer()
     await transfer.give(goodPieces([]))
     expect(transfer.installed).to.deep.equal(new Uint8Array(0))
     expect(transfer.answers[0]?.installed).to.equal(true)
   })
 
-  it('scenario 62: a piece that is lost, doubled, out of order or damaged ends the transfer, nothing is installed', async () => {
+  it('scenario 62: a lost, duplicated, reordered or damaged piece aborts the transfer, and nothing is installed', async () => {
     const good = goodPieces(contents)
     const at = (i: number): Piece => good[i] as Piece
     const flipped = { ...at(2), data: Uint8Array.from(at(2).data ?? [], (byte, i) => (i === 5 ? byte ^ 1 : byte)) }
@@ -174,7 +174,7 @@ describe('raft snapshot transfer', () => {
     }
   })
 
-  it('scenario 62: the head must be that of a member of this cluster, and fit its announcement', async () => {
+  it('scenario 62: the header must come from a member of this cluster and match the offer', async () => {
     const [first] = goodPieces(contents)
     const wrong: Record<string, Piece> = {
       'another cluster': { ...first, clusterId: 'd'.repeat(32) },
@@ -194,7 +194,7 @@ describe('raft snapshot transfer', () => {
     }
   })
 
-  it('keeps nothing of a piece that was taken in: its memory is used again', async () => {
+  it('keeps no reference to a received piece, because its buffer is reused', async () => {
     const transfer = new Transfer()
     let deliver: (piece: holdfast.v1.SnapshotPiece) => void = () => undefined
     const answers: holdfast.v1.SnapshotDone.$Properties[] = []
@@ -218,7 +218,7 @@ describe('raft snapshot transfer', () => {
       incarnationOf: () => leader.incarnation,
       configIndex: () => 1,
       install: async (_offer: SnapshotOffer, pieces: AsyncIterable<Uint8Array>): Promise<void> => {
-        // As over a real network, a piece and its sum are slices of one Buffer.
+        // As on a real network, a piece and its checksum are slices of one Buffer.
         for await (const piece of pieces) new Uint8Array(piece.buffer).fill(0)
       },
     }
@@ -236,7 +236,7 @@ describe('raft snapshot transfer', () => {
     expect(answers).to.deep.equal([{ installed: true, reason: '' }])
   })
 
-  it('goes on as long as pieces come, however slowly they are read', async () => {
+  it('continues as long as pieces arrive, however slowly they are read', async () => {
     const transfer = new Transfer()
     async function* slow(): AsyncGenerator<Uint8Array> {
       for (const piece of contents) {
@@ -260,7 +260,7 @@ describe('raft snapshot transfer', () => {
     expect(transfer.installed).to.deep.equal(concatBytes(contents))
   })
 
-  it('scenario 63: a sender that ends early, or breaks off, is never taken for complete', async () => {
+  it('scenario 63: a transfer that ends early or is aborted never counts as complete', async () => {
     for (let count = 1; count <= contents.length; count++) {
       const ended = new Transfer()
       await ended.give(goodPieces(contents).slice(0, count))
@@ -275,7 +275,7 @@ describe('raft snapshot transfer', () => {
     }
   })
 
-  it('a sender that goes silent is given up', async () => {
+  it('times out a silent sender', async () => {
     const transfer = new Transfer()
     await transfer.give(goodPieces(contents).slice(0, 2), false)
     expect(transfer.failure).to.equal(undefined)
@@ -283,7 +283,7 @@ describe('raft snapshot transfer', () => {
     expect(isStoreError(transfer.failure) && transfer.failure.code).to.equal('TIMEOUT')
   })
 
-  it('the sender cuts large pieces, and hears why it was refused', async () => {
+  it('the sender splits large pieces, and receives the reason for a refusal', async () => {
     const large = new Uint8Array(2_500_000).map((_, i) => i % 251)
     async function* one(): AsyncGenerator<Uint8Array> {
       yield large

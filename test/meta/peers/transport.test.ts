@@ -1,4 +1,4 @@
-/** Frames between meta nodes: who is heard, what a broken stream means, what peers tell each other on the way. */
+/** Frames between meta nodes: accepted senders, broken streams, and the status that peers piggyback. */
 
 import { expect } from 'chai'
 import { encodeMessage, type Message } from '../../../src/core/raft/messages.ts'
@@ -88,7 +88,7 @@ const grant: Message = { ...to, kind: 'voteReply', pre: false, granted: true }
 const vote: Message = { ...to, kind: 'vote', pre: false, forced: false, lastIndex: 1, lastTerm: 1 }
 
 describe('raft transport', () => {
-  it('carries messages in order, and what nodes tell each other beside them', async () => {
+  it('delivers messages in order, with piggybacked peer status', async () => {
     const pair = new Pair()
     pair.a.news = { versionMax: 2, lowSpace: true, diedMs: 99, checkpoint: { index: 512, digest: 77 } }
     await pair.send(heartbeat, vote, answer)
@@ -97,7 +97,7 @@ describe('raft transport', () => {
     expect(pair.a.transport.infoOf('b')?.versionMax).to.equal(2)
     expect(pair.a.transport.reachable('b')).to.equal(true)
     await pair.send(heartbeat)
-    // A checkpoint is told once.
+    // A checkpoint is sent once.
     expect(pair.b.checkpoints).to.deep.equal([['a', { index: 512, digest: 77 }]])
   })
 
@@ -115,7 +115,7 @@ describe('raft transport', () => {
     expect(stray.b.messages).to.deep.equal([])
   })
 
-  it('a program of version 1 is heard until the cluster version was raised, then refused and not called reachable', async () => {
+  it('accepts a version 1 peer until the cluster version is raised, then refuses it and reports it unreachable', async () => {
     const pair = new Pair()
     pair.a.news = { ...pair.a.news, versionMax: 0 }
     pair.b.version = 1
@@ -136,7 +136,7 @@ describe('raft transport', () => {
     expect(pair.b.transport.reachable('a')).to.equal(true)
   })
 
-  it('a sender that this node does not know is heard, and found under the address it names', async () => {
+  it('accepts an unknown sender, and reaches it at the address it names', async () => {
     const pair = new Pair()
     delete pair.b.members['a']
     delete pair.b.addresses['a']
@@ -148,14 +148,14 @@ describe('raft transport', () => {
     expect(pair.a.messages.map((message) => message.kind)).to.deep.equal(['heartbeatReply'])
   })
 
-  it('a member that came back with an empty directory may lead before this node knows, but its answers do not count', async () => {
+  it('a member that returned with an empty directory may be leader before this node knows, but its replies are ignored', async () => {
     const pair = new Pair(8)
     pair.a.configIndex = 11
     await pair.send(heartbeat, grant, answer, vote)
     expect(pair.b.messages.map((message) => message.kind)).to.deep.equal(['heartbeat', 'vote'])
   })
 
-  it('a connection that breaks is reported on both sides at once; an orderly end is not', async () => {
+  it('reports a broken connection on both sides at once, but not a graceful close', async () => {
     const pair = new Pair()
     await pair.send(heartbeat)
     pair.net.reset(pair.a.process, pair.b.process)
@@ -164,13 +164,13 @@ describe('raft transport', () => {
     expect(pair.b.lost).to.deep.equal(['a'])
     await pair.send(heartbeat)
     expect(pair.b.messages).to.have.length(2)
-    // a keeps no stream to who is no peer any more.
+    // Node a keeps no stream to a former peer.
     pair.a.transport.keep([])
     await pair.run()
     expect(pair.b.lost).to.deep.equal(['a'])
   })
 
-  it('a refused connection is no death while the peer is still heard', async () => {
+  it('a refused connection does not mark a peer dead while its messages still arrive', async () => {
     const pair = new Pair()
     pair.b.transport.keep(['a'])
     await pair.run()
@@ -180,7 +180,7 @@ describe('raft transport', () => {
     expect(pair.a.lost).to.deep.equal([])
   })
 
-  it('tries again quickly, then more slowly', async () => {
+  it('reconnects quickly at first, then backs off', async () => {
     const pair = new Pair()
     pair.net.crash(pair.b.process)
     await pair.send(heartbeat)
@@ -194,7 +194,7 @@ describe('raft transport', () => {
     expect(pair.a.unreachable.length).to.be.within(quick + 5, 20)
   })
 
-  it('a peer that falls silent without a broken connection is not called reachable', async () => {
+  it('reports a silent peer as unreachable, even if its connection is open', async () => {
     const pair = new Pair()
     pair.a.transport.keep(['b'])
     pair.b.transport.keep(['a'])
@@ -226,7 +226,7 @@ describe('raft transport', () => {
     )
   })
 
-  it('damaged messages end their stream; an announced snapshot does not come this way', async () => {
+  it('damaged messages end their stream, and snapshot offers are not accepted on it', async () => {
     const pair = new Pair()
     const client = pair.net.client(pair.a.process)
     const head = { clusterId: id(99), from: 'a', incarnation: id(1), to: 'b', versionMax: 2 }
@@ -263,7 +263,7 @@ describe('raft transport', () => {
     expect(pair.b.messages).to.deep.equal([])
   })
 
-  it('addresses in frames that are none are not used, and those that strangers tell of themselves bring nobody down', async () => {
+  it('ignores invalid addresses in frames, and survives the addresses that non-members announce', async () => {
     const pair = new Pair()
     const { a, b } = pair
     const client = pair.net.client(a.process)
@@ -274,7 +274,7 @@ describe('raft transport', () => {
     stream.send({ ...head, ...checkpoint, messages: [], addresses: ['not an address', 'h:99999', '', 'a:1'] })
     await pair.run()
     expect(b.transport.addressOf('zz')).to.equal('a:1')
-    // What it says of its state and its program is no member's word.
+    // A non-member's reports of its state and version are ignored.
     expect(b.checkpoints).to.deep.equal([])
     expect(b.transport.infoOf('zz')?.versionMax).to.equal(0)
     for (let i = 0; i < 100; i++) {

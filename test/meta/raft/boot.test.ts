@@ -1,4 +1,4 @@
-/** What log, hard state, identity and state must agree on before a node may start. */
+/** Consistency checks between log, hard state, identity and state at startup. */
 
 import { expect } from 'chai'
 import { isStoreError } from '../../../src/model/errors.ts'
@@ -76,9 +76,9 @@ async function refusal(promise: Promise<unknown>): Promise<string> {
 
 for (const [name, log] of Object.entries(logFormats))
   describe(`raft boot, log in ${name}`, () => {
-    it('the second copy of a vote is written before anything is said: one lost slot then gives no second vote', async () => {
+    it('writes the second copy of a vote before sending anything, so that one lost slot cannot cause a second vote', async () => {
       const node = await formed(log, 3, 3)
-      // The power went between the slot and the log.
+      // Power failed between the slot write and the log write.
       await node.slots.save({ term: 4, vote: 'b' })
       await node.close()
       const { store, start } = await node.boot(3)
@@ -94,10 +94,10 @@ for (const [name, log] of Object.entries(logFormats))
         const left = (await HardStateSlots.open(node.stores.files, node.formation.identity)).value
         if (left?.term === 4) slot.set(kept)
       }
-      expect(await refusal(node.boot(3))).to.match(/the log has term 4, but the hard state only of term 3/)
+      expect(await refusal(node.boot(3))).to.match(/the log has term 4, but the hard state only term 3/)
     })
 
-    it('a state that is behind the log is brought forward: replay begins after what it has on disk', async () => {
+    it('replays the log from the last durable entry of a state that is behind', async () => {
       const { boot, close } = await formed(log, 20, 15)
       await close()
       const booted = await boot(10)
@@ -105,7 +105,7 @@ for (const [name, log] of Object.entries(logFormats))
       expect(booted.start.tail.map((entry) => entry.index)).to.include(11)
     })
 
-    it('a state that is ahead of the commit hint says what was committed', async () => {
+    it('takes the commit index from a state that is ahead of the commit hint', async () => {
       const { boot, close } = await formed(log, 20, 12)
       await close()
       expect((await boot(17)).start).to.include({ applied: 17, commit: 17 })
@@ -122,7 +122,7 @@ for (const [name, log] of Object.entries(logFormats))
       expect((await behind.boot(12)).start.base.index).to.equal(12)
     })
 
-    it('scenario 82: a commit hint beyond the end of the log is refused in words', async () => {
+    it('scenario 82: a commit hint beyond the end of the log is refused with an explanation', async () => {
       const { boot, close, store } = await formed(log, 20, 20)
       await store.closeWatermark(25)
       await close()
@@ -140,7 +140,7 @@ for (const [name, log] of Object.entries(logFormats))
       expect(await refusal(other.boot(5))).to.match(/^DATA_LOST/)
     })
 
-    it('a witness has no state: what its log knows to be committed counts as applied', async () => {
+    it('a witness has no state, so its committed entries count as applied', async () => {
       const { boot, close } = await formed(log, 20, 15)
       await close()
       expect((await boot(undefined)).start).to.include({ applied: 15, commit: 15 })
@@ -162,7 +162,7 @@ for (const [name, log] of Object.entries(logFormats))
       }
     })
 
-    it('a node that was ready and finds no log has lost it', async () => {
+    it('an initialized node without a log reports data loss', async () => {
       const { stores, close, boot } = await formed(log, 3, 3)
       await close()
       await stores.kv.destroy(logName)
@@ -182,7 +182,7 @@ describe('raft identity', () => {
   /** The record of version 1. */
   const first = struct({ node: text, incarnation: text, clusterId: text, config: clusterConfig, ready: bool })
 
-  it('of a member that uses nothing new has the bytes that version 1 reads, and reads those', async () => {
+  it('stays compatible with version 1 in both directions for a member that uses no new features', async () => {
     for (const members of [[], config.members]) {
       const files = new MemoryFiles()
       const identity = { ...newIdentity('a', id(7), false), clusterId: id(1), config: { members, outgoing: [] } }
@@ -194,7 +194,7 @@ describe('raft identity', () => {
     }
   })
 
-  it('keeps what is new, and refuses damage', async () => {
+  it('keeps new fields, and refuses damage', async () => {
     const files = new MemoryFiles()
     const later = {
       clusterIncarnation: 3,
@@ -217,7 +217,7 @@ describe('raft identity', () => {
     expect(await refusal(readIdentity(files, 'start'))).to.match(/^INCOMPATIBLE_VERSION start: .*run a newer version/)
   })
 
-  it('is not made on a disk of a storage node', async () => {
+  it('is not created on a disk of a storage node', async () => {
     const files = new MemoryFiles()
     files.contents.set('identity', new Uint8Array(1))
     expect(await refusal(readIdentity(files, 'start'))).to.match(/^WRONG_CLUSTER start: .* a disk of a storage node/)

@@ -1,4 +1,4 @@
-/** States that differ are found and told of; the odd one stops itself. */
+/** Diverged states are detected and reported, and the diverged node stops itself. */
 
 import { expect } from 'chai'
 import { checkpointEnd, checkpointEntries, Digests } from '../../../src/meta/raft/digests.ts'
@@ -44,7 +44,7 @@ describe('raft digests', () => {
     await cluster.propose(leader, 'the others go on')
   })
 
-  it('a leader whose state differs from that of the majority is the odd one: it stops, another leads', async () => {
+  it('a leader whose state differs from the majority stops, and another node takes over', async () => {
     const { cluster, leader, others } = await run()
     if (leader.machine !== undefined) leader.machine.skew = 7
     await fill(cluster, leader, 300).catch(() => undefined)
@@ -57,7 +57,7 @@ describe('raft digests', () => {
     expect(next).to.equal(undefined)
   })
 
-  it('of two that differ nobody can say which is right: both go on and say so', async () => {
+  it('when only two nodes differ, both keep running and report it', async () => {
     const cluster = new Cluster(['m1', 'm2'])
     await cluster.startAll()
     const leader = await cluster.untilLeader()
@@ -93,7 +93,7 @@ describe('raft digests', () => {
     expect(digests.newest).to.equal(undefined)
   })
 
-  it('a peer that is right again after a snapshot is not reported any more', () => {
+  it('a peer that a snapshot has corrected is no longer reported', () => {
     const digests = new Digests()
     digests.reached(256, 1)
     digests.reached(512, 2)

@@ -1,11 +1,13 @@
-/** How fast a dead, reset or standing leader is replaced, and what must not replace one: real host, virtual time. */
+/**
+ * How fast a dead, reset or paused leader is replaced, and what must not cause an election. Real host, virtual time.
+ */
 
 import { expect } from 'chai'
 import { utf8 } from '../../../src/base/bytes.ts'
 import { simClock } from '../../../src/sim/world/clock.ts'
 import { Cluster, type Host } from '../raft-cluster.ts'
 
-/** The times of the product. */
+/** The production timeouts. */
 const times = { tickMs: 25, heartbeatTicks: 2, electionTicks: 10, electionSpreadTicks: 6, leaseReads: false }
 
 async function formed(
@@ -34,7 +36,7 @@ async function gap(cluster: Cluster, old: Host): Promise<number> {
 }
 
 describe('raft failover', () => {
-  it('after the death of the leader writes go on at once: its connections break', async () => {
+  it('writes resume at once after the leader dies, because its connections break', async () => {
     for (let seed = 1; seed <= 10; seed++) {
       const { cluster, leader } = await formed(seed)
       cluster.crash(leader)
@@ -42,7 +44,7 @@ describe('raft failover', () => {
     }
   })
 
-  it('after the leader stands still writes go on within an election timeout and a little', async () => {
+  it('writes resume in little more than an election timeout after the leader is paused', async () => {
     for (let seed = 1; seed <= 10; seed++) {
       const { cluster, leader } = await formed(seed)
       cluster.pause(leader)
@@ -52,7 +54,7 @@ describe('raft failover', () => {
     }
   })
 
-  it('after the disk of the leader stops answering writes go on in seconds', async () => {
+  it('writes resume within seconds after the disk of the leader hangs', async () => {
     const { cluster, leader } = await formed(4)
     leader.device.stall(600_000)
     const write = cluster.outcome(leader.running.propose(utf8('y')))
@@ -68,7 +70,7 @@ describe('raft failover', () => {
     }
   })
 
-  it('a reset connection between the leader and one member replaces nobody', async () => {
+  it('a connection reset between the leader and one member causes no election', async () => {
     const { cluster, leader } = await formed(3)
     const { term } = leader.running.status()
     for (let i = 0; i < 20; i++) {
@@ -81,7 +83,7 @@ describe('raft failover', () => {
     expect(leader.leaderships).to.deep.equal([term])
   })
 
-  it('scenario 14: a follower that stood still longer than the election timeout raises no term when it goes on', async () => {
+  it('scenario 14: a follower paused for longer than the election timeout does not raise the term when it resumes', async () => {
     for (let seed = 1; seed <= 5; seed++) {
       const { cluster, leader } = await formed(seed)
       const { term } = leader.running.status()
@@ -95,7 +97,7 @@ describe('raft failover', () => {
     }
   })
 
-  it('a leader that lost its majority for a while says since when, and one that was called to lead says nothing', async () => {
+  it('a leader reports when it lost its majority, and a leadership transfer reports no loss', async () => {
     const { cluster, leader } = await formed(2)
     const others = cluster.hosts.filter((host) => host !== leader)
     for (const host of others) cluster.crash(host)
@@ -115,7 +117,7 @@ describe('raft failover', () => {
     expect(to.losses).to.deep.equal([])
   })
 
-  it('after a power cut the new leader says since when most were gone; after an orderly stop there is nothing to say', async () => {
+  it('the new leader reports when the majority was lost in a power cut, and nothing after a graceful shutdown', async () => {
     for (const [died, known] of [
       [[9000, 4000, 8000], true],
       [[0, 4000, 0], false],
@@ -134,13 +136,14 @@ describe('raft failover', () => {
       else {
         expect(losses).to.have.length(1)
         expect(losses[0]?.leader).to.equal(undefined)
-        // Until the second of three was gone there was a majority; who was not heard yet may be the one that went first.
+        // A majority existed until the second of three nodes stopped. The node not yet heard from may have stopped
+        // first.
         expect(Math.round(losses[0]?.lastHeardMs ?? 0)).to.be.oneOf([4000, 8000])
       }
     }
   })
 
-  it('leaders that come and go after a power cut leave it to the next one to say so, and one that stayed has said it', async () => {
+  it('short-lived leaders leave the report of a power cut to the next one, until a leader stays', async () => {
     const { cluster } = await formed(4)
     await cluster.run(10_000)
     const cutMs = cluster.world.nowMs
@@ -165,7 +168,7 @@ describe('raft failover', () => {
     expect(third.losses.at(-1)?.leader).to.equal(second.process.id)
   })
 
-  it('an orderly stop of the leader takes less than 50 ms', async () => {
+  it('a graceful shutdown of the leader takes less than 50 ms', async () => {
     for (let seed = 1; seed <= 5; seed++) {
       const { cluster, leader } = await formed(seed)
       leader.running.stop().catch(() => undefined)
@@ -173,7 +176,7 @@ describe('raft failover', () => {
     }
   })
 
-  it('minutes of writes change no leader', async () => {
+  it('minutes of writes cause no leader change', async () => {
     const { cluster, leader } = await formed(1)
     const { term } = leader.running.status()
     let answered = 0

@@ -1,4 +1,4 @@
-/** Commands that are held while leadership is handed over, and their callers. */
+/** Commands that are held during a leadership transfer. */
 
 import { expect } from 'chai'
 import { utf8 } from '../../../src/base/bytes.ts'
@@ -6,8 +6,8 @@ import { StoreError } from '../../../src/model/errors.ts'
 import { Caller } from '../../../src/meta/rpc/callers.ts'
 import { Cluster } from '../raft-cluster.ts'
 
-describe('a command that is held while leadership is handed over', () => {
-  it('is dropped when its caller leaves, and no other one is', async () => {
+describe('a command held during a leadership transfer', () => {
+  it('is dropped when its caller cancels, without affecting others', async () => {
     const cluster = new Cluster(['m1', 'm2', 'm3'], {}, 1)
     await cluster.startAll()
     const leader = await cluster.untilLeader()

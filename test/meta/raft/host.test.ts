@@ -14,7 +14,7 @@ async function formed(limits = {}, seed = 1): Promise<Cluster> {
   return cluster
 }
 
-/** As the real state machine, which writes behind its replies: what is answered rests on the log alone. */
+/** Writes back after replying, like the real state machine, so acknowledged commands depend on the log alone. */
 function restOnLog(cluster: Cluster): void {
   for (const { machine } of cluster.hosts) if (machine !== undefined) machine.lazy = true
 }
@@ -73,7 +73,7 @@ describe('raft host', () => {
     await cluster.until('the others go on', () => cluster.leader() !== undefined)
   })
 
-  it('keeps its log in LevelDB while a member may go back, and moves it at a start after the raise', async () => {
+  it('keeps its log in LevelDB while a rollback is possible, and migrates it at the first start after the upgrade', async () => {
     const cluster = new Cluster(['m1', 'm2', 'm3'])
     for (const host of cluster.hosts) host.options = { version: 1, versionMax: host.process.id === 'm3' ? 1 : 2 }
     await cluster.startAll()
@@ -110,7 +110,7 @@ describe('raft host', () => {
     expect(isStoreError(host.startError) && host.startError.code).to.equal('DATA_LOST')
   })
 
-  it('the death of the leader is survived, nothing acknowledged is lost, and it comes back as a follower', async () => {
+  it('survives the death of the leader without losing acknowledged writes, and the node returns as a follower', async () => {
     const cluster = await formed()
     const old = cluster.leader()
     if (old === undefined) throw new Error('no leader')
@@ -159,7 +159,7 @@ describe('raft host', () => {
     expect(cluster.world.nowMs - beganMs).to.be.at.least(400)
   })
 
-  it('scenario 72: power lost at one node while another stands still loses nothing that was acknowledged', async () => {
+  it('scenario 72: a power loss on one node while another is paused loses no acknowledged write', async () => {
     for (let seed = 1; seed <= 5; seed++) {
       const cluster = await formed({}, seed)
       const leader = await cluster.untilLeader()
@@ -177,7 +177,7 @@ describe('raft host', () => {
     }
   })
 
-  it('scenario 77: a member whose log rotted refuses to start, and costs the others nothing', async () => {
+  it('scenario 77: a member with a corrupt log refuses to start, without affecting the others', async () => {
     const cluster = await formed()
     const leader = await cluster.untilLeader()
     for (let i = 0; i < 20; i++) await cluster.propose(leader, `x${i}`)
@@ -193,7 +193,7 @@ describe('raft host', () => {
     expect(leader.commands).to.have.length(21)
   })
 
-  it('a member that has committed what most others lost stops, and says what to do', async () => {
+  it('a member that committed entries which the majority lost stops, and says what to do', async () => {
     const cluster = await formed()
     const leader = await cluster.untilLeader()
     const [forgetful, away] = cluster.hosts.filter((host) => host !== leader)
@@ -214,7 +214,7 @@ describe('raft host', () => {
     expect([forgetful.fatal, away.fatal]).to.deep.equal([undefined, undefined])
   })
 
-  it('scenario 79: a small file that vanished is noticed: no vote is given twice, no second life begins', async () => {
+  it('scenario 79: detects a missing small file, and neither votes twice nor starts a new incarnation', async () => {
     const refused: Record<string, string> = {}
     for (const name of ['raft-identity', 'raft-hard']) {
       const cluster = await formed()
@@ -233,7 +233,7 @@ describe('raft host', () => {
     expect(refused).to.deep.equal({ 'raft-identity': 'CORRUPT', 'raft-hard': 'DATA_LOST' })
   })
 
-  it('a full filesystem is told to everybody, and its end too', async () => {
+  it('reports to all members when a filesystem fills up and when it has space again', async () => {
     const cluster = new Cluster(three)
     for (const host of cluster.hosts) host.options = { reserveBytes: 1000 }
     await cluster.startAll()
@@ -253,7 +253,7 @@ describe('raft host', () => {
     await cluster.until('it is over', () => told() === false)
   })
 
-  it('growth is refused before those whose disks are almost full take the majority with them', async () => {
+  it('refuses new writes before members with almost full disks cost the majority', async () => {
     const cluster = new Cluster(three)
     for (const host of cluster.hosts) host.options = { reserveBytes: 1000 }
     await cluster.startAll()
@@ -294,7 +294,7 @@ describe('raft host', () => {
     await cluster.propose(leader, 'x'.repeat(1000))
   })
 
-  it('proposals that come together share their batches', async () => {
+  it('batches concurrent proposals', async () => {
     const cluster = await formed()
     const leader = cluster.leader()
     if (leader === undefined) throw new Error('no leader')
@@ -329,7 +329,7 @@ describe('raft host', () => {
     }
   })
 
-  it('a leader that was cut off answers "unknown" to what it could not decide', async () => {
+  it('a partitioned leader answers "unknown" for commands that it could not commit', async () => {
     const cluster = await formed()
     const leader = cluster.leader()
     if (leader === undefined) throw new Error('no leader')
@@ -343,7 +343,7 @@ describe('raft host', () => {
     expect(leader.leaderships.at(-1)).to.equal(undefined)
   })
 
-  it('a stop hands leadership over at once', async () => {
+  it('a shutdown transfers leadership at once', async () => {
     const cluster = await formed()
     const leader = cluster.leader()
     if (leader === undefined) throw new Error('no leader')

@@ -1,4 +1,4 @@
-/** What a node says when nobody leads for long: the first thing that an operator looks for is a line in its log. */
+/** A node logs a long period without a leader, because operators check the log first. */
 
 import { expect } from 'chai'
 import type { RaftView } from '../../../src/core/raft/raft.ts'
@@ -8,7 +8,7 @@ import { ManualClock } from '../../support/fakes/manual-clock.ts'
 import { silentLog, silentMetrics } from '../../support/fakes/sinks.ts'
 
 describe('a meta cluster without a leader', () => {
-  it('is told of once in the log, after ten seconds', () => {
+  it('is logged once, after ten seconds', () => {
     const clock = new ManualClock()
     const warnings: string[] = []
     const log: Log = { ...silentLog, warn: (message) => void warnings.push(message) }

@@ -1,4 +1,4 @@
-/** Members added, removed, moved; leadership handed over: the replicator on simulated disks and network. */
+/** Adding, removing and moving members, and leadership transfer, on simulated disks and network. */
 
 import { expect } from 'chai'
 import { utf8 } from '../../../src/base/bytes.ts'
@@ -53,7 +53,7 @@ function voters(...ids: string[]): Record<string, string> {
 }
 
 describe('raft members', () => {
-  it('a fresh node waits to be added, is added as a learner, catches up and counts', async () => {
+  it('a fresh node waits to be added, joins as a learner, catches up and becomes a voter', async () => {
     const { cluster, leader } = await formed()
     for (let i = 0; i < 20; i++) await cluster.propose(leader, `x${i}`)
     const m4 = cluster.join('m4')
@@ -72,7 +72,7 @@ describe('raft members', () => {
     expect(m4.running.clusterId()).to.equal(leader.running.clusterId())
   })
 
-  it('the added node counts: two of four down leave no majority, and it may lead', async () => {
+  it('the added node votes: two of four down leave no majority, and it can become leader', async () => {
     const { cluster, leader } = await formed()
     const m4 = cluster.join('m4')
     await cluster.start(m4)
@@ -101,7 +101,7 @@ describe('raft members', () => {
     await cluster.until('it follows after a crash', () => m4.commands.length === 301)
   })
 
-  it('adding is refused with the reason: another id, a used directory, nobody there, not leading', async () => {
+  it('adding is refused with the reason: wrong id, used directory, unreachable node, not the leader', async () => {
     const { cluster, leader } = await formed()
     const follower = cluster.hosts.find((host) => host !== leader)
     if (follower === undefined) throw new Error('no follower')
@@ -120,7 +120,7 @@ describe('raft members', () => {
     expect(roles(leader)).to.deep.equal(voters(...three))
   })
 
-  it('adding a member again that is one already just says so', async () => {
+  it('adding an existing member only reports that it is one', async () => {
     const { cluster } = await formed()
     const m4 = cluster.join('m4')
     await cluster.start(m4)
@@ -128,7 +128,7 @@ describe('raft members', () => {
     expect(await add(cluster, m4)).to.equal(true)
   })
 
-  it('bad luck: a learner that never catches up costs nothing, and is told of', async () => {
+  it('a learner that never catches up does no harm, and is reported', async () => {
     const { cluster, leader } = await formed()
     const m4 = cluster.join('m4')
     await cluster.start(m4)
@@ -140,12 +140,12 @@ describe('raft members', () => {
     expect(outcome).to.deep.equal({ value: false })
     expect(roles(leader)['m4']).to.equal('learner')
     await cluster.propose(leader, 'x')
-    // It becomes a voter by itself when it can.
+    // The learner is promoted automatically once it catches up.
     cluster.net.heal()
     await cluster.until('it counts', () => roles(leader)['m4'] === 'follower')
   })
 
-  it('a learner that was removed before it had anything is added again, and does not stop as removed', async () => {
+  it('a learner removed before it received anything can be added again, and does not stop as removed', async () => {
     const { cluster, leader } = await formed({ messageBytes: 400, windowMessages: 1 })
     const m4 = cluster.join('m4')
     await cluster.start(m4)
@@ -155,14 +155,14 @@ describe('raft members', () => {
     await remove(cluster, 'm4')
     const writes = Array.from({ length: 2000 }, (_, i) => leader.running.propose(utf8(`x${i}`)))
     await cluster.outcome(Promise.all(writes))
-    // What is on its way to it is lost.
+    // Messages in flight to the learner are lost.
     for (const host of cluster.hosts) if (host !== m4) cluster.net.reset(host.process, m4.process)
     cluster.net.heal()
     expect(await add(cluster, m4)).to.equal(true)
     expect(m4.commands).to.have.length(2000)
   })
 
-  it('the next leader makes a learner a voter when the one that added it died', async () => {
+  it('the next leader promotes a learner after the leader that added it died', async () => {
     const { cluster, leader } = await formed()
     const m4 = cluster.join('m4')
     await cluster.start(m4)
@@ -176,7 +176,7 @@ describe('raft members', () => {
     await cluster.until('it counts', () => roles(next)['m4'] === 'follower')
   })
 
-  it('who waits for a change when leadership is lost hears that its outcome is unknown', async () => {
+  it('a pending change reports an unknown outcome when leadership is lost', async () => {
     const { cluster, leader } = await formed()
     const m4 = cluster.join('m4')
     await cluster.start(m4)
@@ -198,7 +198,7 @@ describe('raft members', () => {
     await cluster.until('it stops', () => host.fatal !== undefined)
     expect(host.fatal?.message).to.contain('removed')
     expect(host.fatal?.message).to.contain('empty its directory')
-    // Started again as it is, it stops again, and disturbs nobody.
+    // Restarted unchanged, the node stops again without disturbing the cluster.
     const { term } = leader.running.status()
     cluster.crash(host)
     await cluster.start(host)
@@ -258,7 +258,7 @@ describe('raft members', () => {
     expect(down.running.status().leader).to.equal(replaced.process.id)
   })
 
-  it('scenario 51: a leader that removes itself goes on until that is decided, then stops', async () => {
+  it('scenario 51: a leader that removes itself continues until the removal is committed, then stops', async () => {
     const { cluster, leader } = await formed()
     await cluster.propose(leader, 'x')
     await remove(cluster, leader.process.id)
@@ -303,7 +303,7 @@ describe('raft members', () => {
     expect(m4.running.clusterId()).to.equal(undefined)
   })
 
-  it('a program that is too old for the cluster is not added', async () => {
+  it('a node whose binary is too old for the cluster is not added', async () => {
     const { cluster, leader } = await formed()
     const m4 = cluster.join('m4', { versionMax: 1 })
     await cluster.start(m4)
@@ -311,7 +311,7 @@ describe('raft members', () => {
     expect((await refusal(cluster, leader.running.addMember('m4', 'm4:1'))).message).to.contain('upgrade it')
   })
 
-  it('a member that comes back under another address is followed there', async () => {
+  it('a member that returns at another address is reached there', async () => {
     const { cluster, leader } = await formed()
     const host = cluster.hosts.find((item) => item !== leader)
     if (host === undefined) throw new Error('no follower')
@@ -329,7 +329,7 @@ describe('raft members', () => {
     })
   })
 
-  it('what somebody else says of where a member is reached changes nothing', async () => {
+  it('ignores a member address that another sender reports', async () => {
     const { cluster, leader } = await formed()
     const [host, other] = cluster.hosts.filter((item) => item !== leader)
     if (host === undefined || other === undefined) throw new Error('no followers')
@@ -354,12 +354,12 @@ describe('raft members', () => {
     expect([leader.fatal, other.fatal]).to.deep.equal([undefined, undefined])
   })
 
-  it('a founder that was not told of its cluster does not take the answer of a later member for the founders', async () => {
+  it('a founder that missed the formation does not mistake the reply of a later member for that of a founder', async () => {
     const cluster = new Cluster(three)
     await cluster.startAll()
     const m3 = cluster.host('m3')
     await cluster.until('it is formed', () => cluster.events.some((item) => item.event === 'cluster formed'))
-    // It answered as a founder, and misses what came of it.
+    // The node answered as a founder, and misses the result.
     cluster.crash(m3)
     const leader = await cluster.untilLeader()
     const m4 = cluster.join('m4')
@@ -396,7 +396,7 @@ describe('raft transfer', () => {
     await cluster.propose(next, 'y')
   })
 
-  it('holds what is proposed meanwhile, and then says where the new leader is', async () => {
+  it('holds proposals meanwhile, and then redirects them to the new leader', async () => {
     const { cluster, leader } = await formed()
     await cluster.propose(leader, 'x')
     const moved = cluster.outcome(leader.running.transfer(undefined))
@@ -408,7 +408,7 @@ describe('raft transfer', () => {
     expect(error.details.leader).to.deep.equal([cluster.host(outcome.value).address])
   })
 
-  it('that fails lets go what was held, and it is carried out', async () => {
+  it('releases and applies held proposals when it fails', async () => {
     const { cluster, leader } = await formed()
     const [a, b] = cluster.hosts.filter((host) => host !== leader)
     if (a === undefined || b === undefined) throw new Error('roles')
@@ -420,7 +420,7 @@ describe('raft transfer', () => {
     await cluster.until('it is applied', () => b.commands.includes('z'))
   })
 
-  it('scenario 89: to a learner, a stranger, a silent or lagging member it fails cleanly', async () => {
+  it('scenario 89: fails cleanly for a learner, a non-member, or a silent or lagging member', async () => {
     const { cluster, leader } = await formed()
     const [a] = cluster.hosts.filter((host) => host !== leader)
     if (a === undefined) throw new Error('no follower')
@@ -441,7 +441,7 @@ describe('raft transfer', () => {
     await cluster.propose(leader, 'still here')
   })
 
-  it('a target that dies in the middle is a TIMEOUT, and writes go on', async () => {
+  it('fails with TIMEOUT if the target dies midway, and writes continue', async () => {
     const { cluster, leader } = await formed()
     const [a] = cluster.hosts.filter((host) => host !== leader)
     if (a === undefined) throw new Error('no follower')

@@ -19,7 +19,7 @@ describe('raft reads', () => {
     const { cluster, leader, follower } = await formed()
     for (let i = 0; i < 20; i++) {
       await cluster.propose(leader, `x${i}`)
-      // Looked at in the very moment in which the barrier lets go.
+      // Read at the moment the barrier resolves.
       const seen = follower.running.barrier().then(() => follower.commands.at(-1))
       expect(await cluster.outcome(seen)).to.deep.equal({ value: `x${i}` })
     }
@@ -32,7 +32,7 @@ describe('raft reads', () => {
     expect('value' in outcome).to.equal(true)
   })
 
-  it('a follower that is cut off gives reads up after about two election timeouts', async () => {
+  it('a partitioned follower fails reads after about two election timeouts', async () => {
     const { cluster, follower } = await formed()
     cluster.isolate(follower)
     const beganMs = cluster.world.nowMs
@@ -43,7 +43,7 @@ describe('raft reads', () => {
     expect(cluster.world.nowMs - beganMs).to.be.within(0, 2100)
   })
 
-  it('scenario 88: who waits for a read when the node stops is told at once', async () => {
+  it('scenario 88: pending reads fail at once when the node stops', async () => {
     const { cluster, follower } = await formed()
     cluster.isolate(follower)
     const read = follower.running.barrier().then(

@@ -1,4 +1,4 @@
-/** Snapshots between replicators: when they are taken, what they replace, what may go wrong on the way. */
+/** Snapshots between replicators: when they are taken, what they replace, and failures in transit. */
 
 import { expect } from 'chai'
 import { utf8 } from '../../../src/base/bytes.ts'
@@ -27,7 +27,7 @@ async function write(cluster: Cluster, leader: Host, count: number, name = 'x'):
   for (let i = 0; i < count; i++) await cluster.propose(leader, `${name}${i}`)
 }
 
-/** Writes `end` with whoever leads in the end. */
+/** Writes `end` through the eventual leader. */
 async function finish(cluster: Cluster): Promise<Host> {
   for (;;) {
     const leader = await cluster.untilLeader()
@@ -41,10 +41,7 @@ function sends(cluster: Cluster): number {
   return cluster.events.filter((item) => item.event === 'sending a snapshot').length
 }
 
-/**
- * A follower that is down, and for which the leader's log no longer reaches back. `lazy`: that of the third member does, back to the
- * beginning.
- */
+/** A follower that is down and behind the start of the leader's log. `lazy`: the third member keeps its entire log. */
 async function behind(seed = 1, lazy = false): Promise<Trio> {
   const { cluster, leader, follower } = await formed(seed)
   for (const { machine } of cluster.hosts) if (machine !== undefined && machine !== leader.machine) machine.lazy = lazy
@@ -61,7 +58,7 @@ async function startToInstall({ cluster, follower }: Trio): Promise<void> {
 }
 
 describe('raft snapshots', () => {
-  it('scenario 59: a conflicting log is discarded whole, and the node goes on from the snapshot without a loop', async () => {
+  it('scenario 59: discards a conflicting log entirely, and continues from the snapshot without looping', async () => {
     const { cluster, leader } = await formed()
     await write(cluster, leader, 5)
     cluster.isolate(leader)
@@ -83,7 +80,7 @@ describe('raft snapshots', () => {
     await cluster.until('it follows after a crash', () => leader.commands.length === next.commands.length)
   })
 
-  it('scenario 65: a snapshot holds exactly what was applied up to its index, and the members of then', async () => {
+  it('scenario 65: a snapshot holds exactly the state and the members at its index', async () => {
     const { cluster, leader, follower } = await formed()
     const m4 = cluster.join('m4')
     await cluster.start(m4)
@@ -94,7 +91,7 @@ describe('raft snapshots', () => {
     await write(cluster, leader, 200)
     await cluster.start(follower)
     const ids = (host: Host): string[] => host.running.status().peers.map((peer) => peer.id)
-    // The state is there a moment before the log matches it.
+    // The state is installed a moment before the log matches it.
     await cluster.until('it caught up', () => follower.commands.length === 200 && ids(follower).length === 4)
     expect(follower.machine?.installed).to.equal(1)
     expect(follower.commands).to.deep.equal(leader.commands)
@@ -103,13 +100,13 @@ describe('raft snapshots', () => {
     await cluster.start(follower)
     await cluster.run(1000)
     expect(ids(follower)).to.deep.equal(['m1', 'm2', 'm3', 'm4'])
-    // The four decide together: two of them are no majority.
+    // All four vote, so two are not a majority.
     for (const host of [m4, follower]) cluster.crash(host)
     const outcome = await cluster.outcome(leader.running.propose(utf8('alone')))
     expect('error' in outcome).to.equal(true)
   })
 
-  it('scenario 66: a node that campaigned in vain while it was cut off takes the snapshot of the leader', async () => {
+  it('scenario 66: a node that campaigned while partitioned accepts the snapshot of the leader', async () => {
     const { cluster, leader, follower } = await formed()
     cluster.isolate(follower)
     await write(cluster, leader, 200)
@@ -121,7 +118,7 @@ describe('raft snapshots', () => {
     expect(leader.running.status().role).to.equal('leader')
   })
 
-  it('scenario 67: when the report of a snapshot is lost the follower is served on', async () => {
+  it('scenario 67: replication to the follower continues when the snapshot report is lost', async () => {
     for (let seed = 1; seed <= 8; seed++) {
       const trio = await behind(seed)
       const { cluster, leader, follower } = trio
@@ -135,7 +132,7 @@ describe('raft snapshots', () => {
     }
   })
 
-  it('scenarios 64 and 68: writes, compaction and a transfer of leadership during an install take nothing back', async () => {
+  it('scenarios 64 and 68: writes, compaction and a leadership transfer during an install roll nothing back', async () => {
     for (let seed = 1; seed <= 8; seed++) {
       const trio = await behind(seed)
       const { cluster, leader, follower } = trio
@@ -158,7 +155,7 @@ describe('raft snapshots', () => {
     }
   })
 
-  it('what is appended while a snapshot is under way stays in the log, so that one snapshot is enough', async () => {
+  it('entries appended during a transfer stay in the log, so that one snapshot is enough', async () => {
     const trio = await behind()
     const { cluster, leader, follower } = trio
     if (leader.machine === undefined) throw new Error('no machine')
@@ -168,7 +165,7 @@ describe('raft snapshots', () => {
     })
     await startToInstall(trio)
     const sent = sends(cluster)
-    // A hundred times what the log keeps otherwise: a large state under load takes minutes.
+    // A hundred times the normal log retention, because a large state under load takes minutes to send.
     const writes = Array.from({ length: 4000 }, (_, i) => leader.running.propose(utf8(`during-${i}`)))
     await cluster.outcome(Promise.all(writes))
     await write(cluster, leader, 50, 'then')
@@ -181,7 +178,7 @@ describe('raft snapshots', () => {
     expect(leader.logEntry(4200), 'dropped when nobody needs it any more').to.equal(undefined)
   })
 
-  /** A follower that is being sent a snapshot, of which nothing comes after the first piece. */
+  /** A follower whose snapshot transfer stalls after the first piece. */
   async function stuck(lazy = false): Promise<Trio> {
     const { cluster, leader, follower } = await behind(1, lazy)
     const { machine } = leader
@@ -201,14 +198,14 @@ describe('raft snapshots', () => {
     return { cluster, leader, follower }
   }
 
-  it('who leads no more sends no snapshot any more, so that the next leader can', async () => {
+  it('a former leader stops sending its snapshot, so that the next leader can send one', async () => {
     const { cluster, leader, follower } = await stuck()
     await cluster.outcome(leader.running.transfer(undefined))
     await cluster.until('it caught up', () => follower.commands.length === 200, 3000)
     expect(follower.machine?.installed).to.equal(1)
   })
 
-  it('a leader that freezes while it sends a snapshot does not keep the next one from it', async () => {
+  it('a leader that freezes while sending a snapshot does not block the snapshot of the next leader', async () => {
     const { cluster, leader, follower } = await stuck()
     cluster.pause(leader)
     await cluster.until('it caught up', () => follower.commands.length === 200, 5000)
@@ -216,14 +213,14 @@ describe('raft snapshots', () => {
     expect(follower.fatal).to.equal(undefined)
   })
 
-  it('a leader that freezes while it sends a snapshot does not keep the member from applying what the next one has', async () => {
+  it('a leader that freezes while sending a snapshot does not block entries from the next leader', async () => {
     const { cluster, leader, follower } = await stuck(true)
     cluster.pause(leader)
     await cluster.until('it caught up', () => follower.commands.length === 200, 5000)
     expect(follower.machine?.installed, 'the log of the next leader reaches back').to.equal(0)
   })
 
-  it('a member that cannot take a snapshot is asked now and then', async () => {
+  it('retries only occasionally with a member that cannot install a snapshot', async () => {
     const { cluster, follower } = await behind()
     await cluster.start(follower)
     if (follower.machine === undefined) throw new Error('no machine')
@@ -255,7 +252,7 @@ describe('raft snapshots', () => {
     expect(follower.commands).to.deep.equal(leader.commands)
   })
 
-  /** A follower that is being sent a snapshot, and stands just before it is ready until `flushed` is called. */
+  /** A follower whose snapshot install pauses just before it is ready, until `flushed` is called. */
   async function flushing(lazy = false): Promise<Trio & { readonly flushed: () => void }> {
     const { cluster, leader, follower } = await behind(1, lazy)
     await cluster.start(follower)
@@ -272,7 +269,7 @@ describe('raft snapshots', () => {
     return { cluster, leader, follower, flushed: () => flushed?.() }
   }
 
-  it('while a new state is made durable the node goes on voting', async () => {
+  it('the node keeps voting while a new state is made durable', async () => {
     const { cluster, leader, follower, flushed } = await flushing()
     const third = cluster.hosts.find((host) => host !== leader && host !== follower)
     cluster.crash(leader)
@@ -282,7 +279,7 @@ describe('raft snapshots', () => {
     expect(follower.fatal).to.equal(undefined)
   })
 
-  it('scenario 64: a snapshot that the log has overtaken while it was written takes nothing back', async () => {
+  it('scenario 64: a snapshot that the log overtook during its install rolls nothing back', async () => {
     const { cluster, leader, follower, flushed } = await flushing(true)
     cluster.crash(leader)
     const next = await cluster.untilLeader()
@@ -296,7 +293,7 @@ describe('raft snapshots', () => {
     expect(follower.fatal).to.equal(undefined)
   })
 
-  it('a swap that fails ends the node, because nobody knows whether it happened; the next start finds out', async () => {
+  it('a failed swap stops the node because its outcome is unknown, and the next start resolves it', async () => {
     const { cluster, follower, flushed } = await flushing()
     if (follower.machine === undefined) throw new Error('no machine')
     follower.machine.duringSwap = () => Promise.reject(new Error('the pointer was not written'))

@@ -1,10 +1,10 @@
-/** Ticks by a clock that is late. */
+/** Ticks with delayed timers. */
 
 import { expect } from 'chai'
 import type { Clock } from '../../../src/ports/clock.ts'
 import { Ticker } from '../../../src/meta/raft/ticker.ts'
 
-/** A clock whose timers fire when the test says so, as late as it likes. */
+/** A clock whose timers fire only when the test says so. */
 class LateClock implements Clock {
   nowMs = 0
   #timers: { dueMs: number; run: () => void }[] = []
@@ -52,7 +52,7 @@ describe('raft ticker', () => {
     expect(ticks()).to.be.within(398, 400)
   })
 
-  it('after a pause there is one tick, and what arrived meanwhile comes before it', () => {
+  it('ticks once after a pause, after the messages that arrived meanwhile', () => {
     const { clock, ticks } = ticking()
     clock.nowMs = 25
     clock.fire()

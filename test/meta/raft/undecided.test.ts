@@ -1,10 +1,10 @@
-/** The end of a log that was never decided, at a node whose disk is slow: it is not taken for decided after a stop or a crash. */
+/** On a node with a slow disk, an uncommitted log tail must not count as committed after a shutdown or crash. */
 
 import { expect } from 'chai'
 import { utf8 } from '../../../src/base/bytes.ts'
 import { Cluster, type Host } from '../raft-cluster.ts'
 
-/** Every write and sync takes so much longer. Gives how to end that. */
+/** Delays every write and sync. Returns a function that ends the delay. */
 function slowDown({ device }: Host, ms: number): () => void {
   const work = device.work.bind(device)
   device.work = (...task) => {
@@ -17,7 +17,7 @@ function slowDown({ device }: Host, ms: number): () => void {
   }
 }
 
-/** A leader that was cut off, with entries that nobody else has, while the others elected another one and went on. */
+/** A partitioned leader with unreplicated entries, while the others have elected a new leader and continued. */
 async function deposed(seed: number): Promise<{ cluster: Cluster; old: Host; next: Host }> {
   const cluster = new Cluster(['m1', 'm2', 'm3'], {}, seed)
   cluster.times = { tickMs: 25, heartbeatTicks: 2, electionTicks: 10, electionSpreadTicks: 6, leaseReads: false }
@@ -37,7 +37,7 @@ async function deposed(seed: number): Promise<{ cluster: Cluster; old: Host; nex
   return { cluster, old, next }
 }
 
-/** Starts the node again: it follows the new leader, and has applied what was decided and nothing else. */
+/** Restarts the node, and asserts that it follows the new leader and has applied only committed entries. */
 async function followsAgain(cluster: Cluster, old: Host, mend: () => void): Promise<void> {
   cluster.crash(old)
   mend()
@@ -47,8 +47,8 @@ async function followsAgain(cluster: Cluster, old: Host, mend: () => void): Prom
   expect(old.commands.filter((command) => command.startsWith('undecided'))).to.deep.equal([])
 }
 
-describe('the undecided end of a log', () => {
-  it('is not decided when the power fails while the new term is being saved', async () => {
+describe('an uncommitted log tail', () => {
+  it('stays uncommitted when the power fails while the new term is being saved', async () => {
     for (const seed of [1, 2]) {
       const { cluster, old } = await deposed(seed)
       const mend = slowDown(old, 400)
@@ -60,11 +60,11 @@ describe('the undecided end of a log', () => {
     }
   })
 
-  it('is not decided by a stop while the new term is being saved', async () => {
+  it('stays uncommitted after a shutdown while the new term is being saved', async () => {
     const { cluster, old, next } = await deposed(1)
     const mend = slowDown(old, 20)
     cluster.net.reset(old.process, next.process)
-    // The third member tells of the new term first, and the leader of what was committed while that is saved.
+    // The third member reports the new term first. The leader sends its commit index while that term is being saved.
     cluster.net.heal()
     cluster.net.cut(old.process, next.process)
     cluster.net.cut(next.process, old.process)

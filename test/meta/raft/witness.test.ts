@@ -1,4 +1,4 @@
-/** Two members and a witness: formation, one copy, its end, snapshots by mark; on simulated disks and network. */
+/** Two members and a witness on simulated disks and network: formation, single-copy operation, snapshot markers. */
 
 import { expect } from 'chai'
 import { utf8 } from '../../../src/base/bytes.ts'
@@ -24,7 +24,7 @@ async function formed(limits = {}): Promise<Roles> {
 }
 
 describe('raft witness', () => {
-  it('the lowest id that is no witness founds; the witness is told apart and never leads', async () => {
+  it('the lowest non-witness id founds the cluster; the witness is marked as such and never becomes leader', async () => {
     const { cluster, leader, witness } = await formed()
     await cluster.propose(leader, 'x')
     const roles = leader.running.status().peers.map((peer) => [peer.id, peer.role])
@@ -54,7 +54,7 @@ describe('raft witness', () => {
     expect(entries).to.be.above(5)
   })
 
-  it('losing the other full member: writes go on with one copy, and status says so until it is back', async () => {
+  it('losing the other full member: writes continue with one copy, and status says so until it is back', async () => {
     const { cluster, leader, other } = await formed()
     await cluster.propose(leader, 'x')
     cluster.crash(other)
@@ -90,7 +90,7 @@ describe('raft witness', () => {
     await cluster.propose(leader, 'y')
   })
 
-  it('losing the leader that went on alone: unavailable until it returns, and then nothing is lost', async () => {
+  it('losing a leader that ran alone: unavailable until it returns, and then nothing is lost', async () => {
     const { cluster, leader, other } = await formed()
     await cluster.propose(leader, 'x')
     cluster.crash(other)
@@ -105,7 +105,7 @@ describe('raft witness', () => {
     await cluster.propose(next, 'y')
   })
 
-  it('a witness that is far behind is brought forward by a mark without pieces', async () => {
+  it('a witness that is far behind catches up from a marker without pieces', async () => {
     const { cluster, leader, witness } = await formed({ compactEntries: 60, trailingEntries: 10 })
     cluster.crash(witness)
     for (let i = 0; i < 400; i++) await cluster.propose(leader, `x${i}`)

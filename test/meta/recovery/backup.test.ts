@@ -1,4 +1,4 @@
-/** Backups as a meta node serves them: how many at a time, and what ends one. */
+/** Backups served by a meta node: concurrency and cancellation. */
 
 import { expect } from 'chai'
 import { BackupReader } from '../../../src/core/meta/schema/backup-format.ts'
@@ -14,7 +14,7 @@ import { silentLog } from '../../support/fakes/sinks.ts'
 
 type Piece = holdfast.v1.BackupPiece.$Properties
 
-/** A caller that takes `room` messages and no more. */
+/** A caller that reads only `room` messages. */
 class Caller implements Duplex<Piece, unknown> {
   readonly got: Uint8Array[] = []
   ended = false
@@ -71,7 +71,7 @@ describe('backups of a meta node', () => {
   beforeEach(async () => {
     kit = await MetaKit.open(2)
     open = 0
-    /** Counts the images that are open: each holds back the store's space. */
+    /** Counts open images, each of which pins space in the store. */
     const image = async (): ReturnType<typeof kit.machine.image> => {
       const { pieces, ...of } = await kit.machine.image()
       async function* counted(): AsyncGenerator<Uint8Array> {
@@ -106,7 +106,7 @@ describe('backups of a meta node', () => {
     return caller
   }
 
-  it('are whole when they end in order', async () => {
+  it('are complete when they end normally', async () => {
     const caller = call(1000)
     await until('the end', () => caller.ended)
     const reader = new BackupReader((from, into, at) => simHasher.sumInto(from, into, at))
@@ -115,7 +115,7 @@ describe('backups of a meta node', () => {
     expect([caller.failure, open]).to.deep.equal([undefined, 0])
   })
 
-  it('are two at a time, and end when the node stops', async () => {
+  it('are limited to two at a time, and end when the node stops', async () => {
     const callers = [call(1), call(1)]
     await until('both wait for room', () => callers.every(({ got }) => got.length === 1))
     expect(call(1).failure?.code).to.equal('OVERLOADED')
@@ -125,7 +125,7 @@ describe('backups of a meta node', () => {
     expect(call(1).failure?.code).to.equal('SHUTTING_DOWN')
   })
 
-  it('are given up when the caller takes nothing or goes away', async () => {
+  it('are aborted when the caller stops reading or disconnects', async () => {
     const callers = [call(1), call(1)]
     await until('both wait for room', () => callers.every(({ got }) => got.length === 1))
     callers[0]?.destroy()

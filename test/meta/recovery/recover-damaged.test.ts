@@ -1,4 +1,4 @@
-/** The last copy of the metadata, with a damaged log, hard state or identity: what its recovery keeps, says and leaves beside. */
+/** Recovering the last copy of the metadata with a damaged log, hard state or identity. */
 
 import { expect } from 'chai'
 import { keys } from '../../../src/core/meta/schema/keys.ts'
@@ -61,7 +61,7 @@ class Directory {
     bytes[offset] = (bytes[offset] as number) ^ 0x40
   }
 
-  /** Starts as a node does: the buckets that it has, and its members. */
+  /** Boots like a node, and returns its buckets and members. */
   async start(): Promise<{ buckets: string[]; members: string[] }> {
     const { stores } = this
     const stored = await readIdentity(stores.files, 'start')
@@ -79,7 +79,7 @@ class Directory {
     return { buckets: buckets.sort(), members: configs.at(-1)?.config.members.map((member) => member.id) ?? [] }
   }
 
-  /** What the next entry, writer and disk get. */
+  /** The ids that the next entry, writer and disk get. */
   async next(): Promise<Record<'index' | 'chunk' | 'disk', number>> {
     const machine = createMachine(this.stores)
     await machine.open()
@@ -112,8 +112,8 @@ function written({ extents }: Directory): number[] {
   return Array.from({ length: bytes.length / 4096 }, (_, i) => i * 4096).filter((at) => bytes[at] !== 0)
 }
 
-describe('recovery of the last copy, damaged', () => {
-  it('without the record of the cluster: it is refused, or another cluster would be founded over its data', async () => {
+describe('recovery of a damaged last copy', () => {
+  it('refuses a state without the cluster record, because a new cluster would be founded over its data', async () => {
     const directory = await Directory.make(lastIndex)
     const state = await directory.kv.open(await currentState(directory.stores))
     await state.batch([{ type: 'del', key: keys.cluster() }], { sync: true })
@@ -124,7 +124,7 @@ describe('recovery of the last copy, damaged', () => {
     }
   })
 
-  it('a byte anywhere in the log: it goes on from the state, with what is intact behind it', async () => {
+  it('continues from the state and the intact later entries after a corrupt byte anywhere in the log', async () => {
     const sectors = written(await Directory.make(0))
     expect(sectors).to.have.length.above(lastIndex)
     let refused = 0
@@ -133,7 +133,7 @@ describe('recovery of the last copy, damaged', () => {
         const directory = await Directory.make(applied)
         directory.extents.flip(1, sector + 90)
         const why = await refusal(inspectMeta(directory.stores))
-        // What nobody vouches for, as a second copy of a header, is no loss.
+        // Damage to a redundant byte, such as the second copy of a header, loses nothing.
         if (why === 'done') continue
         refused++
         expect(why)
@@ -156,7 +156,7 @@ describe('recovery of the last copy, damaged', () => {
     expect(refused).to.be.above(2 * lastIndex)
   })
 
-  it('a log that is still in LevelDB likewise', async () => {
+  it('does the same for a log that is still in LevelDB', async () => {
     const directory = await Directory.make(15, logFormats.level)
     directory.kv.tamper('raft-log', new Uint8Array([0x65, 0, 0, 0, 0, 0, 0, 0, 7]), (value) => value.fill(1, 30, 31))
     expect(await refusal(recoverMeta(directory.stores))).to.match(/^DATA_LOST .*--drop-damaged/)
@@ -164,7 +164,7 @@ describe('recovery of the last copy, damaged', () => {
     expect((await directory.start()).buckets).to.deep.equal(bucketsTo(lastIndex))
   })
 
-  it('damaged slots of the hard state are no obstacle: the new term is above all that is known', async () => {
+  it('tolerates damaged hard-state slots, and picks a term above all known ones', async () => {
     for (const names of [['raft-hard-0'], ['raft-hard-1'], ['raft-hard-0', 'raft-hard-1']]) {
       const directory = await Directory.make(lastIndex)
       for (const name of names) directory.flip(name)
@@ -175,7 +175,7 @@ describe('recovery of the last copy, damaged', () => {
     }
   })
 
-  it('a damaged identity is had from the hard state and the log', async () => {
+  it('rebuilds a damaged identity from the hard state and the log', async () => {
     const directory = await Directory.make(lastIndex)
     directory.flip('raft-identity')
     expect(await refusal(recoverMeta(directory.stores))).to.match(
@@ -192,7 +192,7 @@ describe('recovery of the last copy, damaged', () => {
     expect(await directory.start()).to.deep.equal({ buckets: bucketsTo(lastIndex), members: ['m1'] })
   })
 
-  it('so is one that is missing, and nobody takes the directory for a new one', async () => {
+  it('rebuilds a missing identity, and never treats the directory as new', async () => {
     const directory = await Directory.make(lastIndex)
     directory.files.contents.delete('raft-identity')
     for (const refused of [directory.start(), recoverMeta(directory.stores)]) {
@@ -204,20 +204,20 @@ describe('recovery of the last copy, damaged', () => {
     expect(await directory.start()).to.deep.equal({ buckets: bucketsTo(lastIndex), members: ['m1'] })
   })
 
-  it('and is not guessed when these are damaged too', async () => {
+  it('does not guess the identity when the hard state and log are damaged too', async () => {
     const directory = await Directory.make(lastIndex)
     for (const name of ['raft-identity', 'raft-hard-0', 'raft-hard-1']) directory.flip(name)
     expect(await refusal(recoverMeta(directory.stores, drop))).to.match(/^CORRUPT .*restore a backup$/)
   })
 
-  it('a state that lost records, too: what is intact of the log is carried out over it', async () => {
+  it('applies the intact part of the log to a state that also lost records', async () => {
     const directory = await Directory.make(lastBucket + 1)
     directory.kv.lose('state', keys.outcomeOrder(0))
     await recoverMeta(directory.stores, drop)
     expect((await directory.start()).buckets).to.deep.equal(bucketsTo(lastIndex))
   })
 
-  it('two copies of one directory are two incarnations, with numbers that are far apart', async () => {
+  it('turns two copies of one directory into two incarnations, with ids that are far apart', async () => {
     const lives = []
     for (const drawn of [5, 6]) {
       const directory = await Directory.make(15)
@@ -232,7 +232,7 @@ describe('recovery of the last copy, damaged', () => {
     expect(two.disk).to.be.above(one.disk + 10)
   })
 
-  it('there is room for 31 recoveries at the least, and the other numbers do not end before', async () => {
+  it('allows at least 31 recoveries before any id space is exhausted', async () => {
     const directory = await Directory.make(15)
     for (let i = 0; i < 31; i++) {
       directory.drawn = 0xfe
@@ -247,11 +247,11 @@ describe('recovery of the last copy, damaged', () => {
     await directory.start()
   })
 
-  it('one that an earlier program began, at the end of the log, is begun anew', async () => {
+  it('restarts a recovery that an older version began at the end of the log', async () => {
     const directory = await Directory.make(15)
     const identity = (await readIdentity(directory.files, 'test')) as Identity
     await writeIdentity(directory.files, { ...identity, recoveryTerm: 4, recoveryIndex: lastIndex + 1 })
-    // It went as far as the hard state.
+    // That recovery got as far as the hard state.
     const slots = await HardStateSlots.open(directory.files, { ...identity, clusterIncarnation: 60_000 }, true)
     await slots.save({ term: 4, vote: '' })
     expect(await recoverMeta(directory.stores)).to.include({ lastIndex, term: 4 })
@@ -259,7 +259,7 @@ describe('recovery of the last copy, damaged', () => {
   })
 
   for (const damaged of [true, false]) {
-    it(`a crash at any moment: recovery that is run again ends with the same${damaged ? '' : ', also of a whole directory'}`, async () => {
+    it(`a crash at any moment: a repeated recovery has the same result${damaged ? '' : ', also of a whole directory'}`, async () => {
       let repeated = 0
       for (let step = 1; ; step++) {
         const directory = await Directory.make(15)

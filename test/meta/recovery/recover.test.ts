@@ -19,7 +19,7 @@ import {
 import { simClock } from '../../../src/sim/world/clock.ts'
 import { Cluster, hexId, type Host } from '../raft-cluster.ts'
 
-/** Three members with the real state, which a recovery brings forward: what is proposed is the name of a bucket. */
+/** Three members with the real state machine, which a recovery replays into. Each proposal is a bucket name. */
 class MetaCluster extends Cluster {
   readonly #states = new Map<Host, MetaMachine>()
   readonly #proposed: string[] = []
@@ -28,7 +28,7 @@ class MetaCluster extends Cluster {
     super(['m1', 'm2', 'm3'], {}, seed)
     for (const host of this.hosts) {
       const state = async (stores: NodeStores): Promise<MetaMachine> => {
-        // On disk it is a little behind, as it is on every node.
+        // The state on disk lags a little, as on every node.
         const machine = createMachine(stores, simClock(this.world, host.process))
         await machine.open()
         this.#states.set(host, machine)
@@ -38,7 +38,7 @@ class MetaCluster extends Cluster {
     }
   }
 
-  /** Starts them all, and founds the cluster, which their states have on disk when it resolves; its leader. */
+  /** Starts all members, founds the cluster, waits until that is durable, and returns the leader. */
   async found(): Promise<Host> {
     await this.startAll()
     const leader = await this.untilLeader()
@@ -60,7 +60,7 @@ class MetaCluster extends Cluster {
     await run(this, host.running.propose(this.bucket(name)))
   }
 
-  /** What the host has of all that was proposed. */
+  /** The proposed buckets that the host has. */
   bucketsOf(host: Host): string[] {
     return this.#proposed.filter((name) => this.#states.get(host)?.peek(keys.bucket(name)) !== undefined)
   }
@@ -85,7 +85,7 @@ function putOwner(ifMatch: string): Command {
   return { kind: 'commit', nowMs: 1, commitId: hexId(++drawn), lease: 0, operations: [operation] }
 }
 
-/** What an object, a disk and a writer get that are new. */
+/** The ids that a new object, disk and writer get. */
 async function givenOut(cluster: MetaCluster, host: Host): Promise<Record<'version' | 'disk' | 'lease', number>> {
   const disk = { id: hexId(++drawn), state: 'ok', capacityBytes: 1, usedBytes: 0 } as const
   const node = { node: `n${drawn}`, addresses: ['n:1'], zone: 'z', incarnation: hexId(drawn), disks: [disk] }
@@ -167,7 +167,7 @@ describe('raft recovery', () => {
     expect(await codeOf(cluster, recoverMeta(fresh.stores()))).to.equal('CONDITION_FAILED')
   })
 
-  it('is refused while another member runs, whose cluster would be without storage nodes', async () => {
+  it('is refused while another member runs, whose cluster would lose its storage nodes', async () => {
     const { cluster, survivor, lost } = await stopped()
     const [other] = lost
     if (other === undefined) throw new Error('no other member')
@@ -189,7 +189,7 @@ describe('raft recovery', () => {
     await cluster.untilLeader()
     await cluster.propose(survivor, 'new')
     const { term } = survivor.running.status()
-    // One of them alone: together they would be the old cluster, which nobody can tell from the right one.
+    // Start only one. Together they would form the old cluster, which is indistinguishable from the right one.
     const [old] = lost
     if (old === undefined) throw new Error('nobody lost')
     await cluster.start(old)
@@ -222,7 +222,7 @@ describe('raft recovery', () => {
     await cluster.until('it follows after a crash', () => cluster.bucketsOf(old).includes('again'))
   })
 
-  it('gives out no version, disk number or chunk id that the lost members gave out', async () => {
+  it('reuses no version, disk number or chunk id that the lost members allocated', async () => {
     const cluster = new MetaCluster()
     const leader = await cluster.found()
     await cluster.propose(leader, 'locks')
@@ -240,12 +240,12 @@ describe('raft recovery', () => {
       const now = await givenOut(cluster, survivor)
       for (const what of ['version', 'disk', 'lease'] as const) expect(now[what], what).to.be.above(lost[what] + 50)
     }
-    // Who saw what was lost does not overwrite what came after it.
+    // A client that saw a lost version must not overwrite a newer one.
     const late = await cluster.carryOut(survivor, putOwner(`v${lost.version}`))
     expect(late).to.include({ ok: false, code: 'CONDITION_FAILED' })
   })
 
-  it('gives out nothing that another recovery from the same state gave out, whose cluster was lost too', async () => {
+  it('reuses no id of another recovery from the same state, whose cluster was lost too', async () => {
     const { cluster, survivor, lost } = await stopped()
     const lives = []
     for (const host of [survivor, lost[0] as Host]) {
@@ -257,7 +257,7 @@ describe('raft recovery', () => {
       await cluster.propose(host, 'locks')
       const [seen] = lives
       lives.push(await givenOut(cluster, host))
-      // Who saw an object of the first life does not overwrite what another client has put in the second.
+      // A client that saw an object in the first incarnation must not overwrite another client's put in the second.
       const late = await cluster.carryOut(host, putOwner(`v${(seen ?? lives[0])?.version}`))
       expect(late.ok).to.equal(seen === undefined)
       cluster.crash(host)
@@ -276,7 +276,7 @@ describe('raft recovery', () => {
     expect(second.clusterIncarnation).to.not.equal(first.clusterIncarnation)
   })
 
-  it('what a log holds beyond what is known to be committed is kept', async () => {
+  it('keeps log entries beyond the known commit index', async () => {
     const cluster = new MetaCluster()
     const leader = await cluster.found()
     await cluster.propose(leader, 'both')
@@ -294,7 +294,7 @@ describe('raft recovery', () => {
     expect(cluster.bucketsOf(leader)).to.deep.equal(['both', 'alone'])
   })
 
-  it('a crash at any of its writes: the node refuses to start until recovery was run again, which then is whole', async () => {
+  it('after a crash at any of its writes, the node refuses to start until a repeated recovery completes', async () => {
     for (let step = 1; ; step++) {
       const { cluster, survivor } = await stopped(step)
       const broken = failingAt(survivor.stores(), step)

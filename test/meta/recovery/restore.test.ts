@@ -1,4 +1,4 @@
-/** A first meta node out of a backup: what it begins with, and that a restore is whole or none. */
+/** Creating a first meta node from a backup: its initial state, and that a restore is atomic. */
 
 import { expect } from 'chai'
 import { utf8 } from '../../../src/base/bytes.ts'
@@ -76,7 +76,7 @@ describe('restore', () => {
     backup = await backupOf(kit.machine)
   })
 
-  it('makes a node that starts with the state of the backup, beyond everything that was given out after it', async () => {
+  it('creates a node with the state of the backup, and skips all ids allocated after it', async () => {
     const stores = emptyNode()
     const report = await restoreMeta(stores, simHasher, of(backup), options)
     expect(report).to.include({ node: 'm1', clusterId: id(0xc1) })
@@ -105,11 +105,11 @@ describe('restore', () => {
     await machine.close()
   })
 
-  it('asks for the storage nodes of the backup, which may follow other meta nodes by now, before the node may start', async () => {
+  it('checks the storage nodes of the backup before the node may start, since they may follow other meta nodes', async () => {
     const disks = [{ id: id(0xd9), state: 'ok' as const, capacityBytes: 100, usedBytes: 1 }]
     const node = { node: 'n9', addresses: ['n9:7410'], zone: 'z1', incarnation: id(9), disks }
     await kit.log.command({ kind: 'registerNode', ...node })
-    // What is at the address of one that was removed may serve another cluster.
+    // The address of a removed node may now serve another cluster.
     const removed = { ...node, node: 'n8', addresses: ['n8:7410'], disks: [{ ...disks[0], id: id(0xd8) }] }
     await kit.log.command({ kind: 'registerNode', ...removed } as typeof node & { kind: 'registerNode' })
     await kit.log.command({ kind: 'remove', node: 'n8', disk: 0 })
@@ -127,7 +127,7 @@ describe('restore', () => {
     expect((await readIdentity(stores.files, 'test'))?.ready).to.equal(false)
   })
 
-  it('gives another incarnation each time, above what storage nodes have seen, and a copy a cluster id of its own', async () => {
+  it('picks a new incarnation above what storage nodes have seen, and gives a copy its own cluster id', async () => {
     const [one, two] = [emptyNode(), emptyNode()]
     two.entropy.bytes(1)
     const first = await restoreMeta(one, simHasher, of(backup), options)
@@ -139,7 +139,7 @@ describe('restore', () => {
     expect(copy.clusterId).to.not.equal(first.clusterId)
   })
 
-  it('gives out other numbers each time: who saw an object of the first cluster overwrites none of the second', async () => {
+  it('allocates different ids each time, so that a client of the first cluster overwrites no object of the second', async () => {
     const lives = []
     for (const drawn of [5, 6]) {
       const stores = emptyNode()
@@ -156,10 +156,10 @@ describe('restore', () => {
     expect(two.nextDisk).to.be.above(one.nextDisk + 10)
   })
 
-  it('leaves a directory that no node starts with when it is broken off, and begins anew when it is repeated', async () => {
+  it('leaves a directory that no node starts with when interrupted, and starts over when repeated', async () => {
     const stores = emptyNode()
     expect(await codeOf(restoreMeta(stores, simHasher, broken(backup), options))).to.equal('other')
-    // All that a node looks at before it has read who it is.
+    // The only settings that a node uses before it has read its identity.
     const config = { id: 'm1', witness: false, peers: [], advertise: [], listen: 'm1:1' } as unknown as MetaConfig
     const start = new Formation({} as Env, stores.files, config, 2).load()
     expect(await start.catch((error: Error) => error.message)).to.contain('"holdfast restore" did not finish here')
@@ -170,7 +170,7 @@ describe('restore', () => {
     expect(await codeOf(restoreMeta(stores, simHasher, of(backup), options))).to.equal('CONDITION_FAILED')
   })
 
-  it('takes nothing that is damaged, cut off, refused or no backup', async () => {
+  it('accepts no input that is damaged, truncated, refused or not a backup', async () => {
     const stores = emptyNode()
     const flipped = backup.map((part, i) =>
       i === 1 ? Uint8Array.from(part, (byte, at) => (at === 9 ? byte ^ 1 : byte)) : part,

@@ -1,4 +1,4 @@
-/** The directory of one of three meta nodes, stopped: what a recovery begins with. */
+/** The directory of one stopped meta node of three: the input of a recovery. */
 
 import { type Command, encodeCommand, type Operation } from '../../../src/core/meta/schema/commands.ts'
 import { userMetadataOf } from '../../../src/core/meta/schema/records.ts'
@@ -55,7 +55,7 @@ export function bucketsTo(last: number): string[] {
   return Array.from({ length: Math.min(last, lastBucket) - 2 }, (_, i) => `bucket${i + 3}`).sort()
 }
 
-/** Makes the member m1, whose log is whole, and whose state has the entries up to `applied`. */
+/** Creates member m1 with a complete log, and a state that has the entries up to `applied`. */
 export async function makeSurvivor(stores: NodeStores, applied: number, log: LogFormat): Promise<void> {
   const place = await openBackend(stores, log)
   await place.create(config, entryAt(1))

@@ -1,4 +1,4 @@
-/** Reads that wait for what nobody waits for any more: the client is gone, gave up, or gave them so much time. */
+/** Pending reads are dropped when the client disconnects, cancels or times out. */
 
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
@@ -19,10 +19,10 @@ const reads: readonly Request[] = [
 /** Calls in flight on one session. */
 const sessionCallsMax = 1_024
 
-describe('a caller who has left', () => {
+describe('abandoned calls', () => {
   let kit: MetaKit
   let session: TestSession
-  /** Lets every barrier pass that was asked for. */
+  /** Releases all pending barriers. */
   let pass: () => void
   /** Images of the state that were opened for a read. */
   let images: number
@@ -47,7 +47,7 @@ describe('a caller who has left', () => {
     for (let call = 1; call <= count; call++) session.request({ ...reads[call % reads.length], ...more, call })
   }
 
-  /** Everything that was asked is over, and nothing was read for it, not even when it could have been. */
+  /** Asserts that all calls have ended and that none read the state, even after the barriers were released. */
   async function expectDropped(): Promise<void> {
     await kit.service.drain()
     pass()
@@ -55,14 +55,14 @@ describe('a caller who has left', () => {
     expect(images).equal(0)
   }
 
-  it('has all its reads dropped when its stream is over', async () => {
+  it('drops all reads of a stream that has ended', async () => {
     ask(sessionCallsMax)
     session.break()
     await expectDropped()
     expect(session.replies).deep.equal([])
   })
 
-  it('has a read dropped that it cancels, and room for another one', async () => {
+  it('drops a cancelled read and frees its slot', async () => {
     ask(sessionCallsMax)
     session.request({ ...reads[0], call: 5_000 })
     expect((await session.until(1))[0]?.error?.code).equal('OVERLOADED')
@@ -76,7 +76,7 @@ describe('a caller who has left', () => {
     await expectDropped()
   })
 
-  it('has a read dropped when the time is over that it gave it, and no earlier', async () => {
+  it('drops a read at its deadline, and no earlier', async () => {
     ask(10, { timeoutMs: 700 })
     session.request({ ...reads[0], call: 11, timeoutMs: 300 })
     session.request({ ...reads[0], call: 12 })
@@ -92,7 +92,7 @@ describe('a caller who has left', () => {
     await expectDropped()
   })
 
-  it('leaves nothing of its reads in memory', () => {
+  it('keeps nothing of dropped reads in memory', () => {
     setFlagsFromString('--expose-gc')
     const collect = runInNewContext('gc') as () => void
     const usedBytes = (): number => {
@@ -111,7 +111,7 @@ describe('a caller who has left', () => {
     })
   })
 
-  it('has its commands carried out all the same, and answered when it listens', async () => {
+  it('still applies commands, and answers them if the client is listening', async () => {
     let release = (): void => undefined
     kit.hold = new Promise((resolve) => {
       release = resolve

@@ -51,14 +51,14 @@ describe('meta service', () => {
   it('offers every method of the proto', () => {
     expect(kit.methods).to.deep.equal(
       Object.values(meta)
-        // Served beside the calls, by meta/recovery/backup.ts.
+        // Served separately, by meta/recovery/backup.ts.
         .filter((method) => method.path !== meta.backup.path)
         .map((method) => method.path)
         .sort(),
     )
   })
 
-  it('puts an object and opens it with its chunks and where they are', async () => {
+  it('puts an object and opens it with its chunks and their locations', async () => {
     const more = { contentType: 'image/png', metadata: { b: '2', a: '1' } }
     const done = await commit(put('cat', [chunk(lease, [1, 2], [3]), chunk(lease + 1)], more))
     expect(done.durable).to.equal(2)
@@ -72,12 +72,12 @@ describe('meta service', () => {
     expect(first.disks.map((one) => one.node)).to.deep.equal(['n1', 'n2', 'n3'])
   })
 
-  it('answers only the record when chunks are not wanted', async () => {
+  it('returns only the record when chunks are not requested', async () => {
     await commit(put('cat', [chunk(lease)]))
     expect((await open('cat', false)).first.chunks).to.deep.equal([])
   })
 
-  it('names current copies first and calls no copy current that its disk does not have in force', async () => {
+  it('lists current replicas first, and reports a replica as current only if it is valid on its disk', async () => {
     await commit(put('cat', [chunk(lease, [1, 2, 3])]))
     kit.control.states.set(1, 'stale')
     kit.control.states.set(2, 'lost')
@@ -91,7 +91,7 @@ describe('meta service', () => {
     expect([object.size, pages, first.chunks.length]).to.deep.equal([0, 0, 0])
   })
 
-  it('passes a barrier before every read of names', async () => {
+  it('passes a barrier before every namespace read', async () => {
     await commit(put('cat'))
     const before = kit.barriers
     await open('cat')
@@ -115,7 +115,7 @@ describe('meta service', () => {
     expect([far.code, far.details.suggestion]).to.deep.equal(['NOT_FOUND', undefined])
   })
 
-  it('refuses objects that are not there', async () => {
+  it('refuses objects that do not exist', async () => {
     expect((await kit.refused(meta.openObject, { bucket: 'photos', key: 'x', withChunks: true })).code).to.equal(
       'NOT_FOUND',
     )
@@ -123,7 +123,7 @@ describe('meta service', () => {
     expect([gone.code, gone.outcome]).to.deep.equal(['NOT_FOUND', 'definite'])
   })
 
-  it('tells everyone but the leader where the leader is', async () => {
+  it('redirects to the leader when it is not the leader', async () => {
     kit.role = 'follower'
     kit.leaderAddresses = ['m2:7400', 'public:7400']
     for (const error of [
@@ -216,7 +216,7 @@ describe('meta service', () => {
     expect(kit.barriers).to.equal(barriers + 1)
   })
 
-  it('keeps leases: renews, releases, fences', async () => {
+  it('renews, releases and fences leases', async () => {
     expect(await kit.call(meta.grantLease, { ttlMs: 5 })).to.include({ count: 65_536, ttlMs: 1_000 })
     expect(await kit.call(meta.renewLease, { id: lease, ttlMs: 9e9 })).to.include({ id: lease, ttlMs: 600_000 })
     await kit.call(meta.releaseLease, { id: lease })
@@ -236,7 +236,7 @@ describe('meta service', () => {
     expect((await kit.refused(meta.unpinChunk, { id: lease })).code).to.equal('NOT_FOUND')
   })
 
-  it('lists buckets with their totals, and repeats their making', async () => {
+  it('lists buckets with their totals, and accepts a repeated create', async () => {
     const make = { name: 'animals', commitId: id(3) }
     const made = await kit.call(meta.createBucket, make)
     expect(await kit.call(meta.createBucket, make)).to.deep.equal(made)
@@ -257,20 +257,20 @@ describe('meta service', () => {
 
     beforeEach(() => commit(...keys.map((key) => put(key))))
 
-    it('every object in byte order of its key', async () => {
+    it('all objects in byte order of their keys', async () => {
       const reply = await list({})
       expect(names(reply)).to.deep.equal(['a', 'b/1', 'b/2', 'b/c/3', 'c', 'c-d', 'd/x', 'é', '\ufeffbom', '😀'])
       expect([reply.next, reply.index]).to.deep.equal(['', kit.log.index])
     })
 
-    it('what starts with a prefix', async () => {
+    it('the objects with a prefix', async () => {
       expect(names(await list({ prefix: 'b/' }))).to.deep.equal(['b/1', 'b/2', 'b/c/3'])
       expect(names(await list({ prefix: 'b/', after: 'a' }))).to.deep.equal(['b/1', 'b/2', 'b/c/3'])
       expect(names(await list({ prefix: 'b/', after: 'c' }))).to.deep.equal([])
       expect(names(await list({ prefix: 'nothing' }))).to.deep.equal([])
     })
 
-    it('folds what shares a prefix up to the delimiter', async () => {
+    it('groups keys by common prefix up to the delimiter', async () => {
       const reply = await list({ delimiter: '/' })
       expect(reply.entries.map((entry) => [entry.key, entry.isPrefix])).to.deep.equal([
         ['a', false],
@@ -286,7 +286,7 @@ describe('meta service', () => {
     })
 
     for (const delimiter of ['', '/']) {
-      it(`page by page the same as at once, with delimiter "${delimiter}"`, async () => {
+      it(`the same entries with and without paging, with delimiter "${delimiter}"`, async () => {
         const whole = names(await list({ delimiter }))
         for (const limit of [1, 2, 3]) {
           const paged: string[] = []
@@ -302,7 +302,7 @@ describe('meta service', () => {
       })
     }
 
-    it('folds far more keys than it reads at once', async () => {
+    it('groups far more keys than it reads at once', async () => {
       for (let page = 0; page < 4; page++) {
         await commit(...Array.from({ length: 100 }, (_, i) => put(`deep/${page}/${i}`)))
       }
@@ -316,14 +316,14 @@ describe('meta service', () => {
       expect((await list({ prefix: 'deep/' })).entries).to.have.length(400)
     })
 
-    it('refuses limits and fields out of bounds', async () => {
+    it('refuses limits and fields that are out of range', async () => {
       for (const bad of [{ limit: 1001 }, { delimiter: '/'.repeat(9) }, { prefix: 'x'.repeat(1025) }]) {
         expect((await kit.refused(meta.listObjects, { bucket: 'photos', ...bad })).code).to.equal('INVALID_ARGUMENT')
       }
     })
   })
 
-  it('answers placements from memory and checks what is asked', async () => {
+  it('answers placements from memory and validates the request', async () => {
     const reply = await kit.call(meta.place, { chunks: 2, copies: 3, chunkBytes: 10 })
     expect(reply.placements).to.have.length(2)
     for (const bad of [
@@ -337,13 +337,13 @@ describe('meta service', () => {
     }
   })
 
-  it('passes reports of bad replicas on', async () => {
+  it('forwards reports of bad replicas', async () => {
     await kit.call(meta.reportReplica, { chunk: 70_000, disk: 2, code: 'CORRUPT' })
     expect(kit.control.reported).to.have.length(1)
     expect((await kit.refused(meta.reportReplica, { chunk: 0, disk: 2, code: '' })).code).to.equal('INVALID_ARGUMENT')
   })
 
-  it('says how the cluster is, verdict first', async () => {
+  it('reports the cluster status, verdict first', async () => {
     await commit(put('cat', [chunk(lease)]))
     const status = await kit.call(meta.status, {})
     expect(status).to.include({ verdict: 'healthy', objects: 1, bytes: 10, clusterId: id(0xc1), clusterVersion: 1 })
@@ -351,7 +351,7 @@ describe('meta service', () => {
   })
 
   describe('session', () => {
-    it('answers pipelined calls under their names', async () => {
+    it('answers pipelined calls with their call numbers', async () => {
       const session = kit.session()
       session.request({ call: 1, body: 'listBuckets', listBuckets: {} })
       session.request({ call: 2, body: 'openObject', openObject: { bucket: 'photos', key: 'nothing' } })
@@ -388,7 +388,7 @@ describe('meta service', () => {
       expect(replies.map((reply) => reply.clusterId)).to.deep.equal([id(0xc1), id(0xc1), id(0xc1)])
     })
 
-    it('ends after its last answer when the client has said all', async () => {
+    it('ends after its last reply when the client has half-closed the stream', async () => {
       let release = (): void => undefined
       kit.hold = new Promise((resolve) => {
         release = resolve
@@ -403,7 +403,7 @@ describe('meta service', () => {
       expect([reply?.grantLease?.ttlMs, session.ended]).to.deep.equal([1_000, true])
     })
 
-    it('stops reading while the client does not take its replies', async () => {
+    it('stops reading while the client does not read its replies', async () => {
       const session = kit.session()
       session.room = false
       session.request({ call: 1, body: 'listBuckets', listBuckets: {} })
@@ -413,7 +413,7 @@ describe('meta service', () => {
       expect(session.paused).to.equal(false)
     })
 
-    it('is cut off when too many bytes wait over all sessions, most of them for its client', async () => {
+    it('is disconnected when too many bytes are queued across all sessions and it has the most', async () => {
       const [deaf, slow, quick] = [kit.session(), kit.session(), kit.session()]
       const ask = async (session: TestSession, queuedBytes: number): Promise<void> => {
         session.queuedBytes = queuedBytes
@@ -429,7 +429,7 @@ describe('meta service', () => {
       expect([deaf.ended, slow.ended, quick.ended]).to.deep.equal([true, false, false])
     })
 
-    it('answers OVERLOADED beyond its bound on calls in flight', async () => {
+    it('answers OVERLOADED beyond its limit of calls in flight', async () => {
       let release = (): void => undefined
       kit.hold = new Promise((resolve) => {
         release = resolve
@@ -444,7 +444,7 @@ describe('meta service', () => {
     })
   })
 
-  it('grants no writer lease beyond 65,536 open ones, and says when to ask again', async () => {
+  it('grants at most 65,536 open writer leases, and says when to retry', async () => {
     kit.control.leases = 65_536
     const error = await kit.refused(meta.grantLease, { ttlMs: 60_000 })
     expect([error.code, error.outcome]).to.deep.equal(['OVERLOADED', 'definite'])

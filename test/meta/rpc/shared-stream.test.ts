@@ -1,4 +1,4 @@
-/** Calls that share a Session stream, over a real connection: what is wrong with one of them is the others' affair in no way. */
+/** Calls that share a Session stream over a real connection: a bad call does not affect the others. */
 
 import { expect } from 'chai'
 import { isStoreError } from '../../../src/model/errors.ts'
@@ -24,7 +24,7 @@ const put = (key: string) => ({
 const richCommit: Request = {
   commit: { commitId: id(9), operations: Array.from({ length: 128 }, (_, i) => ({ put: put(`k${i}`) })) },
 }
-/** A program that looks at nothing before it sends, as those of other languages do. */
+/** A client that validates nothing before sending, like a third-party client. */
 const careless = {
   ...metaMethods.session,
   encodeRequest: (message: holdfast.v1.MetaRequest.$Properties) => v1.MetaRequest.encode(message).finish(),
@@ -48,7 +48,7 @@ describe('a session that many calls share', () => {
     await net.stop()
   })
 
-  /** The code that the call fails with while another one waits on the same stream, which is answered after it. */
+  /** The call's error code. Another call waits on the same stream meanwhile, and is answered afterwards. */
   async function codeBeside(request: Request, method?: typeof careless): Promise<string | undefined> {
     const session = await RawSession.open(address, method)
     sessions.push(session)
@@ -66,17 +66,17 @@ describe('a session that many calls share', () => {
     return code
   }
 
-  it('goes on when a request is too large to be sent, or has too much in it', async () => {
+  it('survives a request that is too large to send, or has too many entries', async () => {
     expect(await codeBeside({ openObject: { bucket: 'photos', key: tooLong } })).equal('INVALID_ARGUMENT')
     expect(await codeBeside(richCommit)).equal('INVALID_ARGUMENT')
   })
 
-  it('goes on when a node cannot read a request', async () => {
+  it('survives a request that the node cannot decode', async () => {
     expect(await codeBeside(richCommit, careless)).equal('INVALID_ARGUMENT')
     expect(await codeBeside({ openObject: { bucket: 'photos', key: '\ud800' } }, careless)).equal('INVALID_ARGUMENT')
   })
 
-  it('goes on when an answer is too large, or cannot be read', async () => {
+  it('survives a reply that is too large or cannot be decoded', async () => {
     kit.control.repairStatus = () => Promise.resolve({ preset: tooLong })
     expect(await codeBeside({ repairStatus: {} })).equal('INVALID_ARGUMENT')
     kit.control.repairStatus = () => Promise.resolve({ preset: '\ud800' })

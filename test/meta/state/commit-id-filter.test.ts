@@ -1,4 +1,4 @@
-/** The filter before the store's outcomes: it may say "maybe" too often, and never rules out one that is there. */
+/** The filter in front of the stored commit outcomes: false positives are allowed, false negatives are not. */
 
 import { expect } from 'chai'
 import { Prng } from '../../../src/base/prng.ts'
@@ -7,7 +7,7 @@ import { outcomesMax } from '../../../src/core/meta/objects/outcomes.ts'
 import { CommitIdFilter } from '../../../src/meta/state/commit-id-filter.ts'
 import { turn } from '../../support/turns.ts'
 
-/** Key number `n`, random and always the same. */
+/** Deterministic pseudo-random key number `n`. */
 function keyOf(n: number): Uint8Array {
   const random = new Prng(n)
   const key = keys.outcome('0'.repeat(32))
@@ -37,8 +37,8 @@ function over(from: number, to: number) {
   return { store, known: new CommitIdFilter(read, false, unexpected) }
 }
 
-describe('known outcomes', () => {
-  it('are never ruled out, and nearly all others are', () => {
+describe('commit-id filter', () => {
+  it('has no false negatives and few false positives', () => {
     const known = new CommitIdFilter(nothing, true, unexpected)
     for (let n = 0; n < 20_000; n++) {
       expect(known.mayHold(keyOf(n))).to.equal(false)
@@ -50,7 +50,7 @@ describe('known outcomes', () => {
     expect(maybe).to.be.below(20)
   })
 
-  it('rule nothing out before those of earlier were read, which begins when it pays', async () => {
+  it('rules nothing out until stored ids are loaded, which starts once it pays off', async () => {
     const { store, known } = over(0, 500)
     let go: (() => void) | undefined
     store.held = new Promise((resolve) => {
@@ -69,12 +69,12 @@ describe('known outcomes', () => {
     await known.stop()
   })
 
-  it('are kept until so many came after them that the state has forgotten them', async () => {
+  it('keeps an id until enough newer ones have expired it from the state', async () => {
     const { known } = over(0, 100)
     for (let n = 0; n < 1000; n++) known.mayHold(keyOf(0))
     while (known.mayHold(keyOf(-1))) await turn()
     known.wrote(keyOf(100))
-    // Of the many that follow only the number counts: the same key sets no further bits.
+    // Only the number of later ids matters, and a repeated key sets no further bits.
     const filler = keyOf(101)
     for (let n = 0; n < outcomesMax - 1; n++) known.wrote(filler)
     for (let n = 0; n <= 100; n++) expect(known.mayHold(keyOf(n)), `key ${n}`).to.equal(true)
@@ -82,7 +82,7 @@ describe('known outcomes', () => {
     for (let n = 0; n <= 100; n++) expect(known.mayHold(keyOf(n)), `key ${n}`).to.equal(false)
   })
 
-  it('stop reading when they are told to', async () => {
+  it('stops loading on request', async () => {
     const { known } = over(0, Number.MAX_SAFE_INTEGER)
     for (let n = 0; n < 1000; n++) known.mayHold(keyOf(0))
     await turn()

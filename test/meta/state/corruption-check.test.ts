@@ -1,4 +1,4 @@
-/** Bytes of the state that change on disk, in real files of LevelDB: a node neither starts over them nor goes on. */
+/** Corruption of the state in real LevelDB files: the node refuses to start or to continue. */
 
 import { expect } from 'chai'
 import { cp, mkdtemp, readdir, readFile, rename, rm, truncate, writeFile } from 'node:fs/promises'
@@ -19,12 +19,12 @@ const bucketsCount = 600
 /** Made in one write to the store. */
 const bucketsAtOnce = 20
 
-describe('meta machine: rot in the files of the state', () => {
+describe('meta machine: corruption in the state files', () => {
   let base = ''
   let directory = ''
   const stores = (): MetaStores => ({ files: createFiles(directory), kv: createLevelFactory(directory) })
 
-  /** The newest file of the state that ends so. */
+  /** The newest state file with this suffix. */
   async function file(ending: string): Promise<string> {
     const names = (await readdir(join(directory, 'state'))).filter((name) => name.endsWith(ending)).sort()
     return join(directory, 'state', names.at(-1) ?? ending)
@@ -46,12 +46,12 @@ describe('meta machine: rot in the files of the state', () => {
     }
   }
 
-  /** The next open makes a table of what is in the log. */
+  /** The next open converts the log into a table. */
   async function makeTable(): Promise<void> {
     await (await openMachine(stores())).close()
   }
 
-  /** A write since the table was made says how far the state goes; gives that. */
+  /** A write after the table was created records the last applied index. Returns that index. */
   async function makeTableAndWrite(): Promise<number> {
     await makeTable()
     const machine = await openMachine(stores())
@@ -66,7 +66,7 @@ describe('meta machine: rot in the files of the state', () => {
     const log = new LocalLog(machine)
     await log.command({ kind: 'found', clusterId: id(1), version: 1 })
     for (let i = 0; i < bucketsCount; i++) {
-      // A scan waits until the store has what came before.
+      // A scan waits until earlier writes have reached the store.
       if (i % bucketsAtOnce === 0) await machine.queries.buckets('', 1)
       await log.command({ kind: 'createBucket', name: `${'bucket-'.repeat(8)}${i}`, commitId: id(i) })
     }
@@ -101,7 +101,7 @@ describe('meta machine: rot in the files of the state', () => {
     expect(await refusal()).to.match(/^CORRUPT .*\.log.*: remove this member/)
   })
 
-  it('a last write that a power cut tore is none: the raft log has it', async () => {
+  it('does not include a last write torn by a power cut, which the raft log still has', async () => {
     const path = await file('.log')
     await truncate(path, (await readFile(path)).length - 5)
     const machine = await openMachine(stores())
@@ -117,8 +117,8 @@ describe('meta machine: rot in the files of the state', () => {
     const names = await readdir(join(directory, 'state'))
     const path = join(directory, 'state', names.find((name) => name.startsWith('MANIFEST')) ?? '')
     await truncate(path, (await readFile(path)).length - 5)
-    // The record that is cut off says that tables were made of a log, or of other tables: those were removed then. Or the store was closed
-    // while it made its first table, and it is the one that names the first log.
+    // The truncated record either replaced a log or other tables, which were then removed, with new tables. Or it names
+    // the first log, if the store was closed while writing its first table.
     expect(await refusal()).to.match(/^CORRUPT .*(\.(log|ldb) is missing|MANIFEST-\d+: it ends).*: remove this member/)
   })
 
@@ -129,13 +129,13 @@ describe('meta machine: rot in the files of the state', () => {
     expect(await refusal()).to.match(/^CORRUPT .*MANIFEST-\d+: it ends within.*: remove this member/)
   })
 
-  it('that took away a table: the node does not start, and says what to do', async () => {
+  it('a missing table: the node does not start, and says what to do', async () => {
     await makeTable()
     await rm(await file('.ldb'))
     expect(await refusal()).to.match(/^CORRUPT .*the table \d+\.ldb is missing.*: remove this member/)
   })
 
-  it('that took away CURRENT: the node does not start with the last records alone, and mending gives all back', async () => {
+  it('a missing CURRENT: the node does not start with only the latest records, and repair recovers everything', async () => {
     const applied = await makeTableAndWrite()
     await rm(join(directory, 'state', 'CURRENT'))
     expect(await refusal()).to.match(/^CORRUPT .*CURRENT is missing: remove this member/)
@@ -147,7 +147,7 @@ describe('meta machine: rot in the files of the state', () => {
     await machine.close()
   })
 
-  it('that took away CURRENT and the file that it named: a backup is needed', async () => {
+  it('a missing CURRENT and MANIFEST: a backup is needed', async () => {
     await makeTableAndWrite()
     for (const name of await readdir(join(directory, 'state'))) {
       if (/^(CURRENT|MANIFEST)/.test(name)) await rm(join(directory, 'state', name))
@@ -155,7 +155,7 @@ describe('meta machine: rot in the files of the state', () => {
     expect(await repairState(stores(), 'state', false).catch(String)).to.match(/CURRENT is missing: restore a backup/)
   })
 
-  it('can be given up when there is no other copy: the rest is there', async () => {
+  it('can be dropped when there is no other copy, and the rest is kept', async () => {
     const applied = await makeTableAndWrite()
     await flip(await file('.ldb'), (length) => Math.floor(length / 3))
     expect(await refusal()).to.match(/^CORRUPT/)
@@ -170,7 +170,7 @@ describe('meta machine: rot in the files of the state', () => {
     await mended.close()
   })
 
-  it('can be given up in the log of the store too', async () => {
+  it('can be dropped from the log of the store too', async () => {
     await flip(await file('.log'), (length) => Math.floor(length / 2))
     expect((await repairState(stores(), 'state', false)).lost).to.have.length(1)
     const mended = await openMachine(stores())
@@ -179,7 +179,7 @@ describe('meta machine: rot in the files of the state', () => {
     await mended.close()
   })
 
-  it('is not given up when it may be what says how far the state goes: entries would be applied twice', async () => {
+  it('is not dropped if it may cover the last applied index, because entries would be applied twice', async () => {
     await makeTable()
     await flip(await file('.ldb'), () => 20)
     const outcome = await repairState(stores(), 'state', false).catch(String)
@@ -187,7 +187,7 @@ describe('meta machine: rot in the files of the state', () => {
     expect(await readdir(directory)).to.not.include('state.damaged-1')
   })
 
-  it('that comes while the node runs ends it, and every start after it', async () => {
+  it('found at run time stops the node, and fails every later start', async () => {
     await makeTable()
     const clock = new ManualClock()
     const machine = createMachine(stores(), clock)
@@ -206,13 +206,13 @@ describe('meta machine: rot in the files of the state', () => {
     while (failures.length === 0) await pass()
     expect(String(failures[0])).to.match(/\.ldb.*: remove this member/)
     await machine.close()
-    // A merge may have given the damage good sums since.
+    // A compaction may since have given the damaged data valid checksums.
     await rm(join(directory, 'state'), { recursive: true })
     await cp(join(base, 'whole', 'state'), join(directory, 'state'), { recursive: true })
     expect(await refusal()).to.match(/^CORRUPT .*\.ldb.*: remove this member/)
   })
 
-  it('that took away the file which names the state: the state is left alone', async () => {
+  it('a missing state pointer file: the state is left untouched', async () => {
     await rename(join(directory, 'state'), join(directory, 'state-1'))
     const empty = await openMachine(stores())
     expect(empty.appliedIndex()).to.equal(0)
@@ -220,7 +220,7 @@ describe('meta machine: rot in the files of the state', () => {
     expect(await readdir(join(directory, 'state-1'))).to.include('CURRENT')
   })
 
-  it('is looked for in the newest files before a start, and in the others later', async () => {
+  it('is checked in the newest files before a start, and in the others later', async () => {
     let looked = 0
     const kv: KvFactory = {
       ...createLevelFactory(directory),

@@ -1,11 +1,13 @@
-/** How long the state is kept for the next page of a list: an image that stays open for ever would fill the disk. */
+/**
+ * How long a state image is kept for the next page of a list. An image that stayed open forever would fill the disk.
+ */
 
 import { expect } from 'chai'
 import { ListImages } from '../../../src/meta/state/list-images.ts'
 import type { MetaSnapshot } from '../../../src/meta/state/queries.ts'
 import { ManualClock } from '../../support/fakes/manual-clock.ts'
 
-describe('images that lists go on from', () => {
+describe('images for paged lists', () => {
   let clock: ManualClock
   let images: ListImages
   let index: number
@@ -31,7 +33,7 @@ describe('images that lists go on from', () => {
     expect(images.kept(1)).to.equal(undefined)
   })
 
-  it('are there for a minute after the last page, and for ten after the first', async () => {
+  it('are kept for a minute after the last page, and at most ten after the first', async () => {
     const first = await images.newest()
     first.done(true)
     for (let minutes = 0.9; minutes < 10; minutes += 0.9) {
@@ -49,7 +51,7 @@ describe('images that lists go on from', () => {
     expect(open).to.deep.equal([])
   })
 
-  it('are one for all lists that began at its index, and there for the whole time of the last one', async () => {
+  it('are shared by all lists that began at their index, and kept for the full lifetime of the last one', async () => {
     const begin = async (): Promise<void> => {
       index = 0
       ;(await images.newest()).done(true)
@@ -71,7 +73,7 @@ describe('images that lists go on from', () => {
     expect(open).to.deep.equal([])
   })
 
-  it('are not closed while somebody reads them', async () => {
+  it('are not closed during a read', async () => {
     const first = await images.newest()
     first.done(true)
     const next = images.kept(1)
@@ -82,7 +84,7 @@ describe('images that lists go on from', () => {
     expect(images.kept(1)).to.equal(undefined)
   })
 
-  it('are a thousand at most, and the one that was read longest ago goes', async () => {
+  it('are limited to a thousand, and the least recently used is evicted', async () => {
     for (let i = 0; i < 1024; i++) (await images.newest()).done(true)
     images.kept(1)?.done(true)
     ;(await images.newest()).done(true)

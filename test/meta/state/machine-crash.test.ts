@@ -1,6 +1,6 @@
 /**
- * Crashes of the state machine while its state is written behind the replies: what is on disk is always the state of one
- * index, whatever batches a crash takes with it, and the log brings it back to where it was.
+ * Crashes of the state machine during write-back. Whichever batches are lost, the disk holds the state at one index,
+ * and replaying the log restores the rest.
  */
 
 import { expect } from 'chai'
@@ -75,7 +75,7 @@ describe('meta machine: crashes while the state is written', () => {
         durable = machine.durableIndex()
         done = machine.appliedIndex() === log.length
         if (done) await machine.close()
-        // The old world's writes that are still on their way never arrive.
+        // Writes that were in flight at the crash never arrive.
         stores.kv.faults.stopped = true
         stores.kv.crash(() => random.unit(), new FaultPlan())
         crashes++

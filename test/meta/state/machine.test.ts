@@ -40,7 +40,7 @@ function lettersOf(piece: Uint8Array): string[] {
 }
 
 describe('meta machine', () => {
-  it('is durable up to its last entry when it was closed in order', async () => {
+  it('is durable up to its last entry after a clean close', async () => {
     const stores = memoryStores()
     const { machine, log } = await filled(stores)
     const digest = machine.digest()
@@ -167,7 +167,7 @@ describe('meta machine', () => {
     expect(machine.appliedIndex()).to.equal(log.index)
   })
 
-  it('never makes garbage of a length into a crash', () => {
+  it('does not crash on a garbage length', () => {
     expect(() => [...new ImageReader().writes(new Uint8Array(40).fill(0xff))]).to.throw('cut short')
   })
 
@@ -210,7 +210,7 @@ describe('meta machine', () => {
     expect(await codeOf(openMachine(stores))).to.equal('INCOMPATIBLE_VERSION')
   })
 
-  it('stops at a raise to a version that it does not know, and applies nothing of it', async () => {
+  it('stops at an upgrade to an unknown version, and applies nothing of it', async () => {
     const { machine, log } = await filled()
     const raise = { kind: 'raiseVersion', nowMs: 1, version: commandVersion + 1 } as const
     const entry = { index: log.index + 1, term: 1, payload: encodeCommand(raise) }

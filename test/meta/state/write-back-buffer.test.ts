@@ -1,4 +1,4 @@
-/** What the state machine has applied and not yet on disk: who sees it, when it is written, and what a crash leaves. */
+/** Applied changes that are not on disk yet: their visibility, when they are written, and what a crash leaves. */
 
 import { expect } from 'chai'
 import { userMetadataOf } from '../../../src/core/meta/schema/records.ts'
@@ -13,7 +13,7 @@ import { MemoryKvFactory } from '../../support/fakes/memory-kv.ts'
 import { id, LocalLog, memoryStores, openMachine } from '../kit.ts'
 import { turns } from '../../support/turns.ts'
 
-/** Writes gather for so long before they are written. */
+/** How long writes are buffered. */
 const gatherMs = 200
 
 async function settle(): Promise<void> {
@@ -35,7 +35,7 @@ class SlowStores {
     destroy: (name) => this.inner.destroy(name),
   }
 
-  /** Batches that are under way. */
+  /** Batches in flight. */
   get waiting(): number {
     return this.#waiting.length
   }
@@ -84,7 +84,7 @@ async function slow(): Promise<Slow> {
   return { stores, clock, machine, log, bucket }
 }
 
-describe('meta machine: behind its replies', () => {
+describe('meta machine: write-back buffer', () => {
   it('answers before anything is written, and reads see it', async () => {
     const { stores, machine, log, bucket } = await slow()
     await bucket(1)
@@ -95,7 +95,7 @@ describe('meta machine: behind its replies', () => {
     expect((await machine.queries.applied())?.index).to.equal(log.index)
   })
 
-  it('writes what gathered as one batch, and what came meanwhile as the next', async () => {
+  it('writes buffered changes as one batch, and later changes as the next', async () => {
     const { stores, clock, machine, log, bucket } = await slow()
     for (const number of [1, 2, 3]) await bucket(number)
     clock.advance(gatherMs)
@@ -112,7 +112,7 @@ describe('meta machine: behind its replies', () => {
     expect(stores.batches.length).to.equal(2)
   })
 
-  it('reads keys that are deleted and not written as absent', async () => {
+  it('reads keys with a buffered delete as absent', async () => {
     const { stores, clock, machine, log, bucket } = await slow()
     await bucket(1)
     clock.advance(gatherMs)
@@ -164,7 +164,7 @@ describe('meta machine: behind its replies', () => {
     await image.close()
   })
 
-  it('reads chunks that lie close together with what is not written yet', async () => {
+  it('includes buffered changes when it reads adjacent chunks', async () => {
     const { stores, machine, log } = await slow()
     stores.slow = false
     const disks = [{ id: id(0xd1), state: 'ok' as const, capacityBytes: 1, usedBytes: 0 }]
@@ -187,7 +187,7 @@ describe('meta machine: behind its replies', () => {
     expect(records.map((record) => record?.pinned)).to.deep.equal([true, false, undefined, true])
   })
 
-  it('ends with the first failed write, tells it once, and applies nothing more', async () => {
+  it('stops at the first failed write, reports it once, and applies nothing more', async () => {
     const { stores, clock, machine, log, bucket } = await slow()
     const told: unknown[] = []
     machine.onFailure((error) => told.push(error))
@@ -205,7 +205,7 @@ describe('meta machine: behind its replies', () => {
     expect(stores.batches.length).to.equal(1)
   })
 
-  it('holds apply back while too much is not written', async () => {
+  it('applies backpressure while too much is buffered', async () => {
     const { stores, machine, log } = await slow()
     await log.command({ kind: 'createBucket', name: 'photos', commitId: id(7) })
     const metadata = userMetadataOf([{ name: 'note', value: 'x'.repeat(8_000) }])
@@ -237,7 +237,7 @@ describe('meta machine: behind its replies', () => {
     expect(machine.appliedIndex()).to.equal(log.index)
   })
 
-  it('leaves the state of one index after a crash at any batch, and the log brings it forward', async () => {
+  it('leaves the state at one index after a crash at any batch, and the log restores the rest', async () => {
     const commands = Array.from({ length: 30 }, (_, i) =>
       i === 0
         ? ({ kind: 'found', clusterId: id(1), version: 1 } as const)
@@ -284,7 +284,7 @@ describe('meta machine: behind its replies', () => {
     expect(indexes.size).to.be.greaterThan(2)
   })
 
-  it('is where its applied record says, whatever store is read', async () => {
+  it('matches its applied record, whichever store is read', async () => {
     const { machine, log } = await slow()
     const reader: StateReader = { getSync: (key) => machine.peek(key) }
     expect(readApplied(reader).index).to.equal(log.index)

@@ -1,4 +1,4 @@
-/** The bytes of the raft log's frames and state, as docs/formats says them. */
+/** The byte layout of raft log frames and state, as specified in docs/formats. */
 
 import { expect } from 'chai'
 import { fromHex, toHex } from '../../../src/base/bytes.ts'
@@ -63,7 +63,7 @@ describe('raft log frames', () => {
       '6d31'
     expect(chain).to.equal(crc32c(fromHex(bytes) as Uint8Array, seed))
     expect(toHex(out.subarray(sectorBytes, sectorBytes + 90))).to.equal(bytes + chain.toString(16).padStart(8, '0'))
-    // The body is left alone; what follows it in its sector is zero; nothing else is touched.
+    // The body is unchanged, the rest of its sector is zeroed, and nothing else is touched.
     expect(toHex(out.subarray(sectorBytes + 90, sectorBytes + 96))).to.equal('eeeeeeeeee00')
     expect(out[2 * sectorBytes - 1]).to.equal(0)
     expect(out[2 * sectorBytes]).to.equal(0xee)

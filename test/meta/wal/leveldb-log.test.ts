@@ -1,4 +1,4 @@
-/** The raft log on disk: what is verified at open, what is cut off, what is refused; hard-state slots. */
+/** The raft log in LevelDB (verification, truncation and rejection at open) and the hard-state slots. */
 
 import { expect } from 'chai'
 import { concatBytes, putU32, toHex } from '../../../src/base/bytes.ts'
@@ -12,7 +12,7 @@ import { HardStateSlots } from '../../../src/meta/wal/hard-state.ts'
 import { encodeEntry, entryKey } from '../../../src/meta/wal/format.ts'
 import { LevelDbLog } from '../../../src/meta/wal/leveldb-log.ts'
 
-/** A store in memory whose content tests may damage. */
+/** An in-memory store that tests can corrupt. */
 class MemoryKv implements Kv {
   readonly content = new Map<string, Uint8Array>()
   readonly batches: { sync: boolean; size: number }[] = []
@@ -91,7 +91,7 @@ async function refusal(kv: MemoryKv): Promise<string> {
 }
 
 describe('raft log store', () => {
-  it('finds everything again: entries, terms, configuration, hard state, commit', async () => {
+  it('recovers entries, terms, configuration, hard state and commit index', async () => {
     const { kv, store } = await logOf(5)
     await store.append(undefined, [entry(6, 3), entry(7, 3)], { term: 3, vote: '' }, 5)
     const { recovered } = await opened(kv)
@@ -106,7 +106,7 @@ describe('raft log store', () => {
     expect(recovered.tail[6]).to.deep.equal(entry(7, 3))
   })
 
-  it('gives back only as much tail as the cache may hold', async () => {
+  it('returns only as much of the tail as fits in the cache', async () => {
     const { kv } = await logOf(50)
     const { recovered } = await opened(kv, 400)
     expect(recovered.lastIndex).to.equal(50)
@@ -114,7 +114,7 @@ describe('raft log store', () => {
     expect(recovered.tail.at(-1)?.index).to.equal(50)
   })
 
-  it('scenario 78: every batch that appends is synced, and carries truncation and entries together', async () => {
+  it('scenario 78: syncs every append, with truncation and entries in one batch', async () => {
     const { kv, store } = await logOf(8)
     kv.batches.length = 0
     await store.append(4, [entry(4, 2), entry(5, 2)], { term: 2, vote: '' }, 3)
@@ -125,7 +125,7 @@ describe('raft log store', () => {
     expect(recovered.tail.map((item) => item.term)).to.deep.equal([1, 1, 1, 2, 2])
   })
 
-  it('scenario 75: cuts off a torn tail beyond the watermark, also when later entries are whole', async () => {
+  it('scenario 75: truncates a torn tail beyond the watermark, even if later entries are intact', async () => {
     const { kv, store } = await logOf(4)
     await store.append(undefined, [entry(5, 1), entry(6, 1), entry(7, 1)], undefined, 4)
     kv.flip(5)
@@ -148,7 +148,7 @@ describe('raft log store', () => {
     expect(await refusal(hole.kv)).to.equal('DATA_LOST')
   })
 
-  it('scenario 76: refuses when the watermark that was closed in idle time covers the lost last entry', async () => {
+  it('scenario 76: refuses a log whose lost last entry is covered by the watermark written while idle', async () => {
     const { kv, store } = await logOf(6)
     expect(store.watermarkBehind).to.equal(true)
     await store.closeWatermark(6)
@@ -157,7 +157,7 @@ describe('raft log store', () => {
     expect(await refusal(kv)).to.equal('DATA_LOST')
   })
 
-  it('scenario 74: refuses a stale but whole entry where an overwrite was lost: the chain does not continue', async () => {
+  it('scenario 74: refuses a stale but intact entry left by a lost overwrite, because the checksum chain breaks', async () => {
     const { kv, store } = await logOf(6)
     const stale = kv.getSync(entryKey(4)) as Uint8Array
     await store.append(4, [entry(4, 2, 30)], { term: 2, vote: '' }, 3)
@@ -167,7 +167,7 @@ describe('raft log store', () => {
     expect(await refusal(kv)).to.equal('DATA_LOST')
   })
 
-  it('a truncation lowers the watermark, so that a crash right after it is no loss', async () => {
+  it('lowers the watermark on truncation, so that a crash right after it does not count as data loss', async () => {
     const { kv, store } = await logOf(8)
     await store.append(5, [entry(5, 2)], { term: 2, vote: '' }, 4)
     kv.drop(5)
@@ -175,7 +175,7 @@ describe('raft log store', () => {
     expect(recovered.lastIndex).to.equal(4)
   })
 
-  it('refuses damaged records beside the entries', async () => {
+  it('refuses damaged records other than entries', async () => {
     const { kv } = await logOf(3)
     for (const [key, value] of kv.content) {
       if (key.startsWith('65')) continue
@@ -186,7 +186,7 @@ describe('raft log store', () => {
     expect(await refusal(kv)).to.equal('opened')
   })
 
-  it('reads a bounded batch from the middle, at least one entry, and refuses rot', async () => {
+  it('reads a limited batch of at least one entry from the middle, and rejects corruption', async () => {
     const { kv, store } = await logOf(20)
     expect((await store.read(5, 9, 1 << 20)).map((item) => item.index)).to.deep.equal([5, 6, 7, 8, 9])
     expect(await store.read(5, 20, 1)).to.have.length(1)
@@ -207,7 +207,7 @@ describe('raft log store', () => {
     expect(recovered.configs).to.deep.equal([])
   })
 
-  it('a compaction that did not finish is finished at the next open', async () => {
+  it('completes an interrupted compaction at the next open', async () => {
     const { kv, store } = await logOf(30)
     const old = new Map([...kv.content].filter(([key]) => key.startsWith('65')))
     await store.compact(20, 1, { index: 1, config })
@@ -217,7 +217,7 @@ describe('raft log store', () => {
     expect(kv.content.size).to.equal(10 + 2)
   })
 
-  it('an install replaces the log, or keeps what continues it', async () => {
+  it('a snapshot install replaces the log, or keeps the entries that follow the snapshot', async () => {
     const replaced = await logOf(10)
     const mark = { index: 50, term: 3, config: { index: 1, config } }
     await replaced.store.beginInstall(mark)
@@ -234,7 +234,7 @@ describe('raft log store', () => {
     expect(recovered.lastIndex).to.equal(10)
   })
 
-  it('scenario 69: after a failed write nothing is written any more', async () => {
+  it('scenario 69: writes nothing after a failed write', async () => {
     const { kv, store } = await logOf(3)
     kv.failure = new Error('EIO')
     const failed = await store.append(undefined, [entry(4, 1)], undefined, 3).catch((error: unknown) => error)
@@ -252,11 +252,11 @@ describe('raft log store', () => {
     expect(isStoreError(failed) && failed.code).to.equal('NO_SPACE')
     expect(isStoreError(failed) && failed.message).to.contain('free some space and start the node again')
     kv.failure = undefined
-    // Whatever of the batch is on disk, a start finds one log or the other, never a mixture.
+    // However much of the batch reached the disk, a restart finds the old log or the new one, never a mixture.
     expect((await opened(kv)).recovered.lastIndex).to.equal(8)
   })
 
-  it('an empty log is a log: it takes entry 1 from a leader', async () => {
+  it('an empty log is valid and accepts entry 1 from a leader', async () => {
     const kv = new MemoryKv()
     await LevelDbLog.create(kv, config)
     const { store, recovered } = await opened(kv)
@@ -268,7 +268,7 @@ describe('raft log store', () => {
     expect(again.recovered.lastIndex).to.equal(2)
   })
 
-  it('counts the bytes of what it holds, through appends, truncation, compaction and installs', async () => {
+  it('tracks its size through appends, truncation, compaction and installs', async () => {
     const { store } = await logOf(10)
     const one = entryBytes(entry(5, 1))
     const before = store.bytes
@@ -326,7 +326,7 @@ describe('raft hard state', () => {
     expect((await HardStateSlots.open(files, owner)).value).to.deep.equal({ term: 5, vote: 'node-5' })
   })
 
-  it('a torn slot leaves the one before; two damaged slots are refused', async () => {
+  it('falls back to the previous slot after a torn write, and refuses two damaged slots', async () => {
     const { files, content } = memoryFiles()
     const slots = await HardStateSlots.open(files, owner)
     await slots.save({ term: 1, vote: '' })
@@ -340,7 +340,7 @@ describe('raft hard state', () => {
     expect(isStoreError(error) && error.code).to.equal('CORRUPT')
   })
 
-  it('slots of another cluster or another life of the directory are refused', async () => {
+  it('refuses slots of another cluster or another directory incarnation', async () => {
     const { files } = memoryFiles()
     await (await HardStateSlots.open(files, owner)).save({ term: 1, vote: '' })
     const later = { ...owner, clusterIncarnation: 2 }
@@ -348,7 +348,7 @@ describe('raft hard state', () => {
       const error = await HardStateSlots.open(files, other).catch((thrown: unknown) => thrown)
       expect(isStoreError(error) && error.code).to.equal('WRONG_CLUSTER')
     }
-    // A recovery takes them over; from then on the older incarnation is refused.
+    // A recovery adopts the slots. After that the older incarnation is refused.
     const recovering = await HardStateSlots.open(files, later, true)
     expect(recovering.value).to.deep.equal({ term: 1, vote: '' })
     await recovering.save({ term: 2, vote: '' })

@@ -1,4 +1,4 @@
-/** The raft log in segment files: what is verified at open, what is cut off, what is refused; space; the move from LevelDB. */
+/** The raft log in segment files: verification, truncation and rejection at open, and disk space. */
 
 import { expect } from 'chai'
 import { encodeConfig } from '../../../src/core/raft/messages.ts'
@@ -91,7 +91,7 @@ async function changed(
 }
 
 describe('raft log in segments', () => {
-  it('finds everything again: entries, terms, configuration, hard state, commit', async () => {
+  it('recovers entries, terms, configuration, hard state and commit index', async () => {
     const { files, store } = await logOf(5)
     await store.append(undefined, [entry(6, 3), entry(7, 3)], { term: 3, vote: '' }, 5)
     const recovered = await reopened(files)
@@ -106,7 +106,7 @@ describe('raft log in segments', () => {
     expect(recovered.tail[6]).to.deep.equal(entry(7, 3))
   })
 
-  it('gives back only as much tail as the cache may hold, and reads the rest from the files', async () => {
+  it('returns only as much of the tail as fits in the cache, and reads the rest from the files', async () => {
     const { files, store } = await logOf(120)
     await store.closeFiles()
     const again = await opened(files, 5 * entryBytes(entry(1, 1)))
@@ -119,7 +119,7 @@ describe('raft log in segments', () => {
     ])
   })
 
-  it('a truncation and what replaces the tail are one frame; later frames follow it', async () => {
+  it('writes a truncation and the new tail as one frame, and appends later frames after it', async () => {
     const { files, store } = await logOf(8)
     await store.append(4, [entry(4, 2), entry(5, 2)], { term: 2, vote: '' }, 3)
     await store.append(undefined, [entry(6, 2)], undefined, 4)
@@ -133,7 +133,7 @@ describe('raft log in segments', () => {
     expect(recovered.hardState.term).to.equal(3)
   })
 
-  it('a torn frame beyond the watermark is cut off whole, is never seen again, and later ones are no proof against it', async () => {
+  it('permanently drops a torn frame beyond the watermark, even if later frames are intact', async () => {
     const { files, store } = await logOf(4)
     await store.append(undefined, [entry(5, 1), entry(6, 1), entry(7, 1)], undefined, 4)
     const torn = await changed(files, (bytes) => {
@@ -148,7 +148,7 @@ describe('raft log in segments', () => {
     expect(await reopened(torn)).to.include({ lastIndex: 5, cut: 0 })
   })
 
-  it('a write that the disk put in another place is noticed, wherever that was', async () => {
+  it('detects a misdirected write at any position', async () => {
     const { files } = await logOf(12)
     const sound = [2, 3, 4, 5, 6, 7, 8, 9]
     for (const written of sound) {
@@ -163,7 +163,7 @@ describe('raft log in segments', () => {
     }
   })
 
-  it('a crash between two frames of one append leaves no commit beyond the entries that are there', async () => {
+  it('a crash between two frames of one append leaves no commit index beyond the last entry', async () => {
     const { files, store } = await logOf(2)
     const large = [3, 4, 5].map((index) => entry(index, 1, 700_000))
     await store.append(undefined, large, undefined, 5)
@@ -178,7 +178,7 @@ describe('raft log in segments', () => {
     expect(recovered).to.include({ lastIndex: 4, commit: 4 })
   })
 
-  it('what a roll that was torn left in the next segment is never seen again', async () => {
+  it('ignores what a torn segment roll left in the next segment', async () => {
     const { files, store } = await logOf(9)
     const begun = (): boolean => {
       const bytes = files.files.get(2)?.current
@@ -189,7 +189,7 @@ describe('raft log in segments', () => {
     while (!begun()) await store.append(undefined, [entry(++last, 1)], undefined, 4)
     await store.closeFiles()
     const next = files.files.get(2)
-    // The frame with the entry is there, the one that the segment begins with is not.
+    // The entry's frame was written, but the segment's first frame was not.
     for (const side of [next?.current, next?.durable])
       side?.fill(0, segmentHeaderBytes, segmentHeaderBytes + sectorBytes)
     const { store: cut, recovered } = await opened(files)
@@ -201,7 +201,7 @@ describe('raft log in segments', () => {
     expect(recovered2.tail.at(-1)?.term).to.equal(2)
   })
 
-  it('refuses every byte that rots at or below the watermark, and starts with the same log when it is of no matter', async () => {
+  it('refuses any corrupt byte at or below the watermark, or recovers the same log if the byte is unused', async () => {
     const { files, store } = await logOf(6)
     await store.note({ term: 2, vote: 'a' }, 5, true)
     await store.closeWatermark(5)
@@ -212,7 +212,8 @@ describe('raft log in segments', () => {
     const kept = await changed(files)
     const outcomes = { refused: 0, same: 0 }
     for (let at = 0; at < used; at += 1) {
-      // Every byte of one frame of each kind and of the segment's header; of the others, and of the zeros behind, some.
+      // Every byte of the segment header and of one frame of each kind; a sample of the other frames and trailing
+      // zeros.
       const inSector = at % sectorBytes
       const sector = at - inSector
       const chosen = [0, segmentHeaderBytes, third, used - 2 * sectorBytes].includes(sector)
@@ -221,7 +222,7 @@ describe('raft log in segments', () => {
       const code = await refusal(files)
       if (code !== 'opened') files.flip(1, at)
       if (code === 'opened') {
-        // A start changes what is there: the next byte rots in the files as they were.
+        // Opening modifies the files, so each byte is corrupted in a fresh copy.
         const recovered = await reopened(files)
         for (const [number, { current, durable }] of kept.files) {
           files.files.get(number)?.current.set(current)
@@ -238,7 +239,7 @@ describe('raft log in segments', () => {
     expect(outcomes.same).to.be.above(30)
   })
 
-  it('refuses when the end of a file is gone, and everything with it that says what was in it', async () => {
+  it('refuses a truncated file, even if every record of its former content is gone too', async () => {
     const { files, store } = await logOf(6)
     await store.closeWatermark(6)
     await store.closeFiles()
@@ -252,7 +253,7 @@ describe('raft log in segments', () => {
     expect(await refusal(files)).to.equal('DATA_LOST')
   })
 
-  it('refuses when the watermark that was closed in idle time covers the lost last entry', async () => {
+  it('refuses a log whose lost last entry is covered by the watermark written while idle', async () => {
     const { files, store } = await logOf(6)
     expect(store.watermarkBehind).to.equal(true)
     const lost = (bytes: Uint8Array): void => {
@@ -278,14 +279,14 @@ describe('raft log in segments', () => {
     expect(await refusal(headless)).to.equal('CORRUPT')
   })
 
-  it('refuses rot when it reads old entries', async () => {
+  it('rejects corruption when it reads old entries', async () => {
     const { files, store } = await logOf(20)
     files.flip(1, frameOf(files, 6) + 130)
     const error = await store.read(5, 9, 1 << 20).catch((thrown: unknown) => thrown)
     expect(isStoreError(error) && error.code).to.equal('CORRUPT')
   })
 
-  it('compacts: old segments become later ones, with a new nonce, and nothing old in them is believed', async () => {
+  it('recycles compacted segments with a new nonce, and ignores their old content', async () => {
     const { files, store } = await logOf(2)
     let most = 0
     const seeds = new Set<number>()
@@ -315,7 +316,7 @@ describe('raft log in segments', () => {
     expect(recovered.lastIndex).to.equal(6)
   })
 
-  it('an install replaces the log, or keeps what continues it', async () => {
+  it('a snapshot install replaces the log, or keeps the entries that follow the snapshot', async () => {
     const replaced = await logOf(10)
     const mark = { index: 50, term: 3, config: { index: 1, config } }
     await replaced.store.beginInstall(mark)
@@ -338,7 +339,7 @@ describe('raft log in segments', () => {
     expect(await reopened(given.files)).to.deep.include({ lastIndex: 10, installing: undefined })
   })
 
-  it('scenario 69: after a failed write or sync nothing is written any more', async () => {
+  it('scenario 69: writes nothing after a failed write or sync', async () => {
     for (const fault of ['failWrite', 'failSync'] as const) {
       const { files, store } = await logOf(3)
       files.faults[fault] = true
@@ -350,7 +351,7 @@ describe('raft log in segments', () => {
     }
   })
 
-  it('scenario 80: a full disk stops appends only when prepared space is used up, is fatal then, and says what to do', async () => {
+  it('scenario 80: a full disk is fatal only once preallocated space is used up, and the error says what to do', async () => {
     const { files, store } = await logOf(3)
     await store.closeFiles()
     const { store: again } = await opened(files)
@@ -372,7 +373,7 @@ describe('raft log in segments', () => {
     expect((await reopened(files)).lastIndex).to.equal(last)
   })
 
-  it('a filesystem without room for a usual segment still takes entries: deletes need them to free space', async () => {
+  it('accepts entries without space for a full-size segment, because deletes need them to free space', async () => {
     const { files, store } = await logOf(3)
     await store.closeFiles()
     const usual = { first: 1 << 20, max: 1 << 20 }
@@ -386,7 +387,7 @@ describe('raft log in segments', () => {
     expect((await reopened(files)).lastIndex).to.equal(60)
   })
 
-  it('where space is taken as it is written, a file that cannot be filled gives back what it took', async () => {
+  it('without preallocation, releases the space of a file that cannot be filled', async () => {
     const { files, store } = await logOf(3)
     const create = files.create.bind(files)
     const made: number[] = []
@@ -403,7 +404,7 @@ describe('raft log in segments', () => {
     expect([...files.files.keys()]).to.not.include(made[0])
   })
 
-  it('a segment that is being read is not given back before', async () => {
+  it('does not release a segment while it is being read', async () => {
     const files = new MemoryExtents()
     const reads = { held: Promise.resolve() }
     const slow: ExtentFiles = Object.assign(Object.create(files) as MemoryExtents, {
@@ -434,7 +435,7 @@ describe('raft log in segments', () => {
     expect(await store.read(2, 5, 1 << 20)).to.deep.equal([])
   })
 
-  it('counts the bytes of what it holds, through appends, truncation, compaction and installs', async () => {
+  it('tracks its size through appends, truncation, compaction and installs', async () => {
     const { store } = await logOf(10)
     const one = entryBytes(entry(5, 1))
     const before = store.bytes

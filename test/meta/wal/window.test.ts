@@ -1,4 +1,4 @@
-/** The window of chain values and sizes against arrays. */
+/** Compares the window of chain values and sizes with plain arrays. */
 
 import { expect } from 'chai'
 import { Prng } from '../../../src/base/prng.ts'
@@ -46,7 +46,7 @@ describe('raft log window', () => {
     }
   })
 
-  it('drops a long prefix without moving what stays', () => {
+  it('drops a long prefix without moving the remaining entries', () => {
     const window = new LogWindow(1)
     for (let i = 1; i <= 200_000; i++) window.push(i, 100)
     for (let dropped = 1000; dropped < 200_000; dropped += 1000) window.drop(dropped)

@@ -1,4 +1,4 @@
-/** Physical deletes: an order is given only for what the state says is to go at that moment. */
+/** Physical deletes: a command is sent only for replicas that the state marks for deletion at that moment. */
 
 import { expect } from 'chai'
 import { decodeCommand } from '../../../../src/core/meta/schema/commands.ts'
@@ -17,23 +17,23 @@ const pendingMax = 262_144
 
 type State = ReplicaRecord['state']
 
-/** Deletes of one disk over a state that tests write, with the ids of every order that was given. */
+/** Deletes for one disk over a state that tests write. Records the ids of every command sent. */
 class Desk {
   readonly states = new Map<number, State>()
   readonly orphans = new Set<number>()
-  /** Those that cannot be missed. */
+  /** Chunks whose replica is still needed. */
   readonly needed = new Set<number>()
   readonly given: number[] = []
   /** How many chunks each entry names as deleted. */
   readonly noted: number[] = []
   held = false
   pendingAtLook = true
-  /** Disks that say anew what they hold when they are back. */
+  /** Disks that send a full report when they return. */
   readonly fenced = new Set<number>()
   readonly ended: number[] = []
-  /** Disks that are to be walked again. */
+  /** Disks to rescan. */
   readonly walks: number[] = []
-  /** What the node answers to the next orders instead of carrying them out. */
+  /** Errors with which the node answers the next commands. */
   readonly refusals: StoreError[] = []
   /** Timers that are set. */
   readonly timers: (() => void)[] = []
@@ -64,13 +64,13 @@ class Desk {
     const replicator = { propose, clusterIncarnation: () => 1 }
     const machine = { queries, cluster: () => ({ version: 2, incarnation: 1, deletesHeld: this.held }) }
     const term = new LeaderContext(1, env as never, { machine, replicator } as never, {} as never)
-    const give = async (order: { delete: { ids: readonly number[] } }): Promise<unknown> => {
+    const send = async (order: { delete: { ids: readonly number[] } }): Promise<unknown> => {
       const refusal = this.refusals.shift()
       if (refusal !== undefined) throw refusal
       this.given.push(...order.delete.ids)
       return { generation, ids: [], bytes: 0 }
     }
-    const session = { disks: [{ number: disk, generation }], orders: { give } }
+    const session = { disks: [{ number: disk, generation }], orders: { send } }
     const sessions = { ofDisk: (one: number) => (one === disk ? session : undefined) } as unknown as Sessions
     this.deletes = new Deletes(term, {
       sessions,
@@ -96,7 +96,7 @@ async function settle(): Promise<void> {
 }
 
 describe('controllers: deletes', () => {
-  it('orders away what is in deleting, and not what was copied to the disk again', async () => {
+  it('deletes replicas in state deleting, but not those that were copied to the disk again', async () => {
     const desk = new Desk()
     desk.held = true
     for (const [id, state] of [
@@ -118,7 +118,7 @@ describe('controllers: deletes', () => {
     for (const id of [1, 2, 3]) expect(desk.deletes.pending(disk, id)).to.equal(false)
   })
 
-  it('looks at orphans once more, while no copy of them may start', async () => {
+  it('rechecks orphans, and blocks copies of them meanwhile', async () => {
     const desk = new Desk()
     desk.orphans.add(11)
     desk.deletes.addOrphans(disk, [11, 12])
@@ -129,7 +129,7 @@ describe('controllers: deletes', () => {
     expect(desk.ended).to.deep.equal([11, 12])
   })
 
-  it('wait while the copy cannot be missed, and hold up no others', async () => {
+  it('wait while the replica is still needed, without blocking others', async () => {
     const desk = new Desk()
     desk.needed.add(1)
     for (const id of [1, 2]) {
@@ -147,7 +147,7 @@ describe('controllers: deletes', () => {
     expect(desk.given).to.deep.equal([2, 1])
   })
 
-  it('are ordered again when the node was too busy, those of orphans too', async () => {
+  it('are retried when the node was too busy, for orphans too', async () => {
     const desk = new Desk()
     desk.refusals.push(new StoreError('OVERLOADED', 'busy'), new StoreError('TIMEOUT', 'slow'))
     desk.states.set(1, 'deleting')
@@ -162,7 +162,7 @@ describe('controllers: deletes', () => {
     expect(desk.given.sort((a, b) => a - b)).to.deep.equal([1, 11])
   })
 
-  it('of orphans are ordered again after the stream of the node broke, for it does not report them again', async () => {
+  it('of orphans are retried after the stream broke, because the node does not report them again', async () => {
     const desk = new Desk()
     desk.refusals.push(new StoreError('UNAVAILABLE', 'the stream broke'))
     desk.orphans.add(11)
@@ -173,7 +173,7 @@ describe('controllers: deletes', () => {
     expect(desk.given).to.deep.equal([11])
   })
 
-  it('are noted in entries that touch no more than 4,096 records, however many copies there are', async () => {
+  it('are committed in entries that touch at most 4,096 records, however many replicas there are', async () => {
     const desk = new Desk()
     desk.held = true
     for (let id = 1; id <= 1500; id++) {
@@ -184,11 +184,11 @@ describe('controllers: deletes', () => {
     desk.deletes.resume()
     while (desk.deletes.pending(disk, 1500)) await settle()
     expect(desk.noted.reduce((sum, count) => sum + count, 0)).to.equal(1500)
-    // The chunk, what each of its disks has of it, and its place among those that are short.
+    // The chunk record, one record per disk, and the entry in the under-replicated index.
     expect(Math.max(...desk.noted) * (limits.replicasMax + 2)).to.be.at.most(4096)
   })
 
-  it('of a node that is away take no room from the others', async () => {
+  it('for a down node take no queue space from the others', async () => {
     const desk = new Desk()
     for (let id = 1; id <= pendingMax; id++) desk.deletes.add(disk + 1, id)
     await settle()
@@ -198,7 +198,7 @@ describe('controllers: deletes', () => {
     expect(desk.given).to.deep.equal([1])
   })
 
-  it('of orphans wait for a node that is away, until it is fenced', async () => {
+  it('of orphans wait for a down node until it is fenced', async () => {
     const desk = new Desk()
     const ids = Array.from({ length: pendingMax }, (_, i) => i + 1)
     desk.deletes.addOrphans(disk + 1, ids)
@@ -213,7 +213,7 @@ describe('controllers: deletes', () => {
     expect(desk.given).to.deep.equal([1])
   })
 
-  it('has a disk walked again for which there was no room, once there is', async () => {
+  it('rescans a disk that did not fit in the queue once there is room', async () => {
     const desk = new Desk()
     for (let id = 1; id <= pendingMax + 10; id++) desk.deletes.add(disk, id)
     expect(desk.deletes.pending(disk, pendingMax + 10)).to.equal(false)

@@ -12,7 +12,7 @@ import { silentLog } from '../../../support/fakes/sinks.ts'
 
 const objects = 2000
 
-/** A trash of objects that were deleted one a millisecond; what is proposed is committed together, `entryMs` for each. */
+/** A trash of objects deleted one per millisecond. Proposals are committed together, and take `entryMs` each. */
 class Trash {
   readonly clock = new ManualClock()
   readonly manifests = new Map<string, number>()
@@ -65,14 +65,14 @@ describe('references of deleted objects', () => {
     expect(trash.rounds.length).to.be.lessThan(objects / 50)
   })
 
-  it('are dropped few at a time where each is work that clients wait for', async () => {
+  it('are dropped in small batches when each one delays clients', async () => {
     const trash = new Trash()
     await trash.empty(30)
     expect(trash.manifests.size).to.equal(0)
     expect(Math.max(...trash.rounds)).to.be.at.most(2)
   })
 
-  it('are found also when they come with an earlier time than those before', async () => {
+  it('are found even if their timestamp is earlier than that of dropped ones', async () => {
     const trash = new Trash()
     await trash.empty(0.1)
     trash.manifests.set(hex(objects + 1), 500)
@@ -81,7 +81,7 @@ describe('references of deleted objects', () => {
     expect(trash.manifests.size).to.equal(0)
   })
 
-  it('are not looked for again where all is dropped', async () => {
+  it('are not scanned again in a range that is already dropped', async () => {
     const trash = new Trash()
     await trash.empty(0.1)
     const again = trash.begins.filter((fromMs) => fromMs === 0)

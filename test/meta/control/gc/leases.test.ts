@@ -1,10 +1,10 @@
-/** Expired writer leases: what no commit named is deleted, and looked for in vain only now and then. */
+/** Expired writer leases: uncommitted chunks are deleted, and fruitless scans are rare. */
 
 import { expect } from 'chai'
 import { leaseSpan } from '../../../../src/model/ids.ts'
 import { ControlWorld } from '../world.ts'
 
-/** Renews the lease between the next look at it and whatever follows from that look. */
+/** Renews the lease between its next read and the action based on that read. */
 function renewAtLook(world: ControlWorld, lease: number): void {
   const { queries } = world.machine
   const look = queries.lease
@@ -38,7 +38,7 @@ describe('controllers: writer leases', () => {
     await world.until('forgotten', async () => (await world.machine.queries.lease(lease)) === undefined, 10_000)
   })
 
-  it('are what nodes are told to take ids of, also by a leader that finds none', async () => {
+  it('limit the ids that nodes accept, also under a leader that finds no lease', async () => {
     world = await ControlWorld.make(['a'], {}, 2)
     const lease = await world.lease(1000)
     await world.advance(600)
@@ -51,7 +51,7 @@ describe('controllers: writer leases', () => {
     expect(world.node(1).idsEnd).to.equal(lease + leaseSpan)
   })
 
-  it('are swept on while a node stops, which is nothing to warn of', async () => {
+  it('are swept without a warning while a node stops', async () => {
     world = await ControlWorld.make(['a', 'b', 'a'], {}, 2)
     const lease = await world.lease(1000)
     const node = world.node(1)
@@ -62,7 +62,7 @@ describe('controllers: writer leases', () => {
     expect(world.log.filter((entry) => entry.level === 'warn')).to.deep.equal([])
   })
 
-  it('stay open when a renewal meets their expiry, and expire when no other follows', async () => {
+  it('stay open when a renewal races with their expiry, and expire when no other follows', async () => {
     world = await ControlWorld.make(['a'], {}, 2)
     const lease = await world.lease(1000)
     expect(world.control.openLeases()).to.equal(1)

@@ -1,4 +1,4 @@
-/** Copies that were given up and turn out to be the last good ones, by the controllers on the real state machine. */
+/** Replicas pending deletion that turn out to be the last intact ones, on the real state machine. */
 
 import { expect } from 'chai'
 import { FakeNode, hex } from '../fake-node.ts'
@@ -6,7 +6,7 @@ import { ControlWorld } from '../world.ts'
 
 const waits = { waitDegradedMs: 0, waitAtRiskMs: 0, stopGraceMs: 0, copiesMax: 8, copiesPerNode: 4, stormMs: 0 }
 
-describe('controllers: a copy that was given up', () => {
+describe('controllers: a replica pending deletion', () => {
   let world: ControlWorld
   let chunk: number
 
@@ -48,7 +48,7 @@ describe('controllers: a copy that was given up', () => {
   }
 
   for (const how of ['rot', 'new disks'] as const) {
-    it(`is what others are made of when the rest is lost by ${how}, and is deleted then`, async () => {
+    it(`is the repair source when the others are lost by ${how}, and is deleted then`, async () => {
       await giveUp()
       await lose(how)
       expect((await why()).summary).to.equal(
@@ -61,7 +61,7 @@ describe('controllers: a copy that was given up', () => {
     })
   }
 
-  it('is not deleted before the others were read again, for they may have gone bad unseen', async () => {
+  it('is not deleted until the others are verified, since they may be silently corrupt', async () => {
     await giveUp()
     for (const node of [world.node(2), world.node(3)]) node.chunks.set(chunk, 'bad')
     world.node(1).restart()
@@ -70,7 +70,7 @@ describe('controllers: a copy that was given up', () => {
     for (const node of [world.node(2), world.node(3)]) expect(node.chunks.get(chunk)).to.equal('good')
   })
 
-  it('is the last copy and no loss while no node takes another, and every answer says so', async () => {
+  it('is reported everywhere as the last replica, not as a loss, while no node can take another', async () => {
     await giveUp()
     await lose('death')
     world.node(1).restart()
@@ -111,7 +111,7 @@ describe('controllers: a copy that was given up', () => {
     expect(await world.control.checkChunks(0, true)).to.include({ short: 0, lost: 1 })
   })
 
-  it('stays while there is no other place, over a change of leaders too, until a node joins', async () => {
+  it('is kept until a node joins if there is no other target, also across a leader change', async () => {
     await giveUp()
     await lose('death')
     world.node(1).restart()
@@ -132,7 +132,7 @@ describe('controllers: a copy that was given up', () => {
     await world.until('copied', async () => (await world.copiesOf(chunk)).join() === 's4', 5000)
   })
 
-  it('goes when one other is left and its disk is the only place for the second', async () => {
+  it('is deleted when one other replica is left and its disk is the only target for the second', async () => {
     await giveUp()
     world.node(3).kill()
     world.node(1).restart()
@@ -140,7 +140,7 @@ describe('controllers: a copy that was given up', () => {
     await world.until('copied again', async () => (await world.copiesOf(chunk)).join() === 's1,s2')
   })
 
-  it('is no longer listed when it is not there any more', async () => {
+  it('is no longer listed once it is missing from the disk', async () => {
     await giveUp()
     await lose('death')
     world.node(1).chunks.delete(chunk)
@@ -151,7 +151,7 @@ describe('controllers: a copy that was given up', () => {
     })
   })
 
-  it('is not taken for a copy when wrong bytes were found on its disk: bad ones are given up, too', async () => {
+  it('is not trusted after corruption was found on its disk, because corrupt replicas are marked for deletion too', async () => {
     await giveUp(async () => {
       const [other = 0] = await world.put({ dog: [[1, 2]] }, undefined, 2)
       const { disk, generation } = world.node(1)

@@ -1,4 +1,4 @@
-/** Surplus copies: however many there are at once, all are given up in the end. */
+/** All surplus replicas are eventually deleted, however many there are at once. */
 
 import { expect } from 'chai'
 import { repairClasses } from '../../../../src/model/states.ts'
@@ -14,13 +14,13 @@ function nothing(): void {
   return undefined
 }
 
-/** Trims over a state in which all chunks have a copy too many, one each on disks 1 to 3 where two are wanted. */
+/** Trim over a state in which every chunk has replicas on disks 1 to 3 but needs only two. */
 class Desk {
   readonly trimmed: number[] = []
   /** Chunks that the state lists as surplus. */
   readonly surplus = new Set<number>()
   held = true
-  /** The nodes of all copies are there. */
+  /** The nodes of all replicas are attached. */
   attached = true
   /** Times that a chunk was looked up. */
   looks = 0
@@ -66,9 +66,9 @@ class Desk {
 }
 
 describe('controllers: trims', () => {
-  it('gives up what there was no room to remember, too', async () => {
+  it('also trims chunks that did not fit in its queue', async () => {
     const desk = new Desk()
-    // Whole again by the time they are looked at, all but the last.
+    // All but the last are no longer surplus by the time they are checked.
     for (let chunk = 1; chunk <= waitingMax; chunk++) desk.trim.add(chunk)
     const late = Array.from({ length: 700 }, (_, i) => waitingMax + 1 + i)
     for (const chunk of late) {
@@ -95,7 +95,7 @@ describe('controllers: trims', () => {
     await world.stop()
   })
 
-  it('looks seldom at many that wait for the same disk, and gives them up when it is there', async () => {
+  it('rarely polls many chunks that wait for the same disk, and trims them when it returns', async () => {
     const desk = new Desk()
     const count = 10_000
     for (let chunk = 1; chunk <= count; chunk++) {

@@ -1,4 +1,4 @@
-/** Incidents by the controllers on the real state machine: what opens one, its times in their order, and its end. */
+/** Incidents on the real state machine: what opens one, its timeline, and when it closes. */
 
 import { expect } from 'chai'
 import { RepairQueue } from '../../../../src/core/repair/queue.ts'
@@ -38,7 +38,7 @@ describe('controllers: incidents', () => {
     return records.length >= count && records.every(({ closedMs }) => closedMs > 0)
   }
 
-  it('follow a killed node from its last sign to repaired copies that were read again', async () => {
+  it('follow a killed node from its last heartbeat to verified repair', async () => {
     await make(['a', 'b', 'a', 'b'])
     const chunks = await store(20, [1, 2, 3])
     await world.advance(2000)
@@ -56,7 +56,7 @@ describe('controllers: incidents', () => {
     expect(wholeMs).to.be.within(decidedMs, decidedMs + 3000)
     expect(verifiedMs).to.be.within(wholeMs, wholeMs + 3000)
     expect(closedMs).to.be.at.least(verifiedMs)
-    // Each copy was read where it lies now, after it was made.
+    // Each new replica was verified on its target after it was copied.
     const { orders } = world.node(4)
     for (const chunk of chunks) {
       const read = orders.findLastIndex((order) => order.startsWith('verify ') && order.includes(String(chunk)))
@@ -65,12 +65,12 @@ describe('controllers: incidents', () => {
     expect(await world.machine.queries.unverified(0, 0, 10)).to.deep.equal([])
   })
 
-  it('are whole when the last copy is there, and not when somebody looks', async () => {
+  it('record full redundancy when the last copy finishes, not at the next poll', async () => {
     await make(['a', 'b', 'a', 'b'])
     await store(20, [1, 2, 3])
     const target = world.node(4)
     target.copyAnswerMs = 130
-    // Nothing else is told of the copies meanwhile.
+    // No other event reports the copies meanwhile.
     target.lookAnswerMs = 900
     world.node(1).kill()
     await world.until('closed', closed(1))
@@ -79,7 +79,7 @@ describe('controllers: incidents', () => {
     expect((incident?.wholeMs ?? 0) - (incident?.decidedMs ?? 0)).to.be.within(600, 750)
   })
 
-  it('have no copy read again while others are still to be made', async () => {
+  it('verify no replica while copies are still pending', async () => {
     await make(['a', 'b', 'a', 'b'])
     await store(300, [1, 2, 3])
     const target = world.node(4)
@@ -91,7 +91,7 @@ describe('controllers: incidents', () => {
     expect(target.orders.findIndex(isRead)).greaterThan(lastCopy)
   })
 
-  it('have copies read again during a repair that takes long', async () => {
+  it('verify replicas during a long repair', async () => {
     await make(['a', 'b', 'a', 'b'])
     await store(2000, [1, 2, 3])
     const { orders } = world.node(4)
@@ -101,7 +101,7 @@ describe('controllers: incidents', () => {
     expect(orders.filter((order) => order.startsWith('copy ')).length).within(300, 1999)
   })
 
-  it('are not verified while a repaired copy has not been read again', async () => {
+  it('are not verified until every repaired replica is', async () => {
     await make(['a', 'b', 'a', 'b'])
     const [chunk = 0] = await store(1, [1, 2, 3])
     const target = world.node(4)
@@ -119,7 +119,7 @@ describe('controllers: incidents', () => {
     expect((await incidents())[0]).to.include({ unverified: 0, chunksVerified: 1 })
   })
 
-  it('wait for the copy that replaced a repaired one while that was read again', async () => {
+  it('wait for the replacement of a repaired replica that was replaced during its verification', async () => {
     await make(['a', 'b', 'a'])
     const [chunk = 0] = await store(1, [1, 2, 3])
     const bad = world.node(2)
@@ -140,7 +140,7 @@ describe('controllers: incidents', () => {
     expect((await incidents())[0]).to.include({ chunksRepaired: 2, chunksVerified: 1, unverified: 0 })
   })
 
-  it('go on under the next leader, with the times that are known and the copies that are left to read', async () => {
+  it('continue under the next leader, with the recorded times and the unverified replicas', async () => {
     await make(['a', 'b', 'a', 'b'])
     await store(5, [1, 2, 3])
     world.node(1).kill()
@@ -153,7 +153,7 @@ describe('controllers: incidents', () => {
     const [after, ...others] = await incidents()
     expect(others).to.deep.equal([])
     expect(after).to.include({ lastGoodMs: before?.lastGoodMs, detectedMs: before?.detectedMs, chunksVerified: 5 })
-    // The node is still down, and its incident is over: a further leader does not open it again.
+    // The node is still down, but its incident is closed. A later leader does not reopen it.
     world.resign()
     world.back()
     await world.advance(5000)
@@ -172,7 +172,7 @@ describe('controllers: incidents', () => {
     expect((await incidents())[0]).to.include({ decidedMs: 0, chunksRepaired: 0 })
   })
 
-  it('end when what they took is back, also where more copies are wanted than there are nodes', async () => {
+  it('end when the lost replicas are rebuilt, even if more are requested than there are nodes', async () => {
     await make(['a', 'b', 'a', 'b'])
     const lease = await world.lease()
     for (let i = 0; i < 5; i++) await world.chunk(lease, i, 5, [1, 2, 3, 4])
@@ -185,7 +185,7 @@ describe('controllers: incidents', () => {
     await world.until('closed', closed(1))
   })
 
-  it('do not look through all that is short after each copy', async () => {
+  it('do not scan all under-replicated chunks after each copy', async () => {
     const { countParked } = RepairQueue.prototype
     let looks = 0
     RepairQueue.prototype.countParked = function (test) {
@@ -203,11 +203,11 @@ describe('controllers: incidents', () => {
     }
   })
 
-  it('are not over while chunks that may be lost are still to be looked at', async () => {
+  it('stay open while possibly lost chunks are still unchecked', async () => {
     await make(['a', 'b', 'a', 'b'])
     await store(1, [1])
     await world.advance(1000)
-    // The leader has many other changes to look at.
+    // The leader has many other changes to check.
     const { queries } = world.machine
     const read = queries.chunks.bind(queries)
     queries.chunks = async (ids) => {
@@ -222,7 +222,7 @@ describe('controllers: incidents', () => {
     queries.chunks = read
   })
 
-  it('begin when a node goes, however long clients could not reach it before', async () => {
+  it('begin when a node goes down, however long it was unreachable for clients before', async () => {
     await make(['a', 'b', 'a', 'b'])
     const [chunk = 0] = await store(1, [1, 2, 3])
     const node = world.node(1)
@@ -236,7 +236,7 @@ describe('controllers: incidents', () => {
     expect((await incidents())[0]?.lastGoodMs).to.be.within(killedMs - 600, killedMs)
   })
 
-  it('are none for what people announce', async () => {
+  it('are not opened for planned downtime', async () => {
     await make(['a', 'b', 'a', 'b'])
     await store(5, [1, 2, 3])
     world.node(1).leave()
@@ -244,7 +244,7 @@ describe('controllers: incidents', () => {
     expect(await incidents()).to.deep.equal([])
   })
 
-  it('are one for a zone that goes, and count what has no copy as an outage', async () => {
+  it('cover a lost zone as one incident, and count unavailable chunks as an outage', async () => {
     await make(['a', 'b', 'a', 'b'])
     await store(5, [1])
     world.node(1).kill()
@@ -279,7 +279,7 @@ describe('controllers: incidents', () => {
     }
   })
 
-  it('begin for a zone when its last nodes go, not when one of them went long before', async () => {
+  it('begin for a zone when its last nodes go down, not when one went down long before', async () => {
     await make(['a', 'b', 'a', 'b', 'b'])
     await store(5, [1, 2, 4])
     world.node(1).kill()
@@ -293,7 +293,7 @@ describe('controllers: incidents', () => {
     expect(incident?.lastGoodMs).to.be.within(killedMs - 600, killedMs)
   })
 
-  it('tell of a corrupt replica until its good copy was read again, and of a failed disk', async () => {
+  it('track a corrupt replica until its replacement is verified, and a failed disk', async () => {
     await make(['a', 'b', 'a', 'b'])
     const [chunk = 0] = await store(1, [1, 2, 3])
     world.node(2).chunks.set(chunk, 'bad')
@@ -305,7 +305,7 @@ describe('controllers: incidents', () => {
     expect((await incidents())[1]).to.include({ kind: 'disk', subject: 's1/1', chunksRepaired: 1 })
   })
 
-  it('tell of a disk that fails again after it was back', async () => {
+  it('record a disk that fails again after it returned', async () => {
     await make(['a', 'b', 'a', 'b'])
     await store(1, [1, 2, 3])
     world.node(1).state = 'failed'
@@ -321,7 +321,7 @@ describe('controllers: incidents', () => {
     expect((await incidents()).at(-1)).to.include({ kind: 'disk', subject: 's1/1' })
   })
 
-  it('are verified anew when more bad replicas are found on the disk before they are closed', async () => {
+  it('are verified again when more corrupt replicas are found on the disk before they close', async () => {
     await make(['a', 'b', 'a', 'b'])
     const chunks = await store(2, [1, 2, 3])
     const findings = chunks.map((chunk) => ({ chunk, disk: world.node(2).disk, finding: 'block 7 differs' }))
@@ -337,7 +337,7 @@ describe('controllers: incidents', () => {
     expect(incident?.verifiedMs).to.be.greaterThan(first?.verifiedMs ?? 0)
   })
 
-  it('wait until clients are served as before', async () => {
+  it('wait until client latency is back at its baseline', async () => {
     await make(['a', 'b', 'a', 'b'])
     await store(1, [1, 2, 3])
     const clients = (putUs: number): void => {
@@ -368,7 +368,7 @@ describe('controllers: incidents', () => {
     await world.until('recorded', async () => (await incidents()).length === 1)
   })
 
-  /** Takes office after a time without a leader. */
+  /** Becomes leader after a period without one. */
   const lead = async ({ leader, lastMs, foundMs }: { leader?: string; lastMs: number; foundMs: number }) => {
     world.resign()
     await world.advance(1000)
@@ -377,7 +377,7 @@ describe('controllers: incidents', () => {
     world.control.becomeLeader(++world.term, { leader, lastHeardMs: nowMs - lastMs, detectedMs: nowMs - foundMs })
   }
 
-  it('are none for leaders that come and go while the processes of a new cluster start', async () => {
+  it('are not opened for leader changes while a new cluster starts', async () => {
     await make(['a', 'b'])
     const ofLeaders = async () => (await incidents()).filter(({ kind }) => kind === 'meta-leader')
     await lead({ leader: 'm2', lastMs: 800, foundMs: 300 })
@@ -388,7 +388,7 @@ describe('controllers: incidents', () => {
     await world.until('recorded', async () => (await ofLeaders()).length === 1)
   })
 
-  it('tell of a power cut of the whole cluster, which is over when every storage node is back', async () => {
+  it('record a power cut of the whole cluster, which ends when every storage node is back', async () => {
     await make(['a', 'b', 'a'])
     await store(5, [1, 2, 3])
     await world.advance(40_000)
@@ -415,13 +415,13 @@ describe('controllers: incidents', () => {
     expect(incident?.verifiedMs).to.be.within(backMs, backMs + 5000)
   })
 
-  it('tell of a leader that fell silent and of the gap it left', async () => {
+  it('record a leader that stopped responding, and the resulting outage', async () => {
     await make(['a', 'b'])
     await store(1, [1, 2])
     await world.advance(40_000)
     await lead({ leader: 'm2', lastMs: 800, foundMs: 300 })
     await world.advance(500)
-    // A client whose commit waited for the new leader, and one that was only sent on to it.
+    // One client whose commit waited for the new leader, and one that was only redirected.
     world.control.waited(900)
     const answeredMs = world.clock.wallMs()
     await world.advance(1000)
@@ -434,7 +434,7 @@ describe('controllers: incidents', () => {
     expect(incident?.outageMs).to.be.within(800, 1500)
   })
 
-  it('begin with the last sign of the leader when a storage node went with it, and say what that held', async () => {
+  it('begin at the last contact with the leader when a storage node died with it, and report what that node held', async () => {
     await make(['a', 'b', 'a', 'b'])
     await store(5, [1, 2, 3])
     await world.advance(40_000)
@@ -446,7 +446,7 @@ describe('controllers: incidents', () => {
     expect(ofNode).to.include({ kind: 'node', lastGoodMs: ofLeader?.lastGoodMs, chunksAtRisk: 5 })
   })
 
-  it('compare clients with the time before a leader fell silent, and before a power cut, which the next one was not there for', async () => {
+  it('use the client baseline from before a leader failure or power cut, which the next leader did not observe', async () => {
     await make(['a', 'b', 'a'])
     await store(1, [1, 2, 3])
     const clients = (putUs: number): void => {
@@ -476,7 +476,7 @@ describe('controllers: incidents', () => {
     expect((await incidents())[1]?.before[0]?.waitUs).to.be.within(20_999, 21_001)
   })
 
-  it('are not compared with clients that had long gone when the leader fell silent', async () => {
+  it('use no baseline from clients that had left long before the leader failed', async () => {
     await make(['a', 'b'])
     await store(1, [1, 2])
     for (const node of world.nodes) node.clients = { puts: 10, putUs: 20_000, gets: 0, getUs: 0 }

@@ -1,9 +1,9 @@
-/** What the leader makes of the health of disks: where it places, whom it reads from, what it repairs, what it says. */
+/** How disk health affects placement, reads, repair and status. */
 
 import { expect } from 'chai'
 import { ControlWorld } from '../world.ts'
 
-describe('controllers: health of disks', () => {
+describe('controllers: disk health', () => {
   let world: ControlWorld
 
   afterEach(() => world.stopWithoutErrors())
@@ -23,7 +23,7 @@ describe('controllers: health of disks', () => {
     return nodes.find((node) => node.id === `s${number}`)?.disks?.[0]
   }
 
-  it('takes the replicas of a failed disk for lost with the heartbeat that says so, and waits for nothing', async () => {
+  it('treats the replicas of a failed disk as lost at the first heartbeat that reports it, without a delay', async () => {
     world = await ControlWorld.make(['a', 'b', 'a', 'b'], {
       repair: {
         waitDegradedMs: 300_000,
@@ -51,7 +51,7 @@ describe('controllers: health of disks', () => {
   })
 
   for (const state of ['suspect', 'read-only'] as const) {
-    it(`puts nothing new on a ${state} disk, repairs nothing for it, and comes back to it`, async () => {
+    it(`puts nothing new on a ${state} disk, repairs nothing for it, and uses it again once it recovers`, async () => {
       world = await ControlWorld.make(['a', 'b', 'a', 'b'])
       const chunk = await world.chunk(await world.lease(), 0, 3, [1, 2, 3])
       await world.advance(1000)
@@ -74,7 +74,7 @@ describe('controllers: health of disks', () => {
     })
   }
 
-  it('falls back on suspect disks for copies of a put that no other disk can take, and tells readers to go elsewhere', async () => {
+  it('falls back on suspect disks when no other disk can take a replica, and steers readers away from them', async () => {
     world = await ControlWorld.make(['a', 'b', 'c'])
     for (const number of [2, 3]) world.node(number).state = 'suspect'
     await world.advance(1000)
@@ -87,7 +87,7 @@ describe('controllers: health of disks', () => {
     expect(() => placed()).to.throw(/every disk of the nodes that are up is failed or read-only/)
   })
 
-  it('copies what a disk lacks to no suspect one', async () => {
+  it('never picks a suspect disk as a repair target', async () => {
     world = await ControlWorld.make(['a', 'b', 'c'])
     world.node(3).state = 'suspect'
     await world.advance(1000)
@@ -98,7 +98,7 @@ describe('controllers: health of disks', () => {
     await world.until('repaired', async () => (await world.copiesOf(chunk)).length === 3, 5000)
   })
 
-  it('finds a disk slow against its peers, keeps new copies away, and takes it back when it is quick again', async () => {
+  it('detects a disk that is slower than its peers, and gives it no new replicas until it recovers', async () => {
     world = await ControlWorld.make(['a', 'b', 'a', 'b', 'a'])
     const chunk = await world.chunk(await world.lease(), 0, 3, [1, 2, 3])
     world.node(2).syncUs = 800_000
@@ -115,7 +115,7 @@ describe('controllers: health of disks', () => {
     expect(world.copied).to.deep.equal([])
   })
 
-  it('asks for a restart where only the index of a disk is damaged, and calls nothing on it gone for good before', async () => {
+  it('asks for a restart when only the index of a disk is damaged, and reports no permanent loss before that', async () => {
     world = await ControlWorld.make(['a', 'b', 'c'])
     const chunk = await world.chunk(await world.lease(), 0, 1, [1])
     const node = world.node(1)
@@ -135,7 +135,7 @@ describe('controllers: health of disks', () => {
     expect((await codes())['DISK_FAILED']).to.equal(
       `failed: disk 2 of s2: writing: EIO; replace the disk: docs/operating/disks.md; failed: disk 1 of s1: ${node.reason}; ${restart}`,
     )
-    // It was restarted, and the copy is bad all the same.
+    // The node was restarted, and the replica is still corrupt.
     node.kill()
     node.restartMends = false
     node.state = 'ok'
@@ -146,7 +146,7 @@ describe('controllers: health of disks', () => {
     expect((await codes())['CHUNKS_LOST']).to.match(/no intact replica is left/)
   })
 
-  it('names a directory that does not open, and no longer a disk that its node runs without', async () => {
+  it('reports a directory that cannot be opened, and stops reporting a disk that is missing from its node', async () => {
     world = await ControlWorld.make(['a', 'b', 'c'])
     world.node(1).state = 'failed'
     world.node(1).reason = 'writing: EIO'
@@ -156,7 +156,7 @@ describe('controllers: health of disks', () => {
       'failed: disk 1 of s1: writing: EIO; replace the disk: docs/operating/disks.md; /disks/b of s2 cannot be opened: its identity file is damaged; see docs/operating/disks.md',
     )
     world.node(2).faults = []
-    // Somebody put another disk in its place.
+    // An operator replaced the disk.
     world.node(1).kill()
     world.node(1).swapDisk()
     world.node(1).state = 'ok'

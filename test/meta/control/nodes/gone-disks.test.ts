@@ -1,9 +1,9 @@
-/** A disk that its node runs without: nobody waits for its return, and it is forgotten when it was removed. */
+/** A disk that is missing from its running node: repair does not wait for it, and it is forgotten after its removal. */
 
 import { expect } from 'chai'
 import { ControlWorld } from '../world.ts'
 
-describe('controllers: a disk that its node runs without', () => {
+describe('controllers: a disk that is missing from its node', () => {
   let world: ControlWorld
   let chunk: number
 
@@ -17,14 +17,14 @@ describe('controllers: a disk that its node runs without', () => {
     chunk = await world.chunk(await world.lease(), 0, 3, [1, 2, 3])
   }
 
-  /** One that has a copy is down, and its repair waits. */
+  /** A node with a replica is down, and the repair is delayed. */
   async function makeDown(): Promise<void> {
     await make()
     world.node(2).kill()
     await world.until('down', async () => (await world.machine.queries.disk(2))?.live === false)
   }
 
-  /** The node is back with an empty disk in the place of the one that it had. */
+  /** The node returns with an empty replacement disk. */
   function replace(): void {
     world.node(2).swapDisk()
     world.node(2).restart()
@@ -38,7 +38,7 @@ describe('controllers: a disk that its node runs without', () => {
     return (await world.control.whyChunk(chunk, record)).worth?.find(({ disk }) => disk === 2)?.reason
   }
 
-  it('is waited for no more when the node is back without it, nor when another copy turns out to be bad', async () => {
+  it('no longer delays repair once the node is back without it, or another replica turns out to be corrupt', async () => {
     await makeDown()
     expect(await worthOfGone()).to.equal('s2 is down: available again when the node returns')
     replace()
@@ -51,7 +51,7 @@ describe('controllers: a disk that its node runs without', () => {
   })
 
   for (const how of ['emptied', 'failed'] as const) {
-    it(`holds no copies any more when it was ${how}`, async () => {
+    it(`holds no replicas after it was ${how}`, async () => {
       await make()
       const held = async (): Promise<number | undefined> => {
         const show = { node: 's2', action: 'show', forMs: 0, disk: 0, force: false } as const
@@ -70,7 +70,7 @@ describe('controllers: a disk that its node runs without', () => {
     })
   }
 
-  it('is not waited for by a new leader either, as soon as the node has spoken', async () => {
+  it('does not delay repair under a new leader either, once the node has reported', async () => {
     await makeDown()
     world.node(2).registerMs = 2000
     world.resign()
@@ -82,7 +82,7 @@ describe('controllers: a disk that its node runs without', () => {
     await world.until('repaired', isWhole, 5000)
   })
 
-  it('is not back with a new leader when it failed and was removed, though the process still names it', async () => {
+  it('stays removed under a new leader after it failed, although the process still lists it', async () => {
     await make()
     const failed = world.node(3)
     failed.state = 'failed'
@@ -105,7 +105,7 @@ describe('controllers: a disk that its node runs without', () => {
     }
   })
 
-  it('is waited for while the node still opens directories', async () => {
+  it('delays repair while the node is still opening directories', async () => {
     await makeDown()
     world.node(2).complete = false
     replace()

@@ -1,11 +1,11 @@
-/** What nodes say of themselves goes into the answers of the leader, which every client must be able to read. */
+/** Heartbeat contents end up in the leader's replies, which every client must be able to decode. */
 
 import { expect } from 'chai'
 import { heartbeatFacts } from '../../../../src/meta/control/nodes/heartbeat.ts'
 import { v1 } from '../../../../src/wire/messages.ts'
 
 describe('a heartbeat', () => {
-  it('with a text that is too long leaves no half character of it', () => {
+  it('truncates a long text at a character boundary', () => {
     const told = `${'x'.repeat(299)}😀${'x'.repeat(199)}😀`
     const finding = `${'x'.repeat(499)}😀`
     const heartbeat = v1.Heartbeat.decode(
@@ -33,7 +33,7 @@ describe('a heartbeat', () => {
     ])
   })
 
-  it('speaks of the disks that are left, by their place in the registration', () => {
+  it('identifies the remaining disks by their position in the registration', () => {
     const report = { id: '', state: 'ok', capacityBytes: 1 }
     const message = { disks: [{ ...report, state: 'failed' }, report] }
     const heartbeat = v1.Heartbeat.decode(v1.Heartbeat.encode(message).finish())

@@ -1,4 +1,4 @@
-/** An empty disk beside the others of a node that lacks one: taken when nothing on the missing one is needed. */
+/** A node with a missing disk may add an empty one only if nothing on the missing disk is needed. */
 
 import { expect } from 'chai'
 import { hex } from '../fake-node.ts'
@@ -8,7 +8,10 @@ describe('controllers: an empty disk while another one is missing', () => {
   let world: ControlWorld
   afterEach(() => world.stop())
 
-  /** Node 1 lost a disk that held a chunk, went on with another one that holds a chunk too, stopped, and is back with an empty one. */
+  /**
+   * Node 1 lost a disk with one chunk, continued with a second disk that also holds one, and restarted with an empty
+   * disk.
+   */
   async function afterLoss(meanwhile: () => void = () => undefined) {
     const repair = {
       waitDegradedMs: 0,
@@ -42,13 +45,13 @@ describe('controllers: an empty disk while another one is missing', () => {
     return { node, disks: (await world.control.status()).nodes.find(({ id }) => id === 's1')?.disks ?? [] }
   }
 
-  it('is taken when each chunk of that one has its copies elsewhere, though the other disks of the node were away', async () => {
+  it('is accepted when all chunks of the missing disk are replicated elsewhere, although the other disks of the node were down', async () => {
     const { node, disks } = await afterLoss()
     expect(node.ended).to.equal(undefined)
     expect(disks).to.have.length(3)
   })
 
-  it('is refused while a chunk of that one is short of copies', async () => {
+  it('is refused while a chunk of the missing disk is under-replicated', async () => {
     const { node, disks } = await afterLoss(() => {
       world.node(2).state = 'failed'
     })

@@ -26,7 +26,7 @@ describe('controllers: node modes', () => {
   const listed = async (disk: number) =>
     (await world.machine.queries.diskChunks(disk, 0, 100)).map(({ chunk }) => chunk)
 
-  it('drains a node: copies elsewhere first, then gives up its own, while it serves on', async () => {
+  it('drains a node by copying first and deleting afterwards, while it keeps serving', async () => {
     await make(['a', 'b', 'a', 'b'])
     const lease = await world.lease()
     const chunks: number[] = []
@@ -45,7 +45,7 @@ describe('controllers: node modes', () => {
     expect((await world.control.status()).nodes.map((node) => node.id)).to.deep.equal(['s2', 's3', 's4'])
   })
 
-  it('drains a node while another one is in maintenance, whose copies are there again when it is back', async () => {
+  it('drains a node while another is in maintenance, whose replicas are available again when it returns', async () => {
     await make(['a', 'b', 'a', 'b', 'a'])
     const chunk = await world.chunk(await world.lease(), 0, 3, [1, 2, 3])
     expect((await direct('s1', 'maintenance', { forMs: 3600_000 })).done).to.equal(true)
@@ -60,7 +60,7 @@ describe('controllers: node modes', () => {
     await world.until('none too many', async () => (await world.machine.queries.chunk(chunk))?.replicas.length === 3)
   })
 
-  it('does not begin a drain that cannot end, unless told to', async () => {
+  it('does not start a drain that cannot finish, unless forced', async () => {
     await make(['a', 'b', 'a'])
     const chunk = await world.chunk(await world.lease(), 0, 3, [1, 2, 3])
     expect(await direct('s1', 'drain')).to.deep.include({ done: false })
@@ -72,7 +72,7 @@ describe('controllers: node modes', () => {
     expect((await world.control.status()).verdict).to.equal('healthy')
   })
 
-  it('does not repair what a node in maintenance holds before its time is over, but last copies at once', async () => {
+  it('delays repair until a maintenance ends, except for last replicas', async () => {
     await make(['a', 'b', 'a', 'b'])
     const lease = await world.lease()
     const two = await world.chunk(lease, 0, 3, [1, 2, 3])
@@ -88,7 +88,7 @@ describe('controllers: node modes', () => {
     expect(status.nodes.find((node) => node.id === 's1')).to.include({ health: 'down', mode: 'active' })
   })
 
-  it('waits for no maintenance to end when all other copies are on disks that may go', async () => {
+  it('does not wait for a maintenance to end when all other replicas are on disks at risk', async () => {
     await make(['a', 'b', 'a', 'b'])
     const chunk = await world.chunk(await world.lease(), 0, 3, [1, 2, 3])
     await direct('s1', 'maintenance', { forMs: 600_000 })
@@ -108,7 +108,7 @@ describe('controllers: node modes', () => {
     await world.until('repaired', async () => (await world.copiesOf(chunk)).join() === 's2,s3,s4', 10_000)
   })
 
-  it('counts no copy on a node in maintenance when it is asked for a second one', async () => {
+  it('ignores replicas on a node in maintenance when a second maintenance is requested', async () => {
     await make(['a', 'b', 'a', 'b'])
     const chunk = await world.chunk(await world.lease(), 0, 3, [1, 2, 3])
     expect((await direct('s1', 'maintenance')).done).to.equal(true)
@@ -120,14 +120,14 @@ describe('controllers: node modes', () => {
     expect((await direct('s2', 'maintenance')).done).to.equal(true)
   })
 
-  it('grants one of two maintenances that are asked for at once when both would leave too little', async () => {
+  it('grants only one of two simultaneous maintenances when both would leave too few replicas', async () => {
     await make(['a', 'b', 'a', 'b'])
     await world.chunk(await world.lease(), 0, 3, [1, 2, 3])
     const asked = await Promise.all([direct('s1', 'maintenance'), direct('s2', 'maintenance')])
     expect(asked.map(({ done }) => done)).to.deep.equal([true, false])
   })
 
-  it('gives a node that stops in order the time of a restart, which its return ends', async () => {
+  it('gives a gracefully stopped node time to restart, which ends when it returns', async () => {
     await make(['a', 'b', 'a', 'b'])
     const chunk = await world.chunk(await world.lease(), 0, 3, [1, 2, 3])
     world.node(1).leave()
@@ -141,7 +141,7 @@ describe('controllers: node modes', () => {
     expect(world.copied).to.deep.equal([])
   })
 
-  it('tells at once what cannot be read on a node that stops in order, and copies nothing while it starts again', async () => {
+  it('reports at once what a graceful shutdown makes unreadable, and copies nothing during the restart', async () => {
     await make(['a', 'b', 'a', 'b'])
     const lease = await world.lease()
     const [three, two, one] = [
@@ -174,7 +174,7 @@ describe('controllers: node modes', () => {
     expect(world.copied).to.deep.equal([two])
   })
 
-  it('gives a disk that opens later than the others the rest of that time', async () => {
+  it('gives a disk that opens later than the others the rest of the restart time', async () => {
     await make(['a', 'b', 'a', 'b'])
     const chunk = await world.chunk(await world.lease(), 0, 3, [1, 2, 3])
     const node = world.node(1)
@@ -194,7 +194,7 @@ describe('controllers: node modes', () => {
     expect(world.copied).to.deep.equal([])
   })
 
-  it('refuses to remove a node that holds what is needed, and follows one that is gone until nothing is left', async () => {
+  it('refuses to remove a node with needed replicas, and tracks a removed one until none is left', async () => {
     await make(['a', 'b', 'a', 'b'])
     const lease = await world.lease()
     const chunk = await world.chunk(lease, 0, 3, [1, 2, 3])
@@ -209,7 +209,7 @@ describe('controllers: node modes', () => {
     await world.until('repaired', async () => (await world.copiesOf(chunk)).length === 3)
     await world.advance(5000)
     expect(await listed(1)).to.deep.equal([only])
-    // Its return is refused until somebody takes it back; then the chunk is there again.
+    // The node is refused until it is reactivated. Then the chunk is available again.
     world.node(1).attach()
     await world.advance(2000)
     expect(await world.copiesOf(only)).to.deep.equal([])
@@ -218,7 +218,7 @@ describe('controllers: node modes', () => {
     await world.until('back', async () => (await world.copiesOf(only)).length === 1)
   })
 
-  it('forgets a removed node when no other can take the copies that it had, and keeps it for what would be left with too few', async () => {
+  it('forgets a removed node whose replicas have no other target, except for chunks that would have too few', async () => {
     await make(['a', 'b', 'a'])
     const lease = await world.lease()
     const chunk = await world.chunk(lease, 0, 3, [1, 2, 3])
@@ -238,7 +238,7 @@ describe('controllers: node modes', () => {
     const [worth] = record === undefined ? [] : ((await world.control.whyChunk(only, record)).worth ?? [])
     expect(worth?.reason).to.match(/^removed with s1: .* "holdfast node activate s1"$/)
     expect(await world.copiesOf(chunk)).to.deep.equal(['s2', 's3'])
-    // What was forgotten there is found again.
+    // The forgotten replicas are rediscovered.
     await direct('s1', 'activate')
     world.node(1).attach()
     await world.until('whole', async () => (await world.copiesOf(chunk)).length === 3)
@@ -256,7 +256,7 @@ describe('controllers: node modes', () => {
     expect((await world.control.status()).nodes.map(({ id }) => id)).to.deep.equal(['s2', 's3'])
   })
 
-  it('says until when a maintenance lasts', async () => {
+  it('reports when a maintenance ends', async () => {
     await make(['a', 'b', 'a'])
     await direct('s1', 'maintenance', { forMs: 600_000 })
     await world.advance(100)
@@ -264,7 +264,7 @@ describe('controllers: node modes', () => {
     expect(reasons).to.deep.equal(['maintenance ends in 10m', '', ''])
   })
 
-  it('counts what a node still has that was removed and forgotten, when it is taken back and the others are lost', async () => {
+  it('uses the replicas of a removed and forgotten node when it is reactivated and the others are lost', async () => {
     await make(['a', 'b', 'a'])
     const chunk = await world.chunk(await world.lease(), 0, 2, [1, 2])
     world.node(1).kill()
@@ -278,7 +278,7 @@ describe('controllers: node modes', () => {
     await world.until('there again', async () => (await world.copiesOf(chunk)).join() === 's1', 30_000)
   })
 
-  it('removes a failed disk of a node that is up when nothing lies on it alone', async () => {
+  it('removes a failed disk of a running node when it holds no only replica', async () => {
     await make(['a', 'b', 'a', 'b', 'a'])
     const lease = await world.lease()
     const chunk = await world.chunk(lease, 0, 3, [1, 3, 4])
@@ -290,7 +290,7 @@ describe('controllers: node modes', () => {
     await world.until('forgotten', async () => (await world.machine.queries.disk(1)) === undefined)
   })
 
-  it('deletes what is given up on a node that was taken back, as on any other', async () => {
+  it('executes pending deletions on a reactivated node, as on any other', async () => {
     await make(['a', 'b', 'a', 'b'])
     const only = await world.chunk(await world.lease(), 0, 1, [1])
     world.node(1).kill()
@@ -305,7 +305,7 @@ describe('controllers: node modes', () => {
     expect([...world.node(1).chunks.keys()]).to.deep.equal([])
   })
 
-  it('says of a chunk with as many copies as there may be what its drain waits for, and copies it once', async () => {
+  it('explains what the drain of a chunk with the maximum of replicas waits for, and copies it once', async () => {
     await make(['a', 'b', 'a', 'b', 'a', 'b', 'a', 'b', 'a', 'b'])
     const chunk = await world.chunk(await world.lease(), 0, 8, [1, 2, 3, 4, 5, 6, 7, 8])
     const refused = await direct('s1', 'drain')
@@ -325,7 +325,7 @@ describe('controllers: node modes', () => {
     expect(await world.copiesOf(chunk)).not.to.include('s1')
   })
 
-  it('gives up a copy too many first where there is no room for one in another place', async () => {
+  it('deletes a surplus replica first when there is no room for another one', async () => {
     await make(['a', 'a', 'a', 'a', 'a', 'a', 'a', 'b', 'b'])
     await direct('s8', 'drain', { force: true })
     const chunk = await world.chunk(await world.lease(), 0, 7, [1, 2, 3, 4, 5, 6, 7, 8])
@@ -336,7 +336,7 @@ describe('controllers: node modes', () => {
     expect(await world.copiesOf(chunk)).to.have.length(7)
   })
 
-  it('ends a drain though a further zone cannot take what would be spread better', async () => {
+  it('finishes a drain although another zone cannot take the chunks that would spread better there', async () => {
     await make(['a', 'b', 'a', 'b', 'c', 'd'])
     const lease = await world.lease()
     const chunks: number[] = []
@@ -353,7 +353,7 @@ describe('controllers: node modes', () => {
     await world.until('spread', async () => (await world.copiesOf(chunks[0] ?? 0)).includes('s5'))
   })
 
-  it('begins a drain that can end because a full node keeps the copy that it has', async () => {
+  it('starts a drain that can finish because a full node keeps its existing replica', async () => {
     await make(['a', 'b', 'a', 'b'])
     const chunk = await world.chunk(await world.lease(), 0, 3, [1, 2, 3])
     world.node(3).freeForNewBytes = 0
@@ -363,7 +363,7 @@ describe('controllers: node modes', () => {
     expect(await world.copiesOf(chunk)).to.deep.equal(['s1', 's3', 's4'])
   })
 
-  it('drains the only copy in a zone elsewhere when no other node there has room, and waits for one that is only suspected', async () => {
+  it('drains the only replica in a zone to another zone when its own is full, but waits for a suspected node', async () => {
     await make(['a', 'b', 'a', 'b', 'c', 'c'])
     const chunk = await world.chunk(await world.lease(), 0, 3, [1, 2, 5])
     world.node(6).silent = true

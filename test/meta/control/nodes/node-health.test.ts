@@ -1,10 +1,10 @@
-/** What the leader makes of a node that is up and not trusted: where it places, whom it probes, what it says. */
+/** How a node that is up but not trusted affects placement, probing and status. */
 
 import { expect } from 'chai'
 import type { FakeNode } from '../fake-node.ts'
 import { ControlWorld } from '../world.ts'
 
-describe('controllers: health of nodes', () => {
+describe('controllers: node health', () => {
   let world: ControlWorld
 
   beforeEach(async () => {
@@ -14,7 +14,7 @@ describe('controllers: health of nodes', () => {
 
   afterEach(() => world.stopWithoutErrors())
 
-  /** Of 120 copies, those that go to the node. */
+  /** How many of 120 replicas are placed on the node. */
   function placedOn({ disk }: FakeNode, copies = 3): number {
     const { placements = [] } = world.control.place({ chunks: 120 / copies, copies, chunkBytes: 1000 })
     return placements.flatMap(({ disks }) => disks).filter((one) => one === disk).length
@@ -25,7 +25,7 @@ describe('controllers: health of nodes', () => {
     return { health: node?.health ?? '', reason: node?.reason ?? '' }
   }
 
-  it('places nothing new on a node that its health command calls suspect, unless copies would be missing', async () => {
+  it('avoids a node that its health command marks suspect, unless replicas would be missing', async () => {
     const node = world.node(1)
     const chunk = await world.chunk(await world.lease(), 0, 3, [1, 2, 3])
     node.check = { suspect: true, reason: 'fan 3 stands still' }
@@ -44,7 +44,7 @@ describe('controllers: health of nodes', () => {
     expect(placedOn(node)).to.be.above(0)
   })
 
-  it('gives a node that comes and goes new chunks only after it has stayed, longer each time', async () => {
+  it('gives a flapping node new chunks only after a stable period, which grows each time', async () => {
     const node = world.node(1)
     const waits: number[] = []
     for (let i = 0; i < 4; i++) {
@@ -57,7 +57,7 @@ describe('controllers: health of nodes', () => {
       waits.push(Math.round((world.clock.monotonicMs() - backMs) / 10_000) * 10)
     }
     expect(waits).to.deep.equal([0, 30, 60, 120])
-    // It is still better than no copy.
+    // A flapping node is still better than a missing replica.
     node.cut()
     await world.advance(300)
     node.attach()
@@ -68,7 +68,7 @@ describe('controllers: health of nodes', () => {
     expect(placedOn(node, 6)).to.equal(20)
   })
 
-  it('does not copy last copies again each time that their node goes', async () => {
+  it('does not copy last replicas again each time their node goes down', async () => {
     const lease = await world.lease()
     for (let i = 0; i < 10; i++) await world.chunk(lease, i, 2, [1, 2])
     const copied: number[] = []
@@ -79,13 +79,13 @@ describe('controllers: health of nodes', () => {
       await world.advance(12_000)
       copied.push(world.copied.length)
     }
-    // It may go once without a grudge, and has some of its copies back then.
+    // The first failure is not penalized, so the node gets some of its replicas back.
     expect(copied[0]).to.equal(10)
     expect(copied[1]).to.be.above(12)
     expect(copied.at(-1)).to.equal(copied[1])
   })
 
-  it('does not hold a stop in order against a node', async () => {
+  it('does not count a graceful shutdown as flapping', async () => {
     const node = world.node(1)
     for (let i = 0; i < 4; i++) {
       node.leave()
@@ -97,7 +97,7 @@ describe('controllers: health of nodes', () => {
     expect(await shown('s1')).to.deep.equal({ health: 'up', reason: '' })
   })
 
-  it('probes a node that clients cannot reach, and suspects it while it does not answer, though it is heard', async () => {
+  it('probes a node that clients cannot reach, and suspects it while it does not answer, despite its heartbeats', async () => {
     const node = world.node(1)
     const chunk = await world.chunk(await world.lease(), 0, 3, [1, 2, 3])
     const report = (): Promise<void> => world.control.reportReplica({ chunk, disk: node.disk, code: 'UNAVAILABLE' })
@@ -116,7 +116,7 @@ describe('controllers: health of nodes', () => {
     await world.until('it is up', async () => (await shown('s1')).health === 'up', 5000)
   })
 
-  it('fences nobody when the leader itself was stopped for a minute', async () => {
+  it('fences no node when the leader itself was paused for a minute', async () => {
     await world.advance(2000)
     world.clock.advance(60_000)
     await world.advance(2000)

@@ -1,4 +1,4 @@
-/** Registrations of one node that overtake each other: the later one counts. */
+/** Reordered registrations of one node: the newer one wins. */
 
 import { expect } from 'chai'
 import { limits } from '../../../../src/model/limits.ts'
@@ -12,7 +12,7 @@ describe('controllers: registrations', () => {
 
   const secondDisk = async (): Promise<boolean | undefined> => (await world.machine.queries.disk(3))?.live
 
-  it('keeps a disk that joined when the registration of before it comes late', async () => {
+  it('keeps a new disk when an older registration arrives late', async () => {
     world = await ControlWorld.make(['a', 'b'])
     const node = world.node(1)
     node.registerMs = 1000
@@ -28,7 +28,7 @@ describe('controllers: registrations', () => {
   })
 
   for (const counts of [true, false]) {
-    it(`keeps it when the one of before takes longer, of a node that ${counts ? 'counts' : 'does not count'} them`, async () => {
+    it(`keeps it when the older registration takes longer, for a node that ${counts ? 'counts' : 'does not count'} them`, async () => {
       world = await ControlWorld.make(['a', 'b'], {}, 2)
       const node = world.node(1)
       node.kill()
@@ -62,7 +62,7 @@ describe('controllers: registrations', () => {
     world.back()
   }
 
-  it('takes no more new disks than there may be when they come at once, and gives the place of one that is refused to others', async () => {
+  it('enforces the disk limit for simultaneous registrations, and frees the slot of a refused disk', async () => {
     await worldOf(limits.disksMax - 1)
     const refused = new FakeNode(world, 3, 'a'.repeat(64))
     refused.attach()
@@ -75,7 +75,7 @@ describe('controllers: registrations', () => {
     expect(late[0]?.attached).to.equal(true)
   })
 
-  it('refuses new disks when there are as many as there may be, and no known one', async () => {
+  it('refuses new disks at the limit, but no known disk', async () => {
     await worldOf(limits.disksMax)
     const late = new FakeNode(world, 3, 'a')
     late.attach()
@@ -98,13 +98,13 @@ describe('controllers: registrations', () => {
     expect((await world.machine.queries.disk(1))?.node).to.equal('s1')
   })
 
-  it('gives orders for a disk to the node it was moved to, also after the other one has gone', async () => {
+  it('sends commands for a moved disk to its new node, also after the old node has gone', async () => {
     world = await ControlWorld.make(['a', 'b'], { gcGraceMs: 1000 })
     const chunk = await world.chunk(await world.lease(1000), 0, 2, [1, 2])
     const other = new FakeNode(world, 3, 'a')
     other.diskId = world.node(1).diskId
     other.chunks.set(chunk, 'good')
-    // The view of the disk is a while behind.
+    // The view of the disk lags behind.
     const { queries } = world.machine
     const read = queries.disk.bind(queries)
     queries.disk = async (disk) => {

@@ -1,4 +1,4 @@
-/** Chunks leave a disk that is fuller than the others: by copies that are made first, as many as needed, and no more. */
+/** Balancing moves chunks off a disk that is fuller than the others. It copies first, and moves no more than needed. */
 
 import { expect } from 'chai'
 import { FakeNode } from '../fake-node.ts'
@@ -11,7 +11,7 @@ describe('controllers: balance', () => {
 
   afterEach(() => world.stopWithoutErrors())
 
-  it('moves chunks off the full disk until it holds what the others do, and never has too few copies', async () => {
+  it('moves chunks off the full disk until it matches the others, and never has too few replicas', async () => {
     world = await ControlWorld.make(['a', 'b', 'a', 'b'], {}, 2)
     const lease = await world.lease()
     const chunks: number[] = []
@@ -26,7 +26,7 @@ describe('controllers: balance', () => {
       return (await world.machine.queries.diskChunks(1, 0, 100)).length === 0
     })
     expect(least).to.equal(2)
-    // Each kept its other copy, and its second zone.
+    // Each chunk kept its other replica and its second zone.
     for (const chunk of chunks) expect(await world.copiesOf(chunk)).to.deep.equal(['s2', 's3'])
     await world.until('noted', async () => (await world.control.balanceStatus()).moving === 0, 3000)
     expect(await world.control.balanceStatus()).to.include({ tolerance: 5, movedBytes: 40_000 })
@@ -50,7 +50,7 @@ describe('controllers: balance', () => {
     expect(await toMove()).to.deep.equal([0, 0, 0, 0])
   })
 
-  it('says that it is on, or off, to whoever has just switched it', async () => {
+  it('reports the new state to the caller that switched it on or off', async () => {
     world = await ControlWorld.make(['a', 'b', 'a'], {}, 2)
     await world.propose({ kind: 'setBalance', tolerance: 7 })
     expect((await world.control.balanceStatus()).tolerance).to.equal(7)
@@ -58,7 +58,7 @@ describe('controllers: balance', () => {
     expect((await world.control.balanceStatus()).tolerance).to.equal(0)
   })
 
-  it('moves nothing while something is short of copies, and stops when it is switched off', async () => {
+  it('moves nothing while chunks are under-replicated, and stops when it is switched off', async () => {
     world = await ControlWorld.make(['a', 'b', 'a'], {}, 2)
     const lease = await world.lease()
     for (let i = 0; i < 10; i++) await world.chunk(lease, i, 1, [1])
@@ -76,7 +76,7 @@ describe('controllers: balance', () => {
     expect(world.copied).to.deep.equal([short])
   })
 
-  it('uses a node that comes while nothing could be moved, because every other has a copy', async () => {
+  it('uses a new node when nothing could be moved because all other nodes have a replica', async () => {
     world = await ControlWorld.make(['a', 'b', 'c'], {}, 2)
     const lease = await world.lease()
     for (let i = 0; i < 10; i++) await world.chunk(lease, i, 3, [1, 2, 3])
@@ -92,7 +92,7 @@ describe('controllers: balance', () => {
     expect(world.copied).to.have.length(10)
   })
 
-  it('has nothing to move off the only node of a zone, where each chunk keeps a copy, until another one comes', async () => {
+  it('moves nothing off the only node of a zone until another node joins it', async () => {
     world = await ControlWorld.make(['a', 'a', 'b'], {}, 2)
     const lease = await world.lease()
     for (let i = 0; i < 10; i++) await world.chunk(lease, i, 2, [1, 3])
@@ -109,7 +109,7 @@ describe('controllers: balance', () => {
     await world.until('all have left', async () => (await world.machine.queries.diskChunks(3, 0, 100)).length === 0)
   })
 
-  it('moves nothing off the fuller nodes of a zone that has one copy of each chunk, and nothing waits to', async () => {
+  it('neither moves nor queues chunks of the fuller nodes of a zone that has one replica of each', async () => {
     world = await ControlWorld.make(['a', 'a', 'a', 'b', 'b'], {}, 2)
     const lease = await world.lease()
     for (let i = 0; i < 10; i++) await world.chunk(lease, i, 3, [1 + (i % 3), 1 + ((i + 1) % 3), 4 + (i % 2)])
@@ -141,7 +141,7 @@ describe('controllers: balance', () => {
     for (const chunk of once) expect(await world.copiesOf(chunk)).to.deep.equal(['s1', 's2', 's4'])
   })
 
-  it('passes over what nothing refers to, which goes by itself', async () => {
+  it('skips unreferenced chunks, which are deleted anyway', async () => {
     world = await ControlWorld.make(['a', 'b', 'a', 'b'], { gcGraceMs: 900_000 }, 2)
     const lease = await world.lease()
     const garbage: number[] = []

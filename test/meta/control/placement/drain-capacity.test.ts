@@ -1,4 +1,4 @@
-/** The room for a drain when the other nodes share a filesystem. */
+/** Capacity for a drain when the other nodes share a filesystem. */
 
 import { expect } from 'chai'
 import { DrainCapacity } from '../../../../src/meta/control/placement/drain-capacity.ts'
@@ -20,7 +20,7 @@ function roomOn(filesystems: readonly string[]): number {
   return room.roomBytes
 }
 
-describe('room for a drain', () => {
+describe('drain capacity', () => {
   it('counts a shared filesystem once, and unknown filesystems as independent', () => {
     expect(roomOn(['a', 'a', 'a'])).to.equal(90)
     expect(roomOn(['a', 'a', 'b'])).to.equal(180)

@@ -1,4 +1,4 @@
-/** What an operator asks of a node is weighed against the floors that are set and the room that there is. */
+/** Node actions are checked against the configured minimums and the free space. */
 
 import { expect } from 'chai'
 import type { NodeAction } from '../../../../src/meta/control/placement/node-actions.ts'
@@ -6,7 +6,7 @@ import { ControlWorld } from '../world.ts'
 
 const mib = 2 ** 20
 
-describe('controllers: floors and room of node modes', () => {
+describe('controllers: minimums and free space for node modes', () => {
   let world: ControlWorld
 
   afterEach(() => world.stopWithoutErrors())
@@ -39,7 +39,7 @@ describe('controllers: floors and room of node modes', () => {
     expect(await direct('s5', 'maintenance')).to.include({ putsRefused: '' })
   })
 
-  it('tells writers the floor of zones', async () => {
+  it('tells writers the minimum number of zones', async () => {
     await make(['a', 'b', 'a'], 1, 2)
     expect(world.control.place({ chunks: 1, copies: 3 } as never).minZones).to.equal(2)
   })
@@ -52,7 +52,7 @@ describe('controllers: floors and room of node modes', () => {
       .and.not.include('full')
   })
 
-  it('asks before puts are refused also of a node that holds nothing', async () => {
+  it('needs force if puts would be refused, even for an empty node', async () => {
     await make(['a', 'b', 'a'], 1, 2)
     expect((await direct('s1', 'maintenance')).done).to.equal(true)
     await direct('s1', 'activate')
@@ -76,7 +76,7 @@ describe('controllers: floors and room of node modes', () => {
     expect((await direct('s1', 'drain')).done).to.equal(true)
   })
 
-  it('removes a node that is gone without a word about floors that nothing falls below by it', async () => {
+  it('removes a dead node without a warning when no chunk falls below a minimum because of it', async () => {
     await make(['a', 'b', 'a'], 3, 2)
     await world.chunk(await world.lease(), 0, 3, [1, 2, 3])
     world.node(2).kill()
@@ -84,7 +84,7 @@ describe('controllers: floors and room of node modes', () => {
     expect((await direct('s2', 'remove')).done).to.equal(true)
   })
 
-  it('does not begin a drain without room, and leaves some to clients when it is forced', async () => {
+  it('does not start a drain without space, and leaves some to clients when forced', async () => {
     await make(['a', 'b', 'a', 'b'])
     world.chunkBytes = 4 * mib
     const lease = await world.lease()
@@ -116,7 +116,10 @@ describe('controllers: floors and room of node modes', () => {
     expect(await codes()).to.deep.equal([])
   })
 
-  /** MiB that a drain leaves of 172 on its only target, which keeps 32 for clients. A copy takes `takesMib` there, and `copyMs`. */
+  /**
+   * MiB that a drain leaves of 172 on its only target, which keeps 32 for clients. A copy uses `takesMib` and lasts
+   * `copyMs`.
+   */
   const leftByDrain = async (takesMib: number, copyMs: number): Promise<number> => {
     await make(['a', 'b', 'a', 'b'])
     world.chunkBytes = 4 * mib
@@ -130,11 +133,11 @@ describe('controllers: floors and room of node modes', () => {
     return target.freeForNewBytes / mib
   }
 
-  it('leaves clients their room though heartbeats come while copies are under way', async () => {
+  it('leaves clients their reserve although heartbeats arrive during copies', async () => {
     expect(await leftByDrain(4, 1200)).to.equal(32)
   })
 
-  it('leaves clients their room though copies take more of a disk than their length', async () => {
+  it('leaves clients their reserve although replicas use more space than their length', async () => {
     expect(await leftByDrain(5, 0)).to.equal(32)
   })
 })

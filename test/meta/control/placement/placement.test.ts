@@ -1,4 +1,4 @@
-/** Where the leader lets chunks go: floors that refuse, and groups that hold copies together. */
+/** Placement by the leader: minimums that refuse puts, and node groups that keep replicas together. */
 
 import { expect } from 'chai'
 import { isStoreError } from '../../../../src/model/errors.ts'
@@ -9,13 +9,13 @@ describe('controllers: placement', () => {
 
   afterEach(() => world.stop())
 
-  it('refuses a put that would stand on fewer nodes or zones than is allowed, and says what to do', async () => {
+  it('refuses a put on fewer nodes or zones than the minimum, and says what to do', async () => {
     world = await ControlWorld.make(['a', 'b', 'a'], { placement: { minCopies: 3, minZones: 2, scatterWidth: 0 } })
     const place = () => world.control.place({ chunks: 1, copies: 3, chunkBytes: 1000 })
     const refusal = async () => (await world.control.status()).codes.find(({ code }) => code === 'PUTS_REFUSED')
     expect(place().placements?.[0]?.disks).to.have.length(3)
     expect(await refusal()).to.equal(undefined)
-    // What wants fewer copies is not held to more.
+    // A put that asks for fewer replicas needs no more than that.
     world.node(2).kill()
     await world.until('down', async () => (await world.machine.queries.disk(2))?.live === false)
     expect(place).to.throw('only 2 nodes can take it now, but --min-copies requires 3: bring nodes back or add some')
@@ -34,7 +34,7 @@ describe('controllers: placement', () => {
     expect(await refusal()).to.equal(undefined)
   })
 
-  it('refuses no put for the places that clients asked for ahead and may never use', async () => {
+  it('refuses no put because of placements that clients prefetched and may never use', async () => {
     world = await ControlWorld.make(['a', 'b', 'a'])
     for (const node of world.nodes) node.freeForNewBytes = 100 * 2 ** 20
     await world.advance(1000)
@@ -44,7 +44,7 @@ describe('controllers: placement', () => {
     }
   })
 
-  it('says in the status that ordinary puts are refused, as soon as one node is left, and why none is', async () => {
+  it('reports that default puts are refused as soon as one node is left, and why when none is', async () => {
     world = await ControlWorld.make(['a', 'b', 'a'])
     const refusal = async () => (await world.control.status()).codes.find(({ code }) => code === 'PUTS_REFUSED')
     const expected = [undefined, /1 node can take a chunk now, but a default put needs 2/, /no storage node is up/]
@@ -57,7 +57,7 @@ describe('controllers: placement', () => {
     }
   })
 
-  it('says that disks are full, not that nodes are to come back, when nothing but room is lacking', async () => {
+  it('reports full disks rather than missing nodes when only space is lacking', async () => {
     world = await ControlWorld.make(['a', 'b', 'a'], { placement: { minCopies: 2, minZones: 1, scatterWidth: 0 } })
     const place = (copies: number) => world.control.place({ chunks: 1, copies, chunkBytes: 1000 })
     expect(place(3).full).to.equal(0)
@@ -81,7 +81,7 @@ describe('controllers: placement', () => {
       .with.property('code', 'NO_PLACEMENT')
   })
 
-  it('says when to ask again while nodes are expected back that make up for what is lacking, and only then', async () => {
+  it('says when to retry only while enough nodes are expected back', async () => {
     world = await ControlWorld.make(['a', 'b', 'a'], { placement: { minCopies: 2, minZones: 1, scatterWidth: 0 } })
     /** `undefined`: it is not refused. */
     const hope = (): boolean | undefined => {
@@ -103,7 +103,7 @@ describe('controllers: placement', () => {
     }
     await world.advance(5 * 60_000)
     expect(hope(), 'away for long').to.equal(false)
-    // As after a night in which everything was off.
+    // As after the whole cluster was switched off overnight.
     world.resign()
     world.back()
     await world.settle()
@@ -114,7 +114,7 @@ describe('controllers: placement', () => {
     expect(hope(), 'all are full').to.equal(false)
   })
 
-  it('gives no hope where there are fewer nodes than the floor asks for', async () => {
+  it('suggests no retry when there are fewer nodes than the minimum', async () => {
     world = await ControlWorld.make(['a', 'b'], { placement: { minCopies: 3, minZones: 1, scatterWidth: 0 } })
     world.node(1).kill()
     await world.settle()
@@ -123,7 +123,7 @@ describe('controllers: placement', () => {
       .with.deep.property('details', {})
   })
 
-  it('keeps the copies of chunks in groups of nodes, and says how rare a loss is then', async () => {
+  it('keeps replicas within node groups, and reports how unlikely a loss is then', async () => {
     const zones = Array.from({ length: 12 }, (_, i) => `z${i % 3}`)
     world = await ControlWorld.make(zones, { placement: { minCopies: 1, minZones: 1, scatterWidth: 2 } })
     const sets = new Set<string>()

@@ -1,4 +1,4 @@
-/** Where a disk and the metadata differ, by digests, against what a look at every id says. */
+/** Compares the digest-based differences between a disk and the metadata with a check of every id. */
 
 import { expect } from 'chai'
 import fc from 'fast-check'
@@ -20,7 +20,7 @@ async function ranges(held: readonly number[], known: ReadonlyMap<number, State>
     diskChunks: async (_disk: number, from: number, limit: number) =>
       entries.filter(({ chunk }) => chunk >= from).slice(0, limit),
   }
-  // A node that tells one span at a time.
+  // A node that reports one span at a time.
   const give = async ({ digestIds }: Parameters<Orders['send']>[0]) => {
     const [digest, next] = digestsOf(held).filter(({ from }) => from >= (digestIds?.from ?? 0))
     const digests = digest === undefined ? [] : [digest]

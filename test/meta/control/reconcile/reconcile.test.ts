@@ -1,4 +1,4 @@
-/** Nodes that come and go, leases, deletes: what is believed, kept, deleted, and by whose order. */
+/** Reconciling returning nodes, leases and deletes: what is trusted, kept and deleted. */
 
 import { expect } from 'chai'
 import { ControlWorld } from '../world.ts'
@@ -18,7 +18,7 @@ describe('controllers: nodes, leases and deletes', () => {
     return ids
   }
 
-  it('trims the surplus of a returning node only after the other copies were read', async () => {
+  it('trims the surplus of a returning node only after the other replicas are verified', async () => {
     const ids = await downAndRepaired(4)
     world.node(1).restart()
     await world.settle()
@@ -36,7 +36,7 @@ describe('controllers: nodes, leases and deletes', () => {
     }
   })
 
-  it('trims nothing when a copy that was to stay turns out bad', async () => {
+  it('trims nothing when a replica that was to stay turns out to be corrupt', async () => {
     const [id] = await downAndRepaired(1)
     const chunk = id ?? 0
     const fourth = world.nodes.find((node) => node.id === 's4')
@@ -77,7 +77,7 @@ describe('controllers: nodes, leases and deletes', () => {
     expect(world.copied).to.deep.equal([])
   })
 
-  it('compares few reports at once, and does not wait for one that stands still', async () => {
+  it('reconciles few disks at once, and does not wait for a stalled report', async () => {
     world = await ControlWorld.make(['a', 'b', 'a', 'b', 'a', 'b', 'a', 'b'])
     for (const node of world.nodes) {
       node.kill()
@@ -117,8 +117,8 @@ describe('controllers: nodes, leases and deletes', () => {
   })
 
   /**
-   * The second node is lost while the disk of the first one still says what it holds, which takes 8 s and 5 s more for each chunk that it
-   * lost. Gives a chunk that is on it, and those that are not.
+   * Loses the second node while the disk of the first is still reporting, which takes 8 s plus 5 s per lost chunk.
+   * Returns a chunk that is on that disk, and those that are not.
    */
   async function secondLoss(lost: number): Promise<{ readonly kept: number; readonly gone: readonly number[] }> {
     const waits = { waitDegradedMs: 600_000, waitAtRiskMs: 600_000, stopGraceMs: 0 }
@@ -128,7 +128,7 @@ describe('controllers: nodes, leases and deletes', () => {
     const gone: number[] = []
     for (let i = 0; i < lost; i++) {
       gone.push(await world.chunk(await world.lease(), 0, 3, [1, 2, 3]))
-      // Between them, so that each is looked for by itself.
+      // Interleaved, so that each is looked up separately.
       kept = await world.chunk(await world.lease(), 0, 3, [1, 2, 3])
     }
     const [first, second] = [world.node(1), world.node(2)]
@@ -142,7 +142,7 @@ describe('controllers: nodes, leases and deletes', () => {
     return { kept, gone }
   }
 
-  it('copies no last copies that a returning disk is about to say it holds, but those that it lost', async () => {
+  it('copies the last replicas that a returning disk lost, but not those that it is about to report', async () => {
     const { kept, gone } = await secondLoss(1)
     await world.until('compared', async () => (await world.machine.queries.disk(1))?.reconciled === true, 15_000)
     await world.until('repaired', () => gone.every((chunk) => world.copied.includes(chunk)), 5000)
@@ -150,7 +150,7 @@ describe('controllers: nodes, leases and deletes', () => {
     expect(world.copied).to.not.include(kept)
   })
 
-  it('copies last copies 30 s after a disk came back that still says what it holds', async () => {
+  it('copies last replicas if a returning disk is still reporting after 30 s', async () => {
     const { kept } = await secondLoss(8)
     await world.advance(21_000)
     expect(world.copied).to.not.include(kept)
@@ -158,7 +158,7 @@ describe('controllers: nodes, leases and deletes', () => {
     expect((await world.machine.queries.disk(1))?.reconciled).to.equal(false)
   })
 
-  it('repairs what lies on a returning disk that cannot say what it holds, and places nothing new there', async () => {
+  it('repairs the chunks of a returning disk that cannot report, and places nothing new there', async () => {
     world = await ControlWorld.make(['a', 'b', 'a', 'b'])
     const chunk = await world.chunk(await world.lease(), 0, 3, [1, 2, 3])
     world.node(1).indexCode = 'IO'
@@ -177,7 +177,7 @@ describe('controllers: nodes, leases and deletes', () => {
     expect([...placed()]).to.have.members([1, 2, 3, 4])
   })
 
-  it('lists nothing of a disk that comes back as it went, and only where it differs of one that lost a chunk', async () => {
+  it('lists nothing of an unchanged disk, and only the differing range of one that lost a chunk', async () => {
     world = await ControlWorld.make(['a', 'b', 'a'])
     const [first, second] = [await world.lease(), await world.lease()]
     const kept = await world.chunk(first, 0, 3, [1, 2, 3])
@@ -199,7 +199,7 @@ describe('controllers: nodes, leases and deletes', () => {
     expect((await returns()).slice(0, 2)).to.deep.equal(['digest', 'report 0'])
   })
 
-  it('compares a disk again that lost what it cannot name, and after each pass of its scrub', async () => {
+  it('reconciles a disk again after an unidentified loss, and after each scrub pass', async () => {
     world = await ControlWorld.make(['a', 'b', 'a'])
     const lease = await world.lease()
     const chunk = await world.chunk(lease, 0, 3, [1, 2, 3])
@@ -208,7 +208,7 @@ describe('controllers: nodes, leases and deletes', () => {
     node.scrub = scrub
     await world.advance(1000)
     node.orders.length = 0
-    /** A chunk is gone; its return after `said` is how anybody knows that it was. */
+    /** Removes a chunk. Its repair after `said` proves that the loss was detected. */
     const returns = async (said: () => void): Promise<void> => {
       node.chunks.delete(chunk)
       await world.advance(5000)
@@ -223,7 +223,7 @@ describe('controllers: nodes, leases and deletes', () => {
     expect(world.events('disk does not count')).to.deep.equal([])
   })
 
-  it('compares a disk again when a later stream of its node ended the comparison', async () => {
+  it('reconciles a disk again when a newer stream of its node interrupted the reconciliation', async () => {
     world = await ControlWorld.make(['a', 'b', 'a'])
     const chunk = await world.chunk(await world.lease(), 0, 3, [1, 2, 3])
     const node = world.node(1)
@@ -236,7 +236,7 @@ describe('controllers: nodes, leases and deletes', () => {
     await world.until('copied again', () => node.chunks.has(chunk), 5000)
   })
 
-  it('compares a disk once more, however often it loses something while it is compared', async () => {
+  it('reconciles a disk only once more, however many losses it reports meanwhile', async () => {
     world = await ControlWorld.make(['a', 'b', 'a'])
     const node = world.node(1)
     node.reportDelayMs = 4000
@@ -268,7 +268,7 @@ describe('controllers: nodes, leases and deletes', () => {
     expect(world.node(3).orders.some((order) => order.startsWith('delete'))).to.equal(false)
   })
 
-  it('waits with a sweep for a live disk whose node is away', async () => {
+  it('delays a sweep for a live disk whose node is down', async () => {
     world = await ControlWorld.make(['a', 'b'], { health: { heartbeatMs: 500, suspectMs: 3000, downMs: 600_000 } })
     const lease = await world.lease(1000)
     const orphan = lease + 9
@@ -281,7 +281,7 @@ describe('controllers: nodes, leases and deletes', () => {
     await world.until('forgotten', async () => (await world.machine.queries.lease(lease)) === undefined, 20_000)
   })
 
-  it('takes in a copy that was about to be deleted when all others are lost meanwhile', async () => {
+  it('adopts a replica that was about to be deleted when all others are lost meanwhile', async () => {
     world = await ControlWorld.make(['a', 'b', 'a'])
     const lease = await world.lease(1000)
     const chunk = await world.chunk(lease, 0, 2, [1, 2])
@@ -299,13 +299,13 @@ describe('controllers: nodes, leases and deletes', () => {
     expect(world.node(3).chunks.get(chunk)).to.equal('good')
   })
 
-  it('keeps a copy that no entry lists until the listed ones were read, and counts it when they are bad', async () => {
+  it('keeps an unlisted replica until the listed ones are verified, and adopts it if they are corrupt', async () => {
     world = await ControlWorld.make(['a', 'b', 'a', 'b'])
     const lease = await world.lease(1000)
     const [sound, rotten] = [await world.chunk(lease, 0, 2, [1, 2]), await world.chunk(lease, 1, 2, [1, 2])]
-    // Written late in place of a slow one, so no commit named it.
+    // Written late in place of a slow replica, so no commit named it.
     for (const chunk of [sound, rotten]) world.node(3).chunks.set(chunk, 'good')
-    // Nobody has read these since.
+    // These have not been read since.
     for (const number of [1, 2]) world.node(number).chunks.set(rotten, 'bad')
     await world.until('deleted', () => !world.node(3).chunks.has(sound), 30_000)
     const reads = [1, 2].map((number) =>
@@ -402,7 +402,7 @@ describe('controllers: nodes, leases and deletes', () => {
     await world.until('swept', async () => (await world.machine.queries.lease(lease)) === undefined, 20_000)
   })
 
-  it('takes a node for up with its first heartbeat, however long that comes after its registration', async () => {
+  it('marks a node up at its first heartbeat, however long after its registration', async () => {
     world = await ControlWorld.make(['a', 'b', 'a'])
     world.node(1).kill()
     await world.until('down', async () => (await world.machine.queries.disk(1))?.live === false, 3000)
@@ -431,7 +431,7 @@ describe('controllers: nodes, leases and deletes', () => {
     expect((await world.control.status()).nodes[0]?.health).to.equal('up')
   })
 
-  it('ends the stream of a node whose disks were registered anew by another one', async () => {
+  it('ends the stream of a node whose disks another node has registered', async () => {
     world = await ControlWorld.make(['a', 'b', 'a'])
     const [first] = await world.machine.queries.nodes()
     const disk = await world.machine.queries.disk(1)
@@ -465,12 +465,12 @@ describe('controllers: nodes, leases and deletes', () => {
     expect(first.attached || second.attached).to.equal(false)
   })
 
-  it('ends every stream with the address of the leader when it resigns', async () => {
+  it('ends every stream with the address of the leader when it steps down', async () => {
     world = await ControlWorld.make(['a'])
     world.resign()
     await world.settle()
     expect(world.node(1).ended?.code).to.equal('NOT_LEADER')
     expect(world.node(1).ended?.details.leader).to.deep.equal(['elsewhere:1'])
-    expect(() => world.control.place({ chunks: 1, copies: 1 })).to.throw('does not lead')
+    expect(() => world.control.place({ chunks: 1, copies: 1 })).to.throw('is not the leader')
   })
 })

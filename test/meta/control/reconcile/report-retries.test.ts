@@ -1,13 +1,13 @@
-/** A returning disk whose node does not say in time what it holds is asked again, and given more time. */
+/** A returning disk that does not report in time is asked again with a longer timeout. */
 
 import { ControlWorld } from '../world.ts'
 
-describe('controllers: reports that are late', () => {
+describe('controllers: slow reports', () => {
   let world: ControlWorld
 
   afterEach(() => world.stop())
 
-  it('asks a returning disk again soon that left the first order unanswered', async () => {
+  it('soon retries a returning disk that did not answer the first command', async () => {
     world = await ControlWorld.make(['a', 'b', 'a'])
     const chunk = await world.chunk(await world.lease(), 0, 3, [1, 2, 3])
     const node = world.node(1)
@@ -21,7 +21,7 @@ describe('controllers: reports that are late', () => {
     await world.until('it counts', async () => (await world.copiesOf(chunk)).includes('s1'), 30_000)
   })
 
-  it('gives a disk that is slow to say what it holds more time with each try', async () => {
+  it('extends the timeout of a slow report with each attempt', async () => {
     world = await ControlWorld.make(['a', 'b', 'a'])
     const node = world.node(1)
     node.kill()

@@ -1,4 +1,4 @@
-/** Copies that are made share entries of the log, and none waits for that while its chunk is in danger. */
+/** Finished copies are committed in batches, except for chunks at risk. */
 
 import { expect } from 'chai'
 import { ControlWorld } from '../world.ts'
@@ -6,7 +6,7 @@ import { ControlWorld } from '../world.ts'
 const repair = { waitDegradedMs: 0, waitAtRiskMs: 0, stopGraceMs: 0, copiesMax: 8, copiesPerNode: 1, stormMs: 0 }
 const chunks = 30
 
-describe('controllers: copies on their way into the log', () => {
+describe('controllers: committing finished copies', () => {
   let world: ControlWorld
 
   afterEach(() => world.stopWithoutErrors())
@@ -24,7 +24,7 @@ describe('controllers: copies on their way into the log', () => {
     await world.until('copying', () => world.copied.length > 0)
   }
 
-  /** Copies that count, after each tenth of a second. */
+  /** Valid replicas after each tenth of a second. */
   async function counted(): Promise<number[]> {
     const counts: number[] = []
     await world.until('whole', async () => {
@@ -34,7 +34,7 @@ describe('controllers: copies on their way into the log', () => {
     return counts
   }
 
-  it('several count at once, none later than a fifth of a second, and the next is made meanwhile', async () => {
+  it('commits several at once within a fifth of a second, while the next copy runs', async () => {
     await lose([1, 2, 3], 3)
     const counts = await counted()
     expect(counts.length, 'tenths of a second').to.be.at.most(chunks + 1)
@@ -42,7 +42,7 @@ describe('controllers: copies on their way into the log', () => {
     for (const [tenth, count] of counts.entries()) expect(count).to.be.at.least(tenth - 2)
   })
 
-  it('none stays unknown on a node that restarts before they count', async () => {
+  it('loses none on a node that restarts before they are committed', async () => {
     world = await ControlWorld.make(['a', 'a', 'a', 'a', 'a', 'a'], { repair: { ...repair, copiesPerNode: 4 } }, 2)
     world.chunkBytes = 4 << 20
     const lease = await world.lease(1000)
@@ -58,7 +58,7 @@ describe('controllers: copies on their way into the log', () => {
     await world.until('no copy too many', () => held() === 600)
   })
 
-  it('those of a drain leave clients their room, also when they are larger than those before', async () => {
+  it('leaves clients their reserve during a drain, even when chunks are larger than earlier ones', async () => {
     world = await ControlWorld.make(['a', 'a', 'a', 'a'], { repair: { ...repair, copiesPerNode: 4 } }, 2)
     const lease = await world.lease()
     for (let i = 0; i < 200; i++) {
@@ -68,7 +68,7 @@ describe('controllers: copies on their way into the log', () => {
     const target = world.node(4)
     target.copyAnswerMs = 100
     const large = (): number => world.copied.filter((chunk) => chunk - lease >= 100).length
-    // Five of them, and the twentieth that is left to clients.
+    // Five chunks, plus the twentieth of the space that is reserved for clients.
     target.freeForNewBytes = target.capacityBytes / 20 + (20 << 20)
     await world.advance(1000)
     await world.control.directNode({ node: 's1', action: 'drain', forMs: 0, disk: 0, force: true })
@@ -76,7 +76,7 @@ describe('controllers: copies on their way into the log', () => {
     expect(large()).to.be.at.most(5)
   })
 
-  it('the second copy of a chunk counts at once', async () => {
+  it('commits the second replica of a chunk at once', async () => {
     await lose([1, 2], 2)
     expect(await counted()).to.deep.equal(Array.from({ length: chunks + 1 }, (_, tenth) => tenth))
   })

@@ -1,4 +1,4 @@
-/** What copies cost the nodes that clients use. */
+/** The repair rate limit on nodes that serve clients. */
 
 import { expect } from 'chai'
 import { RepairBudget } from '../../../../src/meta/control/repair/budget.ts'
@@ -9,7 +9,9 @@ const plan = { source: 's1', target: 's2', urgent: false }
 const MiB = 1 << 20
 
 describe('repair budget', () => {
-  /** How long a node with clients takes no further copy after some of so many bytes each, which were taken for larger ones. */
+  /**
+   * How long a node with clients takes no further copy after some copies of this size, which were estimated as larger.
+   */
   function closedMs(bytes: number): number {
     let nowMs = 0
     const budget = new RepairBudget({ nowMs: () => nowMs } as LeaderContext)
@@ -25,14 +27,14 @@ describe('repair budget', () => {
     return (budget.nextMs ?? nowMs) - nowMs
   }
 
-  it('has others wait while last copies go through, and not for all their bytes afterwards', () => {
+  it('delays other copies while last replicas are repaired, but not for all their bytes afterwards', () => {
     const budget = new RepairBudget({ nowMs: () => 0 } as LeaderContext)
     budget.set('balanced', 4 * MiB)
     for (let i = 0; i < copies; i++) budget.charge({ ...plan, urgent: true }, 4 * MiB)
     expect(budget.nextMs).to.equal(1000)
   })
 
-  it('follows a new cap at once, with what is still owed', () => {
+  it('applies a new limit at once, including the outstanding debt', () => {
     const budget = new RepairBudget({ nowMs: () => 0 } as LeaderContext)
     budget.set('balanced', MiB)
     budget.charge(plan, 8 * MiB)
@@ -42,7 +44,7 @@ describe('repair budget', () => {
     expect(budget.capped).to.equal(false)
   })
 
-  it('takes a copy of a small chunk for one of 128 KiB, and a large one for what it has', () => {
+  it('charges a small chunk as 128 KiB, and a large one by its size', () => {
     expect(closedMs(1000)).to.be.greaterThan(50)
     expect(closedMs(1000)).to.equal(closedMs(128 * 1024))
     expect(closedMs(1 << 20)).to.be.closeTo(8 * closedMs(1000), 1)

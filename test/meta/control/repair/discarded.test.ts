@@ -1,4 +1,4 @@
-/** What of deleted objects is lost while their grace lasts: nobody misses it. */
+/** Chunks of deleted objects that are lost during their grace period do not count as lost. */
 
 import { expect } from 'chai'
 import { hex } from '../fake-node.ts'
@@ -27,7 +27,7 @@ describe('controllers: chunks of deleted objects', () => {
   }
   const removeFirst = () => world.control.directNode({ node: 's1', action: 'remove', forMs: 0, disk: 0, force: false })
 
-  it('are not lost, and keep no node that is gone, whether the object or the node went first', async () => {
+  it('are not lost and keep no removed node listed, whether the object or the node went first', async () => {
     await world.put({ cat: [[2], [1]], dog: [[1], [1], [2]], owl: [[1]] })
     await remove('dog')
     await killFirst()
@@ -43,7 +43,7 @@ describe('controllers: chunks of deleted objects', () => {
     expect(await removeFirst()).to.deep.include({ done: true })
   })
 
-  it('have no bad copies for a deep check, whether it finds them or they were known', async () => {
+  it('are ignored by a deep check, whether their corrupt replicas are new or known', async () => {
     const [cat = 0, dog = 0, owl = 0] = await world.put({ cat: [[1, 2]], dog: [[1, 2]], owl: [[1, 2]] }, undefined, 2)
     const named = async () => {
       const { problems = [] } = await world.control.checkChunks(0, true)
@@ -58,7 +58,7 @@ describe('controllers: chunks of deleted objects', () => {
     expect(await named()).to.deep.equal([cat])
   })
 
-  it('keep no node that is up, and do not say how many nodes may be lost', async () => {
+  it('do not block the removal of a running node, or affect the number of tolerated failures', async () => {
     await world.put({ cat: [[1]], dog: [[1], [2]] })
     await world.put(
       {
@@ -89,7 +89,7 @@ describe('controllers: chunks of deleted objects', () => {
     expect((await direct('maintenance')).done).to.equal(true)
   })
 
-  it('are lost when a copy of the object is there, or another object that names them', async () => {
+  it('count as lost when a copy of the object exists, or another object refers to them', async () => {
     const [shared = 0, own = 0] = await world.put({ cat: [[1], [1]] })
     await world.commit([
       { kind: 'copy', fromBucket: 'pets', fromKey: 'cat', bucket: 'pets', key: 'dog', condition: always },
@@ -107,7 +107,7 @@ describe('controllers: chunks of deleted objects', () => {
       .and.not.include(own)
   })
 
-  it('has its object put again when the last copy is corrupt, and is deleted with it, not repaired', async () => {
+  it('need a new upload when the last replica is corrupt, and are deleted with the object instead of repaired', async () => {
     const [bad = 0] = await world.put({ cat: [[1]], dog: [[2]] })
     world.node(1).chunks.set(bad, 'bad')
     world.node(1).corrupt = [{ chunk: bad, disk: world.node(1).disk, finding: 'block 7 differs' }]
@@ -161,7 +161,7 @@ describe('controllers: chunks of deleted objects', () => {
     expect(await lostNow()).to.equal(0)
   })
 
-  it('cost a status no more when many ask for it, and ask again', async () => {
+  it('do not make the status more expensive when many clients poll it', async () => {
     const objects = Object.fromEntries(Array.from({ length: 40 }, (_, i) => [`cat-${i}`, [[1, 2]]]))
     await world.put(objects, undefined, 2)
     for (const key of Object.keys(objects)) await remove(key)

@@ -1,4 +1,4 @@
-/** Walks over the chunks of disks: they hold nobody up, and what there was no room for is found again. */
+/** Scans of the chunks of a disk do not block other work, and find dropped chunks again. */
 
 import { expect } from 'chai'
 import { StoreError } from '../../../../src/model/errors.ts'
@@ -11,7 +11,7 @@ function nothing(): void {
   return undefined
 }
 
-/** A term in whose state each disk lists the chunks from 1 to `chunks`; `read` is told each entry that is taken. */
+/** A leader context in which each disk lists chunks 1 to `chunks`. `read` is called for each entry that is read. */
 function termWith(clock: ManualClock, chunks: number, read: (disk: number) => void): LeaderContext {
   const log = { debug: nothing, info: nothing, warn: nothing, error: nothing, with: () => log }
   async function* scanDisk(disk: number, from: number, limit: number): AsyncGenerator<{ chunk: number }> {
@@ -32,12 +32,12 @@ const idle = {
   room: () => true,
 }
 
-describe('controllers: walks over disks', () => {
+describe('controllers: disk scans', () => {
   for (const [machine, entryMs, turnEntriesMax] of [
     ['on which no time passes', 0, 3000],
     ['that is slow', 0.05, 128],
   ] as const) {
-    it(`look at each chunk once, keep none that was read, and let others run, on a machine ${machine}`, async () => {
+    it(`visit each chunk once, keep none that was read, and let others run, on a machine ${machine}`, async () => {
       const clock = new ManualClock()
       const chunks = 20_000
       const seen: number[] = []
@@ -64,7 +64,7 @@ describe('controllers: walks over disks', () => {
   }
 
   for (const urgent of [true, false]) {
-    it(`are made again when a read failed, ${urgent ? 'urgent' : 'calm'} ones`, async () => {
+    it(`are repeated after a failed read, ${urgent ? 'urgent' : 'calm'} ones`, async () => {
       const clock = new ManualClock()
       const seen = new Set<number>()
       let read = 0
@@ -81,7 +81,7 @@ describe('controllers: walks over disks', () => {
     })
   }
 
-  it('go once more over one disk of chunks that were given up for lack of room, when there is some', async () => {
+  it('rescan one disk for chunks that were dropped from a full queue, once it has room', async () => {
     const clock = new ManualClock()
     const walked: number[] = []
     const term = termWith(clock, 1, (disk) => walked.push(disk))

@@ -1,4 +1,4 @@
-/** What holds repair back and for how long, what is said of it, and what goes on all the same. */
+/** Repair holds: how long they last, how they are reported, and what is exempt. */
 
 import { expect } from 'chai'
 import type { holdfast } from '../../../../src/wire/messages.ts'
@@ -8,7 +8,7 @@ const repair = { waitDegradedMs: 0, waitAtRiskMs: 0, stopGraceMs: 0, copiesMax: 
 const unknown = { commitId: '', copies: 0, replicas: [], references: 0, pinned: true }
 type Details = holdfast.v1.RepairStatusReply.$Properties
 
-describe('controllers: what holds repair', () => {
+describe('controllers: repair holds', () => {
   let world: ControlWorld
 
   afterEach(() => world.stopWithoutErrors())
@@ -19,13 +19,13 @@ describe('controllers: what holds repair', () => {
     (await world.control.status()).codes.map(({ code }) => code)
   const downCount = (): number => world.events('node down').length
 
-  /** Nodes in two zones, with a chunk of three copies on some and one of two. */
+  /** Nodes in two zones, with one chunk of three replicas and one of two. */
   async function chunks(three: number[], two: number[]): Promise<{ degraded: number; last: number }> {
     const lease = await world.lease()
     return { degraded: await world.chunk(lease, 0, 3, three), last: await world.chunk(lease, 1, 2, two) }
   }
 
-  it('a pause lets last copies through, outlives the leader and ends by itself', async () => {
+  it('a pause exempts last replicas, survives a leader change and expires', async () => {
     world = await ControlWorld.make(['a', 'b', 'a', 'b'], { repair }, 2)
     const { degraded, last } = await chunks([1, 2, 3], [1, 2])
     await world.propose({ kind: 'pauseRepair', forMs: 30_000, all: false })
@@ -45,7 +45,7 @@ describe('controllers: what holds repair', () => {
     expect(await holds()).to.deep.equal([])
   })
 
-  it('a pause of everything holds last copies until somebody says to go on', async () => {
+  it('a full pause holds last replicas until repair is resumed', async () => {
     world = await ControlWorld.make(['a', 'b', 'a', 'b'], { repair }, 2)
     const { last } = await chunks([1, 2, 3], [1, 2])
     await world.propose({ kind: 'pauseRepair', forMs: 3_600_000, all: true })
@@ -59,7 +59,7 @@ describe('controllers: what holds repair', () => {
     await world.until('goes on', () => world.copied.length === 2, 1000)
   })
 
-  it('knows which chunks a pause would keep below their floor: last copies only when it holds them, too', async () => {
+  it('knows which chunks a pause would keep below their minimum, including last replicas only for a full pause', async () => {
     world = await ControlWorld.make(['a', 'b', 'a', 'b', 'a'], { repair }, 2)
     const lease = await world.lease()
     const low = await world.chunk(lease, 0, 5, [1, 2, 3, 4, 5])
@@ -75,7 +75,7 @@ describe('controllers: what holds repair', () => {
     expect(belowFloorExamples).to.have.members([low, last])
   })
 
-  it('a chunk that waits for its node is told the end of a pause, not a time that is not kept', async () => {
+  it('a chunk that waits for its node reports the end of a pause instead of its own earlier deadline', async () => {
     world = await ControlWorld.make(['a', 'b', 'a', 'b'], { repair: { ...repair, waitDegradedMs: 60_000 } }, 2)
     const { degraded } = await chunks([1, 2, 3], [2, 4])
     const why = async (): Promise<ReturnType<typeof world.control.whyChunk>> =>
@@ -92,14 +92,14 @@ describe('controllers: what holds repair', () => {
     )
     expect(heldUntilMs).to.equal((await world.machine.queries.repair())?.pausedUntilMs)
     expect(readyInMs).to.be.within(7_190_000, 7_200_000)
-    // One that is over before the wait changes nothing.
+    // A pause that ends before the repair delay changes nothing.
     await world.propose({ kind: 'pauseRepair', forMs: 1000, all: false })
     await world.settle()
     expect(await why()).to.include({ heldUntilMs: 0 })
     expect((await why()).summary).to.match(/repair starts in \d+ s/)
   })
 
-  it('the storm brake holds what can wait when a zone goes, and lets go with its return', async () => {
+  it('the storm brake holds non-urgent repair while a zone is down', async () => {
     world = await ControlWorld.make(['a', 'b', 'a', 'b', 'c', 'c'], { repair }, 2)
     const { degraded, last } = await chunks([1, 2, 5], [1, 4])
     world.node(1).kill()
@@ -115,7 +115,7 @@ describe('controllers: what holds repair', () => {
     expect(await holds()).to.deep.equal([])
   })
 
-  it('the storm brake is the same for the next leader, ends after its time, and on a word', async () => {
+  it('the storm brake survives a leader change, and ends on expiry or resume', async () => {
     world = await ControlWorld.make(['a', 'b', 'a', 'b', 'c', 'c'], { repair }, 2)
     const { degraded } = await chunks([1, 2, 5], [2, 5])
     world.node(1).kill()
@@ -134,7 +134,7 @@ describe('controllers: what holds repair', () => {
     await world.until('released', async () => (await world.copiesOf(degraded)).length === 3, 1000)
   })
 
-  it('a new leader waits no longer when almost all disks have reported', async () => {
+  it('a new leader stops waiting when almost all disks have reported', async () => {
     world = await ControlWorld.make(['a', 'b', 'a', 'b'], { repair }, 2)
     const { degraded } = await chunks([1, 2, 3], [2, 3])
     world.node(1).kill()
@@ -146,7 +146,7 @@ describe('controllers: what holds repair', () => {
     await world.until('repaired', async () => (await world.copiesOf(degraded)).length === 3, 2000)
   })
 
-  it('a cap on the rate spreads copies over time, last copies excepted', async () => {
+  it('a rate limit spreads copies over time, except for last replicas', async () => {
     world = await ControlWorld.make(['a', 'b', 'a', 'b', 'a'], { repair }, 2)
     const lease = await world.lease()
     const plain: number[] = []
@@ -157,27 +157,27 @@ describe('controllers: what holds repair', () => {
     world.node(1).kill()
     await world.until('down', () => downCount() === 1, 5000)
     await world.advance(300)
-    // A chunk is taken for 4 MiB until it is known how long it is; these have 1,000 bytes, so each frees the way for the next.
+    // A chunk is estimated at 4 MiB until its length is known. These have 1,000 bytes, so each refund admits the next.
     expect(world.copied).to.include(last)
     expect(await details()).to.deep.include({ rateMax: 1024 * 1024, budget: 1024 * 1024 })
     await world.until('all copied', () => world.copied.length === plain.length + 1, 60_000)
   })
 
-  it('goes on when the budget is open again by the time a copy ends, before anything said so', async () => {
+  it('continues when the budget has refilled by the end of a copy, before any timer fired', async () => {
     world = await ControlWorld.make(['a', 'b', 'a', 'b'], { repair }, 2)
     const lease = await world.lease()
     const chunks: number[] = []
     for (let i = 0; i < 10; i++) chunks.push(await world.chunk(lease, i, 3, [1, 2, 3]))
     await world.propose({ kind: 'setRepair', preset: [], rateMax: [1024 * 1024] })
     await world.settle()
-    // Each is taken for 4 MiB, found to have 1,000 bytes, and done long before 4 MiB would have been.
+    // Each is estimated at 4 MiB, has 1,000 bytes, and finishes long before 4 MiB would.
     for (const node of world.nodes) node.copyAnswerMs = 500
     world.node(1).kill()
     await world.until('first copy', () => world.copied.length > 0, 5000)
     await world.until('all copied', () => world.copied.length === chunks.length, 10_000)
   })
 
-  it('moves less where clients wait longer, and all it can where there are none', async () => {
+  it('slows down where client latency rises, and runs at full speed without clients', async () => {
     world = await ControlWorld.make(['a', 'b', 'a', 'b'], { repair }, 2)
     const lease = await world.lease()
     const chunks: number[] = []
@@ -199,7 +199,7 @@ describe('controllers: what holds repair', () => {
     await world.until('done', () => world.copied.length >= chunks.length, 60_000)
   })
 
-  it('says what it does: copies under way, what is parked and why, how much is at one copy', async () => {
+  it('reports running copies, parked chunks with their reasons, and the data with one replica left', async () => {
     world = await ControlWorld.make(['a', 'b', 'a'], { repair }, 2)
     const { degraded, last } = await chunks([1, 2, 3], [1, 2])
     world.node(3).mute = true

@@ -1,4 +1,4 @@
-/** Nodes that are up and make no copies: what is short is seen as such meanwhile, and goes to another one next. */
+/** Targets that are up but do not copy: the chunk still shows as under-replicated, and another target is tried next. */
 
 import { expect } from 'chai'
 import type { FakeNode } from '../fake-node.ts'
@@ -6,7 +6,7 @@ import { ControlWorld } from '../world.ts'
 
 const repair = { waitDegradedMs: 0, waitAtRiskMs: 0, stopGraceMs: 0, copiesMax: 8, copiesPerNode: 4, stormMs: 0 }
 
-describe('controllers: copies that are late', () => {
+describe('controllers: slow copies', () => {
   let world: ControlWorld
 
   afterEach(() => world.stopWithoutErrors())
@@ -28,7 +28,7 @@ describe('controllers: copies that are late', () => {
     return chunk
   }
 
-  it('tells at once that a chunk fell to its last copy while one was under way, and has another node make the next', async () => {
+  it('reports at once that a chunk fell to one replica during a copy, and uses another target for the next', async () => {
     const chunk = await drainTo(4)
     for (const gone of [2, 3]) world.node(gone).kill()
     await world.until('down', () => world.events('node down').length === 2, 3000)

@@ -1,6 +1,7 @@
 /**
- * Losses in any order, from seeds: nodes, disks and zones go, some for good, copies rot unseen and vanish, leaders change. As long as
- * one good copy of everything is left somewhere, all of it is whole again in the end, and nothing is lost on the way.
+ * Seeded failures in any order: nodes, disks and zones go down, some permanently, replicas are silently corrupted or
+ * vanish, and leaders change. As long as one intact replica of each chunk remains, nothing is lost and everything ends
+ * up fully replicated.
  */
 
 import { expect } from 'chai'
@@ -16,7 +17,7 @@ const losses = 10
 const lookMs = 500
 const repair = { waitDegradedMs: 2000, waitAtRiskMs: 1000, copiesMax: 8, copiesPerNode: 2, stormMs: 0, stopGraceMs: 0 }
 
-/** One run: its chunks, and what may be done to the copies of them. */
+/** One run: its chunks, and the faults that can be injected into their replicas. */
 class Run {
   readonly random: Seeded
   readonly world: ControlWorld
@@ -36,17 +37,19 @@ class Run {
     }
   }
 
-  /** Good copies, on nodes that are up or come back. */
+  /** Intact replicas on nodes that are up or will return. */
   #good(chunk: number, without?: FakeNode): number {
     return this.world.nodes.filter((node) => node !== without && node.chunks.get(chunk) === 'good').length
   }
 
-  /** True when everything has a good copy beside those on this node. */
+  /** True when every chunk has an intact replica on another node. */
   #canSpare(node: FakeNode): boolean {
     return this.chunks.every((chunk) => this.#good(chunk, node) > 0)
   }
 
-  /** Time goes on; nothing loses its last good copy, and no reader is sent where a chunk is not. */
+  /**
+   * Advances time, and asserts that no chunk loses its last intact replica and no reader is sent to a node without it.
+   */
   async pass(byMs: number): Promise<void> {
     for (let passed = 0; passed < byMs; passed += lookMs) {
       await this.world.advance(lookMs)
@@ -61,7 +64,7 @@ class Run {
     }
   }
 
-  /** The scrubs of all nodes find what is bad on them. */
+  /** Scrubs all nodes, which find their corrupt replicas. */
   #tellRot(): void {
     for (const node of this.world.nodes) {
       const bad = [...node.chunks].filter(([, bytes]) => bytes === 'bad')
@@ -69,7 +72,7 @@ class Run {
     }
   }
 
-  /** One loss, and what comes back of it after a while. */
+  /** One failure, and the recovery from it after a while. */
   async lose(): Promise<void> {
     const { random, world } = this
     const node = random.pick(world.nodes)
@@ -101,7 +104,7 @@ class Run {
     await this.pass(random.between(0, 4000))
   }
 
-  /** It is told to delete what was copied elsewhere, and killed before it does; then that may be the last that is good. */
+  /** Kills a node before it deletes replicas that were copied elsewhere. They may then be the last intact ones. */
   async #drain(node: FakeNode): Promise<void> {
     const { random, world } = this
     const direct = (action: 'drain' | 'activate') =>
@@ -122,7 +125,7 @@ class Run {
     await direct('activate')
   }
 
-  /** True when everything has its copies, and no more; what is bad is found by and by. */
+  /** True when every chunk has exactly its replicas. Corruption is found gradually. */
   async isWhole(): Promise<boolean> {
     this.#tellRot()
     for (const chunk of this.chunks) {
@@ -135,14 +138,14 @@ class Run {
   }
 }
 
-describe('controllers: any losses that leave a copy', function () {
+describe('controllers: any failures that leave one replica', function () {
   this.timeout(120_000)
   let world: ControlWorld
 
   afterEach(() => world.stopWithoutErrors())
 
   for (const seed of [1, 2, 3, 4]) {
-    it(`seed ${seed}: all is whole in the end, and nothing is lost or named where it is not`, async () => {
+    it(`seed ${seed}: everything ends up fully replicated, and nothing is lost or listed where it is not`, async () => {
       world = await ControlWorld.make(zones, { repair }, 2)
       const run = new Run(seed, world)
       await run.fill()
@@ -152,7 +155,7 @@ describe('controllers: any losses that leave a copy', function () {
     })
   }
 
-  it('makes the second copy of a chunk also when more changed meanwhile than is kept', async () => {
+  it('restores the second replica of a chunk even when the queue of changes overflowed', async () => {
     world = await ControlWorld.make(['a', 'b', 'a', 'b', 'a'])
     const lease = await world.lease()
     const chunk = await world.chunk(lease, 0, 3, [1, 2, 3])
@@ -171,7 +174,7 @@ describe('controllers: any losses that leave a copy', function () {
     await world.until('the first copy is there', () => world.copied.length === 1)
     await world.advance(12_000)
     change(70_000)
-    // As many come as are looked at.
+    // New changes arrive as fast as they are checked.
     queries.chunks = async (chunks) => {
       change(chunks.length)
       await turn()

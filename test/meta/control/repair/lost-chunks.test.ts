@@ -1,10 +1,10 @@
-/** What is lost for now, when it is more than can be remembered. */
+/** More unavailable chunks than the leader can track. */
 
 import { expect } from 'chai'
 import { LostChunks } from '../../../../src/meta/control/repair/lost-chunks.ts'
 
 describe('controllers: lost chunks', () => {
-  it('has those looked for again that there was no room for, once half of the others are back', () => {
+  it('rescans for untracked chunks once half of the tracked ones are back', () => {
     let looks = 0
     const lost = new LostChunks(() => looks++, 10)
     for (let chunk = 1; chunk <= 10; chunk++) expect(lost.add(chunk)).to.equal(true)
@@ -19,7 +19,7 @@ describe('controllers: lost chunks', () => {
     expect([looks, lost.size]).to.deep.equal([1, 0])
   })
 
-  it('looks for nothing when there was room for all', () => {
+  it('does not rescan when all were tracked', () => {
     const lost = new LostChunks(() => expect.fail('nothing was left out'), 10)
     for (let chunk = 1; chunk <= 10; chunk++) lost.add(chunk)
     for (let chunk = 1; chunk <= 10; chunk++) lost.delete(chunk)

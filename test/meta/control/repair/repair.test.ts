@@ -11,7 +11,7 @@ describe('controllers: repair', () => {
 
   afterEach(() => world.stopWithoutErrors())
 
-  it('fences a killed node within two seconds and copies what it held, last copies first', async () => {
+  it('fences a killed node within two seconds and repairs its chunks, last replicas first', async () => {
     world = await ControlWorld.make(['a', 'b', 'a', 'b', 'a'], {
       repair: {
         waitDegradedMs: 0,
@@ -22,7 +22,7 @@ describe('controllers: repair', () => {
         stormMs: 1_800_000,
       },
     })
-    // Of small ones more are copied at once than is configured.
+    // Small chunks are copied with more concurrency than is configured.
     world.chunkBytes = 4 * 1024 * 1024
     const lease = await world.lease()
     const degraded: number[] = []
@@ -49,7 +49,7 @@ describe('controllers: repair', () => {
     expect(world.events('repair finished')).to.have.length(1)
   })
 
-  it('starts a copy as soon as another one is made, and has them count in small entries, the last one at once', async () => {
+  it('starts a copy as soon as another finishes, and commits them in small entries, the last one at once', async () => {
     const repair = { waitDegradedMs: 0, waitAtRiskMs: 0, stopGraceMs: 0, copiesMax: 2, copiesPerNode: 2, stormMs: 0 }
     world = await ControlWorld.make(['a', 'b', 'c', 'a'], { repair }, 2)
     world.chunkBytes = 4 * 1024 * 1024
@@ -73,7 +73,7 @@ describe('controllers: repair', () => {
     expect(Math.max(...counted)).to.be.within(10, 64)
   })
 
-  it('waits for the zone that has no copy, and does not copy twice because its nodes are busy', async () => {
+  it('waits for the zone without a replica, and does not copy twice because its nodes are busy', async () => {
     const repair = { waitDegradedMs: 0, waitAtRiskMs: 0, stopGraceMs: 0, copiesMax: 8, copiesPerNode: 1, stormMs: 0 }
     world = await ControlWorld.make(['a', 'a', 'b', 'b', 'c', 'c'], { repair }, 2)
     world.chunkBytes = 4 * 1024 * 1024
@@ -87,7 +87,7 @@ describe('controllers: repair', () => {
     expect(world.copied).to.have.length(chunks.length)
   })
 
-  it('spreads what was stored while a zone was away over the zones again when it is back', async () => {
+  it('spreads chunks written during a zone outage over the zones when it returns', async () => {
     const repair = { waitDegradedMs: 0, waitAtRiskMs: 0, stopGraceMs: 0, copiesMax: 8, copiesPerNode: 4, stormMs: 0 }
     world = await ControlWorld.make(['a', 'a', 'a', 'b'], { repair }, 2)
     const away = world.node(4)
@@ -101,7 +101,7 @@ describe('controllers: repair', () => {
     await world.until('none too many', async () => (await world.copiesOf(chunk)).length === 3)
   })
 
-  it('gives a copy more time with each try, as it takes over a slow line', async () => {
+  it('extends the copy timeout with each attempt, for slow links', async () => {
     world = await ControlWorld.make(['a', 'b', 'a'])
     await world.chunk(await world.lease(), 0, 2, [1, 2])
     const node = world.node(3)
@@ -129,7 +129,7 @@ describe('controllers: repair', () => {
     expect(world.events('corrupt replica replaced')).to.have.length(1)
   })
 
-  it('believes no client: a reported replica is read by its node first', async () => {
+  it('verifies a replica that a client reports as bad before acting on it', async () => {
     world = await ControlWorld.make(['a', 'b', 'a'])
     const lease = await world.lease()
     const chunk = await world.chunk(lease, 0, 3, [1, 2, 3])
@@ -145,7 +145,7 @@ describe('controllers: repair', () => {
     expect(world.node(1).chunks.get(chunk)).to.equal('good')
   })
 
-  it('looks at a source that lacks the chunk, though the copy was made from another one', async () => {
+  it('checks a source that lacks the chunk, although another source served the copy', async () => {
     world = await ControlWorld.make(['a', 'b', 'a', 'b'])
     const lease = await world.lease()
     const chunks: number[] = []
@@ -154,7 +154,7 @@ describe('controllers: repair', () => {
     world.node(1).kill()
     await world.until('copied', () => world.copied.length >= chunks.length)
     await world.advance(5000)
-    // Sources take turns: those of the others were not asked.
+    // Sources rotate, so this one was not asked for the other chunks.
     const missed = chunks.filter((chunk) => world.node(2).orders.includes(`check ${chunk}`))
     expect(missed).to.have.length(2)
     for (const chunk of missed) {
@@ -163,7 +163,7 @@ describe('controllers: repair', () => {
     }
   })
 
-  it('reads the source when a copy fails for its sake, and says that nothing is left', async () => {
+  it('verifies the source that made a copy fail, and reports that no replica is left', async () => {
     world = await ControlWorld.make(['a', 'b', 'a'])
     const chunk = await world.chunk(await world.lease(), 0, 2, [1, 2])
     world.node(2).chunks.delete(chunk)
@@ -191,7 +191,7 @@ describe('controllers: repair', () => {
     expect(await summary()).to.include('no disk has an intact replica')
   })
 
-  it('asks for nothing when a chunk has no copy that counts and nothing refers to it', async () => {
+  it('asks for no action on an unreferenced chunk without a valid replica', async () => {
     world = await ControlWorld.make(['a', 'b'], { gcGraceMs: 20_000 })
     const lease = await world.lease()
     const chunk = await world.chunk(lease, 0, 1, [1])
@@ -220,7 +220,7 @@ describe('controllers: repair', () => {
     expect(world.copied).to.deep.equal([])
   })
 
-  it('gives a straggler up 10 s after the commit and copies at once', async () => {
+  it('abandons a straggler 10 s after the commit and copies at once', async () => {
     world = await ControlWorld.make(['a', 'b', 'a', 'b'], {
       repair: {
         waitDegradedMs: 300_000,
@@ -239,7 +239,7 @@ describe('controllers: repair', () => {
     expect(world.copied).to.deep.equal([chunk])
   })
 
-  it('parks what has no target, says why, and goes on when a node comes', async () => {
+  it('parks chunks without a target, says why, and continues when a node joins', async () => {
     world = await ControlWorld.make(['a', 'b', 'a'])
     const lease = await world.lease()
     const chunk = await world.chunk(lease, 0, 3, [1, 2, 3])
@@ -253,7 +253,7 @@ describe('controllers: repair', () => {
     await world.until('repaired', async () => (await world.copiesOf(chunk)).length === 3)
   })
 
-  it('goes on when the only target was suspected for a while', async () => {
+  it('continues after the only target was suspected for a while', async () => {
     world = await ControlWorld.make(['a', 'b', 'a', 'b'])
     const lease = await world.lease()
     const chunk = await world.chunk(lease, 0, 3, [1, 2, 3])
@@ -266,7 +266,7 @@ describe('controllers: repair', () => {
     expect(await world.copiesOf(chunk)).to.include('s4')
   })
 
-  it('deletes a copy that was made after it was given up, when the chunk is whole without it', async () => {
+  it('deletes a replica from an abandoned copy when the chunk is fully replicated without it', async () => {
     world = await ControlWorld.make(['a', 'b', 'a', 'b', 'a'])
     const lease = await world.lease(1000)
     const chunk = await world.chunk(lease, 0, 3, [1, 2, 3])
@@ -303,7 +303,7 @@ describe('controllers: repair', () => {
     expect(world.node(3).chunks.get(chunk)).to.equal('good')
   })
 
-  it('calls no chunk lost that nothing refers to any more', async () => {
+  it('does not report an unreferenced chunk as lost', async () => {
     world = await ControlWorld.make(['a', 'b', 'a'])
     const lease = await world.lease(1000)
     const chunk = await world.chunk(lease, 0, 1, [1])
@@ -318,7 +318,7 @@ describe('controllers: repair', () => {
     expect((await world.control.status()).chunks.lost).to.equal(0)
   })
 
-  it('does not judge by an entry that a change overtook while it was read', async () => {
+  it('ignores an entry that changed while it was being read', async () => {
     world = await ControlWorld.make(['a', 'b', 'a', 'b'], {
       repair: {
         waitDegradedMs: 0,
@@ -331,7 +331,7 @@ describe('controllers: repair', () => {
     })
     const lease = await world.lease()
     const chunk = await world.chunk(lease, 0, 3, [1, 2, 3])
-    // A walk over the disk begins, and gets its page only after the replica was found missing and judged.
+    // A disk scan begins, and gets its page only after the replica was found missing and handled.
     const { queries } = world.machine
     const scanDisk = queries.scanDisk.bind(queries)
     let pages = 0
@@ -359,7 +359,7 @@ describe('controllers: repair', () => {
     expect((await world.control.status()).chunks.degraded).to.equal(1)
   })
 
-  it('does not judge by the record of a changed chunk that changed once more while it was read', async () => {
+  it('ignores the record of a changed chunk that changed again while it was being read', async () => {
     world = await ControlWorld.make(['a', 'b', 'a', 'b'])
     const chunk = await world.chunk(await world.lease(), 0, 1, [1])
     await world.advance(1000)
@@ -386,7 +386,7 @@ describe('controllers: repair', () => {
     for (const answer of answers) answer()
   })
 
-  it('makes no copy of a chunk that was made whole after it was planned', async () => {
+  it('cancels a planned copy when the chunk became fully replicated meanwhile', async () => {
     world = await ControlWorld.make(['a', 'b', 'a', 'b', 'a'])
     const chunk = await world.chunk(await world.lease(), 0, 3, [1, 2, 3])
     const { queries } = world.machine
@@ -412,7 +412,7 @@ describe('controllers: repair', () => {
     expect(await world.copiesOf(chunk)).to.have.length(3)
   })
 
-  it('tells what is lost for now and counts it again when the disk returns', async () => {
+  it('reports unavailable chunks, and counts them again when the disk returns', async () => {
     world = await ControlWorld.make(['a', 'b', 'a'])
     const lease = await world.lease()
     const chunk = await world.chunk(lease, 0, 1, [1])
@@ -425,7 +425,7 @@ describe('controllers: repair', () => {
     expect((await world.control.status()).verdict).to.equal('healthy')
   })
 
-  it('places nothing on a disk whose node has no room above its reserve, and again when it has', async () => {
+  it('places nothing on a disk while its node has no space above its reserve', async () => {
     world = await ControlWorld.make(['a', 'b', 'c'])
     const place = (): number[] =>
       world.control.place({ chunks: 20, copies: 3, chunkBytes: 1000 }).placements?.[0]?.disks ?? []
@@ -447,7 +447,7 @@ describe('controllers: repair', () => {
     expect(place()).to.have.length(3)
   })
 
-  it('leaves a disk alone for half a minute whose node had no room for a copy', async () => {
+  it('avoids a disk for half a minute after its node had no space for a copy', async () => {
     world = await ControlWorld.make(['a', 'b', 'c'])
     world.node(3).copyCode = 'NO_SPACE'
     const chunk = await world.chunk(await world.lease(), 0, 3, [1, 2])

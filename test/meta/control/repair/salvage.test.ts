@@ -1,17 +1,17 @@
-/** Chunks of which only bad copies are left, by the controllers on the real state machine. */
+/** Salvage of chunks that have only corrupt replicas, on the real state machine. */
 
 import { expect } from 'chai'
 import { ControlWorld } from '../world.ts'
 
 const finding = 'block 7 differs'
 
-describe('controllers: a chunk of which every copy is bad', () => {
+describe('controllers: a chunk whose replicas are all corrupt', () => {
   let world: ControlWorld
   let chunk: number
 
   afterEach(() => world.stopWithoutErrors())
 
-  /** Its copies, on the first `copies` nodes, are found bad, all at once. */
+  /** Its replicas on the first `copies` nodes are all found corrupt at once. */
   const spoil = async (copies: number): Promise<void> => {
     const holders = world.nodes.slice(0, copies)
     chunk = await world.chunk(
@@ -34,7 +34,7 @@ describe('controllers: a chunk of which every copy is bad', () => {
   const copies = (): number =>
     world.nodes.flatMap(({ orders }) => orders).filter((one) => one.startsWith('copy')).length
 
-  it('has one made of their good blocks, from which the others are made, and its incidents end', async () => {
+  it('is rebuilt from their intact blocks and re-replicated, and its incidents end', async () => {
     world = await ControlWorld.make(['a', 'b', 'c'], {}, 2)
     await spoil(3)
     for (const node of world.nodes) node.mends = true
@@ -48,7 +48,7 @@ describe('controllers: a chunk of which every copy is bad', () => {
     })
   })
 
-  it('is made elsewhere when no disk with a bad copy takes any', async () => {
+  it('is salvaged on another disk when no disk with a corrupt replica accepts writes', async () => {
     world = await ControlWorld.make(['a', 'b', 'c'])
     for (const node of world.nodes) node.mends = true
     for (const node of world.nodes.slice(0, 2)) node.freeForNewBytes = 0
@@ -57,7 +57,7 @@ describe('controllers: a chunk of which every copy is bad', () => {
     await world.until('made', async () => (await world.copiesOf(chunk)).includes('s3'), 10_000)
   })
 
-  it('says that a pause holds it, and is made as soon as that ends', async () => {
+  it('reports that a pause holds it, and is salvaged as soon as the pause ends', async () => {
     world = await ControlWorld.make(['a', 'b', 'c'], {}, 2)
     for (const node of world.nodes) node.mends = true
     await world.propose({ kind: 'pauseRepair', forMs: 3_600_000, all: true })
@@ -69,7 +69,7 @@ describe('controllers: a chunk of which every copy is bad', () => {
     await world.until('made', async () => (await world.copiesOf(chunk)).length > 0, 5_000)
   })
 
-  it('is tried less and less often while a block is bad everywhere, and at once when a disk comes back', async () => {
+  it('is retried with backoff while a block is corrupt everywhere, and at once when a disk returns', async () => {
     world = await ControlWorld.make(['a', 'b', 'c'])
     await spoil(3)
     const before = copies()

@@ -1,7 +1,4 @@
-/**
- * Repair under bad luck, from seeds: nodes come and go, leaders change, disks fill up, nodes answer nothing. Each run is
- * repeated by its seed alone.
- */
+/** Repair under seeded faults: nodes flap, leaders change, disks fill up, nodes hang. The seed reproduces a run. */
 
 import { expect } from 'chai'
 import { Seeded } from '../../../../src/sim/world/seed.ts'
@@ -9,7 +6,7 @@ import { ControlWorld } from '../world.ts'
 
 const zones = ['a', 'b', 'c', 'a', 'b', 'c', 'a', 'b']
 const chunkCount = 40
-/** Of which no more are copied at once than is configured. */
+/** Large enough to be copied with no more than the configured concurrency. */
 const largeBytes = 4 * 1024 * 1024
 
 function repair(waitMs: number) {
@@ -21,7 +18,7 @@ describe('controllers: repair from seeds', () => {
 
   afterEach(() => world.stopWithoutErrors())
 
-  /** Chunks of three copies, one in each zone, on nodes drawn from `among`. */
+  /** Chunks of three replicas, one in each zone, on nodes drawn from `among`. */
   async function fill(random: Seeded, among: readonly number[]): Promise<number[]> {
     const lease = await world.lease()
     const chunks: number[] = []
@@ -52,7 +49,7 @@ describe('controllers: repair from seeds', () => {
       expect(world.copied).to.deep.equal([])
     })
 
-    it(`seed ${seed}: leaders that change in the middle lose no work and do little twice`, async () => {
+    it(`seed ${seed}: leader changes during repair lose no work and repeat little`, async () => {
       const random = new Seeded(seed)
       world = await ControlWorld.make(zones, { repair: repair(0) }, 2)
       world.chunkBytes = largeBytes
@@ -72,17 +69,18 @@ describe('controllers: repair from seeds', () => {
         for (const node of world.nodes) if (node.alive) node.attach()
       }
       await world.until('whole', () => isWhole(chunks))
-      // What was under way when a leader went may be done again, and no more: eight copies run at once.
+      // Only copies in flight at a leader change may be repeated, and eight run at once.
       expect(world.copied.length).to.be.within(short, short + 8 * changes)
     })
 
-    it(`seed ${seed}: one full disk, one node that takes no copy and chunks without a place hold up nobody`, async () => {
+    it(`seed ${seed}: one full disk, one node that takes no copy and chunks without a target block no other repair`, async () => {
       const random = new Seeded(seed)
       world = await ControlWorld.make(zones, { repair: repair(0) }, 2)
       world.chunkBytes = largeBytes
       const chunks = await fill(random, [1, 2, 3, 4, 5])
       const lease = await world.lease()
-      // Wanted on more nodes than there are: the most urgent of all once a node is gone, and nothing can be done for them.
+      // These want more replicas than there are nodes. Once a node is down they are the most urgent, but cannot be
+      // repaired.
       const stuck: number[] = []
       for (let i = 0; i < 20; i++) stuck.push(await world.chunk(lease, i, 8, [1, 2, 3, 4, 5, 6, 7, 8]))
       world.node(6).freeForNewBytes = 0
@@ -94,7 +92,7 @@ describe('controllers: repair from seeds', () => {
       const done = async (): Promise<boolean> => {
         let left = 0
         for (const chunk of chunks) if ((await world.copiesOf(chunk)).length < 3) left++
-        // The mute node holds as many as it may take until its orders time out.
+        // The hung node occupies all its copy slots until its commands time out.
         return left <= 2
       }
       await world.until('all but what the mute node was asked for', done, 20_000)

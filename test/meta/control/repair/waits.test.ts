@@ -1,14 +1,14 @@
-/** How long repair waits for nodes that may return, and when it does not wait any longer. */
+/** How long repair waits for nodes that may return, and when it stops waiting. */
 
 import { expect } from 'chai'
 import { ControlWorld } from '../world.ts'
 
-describe('controllers: waits of repair', () => {
+describe('controllers: repair delays', () => {
   let world: ControlWorld
 
   afterEach(() => world.stopWithoutErrors())
 
-  it('gives a node that may return the wait of the class, and a corrupt replica none', async () => {
+  it('applies the delay of the repair class to a node that may return, and none to a corrupt replica', async () => {
     world = await ControlWorld.make(['a', 'b', 'a', 'b'], {
       repair: {
         waitDegradedMs: 20_000,
@@ -33,7 +33,7 @@ describe('controllers: waits of repair', () => {
     await world.until('repaired', async () => (await world.copiesOf(waiting)).length === 3, 10_000)
   })
 
-  it('waits no longer for a node once all that is left is on nodes and disks that may go', async () => {
+  it('stops waiting for a node once all remaining replicas are on nodes and disks at risk', async () => {
     const waits = { waitDegradedMs: 300_000, waitAtRiskMs: 300_000, stopGraceMs: 0, stormMs: 0 }
     world = await ControlWorld.make(['a', 'b', 'a', 'b'], { repair: { ...waits, copiesMax: 8, copiesPerNode: 4 } })
     const chunk = await world.chunk(await world.lease(), 0, 3, [1, 2, 3])
@@ -48,7 +48,7 @@ describe('controllers: waits of repair', () => {
     await world.until('copied', async () => (await world.copiesOf(chunk)).includes('s4'), 10_000)
   })
 
-  it('gives a node that restarts its wait, though another one that had a copy is gone for good', async () => {
+  it('waits for a restarting node, although another node with a replica is permanently lost', async () => {
     const waits = { waitDegradedMs: 20_000, waitAtRiskMs: 20_000, stopGraceMs: 0, stormMs: 0 }
     world = await ControlWorld.make(['a', 'b', 'c', 'a', 'b'], { repair: { ...waits, copiesMax: 8, copiesPerNode: 4 } })
     const chunk = await world.chunk(await world.lease(), 0, 3, [1, 2, 3])

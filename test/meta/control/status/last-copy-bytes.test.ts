@@ -1,10 +1,10 @@
-/** The bytes at one copy where very many chunks are: told exactly, without holding everything else up. */
+/** The bytes with one replica left are counted exactly for very many chunks, without blocking other work. */
 
 import { expect } from 'chai'
 import { LastCopyBytes } from '../../../../src/meta/control/status/last-copy-bytes.ts'
 
-describe('controllers: the bytes of very many last copies', () => {
-  it('are read over several questions, each length once, and in steps between which others run', async () => {
+describe('controllers: the bytes of very many last replicas', () => {
+  it('are read over several requests, each length once, yielding between steps', async () => {
     const count = 40_000
     const lengthOf = (chunk: number): number => 1 + (chunk % 7)
     const all = Array.from({ length: count }, (_, i) => i + 1)
@@ -25,7 +25,7 @@ describe('controllers: the bytes of very many last copies', () => {
     const sizes = new LastCopyBytes(term as never, {
       count: (of) => (of === 'last-copy' ? count : 0),
       *chunksOf(of) {
-        // One that left its lot and came back is named twice.
+        // A chunk that left its repair group and returned is listed twice.
         for (const chunk of of === 'last-copy' ? [...all, 1] : []) {
           longest.taken = Math.max(longest.taken, ++turn.taken)
           yield chunk
@@ -41,7 +41,7 @@ describe('controllers: the bytes of very many last copies', () => {
     expect(longest.read).to.be.at.most(1000)
   })
 
-  it('are of one moment though repair goes on while they are read', async () => {
+  it('refer to one moment although repair continues while they are read', async () => {
     const queued = Array.from({ length: 10_000 }, (_, i) => i + 1)
     const term = {
       turn: async () => void queued.splice(0, 7),

@@ -1,4 +1,4 @@
-/** What status and repair status say of what is left to copy: how many bytes are at one copy, and how long it takes. */
+/** The repair backlog in status and repair status: bytes with one replica left, and the time estimate. */
 
 import { expect } from 'chai'
 import type { holdfast } from '../../../../src/wire/messages.ts'
@@ -6,7 +6,7 @@ import { ControlWorld } from '../world.ts'
 
 const repair = { waitDegradedMs: 0, waitAtRiskMs: 0, stopGraceMs: 0, copiesMax: 2, copiesPerNode: 1, stormMs: 0 }
 
-describe('controllers: what is left to repair', () => {
+describe('controllers: repair backlog', () => {
   let world: ControlWorld
 
   afterEach(() => world.stopWithoutErrors())
@@ -14,7 +14,7 @@ describe('controllers: what is left to repair', () => {
   const details = (): Promise<holdfast.v1.RepairStatusReply.$Properties> => world.control.repairStatus()
   const etaSeconds = async (): Promise<number | undefined> => (await details()).repair?.etaSeconds
 
-  /** Many that are at one copy without the first node. Each copy takes a second. */
+  /** Many chunks that have one replica left without the first node. Each copy takes a second. */
   async function make(zones: readonly string[], config: Partial<typeof repair> = {}): Promise<number> {
     world = await ControlWorld.make(zones, { repair: { ...repair, ...config } }, 2)
     const lease = await world.lease()
@@ -24,7 +24,7 @@ describe('controllers: what is left to repair', () => {
   }
   const copying = (): Promise<void> => world.until('copying', () => world.copied.length > 2)
 
-  it('bytes at one copy are the sum of their lengths, the same in both answers', async () => {
+  it('bytes with one replica left are the sum of the chunk lengths in both replies', async () => {
     world = await ControlWorld.make(['a', 'b', 'a', 'b'], { repair }, 2)
     const lease = await world.lease()
     for (const [i, length] of [1000, 70_000, 8_000_000].entries()) {
@@ -40,7 +40,7 @@ describe('controllers: what is left to repair', () => {
     expect((await world.control.status()).chunks).to.include({ lastCopy: 3, ...size })
   })
 
-  it('lost chunks are not among those that are short of copies, in no answer', async () => {
+  it('lost chunks never count as under-replicated', async () => {
     world = await ControlWorld.make(['a', 'b', 'a', 'b'], { repair }, 2)
     const lease = await world.lease()
     for (const [i, on] of [[1], [1, 2], [1, 2, 3]].entries()) await world.chunk(lease, i, on.length, on)
@@ -54,7 +54,7 @@ describe('controllers: what is left to repair', () => {
     expect(await world.control.checkChunks(0, false)).to.include({ lost: 1, short: 2 })
   })
 
-  it('what is to copy is measured, once for each copy that is missing, also where more than one is left', async () => {
+  it('bytes to copy count each missing replica, also when more than one is left', async () => {
     world = await ControlWorld.make(['a', 'b', 'a', 'b', 'a', 'b'], { repair }, 2)
     const lease = await world.lease()
     for (const [i, length] of [1000, 8_000_000].entries()) {
@@ -67,7 +67,7 @@ describe('controllers: what is left to repair', () => {
     await world.until('short', async () => (await details()).shortBytes === 2 * 8_001_000, 5000)
   })
 
-  it('there is an estimate while all that is short is copied', async () => {
+  it('has an estimate while all under-replicated chunks are being copied', async () => {
     await make(['a', 'b', 'a'])
     world.node(1).kill()
     await copying()
@@ -75,7 +75,7 @@ describe('controllers: what is left to repair', () => {
     expect((await world.control.status()).summary).to.include('to full redundancy')
   })
 
-  it('there is none while no node can take a copy of some', async () => {
+  it('has no estimate while some chunks have no target', async () => {
     const lease = await make(['a', 'b', 'a'])
     await world.chunk(lease, 100, 3, [1, 2, 3])
     world.node(1).kill()
@@ -85,7 +85,7 @@ describe('controllers: what is left to repair', () => {
     expect((await world.control.status()).summary).not.to.include('to full redundancy')
   })
 
-  it('there is none while some are held', async () => {
+  it('has no estimate while some chunks are on hold', async () => {
     const lease = await make(['a', 'b', 'a', 'b'])
     await world.chunk(lease, 100, 3, [1, 2, 3])
     await world.propose({ kind: 'pauseRepair', forMs: 3_600_000, all: false })
@@ -94,7 +94,7 @@ describe('controllers: what is left to repair', () => {
     expect(await etaSeconds()).to.equal(0)
   })
 
-  it('it is no less than what some still wait for their node to return', async () => {
+  it('the estimate includes the remaining repair delay', async () => {
     const lease = await make(['a', 'b', 'a', 'b'], { waitDegradedMs: 3_600_000 })
     await world.chunk(lease, 100, 3, [1, 2, 3])
     world.node(1).kill()
@@ -102,7 +102,7 @@ describe('controllers: what is left to repair', () => {
     expect(await etaSeconds()).to.be.within(3000, 3600)
   })
 
-  it('it is no less than the storm brake takes when a whole zone is not back at the end of its maintenance', async () => {
+  it('the estimate includes the storm brake when a whole zone overstays its maintenance', async () => {
     const waits = { waitDegradedMs: 300_000, stormMs: 1_800_000 }
     world = await ControlWorld.make(['a', 'a', 'b', 'b', 'c', 'c'], { repair: { ...repair, ...waits } }, 2)
     await world.chunk(await world.lease(), 0, 3, [1, 3, 5])
@@ -125,7 +125,7 @@ describe('controllers: what is left to repair', () => {
     expect((await details()).holds?.[0]?.endsInMs).to.be.within(1_660_000, 1_700_000)
   })
 
-  it('before the first copy it is there, too, with the wait for the node, which is named', async () => {
+  it('has an estimate before the first copy, which includes the delay and names the node', async () => {
     world = await ControlWorld.make(['a', 'b', 'a', 'b'], { repair: { ...repair, waitDegradedMs: 300_000 } }, 2)
     const lease = await world.lease()
     for (let i = 0; i < 10; i++) await world.chunk(lease, i, 3, [1, 2, 3])
@@ -139,7 +139,7 @@ describe('controllers: what is left to repair', () => {
     expect(await etaSeconds()).to.be.within(235, 250)
   })
 
-  it('there is none while chunks wait for a node without which there is no place for all copies', async () => {
+  it('has no estimate while chunks wait for a node that is needed to place all replicas', async () => {
     world = await ControlWorld.make(['a', 'b', 'a'], { repair: { ...repair, waitDegradedMs: 300_000 } }, 2)
     await world.chunk(await world.lease(), 0, 3, [1, 2, 3])
     world.node(1).kill()
@@ -148,7 +148,7 @@ describe('controllers: what is left to repair', () => {
     expect(await etaSeconds()).to.equal(0)
   })
 
-  it('it is about right soon after copies began', async () => {
+  it('the estimate is about right soon after copying starts', async () => {
     await make(['a', 'b', 'a', 'b'], { copiesMax: 1 })
     world.node(1).kill()
     await copying()
@@ -156,7 +156,7 @@ describe('controllers: what is left to repair', () => {
     expect(await etaSeconds()).to.be.within(80, 120)
   })
 
-  it('counts what is below its floor', async () => {
+  it('counts chunks below their minimum replicas', async () => {
     const lease = await make(['a', 'b', 'a', 'b'])
     await world.chunk(lease, 100, 3, [1, 2, 3])
     await world.propose({ kind: 'pauseRepair', forMs: 3_600_000, all: true })
@@ -167,7 +167,7 @@ describe('controllers: what is left to repair', () => {
     expect(belowFloorExamples).to.have.length(10)
   })
 
-  it('there is one while copies wait for their share of bytes and none runs', async () => {
+  it('has an estimate while all copies wait for the rate limit', async () => {
     world = await ControlWorld.make(['a', 'b', 'a', 'b'], { repair }, 2)
     world.chunkBytes = 4 * 2 ** 20
     const lease = await world.lease()
@@ -182,7 +182,7 @@ describe('controllers: what is left to repair', () => {
     expect(await etaSeconds()).to.be.greaterThan(0)
   })
 
-  it('there is one for a drain, which leaves nothing short', async () => {
+  it('has an estimate for a drain, which leaves nothing under-replicated', async () => {
     await make(['a', 'b', 'a'])
     await world.control.directNode({ node: 's1', action: 'drain', forMs: 0, disk: 0, force: false })
     await copying()

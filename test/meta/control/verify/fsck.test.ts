@@ -1,4 +1,4 @@
-/** The check of everything, on the real state machine and fake nodes: what is short, bad or lost is named. */
+/** fsck on the real state machine and fake nodes: it reports under-replicated, corrupt and lost chunks. */
 
 import { expect } from 'chai'
 import type { holdfast } from '../../../../src/wire/messages.ts'
@@ -31,7 +31,7 @@ describe('controllers: fsck', () => {
     return { objects, damage }
   }
 
-  it('names the bytes of an object that have no copy now, and since when', async () => {
+  it('reports the unavailable bytes of an object, and since when', async () => {
     await world.propose({ kind: 'createBucket', name: 'pets', commitId: hex(7) })
     await world.propose({ kind: 'createBucket', name: 'zoo', commitId: hex(8) })
     await object('cat', [[2], [3]])
@@ -48,7 +48,7 @@ describe('controllers: fsck', () => {
     expect(await world.control.checkChunks(0, false)).to.deep.include({ chunks: 6, lost: 2, short: 0, next: 0 })
   })
 
-  it('does not call whole what is on nodes that died with the leader of before, and knows within a second that they did', async () => {
+  it('does not report chunks as healthy on nodes that died with the previous leader, and detects that within a second', async () => {
     await world.propose({ kind: 'createBucket', name: 'pets', commitId: hex(7) })
     await object('cat', [[1], [2]])
     world.resign()
@@ -67,7 +67,7 @@ describe('controllers: fsck', () => {
     expect((await everyObject()).damage).to.have.length(1)
   })
 
-  it('does not call lost what nodes are about to report after a restart of the cluster, and does when no report comes', async () => {
+  it('does not report chunks as lost while nodes are about to report after a cluster restart, but does if none reports', async () => {
     await world.propose({ kind: 'createBucket', name: 'pets', commitId: hex(7) })
     await object('cat', [[1], [2]])
     const restart = async (): Promise<void> => {
@@ -105,7 +105,7 @@ describe('controllers: fsck', () => {
     ])
   })
 
-  it('says the same time when the node that is away is removed', async () => {
+  it('reports the same time after the down node is removed', async () => {
     await world.propose({ kind: 'raiseVersion', version: 2 })
     await world.propose({ kind: 'createBucket', name: 'pets', commitId: hex(7) })
     await object('cat', [[1]])
@@ -119,7 +119,7 @@ describe('controllers: fsck', () => {
     expect(before?.sinceMs).to.be.greaterThan(0)
   })
 
-  it('passes over no object where one answer ends and the next begins', async () => {
+  it('skips no object at a page boundary', async () => {
     await world.propose({ kind: 'createBucket', name: 'pets', commitId: hex(7) })
     const copy = [1]
     for (let i = 0; i < 12; i++) await object(`cat${10 + i}`, Array(200).fill(copy))
@@ -127,7 +127,7 @@ describe('controllers: fsck', () => {
     expect(await everyObject()).to.deep.equal({ objects: 13, damage: [] })
   })
 
-  it('says since when bytes are lost with a disk whose node is up, or by bad copies', async () => {
+  it('reports since when bytes are lost through a disk of a running node, or through corruption', async () => {
     await world.propose({ kind: 'raiseVersion', version: 2 })
     await world.advance(100)
     await world.propose({ kind: 'createBucket', name: 'pets', commitId: hex(7) })
@@ -153,7 +153,7 @@ describe('controllers: fsck', () => {
     expect(corruption?.record.detectedMs).to.be.greaterThan(disk?.record.detectedMs ?? 0)
   })
 
-  it('reads every copy when asked to, and has what is bad repaired', async () => {
+  it('verifies every replica on request, and has corrupt ones repaired', async () => {
     const lease = await world.lease()
     const chunk = await world.chunk(lease, 0, 3, [1, 2, 3])
     await world.chunk(lease, 1, 3, [1, 2, 3])
@@ -166,7 +166,7 @@ describe('controllers: fsck', () => {
     expect(await world.control.checkChunks(0, true)).to.deep.include({ short: 0, copiesRead: 6, problems: [] })
   })
 
-  it('names a bad copy each time until it is repaired', async () => {
+  it('reports a corrupt replica each time until it is repaired', async () => {
     const chunk = await world.chunk(await world.lease(), 0, 3, [1, 2, 3])
     const bad = { chunk, node: 's2', disk: world.node(2).disk, kind: 'corrupt' }
     world.node(2).chunks.set(chunk, 'bad')
@@ -182,7 +182,7 @@ describe('controllers: fsck', () => {
     expect((await world.control.checkChunks(0, true)).problems).to.deep.equal([])
   })
 
-  it('has a bad copy replaced once, though the node told of it before the verification answers', async () => {
+  it('replaces a corrupt replica once, although the node reported it before the verification finished', async () => {
     const lease = await world.lease()
     const chunk = await world.chunk(lease, 0, 3, [1, 2, 3])
     const bad = world.node(2)
@@ -199,7 +199,7 @@ describe('controllers: fsck', () => {
     expect(world.copied).to.deep.equal([chunk])
   })
 
-  it('calls no copy bad that was given up as surplus while it was looked at', async () => {
+  it('does not report a replica as corrupt that was trimmed during its verification', async () => {
     const late = new FakeNode(world, 4, 'b')
     world.nodes.push(late)
     Object.assign(late, { usedBytes: late.capacityBytes / 2, lookAnswerMs: 5000 })

@@ -1,4 +1,4 @@
-/** What the leader knows of the scrub: reports of nodes, what became of findings, orders to nodes. */
+/** The leader's view of the scrub: node reports, the state of findings, and commands to nodes. */
 
 import { expect } from 'chai'
 import type { holdfast } from '../../../../src/wire/messages.ts'
@@ -10,7 +10,7 @@ describe('controllers: the scrub', () => {
 
   afterEach(() => world.stopWithoutErrors())
 
-  it('sums up what nodes report, leaves out those that are away, and has it again after a change of leaders', async () => {
+  it('aggregates the reports of nodes that are up, also after a leader change', async () => {
     world = await ControlWorld.make(['a', 'b', 'a'])
     const report = { state: 'running', pass: 3, totalBytes: 1000, bytesPerSecond: 10, direct: true }
     world.node(1).scrub = { ...report, scannedBytes: 100, debtSeconds: 50, notes: ['extent 4: damaged'] }
@@ -31,7 +31,7 @@ describe('controllers: the scrub', () => {
     await world.until('told again', async () => (await world.control.scrubStatus()).totalBytes === 1000, 5000)
   })
 
-  it('lists a finding until its chunk was repaired, and where the good copy came from', async () => {
+  it('lists a finding until its chunk is repaired, and then the source of the repair', async () => {
     world = await ControlWorld.make(['a', 'b', 'a'])
     const lease = await world.lease()
     const chunk = await world.chunk(lease, 0, 3, [1, 2, 3])
@@ -49,7 +49,7 @@ describe('controllers: the scrub', () => {
     const source = (await findings())[0]?.source
     expect(source).to.be.oneOf(['s1', 's3'])
     expect(await world.control.scrubStatus()).to.include({ found: 1, open: 0 })
-    // A later repair of the same chunk is told for itself.
+    // A later repair of the same chunk is reported separately.
     const other = source === 's1' ? 1 : 3
     await world.advance(1000)
     world.node(other).chunks.set(chunk, 'bad')
@@ -65,7 +65,7 @@ describe('controllers: the scrub', () => {
     expect((await findings()).find(({ finding }) => finding?.node === 's2')?.source).to.equal(source)
   })
 
-  it('says of what was found on a node that was removed that it is repaired, and still names the node, after a change of leaders too', async () => {
+  it('reports a finding on a removed node as repaired and still names the node, also after a leader change', async () => {
     world = await ControlWorld.make(['a', 'b', 'a', 'b'], {}, 2)
     const chunk = await world.chunk(await world.lease(), 0, 3, [1, 2, 3])
     await world.propose({ kind: 'pauseRepair', forMs: 3_600_000, all: true })
@@ -90,10 +90,10 @@ describe('controllers: the scrub', () => {
     expect(await told()).to.deep.equal(['repaired', 's2', 's2'])
   })
 
-  it('names the node whose bytes were used, not one that was refused, and none when the target does not say', async () => {
+  it('names the source that was used rather than a rejected one, and none if the target does not report it', async () => {
     world = await ControlWorld.make(['a', 'b', 'a'])
     const lease = await world.lease()
-    // Sources take turns by the id: for one of the two chunks s2 is asked first, whose copy is bad and nobody knows.
+    // Sources rotate by chunk id. For one of the two chunks the first source is s2, whose replica is silently corrupt.
     const chunks = [await world.chunk(lease, 0, 3, [1, 2, 3]), await world.chunk(lease, 1, 3, [1, 2, 3])]
     for (const chunk of chunks) for (const n of [1, 2]) world.node(n).chunks.set(chunk, 'bad')
     const find = (n: number, ids: readonly number[]): void => {
@@ -119,13 +119,13 @@ describe('controllers: the scrub', () => {
     expect(await repaired(4)).to.deep.equal([...sources, 's3 from '])
   })
 
-  it('calls no copy repaired that its node keeps in quarantine, whoever asks for it before the node tells', async () => {
+  it('does not report a quarantined replica as repaired, whoever requests it before the node reports', async () => {
     world = await ControlWorld.make(['a', 'b', 'a'])
     const chunk = await world.chunk(await world.lease(), 0, 3, [1, 2, 3])
     for (const node of world.nodes) node.chunks.set(chunk, 'quarantined')
     const [early, late] = [world.node(1), world.node(2)]
     const finding = 'block 7 differs'
-    // A reader was told that it is not there.
+    // A reader was told that the replica is missing.
     for (const { disk } of [early, late]) await world.control.reportReplica({ chunk, disk, code: 'NOT_FOUND' })
     late.lookAnswerMs = 1000
     late.corrupt = [{ chunk, disk: late.disk, finding }]
@@ -141,7 +141,7 @@ describe('controllers: the scrub', () => {
     expect(replicas.map(({ state }) => state)).to.deep.equal(['corrupt', 'corrupt', 'corrupt'])
   })
 
-  it('has no finding open once its node was removed and the chunk has its copies, and the incident ends', async () => {
+  it('closes the finding and the incident once the node is removed and the chunk is fully replicated', async () => {
     const repair = { waitDegradedMs: 0, waitAtRiskMs: 0, stopGraceMs: 0, copiesMax: 8, copiesPerNode: 4, stormMs: 0 }
     world = await ControlWorld.make(['a', 'b', 'a', 'b'], { repair }, 2)
     const chunk = await world.chunk(await world.lease(), 0, 3, [1, 2, 3])
@@ -165,7 +165,7 @@ describe('controllers: the scrub', () => {
     expect(incidents.map(({ record }) => record.kind)).to.deep.equal(['corruption', 'node'])
   })
 
-  it('directs every node or one, and says who does not take it', async () => {
+  it('sends an action to all nodes or to one, and reports those that refuse it', async () => {
     world = await ControlWorld.make(['a', 'b', 'a'])
     for (const n of [1, 2]) world.node(n).scrub = { state: 'off' }
     const all = await world.control.directScrub('start', '')

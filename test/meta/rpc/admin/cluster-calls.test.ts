@@ -17,7 +17,7 @@ describe('meta service, version 2', () => {
     put: { bucket: 'photos', key, size: 0, etag: '0123456789abcdef', copies: 3, write: 'quorum', ...more },
   })
   const commit = (commitId: string, ...operations: object[]) => ({ commitId, lease, operations }) as never
-  /** Answers of one session stream, by the numbers of the calls. */
+  /** Replies on one session stream, by call number. */
   const ask = async (...requests: Request[]): Promise<holdfast.v1.MetaReply[]> => {
     const session = kit.session()
     for (const [call, request] of requests.entries()) {
@@ -35,7 +35,7 @@ describe('meta service, version 2', () => {
 
   describe('after a recovery', () => {
     for (const version of [1, 2]) {
-      it(`grant nothing before the state was told, at cluster version ${version}`, async () => {
+      it(`grants nothing before the state has recorded the recovery, at cluster version ${version}`, async () => {
         const recovered = await MetaKit.open(version)
         const before = (await recovered.call(meta.grantLease, { ttlMs: 60_000 })).id
         recovered.incarnation = 2
@@ -48,7 +48,7 @@ describe('meta service, version 2', () => {
         expect(recovered.log.index).to.equal(index)
         await recovered.log.command({ kind: 'recovered', incarnation: 2 })
         const after = (await recovered.call(meta.grantLease, { ttlMs: 60_000 })).id
-        // What the lost members granted lies in between.
+        // The gap covers the ids that the lost members granted.
         expect(after).to.equal(before + leaseSpan + 1024 * leaseSpan)
         expect(await recovered.call(meta.deletesStatus, {})).to.include({ held: true, incarnation: 2 })
         expect(await recovered.call(meta.resumeDeletes, {})).to.include({ held: false })
@@ -57,7 +57,7 @@ describe('meta service, version 2', () => {
   })
 
   describe('client sessions', () => {
-    it('are opened, kept and closed', async () => {
+    it('are opened, kept alive and closed', async () => {
       expect(await kit.call(meta.openSession, { session: id(7) })).to.include({ ttlMs: 900_000, callsMax: 256 })
       await kit.call(meta.keepSession, { session: id(7) })
       await kit.call(meta.closeSession, { session: id(7) })
@@ -67,7 +67,7 @@ describe('meta service, version 2', () => {
       expect((await kit.refused(meta.openSession, { session: 'x' })).code).to.equal('INVALID_ARGUMENT')
     })
 
-    it('carry every call that changes something out once', async () => {
+    it('apply every mutating call exactly once', async () => {
       await kit.call(meta.openSession, { session: id(7) })
       const calls: Request[] = [
         { createBucket: { name: 'one', commitId: id(1) } },
@@ -84,7 +84,7 @@ describe('meta service, version 2', () => {
       const numbered = calls.map((request, i) => ({ ...request, ...ticket(i + 1) }))
       const first = await ask(...numbered)
       const again = await ask(...numbered)
-      // Of a refusal the words are not kept.
+      // The message of a refusal is not stored.
       const [before, after] = [first, again].map((replies) =>
         replies.map(({ error, ...reply }) => ({ ...reply, refused: error?.code })),
       )
@@ -101,7 +101,7 @@ describe('meta service, version 2', () => {
       expect([forgotten?.error?.code, forgotten?.error?.definite]).to.deep.equal(['SESSION_EXPIRED', false])
     })
 
-    it('give no call a session that only reads', async () => {
+    it('are not used for read-only calls', async () => {
       const before = kit.log.index
       const replies = await ask(
         { listBuckets: {}, ...ticket(1) },
@@ -123,7 +123,7 @@ describe('meta service, version 2', () => {
     })
   })
 
-  it('bounds buckets and the cluster, and says what counts', async () => {
+  it('enforces bucket and cluster quotas, and reports the usage', async () => {
     await kit.call(meta.setQuota, { bucket: '', bytesMax: 0, objectsMax: 2 })
     await kit.call(meta.setQuota, { bucket: 'photos', bytesMax: 1_000, objectsMax: 0 })
     await kit.call(meta.createBucket, { name: 'animals', commitId: id(3) })
@@ -186,7 +186,7 @@ describe('meta service, version 2', () => {
       await kit.call(meta.openSession, { session: id(7) })
     })
 
-    it('is not raised by a new leader before it knows the storage nodes', async () => {
+    it('are not raised by a new leader before it knows the storage nodes', async () => {
       kit.peerVersions.m2 = 2
       kit.peerVersions.m3 = 2
       const { versions } = kit.control
@@ -199,7 +199,7 @@ describe('meta service, version 2', () => {
   })
 
   describe('members', () => {
-    it('are added, removed and handed leadership by the replicator', async () => {
+    it('are added, removed and made leader through the replicator', async () => {
       const added = await kit.call(meta.addMetaMember, { id: 'm4', address: 'm4:7400' })
       expect([added.catchingUp, added.members.map((member) => member.id)]).to.deep.equal([false, ['m1', 'm2', 'm3']])
       await kit.call(meta.removeMetaMember, { id: 'm3', force: true })
@@ -209,7 +209,7 @@ describe('meta service, version 2', () => {
       expect(kit.changes).to.deep.equal(['add m4 m4:7400', 'remove m3', 'transfer m2', 'transfer ', 'transfer m1'])
     })
 
-    it('answer before the caller gives up on one that catches up', async () => {
+    it('get a reply before the caller times out while a new member catches up', async () => {
       kit.hold = new Promise(() => undefined)
       const adding = kit.call(meta.addMetaMember, { id: 'm4', address: 'm4:7400' })
       await turn()
@@ -230,7 +230,7 @@ describe('meta service, version 2', () => {
     })
   })
 
-  it('directs the scrub by what is known to be a direction only', async () => {
+  it('accepts only known scrub actions', async () => {
     expect(await kit.call(meta.scrubStatus, {})).to.include({ found: 3 })
     expect(await kit.call(meta.directScrub, { action: 'start', node: 's1' })).to.include({ disks: 1 })
     expect((await kit.refused(meta.directScrub, { action: 'stop' })).code).to.equal('INVALID_ARGUMENT')
@@ -238,7 +238,7 @@ describe('meta service, version 2', () => {
     expect(kit.control.directed).to.deep.equal(['start s1'])
   })
 
-  it('paces and pauses repair within its bounds, and names what is allowed', async () => {
+  it('throttles and pauses repair within its limits, and names the allowed range', async () => {
     await kit.log.command({ kind: 'raiseVersion', version: 2 })
     expect(await kit.call(meta.repairStatus, {})).to.include({ preset: 'balanced' })
     await kit.call(meta.pauseRepair, {})
@@ -266,7 +266,7 @@ describe('meta service, version 2', () => {
     expect(tooLong.message).to.match(/^a pause of repair must last from 1s to 24h/)
   })
 
-  it('directs a node only by what makes sense', async () => {
+  it('accepts only valid node actions', async () => {
     const call = { node: 's1', action: 'maintenance', forMs: 60_000 }
     expect(await kit.call(meta.directNode, call)).to.deep.include({ done: true })
     const refused = [{ node: 'S 1' }, { action: 'explode' }, { forMs: 30 * 24 * 60 * 60 * 1000 }, { disk: 2 ** 40 }]
@@ -299,7 +299,7 @@ describe('meta service, version 2', () => {
     expect(await kit.call(meta.resumeDeletes, {}), 'once more').to.include({ held: false })
   })
 
-  describe('on a node that does not lead', () => {
+  describe('on a follower', () => {
     beforeEach(async () => {
       await kit.call(meta.commit, commit(id(4), putOf('a'), putOf('b')))
       const chunk = {
@@ -313,7 +313,7 @@ describe('meta service, version 2', () => {
       kit.follows = true
     })
 
-    it('answers reads behind a barrier, with what the records say of disks', async () => {
+    it('answers reads after a barrier, with disk states from the records', async () => {
       const before = kit.barriers
       const { object, first, manifest } = await kit.call(meta.openObject, {
         bucket: 'photos',
@@ -329,13 +329,13 @@ describe('meta service, version 2', () => {
         'n1 up 1',
         'n2 up 1',
       ])
-      // The pages of a list are of one state, which the leader keeps.
+      // All pages of a list come from one snapshot, which the leader keeps.
       expect((await kit.refused(meta.listObjects, { bucket: 'photos' })).code).to.equal('NOT_LEADER')
       expect((await kit.call(meta.listBuckets, {})).buckets.length).to.equal(1)
       expect((await kit.call(meta.statChunk, { id: lease })).copies).to.equal(3)
       expect(kit.barriers).to.equal(before + 3)
       expect((await kit.call(meta.manifestPage, { manifest, page: 0 })).chunks.length).to.equal(1)
-      // It knows the manifest while it is staged only, as it was at the upload: the rest is on its way.
+      // The follower has only the staged manifest from the upload. The later entries have not arrived yet.
       const commitId = id(900)
       const staged = { commitId, lease, copies: 3, write: 'quorum' as const }
       const acked = (at: number) => ({
@@ -370,7 +370,7 @@ describe('meta service, version 2', () => {
       ])
     })
 
-    it('refuses reads that no barrier was passed for, and everything that changes something', async () => {
+    it('refuses reads without a barrier, and all mutations', async () => {
       kit.follows = false
       for (const error of [
         await kit.refused(meta.openObject, { bucket: 'photos', key: 'c', withChunks: true }),
@@ -390,7 +390,7 @@ describe('meta service, version 2', () => {
     })
   })
 
-  it('refuses growth while the disk of the metadata is almost full, and lets everything else go on', async () => {
+  it('refuses only calls that add metadata while the metadata disk is almost full', async () => {
     await kit.call(meta.commit, commit(id(4), putOf('a')))
     kit.lowSpace = true
     for (const error of [

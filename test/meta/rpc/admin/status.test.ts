@@ -1,4 +1,4 @@
-/** What the status says of the meta nodes, and what to do. */
+/** Status and advice for the meta nodes. */
 
 import { expect } from 'chai'
 import { metaMethods as meta } from '../../../../src/wire/methods.ts'
@@ -11,7 +11,7 @@ describe('status of the meta nodes', () => {
     kit = await MetaKit.open()
   })
 
-  it('says that a meta node is silent', async () => {
+  it('reports an unreachable meta node', async () => {
     const all = kit.status()
     kit.status = () => ({ ...all, peers: all.peers.map((peer) => ({ ...peer, reachable: peer.id !== 'm3' })) })
     const status = await kit.call(meta.status, {})
@@ -24,7 +24,7 @@ describe('status of the meta nodes', () => {
     expect(status.codes[0]?.summary).to.match(/restart it$/)
   })
 
-  it('says that a silent meta node has a program that is too old', async () => {
+  it('reports that the binary of an unreachable meta node is too old', async () => {
     const all = kit.status()
     const m3 = { reachable: false, versionMax: 1 }
     kit.status = () => ({ ...all, peers: all.peers.map((peer) => (peer.id === 'm3' ? { ...peer, ...m3 } : peer)) })

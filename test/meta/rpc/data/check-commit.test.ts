@@ -1,10 +1,10 @@
-/** What meta says of a put before its bytes are stored. */
+/** The check of a put before its data is stored. */
 
 import { expect } from 'chai'
 import { metaMethods as meta } from '../../../../src/wire/methods.ts'
 import { id, MetaKit } from '../../kit.ts'
 
-describe('the check of a commit', () => {
+describe('commit pre-check', () => {
   let kit: MetaKit
 
   const put = (key: string, size: number, more: object = {}) =>
@@ -16,7 +16,7 @@ describe('the check of a commit', () => {
     await bound(25)
   })
 
-  it('says how much room is left, without a barrier', async () => {
+  it('reports the remaining quota without a barrier', async () => {
     expect(await kit.call(meta.checkCommit, put('cat', 10))).to.include({ bytesLeft: 15 })
     expect(kit.barriers).to.equal(0)
   })
@@ -34,7 +34,7 @@ describe('the check of a commit', () => {
     expect(await kit.refused(meta.checkCommit, absent)).to.include({ code: 'CONDITION_FAILED' })
   })
 
-  it('refuses nothing by a state that others may have changed', async () => {
+  it('refuses nothing based on possibly stale state', async () => {
     kit.catchUp = () => bound(100).then(() => undefined)
     expect(await kit.call(meta.checkCommit, put('cat', 26))).to.include({ bytesLeft: 74 })
     kit.role = 'follower'

@@ -1,6 +1,6 @@
 /**
- * Lists against a sorted array: prefix, delimiter, paging. Every page is that of the state at the index it names, while
- * objects come and go between the pages; a page that is asked for with the index of the one before is of that same index.
+ * Compares lists with a sorted array: prefix, delimiter, paging. Objects are put and deleted between pages. Each page
+ * must match the state at the index it names, and a page requested with the previous page's index must have that index.
  */
 
 import { expect } from 'chai'
@@ -23,7 +23,7 @@ function byBytes(a: string, b: string): number {
   return compareBytes(utf8(a), utf8(b))
 }
 
-/** Every entry that a list gives, in order; a folded prefix ends with the delimiter and stands for all below it. */
+/** All entries of a list, in order. A common prefix ends with the delimiter and stands for all keys below it. */
 function listed(keys: readonly string[], { prefix, after, delimiter }: Query): string[] {
   const out: string[] = []
   for (const key of keys.filter((one) => one.startsWith(prefix)).sort(byBytes)) {
@@ -118,7 +118,7 @@ describe('lists of objects against a sorted array', () => {
     expect(second.entries.map((entry) => entry.key)).to.deep.equal(['x--b'])
   })
 
-  it('read one object of each prefix that they fold, however many are below it', async () => {
+  it('read one object per common prefix, however many are below it', async () => {
     const record = { size: 1, etag: new Uint8Array(8), version: 1, modifiedMs: 1, contentType: 'a/b', chunks: 1 }
     let read = 0
     /** A thousand prefixes, `0000/` to `0999/`, with any number of objects below each. */

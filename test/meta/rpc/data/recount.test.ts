@@ -1,4 +1,4 @@
-/** The commit of a staged upload after copies were lost: the leader counts them anew, and believes only what still holds. */
+/** Committing a staged upload after replicas were lost: the leader recounts them and accepts only valid ones. */
 
 import { expect } from 'chai'
 import { limits } from '../../../../src/model/limits.ts'
@@ -10,7 +10,7 @@ const chunks = limits.pageChunksMax + 1
 /** Every commit reads both pages once for the etag, before any recount. */
 const etagReads = 2
 
-describe('meta service: staged uploads that lost copies', () => {
+describe('meta service: staged uploads that lost replicas', () => {
   let kit: MetaKit
   let lease: number
   let reads: number
@@ -47,7 +47,7 @@ describe('meta service: staged uploads that lost copies', () => {
     }
   })
 
-  it('are committed with what is left, which is what the answer says', async () => {
+  it('are committed with the remaining replicas, which the reply reports', async () => {
     await down(1)
     expect((await kit.call(meta.commit, request('quorum'))).durable).to.equal(2)
     expect(reads).to.equal(etagReads + 2)
@@ -55,7 +55,7 @@ describe('meta service: staged uploads that lost copies', () => {
     expect(reads).to.equal(2 * etagReads + 2)
   })
 
-  it('are refused when that is too little, each time anew', async () => {
+  it('are refused on every attempt when too few replicas remain', async () => {
     await down(1)
     const refused = await kit.refused(meta.commit, request('all'))
     expect([refused.code, refused.message]).to.deep.equal([
@@ -67,7 +67,7 @@ describe('meta service: staged uploads that lost copies', () => {
     expect((await kit.call(meta.commit, request('quorum'))).durable).to.equal(2)
   })
 
-  it('have no copies where a damaged state lost a page, or has an older one with chunks that were replaced', async () => {
+  it('have no replicas if a damaged state lost a page, or has an outdated page with replaced chunks', async () => {
     await down(1)
     const { queries } = kit.machine
     const { page, chunks: chunksOfIds } = queries
@@ -80,7 +80,7 @@ describe('meta service: staged uploads that lost copies', () => {
     expect((await kit.refused(meta.commit, request('quorum'))).message).to.include('has 0 copies left')
   })
 
-  it('are counted once more when another copy is lost meanwhile', async () => {
+  it('are recounted when another replica is lost meanwhile', async () => {
     await down(1)
     const { queries } = kit.machine
     const { page } = queries
@@ -93,7 +93,7 @@ describe('meta service: staged uploads that lost copies', () => {
     expect(reads).to.equal(etagReads + 4)
   })
 
-  it('are counted to the end though the caller leaves: who comes again waits for that', async () => {
+  it('finish their recount after the caller leaves, and a retry waits for it', async () => {
     await down(1)
     const { queries } = kit.machine
     const { page } = queries
@@ -115,7 +115,7 @@ describe('meta service: staged uploads that lost copies', () => {
     expect(reads).to.equal(etagReads + 2)
   })
 
-  it('are not counted on by a node that leads no more', async () => {
+  it('stop their recount when the node loses leadership', async () => {
     await down(1)
     const { queries } = kit.machine
     const { page } = queries
@@ -130,7 +130,7 @@ describe('meta service: staged uploads that lost copies', () => {
     expect((await kit.call(meta.commit, request('quorum'))).durable).to.equal(2)
   })
 
-  it('are refused when a chunk came with another commit, as was possible before', async () => {
+  it('are refused when a chunk belongs to another commit, which older versions allowed', async () => {
     kit = await MetaKit.open(1)
     lease = (await kit.call(meta.grantLease, { ttlMs: 60_000 })).id
     const all = chunksOf(lease)

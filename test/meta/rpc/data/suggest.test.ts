@@ -1,10 +1,10 @@
-/** How far names are from each other: exact for close ones, and no work for those that are not. */
+/** Edit distance between names: exact for close names, with an early exit for the others. */
 
 import { expect } from 'chai'
 import { editDistance } from '../../../../src/meta/rpc/data/suggest.ts'
 
 describe('suggestions for buckets', () => {
-  it('counts one and two changed letters, and says of others only that they are more', () => {
+  it('is exact for distances of one and two, and reports others only as larger', () => {
     const changes = (pairs: readonly string[]) =>
       pairs.map((pair) => editDistance(...(pair.split(' ') as [string, string])))
     expect(changes(['photos photos', 'photos fotos', 'photos photo', 'photos phottos', 'photos hpotos'])).to.deep.equal(

@@ -1,6 +1,6 @@
 /**
- * A stranger who has only the .proto files: a client of protobufjs and http2 alone stores and reads. (test/long has one
- * in Python, which needs packages from outside npm.)
+ * A third-party client, built from the .proto files with only protobufjs and http2, stores and reads data. test/long
+ * has a Python client, which needs packages from outside npm.
  */
 
 import { resolve } from 'node:path'
@@ -11,7 +11,7 @@ import { runCommand } from '../support/processes.ts'
 /** The repository: where proto/ and the scripts are, whether this runs from dist or from another build. */
 const repository = process.cwd()
 
-describe('real processes: strangers with only the .proto files', () => {
+describe('real processes: third-party clients with only the .proto files', () => {
   let cluster: TestCluster
 
   before(async () => {

@@ -1,6 +1,6 @@
 /**
- * Backups, restores and syncs that are killed in the middle, and a copy beside the running cluster: what is there afterwards is
- * whole, or is not taken for it, and running the same command again finishes the work.
+ * Kills backups, restores and syncs midway, and restores a copy beside the running cluster. A partial result is never
+ * mistaken for a complete one, and repeating the command finishes the work.
  */
 
 import { existsSync } from 'node:fs'
@@ -22,7 +22,7 @@ async function namesOf(store: Store, bucket: string): Promise<string[]> {
   return names
 }
 
-describe('killed in the middle', () => {
+describe('backups and restores that are killed midway', () => {
   let cluster: TestCluster
   let store: Store
   let file = ''
@@ -31,7 +31,7 @@ describe('killed in the middle', () => {
     cluster = await TestCluster.start({ storage: 3, zones: 3 })
     store = await connect({ meta: cluster.meta })
     await store.buckets.create('kept')
-    // Names with much metadata make a state that takes a while to send.
+    // Large metadata makes the state slow to send.
     const metadata = { note: 'n'.repeat(8000) }
     for (let from = 0; from < named; from += 50) {
       const names = Array.from({ length: 50 }, (_, i) => `name${from + i}`)
@@ -60,7 +60,7 @@ describe('killed in the middle', () => {
     }
   })
 
-  it('a backup whose meta node is killed comes whole from another one', async () => {
+  it('a backup whose meta node is killed completes from another node', async () => {
     const killed: string[] = []
     let attempts = 0
     const summary = await store.admin.backup(async (bytes) => {
@@ -80,14 +80,14 @@ describe('killed in the middle', () => {
     await cluster.untilReady(killed[0] ?? '')
   })
 
-  it('a copy beside the running cluster lists what was there, and takes no storage node from it', async () => {
+  it('a copy beside the running cluster lists the objects, and attracts no storage node', async () => {
     await cluster.ok(['backup', file])
     const { directory, listen } = await cluster.newMeta('m9')
     const place = ['--data', directory, '--id', 'm9', '--listen', listen]
     expect((await runCli(['restore', file, ...place, '--copy'])).code).to.equal(0)
     cluster.startNode('m9')
     await cluster.untilReady('m9')
-    // A storage node that is led to the copy first is refused there, and goes to its own cluster.
+    // A storage node that contacts the copy first is rejected, and joins its own cluster.
     const s1 = cluster.node('s1')
     await cluster.kill('s1')
     const args = s1.args.map((arg, i) => (s1.args[i - 1] === '--meta' ? `${listen},${arg}` : arg))
@@ -102,7 +102,7 @@ describe('killed in the middle', () => {
     expect(sha256(await (await store.get('kept', 'bytes')).bytes())).to.equal(sha256(content(1, 3_000_000)))
   })
 
-  it('a restore that is killed is no node, and done when it is repeated', async () => {
+  it('a node does not start from a killed restore, and repeating the restore completes it', async () => {
     const metas = cluster.nodes.filter(({ kind }) => kind === 'meta')
     await Promise.all(metas.map(async ({ id }) => await cluster.kill(id)))
     const { directory, listen } = cluster.node('m1')
@@ -137,7 +137,7 @@ describe('killed in the middle', () => {
   it('a restored cluster is not harmed by the old meta nodes when they come back', async () => {
     const old = ['m2', 'm3']
     for (const id of old) cluster.startNode(id)
-    // One that starts now may ask any of them first.
+    // A storage node that starts now may contact any meta node first.
     await cluster.kill('s1')
     cluster.startNode('s1')
     for (const id of old) {
@@ -160,7 +160,7 @@ describe('sync between two clusters', () => {
     await Promise.all(clusters.map(async (cluster) => await cluster.stop()))
   })
 
-  it('goes on where it was killed, and ends with the same bytes on both sides', async () => {
+  it('resumes after a kill, and ends with the same bytes on both sides', async () => {
     for (let i = 0; i < 2; i++) clusters.push(await TestCluster.start({ meta: 1, storage: 1, zones: 1 }))
     const [here, there] = clusters as [TestCluster, TestCluster]
     const [from, to] = [await connect({ meta: here.meta }), await connect({ meta: there.meta })]

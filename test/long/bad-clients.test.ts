@@ -1,7 +1,7 @@
 /**
- * What clients do to a meta leader: too large a proposal, answers that nobody reads, ten thousand sessions; and to a storage
- * node: lanes that lie, stop half way or fall silent. The node refuses in one line, its memory stays bounded, and the other
- * clients do not notice.
+ * Misbehaving clients. A meta leader gets oversized proposals, unread replies and over ten thousand sessions. A storage
+ * node gets lane connections that are malformed, incomplete or silent. The node rejects them, its memory stays bounded,
+ * and other clients are unaffected.
  */
 
 import { randomBytes } from 'node:crypto'
@@ -15,7 +15,7 @@ import { DeafClient } from '../support/clients/non-reading-client.ts'
 import { residentMiB, until } from '../support/processes.ts'
 import { RawSession } from '../support/clients/raw-session.ts'
 
-/** Sessions that a cluster keeps at most. */
+/** Maximum number of sessions in a cluster. */
 const sessionsMax = 16_384
 
 describe('real processes: clients that ask too much', () => {
@@ -45,7 +45,7 @@ describe('real processes: clients that ask too much', () => {
     return residentMiB(cluster.pid(leader)) ?? 0
   }
 
-  it('refuses a proposal that is too large, definitely, and goes on', async () => {
+  it('rejects an oversized proposal definitely, and keeps serving', async () => {
     const session = await raw()
     const metadata = Array.from({ length: 16 }, (_, i) => ({ name: `n${i}`, value: 'x'.repeat(480) }))
     const operation = (key: string, valid: boolean): object => ({
@@ -73,7 +73,7 @@ describe('real processes: clients that ask too much', () => {
     expect(cluster.node(leader).running?.child.exitCode).to.equal(null)
   })
 
-  it('a client that never reads its replies is soon not read any more, and the others do not notice', async () => {
+  it('stops reading from a client that never reads its replies, without affecting others', async () => {
     leader = await cluster.leader()
     await store.put('clients', 'warm', '')
     const before = memory()
@@ -99,11 +99,11 @@ describe('real processes: clients that ask too much', () => {
     await store.put('clients', 'after-the-deaf', '')
   })
 
-  it('keeps 10,000 sessions and more in bounded memory, refuses one too many, and never drops one that lives', async () => {
+  it('keeps over 10,000 sessions in bounded memory, rejects one too many, and never drops a live one', async () => {
     const ids = Array.from({ length: sessionsMax }, () => randomBytes(16).toString('hex'))
     let client = await raw()
     const before = memory()
-    // The store of this test may have a session of its own, so a few of the last may find no room.
+    // The test's own store may hold a session, so the last few may be rejected.
     let left: string[] = ids
     let refused = 0
     for (let round = 0; round < 5 && left.length > refused; round++) {
@@ -119,7 +119,7 @@ describe('real processes: clients that ask too much', () => {
     expect(memory() - before, 'MiB more').to.be.lessThan(200)
     const extra = await client.call({ openSession: { session: randomBytes(16).toString('hex') } })
     expect(extra.error?.code).to.equal('OVERLOADED')
-    // Sessions that live are kept and used: a call of one, twice with one number, happens once.
+    // Live sessions still work: a call that is sent twice with one sequence number is applied once.
     const [first] = ids as [string]
     const make = {
       session: first,
@@ -132,7 +132,7 @@ describe('real processes: clients that ask too much', () => {
     expect(twice[1]?.createBucket).to.deep.equal(twice[0]?.createBucket)
     const kept = await client.callAll(ids.slice(0, 200).map((session) => ({ keepSession: { session } })))
     expect(kept.filter((reply) => reply.error !== null && reply.error !== undefined)).to.deep.equal([])
-    // Room comes back, and a client without a session goes on all the while.
+    // A client without a session is served throughout, and closing a session frees its slot.
     await store.put('clients', 'while-full', '')
     await client.call({ closeSession: { session: ids[1] as string } })
     const again = await client.call({ openSession: { session: randomBytes(16).toString('hex') } })
@@ -142,7 +142,7 @@ describe('real processes: clients that ask too much', () => {
   })
 })
 
-describe('real processes: lanes that go wrong', () => {
+describe('real processes: malformed lane connections', () => {
   let cluster: TestCluster
   let store: Store
   const sockets: Socket[] = []
@@ -158,7 +158,7 @@ describe('real processes: lanes that go wrong', () => {
     await cluster?.stop()
   })
 
-  it('cost a storage node little memory, and nobody else anything', async () => {
+  it('cost a storage node little memory, and do not affect other clients', async () => {
     const node = cluster.nodes.find(({ kind }) => kind === 'storage')
     if (node === undefined) throw new Error('no storage node')
     const pid = cluster.pid(node.id)

@@ -1,6 +1,6 @@
 /**
- * What disks do to a meta node: rot in the log, a lost tail, a state that is behind or ahead of it, no space. Each time the
- * node says in one line why it does not go on, the others serve, and nothing acknowledged is lost.
+ * Disk faults under a meta node: a corrupt log, a lost tail, a state behind or ahead of the log, and no space. A node
+ * that cannot continue says why in one line. The others keep serving, and nothing acknowledged is lost.
  */
 
 import { rm } from 'node:fs/promises'
@@ -22,7 +22,7 @@ import {
 import { until } from '../support/processes.ts'
 
 const MiB = 1024 * 1024
-/** What a node says whose log has lost something; which of them depends on what was lost. */
+/** The errors of a node whose log has lost entries. Which one applies depends on what was lost. */
 const lost =
   /(entries \d+ to \d+ were (acknowledged|committed) and are gone|the state is at entry \d+ and the log ends at \d+|(raft log|raft-log).*(damaged|corrupt)).*(empty directory|replace it)/i
 
@@ -42,12 +42,12 @@ describe('real processes: damage to the files of a meta node', () => {
     await cluster?.stop()
   })
 
-  /** Acknowledged objects without bytes: each an entry of the log that carries `text`. */
+  /** Puts empty objects. Each is one log entry that contains `text`. */
   async function put(count: number, text: string): Promise<void> {
     for (let i = 0; i < count; i++) await store.put('damage', `k${++puts}`, '', { contentType: `${text}/${puts}` })
   }
 
-  /** A follower, stopped in order. */
+  /** Stops a follower gracefully and returns its id. */
   async function stopFollower(): Promise<string> {
     await cluster.untilAgreed()
     const leader = await cluster.leader()
@@ -56,7 +56,7 @@ describe('real processes: damage to the files of a meta node', () => {
     return id
   }
 
-  /** The node ends by itself with one line that says why; the others serve. */
+  /** The node exits with a one-line error, and the others keep serving. */
   async function expectRefused(id: string, code: number, why: RegExp): Promise<void> {
     cluster.startNode(id)
     const ended = await cluster.ended(id)
@@ -66,14 +66,14 @@ describe('real processes: damage to the files of a meta node', () => {
     await put(1, 'while-down')
   }
 
-  /** The node runs again on what `heal` leaves, and holds what the others hold. */
+  /** Starts the node and waits until its state matches the others. */
   async function expectBack(id: string): Promise<void> {
     cluster.startNode(id)
     await cluster.untilReady(id)
     await cluster.untilAgreed()
   }
 
-  /** Damages the log of a stopped node, sees it refused, and puts back what it was: a disk that came to its senses. */
+  /** Damages the log of a stopped node, expects the start to fail, then restores the log and restarts the node. */
   async function refusedWith(id: string, damage: (log: string) => Promise<void>): Promise<void> {
     const log = join(cluster.node(id).directory, 'raft-segments')
     const copy = join(cluster.directory, 'log-copy')
@@ -98,12 +98,12 @@ describe('real processes: damage to the files of a meta node', () => {
     await refusedWith(await stopFollower(), async (log) => await cutTail(log, 0.4))
   })
 
-  it('refuses rot where an entry of the log begins', async () => {
+  it('refuses a log with corruption at the start of an entry', async () => {
     await put(30, 'begin')
     await refusedWith(await stopFollower(), rotLog)
   })
 
-  it('brings a state that is behind its log up to it', async () => {
+  it('replays the log onto a state that is behind it', async () => {
     const id = await stopFollower()
     const { directory } = cluster.node(id)
     const old = join(cluster.directory, 'old-state')
@@ -161,7 +161,7 @@ if (tried !== undefined) {
       await small?.remove()
     })
 
-    it('refuses growth below the reserve, takes deletes, and goes on by itself when there is room', async () => {
+    it('rejects new metadata below the reserve, accepts deletes, and resumes when space is free', async () => {
       const directories = { m1: join(small.directory, 'one') }
       const metaFlags = ['--reserve', '64MiB']
       const cluster = await TestCluster.start({ meta: 1, storage: 0, directories, metaFlags })
@@ -191,7 +191,7 @@ if (tried !== undefined) {
       }
     })
 
-    it('a node that cannot write stops with one line, the others serve, and it catches up when there is room (scenario 80)', async () => {
+    it('a node that cannot write exits with one line, the others serve, and it catches up when space is free (scenario 80)', async () => {
       const directories = { m3: join(small.directory, 'three') }
       const metaFlags = ['--reserve', '0']
       const cluster = await TestCluster.start({ storage: 0, directories, metaFlags })

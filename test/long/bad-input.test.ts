@@ -57,13 +57,13 @@ describe('real processes: bad input and bad luck', () => {
     expectError(await cluster.run(['get', 'bucket/there', '-', '--range', 'x-y']), 2, /range/i, 'bad range')
   })
 
-  it('answers what is not there with exit code 3, and names what is close', async () => {
+  it('exits with 3 for a missing bucket, object or chunk, and names it', async () => {
     expectError(await cluster.run(['get', 'buckett/there', '-']), 3, /bucket/, 'unknown bucket')
     expectError(await cluster.run(['get', 'bucket/nope', '-']), 3, /nope/, 'unknown object')
     expectError(await cluster.run(['chunk', 'get', '00000000000f4240', '-']), 3, /chunk/, 'unknown chunk')
   })
 
-  it('refuses names that would not survive, before any byte moves', async () => {
+  it('rejects invalid names before sending any data', async () => {
     const long = 'x'.repeat(1025)
     for (const key of [
       'bucket/',
@@ -87,7 +87,7 @@ describe('real processes: bad input and bad luck', () => {
     }
   })
 
-  it('says with exit code 5 that nobody answers', async () => {
+  it('exits with 5 when no meta node is reachable', async () => {
     const port = await freePort()
     const ended = await runCli(['ls', '--meta', `127.0.0.1:${port}`, '--timeout', '3s'])
     expectError(ended, 5, /127\.0\.0\.1/, 'no meta reachable')
@@ -104,7 +104,7 @@ describe('real processes: bad input and bad luck', () => {
     expectError(locked, 1, /lock|another process/i, 'disk in use')
   })
 
-  it('leaves no half file when a get fails, and refuses a source that is not there', async () => {
+  it('leaves no partial file when a get fails, and rejects a missing source', async () => {
     const target = join(scratch, 'half')
     expect((await cluster.run(['get', 'bucket/nope', target])).code).to.equal(3)
     expect(
@@ -117,14 +117,14 @@ describe('real processes: bad input and bad luck', () => {
     expectError(gone, 1, /gone/, 'source vanished')
   })
 
-  it('gives a put up when its source shrinks, and nothing becomes visible', async () => {
+  it('aborts a put whose source shrinks, and nothing becomes visible', async () => {
     const path = join(scratch, 'shrinking')
     await writeFile(path, content(3, 60_000_000))
     const putting = spawnCli(['put', path, 'bucket/shrinking', '--meta', cluster.meta.join(',')])
     await truncate(path, 1_000_000)
     const ended = await putting.ended
     if (ended.code === 0) {
-      // It had not looked at the file yet: then it stored the short file whole.
+      // The file shrank before the put opened it, so the short file was stored.
       expect((await store.stat('bucket', 'shrinking')).size).to.equal(1_000_000)
     } else {
       expectError(ended, 1, /changed|shrank|size|bytes/i, 'shrinking source')
@@ -154,7 +154,7 @@ describe('real processes: bad input and bad luck', () => {
     expect((await put('< /dev/null')).code).to.equal(0)
   })
 
-  it('tells of a stdout that is full, and nothing of one whose reader left', async () => {
+  it('reports a full stdout, but not a closed pipe', async () => {
     await store.put('bucket', 'large', content(6, 2_000_000))
     const get = (redirect: string): Promise<Ended> =>
       shell(`"$0" "$1" get bucket/large - --meta "$2" ${redirect}`, cluster.meta.join(','))
@@ -234,7 +234,7 @@ describe('real processes: bad input and bad luck', () => {
     expect(await (await store.get('bucket', 'counter')).text()).to.equal('20')
   })
 
-  it('gives one of two whole contents when two write one key', async () => {
+  it('stores one complete version when two clients write the same key', async () => {
     const contents = [content(11, 5_000_000), content(12, 6_000_000)]
     await Promise.all(contents.map(async (bytes) => await store.put('bucket', 'both', bytes)))
     const seen = sha256(await (await store.get('bucket', 'both')).bytes())
@@ -243,7 +243,7 @@ describe('real processes: bad input and bad luck', () => {
 })
 
 describe('real processes: without a majority of meta nodes', () => {
-  it('says so with exit code 5, and works again when they are back', async () => {
+  it('exits with 5, and works again when the majority is back', async () => {
     const cluster = await TestCluster.start({ storage: 3 })
     try {
       await cluster.ok(['mb', 'bucket'])

@@ -14,8 +14,8 @@ describe('long: bench repair', () => {
     expect(code, stderr).to.equal(0)
     const { runs } = JSON.parse(stdout) as { runs: Readonly<Record<string, number>>[] }
     const { copies, bytes, detectionMs, planningMs, copyingMs, verifyingMs } = runs[0] ?? {}
-    // Eight chunks, of which the fullest node has six or more. A put that met a slow node left a spare copy elsewhere, which counts
-    // instead of a new one.
+    // There are eight chunks, and the fullest node has at least six. A put that met a slow node left a surplus replica
+    // elsewhere, which then needs no repair.
     expect(copies).to.be.within(1, 8)
     expect(bytes).to.equal((copies ?? 0) * 4 * 1024 ** 2)
     for (const ms of [detectionMs, planningMs, copyingMs, verifyingMs]) expect(ms).to.be.at.least(0)

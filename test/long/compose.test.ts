@@ -1,6 +1,6 @@
 /**
- * docker-compose.yml for real: built, started, used through published ports, healed after failures, stopped and found again, drilled,
- * and watched by Prometheus. Where the machine has no container engine, the file is only checked for what can be checked without one.
+ * Builds and runs docker-compose.yml: published ports, repair after failures, restarts, a drill and Prometheus. Without
+ * a container engine, only the text of the file is checked.
  */
 
 import { randomBytes } from 'node:crypto'
@@ -73,7 +73,7 @@ if (typeof compose === 'string') {
       expect((await readFile(copy)).equals(await readFile(file))).to.equal(true)
     }
 
-    it('is healthy, in the eyes of the engine too, and can be used from this machine and from inside', async () => {
+    it('passes its container health checks, and works from the host and from a container', async () => {
       await untilHealthy()
       const health = async (): Promise<string[]> => await project.inspect('{{.State.Health.Status}}')
       await until('all checks are good', async () => (await health()).every((one) => one === 'healthy'), waitMs)
@@ -84,7 +84,7 @@ if (typeof compose === 'string') {
       expect(await (await fetch(`http://${project.at(7490)}/`)).text()).to.include('<title>Holdfast')
     })
 
-    it('copies elsewhere what a killed container held, and starts one again whose process died', async () => {
+    it('re-replicates the chunks of a killed container, and restarts a container whose process died', async () => {
       await project.run('kill', 's2')
       await until('s2 is missed', async () => !(await cli('status')).startsWith('healthy'), waitMs)
       await expectFile()
@@ -97,7 +97,7 @@ if (typeof compose === 'string') {
         waitMs,
       )
       await project.run('start', 's2')
-      // All but the first process, which is the engine's, and the one that says it.
+      // Kills every process except the engine's init and the shell itself.
       await project.run('exec', '-T', 's1', 'bash', '-c', 'kill -KILL -1')
       await until(
         's1 was started again',
@@ -107,7 +107,7 @@ if (typeof compose === 'string') {
       await untilHealthy()
     })
 
-    it('stops in order, and finds its data again after "down" and "up"', async () => {
+    it('shuts down gracefully, and keeps its data across "down" and "up"', async () => {
       await project.run('stop')
       const exitCodes = await project.inspect('{{.Name}} {{.State.ExitCode}}')
       await project.run('down')
@@ -130,7 +130,7 @@ if (typeof compose === 'string') {
 
     if (!hasPrometheus) return
     it('is watched by Prometheus, which finds every node and every alert', async () => {
-      // What runs is the Prometheus of this machine, so that no registry is needed; flags and mounts are those of the file.
+      // The image wraps the local Prometheus binary, so no registry is needed. Flags and mounts come from the file.
       const dockerfile = `FROM ${project.name}-holdfast\nUSER 0\nCOPY prometheus /bin/\nENTRYPOINT ["/bin/prometheus"]\n`
       await writeFile(join(project.directory, 'Dockerfile'), dockerfile)
       const script = 'cp "$(command -v prometheus)" "$2" && docker build --tag "$3" "$2"'

@@ -1,4 +1,4 @@
-/** The console in a real browser, on the cluster of `holdfast up`: a node dies, and the page tells the story to its end. */
+/** The console in a real browser, on a `holdfast up` cluster. A node is killed, and the page shows the repair. */
 
 import { mkdtemp, readFile, rm } from 'node:fs/promises'
 import { createServer, type Server } from 'node:net'
@@ -11,7 +11,7 @@ import { freePort, type Running, runCli, spawnCli, until } from '../support/proc
 
 const browserPath = findBrowser()
 
-/** What assistive technology could not tell: things to press without a name, headings and landmarks that are missing. */
+/** Finds accessibility problems: controls without a name, and missing headings and landmarks. */
 const unnamed = `(() => {
   const found = []
   for (const one of document.querySelectorAll('a, button, [role=meter], table, nav, section')) {
@@ -44,7 +44,7 @@ if (browserPath === undefined) {
     before(async () => {
       directory = await mkdtemp(join(tmpdir(), 'holdfast-console-'))
       const port = await freePort()
-      // A taken port is no reason not to start, nor not to have a console.
+      // With the console's default port in use, the cluster must still start and serve a console.
       taken = createServer().listen(port + 90, '127.0.0.1')
       up = spawnCli(['up', '--dir', directory, '--port', String(port)])
       const browser = openBrowser(browserPath)
@@ -65,7 +65,7 @@ if (browserPath === undefined) {
       expect(ended?.code, ended?.stderr).to.equal(0)
     })
 
-    it('shows that all is well, then a node that was killed, the repair, and the incident', async () => {
+    it('shows a healthy cluster, then a killed node, the repair, and the incident', async () => {
       const { page, trouble } = opened
       expect(up.output()).to.include(`Watch it at ${file.console}`)
       await page.goto(file.console ?? '')
@@ -81,14 +81,14 @@ if (browserPath === undefined) {
       await page.locator('.bar .short').waitFor({ state: 'hidden' })
       await page.getByRole('link', { name: `node ${victim.id}` }).click()
       await checkPage(page, `: node ${victim.id}`)
-      // T3: every copy is back, and was read again.
+      // T3: all replicas are restored and verified.
       await page.locator('.timeline li:nth-child(4).reached').waitFor()
       expect(trouble).to.deep.equal([])
     })
 
-    it('is used by keyboard, and shows names of objects as text', async () => {
+    it('works by keyboard, and shows object names as plain text', async () => {
       const { page, trouble } = opened
-      // As somebody who opens it anew: the keyboard begins at the top.
+      // A fresh page load puts the keyboard focus at the top.
       await page.goto('about:blank')
       await page.goto(`${file.console}#/objects/photos`)
       await checkPage(page, 'Objects')

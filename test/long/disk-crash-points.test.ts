@@ -1,7 +1,7 @@
 /**
- * Every crash point of everything that the disk engine writes, with every subset of what was not synced (a sample where
- * there are too many), and again in the recovery from it: afterwards the disk opens, has everything that was acknowledged,
- * nothing that was deleted and nothing that was never put, and its books are right.
+ * Crashes the disk engine at every point of every write procedure, with every subset of the unsynced writes (or a
+ * sample if there are too many), and again during recovery. The disk must then open, hold every acknowledged chunk and
+ * no deleted or unknown one, and have correct counters.
  */
 
 import { expect } from 'chai'
@@ -21,7 +21,7 @@ const depth = {
 }
 
 describe('sim: the disk engine at every crash point', () => {
-  // The longest takes half a minute alone; one that is given up goes on beside the next.
+  // The longest case takes half a minute alone. A case that times out keeps running beside the next.
   for (const procedure of procedures) {
     it(procedure.name, async () => {
       const tally = await crashEverywhere(procedure, depth)

@@ -1,4 +1,4 @@
-/** The crash points of disk-crash-points.test.ts with many more of their states, and with other orders of what overlaps. */
+/** The crash points of disk-crash-points.test.ts, with many more crash states and other interleavings. */
 
 import { parseSlice, shardOf } from '../../tools/suite/slices.ts'
 import { crashEverywhere } from '../support/disk/crash-driver.ts'

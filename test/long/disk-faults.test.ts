@@ -1,4 +1,4 @@
-/** System calls of the engine that fail, every single one: see test/support/disk/fault-run.ts. */
+/** Fails every system call of the engine once: see test/support/disk/fault-run.ts. */
 
 import { failEach, systemFaults } from '../support/disk/fault-run.ts'
 import { mayTrace } from '../support/disk/strace.ts'
@@ -7,7 +7,8 @@ if (mayTrace()) {
   describe('real disk: every system call fails once', () => {
     for (const fault of systemFaults) {
       const where = fault.paths === undefined ? '' : ' of the index'
-      it(`${fault.call}${where}: ${fault.fault} loses nothing acknowledged, and is told`, () => failEach(fault, true))
+      it(`${fault.call}${where}: ${fault.fault} loses nothing acknowledged, and is reported`, () =>
+        failEach(fault, true))
     }
   })
 } else {

@@ -1,6 +1,6 @@
 /**
- * The engine on a real filesystem that fails under it: one that turns read-only under load, and one whose device has less room
- * than it says (thin provisioning), so that syncs fail with ENOSPC where writes did not.
+ * The engine on a real filesystem that fails. One turns read-only under load. Another is thinly provisioned, so syncs
+ * fail with ENOSPC after the writes succeeded.
  */
 
 import { readFile } from 'node:fs/promises'
@@ -49,7 +49,7 @@ if (tried !== undefined) {
       disk.onHealth(() => states.push(`${disk.status().state}: ${disk.status().reason}`))
     }
 
-    /** Puts chunks until one is refused; gives why. */
+    /** Puts chunks until one fails, and returns the error code. */
     async function putUntilRefused(): Promise<string> {
       for (let id = held.length + 1; ; id++) {
         const code = await codeOf(put(disk, id, content(id, lengthOf(id))))
@@ -58,7 +58,7 @@ if (tried !== undefined) {
       }
     }
 
-    /** Every acknowledged chunk comes back as it was, or with a clear error; gives those that did not come. */
+    /** Expects every acknowledged chunk to read back intact or fail with CORRUPT. Returns the failed ids. */
     async function readAll(): Promise<number[]> {
       const gone: number[] = []
       for (const id of held) {
@@ -73,7 +73,7 @@ if (tried !== undefined) {
       return gone
     }
 
-    it('and turns read-only under load: the disk says so, takes nothing, and serves what it holds', async () => {
+    it('turns read-only under load: the disk reports it, rejects writes and serves reads', async () => {
       const load = putUntilRefused()
       await until('some chunks are held', () => held.length > 20)
       await thin.fail()
@@ -88,7 +88,7 @@ if (tried !== undefined) {
       expect(shown).to.match(new RegExp(`${held.length} verified, 0 corrupt[^]*\nsound`))
     })
 
-    it('and turns read-only when no extent is open: what they hold is served', async () => {
+    it('turns read-only while no extent is open: reads still work', async () => {
       held = Array.from({ length: 50 }, (_, i) => i + 1)
       for (const id of held) await put(disk, id, content(id, lengthOf(id)))
       await disk.close()
@@ -98,8 +98,8 @@ if (tried !== undefined) {
       expect(await disk.verify(1)).to.equal('intact')
     })
 
-    it('and turns read-only just before the log goes on in the next extent: the disk is read-only, and not failed', async () => {
-      // Three fill an extent, and the next one is made meanwhile.
+    it('turns read-only just before the log rolls to the next extent: the disk is read-only, not failed', async () => {
+      // Three chunks fill an extent, and the next extent is created meanwhile.
       const bytes = content(1, 1_200_000)
       for (const id of [1, 2, 3]) await put(disk, id, bytes)
       await until('the next extent has its header', async () => {
@@ -113,7 +113,7 @@ if (tried !== undefined) {
       expect(Buffer.compare(await get(disk, 1), bytes)).to.equal(0)
     })
 
-    it('and has no room when it is synced: nothing wrong is served, and all is there when there is room again', async () => {
+    it('runs out of space during a sync: no wrong data is served, and nothing is lost once space is added', async () => {
       expect(await putUntilRefused()).to.be.oneOf(['NO_SPACE', 'DISK_FAILED'])
       expect(await readAll()).to.deep.equal([])
       await disk.close()

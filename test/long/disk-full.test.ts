@@ -1,6 +1,6 @@
 /**
- * The engine on a filesystem that is full, really: puts are refused, all else goes on, space comes back by itself, and
- * nothing acknowledged is lost, over a restart too.
+ * The engine on a real, full filesystem. Puts are rejected, everything else works, space is reclaimed automatically,
+ * and nothing acknowledged is lost, even across a restart.
  */
 
 import { expect } from 'chai'
@@ -48,7 +48,7 @@ if (tried !== undefined) {
       await small?.remove()
     })
 
-    /** Puts until there is no room; gives how many were taken. */
+    /** Puts until the disk is full, and returns the number of stored chunks. */
     async function fill(from: number): Promise<number> {
       for (let id = from; ; id++) {
         const code = await codeOf(put(disk, id, content(id, chunkBytes)))
@@ -77,7 +77,7 @@ if (tried !== undefined) {
       await until('what was deleted can be used again', () => disk.status().freeForNewBytes > 16 * MiB, 60_000)
     }
 
-    it('refuses puts with NO_SPACE, goes on reading, and starts again as full as it is', async () => {
+    it('rejects puts with NO_SPACE, keeps serving reads, and restarts while full', async () => {
       expect(await fill(1)).to.be.greaterThan(100)
       await expectHeld()
       await disk.close()
@@ -86,7 +86,7 @@ if (tried !== undefined) {
       await expectHeld()
     })
 
-    it('takes deletes, compacts, and takes puts again by itself', async () => {
+    it('accepts deletes, compacts, and then accepts puts again', async () => {
       await deleteEverySecond()
       await until(
         'a put is taken again',
@@ -98,15 +98,15 @@ if (tried !== undefined) {
       await expectHeld()
     })
 
-    it('survives others who take the last byte: a typed refusal, and all is there when they are gone', async () => {
-      // Room that the others take; without it the disk is as full when they are gone.
+    it('survives another program filling the filesystem: puts fail with a typed error, and nothing is lost', async () => {
+      // Frees space for the other program to take. Otherwise the disk would still be full after its file is removed.
       await deleteEverySecond()
       await untilUsable()
       const others = await fillUntil(small.directory, 0)
       await expectHeld()
-      // When the index met the end of the space the disk takes no more until it is opened again; else it is only full.
+      // If the index hit ENOSPC, the disk rejects writes until it is reopened. Otherwise it is only full.
       const refused = ['NO_SPACE', 'DISK_FAILED']
-      // What compaction gives back meanwhile is room for some more.
+      // Compaction may free space for a few more puts.
       let next = 9001
       await until('a put is refused', async () => {
         const code = await codeOf(put(disk, next, content(next, chunkBytes)))
@@ -131,7 +131,7 @@ if (tried !== undefined) {
       await expectHeld()
     })
 
-    it('can be looked at then; where there is no room for temporary files either, that is said', async () => {
+    it('can be inspected while full, and reports a lack of space for temporary files', async () => {
       await disk.close()
       await fillUntil(small.directory, 0)
       let shown = ''
@@ -148,7 +148,7 @@ if (tried !== undefined) {
   })
 
   describe('real disk: a filesystem that others filled after a crash', () => {
-    it('has room to repeat a long log of the index', async () => {
+    it('has space to replay a long write-ahead log of the index', async () => {
       const small = (await smallFilesystem(256)) as SmallFilesystem
       const [before, after] = [join(small.directory, 'before'), join(small.directory, 'after')]
       const large = { extentBytes: 16 * MiB, reserveBytes: 64 * MiB }
@@ -157,7 +157,7 @@ if (tried !== undefined) {
         const disk = await openRealDisk(before, large)
         for (let at = 0; at < ids.length; at += 100)
           await Promise.all(ids.slice(at, at + 100).map((id) => put(disk, id, content(id, 1500))))
-        // What a process that is killed leaves.
+        // The copy is what a killed process would leave.
         await cp(before, after, { recursive: true })
         await disk.close()
         await rm(before, { recursive: true })
@@ -175,7 +175,7 @@ if (tried !== undefined) {
   })
 
   describe('real processes: a storage node on a filesystem that others filled', () => {
-    it('starts, serves, deletes and refuses puts, and takes them again by itself when there is room', async () => {
+    it('starts, serves reads and deletes, rejects puts, and accepts them again when space is free', async () => {
       const small = (await smallFilesystem(256)) as SmallFilesystem
       const directories = { s1: join(small.directory, 's1') }
       const cluster = await TestCluster.start({ meta: 1, storage: 1, directories })

@@ -1,6 +1,6 @@
 /**
- * A storage node with two disks of which one goes away: at run time, at its next start, and replaced by a new one. The other
- * disk serves all the while, what the lost one held is copied elsewhere, and `status` says what is wrong until it is not.
+ * A storage node loses one of its two disks, at run time or at its next start, and the disk is then replaced. The other
+ * disk keeps serving, the lost replicas are rebuilt elsewhere, and `status` reports the failure while it lasts.
  */
 
 import { mkdir, open, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises'
@@ -78,7 +78,7 @@ describe('real processes: one disk of two', () => {
     await cluster.untilReady('two')
   }
 
-  it('is failed when its directory is gone, and repaired at once while the other one serves', async () => {
+  it('is marked failed when its directory disappears, and repaired at once while the other disk serves', async () => {
     await until('both disks hold chunks', async () => {
       await put(4)
       return disksOf(await cluster.status()).every((disk) => disk.chunks > 0)
@@ -86,11 +86,11 @@ describe('real processes: one disk of two', () => {
     await rename(second, `${second}.unplugged`)
     const status = await until('the disk is failed', async () => {
       const now = await cluster.status()
-      // On a busy machine the node itself may be late for a moment.
+      // On a busy machine the node itself may briefly miss heartbeats.
       const isUp = now.nodes.find((node) => node.id === 'two')?.health === 'up'
       return failure(now) === '' || !isUp ? undefined : now
     })
-    // Whoever needs a file of it first finds out: the probe, or a put that begins an extent.
+    // Either the probe or a put that starts a new extent detects the failure, so the reason varies.
     expect(failure(status)).to.match(/^failed: disk \d+ of two: .+; replace the disk/)
     expect(
       disksOf(status)
@@ -138,7 +138,7 @@ describe('real processes: one disk of two', () => {
     expect((await cluster.kill('two', 'SIGTERM')).code).to.equal(0)
     await rm(second, { recursive: true })
     await mkdir(second)
-    // Nobody replaces a disk within a second: by now the copies on the other one are missed, too.
+    // A real replacement takes a while, so wait until the replicas on the other disk are unavailable too.
     await until('its chunks are short', async () => {
       const { full, total } = (await cluster.status()).chunks
       return full < total
@@ -158,8 +158,8 @@ describe('real processes: one disk of two', () => {
   })
 
   if (mayTrace()) {
-    it('is failed when its syncs do not return, with four I/O threads in all, and the other one serves all the while', async () => {
-      // A disk makes its next extent file with the first chunk that it gets after a start: its syncs have to stall, too.
+    it('is marked failed when its syncs hang, with only four I/O threads, while the other disk serves', async () => {
+      // After a start, a disk creates its next extent with the first chunk. Syncs of that file must stall too.
       const chunksOf = async (): Promise<Map<number, number>> =>
         new Map(
           disksOf(await cluster.status()).map(({ number, state, chunks }) => [number, state === 'ok' ? chunks : -1]),
@@ -195,7 +195,7 @@ describe('real processes: one disk of two', () => {
         await allThere()
         const pid = cluster.pid('two')
         stopping = cluster.kill('two', 'SIGTERM')
-        // Who traces it has to let go of it before it is quite gone.
+        // The process stays a zombie until strace detaches.
         await until(
           'it has ended',
           async () => /^State:\tZ/m.test(await readFile(`/proc/${pid}/status`, 'utf8')),

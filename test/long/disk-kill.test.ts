@@ -1,4 +1,4 @@
-/** The same as test/real/disk-kill.test.ts, for longer and with other choices. */
+/** A longer version of test/real/disk-kill.test.ts, with other seeds. */
 
 import { killRun } from '../support/disk/kill-run.ts'
 

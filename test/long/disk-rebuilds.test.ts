@@ -1,7 +1,7 @@
 /**
- * Random lives of a disk against its books: chunks are put, replaced, deleted and quarantined, extents are emptied and recycled, the power
- * goes at any moment of a life, also in the start after a crash, and every now and then the index is lost and made from the log. What only
- * the index or the process knew then shows. Seeded: a failing case names its seed.
+ * Random workloads on a disk, checked against a model. Chunks are put, replaced, deleted and quarantined, and extents
+ * are recycled. The power fails at any moment, also during recovery. Sometimes the index is rebuilt from the log, which
+ * exposes anything that only the index or the process knew. A failing case names its seed.
  */
 
 import { devicePace, explained } from '../support/disk/crash-driver.ts'
@@ -15,7 +15,7 @@ const rounds = 14
 /** So that extents are recycled before a closing watermark, too. */
 const idleMs = 5000
 const options = { idleMs, compaction: { liveRatio: 0.5, bytesPerSecond: 64 << 20, idleMs: 3000 } }
-/** Larger chunks are not in the index, and are damaged and given back in place. */
+/** Larger chunks are not stored in the index, and their space is reclaimed by hole punching. */
 const inlineMax = 16_384
 const largest = 60_000
 
@@ -65,7 +65,7 @@ class Disk {
       await this.#life.rebuild()
       await this.#life.check()
     }
-    // Compaction is at rest by then.
+    // Waits until compaction is idle.
     for (let i = 0; i < 3; i++) await recycleExtents(this.#life)
     await this.#life.close()
     this.#life.checkFigures()
@@ -89,7 +89,9 @@ class Disk {
     else await life.advance(idleMs)
   }
 
-  /** Deletes all that is in one extent, so that it is recycled. When it is the last one the log often leaves it. */
+  /**
+   * Deletes all chunks of one extent, so that it is recycled. If it is the last extent, the log often rolls past it.
+   */
   async #emptyOne(held: readonly number[]): Promise<void> {
     const extents = held.map((id) => this.#life.placeOf(id).extent)
     const last = Math.max(...extents)
@@ -100,7 +102,8 @@ class Disk {
 
   async #quarantine(held: readonly number[]): Promise<void> {
     const life = this.#life
-    // A watermark covers it, so that it is no torn write, and compaction is not about to move what it has read before.
+    // Waits until a watermark covers the chunk, so the damage is not a torn write, and compaction holds no earlier read
+    // of it.
     await life.advance(idleMs)
     const large = held.filter((id) => life.placeOf(id).span > inlineMax + 1000)
     const id = large[this.#below(large.length)]
@@ -115,9 +118,9 @@ class Disk {
     await this.#life.open()
   }
 
-  /** The power goes at some moment of this life. */
+  /** Cuts the power at a random moment since the last start. */
   async #crash(rebuilds: boolean): Promise<void> {
-    // Most often late: else little comes of a life.
+    // Prefers late moments, so that most of the work survives.
     const point = this.#life.journal.pointAt(this.#chance(0.5) ? 1 : this.#random())
     const image = point.image(point.open.map(() => (this.#chance(0.5) ? lost : kept)))
     this.#life = this.#lifeOn(new DiskJournal(image, devicePace(this.#random)), this.#life.booksAt(point.time))
@@ -127,7 +130,7 @@ class Disk {
 }
 
 describe('sim: a disk through crashes, restarts, recycled extents and rebuilds of its index', () => {
-  it(`has what was acknowledged, and nothing else, in ${cases} seeded lives`, async () => {
+  it(`has what was acknowledged, and nothing else, in ${cases} seeded runs`, async () => {
     for (let seed = 1; seed <= cases; seed++) await explained(`seed ${seed}`, () => new Disk(seed).run())
   })
 })

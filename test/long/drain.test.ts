@@ -1,4 +1,7 @@
-/** A storage node leaves for good while clients work: nothing is ever short of copies, and nothing is left of it. */
+/**
+ * A storage node is drained and removed under load. No chunk is ever under-replicated, and the cluster forgets the
+ * node.
+ */
 
 import { expect } from 'chai'
 import { connect } from '../../src/main/index.ts'
@@ -23,7 +26,7 @@ describe('real processes: a node leaves', () => {
     await cluster?.stop()
   })
 
-  it('drains under load, is removed, and is refused when it comes again', async () => {
+  it('drains under load, is removed, and is rejected when it restarts', async () => {
     const stream = new PutGetStream(store, 'stream', 'drain', 200_000)
     await until('some puts acknowledged', () => stream.acknowledged >= 20)
     expect((await store.admin.nodes.drain('s1')).done).to.equal(true)
@@ -32,12 +35,12 @@ describe('real processes: a node leaves', () => {
       'drained',
       async () => {
         short = Math.max(short, (await cluster.status()).chunks.degraded)
-        // Not what lies on its disk: bytes that came too late for a put stay there until their writer's lease is over.
+        // The disk's own count is no guide: chunks that arrived too late for a put stay until the writer lease expires.
         return (await store.admin.nodes.impact('s1')).chunks === 0
       },
       90_000,
     )
-    // As the operator is told to find out, while clients go on.
+    // The check that the documentation gives operators, still under load.
     expect(await cluster.ok(['node', 'ls'])).to.match(/^s1 .*drained/m)
     const report = await stream.stop()
     expect(report.errors).to.deep.equal([])

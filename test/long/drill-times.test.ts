@@ -1,7 +1,6 @@
 /**
- * Three short drills on real processes: nothing is lost, and what the report says of T1 to T4 is what a client of the test saw.
- *
- * Whether tolerances hold is not asked here: that is a question to the machine.
+ * Three short drills on real processes. Nothing is lost, and the reported T1 to T4 match what an independent client
+ * observed. The tolerances are not checked, because they depend on the machine.
  */
 
 import { expect } from 'chai'
@@ -18,7 +17,7 @@ import { Onlooker, type Span } from '../support/clients/observer.ts'
 import { runCli, until } from '../support/processes.ts'
 
 const metaFlags = ['--repair-wait-degraded', '500ms', '--repair-wait-at-risk', '500ms']
-/** Wide enough for a machine that does other things: what is left is the outage. */
+/** Wide enough for a busy machine, so that only the outage exceeds them. */
 const tolerances = { responseTime: 3, throughput: 0.9, errorRate: 1, cpu: 1 }
 const quick = { warmMs: 500, measureMs: 2000, patienceMs: 10_000, tolerances }
 
@@ -37,7 +36,7 @@ describe('long: times of drills', () => {
     await cluster?.close()
   })
 
-  /** Runs a scenario beside an onlooker; a `disposable` cluster is left as the failure left it. */
+  /** Runs a scenario with an observer. A `disposable` cluster is not restored afterwards. */
   async function drill(name: string, disposable = false): Promise<{ report: DrillReport; onlooker: Onlooker }> {
     await until('nothing is open', async () => {
       const status = await store.admin.status()
@@ -71,7 +70,7 @@ describe('long: times of drills', () => {
     }
   }
 
-  /** The time of a point lies in what was seen, give or take a tenth of it or 250 ms. */
+  /** Expects a timeline point within the observed span, give or take 10 % or 250 ms. */
   function agrees({ t0Ms, timeline }: DrillReport, name: TimelineName, seen: Span): void {
     const atMs = timeline.find((point) => point.name === name)?.atMs
     if (atMs === undefined || atMs === null) throw new Error(`${name} did not come: ${JSON.stringify(timeline)}`)
@@ -80,10 +79,10 @@ describe('long: times of drills', () => {
     expect(atMs, `${name}: ${JSON.stringify(timeline)}`).to.be.within(from, to)
   }
 
-  /** Whom the drill hit, by its own words. */
+  /** The target node, taken from the first step of the report. */
   const victimOf = ({ steps }: DrillReport): string => steps[0]?.text.split(' ').at(-1) ?? ''
 
-  it('a disk is full: new chunks go elsewhere, and the report says so when a client sees it', async () => {
+  it('full disk: new chunks go elsewhere, and the reported times match the observer', async () => {
     const { report, onlooker } = await drill('fill-disk')
     const isFull = (status?: ClusterStatus): boolean =>
       status?.nodes.some(({ disks }) => disks.some(({ freeForNewBytes }) => freeForNewBytes === 0)) === true
@@ -91,7 +90,7 @@ describe('long: times of drills', () => {
     agrees(report, 'T4', onlooker.heldUp(report.t0Ms))
   })
 
-  it('the meta leader is killed: another one leads, and the report has the gap that a client saw', async () => {
+  it('killed meta leader: another is elected, and the reported gap matches the observer', async () => {
     const { report, onlooker } = await drill('kill-meta-leader')
     const { t0Ms } = report
     const victim = victimOf(report)
@@ -103,12 +102,12 @@ describe('long: times of drills', () => {
     agrees(report, 'T4', onlooker.heldUp(t0Ms))
   })
 
-  it('refuses what would cost others their service, and touches nothing', async () => {
+  it('refuses a drill that would interrupt other clients, and changes nothing', async () => {
     const refused = await drill('power-cut').then(
       () => 'it ran',
       (error: Error) => error.message,
     )
-    // What speaks against it first depends on the moment: a put that is under way may be short of a copy.
+    // The first reason varies, because a put in progress may be under-replicated.
     expect(refused).to.match(/^power-cut is refused, nothing was touched: /)
     const unknown = await runCli(['drill', 'kill-everything'])
     expect(unknown.code, unknown.stderr).to.equal(3)
@@ -116,14 +115,14 @@ describe('long: times of drills', () => {
     expect(scheduled.stdout, scheduled.stderr).to.match(/^0 10 \* \* 2 .* drill pause-node --live --yes$/m)
   })
 
-  it('a storage node is killed: its copies are made anew, and the report has the times that a client saw', async () => {
+  it('killed storage node: its replicas are rebuilt, and the reported times match the observer', async () => {
     const { report, onlooker } = await drill('kill-storage-node', true)
     const { t0Ms } = report
     const isAway = (status?: ClusterStatus): boolean =>
       status?.nodes.some(({ id, health }) => id === victimOf(report) && health !== 'up') === true
     const away = onlooker.first(t0Ms, isAway)
     agrees(report, 'T1', away)
-    // Puts of the moment may be short of a copy too, and have one made: what was lost is many more.
+    // Puts in progress may also be under-replicated and repaired, but the node held many more chunks.
     const shortBy = (status?: ClusterStatus): number =>
       status === undefined ? 0 : status.chunks.total - status.chunks.full
     let most = 0

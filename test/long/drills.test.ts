@@ -1,6 +1,6 @@
 /**
- * Every drill there is, each on a cluster of its own: nothing is lost, and each comes to its end. One more is interrupted. Drills
- * on docker compose are in compose.test.ts.
+ * Runs every drill on its own cluster: each finishes and loses nothing. One more drill is interrupted. Drills on Docker
+ * Compose are in compose.test.ts.
  */
 
 import { mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises'
@@ -12,10 +12,10 @@ import type { DrillReport } from '../../src/drills/types.ts'
 import { drillOnTemporaryCluster } from '../../src/main/drill/runner.ts'
 import { type Ended, freePort, type Running, runCli, runCommand, spawnCli, until } from '../support/processes.ts'
 
-/** What a machine that does other things cannot promise. */
+/** Wide tolerances, because the machine may be busy. */
 const tolerances = { responseTime: 5, throughput: 0.9, errorRate: 1, cpu: 1 }
 const quick = { warmMs: 1000, measureMs: 2000, patienceMs: 20_000, tolerances }
-/** Failures that take no copy away: new chunks go elsewhere, and that is all. */
+/** Failures that lose no replica. New chunks only go elsewhere. */
 const harmless: readonly string[] = ['fill-disk', 'slow-disk']
 
 function check(report: DrillReport): void {
@@ -72,7 +72,7 @@ describe('long: drills', () => {
       return await runCli(['drill', ...flags, '--live', ...wide, '--warm', '1s', '--measure', '2s', '--json'])
     }
 
-    it('says whom it would hit, and does it with --yes: the node is killed, replaced, and back', async () => {
+    it('names its target, and with --yes kills, repairs and restarts the node', async () => {
       const asked = await drill('kill-storage-node', '--dir', directory)
       expect(asked.code, asked.stderr).to.equal(4)
       expect(asked.stderr).to.match(/nothing was done: kill-storage-node would hit s2 of .*: add --yes to run it\n$/)
@@ -83,7 +83,7 @@ describe('long: drills', () => {
       expect((await runCli(['ls', '--dir', directory])).stdout).not.to.match(/holdfast-drill/)
     })
 
-    it('uses the hands of an operator, and refuses what they cannot do', async () => {
+    it('uses a fault command, and refuses drills that the command does not support', async () => {
       const hands = join(directory, 'hands.sh')
       const pid = `$(grep -A3 "\\"$2\\"" ${directory}/cluster.json | sed -n 's/.*"pid": //p' | tr -d ,)`
       const script = `case "$1" in

@@ -1,8 +1,8 @@
 /**
- * The long version of test/real/history: minutes of clients against clusters of three and five real meta nodes, with all
- * troubles in random order, with bytes on a storage node, and with clocks that jump where libfaketime is installed.
+ * The long version of test/real/history: clusters of three and five meta nodes under all faults in random order, with
+ * data on a storage node, and with clock jumps if libfaketime is installed.
  *
- * HISTORY_SEED chooses the order and the clients' choices; a failure names its seed and the file with the history.
+ * HISTORY_SEED determines the order and the workload. A failure names its seed and the file with the history.
  */
 
 import { Prng } from '../../src/base/prng.ts'
@@ -29,7 +29,7 @@ if (faketimeLibrary === undefined) {
 describe('long: histories are linearizable', () => {
   const sizes = ownersAreKnown ? [3, 5] : []
   for (const meta of sizes) {
-    it(`of ${meta} meta nodes and a storage node under every trouble, twice each`, async () => {
+    it(`of ${meta} meta nodes and a storage node under every fault, twice each`, async () => {
       const order = shuffled(troubles, 2, new Prng(seed).fork(`order ${meta}`))
       await runHistory({ meta, seed, troubles: order, lastMs: [500, 3000], clients: 8, storage: 1 })
     })

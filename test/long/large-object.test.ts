@@ -58,7 +58,7 @@ describe('long: an object of 5 TiB', () => {
       await stage(page, next)
       next += limits.pageChunksMax
     }
-    // It held nothing of the object, but that is known only when all copies were counted again.
+    // n4 holds no replica of the object, but the commit must recount all replicas to know that.
     await kit.log.command({ kind: 'nodeDown', node: 'n4', incarnation: id(1) })
     const size = 5 * TiB
     const put = { bucket: 'photos', key: 'big', size, etag: '0'.repeat(16), stagedPages: pages, copies, write: 'all' }
@@ -79,7 +79,7 @@ describe('long: an object of 5 TiB', () => {
     }
   })
 
-  it('is deleted by one entry, and its references go one page an entry', async () => {
+  it('is deleted by one entry, and its references are dropped one page per entry', async () => {
     const operations = [{ delete: { bucket: 'photos', key: 'big' } }]
     await kit.call(meta.commit, { commitId: id(8), lease: 0, operations })
     expect(kit.machine.applied()).to.include({ chunks, bytes: 0, objects: 0 })

@@ -1,6 +1,6 @@
 /**
- * What nodes log: one JSON object a line, and nothing at `warn` or `error` while nothing is wrong, so that whoever is woken by
- * such a line can believe it.
+ * Nodes log one JSON object per line. A healthy cluster logs no `warn` or `error`, so those levels are safe to alert
+ * on.
  */
 
 import { expect } from 'chai'
@@ -29,7 +29,7 @@ describe('logs of a healthy cluster', () => {
   let cluster: TestCluster
 
   before(async () => {
-    // Nodes that stop are not missed for as long as this test takes.
+    // Stopped nodes are not reported as down within this test.
     cluster = await TestCluster.start({ metaFlags: ['--stop-grace', '10m'] })
   })
 
@@ -46,7 +46,7 @@ describe('logs of a healthy cluster', () => {
       await store.put('bucket', `large-${write}`, large, { write })
       expect((await (await store.get('bucket', `large-${write}`)).bytes()).length).to.equal(large.length)
     }
-    // What a user may ask in vain is no trouble of the nodes.
+    // Client errors must not be logged as warnings.
     expect(await codeOf(store.get('bucket', 'nothing'))).to.equal('NOT_FOUND')
     expect(await codeOf(store.put('bucket', 'small-all', 'x', { ifAbsent: true }))).to.equal('CONDITION_FAILED')
     for await (const { key } of store.list('bucket')) await store.delete('bucket', key)
@@ -80,7 +80,7 @@ describe('one operation in the logs', () => {
     await cluster?.stop()
   })
 
-  /** The trace that a failing command names, and what every kind of node logged with it. */
+  /** Runs a failing command, and returns its stderr and the log events with its trace id. */
   async function followed(args: readonly string[], input?: Uint8Array): Promise<{ stderr: string; events: string[] }> {
     const { code, stderr } = await cluster.run([...args, '--verbose'], input)
     expect(code, stderr).to.be.greaterThan(0)
@@ -100,7 +100,7 @@ describe('one operation in the logs', () => {
     expect(refused.events, refused.stderr).to.deep.equal(['meta: call failed QUOTA_EXCEEDED'])
     expect(await flipByte(cluster.node('s1').directory, bytes.subarray(700_000, 700_032))).to.equal(true)
     const lost = await followed(['get', 'traced/one', '-', '--timeout', '15s'])
-    // NOT_FOUND: it was quarantined before it was asked for.
+    // NOT_FOUND: the replica was quarantined before the read.
     expect(lost.events.join(), lost.stderr).to.match(/storage: chunk operation failed (?:CORRUPT|NOT_FOUND)/)
   })
 })

@@ -1,6 +1,6 @@
 /**
- * The members of a real cluster change under load: added, handed leadership, removed, wiped and added again; those that
- * may not take part any more say so and disturb nobody.
+ * Membership changes of a real cluster under load: add, transfer leadership, remove, wipe and add again. Former members
+ * exit with a clear error and do not disrupt the cluster.
  */
 
 import { rm } from 'node:fs/promises'
@@ -42,7 +42,7 @@ describe('real processes: meta members', () => {
     return (await cluster.gauges(await cluster.leader())).get('holdfast_raft_term') ?? 0
   }
 
-  it('adds a fourth node under load, which catches up and counts', async () => {
+  it('adds a fourth node under load, which catches up and becomes a voter', async () => {
     const node = await cluster.newMeta('m4')
     cluster.startNode('m4')
     await until('m4 waits', () => /meta add m4=/.test(node.running?.output() ?? ''))
@@ -53,13 +53,13 @@ describe('real processes: meta members', () => {
     expect(await cluster.ok(['meta', 'add', `m4=${node.address}`])).to.contain('already a member')
   })
 
-  it('hands leadership to a node of choice, without a failed put', async () => {
+  it('transfers leadership to a chosen node without a failed put', async () => {
     await cluster.ok(['meta', 'transfer', 'm4'])
     expect(await cluster.leader()).to.equal('m4')
     await load.goesOn()
   })
 
-  it('a removed node stops with one clear line, and again when it comes back; nobody is disturbed (scenario 53)', async () => {
+  it('a removed node exits with one clear line, also when restarted, and causes no election (scenario 53)', async () => {
     await cluster.ok(['meta', 'remove', 'm1'])
     const first = await cluster.ended('m1')
     expect(first.code, first.stderr).not.to.equal(0)
@@ -73,7 +73,7 @@ describe('real processes: meta members', () => {
     expect(await term()).to.equal(before)
   })
 
-  it('it comes back as a new member with an empty directory', async () => {
+  it('the removed node rejoins as a new member with an empty directory', async () => {
     const node = cluster.node('m1')
     await rm(node.directory, { recursive: true })
     cluster.startNode('m1')
@@ -101,12 +101,12 @@ describe('real processes: meta members', () => {
     expect(Object.keys(await roles()).sort()).to.deep.equal(['m1', 'm2', 'm3', 'm4'])
   })
 
-  it('a learner that never catches up costs nothing, is told of, and counts by itself when it answers again', async () => {
+  it('a stalled learner is harmless, is reported, and is promoted when it responds again', async () => {
     const node = await cluster.newMeta('m5')
     cluster.startNode('m5')
     await until('m5 waits', () => /meta add m5=/.test(node.running?.output() ?? ''))
     const adding = cluster.run(['meta', 'add', `m5=${node.address}`, '--timeout', '10s'])
-    // It would catch up in a moment: it is stopped as soon as it takes part.
+    // The learner would catch up in a moment, so it is paused as soon as its Raft starts.
     await new Promise<void>((done) => {
       const lines = node.running?.child.stderr
       const look = (): void => {
@@ -123,7 +123,7 @@ describe('real processes: meta members', () => {
       expect(ended.code, ended.stderr).to.equal(5)
       expect(ended.stderr).to.match(/learner/)
       await load.goesOn()
-      // Four voters: one may fail, and the learner counts for nothing.
+      // One of the four voters may fail. The learner is not part of the quorum.
       const leader = await cluster.leader()
       const victim = ['m2', 'm3', 'm4'].find((id) => id !== leader) as string
       await cluster.kill(victim)

@@ -1,6 +1,6 @@
 /**
- * Meta nodes that were down when the cluster version was raised come back with the 0.1 program, which cannot read the raise:
- * they take no part, and the status says what to do (docs/RULES.md, rule 15).
+ * Meta nodes miss a cluster version upgrade and restart with the 0.1 binary, which cannot read it. They stay out of the
+ * cluster, and the status says what to do (docs/RULES.md, rule 15).
  */
 
 import { expect } from 'chai'
@@ -8,7 +8,7 @@ import { TestCluster } from '../support/cluster.ts'
 import { cliPath, until } from '../support/processes.ts'
 import { release010 } from '../support/released.ts'
 
-describe('real processes: the 0.1 program after a raise that it missed', () => {
+describe('real processes: the 0.1 binary after a missed cluster version upgrade', () => {
   let cluster: TestCluster
   let oldCli: string
 
@@ -51,7 +51,7 @@ describe('real processes: the 0.1 program after a raise that it missed', () => {
     })
   }
 
-  it('ends when the raise is the next that it gets', async () => {
+  it('exits when the upgrade is the next entry that it receives', async () => {
     start('m4', oldCli)
     const ended = await cluster.ended('m4')
     expect(ended.stderr).to.match(/unknown tag: 23/)
@@ -59,7 +59,7 @@ describe('real processes: the 0.1 program after a raise that it missed', () => {
     await upgrade('m4')
   })
 
-  it('is refused, and says why, when the members changed since', async () => {
+  it('is rejected, and logs why, if the membership has changed since', async () => {
     await cluster.ok(['meta', 'remove', 'm1', '--yes'])
     await cluster.ended('m1')
     start('m5', oldCli)

@@ -1,4 +1,4 @@
-/** The operator's own health command on a storage node: what it says is shown and heeded, and never costs a copy. */
+/** The health command of a storage node. Its verdict is shown and affects placement, but never costs a replica. */
 
 import { rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -28,7 +28,7 @@ describe('real processes: a health command', () => {
     await cluster?.stop()
   })
 
-  /** Nodes that got a copy of ten new objects. */
+  /** The nodes that receive replicas of ten new objects. */
   async function holders(): Promise<Set<string>> {
     const nodes = new Set<string>()
     for (let i = 0; i < 10; i++) {
@@ -40,7 +40,7 @@ describe('real processes: a health command', () => {
     return nodes
   }
 
-  it('keeps new chunks from a node that it calls suspect, says why, and takes it back', async () => {
+  it('keeps new chunks off a suspect node, shows the reason, and uses the node again when it recovers', async () => {
     const sick = join(cluster.directory, 'sick')
     await cluster.kill('s1', 'SIGTERM')
     cluster.node('s1').env = { SICK: sick }
@@ -52,7 +52,7 @@ describe('real processes: a health command', () => {
       const { codes } = await cluster.status()
       return codes.some(({ code, summary }) => code === 'NODE_SUSPECT' && summary.includes('s1: fan 3 stands still'))
     })
-    // A client uses places up to two seconds after it got them.
+    // A client caches placements for up to two seconds.
     await until('s1 gets no new chunks', async () => !(await holders()).has('s1'))
     expect([...(await holders())].sort()).to.deep.equal(['s2', 's3', 's4'])
     const { nodes, chunks } = await cluster.status()

@@ -1,6 +1,6 @@
 /**
- * A storage node that is paused (SIGSTOP) or killed while bytes stream: its connections stay open and say nothing, and
- * still reads and writes move to other nodes within seconds, by themselves.
+ * A storage node is paused (SIGSTOP) or killed during a transfer. Although a paused node keeps its connections open,
+ * reads and writes fail over to other nodes within seconds.
  */
 
 import { expect } from 'chai'
@@ -31,7 +31,7 @@ describe('real processes: paused nodes', () => {
     await cluster?.stop()
   })
 
-  /** Pieces of `bytes`, with `harm` done after a third of them. */
+  /** Yields `bytes` in pieces, and calls `harm` after a third of them. */
   async function* harmed(harm: () => void): AsyncGenerator<Uint8Array> {
     for (let at = 0; at < size; at += MiB) {
       if (at === 20 * MiB) harm()
@@ -43,7 +43,7 @@ describe('real processes: paused nodes', () => {
     return sha256(await (await store.get('pauses', key)).bytes())
   }
 
-  it('reads on from other nodes, and stores on other nodes', async () => {
+  it('fails reads and writes over to other nodes', async () => {
     const object = await store.get('pauses', 'before')
     const parts: Uint8Array[] = []
     let longestMs = 0
@@ -65,7 +65,7 @@ describe('real processes: paused nodes', () => {
     await cluster.untilUp()
   })
 
-  /** Gets of 4 KiB, eight at a time for `forMs`: how long each took, sorted. */
+  /** Runs eight concurrent gets of 4 KiB for `forMs`, and returns their sorted latencies. */
   async function smallGets(forMs: number): Promise<number[]> {
     const times: number[] = []
     const endMs = performance.now() + forMs
@@ -80,7 +80,7 @@ describe('real processes: paused nodes', () => {
     return times.sort((a, b) => a - b)
   }
 
-  it('answers small reads about as soon while a node is paused', async () => {
+  it('keeps the latency of small reads low while a node is paused', async () => {
     const p99 = (times: readonly number[]): number => times[Math.floor(times.length * 0.99)] ?? 0
     for (let i = 0; i < 40; i++) await store.put('pauses', `small${i}`, content(i, 4096), { write: 'all' })
     await smallGets(1_000)

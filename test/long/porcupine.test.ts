@@ -1,6 +1,6 @@
 /**
- * The checkers of histories beside two others: brute force, and Porcupine, which strangers wrote in Go and which also judges
- * histories that are too long for brute force. Where there is no Go, or the module cannot be had, a line says so.
+ * Compares our linearizability checker with brute force and with Porcupine, an independent checker in Go that also
+ * handles longer histories. Without Go or the module, a notice is printed.
  */
 
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
@@ -22,7 +22,7 @@ if (built.code !== 0) {
   process.stdout.write('no Go here, or Porcupine cannot be had: our checker is compared with brute force only\n')
 }
 
-/** A register without versions: these are ours alone. */
+/** Removes versions from a history, because only our checker models them. */
 function plain(history: readonly Operation[]): Operation[] {
   return history.flatMap((operation) => {
     const { op, result } = operation
@@ -48,7 +48,7 @@ function drawn(seed: number, count: number, length?: number): Operation[][] {
   })
 }
 
-describe('long: the checker of histories beside others', () => {
+describe('long: the linearizability checker compared with others', () => {
   after(() => rm(directory, { recursive: true, force: true }))
 
   it('agrees with brute force on 100,000 small histories', () => {

@@ -1,6 +1,6 @@
 /**
- * A stranger in Python who has only docs/formats reads the golden disk and lists its chunks, every checksum verified. Where
- * there is no Python the case does not exist, and a line says so.
+ * A Python program written from docs/formats alone lists the chunks of the golden disk and verifies every checksum.
+ * Without Python, the test is not defined and a notice is printed.
  */
 
 import { expect } from 'chai'

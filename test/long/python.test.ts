@@ -1,6 +1,6 @@
 /**
- * A stranger in Python: grpcio finds every service by reflection and asks for the status. Uses the machine's grpcio, or
- * installs it into a virtual environment of its own; where neither is possible the case does not exist, and a line says so.
+ * A Python client with grpcio finds every service by reflection and fetches the status. It uses the system's grpcio or
+ * installs one into a virtual environment. If neither works, the test is not defined and a notice is printed.
  */
 
 import { mkdtemp, rm } from 'node:fs/promises'

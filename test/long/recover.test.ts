@@ -1,6 +1,6 @@
 /**
- * The majority of the meta nodes is gone for good: a new cluster is made of one survivor, offline. It keeps what the survivor
- * has, deletes nothing until told, and the members of the old incarnation are refused for ever.
+ * The majority of the meta nodes is permanently lost, and one survivor is recovered offline into a new cluster. That
+ * cluster keeps the survivor's data, holds deletes until they are resumed, and rejects the old members.
  */
 
 import { rm } from 'node:fs/promises'
@@ -14,7 +14,7 @@ import { content, sha256 } from '../support/content.ts'
 import { runCli, until } from '../support/processes.ts'
 import { silentLog } from '../support/fakes/sinks.ts'
 
-/** Asks one meta node for leases, many times a millisecond, until it has granted `count`. */
+/** Requests leases from one meta node in a tight loop until it has granted `count`. */
 async function granted(address: string, count: number): Promise<number[]> {
   const net = createGrpcClient({ log: silentLog })
   const ids: number[] = []
@@ -56,7 +56,7 @@ describe('real processes: meta recover', () => {
     return await runCli(['meta', 'recover', '--data', cluster.node(id).directory, '--id', id, ...flags])
   }
 
-  it('refuses a node that runs, another name, and to do anything without --yes (scenario 92)', async () => {
+  it('refuses a running node, a wrong name, and any change without --yes (scenario 92)', async () => {
     const running = await recover('m2', '--yes')
     expect(running.code, running.stderr).to.equal(1)
     expect(running.stderr).to.match(/another process|runs/)
@@ -76,7 +76,7 @@ describe('real processes: meta recover', () => {
     const done = await recover('m2', '--yes')
     expect(done.code, done.stderr).to.equal(0)
     cluster.startNode('m2')
-    // Clients that do not wait for anything: no id may be granted that the lost members may have granted.
+    // Even the earliest requests must not get an id that the lost members may have granted.
     const leases = await granted(cluster.node('m2').address, 20)
     expect(Math.min(...leases)).to.be.greaterThan(lastLease + 1024 * leaseSpan)
     await cluster.untilReady('m2')
@@ -103,7 +103,7 @@ describe('real processes: meta recover', () => {
     expect(await cluster.leader()).to.equal('m2')
   })
 
-  it('grows again by nodes with empty directories, and deletes when it is told to', async () => {
+  it('adds nodes with empty directories, and resumes deletes on request', async () => {
     for (const id of ['m1', 'm3']) {
       const node = cluster.node(id)
       await rm(node.directory, { recursive: true })
@@ -121,7 +121,7 @@ describe('real processes: meta recover', () => {
     })
     await store.close()
     cluster.startNode('m2')
-    // A new leader asks every disk what it holds before it lets deletes go on.
+    // A new leader needs a report from every disk before it resumes deletes.
     await until('deletes go on', async () => (await cluster.run(['deletes', 'resume', '--yes'])).code === 0)
   })
 })

@@ -1,6 +1,6 @@
 /**
- * Repair of a cluster of six storage nodes: one is killed while clients work, one stands still, the meta leader is killed at each
- * stage of a repair, a zone stops, a disk is removed. Each time all copies come back, and `fsck --deep` reads every one of them.
+ * Repair in a cluster of six storage nodes: a node is killed under load, a node is paused, the meta leader is killed at
+ * each stage of a repair, a zone fails, a disk is removed. Each time all replicas are restored and pass `fsck --deep`.
  */
 
 import { rm } from 'node:fs/promises'
@@ -16,7 +16,7 @@ import { PutGetStream, verifyAll } from '../support/clients/stream.ts'
 const mib = 1 << 20
 const objects = 24
 const slowRate = 4 * mib
-/** A disk is probed every 10 s; the rest is for a machine that does other things. */
+/** A disk is probed every 10 s. The rest is slack for a busy machine. */
 const noticedMs = 15_000
 const storage = ['s1', 's2', 's3', 's4', 's5', 's6']
 
@@ -41,14 +41,14 @@ describe('real processes: repair', () => {
     await cluster?.stop()
   })
 
-  /** All copies are there, read from their disks, and every object comes back byte for byte. */
+  /** Verifies all replicas on disk, and reads every object back byte for byte. */
   async function verify(): Promise<void> {
     await store.admin.repair.set({ rateMax: null })
     await expectWhole(cluster)
     await verifyAll(store, 'repair', acknowledged)
   }
 
-  /** The leader is killed and started again: it is one of three. */
+  /** Kills and restarts the leader, one of three meta nodes. */
   async function killLeader(leader: string): Promise<void> {
     await cluster.kill(leader)
     cluster.startNode(leader)
@@ -58,7 +58,7 @@ describe('real processes: repair', () => {
     return (await store.admin.status()).nodes.find(({ id }) => id === node)?.health
   }
 
-  /** Kills the storage node that holds most. */
+  /** Kills the storage node with the most replicas. */
   async function killFullest(): Promise<string> {
     const held = await until('all nodes tell what they hold', async () => {
       return await Promise.all(storage.map(async (id) => ({ id, replicas: await cluster.replicas(id) })))
@@ -68,7 +68,7 @@ describe('real processes: repair', () => {
     return id
   }
 
-  /** The same, and its copies are made slowly enough to be met in their middle. */
+  /** Like `killFullest`, but throttles repair so that a test can interrupt it. */
   async function killSlowly(): Promise<string> {
     await store.admin.repair.set({ rateMax: slowRate })
     return await killFullest()
@@ -78,7 +78,7 @@ describe('real processes: repair', () => {
     return (await store.admin.repair.status()).queue[need] ?? 0
   }
 
-  /** Copies that the present leader has seen made. */
+  /** The number of repairs that the current leader has completed. */
   async function repaired(): Promise<number> {
     return (await store.admin.repair.status()).repaired
   }
@@ -87,7 +87,7 @@ describe('real processes: repair', () => {
     return (await store.admin.repair.status()).running > 0
   }
 
-  /** States of the copies of every chunk. */
+  /** The replica states of every chunk. */
   async function copies(): Promise<string[][]> {
     const all: string[][] = []
     for (const key of acknowledged.keys()) {
@@ -97,12 +97,12 @@ describe('real processes: repair', () => {
     return all
   }
 
-  /** Three copies of every chunk, and no more, not even on a node that is away. */
+  /** True if every chunk has exactly three replicas, counting nodes that are down. */
   async function isExact(): Promise<boolean> {
     return (await copies()).every((states) => states.length === 3 && states.every((state) => state === 'current'))
   }
 
-  /** A node returns with what it had; what is too much then is given up. */
+  /** Restarts a node with its old data, and waits until the surplus replicas are trimmed. */
   async function back(node: string): Promise<void> {
     cluster.startNode(node)
     await until('three copies of everything', isExact)
@@ -114,7 +114,7 @@ describe('real processes: repair', () => {
     return held.reduce((sum, one) => sum + one, 0)
   }
 
-  it('goes on when one of six storage nodes is killed while clients work', async () => {
+  it('keeps serving when one of six storage nodes is killed under load', async () => {
     const stream = new PutGetStream(store, 'repair', 'stream', 200_000)
     await until('some puts acknowledged', () => stream.acknowledged >= 10)
     const victim = await killFullest()
@@ -129,7 +129,7 @@ describe('real processes: repair', () => {
     await back(victim)
   })
 
-  it('moves nothing for a node that stands still for five seconds', async () => {
+  it('repairs nothing when a node is paused for five seconds', async () => {
     const before = await repaired()
     process.kill(cluster.pid('s6'), 'SIGSTOP')
     const still = new Promise((resolve) => setTimeout(resolve, 5000))
@@ -141,7 +141,7 @@ describe('real processes: repair', () => {
     await verify()
   })
 
-  it('makes the copies of a node anew that stands still for long, and trims them when it goes on', async () => {
+  it('rebuilds the replicas of a node that is paused for long, and trims the surplus when it resumes', async () => {
     const before = await repaired()
     process.kill(cluster.pid('s6'), 'SIGSTOP')
     try {
@@ -156,7 +156,7 @@ describe('real processes: repair', () => {
     await verify()
   })
 
-  it('loses nothing with the leader that has decided to copy', async () => {
+  it('loses nothing if the leader is killed after it has queued repairs', async () => {
     const victim = await killSlowly()
     await until('decided', async () => (await queued('degraded')) > 0)
     await killLeader(await cluster.leader())
@@ -164,7 +164,7 @@ describe('real processes: repair', () => {
     await back(victim)
   })
 
-  it('loses nothing with the leader whose copies are under way', async () => {
+  it('loses nothing if the leader is killed while copies are in progress', async () => {
     const victim = await killSlowly()
     await until('copying', isCopying)
     await killLeader(await cluster.leader())
@@ -172,7 +172,7 @@ describe('real processes: repair', () => {
     await back(victim)
   })
 
-  it('counts copies that were made and verified, and of which the leader never heard', async () => {
+  it('counts replicas that were copied and verified but never reported to the leader', async () => {
     const earlier = await repaired()
     const victim = await killSlowly()
     await until('the first copies', async () => (await repaired()) > earlier)
@@ -181,7 +181,7 @@ describe('real processes: repair', () => {
     const before = await until('all nodes tell what they hold', heldReplicas)
     const knownBefore = await repaired()
     for (const node of nodes) process.kill(cluster.pid(node), 'SIGSTOP')
-    // They find the order when they go on; the leader does not hear of its end.
+    // The nodes receive the copy command when they resume, but the leader never sees its result.
     await until('an order that nobody carries out', isCopying)
     const known = (await repaired()) - knownBefore
     process.kill(cluster.pid(leader), 'SIGSTOP')
@@ -192,11 +192,11 @@ describe('real processes: repair', () => {
     await back(victim)
   })
 
-  it('trims what is too much when the leader is killed before it has its proof', async () => {
+  it('trims surplus replicas when the leader is killed before it has verified the others', async () => {
     const victim = await killFullest()
     await until('it is down', async () => (await healthOf(victim)) === 'down')
     await cluster.untilFull()
-    // Its copies cannot be read, so nothing that rests on them is trimmed.
+    // The replicas of a paused node cannot be verified, so no trim that relies on them proceeds.
     const reader = victim === 's6' ? 's5' : 's6'
     process.kill(cluster.pid(reader), 'SIGSTOP')
     cluster.startNode(victim)
@@ -209,7 +209,7 @@ describe('real processes: repair', () => {
     await verify()
   })
 
-  it('goes on without a whole zone while clients work, and has all copies when it is back', async () => {
+  it('keeps serving without a whole zone, and is fully replicated when the zone returns', async () => {
     const zone = (await store.admin.status()).nodes.filter((node) => node.zone === 'z2').map(({ id }) => id)
     expect(zone).to.have.length(3)
     const stream = new PutGetStream(store, 'repair', 'zone', 200_000)
@@ -228,10 +228,10 @@ describe('real processes: repair', () => {
     await verify()
   })
 
-  it('notices by its probe that the directory of a running node is removed, and makes its copies anew', async () => {
+  it('detects by its probe that the directory of a running node was removed, and rebuilds its replicas', async () => {
     expect(await cluster.replicas('s1')).to.be.greaterThan(0)
     const before = await repaired()
-    // Nobody reads or writes meanwhile: only the probe can find out.
+    // There is no client I/O, so only the probe can detect it.
     await rm(cluster.node('s1').directory, { recursive: true, maxRetries: 3 })
     await until(
       'the disk is failed',

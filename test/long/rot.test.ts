@@ -1,10 +1,10 @@
 /**
- * Rot at length: every byte of a small store, one at a time, after a stop in order and after a crash.
+ * Flips every byte of a small store, one at a time, after a clean shutdown and after a crash.
  *
- * What a flip leads to is tried by whole lives with it: on the real files where LevelDB is what meets it, in memory for the log of
- * the disk (the same engine, a hundred times as fast). Two kinds of bytes are all alike, and are proved so: each byte of the
- * index's tables is seen by the check before an open, each byte of a large payload by the checksum of its block. Of those,
- * a sample lives.
+ * Each flip is followed by full runs of the engine: on real files for LevelDB, and in memory for the extent log (the
+ * same engine, a hundred times faster). For two kinds of bytes the test proves that every flip is detected, and runs
+ * the engine on a sample only: index tables (by the check before an open) and large payloads (by their block
+ * checksums).
  */
 
 import { expect } from 'chai'
@@ -35,7 +35,7 @@ const isTable = /^index\/(\d+\.(ldb|sst)|MANIFEST-\d+|CURRENT)$/
 const isForPeople = /^index\/(LOG|LOG\.old|LOCK)$/
 
 for (const stop of ['clean', 'crash'] as const) {
-  describe(`rot: every byte of a small store, one at a time (${stop})`, function () {
+  describe(`corruption: every byte of a small store, one at a time (${stop})`, function () {
     this.timeout(1_800_000)
     let base = ''
     let store = ''
@@ -67,7 +67,7 @@ for (const stop of ['clean', 'crash'] as const) {
       await live([...spots.filter(({ kind }) => kind === 'identity'), ...chosen], onFiles)
     })
 
-    it('tables, MANIFEST and CURRENT of the index: the check before an open sees each', async () => {
+    it('tables, MANIFEST and CURRENT of the index: the check before an open detects each flip', async () => {
       const copy = join(base, 'index')
       await cp(join(store, 'index'), copy, { recursive: true })
       const chosen: Spot[] = []
@@ -81,7 +81,7 @@ for (const stop of ['clean', 'crash'] as const) {
       await live(chosen, onFiles)
     })
 
-    it('what LevelDB writes for people: it may be anything', async () => {
+    it('the diagnostic files of LevelDB: their content does not matter', async () => {
       const work = join(base, 'work')
       await rm(work, { recursive: true, force: true })
       await cp(store, work, { recursive: true })
@@ -96,7 +96,7 @@ for (const stop of ['clean', 'crash'] as const) {
       expect(await outcomeOf(() => realDeps(work))).to.equal('untouched')
     })
 
-    it('headers, records and small chunks of the log, and blank places in it', async () => {
+    it('headers, records, small chunks and unused space of the log', async () => {
       const image = await imageOf(store, join(base, 'copy'))
       await live(
         spots.filter(({ kind }) => kind === 'header' || kind === 'blank'),

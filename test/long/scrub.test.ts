@@ -1,6 +1,6 @@
 /**
- * The scrub on real processes: a byte flips on a disk that nobody reads; the scrub finds it below the page cache, meta
- * hears of it, it is repaired from a verified copy and listed.
+ * The scrub on real processes. A byte flips in a chunk that no client reads. The scrub finds it despite the page cache
+ * and reports it to the meta leader, which lists it and repairs it from a verified replica.
  */
 
 import { expect } from 'chai'
@@ -29,7 +29,7 @@ describe('real processes: the scrub', () => {
 
   const scrub = (): Promise<ScrubDetails> => cluster.json<ScrubDetails>(['scrub', 'status'])
 
-  /** Asks for a pass and waits until every disk has done one more. */
+  /** Starts a pass and waits until every disk has finished it. */
   async function pass(): Promise<ScrubDetails> {
     const before = new Map((await scrub()).disks.map((disk) => [disk.disk, disk.pass]))
     expect(await cluster.ok(['scrub', 'start'])).to.include('scrub of 4 disks: started')
@@ -41,7 +41,7 @@ describe('real processes: the scrub', () => {
     })
   }
 
-  it('finds nothing on intact disks, and shows how far it is', async () => {
+  it('finds nothing on intact disks, and shows its progress', async () => {
     await store.put('rot', 'large', content(1, 3_000_000), { write: 'all' })
     await store.put('rot', 'small', content(2, 9_000), { write: 'all' })
     await cluster.untilFull()
@@ -53,7 +53,7 @@ describe('real processes: the scrub', () => {
     expect(await cluster.ok(['scrub', 'status'])).to.match(/^last scrub: [^;]+ UTC; 0 findings, 0 open\n/)
   })
 
-  it('finds a flipped byte that nobody reads, and has it repaired from a verified copy', async () => {
+  it('finds a flipped byte that no client reads, and has it repaired from a verified replica', async () => {
     const bytes = content(4712, 1_500_000)
     await store.put('rot', 'object', bytes, { write: 'all' })
     await cluster.untilFull()
@@ -74,11 +74,11 @@ describe('real processes: the scrub', () => {
     const replicas = (await store.stat('rot', 'object')).chunks[0]?.replicas ?? []
     expect(replicas.filter(({ state }) => state === 'current')).to.have.length(3)
     expect(sha256(await (await store.get('rot', 'object')).bytes())).to.equal(sha256(bytes))
-    // The next pass meets the repaired copy and has nothing to say.
+    // The next pass finds the repaired replica intact.
     expect(await pass()).to.include({ found: 1, open: 0 })
   })
 
-  it('is directed on one node, and goes on after a kill', async () => {
+  it('can be paused on one node, and keeps its progress across a kill', async () => {
     const paused = await cluster.json(['scrub', 'pause', '--node', 's2'])
     expect(paused).to.deep.equal({ disks: 1, refused: [] })
     await until('the pause in status', async () => {

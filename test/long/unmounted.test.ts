@@ -1,6 +1,6 @@
 /**
- * A disk that is not mounted: its node finds an empty directory in its place. It must not become a new disk by itself,
- * and a disk that is replaced on purpose must.
+ * An unmounted disk looks like an empty directory. The node must not adopt it as a new disk unless the operator says
+ * so.
  */
 
 import { mkdir, readdir, rename, rm } from 'node:fs/promises'
@@ -47,7 +47,7 @@ describe('real processes: a disk that is not mounted', () => {
     cluster.startNode(id)
   }
 
-  it('is no new disk: the node says in one line what is missing, and what to do, however often it is started', async () => {
+  it('is not adopted: on every start, the node says in one line what is missing and what to do', async () => {
     const { directory } = cluster.node('s1')
     await cluster.kill('s1', 'SIGTERM')
     await rename(directory, `${directory}.away`)
@@ -68,11 +68,11 @@ describe('real processes: a disk that is not mounted', () => {
     await cluster.untilFull()
   })
 
-  it('is left out by a node that has others, which go on', async () => {
+  it('is skipped by a node with other disks, which keep serving', async () => {
     const { directory } = cluster.node('s2')
     const [first, second] = [join(directory, 'a'), join(directory, 'b')]
     await cluster.kill('s2', 'SIGTERM')
-    // Its disk moves into a directory of its own, beside a new one: nothing is missing.
+    // Moves the disk into a subdirectory and adds a second disk. No disk is missing yet.
     await rename(directory, `${directory}.away`)
     await mkdir(directory)
     await rename(`${directory}.away`, first)
@@ -103,7 +103,7 @@ describe('real processes: a disk that is not mounted', () => {
     expect((await nodeOf('s2'))?.faults).to.deep.equal([])
   })
 
-  it('is replaced by an empty one when somebody says so', async () => {
+  it('is replaced by an empty one with --empty-disk accept', async () => {
     const { directory } = cluster.node('s3')
     await cluster.kill('s3', 'SIGTERM')
     await rm(directory, { recursive: true })

@@ -26,12 +26,12 @@ describe('long: holdfast up', () => {
     await rm(directory, { recursive: true, force: true })
   })
 
-  it('says as JSON that it is ready; status ends with 5 and names who answers once the quorum is gone', async () => {
+  it('reports readiness as JSON; without a quorum, status exits with 5 and lists the reachable nodes', async () => {
     const dir = join(directory, 'json')
     const flags = ['--dir', dir, '--port', String(await freePort()), '--storage', '1', '--json', '--timeout', '50s']
     const started = spawnCli(['up', ...flags])
     running = started
-    // Asked for too early, which ends nothing.
+    // A restart signal during startup must be harmless.
     await until('a cluster file', () => existsSync(join(dir, 'cluster.json')))
     started.child.kill('SIGUSR2')
     const line = await until(
@@ -48,7 +48,7 @@ describe('long: holdfast up', () => {
     expect(cluster).to.deep.equal(JSON.parse(await readFile(join(dir, 'cluster.json'), 'utf8')))
     for (const node of cluster.meta.slice(1)) process.kill(node.pid, 'SIGKILL')
     const status = await until('the leader steps down', async () => {
-      // It does not try until its time is over: that would be told as a timeout.
+      // `status` must give its verdict long before --timeout, instead of failing with a timeout.
       const ended = await runCli(['status', '--json', '--dir', dir, '--timeout', '100s'])
       return ended.code === 5 && (JSON.parse(ended.stdout) as { verdict: string; meta: { reachable: boolean }[] })
     })
@@ -58,7 +58,7 @@ describe('long: holdfast up', () => {
     expect((await started.ended).stdout).to.equal(`${line}\n`)
   })
 
-  it('is ready after a crash of everything when the storage nodes are with the new leader, not before', async () => {
+  it('after a full crash, is ready only once the storage nodes have connected to the new leader', async () => {
     const dir = join(directory, 'crashed')
     const flags = [
       'up',
@@ -97,7 +97,7 @@ describe('long: holdfast up', () => {
       })
       expect(isReady(again)(), again.output()).to.equal(false)
     } finally {
-      // One that stands still does not notice that its parent is gone.
+      // A paused process would not notice that its parent is gone.
       for (const pid of storage) process.kill(pid, 'SIGCONT')
     }
     await until('holdfast is ready', isReady(again))

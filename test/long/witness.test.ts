@@ -1,6 +1,7 @@
 /**
- * Two meta nodes and a witness, real processes: any one of the three may be lost and writes go on; while one full node is
- * alone it says so, and losing it then means waiting for it, never losing what it acknowledged (docs/RULES.md, rule 8).
+ * Two meta nodes and a witness on real processes. Writes continue if any one of the three is lost. A full node that
+ * runs alone reports this. If it is lost too, the cluster waits for it rather than lose acknowledged writes
+ * (docs/RULES.md, rule 8).
  */
 
 import { readdir, rm } from 'node:fs/promises'
@@ -40,7 +41,7 @@ describe('real processes: two meta nodes and a witness', () => {
     return (await store.admin.status()).codes.some((one) => one.code === code)
   }
 
-  /** The node runs again, and the full nodes hold the same state. */
+  /** Restarts the node and waits until both full nodes have the same state. */
   async function back(id: string): Promise<void> {
     cluster.startNode(id)
     await until('nobody is alone', async () => !(await hasCode('META_ONE_COPY')))
@@ -54,7 +55,7 @@ describe('real processes: two meta nodes and a witness', () => {
     expect(await readdir(cluster.node('m3').directory)).not.to.include('state')
   })
 
-  it('goes on without the other full node, says so, and has two copies again when it is back', async () => {
+  it('continues without the other full node, reports it, and has two copies again when it returns', async () => {
     const { other } = await full()
     await cluster.kill(other)
     await load.goesOn()
@@ -62,7 +63,7 @@ describe('real processes: two meta nodes and a witness', () => {
     await back(other)
   })
 
-  it('goes on when the leader is lost: the other one leads with the witness', async () => {
+  it('survives the loss of the leader: the other full node is elected with the witness', async () => {
     const { leader, other } = await full()
     await cluster.kill(leader)
     await load.goesOn()
@@ -70,14 +71,14 @@ describe('real processes: two meta nodes and a witness', () => {
     await back(leader)
   })
 
-  it('goes on without the witness, with two copies', async () => {
+  it('continues without the witness, with two copies', async () => {
     await cluster.kill('m3')
     await load.goesOn()
     expect(await hasCode('META_ONE_COPY')).to.equal(false)
     await back('m3')
   })
 
-  it('a full node that is gone for good is replaced by the steps of the runbook, and its successor leads', async () => {
+  it('replaces a permanently lost full node as the runbook says, and the new node can lead', async () => {
     const { leader, other } = await full()
     const { directory, address } = cluster.node(leader)
     await cluster.kill(leader)
@@ -96,7 +97,7 @@ describe('real processes: two meta nodes and a witness', () => {
     await back(other)
   })
 
-  it('waits for the leader that was alone, when it is lost: what it acknowledged is not given up', async () => {
+  it('waits for a lost leader that ran alone, so that its acknowledged writes survive', async () => {
     const { leader, other } = await full()
     await cluster.kill(other)
     await load.goesOn()

@@ -1,6 +1,6 @@
 /**
- * A backup is made while clients write, all meta nodes are lost with their disks, and the metadata is restored: what was there
- * at the backup is read back byte for byte, and what came later is kept and counted.
+ * Takes a backup while clients write, destroys all meta nodes and restores the metadata. Objects in the backup read
+ * back byte for byte. Newer chunks are kept and counted.
  */
 
 import { readdir, rm } from 'node:fs/promises'
@@ -35,7 +35,7 @@ describe('real processes: backup and restore', () => {
     await cluster?.stop()
   })
 
-  it('writes a whole file while clients write, from a node that does not lead', async () => {
+  it('writes a complete backup from a follower while clients write', async () => {
     const store = await connect({ meta: cluster.meta })
     await store.buckets.create('kept')
     await store.put('kept', 'removed/key', bytes(4), { write: 'all' })
@@ -59,7 +59,7 @@ describe('real processes: backup and restore', () => {
     await store.close()
   })
 
-  /** What is said to a restore beside the cluster that the backup is of. */
+  /** The error of a restore that is attempted while the original cluster exists. */
   async function refusal(): Promise<string> {
     const directory = join(cluster.directory, 'm9')
     const flags = ['--data', directory, '--id', 'm9', '--listen', '127.0.0.1:1']
@@ -83,7 +83,7 @@ describe('real processes: backup and restore', () => {
     }
   })
 
-  it('brings back what was removed since, by a copy beside the running cluster', async () => {
+  it('recovers a deleted object from a copy that is restored beside the running cluster', async () => {
     const address = `127.0.0.1:${await freePort()}`
     const flags = ['--id', 'm1', '--listen', address, '--data', join(cluster.directory, 'copy')]
     expect((await runCli(['restore', file, ...flags, '--copy'])).code).to.equal(0)
@@ -98,7 +98,7 @@ describe('real processes: backup and restore', () => {
     await store.close()
   })
 
-  it('brings back every byte of its time after all meta nodes were wiped, keeps what is newer, and deletes nothing', async () => {
+  it('restores every backed-up object after all meta nodes were wiped, and deletes no newer chunk', async () => {
     const metas = cluster.nodes.filter((node) => node.kind === 'meta')
     await Promise.all(metas.map(async ({ id }) => await cluster.kill(id)))
     for (const { directory } of metas) await rm(directory, { recursive: true })
@@ -124,7 +124,7 @@ describe('real processes: backup and restore', () => {
     await store.close()
   })
 
-  it('grows again by a node with an empty directory, which then has all of it', async () => {
+  it('adds an empty meta node to the restored cluster, which catches up', async () => {
     const { address } = cluster.node('m2')
     cluster.startNode('m2')
     await until('m2 waits', () => /meta add m2=/.test(cluster.node('m2').running?.output() ?? ''))

@@ -1,4 +1,4 @@
-/** `holdfast` as a process: what it makes of its surroundings. */
+/** How the `holdfast` process handles its environment and standard streams. */
 
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -8,13 +8,13 @@ import { writeClusterFile } from '../../src/main/local/cluster-file.ts'
 import { shell, spawnCli } from '../support/processes.ts'
 
 describe('holdfast as a process', () => {
-  it('takes a full stdout for an error, also when it wrote once and ended at once', async () => {
+  it('reports a full stdout, even if it exits after a single write', async () => {
     const { code, stderr } = await shell('"$0" "$1" --help > /dev/full')
     expect(stderr).to.match(/^holdfast: write to stdout: the disk is full.*\n$/)
     expect(code).to.equal(6)
   })
 
-  it('says when HOLDFAST_META wins over a --dir that names another cluster', async () => {
+  it('warns when HOLDFAST_META overrides a --dir of another cluster', async () => {
     const dir = mkdtempSync(join(tmpdir(), 'holdfast-cli-'))
     writeClusterFile(dir, { clusterId: 'c', meta: [{ id: 'm1', address: '127.0.0.1:2', pid: 0 }], storage: [] })
     const ls = async (address: string): Promise<string> => {
@@ -26,7 +26,7 @@ describe('holdfast as a process', () => {
     rmSync(dir, { recursive: true })
   })
 
-  it('takes an empty --meta for a mistake, not for another cluster', async () => {
+  it('rejects an empty --meta instead of falling back to another cluster', async () => {
     const { code, stderr } = await spawnCli(['ls', '--meta', ''], { env: { HOLDFAST_META: '127.0.0.1:1' } }).ended
     expect([code, stderr]).to.deep.equal([2, 'holdfast: --meta is empty: give host:port, or leave it out\n'])
   })

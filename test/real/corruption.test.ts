@@ -1,4 +1,7 @@
-/** One byte of a stored chunk flips on disk: the right bytes still come back, it is named, and it is repaired. */
+/**
+ * One byte of a stored chunk is flipped on disk. Reads return the right bytes, and the replica is reported and
+ * repaired.
+ */
 
 import { expect } from 'chai'
 import { connect } from '../../src/main/index.ts'
@@ -16,7 +19,7 @@ describe('real processes: one flipped byte', () => {
   let store: Store
 
   before(async () => {
-    // The scrub looks around a finding, and would be there before whoever is to find the next one.
+    // After a finding the scrub reads nearby chunks, so it would find the next corruption before the test does.
     cluster = await TestCluster.start({ storageFlags: ['--scrub', 'off'] })
     store = await connect({ meta: [...cluster.meta] })
     await store.buckets.create('rot')
@@ -51,7 +54,7 @@ describe('real processes: one flipped byte', () => {
     expect(sha256(await (await store.get('rot', 'object')).bytes())).to.equal(sha256(bytes))
   })
 
-  it('is found by "fsck --deep" before anybody reads it, which ends with 6, and with 0 once it is repaired', async () => {
+  it('is found by "fsck --deep" before any read: exit code 6, and 0 after the repair', async () => {
     const bytes = content(815, 1_500_000)
     await store.put('rot', 'unread', bytes, { write: 'all' })
     const { chunks, version } = await store.stat('rot', 'unread')
@@ -73,7 +76,7 @@ describe('real processes: one flipped byte', () => {
     expect(clean).to.match(/^healthy: every chunk is fully replicated/)
   })
 
-  it('in three copies of different chunks, on three nodes, is found in each, and all are repaired', async () => {
+  it('is found and repaired in replicas of three chunks on three nodes', async () => {
     const objects = [1, 2, 3].map((i) => ({ key: `one of three ${i}`, bytes: content(2000 + i, 1_500_000) }))
     for (const { key, bytes } of objects) await store.put('rot', key, bytes, { write: 'all' })
     const flipped: { chunk: string | undefined; node: string }[] = []
@@ -97,7 +100,7 @@ describe('real processes: one flipped byte', () => {
     await expectWhole(cluster)
   })
 
-  it('in each copy of a chunk, in other blocks, costs nothing: a good copy is made of the good blocks', async () => {
+  it('in a different block of each replica is repaired from the intact blocks', async () => {
     const bytes = content(1234, 1_500_000)
     await store.put('rot', 'everywhere', bytes, { write: 'all' })
     await cluster.untilFull()
@@ -115,7 +118,7 @@ describe('real processes: one flipped byte', () => {
     await until('whole', async () => (await cluster.run(['fsck', '--deep'])).code === 0)
   })
 
-  it('costs a chunk without other copies only that block: the rest is read as before, and the lost bytes are named', async () => {
+  it('in the only replica loses one block: the rest stays readable, and the lost range is reported', async () => {
     const bytes = content(99, 1_500_000)
     await store.put('rot', 'once', bytes, { replicas: 1 })
     const [chunk] = (await store.stat('rot', 'once')).chunks

@@ -1,4 +1,7 @@
-/** The calls that acknowledgements wait for fail, one by one: see test/support/disk/fault-run.ts. test/long has every call and fault. */
+/**
+ * Fails each system call that an acknowledgement waits for: see test/support/disk/fault-run.ts. test/long covers every
+ * call and fault.
+ */
 
 import { failEach, systemFaults } from '../support/disk/fault-run.ts'
 import { mayTrace } from '../support/disk/strace.ts'
@@ -6,7 +9,7 @@ import { mayTrace } from '../support/disk/strace.ts'
 if (mayTrace()) {
   describe('real disk: system calls that fail, one by one', () => {
     for (const fault of systemFaults.filter((one) => one.call === 'fdatasync' && one.fault === 'EIO')) {
-      it(`${fault.call}: ${fault.fault} loses nothing acknowledged, and is told`, () => failEach(fault, false))
+      it(`${fault.call}: ${fault.fault} loses nothing acknowledged, and is reported`, () => failEach(fault, false))
     }
   })
 } else {

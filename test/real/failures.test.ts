@@ -1,6 +1,6 @@
 /**
- * Processes die in the middle of a stream of puts and gets: clients go on by themselves, everything acknowledged is
- * there, nothing else is half visible, and copies come back to three without an operator.
+ * Processes are killed during a stream of puts and gets. Clients continue, acknowledged objects survive, no partial
+ * object is visible, and repair restores three replicas without an operator.
  */
 
 import { existsSync } from 'node:fs'
@@ -31,7 +31,7 @@ describe('real processes: kill -9', () => {
     await cluster?.stop()
   })
 
-  /** Streams puts and gets, does `harm` in their middle, and waits until writes have gone on after it. */
+  /** Streams puts and gets, calls `harm` midway, and waits until writes have resumed. */
   async function under(prefix: string, harm: () => Promise<unknown>): Promise<StreamReport> {
     const stream = new PutGetStream(store, 'stream', prefix, 200_000)
     await until('some puts acknowledged', () => stream.acknowledged >= 10)
@@ -44,7 +44,7 @@ describe('real processes: kill -9', () => {
     return report
   }
 
-  it('goes on without its meta leader (scenario 87)', async () => {
+  it('survives the loss of its meta leader (scenario 87)', async () => {
     const leader = await cluster.leader()
     const report = await under('leader', async () => await cluster.kill(leader))
     expect(report.errors).to.deep.equal([])
@@ -57,7 +57,7 @@ describe('real processes: kill -9', () => {
     })
   })
 
-  it('goes on without a meta follower', async () => {
+  it('survives the loss of a meta follower', async () => {
     const leader = await cluster.leader()
     const follower = ['m1', 'm2', 'm3'].find((id) => id !== leader) as string
     const report = await under('follower', async () => await cluster.kill(follower))
@@ -66,7 +66,7 @@ describe('real processes: kill -9', () => {
     cluster.startNode(follower)
   })
 
-  it('goes on without a storage node, and its chunks return to three copies on the others', async () => {
+  it('survives the loss of a storage node, and re-replicates its chunks on the others', async () => {
     const report = await under('storage', async () => await cluster.kill('s2'))
     expect(report.errors).to.deep.equal([])
     await verifyAll(store, 'stream', acknowledged)
@@ -112,7 +112,7 @@ describe('real processes: kill -9', () => {
     }
   })
 
-  it('stops in order on SIGTERM, with exit code 0, within 10 seconds', async () => {
+  it('shuts down gracefully on SIGTERM, with exit code 0, within 10 seconds', async () => {
     for (const id of ['s1', 'm1']) {
       const startMs = performance.now()
       const ended = await cluster.kill(id, 'SIGTERM')
@@ -123,7 +123,7 @@ describe('real processes: kill -9', () => {
     await cluster.untilUp()
   })
 
-  it('stops in order while it is still opening its disk', async () => {
+  it('shuts down gracefully while it is still opening its disk', async () => {
     const directory = join(cluster.directory, 'new')
     const listen = `127.0.0.1:${await freePort()}`
     const place = ['--id', 'new', '--listen', listen, '--disk', directory, '--meta', cluster.meta.join(',')]

@@ -1,7 +1,7 @@
 /**
- * Clients write and read the same few keys while meta nodes die, are paused, or are cut off from each other: what they saw
- * must be what one copy of the metadata could have answered (linearizable), nothing acknowledged is lost, and all nodes
- * end with the same state. Real processes, real disks, TCP through proxies; the long version is in test/long.
+ * Clients write and read a few keys while meta nodes are killed, paused or partitioned. The history must be
+ * linearizable, no acknowledged write may be lost, and all nodes must end with the same state. Uses real processes,
+ * real disks and TCP proxies. The long version is in test/long.
  */
 
 import { ownersAreKnown } from '../../src/drivers/net/connection-owner.ts'

@@ -1,4 +1,6 @@
-/** A storage node whose disk hangs before it is open. A pipe that nobody writes to, in place of a file, hangs whoever opens it. */
+/**
+ * A storage node whose disk hangs while it is opened. The hang comes from a FIFO without a writer in place of a file.
+ */
 
 import { mkdir } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -26,14 +28,14 @@ describe('real process: a storage node with a disk that hangs while it is opened
     return spawnCli(['storage', ...place, ...further])
   }
 
-  it('ends when it is the only one', async () => {
+  it('exits if that is its only disk', async () => {
     const { ended } = await start([hanging], '--disk-suspect-after', '500ms', '--disk-fail-after', '1s')
     const { signal, stdout, stderr } = await ended
     expect(signal).equal('SIGKILL')
     expect(stdout + stderr).match(/a hung I\/O ends the process.*no answer within/)
   })
 
-  it('stops when it is told to, before and after it serves its other disk', async () => {
+  it('exits on SIGTERM, with and without another working disk', async () => {
     const disk = await world.disk()
     await disk.adopt(clusterId, 's1')
     await disk.close()

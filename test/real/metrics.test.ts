@@ -1,6 +1,6 @@
 /**
- * Real nodes tell what src/model/metrics.ts says: every metric of the table, with its labels, by the rules of Prometheus; and a real
- * Prometheus, where one is installed, can answer everything that the dashboards and alerts ask.
+ * Real nodes export exactly the metrics and labels of src/model/metrics.ts, following the Prometheus conventions. If
+ * Prometheus is installed, it must answer every query of the dashboards and alerts.
  */
 
 import { type ChildProcess, spawn } from 'node:child_process'
@@ -32,7 +32,7 @@ describe('metrics of real nodes', () => {
       cluster.nodes.map(async ({ listen }) => await (await fetch(`http://${httpOf(listen)}/metrics`)).text()),
     )
 
-  it('are those of the table, and no others, with its labels', async () => {
+  it('match the metric table in names and labels', async () => {
     const named = new Set<string>()
     for (const page of await pages()) {
       for (const [, name = ''] of page.matchAll(/^# TYPE (\w+) /gm)) named.add(name)
@@ -62,7 +62,7 @@ describe('metrics of real nodes', () => {
     }
   })
 
-  it('answer everything that dashboards and alerts ask a real Prometheus', async () => {
+  it('answer every dashboard and alert query in a real Prometheus', async () => {
     const address = `127.0.0.1:${await freePort()}`
     const prometheus = await startPrometheus(cluster, address)
     const ask = async (query: string): Promise<readonly unknown[]> => {
@@ -81,7 +81,7 @@ describe('metrics of real nodes', () => {
         const asked = expr.replaceAll('$__rate_interval', '1m').replaceAll('$__range', '1h').replaceAll('$job', 'test')
         if ((await ask(asked)).length === 0) silent.push(title)
       }
-      // Of a healthy cluster that nobody uses now there is nothing to tell here.
+      // These panels are empty for a healthy, idle cluster.
       const quiet = [
         'Unhealthy disks',
         'Time remaining',
@@ -106,7 +106,7 @@ describe('metrics of real nodes', () => {
   })
 })
 
-/** With the alerts of this repository, over all nodes of the cluster. */
+/** Starts Prometheus with this repository's alerts, scraping all nodes. */
 async function startPrometheus(cluster: TestCluster, address: string): Promise<ChildProcess> {
   const directory = join(cluster.directory, 'prometheus')
   await mkdir(directory)

@@ -1,4 +1,4 @@
-/** The only copy of an object cannot be read, or is not there, for a while: then the object is back, by itself. */
+/** The only replica of an object is temporarily unreadable or missing. The object then recovers automatically. */
 
 import { readdir, readFile, rename } from 'node:fs/promises'
 import { basename, join } from 'node:path'
@@ -10,7 +10,7 @@ import { content, sha256 } from '../support/content.ts'
 import { until } from '../support/processes.ts'
 import { failCalls, mayTrace } from '../support/disk/strace.ts'
 
-describe('real processes: the only copy of an object', () => {
+describe('real processes: the only replica of an object', () => {
   const bytes = content(31, 1_500_000)
   let cluster: TestCluster
   let store: Store

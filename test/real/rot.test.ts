@@ -1,6 +1,6 @@
 /**
- * Rot, a sample: some dozens of bytes of a small store flipped one at a time, on the real drivers. test/long flips all of them.
- * The choice is seeded: a failure names the byte, which is the same in the next run (ROT_SEED for another choice).
+ * Flips a sample of the bytes of a small store, one at a time, on the real drivers. test/long flips all of them. The
+ * sample is seeded (ROT_SEED), and a failure names the byte.
  */
 
 import { expect } from 'chai'
@@ -18,7 +18,7 @@ import {
 } from '../support/metadata/corruption.ts'
 
 const seed = Number(process.env['ROT_SEED'] ?? '1')
-/** Bytes of each kind: those that are read in different ways most. */
+/** Sample size by kind of byte. Kinds with more read paths get more samples. */
 const sample: Record<SpotKind, number> = { index: 30, identity: 4, header: 12, payload: 8, blank: 1 }
 
 function choose(spots: readonly Spot[]): Spot[] {
@@ -31,7 +31,7 @@ function choose(spots: readonly Spot[]): Spot[] {
   return chosen
 }
 
-describe('real files: rot', () => {
+describe('real files: corruption', () => {
   let base = ''
 
   before(async () => {
@@ -43,7 +43,7 @@ describe('real files: rot', () => {
   })
 
   for (const stop of ['clean', 'crash'] as const) {
-    it(`no reader gets a wrong byte, and nothing is gone without a word (${stop})`, async () => {
+    it(`no reader gets a wrong byte, and no loss goes unreported (${stop})`, async () => {
       const store = join(base, stop)
       await makeStore(store, stop)
       const { counts, broken } = await rotAll(choose(await spotsOf(store)), (spot) =>

@@ -1,4 +1,4 @@
-/** Storage nodes that die for good while an object of more than one manifest page comes in: what the put then answers. */
+/** The result of a put when storage nodes are permanently lost during an upload of more than one manifest page. */
 
 import { rm } from 'node:fs/promises'
 import { expect } from 'chai'
@@ -13,12 +13,12 @@ import { until } from '../support/processes.ts'
 const chunkBytes = limits.blockBytes
 const chunks = limits.pageChunksMax + 10
 
-describe('real processes: copies lost between the pages and the commit of a large object', () => {
+describe('real processes: replicas lost between staging and commit of a large object', () => {
   let cluster: TestCluster
   let store: Store
 
   beforeEach(async () => {
-    // Nothing is repaired meanwhile: what is there is what the put stored.
+    // Repair is delayed, so that only the put creates replicas.
     const metaFlags = ['--down-after', '4s', '--repair-wait-degraded', '10m', '--repair-wait-at-risk', '10m']
     cluster = await TestCluster.start({ meta: 1, storage: 5, zones: 5, metaFlags })
     store = createClient(await createNodeEnv({ level: 'error' }), { meta: cluster.meta, chunkBytes })
@@ -30,7 +30,7 @@ describe('real processes: copies lost between the pages and the commit of a larg
     await cluster?.stop()
   })
 
-  /** Puts a stream; when all of it but one chunk is stored, `lost` are gone with their disks. */
+  /** Puts a stream, and destroys the nodes `lost` and their disks before its last chunk. */
   function putWhileLosing(lost: readonly string[], options: PutOptions): Promise<PutResult> {
     let stored = 0
     async function* body(): AsyncGenerator<Uint8Array> {
@@ -49,7 +49,7 @@ describe('real processes: copies lost between the pages and the commit of a larg
     return store.put('large', 'object', body(), { ...options, onProgress: (bytes) => void (stored = bytes) })
   }
 
-  it('are made good from those that are left', async () => {
+  it('are rebuilt from the remaining replicas', async () => {
     expect(await putWhileLosing(['s1'], { replicas: 3, write: 'all' })).to.include({ durable: 3, chunks })
     const { chunks: all } = await store.stat('large', 'object')
     for (const { replicas } of all) {
@@ -59,7 +59,7 @@ describe('real processes: copies lost between the pages and the commit of a larg
     expect((await (await store.get('large', 'object')).bytes()).length).to.equal(chunks * chunkBytes)
   })
 
-  it('fail the put definitely where none is left, and show nothing', async () => {
+  it('fail the put definitely if none remains, and leave no object', async () => {
     const failure = await failureOf(putWhileLosing(['s1', 's2'], { replicas: 2, write: 'all' }))
     expect([failure.code, failure.outcome]).to.deep.equal(['FENCED', 'definite'])
     expect((await failureOf(store.stat('large', 'object'))).code).to.equal('NOT_FOUND')

@@ -1,4 +1,4 @@
-/** `storage inspect` and `storage rebuild-index`: what they show, what they change (nothing, or the index), how they end. */
+/** `storage inspect` and `storage rebuild-index`: their output, their exit codes, and which files they change. */
 
 import { createHash } from 'node:crypto'
 import { expect } from 'chai'
@@ -70,7 +70,7 @@ describe('storage inspect and rebuild-index', () => {
     return { report: JSON.parse(text === '' ? '{}' : text) as Report, code }
   }
 
-  it('calls sound disks sound, after a stop and after a crash, and changes nothing', async () => {
+  it('reports an intact disk as sound after a shutdown and after a crash, and changes nothing', async () => {
     for (const [name, start] of [
       ['clean', 'nothing to do'],
       ['crash', 'replay'],
@@ -84,7 +84,7 @@ describe('storage inspect and rebuild-index', () => {
     }
   })
 
-  it('names what is damaged: payload, record, header, index; and still changes nothing', async () => {
+  it('reports a damaged payload, record, header or index, and changes nothing', async () => {
     const spots = await spotsOf(disk)
     const log = 'extent-0000000001.log'
     const payload = spots.find((spot) => spot.kind === 'payload' && spot.file === log)
@@ -116,7 +116,9 @@ describe('storage inspect and rebuild-index', () => {
     readonly replayed: Replayed | undefined
   }
 
-  /** Looks at the disk, which changes nothing, and starts it: that has to do what was said. */
+  /**
+   * Inspects the disk, checks that this changed nothing, and opens it. `judge` compares the prediction with the start.
+   */
   async function inspectAndStart(judge: (started: Started) => Promise<void> | void): Promise<void> {
     const before = await stateOf(disk)
     const { report, code } = await inspect(disk)
@@ -131,7 +133,7 @@ describe('storage inspect and rebuild-index', () => {
     }
   }
 
-  it('says that the next start makes the index anew when the mark of that is there, whatever is in it', async () => {
+  it('predicts an index rebuild if the marker file exists, whatever it contains', async () => {
     for (const mark of ['', 'wanted for a test\n']) {
       await writeFile(join(disk, 'index-rebuild'), mark)
       await inspectAndStart(({ report, code, engine }) => {
@@ -142,7 +144,7 @@ describe('storage inspect and rebuild-index', () => {
     }
   })
 
-  /** Goes on with the disk, and puts the index of before back. */
+  /** Runs `work` on the disk, then restores the earlier index. */
   async function ageIndex(work: (engine: DiskEngine) => Promise<unknown>): Promise<void> {
     const engine = await openDisk(await realDeps(disk), realOptions(disk))
     await work(engine)
@@ -151,12 +153,12 @@ describe('storage inspect and rebuild-index', () => {
     await cp(join(base, 'clean', 'index'), join(disk, 'index'), { recursive: true })
   }
 
-  it('says that the next start brings an older copy of the index up from the log', async () => {
+  it('predicts a log replay for an outdated copy of the index', async () => {
     await ageIndex(async (engine) => {
       await put(engine, 20, content(20, 20_000))
       await engine.delete([3])
     })
-    // The space of a chunk that is deleted may have been given back.
+    // The space of a deleted chunk may have been reclaimed.
     const deleted = await extentOf(disk, content(3, 17_000))
     await flip(deleted.path, deleted.offset, 1)
     await inspectAndStart(async ({ report, code, engine, replayed }) => {
@@ -168,7 +170,7 @@ describe('storage inspect and rebuild-index', () => {
     })
   })
 
-  it('checks what an older copy of the index does not know, and names what of the log is gone', async () => {
+  it('verifies chunks that are newer than an outdated index, and reports gaps in the log', async () => {
     await ageIndex(async (engine) => {
       for (let id = 20; id < 40; id++) await put(engine, id, content(id, 30_000))
     })
@@ -186,13 +188,13 @@ describe('storage inspect and rebuild-index', () => {
     })
   })
 
-  it('says that the next start makes the index anew when it was made without an extent that is back', async () => {
+  it('predicts an index rebuild when an extent returns that the last rebuild lacked', async () => {
     const { path } = await extentOf(disk, content(4, 20_000))
     await rename(path, join(base, 'lost+found'))
     await rm(join(disk, 'index'), { recursive: true })
     const engine = await openDisk(await realDeps(disk), realOptions(disk))
     expect(await engine.missing([4])).to.deep.equal([4])
-    // The log leaves the extent that comes behind it.
+    // Rolls the log past the following extent.
     for (let id = 20; id < 28; id++) await put(engine, id, content(id, 30_000))
     await engine.close()
     await rename(join(base, 'lost+found'), path)
@@ -204,7 +206,7 @@ describe('storage inspect and rebuild-index', () => {
     })
   })
 
-  it('says of a disk without its identity file that it does not open, and what to do', async () => {
+  it('reports that a disk without an identity file cannot be opened, and what to do', async () => {
     await rm(join(disk, 'identity'))
     const { report, code } = await inspect(disk)
     expect([code, report.verdict, report.start]).to.deep.equal(['CORRUPT', 'damaged', 'refused'])
@@ -225,7 +227,7 @@ describe('storage inspect and rebuild-index', () => {
     expect((await inspect(disk, { chunk: 'x' })).code).to.equal('USAGE')
   })
 
-  it('rebuilds an index that is gone; the disk then reports in full', async () => {
+  it('rebuilds a missing index; the disk then sends a full report', async () => {
     await rm(join(disk, 'index'), { recursive: true })
     expect((await inspect(disk)).code).to.equal('CORRUPT')
     const printed: string[] = []
@@ -249,14 +251,14 @@ describe('storage inspect and rebuild-index', () => {
     expect(report.findings.join()).to.match(/chunk 0000000000000003: block 0 does not match its checksum/)
   })
 
-  /** What a rebuild says, and the code of the error that follows it. */
+  /** The output of a rebuild, and its error code. */
   async function rebuild(flags: RebuildFlags = {}): Promise<{ text: string; code: string }> {
     const printed: string[] = []
     const code = await codeOf(runRebuildIndex(disk, flags, (line) => printed.push(line)))
     return { text: printed.join('\n'), code }
   }
 
-  it('says what is gone when an index is rebuilt: the first group of the log, or all of it', async () => {
+  it('reports what a rebuild lost: the first group of the log, or the whole log', async () => {
     const log = join(disk, 'extent-0000000001.log')
     await flip(log, 4096 + 20, 1)
     let { text, code } = await rebuild()
@@ -292,7 +294,7 @@ describe('storage inspect and rebuild-index', () => {
     }
   })
 
-  it('refuses a disk that a process has open, and what is no disk, each in one sentence', async () => {
+  it('rejects a disk that is in use, and a path that is not a disk, each in one sentence', async () => {
     const engine = await openDisk(await realDeps(disk), realOptions(disk))
     try {
       for (const command of ['inspect', 'rebuild-index']) {

@@ -1,4 +1,4 @@
-/** The main job on real processes: files go in, the same bytes come out, and the commands say what they did. */
+/** The basic commands on real processes: stored files read back byte for byte, and the output is correct. */
 
 import { mkdir, mkdtemp, readFile, rm, stat, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
@@ -91,7 +91,7 @@ describe('real processes: store', () => {
     expect(await cluster.run(['get', 'files/piped', '-'])).to.include({ code: 0, stdout: 'hello\n', stderr: '' })
   })
 
-  it('lists, tells, copies and removes', async () => {
+  it('lists, stats, copies and removes objects', async () => {
     await cluster.ok(['put', '-', 'files/a/one'], 'one')
     await cluster.ok(['cp', 'files/a/one', 'files/a/two'])
     expect(await cluster.ok(['get', 'files/a/two', '-'])).to.equal('one')
@@ -109,7 +109,7 @@ describe('real processes: store', () => {
     expect(await cluster.ok(['get', 'files/a/two', '-'])).to.equal('one')
   })
 
-  it('tells who asks for a consistent list that another leader has to give the rest of it', async () => {
+  it('fails a consistent list with CHANGED when the leader changes', async () => {
     const store = await connect({ meta: cluster.meta })
     try {
       await store.buckets.create('handed-over')
@@ -169,7 +169,7 @@ describe('real processes: store', () => {
     expect(await cluster.ok(['ls'])).not.to.contain('short-lived')
   })
 
-  it('keeps single chunks for those who bring their own manifests', async () => {
+  it('stores single chunks for clients with their own manifests', async () => {
     const path = join(scratch, 'chunk')
     await writeFile(path, content(5, 300_000))
     const id = (await cluster.ok(['chunk', 'put', path])).trim()

@@ -1,4 +1,4 @@
-/** Traces as an operator gets them: real processes with a real OpenTelemetry SDK, by the file and the words of docs/operating/monitoring.md#traces. */
+/** Traces of real processes with a real OpenTelemetry SDK, set up as in docs/operating/monitoring.md#traces. */
 
 import { resolve } from 'node:path'
 import { expect } from 'chai'
@@ -24,13 +24,13 @@ describe('traces of real processes', () => {
     await collector.close()
   })
 
-  /** All spans so far of the trace that has one of this name. */
+  /** All spans collected so far of the trace that contains a span with this name. */
   function traceWith(name: string): readonly CollectedSpan[] {
     const trace = collector.spans.find((span) => span.name === name)?.trace
     return collector.spans.filter((span) => span.trace === trace)
   }
 
-  it('show one put and one get of a program from itself to the disks', async () => {
+  it('follow a put and a get from the program to the disks', async () => {
     const program = resolve('dist/test/support/clients/traced-program.js')
     const ended = await spawnCli([cluster.meta.join(',')], { cli: program, env: collector.env }).ended
     expect(ended.code, ended.stderr).to.equal(0)
@@ -47,7 +47,7 @@ describe('traces of real processes', () => {
       `${chunkPut} s3 < holdfast put`,
       'job < ',
     ]
-    /** What there is in the trace, each kind once: on a slow machine a call may be made twice. */
+    /** The distinct spans of the trace. On a slow machine a call may be retried. */
     const shape = (): string[] => {
       const spans = traceWith('job')
       const names = new Map(spans.map(({ id, name }) => [id, name]))
@@ -81,7 +81,7 @@ describe('traces of real processes', () => {
     })
     const { code, stderr } = await traced('stat', 'photos/nothing', '--verbose')
     expect(code, stderr).to.equal(3)
-    // What a client asks in vain is no failure of the node.
+    // NOT_FOUND is not a failure of the node.
     const asked = await until('the span of the node', () =>
       traceWith('holdfast stat').find((span) => span.attributes['rpc.response.status_code'] === 'NOT_FOUND'),
     )
@@ -90,7 +90,7 @@ describe('traces of real processes', () => {
     expect(stat).to.include({ name: 'holdfast stat', failed: true })
     expect(stat?.attributes['error.type']).to.equal('NOT_FOUND')
     expect(stderr).to.contain(`trace ${stat?.attributes['holdfast.trace']}`)
-    // Whatever a node did is below a client's span: it did nothing for the command that has none.
+    // Every node span has a client span as its parent, so the untraced command produced none.
     const ids = new Set(collector.spans.map(({ id }) => id))
     const alone = collector.spans.filter(({ name, parent }) => name.startsWith('holdfast.v1.') && !ids.has(parent))
     expect(alone.map(({ name }) => name)).to.deep.equal([])

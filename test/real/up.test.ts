@@ -1,4 +1,4 @@
-/** `holdfast up`: a whole cluster from one command, gone with it, found again by the next one. */
+/** `holdfast up` starts a cluster, stops it on exit, and finds its data on the next run. */
 
 import { mkdir, mkdtemp, readFile, rename, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
@@ -47,7 +47,7 @@ describe('real processes: holdfast up', () => {
     return { started, file: JSON.parse(await readFile(join(directory, 'cluster.json'), 'utf8')) as ClusterFile }
   }
 
-  it('starts seven processes in two zones, says when it is ready, and takes all of them with it', async () => {
+  it('starts seven processes in two zones, reports readiness, and stops them on exit', async () => {
     const { started, file } = await up()
     expect(file.meta).to.have.length(3)
     expect(file.storage).to.have.length(4)
@@ -60,7 +60,7 @@ describe('real processes: holdfast up', () => {
     for (const node of [...file.meta, ...file.storage]) expect(isAlive(node.pid), node.id).to.equal(false)
   })
 
-  it('fails at once where there can be no directory', async () => {
+  it('fails at once if the directory cannot be created', async () => {
     await writeFile(join(directory, 'file'), '')
     for (const dir of ['/proc/nope', join(directory, 'file', 'below')]) {
       const ended = await runCli(['up', '--dir', dir])
@@ -68,7 +68,7 @@ describe('real processes: holdfast up', () => {
       expect(ended.stderr).to.match(/^holdfast: make the directory [^\n]*\n$/)
     }
     expect((await runCli(['up', '--dir', directory, '--timeout', 'soon'])).code).to.equal(2)
-    // As where root has started one before.
+    // Simulates a directory that root has used before.
     const taken = join(directory, 'taken')
     await mkdir(join(taken, 'logs', 'm1.log'), { recursive: true })
     const ended = await runCli(['up', '--dir', taken])
@@ -82,7 +82,7 @@ describe('real processes: holdfast up', () => {
     const [gone, victim] = file.storage
     const removed = await runCli(['node', 'remove', gone?.id as string, '--yes', '--dir', directory])
     expect(removed.code, removed.stderr).to.equal(0)
-    // A meta node that was removed ends by itself, which is no death.
+    // A removed meta node exits by itself. That must not be reported as a crash.
     const planned = file.meta[2]
     expect((await runCli(['meta', 'remove', planned?.id as string, '--yes', '--dir', directory])).code).to.equal(0)
     await until('the removed node has ended', () => !isAlive(planned?.pid as number))
@@ -97,7 +97,7 @@ describe('real processes: holdfast up', () => {
     await until('the children are gone', () => [...file.meta, ...file.storage].every((node) => !isAlive(node.pid)))
   })
 
-  it('starts again where its directory was moved to, without the storage node that was removed', async () => {
+  it('restarts from a moved directory, without the removed storage node', async () => {
     const moved = `${directory}-moved`
     await rename(directory, moved)
     directory = moved

@@ -1,4 +1,4 @@
-/** Clients and nodes that are kept to gRPC (`HOLDFAST_LANE=off`). */
+/** Clients and nodes that use only gRPC (`HOLDFAST_LANE=off`). */
 
 import { resolve } from 'node:path'
 import { expect } from 'chai'
@@ -14,7 +14,7 @@ describe('real processes: without the lane', () => {
   })
   after(() => cluster?.stop())
 
-  it('large puts and gets of one program go on at once, and it ends when it has closed', async () => {
+  it('a program runs large puts and gets concurrently, and exits after closing the store', async () => {
     const program = spawnCli([cluster.meta.join(',')], {
       cli: resolve('dist/test/support/clients/both-ways-program.js'),
       env,

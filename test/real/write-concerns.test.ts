@@ -1,4 +1,4 @@
-/** What a write concern promises: `durable` disks have the bytes, whichever of them are lost then, and no more is claimed. */
+/** Write concerns: `durable` is the number of disks that really hold the data when the put returns. */
 
 import { expect } from 'chai'
 import { connect } from '../../src/main/index.ts'
@@ -15,7 +15,7 @@ describe('real processes: write concerns', () => {
   let store: Store
 
   before(async () => {
-    // Nothing is repaired meanwhile: what is read is what the put stored.
+    // Repair is delayed, so that only the put creates replicas.
     const metaFlags = ['--repair-wait-degraded', '10m', '--repair-wait-at-risk', '10m']
     cluster = await TestCluster.start({ meta: 1, storage: 3, zones: 3, metaFlags })
     store = await connect({ meta: [...cluster.meta], retryMs: 8_000 })
@@ -28,7 +28,7 @@ describe('real processes: write concerns', () => {
     await cluster?.stop()
   })
 
-  /** Puts while `stopped` hold still, so that only the others can acknowledge. */
+  /** Puts while the nodes `stopped` are paused, so that only the others can acknowledge. */
   async function putWithout(stopped: readonly string[], key: string, options: PutOptions): Promise<PutResult> {
     for (const id of stopped) process.kill(cluster.pid(id), 'SIGSTOP')
     return await store.put('concerns', key, bytes, options)

@@ -1,12 +1,12 @@
 /**
- * A real browser for tests: Chromium as the machine has it, driven by playwright-core. Nothing is downloaded.
+ * A real browser for tests: the installed Chromium, driven by playwright-core. Nothing is downloaded.
  *
- * The few calls that tests make are named here: playwright's own types need those of the DOM, which would be in every test then.
+ * The few calls that tests use are declared here, because Playwright's types would pull the DOM types into every test.
  */
 
 import { existsSync } from 'node:fs'
 
-/** Things on the page, found anew for each call. Calls wait until it is there. */
+/** Page elements, looked up for each call. Calls wait until the element exists. */
 interface Locator {
   waitFor(options?: { readonly state?: 'attached' | 'visible' | 'hidden' }): Promise<void>
   click(): Promise<void>
@@ -52,11 +52,11 @@ export function findBrowser(): string | undefined {
 export interface Opened {
   readonly browser: Browser
   readonly page: BrowserPage
-  /** Errors of the page's scripts, and what its policy refused. */
+  /** Script errors and content security policy violations. */
   readonly trouble: readonly string[]
 }
 
-/** Opens a browser with one empty page as large as that of a phone. */
+/** Opens a browser with one empty, phone-sized page. */
 export async function openBrowser(executablePath: string): Promise<Opened> {
   const { chromium } = (await import(import.meta.resolve('playwright-core'))) as Playwright
   // Root has no sandbox; the only page that is opened is our own.

@@ -1,4 +1,4 @@
-/** The command line in this process, over whatever store a test has. */
+/** Runs the CLI in this process, on any store. */
 
 import type { Command } from 'commander'
 import { runCli } from '../../src/cli/cli.ts'
@@ -25,7 +25,7 @@ export async function runHoldfast(
     stdout: { write: (text) => out.push(Buffer.from(text)) },
     stderr: { write: (text) => (err += text) },
     stdin: (async function* () {})(),
-    // The bytes are the caller's again once this has resolved.
+    // The caller may reuse the buffer once this has resolved.
     writeOut: async (bytes) => void out.push(Buffer.from(bytes)),
     recentLogs: () => [],
     onInterrupt: () => () => undefined,

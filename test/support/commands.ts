@@ -1,6 +1,6 @@
 /**
- * Commands of the CLI carried out in this process: the start of a process takes longer than most commands do. How a command
- * behaves as a process (its streams, signals and exit) is for `runCli` of processes.ts.
+ * Runs CLI commands in this process, because starting a process takes longer than most commands. To test streams,
+ * signals and exit, use `runCli` of processes.ts.
  */
 
 import { addBackupCommands } from '../../src/main/commands/backup-commands.ts'

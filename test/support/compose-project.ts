@@ -1,6 +1,6 @@
 /**
- * A cluster of docker-compose.yml that belongs to one test: project name, image, volumes and published ports are its own, so that
- * somebody's cluster of the same file is left alone, whether it runs or not. Everything else is as the file says.
+ * A docker-compose.yml cluster for one test. It has its own project name, image, volumes and ports, so it never touches
+ * a developer's cluster from the same file. Everything else comes from the file.
  */
 
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
@@ -8,13 +8,13 @@ import { tmpdir } from 'node:os'
 import { basename, join } from 'node:path'
 import { freePort, runCommand } from './processes.ts'
 
-/** No command of an engine may hold a test up for longer: building the image takes a few minutes on a busy machine. */
+/** Timeout of a container engine command. Building the image takes a few minutes on a busy machine. */
 const commandMs = 800_000
 const pullMs = 300_000
 
 export type ComposeCommand = readonly [program: string, ...args: string[]]
 
-/** Runs a command to its end and gives what it printed; fails with that when the command does. */
+/** Runs a command and returns its output. Throws with the output if the command fails. */
 async function ok(command: string, args: readonly string[]): Promise<string> {
   const { code, output } = await runCommand(command, args, commandMs)
   if (code !== 0) throw new Error(`${command} ${args.join(' ')} ended with ${code}:\n${output.slice(-4000)}`)
@@ -38,7 +38,7 @@ export class ComposeProject {
   readonly #compose: ComposeCommand
   /** For the test's own files too; gone after `remove`. */
   readonly directory: string
-  /** Of each port that the file publishes, the one that this project has instead. */
+  /** Maps each published port of the file to this project's port. */
   readonly #ports = new Map<number, number>()
 
   private constructor(compose: ComposeCommand, directory: string) {
@@ -53,7 +53,7 @@ export class ComposeProject {
     return project
   }
 
-  /** Of the project; its images begin with it too. */
+  /** The project name, also the prefix of its images. */
   get name(): string {
     return basename(this.directory).toLowerCase()
   }
@@ -74,7 +74,7 @@ export class ComposeProject {
     await writeFile(this.file, own)
   }
 
-  /** Where this machine reaches what the file publishes at `port`. */
+  /** The host address of the port that the file publishes as `port`. */
   at(port: number): string {
     return `127.0.0.1:${this.#ports.get(port) ?? (this.#ports.get(port - 1000) ?? 0) + 1000}`
   }
@@ -86,14 +86,14 @@ export class ComposeProject {
     return await ok(program, [...args, ...place, ...words])
   }
 
-  /** One line for each container, in the words of `docker inspect --format`. */
+  /** One line for each container, formatted by `docker inspect --format`. */
   async inspect(format: string): Promise<string[]> {
     const list = ['ps', '--all', '--quiet', '--filter', `label=com.docker.compose.project=${this.name}`]
     const ids = (await ok('docker', list)).split('\n')
     return (await ok('docker', ['inspect', '--format', format, ...ids])).split('\n')
   }
 
-  /** Containers, networks, volumes, images, and what building them left behind. */
+  /** Removes containers, networks, volumes, images and build leftovers. */
   async remove(): Promise<void> {
     await this.run('--profile', 'monitoring', 'down', '--volumes', '--timeout', '5')
     // By name: somebody else's image may have the same content, and so the same id.

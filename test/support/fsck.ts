@@ -1,20 +1,20 @@
-/** The end of a test of a failure: `fsck --deep` reads every copy from its disk, and finds nothing wrong. */
+/** The final check of a failure test: `fsck --deep` reads every replica and finds nothing wrong. */
 
 import { expect } from 'chai'
 import type { Fsck } from '../../src/sdk/api/maintenance-types.ts'
 import type { TestCluster } from './cluster.ts'
 import { until } from './processes.ts'
 
-/** Waits until every chunk has its `copies`; then `fsck --deep` must have read them all, and say `whole`. */
+/** Waits until every chunk has `copies` replicas. `fsck --deep` must read them all and report `whole`. */
 export async function expectWhole(cluster: TestCluster, copies = 3): Promise<void> {
   await cluster.untilFull()
   const report = await until('"fsck --deep" has read every copy', async () => {
     const { code, stdout, stderr } = await cluster.run(['fsck', '--deep', '--json'])
-    // Nobody leads yet, or not every node has come to the new leader.
+    // There is no leader yet, or some node has not connected to it.
     if (code === 5) throw new Error(stderr + stdout)
     const answer = JSON.parse(stdout) as Fsck
     if (answer.verdict === 'degraded') throw new Error(stdout)
-    // A bad copy is not waited out: it is repaired once it is found, and the next check would not tell of it.
+    // A bad replica must fail the test now: it is repaired once found, and a retry would miss it.
     return { code, ...answer }
   })
   expect(report, JSON.stringify(report)).to.include({ code: 0, verdict: 'whole', short: 0, lost: 0, copiesUnread: 0 })

@@ -1,8 +1,8 @@
-/** How a promise ends, as something to compare. */
+/** Turns the outcome of a promise into a value to compare. */
 
 import { isStoreError, type StoreError } from '../../src/model/errors.ts'
 
-/** The error that `work` rejects with; throws when that is none of ours, or there is none. */
+/** The StoreError that `work` rejects with. Throws on any other outcome. */
 export async function failureOf(work: Promise<unknown>): Promise<StoreError> {
   const error: unknown = await work.then(
     () => undefined,

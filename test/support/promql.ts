@@ -1,6 +1,6 @@
 /**
- * Which metrics and labels a PromQL expression names, and which of them do not exist: enough of the language for our alerts and
- * dashboards, so that they can be checked without a Prometheus.
+ * Finds unknown metrics and labels in a PromQL expression. It parses just enough to check our alerts and dashboards
+ * without Prometheus.
  */
 
 import { type MetricName, type MetricRow, metricTable } from '../../src/model/metrics.ts'
@@ -16,7 +16,7 @@ function rowOf(name: string): MetricRow | undefined {
   return row?.kind === 'histogram' ? row : undefined
 }
 
-/** What is wrong with the names in an expression, a line each. `more`: labels that the expression makes itself. */
+/** One line for each unknown name. `more`: labels that the expression creates itself. */
 export function wrongNames(expression: string, more: readonly string[] = []): string[] {
   const wrong: string[] = []
   const known = new Set([...scrapeLabels, ...more])

@@ -1,7 +1,7 @@
 /**
- * Loaded before every test file (.mocharc.json): one seed for all property tests, so that the same commit passes or fails the
- * same way everywhere. HOLDFAST_SEED=N looks elsewhere; what it finds becomes a case of its own. And a listener too many on one
- * signal, which Node tells every user of on stderr, fails the test that is under way; so does a rejection that nobody handles.
+ * Loaded before every test file (.mocharc.json). Sets one seed for all property tests, so that a commit gives the same
+ * result everywhere. HOLDFAST_SEED=N tries other cases; add any that fail as tests. An unhandled rejection or a
+ * MaxListenersExceededWarning, which users would see on stderr, fails the current test.
  */
 
 import { randomUUID } from 'node:crypto'
@@ -27,7 +27,7 @@ function failTest(reason: unknown): never {
   throw reason instanceof Error ? reason : new Error(`nobody handled a rejection: ${String(reason)}`)
 }
 
-/** By itself mocha passes over such rejections. Its workers drop all listeners after each file, so each begins with a new one. */
+/** Mocha ignores such rejections. Its workers drop all listeners after each file, so each file adds a new one. */
 export const mochaHooks = {
   beforeAll: [(): void => void process.on('unhandledRejection', failTest), startFileTime],
   afterAll: endFileTime,

@@ -1,6 +1,6 @@
 /**
- * A program that puts and gets large objects at once, and ends when it has closed its connection. Run as
- * `node both-ways-program.js HOST:PORT,...`.
+ * A program that puts and gets large objects concurrently, and exits after closing its connection. Run as `node
+ * both-ways-program.js HOST:PORT,...`.
  */
 
 import { connect } from '../../../src/main/index.ts'

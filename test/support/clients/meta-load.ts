@@ -1,4 +1,4 @@
-/** Puts of empty objects to unique keys, one after the other, and what was acknowledged: load on the metadata alone. */
+/** Metadata-only load: puts empty objects to unique keys in sequence, and records the acknowledged ones. */
 
 import { isStoreError } from '../../../src/model/errors.ts'
 import type { Store } from '../../../src/sdk/api/types.ts'

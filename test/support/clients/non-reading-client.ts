@@ -1,6 +1,6 @@
 /**
- * A client that asks and never reads an answer: HTTP/2 by hand, with a receive window that is never opened. A server that
- * keeps what such a client does not take grows without bound.
+ * A client that sends requests and never reads a reply: raw HTTP/2 with a receive window that stays closed. A server
+ * that buffers the replies grows without limit.
  */
 
 import { connect, type ClientHttp2Session } from 'node:http2'

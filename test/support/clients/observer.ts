@@ -1,8 +1,8 @@
 /**
- * A client of its own that looks at a cluster while a drill runs: what the drill reports is compared with what it saw.
+ * An independent client that polls a cluster during a drill, to cross-check the drill's report.
  *
- * It cannot see the moment of anything, only that it was not yet so at one look and so at the next: what it says is a span, and
- * the truth lies in it, however busy the machine is.
+ * It only sees that something changed between two polls, so it reports spans. The true time is inside the span, however
+ * busy the machine is.
  */
 
 import { connect } from '../../../src/main/index.ts'
@@ -68,7 +68,7 @@ export class Onlooker {
     }
   }
 
-  /** When `sign` was first to be seen after `sinceMs`; fails when it never was. */
+  /** The span in which `sign` first appeared after `sinceMs`. Throws if it never did. */
   first(sinceMs: number, sign: (status: ClusterStatus | undefined) => boolean): Span {
     const at = this.#looks.findIndex((look) => look.toMs > sinceMs && sign(look.status))
     const look = this.#looks[at]
@@ -76,7 +76,7 @@ export class Onlooker {
     return { fromMs: Math.max(sinceMs, this.#looks[at - 1]?.fromMs ?? sinceMs), toMs: look.toMs }
   }
 
-  /** When `sign` was seen last, up to when it was gone. */
+  /** The span from the last poll that showed `sign` to the next one. */
   last(sign: (status: ClusterStatus | undefined) => boolean): Span {
     const at = this.#looks.findLastIndex((look) => sign(look.status))
     const [look, next] = [this.#looks[at], this.#looks[at + 1]]
@@ -85,8 +85,8 @@ export class Onlooker {
   }
 
   /**
-   * Until when its puts were held up by what happened at `sinceMs`: from the end of the last second in which they took far
-   * longer than ever before, to that of the last in which they took nearly as long.
+   * The span in which put latency recovered from the event at `sinceMs`. It starts with the last second of far higher
+   * latency than before, and ends with the last second of nearly that latency.
    */
   heldUp(sinceMs: number): Span {
     const before = this.#puts.filter(({ toMs }) => toMs <= sinceMs)

@@ -1,4 +1,4 @@
-/** A Session stream to one meta node without the SDK: calls as they go over the wire, for what a good client never does. */
+/** A raw Session stream to one meta node, for sending calls that the SDK never would. */
 
 import { createNodeEnv } from '../../../src/main/compose.ts'
 import type { Env } from '../../../src/ports/env.ts'
@@ -31,7 +31,7 @@ export class RawSession {
     })
   }
 
-  /** `method`: how it is sent and read, when not in the way of this program. */
+  /** `method` overrides the encoding of requests and replies. */
   static async open(address: string, method: SessionMethod = metaMethods.session): Promise<RawSession> {
     return new RawSession(await createNodeEnv({ level: 'error' }), address, method)
   }

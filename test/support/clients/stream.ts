@@ -1,6 +1,6 @@
 /**
- * A stream of puts and gets that goes on while things break: it remembers the SHA-256 of everything that was
- * acknowledged, and fails on any read that gives other bytes.
+ * A stream of puts and gets that continues through failures. It records the SHA-256 of every acknowledged object, and
+ * fails if a read returns other bytes.
  */
 
 import { isStoreError } from '../../../src/model/errors.ts'
@@ -67,7 +67,7 @@ export class PutGetStream {
     }
   }
 
-  /** Notes a failure and waits a moment: a store that is closed fails at once, for ever. */
+  /** Records a failure and pauses, because a closed store fails at once and would spin. */
   async #note(doing: string, thrown: unknown): Promise<void> {
     if (!isStoreError(thrown)) throw thrown
     this.#errors.push(`${doing}: ${thrown.code} ${thrown.message}`)

@@ -1,6 +1,6 @@
 /**
- * A program of somebody who uses the SDK and has traces of its own: one object is put and read within one of its spans. Run as
- * `node --import ./tracing.mjs traced-program.js HOST:PORT,...`.
+ * An SDK user's program with its own traces. It puts and reads one object inside one of its spans. Run as `node
+ * --import ./tracing.mjs traced-program.js HOST:PORT,...`.
  */
 
 import { trace } from '@opentelemetry/api'

@@ -1,8 +1,8 @@
 /**
- * Crashes everywhere: a procedure is carried out once on a journal disk, then for every moment of it and every legal state
- * that a loss of power leaves (all of them when they are few, else the extremes and a seeded sample) the disk is opened and
- * held to the books. Then the power goes again in the middle of that recovery, and once more after a few writes behind it.
- * Or the disk goes on until extents were recycled, and loses its index: what was known only there, or only before the crash, shows then.
+ * Runs a procedure once on a journal disk. Then, for every crash point and every state that a power failure may leave
+ * (all states if few, else the extremes and a seeded sample), it opens the disk and checks it against the model. It
+ * crashes again during that recovery, and once more after a few writes. Alternatively it recycles extents and drops the
+ * index, which exposes anything that only the index or the crashed process knew.
  */
 
 import { type Choice, type CrashPoint, DiskJournal, Image, kept, lost, torn } from './journal.ts'
@@ -15,31 +15,34 @@ import { turn } from '../turns.ts'
 export interface Procedure {
   readonly name: string
   readonly options?: Partial<DiskOptions>
-  /** Brings the disk, which is open, into the state that the procedure begins with; nothing crashes here. */
+  /** Brings the open disk into the procedure's initial state. No crash happens here. */
   prepare?(life: Life): Promise<void>
-  /** What the power fails in. Without `prepare` there is nothing yet, not even an open disk. */
+  /** The work during which the power fails. Without `prepare`, the disk is not open yet. */
   run(life: Life): Promise<void>
-  /** Further questions to a disk after the crash: open at `life`. */
+  /** Further checks of the reopened disk after the crash. */
   after?(life: Life): Promise<void>
 }
 
 export interface Depth {
   readonly seed: number
-  /** Moments of a procedure that are looked at; all where they are not more. */
+  /** Maximum number of crash points to try. */
   readonly pointsMax: number
-  /** All subsets are tried where not more than so many effects are open. */
+  /** All subsets are tried if at most this many effects are unsynced. */
   readonly exhaustiveMax: number
-  /** Where they are more: each single one lost, kept, or the last that is kept; and each sector torn. */
+  /**
+   * With more effects: try each one as the only one lost, the only one kept and the last one kept, and tear each
+   * sector.
+   */
   readonly each: boolean
-  /** Random subsets tried there. */
+  /** Number of random subsets to try with more effects. */
   readonly samples: number
-  /** Every so manieth state is also crashed in its recovery; 1 for all. */
+  /** Every n-th state also crashes during its recovery. */
   readonly againEvery: number
-  /** Which part of its moments. */
+  /** The fraction of that recovery's crash points to try. */
   readonly againPart: number
-  /** At every so manieth moment the process is killed first, and the power lost in the start after it. */
+  /** At every n-th point the process is killed first, and the power fails during the next start. */
   readonly killEvery: number
-  /** After every so manieth recovery extents are recycled and the index is made anew. */
+  /** After every n-th recovery, extents are recycled and the index is rebuilt. */
   readonly rebuildEvery: number
 }
 
@@ -50,7 +53,7 @@ export interface Tally {
   rebuilds: number
 }
 
-/** A device that answers after a turn or a few: what overlaps depends on the seed. */
+/** A device that answers after a few event-loop iterations. The seed determines the interleaving. */
 export function devicePace(random: () => number): () => Promise<void> {
   return async () => {
     for (let turns = 1 + Math.floor(random() * 3); turns > 0; turns--) {
@@ -59,7 +62,7 @@ export function devicePace(random: () => number): () => Promise<void> {
   }
 }
 
-/** A device that answers at once: recoveries are many. */
+/** A device that answers at once, to keep the many recoveries fast. */
 const prompt = (): Promise<void> => Promise.resolve()
 
 /** What a crash may do to `open` effects: all combinations, or the extremes and some of them; then torn sectors. */
@@ -93,7 +96,7 @@ function describeCrash(point: CrashPoint, choices: readonly Choice[]): string {
   return `power lost at ${point.time} [${point.open.map(({ text }, i) => `${text}: ${words(choices[i] ?? lost)}`).join(', ')}]`
 }
 
-/** Says of a failure where it was. */
+/** Adds `where` to the message of a failure. */
 export async function explained<T>(where: string, work: () => Promise<T>): Promise<T> {
   try {
     return await work()
@@ -148,7 +151,7 @@ class Driver {
     }
     if (point.open.length === 0 || this.tally.points % this.#depth.killEvery !== 0) return
     this.tally.states += 2
-    // The classic: a hole, and all that was written behind it.
+    // The classic case: one write is lost, and all later ones survive.
     const hole = point.open.findIndex(({ tears }) => tears)
     const choices = point.open.map((_, i) => (i === hole ? lost : kept))
     const text = `${where}, ${describeCrash(point, choices)}`
@@ -157,7 +160,7 @@ class Driver {
     await explained(killed, () => this.#recover(point.survivor(prompt), books, true))
   }
 
-  /** Opens the disk and checks it; then, if `again`, crashes in the middle of what that did, and after some work. */
+  /** Opens and checks the disk. With `again`, also crashes during that recovery and after further work. */
   async #recover(journal: DiskJournal, books: Books, again: boolean): Promise<void> {
     const life = this.#life(journal, books)
     await life.open()
@@ -186,7 +189,7 @@ class Driver {
     }
   }
 
-  /** Extents that are empty are recycled, half the time after one more of them was emptied; then the index is made from the log. */
+  /** Recycles empty extents, half the time after emptying one more, and then rebuilds the index. */
   async #rebuild(life: Life): Promise<void> {
     this.tally.rebuilds++
     if (this.#random() < 0.5) await emptyExtent(life, this.#random)
@@ -195,7 +198,7 @@ class Driver {
     await life.check()
   }
 
-  /** A little work on the recovered disk: what is new must not hide what was there, nor bring back what was dropped. */
+  /** Works on the recovered disk. New writes must neither hide old chunks nor revive dropped ones. */
   async #goOn(life: Life): Promise<void> {
     await life.put(900_001, 700)
     await life.put(900_002, 18_000)
@@ -204,7 +207,7 @@ class Driver {
   }
 }
 
-/** Carries the procedure out and crashes everywhere in it. */
+/** Runs the procedure and crashes at each of its points. */
 export async function crashEverywhere(procedure: Procedure, depth: Depth): Promise<Tally> {
   const driver = new Driver(procedure, depth)
   await driver.run()

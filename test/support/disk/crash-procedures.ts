@@ -1,6 +1,6 @@
 /**
- * What the disk engine does to its disk, as procedures for the crash driver: each is short, so that most states that a
- * crash may leave are tried, and named after the rule of docs/RULES.md that it is there for.
+ * The disk engine's write procedures, for the crash driver. Each is short, so that most crash states are tried, and
+ * names the rule of docs/RULES.md that it tests.
  */
 
 import { expect } from 'chai'
@@ -10,7 +10,7 @@ import { compact, fill, holesIn, large, nonceOf, quarantineKept, range, recycle 
 const small = 900
 const cluster = 'c'.repeat(32)
 
-/** Gives back what is large and deleted from any extent that is mostly of use. */
+/** Punches holes for large deleted chunks in extents that are mostly live. */
 const punching = { liveRatio: 0.3, bytesPerSecond: 64 << 20, idleMs: 1000, punchBytes: 16_384 }
 
 export const procedures: readonly Procedure[] = [
@@ -170,7 +170,7 @@ export const procedures: readonly Procedure[] = [
     prepare: async (life) => {
       await Promise.all(range(1, 6).map((id) => life.put(id, small + id)))
       await life.put(6, large)
-      // Until a checkpoint the index is not on the disk for sure, and the log has the only copy.
+      // Until a checkpoint the index is not durable, and the log has the only safe copy.
       await life.close()
       await life.open()
     },
@@ -330,7 +330,7 @@ export const procedures: readonly Procedure[] = [
       await fill(life, 1, 10)
       await life.delete([2])
       await compact(life)
-      // Put and deleted once more: once the first delete is gone, only the hole says that the first copy is none.
+      // Put and delete again: once the first delete record is gone, only the hole marks the first copy as deleted.
       await life.put(2, large)
       await fill(life, 20, 5)
       await life.delete([2, 6])

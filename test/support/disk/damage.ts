@@ -1,4 +1,4 @@
-/** Damage to the files of a node that does not run: flipped bits, cut tails, other copies, full filesystems. */
+/** Damages the files of a stopped node: flipped bits, truncated logs, outdated copies, full filesystems. */
 
 import { cp, mkdtemp, open, readdir, readFile, rm, stat, statfs, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
@@ -32,13 +32,13 @@ export async function flipByte(directory: string, marker: Uint8Array): Promise<b
   return false
 }
 
-/** The file of `directory` that a log was written to last, and where what was written ends. */
+/** The last written segment of the log in `directory`, and the end of its data. */
 async function lastWritten(directory: string): Promise<{ path: string; end: number }> {
   for (const name of (await readdir(directory)).sort().reverse()) {
     const bytes = await readFile(join(directory, name))
     let end = bytes.length
     while (end > 0 && bytes[end - 1] === 0) end--
-    // Beyond its header a segment that waits for its turn is empty.
+    // A preallocated segment is empty after its header.
     if (end > 2 * sectorBytes) return { path: join(directory, name), end }
   }
   throw new Error(`nothing was written in ${directory}`)
@@ -51,7 +51,7 @@ async function overwrite(path: string, bytes: Uint8Array, offset: number): Promi
   await file.close()
 }
 
-/** Loses the last part (0 to 1) of a log in segment files: what a disk does that lied about fsync. */
+/** Drops the last fraction (0 to 1) of a segmented log, like a disk that ignored fsync. */
 export async function cutTail(directory: string, part: number): Promise<void> {
   const { path, end } = await lastWritten(directory)
   const from = Math.ceil((end * (1 - part)) / sectorBytes) * sectorBytes
@@ -100,7 +100,7 @@ export interface SmallFilesystem {
   readonly remove: () => Promise<void>
 }
 
-/** A filesystem of its own of so many MiB in memory; undefined where the user may not mount one. */
+/** Mounts an in-memory filesystem of this many MiB. Undefined if the user may not mount. */
 export async function smallFilesystem(sizeMiB: number): Promise<SmallFilesystem | undefined> {
   const directory = await mkdtemp(join(tmpdir(), 'holdfast-small-'))
   const remove = async (): Promise<void> => {
@@ -118,18 +118,18 @@ export async function smallFilesystem(sizeMiB: number): Promise<SmallFilesystem 
   return { directory, clear, remove }
 }
 
-/** An ext4 filesystem on a loop device whose file has less room than the device says. */
+/** A thinly provisioned ext4 filesystem on a loop device. */
 export interface ThinFilesystem {
   readonly directory: string
-  /** It finds an error in itself and turns read-only. */
+  /** Triggers a filesystem error, which makes it read-only. */
   readonly fail: () => Promise<void>
-  /** So many MiB are there for its device. */
+  /** Sets the backing space to this many MiB. */
   readonly grow: (roomMiB: number) => Promise<void>
   /** Unmounts it. */
   readonly remove: () => Promise<void>
 }
 
-/** Makes and mounts one of `sizeMiB` with room for `roomMiB`; undefined where the user may not. */
+/** Mounts a filesystem of `sizeMiB` backed by `roomMiB`. Undefined if the user may not mount. */
 export async function thinFilesystem(sizeMiB: number, roomMiB: number): Promise<ThinFilesystem | undefined> {
   const room = await smallFilesystem(roomMiB)
   if (room === undefined) return undefined
@@ -153,7 +153,7 @@ export async function thinFilesystem(sizeMiB: number, roomMiB: number): Promise<
     return undefined
   }
   const device = (await runCommand('findmnt', ['-no', 'SOURCE', directory])).output.trim().split('/').at(-1) ?? ''
-  // The loop device calls a write whole of which its file took a part; a page is taken or not.
+  // The loop device reports a partial write as complete. A single page is written entirely or not at all.
   await writeFile(`/sys/block/${device}/queue/max_sectors_kb`, '4')
   return {
     directory,
@@ -172,7 +172,7 @@ export async function fillUntil(directory: string, leftBytes: number): Promise<s
   try {
     await writeFile(path, Buffer.alloc(Math.max(0, bavail * bsize - leftBytes)))
   } catch (error) {
-    // Somebody else was writing, too.
+    // Another process was writing too.
     if ((error as NodeJS.ErrnoException).code !== 'ENOSPC') throw error
   }
   return path

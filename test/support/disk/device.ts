@@ -1,4 +1,4 @@
-/** A device under a simulated disk that fails when told to, or never answers. */
+/** A device under a simulated disk that fails or hangs on demand. */
 
 import type { ExtentFile, ExtentFiles } from '../../../src/ports/extents.ts'
 import type { Kv } from '../../../src/ports/kv.ts'
@@ -22,7 +22,7 @@ export class Device {
     this.#hanging.add(operation)
   }
 
-  /** What hung comes back at last, as if nothing had been. */
+  /** Lets the hung operations complete normally. */
   release(): void {
     this.#hanging.clear()
     for (const resume of this.#hung.splice(0)) resume()

@@ -1,13 +1,15 @@
 /**
- * A process that does nothing but work on one disk, to be killed or to be failed by the system:
- * `node engine-child.js '{"directory": ..., ...}'`.
+ * A process that works on one disk, for tests that kill it or fail its system calls: `node engine-child.js
+ * '{"directory": ..., ...}'`.
  *
- * It says each thing before it begins it and after it has it acknowledged, one line at a time, in writes that are over
- * before it goes on; so whoever reads the lines knows what a disk must hold, wherever they end.
+ * It prints a line synchronously before each operation and after its acknowledgement, so the output always tells what
+ * the disk must hold.
+ * - `B id seed length`: a put begins. `A id`: it is acknowledged.
+ * - `D id`: a delete begins. `d id`: it is done.
+ * - `H id sum`: a chunk found at the start, with its checksum or an error code.
+ * - `E what CODE`: a call failed. `open`, `loaded`, `settled` and `end` mark phases.
  *
- * `B id seed length` a put begins, `A id` it is acknowledged; `D id` a delete begins, `d id` it is done; `H id sum` held at the
- * start, with the checksum of its bytes (or an error code); `E what CODE` refused; `open`, `loaded`, `settled`, `end`.
- * Exit codes are those of the command line. An error that is not typed is a stack trace and exit code 70.
+ * Exit codes are those of the CLI. An untyped error prints a stack trace and exits with 70.
  */
 
 import { createHash } from 'node:crypto'
@@ -24,16 +26,16 @@ export interface ChildTask {
   /** Puts and deletes to do, over all lanes. */
   readonly steps: number
   readonly lanes: number
-  /** Ids to play with, from this on; each lane has its own. */
+  /** The first chunk id to use. Each lane has its own ids. */
   readonly ids: number
   readonly largestBytes: number
   readonly extentBytes: number
   readonly reserveBytes?: number
-  /** Waits, before it stops, until what is deleted was given back. */
+  /** Before stopping, wait until the space of deleted chunks is reclaimed. */
   readonly settle?: boolean
-  /** Reads all of it over and over while it works. */
+  /** Keep reading all chunks during the work. */
   readonly scrub?: boolean
-  /** Goes on when it is told that there is no space. */
+  /** Continue after NO_SPACE. */
   readonly fill?: boolean
 }
 
@@ -47,7 +49,7 @@ export function checksum(bytes: Uint8Array): string {
   return createHash('md5').update(bytes).digest('hex')
 }
 
-/** Mostly small, some large, few as large as may be. */
+/** Mostly small, some large, a few of the maximum size. */
 function lengthOf(random: () => number, largest: number): number {
   const kind = random()
   const most = kind < 0.5 ? 16_384 : kind < 0.9 ? largest / 8 : largest
@@ -80,7 +82,7 @@ class Lane {
     this.#random = seeded(task.seed * 1000 + lane)
   }
 
-  /** False when the disk takes no more. */
+  /** False if the disk accepts no more writes. */
   async step(): Promise<boolean> {
     const { lanes, ids, largestBytes } = this.#task
     const random = this.#random
@@ -117,7 +119,7 @@ async function load(disk: DiskEngine, task: ChildTask): Promise<void> {
   say('loaded')
 }
 
-/** Waits until hardly anything that was deleted takes space any more. */
+/** Waits until almost all deleted space is reclaimed. */
 async function settle(disk: DiskEngine): Promise<void> {
   for (;;) {
     const { liveBytes, reclaimableBytes } = disk.status()
@@ -142,7 +144,7 @@ async function main(task: ChildTask): Promise<void> {
   await load(disk, task)
   if (task.settle === true) await settle(disk)
   await disk.close()
-  // With nobody left to be refused: the next start finds a disk that was not closed in order.
+  // No call is left to fail, but the next start will find an unclean shutdown.
   const { state } = disk.status()
   if (state === 'failed') say('failed DISK_FAILED while it was closed')
   say('end')

@@ -1,6 +1,6 @@
 /**
- * Lives of one disk, each in a process of its own (engine-child.ts) that is killed, failed by the system, or ends: and the
- * books of what those lives have said. What each life finds at its start is held against the books.
+ * Runs one disk in a series of processes (engine-child.ts) that are killed, get failing system calls, or exit. Their
+ * output builds a model, and the chunks that each run finds at its start are checked against it.
  */
 
 import { type ChildProcess, spawn } from 'node:child_process'
@@ -15,13 +15,13 @@ import { checksum, type ChildTask } from './engine-child.ts'
 const childPath = resolve(import.meta.dirname, 'engine-child.js')
 const absent = 'absent'
 
-/** How one life ended. */
+/** How one run ended. */
 export interface LifeEnd {
   readonly code: number | undefined
   readonly signal: string | undefined
   readonly lines: readonly string[]
   readonly stderr: string
-  /** Codes of errors that calls were answered with, and of the open. */
+  /** Error codes of failed calls, including the open. */
   readonly refused: readonly string[]
 }
 
@@ -56,7 +56,7 @@ export class EngineRuns {
     await rm(this.directory, { recursive: true, force: true })
   }
 
-  /** One life. Throws when what it found at its start is not what lives before it have promised, or it ended in a mess. */
+  /** One run. Throws if the disk contradicts the earlier runs, or if the process ends with an unexpected error. */
   async live(
     task: Pick<ChildTask, 'seed' | 'steps'> & Partial<ChildTask>,
     options: LifeOptions = {},
@@ -104,7 +104,7 @@ export class EngineRuns {
     if (corrupt !== undefined) throw new Error(`something is called corrupt that nothing has damaged: ${corrupt}`)
   }
 
-  /** Takes a line in; true when it is an acknowledgement. */
+  /** Processes one line. Returns true if it is an acknowledgement. */
   #absorb(line: string, held: Map<number, string>): boolean {
     const [kind, idText, ...rest] = line.split(' ')
     const id = Number(idText)
@@ -133,7 +133,7 @@ export class EngineRuns {
     }
   }
 
-  /** What a life says that it holds, against the books; from then on it is what everybody goes by. */
+  /** Checks the chunks that a run found against the model, and makes them the new baseline. */
   #hold(held: ReadonlyMap<number, string>): void {
     for (const id of held.keys()) if (!this.#allowed.has(id)) throw new Error(`chunk ${id} was never put`)
     for (const [id, allowed] of this.#allowed) {

@@ -1,4 +1,6 @@
-/** Steps of the crash tests that make the engine fill, empty, compact and recycle extents, and what to look at behind it. */
+/**
+ * Steps of the crash tests that make the engine fill, empty, compact and recycle extents, and the checks that follow.
+ */
 
 import { expect } from 'chai'
 import { toHex } from '../../../src/base/bytes.ts'
@@ -9,7 +11,7 @@ export const large = 17_000
 /** Ids that no procedure uses; each disk gets only a few. */
 const firstId = 910_000
 
-/** Fills what is left of the extent that is written with large chunks from `id` on; gives the next id. */
+/** Fills the active extent with large chunks, starting at `id`. Returns the next id. */
 export async function fill(life: Life, id: number, count: number, length = large): Promise<number> {
   for (let i = 0; i < count; i++) await life.put(id + i, length)
   return id + count
@@ -17,17 +19,17 @@ export async function fill(life: Life, id: number, count: number, length = large
 
 export const range = (from: number, to: number): number[] => Array.from({ length: to - from }, (_, i) => from + i)
 
-/** Makes the engine recycle what is empty: its delay passes. */
+/** Advances the clock so that the engine recycles empty extents. */
 export async function recycle(life: Life): Promise<void> {
   await life.advance(1100)
 }
 
-/** What seeds the checksums of an extent. */
+/** The nonce that seeds the checksums of an extent. */
 export function nonceOf(life: Life, extent: number): string {
   return toHex(life.journal.live.read(extent, 48, 16))
 }
 
-/** Lets compaction do what there is to do. */
+/** Lets compaction finish. */
 export async function compact(life: Life): Promise<void> {
   for (let i = 0; i < 3; i++) await life.advance(5100)
 }
@@ -36,7 +38,7 @@ export function holesIn(life: Life, extent: number): number {
   return life.journal.live.inodeOf(extent).holes.size
 }
 
-/** The bytes of what is in quarantine are where they were, as they were. */
+/** Expects quarantined bytes to be unchanged and in place. */
 export async function quarantineKept(life: Life): Promise<void> {
   for (const { id, location } of quarantinesIn(life.journal.live)) {
     const expected = contentOf(id, large).slice()
@@ -57,7 +59,7 @@ async function chunksByExtent(life: Life): Promise<Map<number, number[]>> {
   return chunks
 }
 
-/** Deletes all that is in one extent, which may be the one that the log was in: it is made to leave that first. */
+/** Deletes all chunks of one extent. If it is the active extent, the log first rolls past it. */
 export async function emptyExtent(life: Life, random: () => number): Promise<void> {
   const { ids } = await life.disk.list(firstId, Number.MAX_SAFE_INTEGER, 100_000)
   let id = Math.max(firstId, ...ids) + 1
@@ -69,7 +71,7 @@ export async function emptyExtent(life: Life, random: () => number): Promise<voi
   await life.delete(victims)
 }
 
-/** Time for checkpoints, for compaction to look through what is empty, and for another checkpoint. */
+/** Allows time for a checkpoint, a compaction scan of the empty extents, and another checkpoint. */
 export async function recycleExtents(life: Life): Promise<void> {
   for (let i = 0; i < 4; i++) await life.advance(1100)
 }

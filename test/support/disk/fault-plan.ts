@@ -1,7 +1,6 @@
 /**
- * One world's faults: what counts operations, stops the world at one of them, and makes syncs fail.
- *
- * When the world stops, the operation it stopped at and all later ones never resolve, as if the process were gone.
+ * The faults of one simulated process: counts operations, stops at one of them, and fails syncs. After the stop, that
+ * operation and all later ones never resolve, as if the process had died.
  */
 
 import { turn } from '../turns.ts'
@@ -24,7 +23,7 @@ export class FaultPlan {
   failLookup: ((key: Uint8Array) => boolean) | undefined
   #onStop: (() => void)[] = []
 
-  /** Counts an operation. Resolves a turn later, or never when the world has stopped. */
+  /** Counts an operation. Resolves in the next event-loop iteration, or never after the stop. */
   async pass(operation: Operation): Promise<void> {
     this.total++
     this.counts.set(operation, this.count(operation) + 1)

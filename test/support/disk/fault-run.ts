@@ -1,7 +1,7 @@
 /**
- * The engine over the real drivers while the system fails its calls: the first, the second, the third ... of each kind, with
- * each error and with death, until there is none left to fail. Each life begins with the disk that the one before has left:
- * it opens or says in one typed error why not, and once a life without a fault opens it, everything acknowledged is there.
+ * Runs the engine on the real drivers and fails the first, second, third, ... system call of each kind, with each error
+ * and with a kill. Each run starts on the disk that the previous one left, and either opens it or fails with one typed
+ * error. Once a run without a fault opens the disk, everything acknowledged must be there.
  */
 
 import { expect } from 'chai'
@@ -36,15 +36,15 @@ export const systemFaults: readonly SystemFault[] = [
   { call: 'write', fault: 'ENOSPC', paths: indexFiles },
 ]
 
-/** Calls of a short life; more than any kind has. */
+/** An upper limit on the calls of one kind in a short run. */
 const callsMax = 60
 /** Enough to write, delete, roll, and close. */
 const stepsDefault = 12
 
-/** What a process may end with: in order, refused with a typed error (1, 6), killed; under strace too. */
+/** Allowed exits, also under strace: clean, a typed error (1, 6), or killed. */
 const codes = [0, 1, 6, 137, undefined]
 
-/** `all`: every single call, not the first, second, fourth, eighth and so on. */
+/** `all`: fail every call, not only the first, second, fourth, eighth and so on. */
 export async function failEach(fault: SystemFault, all: boolean): Promise<void> {
   const runs = await EngineRuns.inTemporary({ lanes: 3, ids: 30, largestBytes: 150_000, extentBytes: 1 << 20 })
   try {

@@ -1,14 +1,15 @@
 /**
- * A disk that remembers every write since a moment, sector by sector, so that each state that a loss of power may leave
- * behind can be made: for the crash tests of the real disk engine.
+ * A disk that records every write, sector by sector, so that the crash tests of the real engine can build each state
+ * that a power failure may leave.
  *
- * What a crash may do is what the ports promise, no more: a sector that was not synced is old, new, or torn at 512 bytes, each on
- * its own; a part of a file that was given back is as it was, or zeros; of index batches that were not synced any subset
- * survives, each whole; a name that is being made, moved or removed is in either state, and a file that is being made may have no
- * bytes yet. A sync covers what had returned before it was called. Fsync does not lie.
+ * A crash may do exactly what the ports allow:
+ * - Each unsynced sector is independently old, new, or torn at 512 bytes. A punched hole is unchanged or zeros.
+ * - Any subset of the unsynced index batches survives, each batch whole.
+ * - A file that is being created, renamed or removed is in either state. A new file may still be empty.
+ * - A sync covers all writes that had returned before it was called, and is never ignored.
  *
- * Time is the number of the event. Crash states shrink only when something becomes durable and expectations weaken only
- * when a caller says so (`weaken`), so a crash right before each of these, and one at the end, stand for all others.
+ * Time is the event number. The set of crash states shrinks only when something becomes durable, and expectations
+ * weaken only on `weaken`. So a crash just before each of these events, and one at the end, covers all others.
  */
 
 import { toHex, fromHex, equalBytes } from '../../../src/base/bytes.ts'
@@ -41,7 +42,7 @@ interface Entry {
 interface Inode {
   readonly size: number
   readonly sectors: Map<number, Uint8Array>
-  /** Sectors that were given back. */
+  /** Sectors freed by hole punching. */
   readonly holes: Set<number>
 }
 
@@ -79,7 +80,7 @@ export class Image {
     return readInode(this.inodeOf(name), offset, new Uint8Array(length))
   }
 
-  /** Changes bytes of an extent file behind everybody's back. */
+  /** Changes bytes of an extent file without the engine's knowledge. */
   change(name: number, offset: number, change: (byte: number) => number): void {
     const { sectors } = this.inodeOf(name)
     const sector = Math.floor(offset / sectorBytes)
@@ -103,7 +104,7 @@ function readInode(inode: Inode, offset: number, into: Uint8Array): Uint8Array {
   return into.subarray(0, length)
 }
 
-/** What a crash does to one effect: 0 it is lost, 1 it is kept, above: half done, the low bits say which half. */
+/** The fate of one effect in a crash: 0 lost, 1 kept, higher values partly written (the low bits say which parts). */
 export type Choice = number
 export const lost: Choice = 0
 export const kept: Choice = 1
@@ -189,18 +190,18 @@ function describeEffect(effect: Effect): string {
   return `store ${effect.store} removed`
 }
 
-/** One moment at which the power may go. */
+/** One crash point. */
 export interface CrashPoint {
   readonly time: number
-  /** What is not certain to survive, in the order in which it was written. */
+  /** The effects that may not survive, in write order. */
   readonly open: readonly { readonly text: string; readonly tears: boolean }[]
   /** The disk after the crash; one choice for each of `open`. */
   image(choices: readonly Choice[]): Image
-  /** Only the process is gone: a disk that has all of it, of which what was not synced is not safe yet. */
+  /** The disk after a process kill: all writes are present, but the unsynced ones are not durable yet. */
   survivor(delay: () => Promise<void>): DiskJournal
 }
 
-/** One life of a disk, from `start` on. */
+/** One run of a disk, starting from `start`. */
 export class DiskJournal {
   readonly #start: Image
   readonly #entries: Entry[] = []
@@ -231,23 +232,23 @@ export class DiskJournal {
     return this.#now
   }
 
-  /** Operations under way. */
+  /** Operations in progress. */
   get busy(): number {
     return this.#busy
   }
 
-  /** What a process that goes on sees: nothing is lost. */
+  /** The disk as a running process sees it, with nothing lost. */
   get live(): Image {
     return this.#live
   }
 
-  /** Something that was required is not from now on; gives the time of that. */
+  /** Records that an expectation no longer applies, and returns the time. */
   weaken(): number {
     this.#points.push(this.#now)
     return ++this.#now
   }
 
-  /** What is damaged is so at once and durably. */
+  /** The damage is immediate and durable. */
   rot(name: number, offset: number): void {
     this.#live.change(name, offset, (byte) => byte ^ 0x40)
     const inode = this.#live.names.get(name) as number
@@ -273,7 +274,7 @@ export class DiskJournal {
     this.#entries.push({ effect, issued: time, returned: true, durable: time })
   }
 
-  /** Another name for an extent file, at once and durably. One below zero is not listed. */
+  /** Renames an extent file immediately and durably. Negative numbers are not listed. */
   move(from: number, to: number): void {
     const effect: Effect = { kind: 'rename', from, to }
     apply(this.#live, effect, kept)
@@ -281,7 +282,7 @@ export class DiskJournal {
     this.#entries.push({ effect, issued: time, returned: true, durable: time })
   }
 
-  /** The moments to crash at; those that leave nothing to chance and nothing new are left out. */
+  /** The crash points, without those that are deterministic and add nothing new. */
   *points(): Generator<CrashPoint> {
     let last = -1
     for (const time of [...this.#points, this.#now]) {
@@ -334,7 +335,7 @@ export class DiskJournal {
     }
   }
 
-  /** Begins effects; `end` takes them in and makes them durable when `sync`. */
+  /** Begins effects. `end` applies them, and makes them durable if `sync` is set. */
   #begin(effects: readonly Effect[]): { end(durable: boolean): void } {
     const issued = ++this.#now
     const entries = effects.map((effect): Entry => ({ effect, issued, returned: false, durable: never }))
@@ -352,7 +353,7 @@ export class DiskJournal {
     }
   }
 
-  /** The directory was synced, which is for all names in it. */
+  /** A directory sync makes all names in it durable. */
   #hardenNames(): void {
     this.#harden(this.#returned(isName))
   }
@@ -433,11 +434,11 @@ export class DiskJournal {
         }
         const write = this.#begin(effects)
         await this.#pass(() => write.end(false))
-        // The device may take them at any time until then.
+        // The device may read the bytes at any time until then.
         if (!equalBytes(copy, bytes)) throw new Error('bytes on their way to the disk were changed')
       },
       sync: async () => {
-        // What the filesystem itself notes goes to the disk with the next sync of any file.
+        // Filesystem metadata becomes durable with the next sync of any file.
         const covered = this.#returned(
           (effect) => effect.kind === 'hole' || (effect.kind === 'sector' && effect.inode === id),
         )
@@ -466,7 +467,7 @@ export class DiskJournal {
         if (this.damaged.has(name)) throw new StoreError('CORRUPT', `open store ${name}: damaged`)
         if (open.has(name)) throw new StoreError('LOCKED', `open store ${name}: it is open`)
         open.add(name)
-        // Syncs the directory, for what a process that was killed has left.
+        // Syncs the directory, to cover what a killed process left.
         await this.#pass(() => this.#hardenNames())
         return this.#store(name, () => open.delete(name))
       },
@@ -513,8 +514,8 @@ async function* scan(store: ReadonlyMap<string, Uint8Array>, range: KvRange): As
 }
 
 /**
- * The same memory for every life: they follow each other, and zeroing megabytes would take most of the time. One that was not
- * closed may go on beside the next and keeps its own: what that puts there would look like a defect of the engine.
+ * Consecutive runs share this memory, because zeroing megabytes would dominate the time. A run that was not closed may
+ * still be active and keeps its own memory: its writes would otherwise look like a bug in the engine.
  */
 class ArenaPool {
   static #latest = new Map<string, Uint8Array>()

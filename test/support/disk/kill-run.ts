@@ -1,7 +1,7 @@
 /**
- * One disk through many kills under mixed load (puts of many sizes, deletes, overwrites, reads, compaction, scrub). Each life
- * is held to what all before it have acknowledged. The moment of a kill is a number of acknowledgements, never a time; some
- * lives end in order, so that checkpoints and closing watermarks come in between.
+ * Kills the engine many times under mixed load (puts of many sizes, deletes, overwrites, reads, compaction, scrub).
+ * Each run must hold what the earlier ones acknowledged. A kill happens after a number of acknowledgements, never after
+ * a time. Some runs shut down cleanly, to add checkpoints and closing watermarks.
  */
 
 import { expect } from 'chai'
@@ -9,7 +9,7 @@ import { seeded } from './world.ts'
 import { EngineRuns } from './engine-runs.ts'
 
 const extentBytes = 2 << 20
-/** The extent that is written, the one made ahead, and two that are free. */
+/** The active extent, the preallocated one, and two free ones. */
 const fixedExtents = 4
 
 export async function killRun(kills: number, seed: number): Promise<void> {

@@ -1,9 +1,9 @@
 /**
- * One life of the real disk engine on a journal disk, with books of what it has promised, and the check of a disk after a
- * crash against them.
+ * One run of the real disk engine on a journal disk, with a model of its promises to check after a crash.
  *
- * The books are facts (`chunk 7`, `stopped in order`, `identity`) with the values that each may have now. A call that is
- * under way adds what it may lead to; a call that resolved leaves only what it promised. What no fact speaks of is absent.
+ * The model maps facts (`chunk 7`, `stopped in order`, `identity`) to their allowed values. A call in
+ * progress adds its possible outcomes. A call that has resolved leaves only the promised value. A chunk without a fact
+ * must be absent.
  */
 
 import { expect } from 'chai'
@@ -29,12 +29,12 @@ import { turn } from '../turns.ts'
 import { silentLog, silentMetrics } from '../fakes/sinks.ts'
 
 export const absent = 'absent'
-/** Held, and every read of it says CORRUPT. */
+/** The chunk is present, and every read of it fails with CORRUPT. */
 export const corrupt = 'corrupt'
 const stopped = 'stopped in order'
 const identity = 'identity'
 const owner = 'owner'
-/** Free extent files that a disk keeps, the one being written and the one made ahead. */
+/** Extent files without live data that a disk may keep: free ones, the active one and the preallocated one. */
 const spareExtents = 4
 
 const sum: Sum = (bytes, out, at) => testHasher.sumInto(bytes, out, at)
@@ -46,12 +46,12 @@ interface Note {
   readonly at: number
   readonly fact: string
   readonly values: readonly string[]
-  /** Only these from here on, not these too. */
+  /** Replace the allowed values instead of adding to them. */
   readonly only: boolean
 }
 
 const chunkFact = (id: number): string => `chunk ${id}`
-/** What a chunk is, in the books: its seed and its length. */
+/** How the model names a chunk's content: by seed and length. */
 const contentName = (seed: number, length: number): string => `${seed}:${length}`
 
 const contents = new Map<string, Uint8Array>()
@@ -94,10 +94,10 @@ export class Life {
   readonly #notes: Note[] = []
   readonly #deps: DiskDeps
   readonly #reported: number[] = []
-  /** What replay said of damage in the log: nobody damages a head here. */
+  /** Log damage that replay reported. These are false alarms, because no test here damages a group header. */
   readonly #alarms: string[] = []
   #disk: DiskEngine | undefined
-  /** What the disk that is open may have said of its last stop. */
+  /** What the open disk may report about its last shutdown. */
   #mayBeClean: ReadonlySet<string> | undefined
 
   constructor(journal: DiskJournal, books: Books, seed: number, options: Partial<DiskOptions> = {}) {
@@ -131,7 +131,7 @@ export class Life {
     return this.#disk
   }
 
-  /** What may be true of a disk whose power went at `time`. */
+  /** The model of a disk that lost power at `time`. */
   booksAt(time: number): Books {
     const books = new Map(this.#start)
     for (const note of this.#notes) {
@@ -211,19 +211,19 @@ export class Life {
     for (const id of ids) this.#note(chunkFact(id), true, absent)
   }
 
-  /** Damages the chunk's bytes on disk. It is to be a large one: of a small one the index has a copy. */
+  /** Corrupts the chunk on disk. It must be a large chunk, because the index has a copy of a small one. */
   rot(id: number): void {
     const place = this.placeOf(id)
     this.journal.rot(place.extent, place.payload + 5)
     this.#note(chunkFact(id), true, corrupt)
   }
 
-  /** What was damaged there is as it was: reads went wrong, not the disk. */
+  /** Undoes the corruption, as if only the reads had been faulty. */
   mend({ extent, payload }: Location): void {
     this.journal.rot(extent, payload + 5)
   }
 
-  /** Resolves when the chunk, which is whole again, is out of quarantine. */
+  /** Resolves when the restored chunk has left quarantine. */
   async back(id: number, length: number): Promise<void> {
     this.#note(chunkFact(id), false, contentName(id, length))
     for (let step = 0; (await this.disk.missing([id])).length > 0; step++) {
@@ -240,7 +240,7 @@ export class Life {
     else this.journal.rotValue('index', indexKeys.chunk(id))
   }
 
-  /** A whole pass of the scrub. It takes out of service what is corrupt. */
+  /** Runs a full scrub pass, which quarantines corrupt chunks. */
   async scrub(): Promise<void> {
     const rotten = [...this.#books].flatMap(([fact, values]) => (values.has(corrupt) ? [fact] : []))
     for (const fact of rotten) this.#note(fact, false, absent)
@@ -256,20 +256,20 @@ export class Life {
     throw new Error(`the scrub does not end: ${JSON.stringify(this.disk.scrub())}`)
   }
 
-  /** The index of the closed disk does not open any more. */
+  /** Makes the index of the closed disk unopenable. */
   loseIndex(): void {
     this.journal.damaged.add('index')
     this.#note(stopped, true, 'yes', 'no')
   }
 
-  /** Stops in order, and starts with an index made from the log. */
+  /** Shuts down cleanly, and restarts with an index rebuilt from the log. */
   async rebuild(): Promise<void> {
     await this.close()
     this.loseIndex()
     await this.open()
   }
 
-  /** Somebody gives an extent file of the closed disk another name. One below zero is out of its sight. */
+  /** Renames an extent file of the closed disk. A negative number hides it from the engine. */
   moveExtent(from: number, to: number): void {
     this.journal.move(from, to)
     this.#note(stopped, true, 'yes', 'no')
@@ -290,7 +290,7 @@ export class Life {
     return record.location
   }
 
-  /** Waits until the engine has nothing under way. */
+  /** Waits until the engine is idle. */
   async settle(): Promise<void> {
     for (let quiet = 0; quiet < 20; quiet = this.journal.busy === 0 ? quiet + 1 : 0) {
       await turn()
@@ -303,7 +303,7 @@ export class Life {
     await this.settle()
   }
 
-  /** Holds the open disk to the books. What it says now is what everybody goes by from here on. */
+  /** Checks the open disk against the model, and makes its state the new baseline. */
   async check(): Promise<void> {
     const clean = this.disk.clean ? 'yes' : 'no'
     if (this.#mayBeClean?.has(clean) === false) throw new Error(`${stopped}: it says ${clean}`)
@@ -311,7 +311,7 @@ export class Life {
     for (const [fact, value] of observed) {
       const allowed = this.#books.get(fact) ?? (fact.startsWith('chunk') ? new Set([absent]) : undefined)
       if (allowed?.has(value) === false) throw new Error(`${fact} is ${value}, it must be ${[...allowed].join(' or ')}`)
-      // What is corrupt was quarantined when it was read.
+      // Corrupt chunks were quarantined when they were read.
       this.#note(fact, true, value === corrupt ? absent : value)
     }
     const allowedCorrupt = this.#reported
@@ -334,7 +334,7 @@ export class Life {
   }
 
   async #read(id: number): Promise<string> {
-    // Whoever reads what is corrupt takes it out of service.
+    // Reading a corrupt chunk quarantines it.
     if (this.#books.get(chunkFact(id))?.has(corrupt) === true) this.#note(chunkFact(id), false, absent)
     try {
       const name = nameOf(await get(this.disk, id), this.#books.get(chunkFact(id)) ?? new Set())
@@ -346,7 +346,7 @@ export class Life {
     }
   }
 
-  /** Of a closed disk: the figures saved with the last checkpoint are what a recount gives, and no file has leaked. */
+  /** Checks a closed disk: the counters of the last checkpoint match a recount, and no file has leaked. */
   checkFigures(): void {
     const { live } = this.journal
     const recount = recountOf(live)
@@ -371,7 +371,7 @@ interface Recount {
   readonly chunksSaved: number | undefined
 }
 
-/** What the records of an index add up to, beside the figures that are saved in it. */
+/** Totals recounted from the index records, and the saved counters. */
 function recountOf(image: Image): Recount {
   const live = new Map<number, number>()
   const saved = new Map<number, number>()
@@ -392,7 +392,7 @@ function recountOf(image: Image): Recount {
       if (record !== undefined) add(record.location)
     } else if (kind === 'e') {
       const bytes = decodeExtentRecord(numberOfKey(key), value, sum) ?? -1
-      // An extent that is empty is in the figures until it is recycled.
+      // An empty extent stays in the counters until it is recycled.
       if (bytes !== 0) saved.set(numberOfKey(key), bytes)
     } else if (kind === 'P') {
       const checkpoint = decodeCheckpoint(value, sum)
@@ -402,7 +402,7 @@ function recountOf(image: Image): Recount {
   return { live, saved, chunks, chunksSaved }
 }
 
-/** Places of quarantined bytes in the index of a disk, with the ids they were under. */
+/** The locations of quarantined bytes in the index, with their chunk ids. */
 export function quarantinesIn(image: Image): { id: number; location: Location }[] {
   const out: { id: number; location: Location }[] = []
   for (const [hex, value] of image.store('index')) {

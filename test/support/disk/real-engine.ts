@@ -12,7 +12,7 @@ import type { DiskEngine } from '../../../src/storage/types.ts'
 import { seeded, testHasher } from './world.ts'
 import { silentLog, silentMetrics } from '../fakes/sinks.ts'
 
-/** The world of the disk in `directory`, with entropy that is the same each time. */
+/** The engine's dependencies for `directory`, with deterministic entropy. */
 export async function realDeps(directory: string): Promise<DiskDeps> {
   const random = seeded(7)
   return {

@@ -1,4 +1,4 @@
-/** Faults that the system itself injects, by strace: where it is installed and may trace. */
+/** Injects system call faults with strace, if it is installed and may trace. */
 
 import { execFileSync, spawn } from 'node:child_process'
 import { readFile, rm } from 'node:fs/promises'
@@ -13,9 +13,9 @@ export interface SystemFault {
   readonly fault: string
   /** Only calls on these files. */
   readonly paths?: readonly string[]
-  /** Puts and deletes of a life, when it takes more of them to come to such calls. */
+  /** Puts and deletes per run, if the default is too few to reach such calls. */
   readonly steps?: number
-  /** How many of them at once, when it takes more than usual. */
+  /** Their concurrency, if the default is too low. */
   readonly lanes?: number
 }
 
@@ -33,8 +33,8 @@ export function mayTrace(): boolean {
 }
 
 /**
- * One life in which the fault happens to the `nth` such call of any of its threads (strace counts them apart; file work is
- * all in one). `fired` is false when there were not so many.
+ * One run in which the `nth` such call of a thread fails. strace counts per thread, and all file work is on one thread.
+ * `fired` is false if there were fewer calls.
  */
 export async function faultyLife(
   runs: EngineRuns,
@@ -61,7 +61,7 @@ interface Tampering {
 
 /** Such calls of a running process on these files do not return until `end`. */
 export function stallCalls(pid: number, call: string, paths: readonly string[]): Promise<Tampering> {
-  // It cannot let go of a call that it holds.
+  // strace cannot detach from a call that it is delaying.
   return tamper(pid, call, 'delay_enter=3600000000', paths, 'SIGKILL')
 }
 

@@ -1,4 +1,4 @@
-/** A disk engine in a memory world, with shortcuts for tests. */
+/** A disk engine on in-memory drivers, with shortcuts for tests. */
 
 import { createXxHasher } from '../../../src/drivers/system/hasher.ts'
 import { openDisk } from '../../../src/storage/engine/open.ts'
@@ -28,7 +28,7 @@ export function seeded(seed: number): () => number {
   }
 }
 
-/** `length` bytes that depend on `seed` and on their place. */
+/** `length` bytes that depend on `seed` and on their offset. */
 export function content(seed: number, length: number): Uint8Array {
   const next = seeded(seed)
   const out = new Uint8Array(length)
@@ -76,7 +76,7 @@ export class DiskWorld {
     return openDisk(this.deps, this.options)
   }
 
-  /** Lets so much time pass, or less when `isOver` before, for a process that runs all the while. */
+  /** Advances the clock while the engine keeps running. Stops early when `isOver` is true. */
   async pass(ms: number, isOver: () => boolean | Promise<boolean> = () => false): Promise<void> {
     for (let at = 0; at < ms && !(await isOver()); at += stepMs) {
       this.clock.advance(stepMs)
@@ -84,13 +84,13 @@ export class DiskWorld {
     }
   }
 
-  /** The same until `holds`; rejects when it does not within an hour. */
+  /** Advances the clock until `holds`. Rejects after a simulated hour. */
   async until(holds: () => boolean | Promise<boolean>): Promise<void> {
     await this.pass(3_600_000, holds)
     if (!(await holds())) throw new Error(`it does not come true: ${String(holds)}`)
   }
 
-  /** The process is gone; what was not synced survives by chance. */
+  /** Simulates a crash. Unsynced writes survive at random. */
   crash(chance: () => number = this.#random): void {
     this.faults.stopped = true
     this.faults = new FaultPlan()

@@ -1,6 +1,6 @@
 /**
- * Extent files and small files in memory, honest about crashes: what is written and not synced survives a crash sector by
- * sector, at random; names (create, rename, remove, atomic write) are durable when the call resolves.
+ * In-memory extent files and small files with realistic crashes. Unsynced writes survive at random, sector by sector.
+ * Creates, renames, removes and atomic writes are durable when the call resolves.
  */
 
 import { StoreError } from '../../../src/model/errors.ts'
@@ -14,9 +14,9 @@ class Blocks {
   durable: Uint8Array
   current: Uint8Array
   readonly dirty = new Set<number>()
-  /** Sectors that were given back. */
+  /** Sectors freed by hole punching. */
   readonly holes = new Set<number>()
-  /** What the page cache has of it, when that differs from the disk. */
+  /** The content of the page cache, if it differs from the disk. */
   cached: Uint8Array | undefined
 
   constructor(size: number) {
@@ -61,9 +61,9 @@ export class MemoryExtents implements ExtentFiles {
   readonly probe = new Blocks(sector)
   faults: FaultPlan
   capacityBytes: number
-  /** Whether parts of files can be given back. */
+  /** Whether hole punching is supported. */
   punches = true
-  /** Bytes of others on the same filesystem. */
+  /** Bytes that other programs use on the filesystem. */
   othersBytes = 0
   ballastBytes = 0
   /** Files that this process may not open. */
@@ -151,7 +151,7 @@ export class MemoryExtents implements ExtentFiles {
     return Promise.resolve({ free: Math.max(0, this.capacityBytes - used), total: this.capacityBytes })
   }
 
-  /** The same files as one process sees them: when its world has stopped, its calls never reach them. */
+  /** One process's view of the files. After that process has stopped, its calls never reach them. */
   under(faults: FaultPlan): ExtentFiles {
     const alive = async <T>(work: () => Promise<T>): Promise<T> => {
       if (faults.stopped) await new Promise<never>(() => undefined)
@@ -181,7 +181,7 @@ export class MemoryExtents implements ExtentFiles {
     this.faults = faults
   }
 
-  /** Somebody cuts the file off. */
+  /** Truncates the file. */
   truncate(number: number, size: number): void {
     const blocks = this.files.get(number)
     if (blocks === undefined) throw new Error(`no extent ${number}`)
@@ -190,7 +190,7 @@ export class MemoryExtents implements ExtentFiles {
     for (const index of blocks.dirty) if (index * sector >= size) blocks.dirty.delete(index)
   }
 
-  /** Everything is in the page cache from here on, and stays there as it is now. */
+  /** Freezes the current content in the page cache. */
   cacheAll(): void {
     for (const blocks of this.files.values()) blocks.cached = blocks.current.slice()
   }

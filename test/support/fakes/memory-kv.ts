@@ -1,6 +1,6 @@
 /**
- * An ordered key-value store in memory that is honest about crashes: synced state, and batches that are not synced yet, of
- * which a crash keeps a random subset (as LevelDB may), each whole.
+ * An ordered in-memory key-value store with realistic crashes. Like LevelDB, it keeps the synced state and a random
+ * subset of the unsynced batches, each batch whole.
  */
 
 import { fromHex, toHex } from '../../../src/base/bytes.ts'
@@ -38,11 +38,11 @@ class Store {
 
 export class MemoryKvFactory implements KvFactory {
   readonly #stores = new Map<string, Store>()
-  /** Replaced after a crash, so that the old world's calls stay stopped. */
+  /** Replaced after a crash, so that the calls of the crashed process stay stopped. */
   faults: FaultPlan
   /** Makes the next open of any store fail as a damaged one does. */
   corrupt = false
-  /** Bytes that are free where it is: a store does not open without any. */
+  /** Free bytes on the filesystem. A store does not open without any. */
   freeBytes: () => Promise<number> = () => Promise.resolve(1)
 
   constructor(faults: FaultPlan = new FaultPlan()) {
@@ -77,13 +77,13 @@ export class MemoryKvFactory implements KvFactory {
     return Promise.resolve(true)
   }
 
-  /** The process is gone: what was not synced survives by chance. */
+  /** Simulates a crash. Unsynced batches survive at random. */
   crash(chance: () => number, faults: FaultPlan): void {
     for (const store of this.#stores.values()) store.crash(chance)
     this.faults = faults
   }
 
-  /** Changes a stored value behind everybody's back. */
+  /** Changes a stored value without the engine's knowledge. */
   tamper(name: string, key: Uint8Array, change: (value: Uint8Array) => void): void {
     const store = this.#stores.get(name)
     const states = store === undefined ? [] : [store.durable, store.current]
@@ -91,7 +91,7 @@ export class MemoryKvFactory implements KvFactory {
     for (const value of new Set(states.map((state) => state.get(toHex(key))))) if (value !== undefined) change(value)
   }
 
-  /** The store lacks the key from now on, without a word. */
+  /** Silently drops the key. */
   lose(name: string, key: Uint8Array): void {
     const store = this.#stores.get(name)
     for (const state of store === undefined ? [] : [store.durable, store.current]) state.delete(toHex(key))

@@ -1,4 +1,4 @@
-/** A log and metrics that nobody reads. */
+/** A log and metrics that discard everything. */
 
 import type { Log } from '../../../src/ports/log.ts'
 import type { Metrics } from '../../../src/ports/metrics.ts'

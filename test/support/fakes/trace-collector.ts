@@ -1,4 +1,4 @@
-/** Where traces are sent: takes OTLP over HTTP as JSON, as any collector does, and keeps the spans. */
+/** A trace collector that accepts OTLP as JSON over HTTP and keeps the spans. */
 
 import { createServer, type Server } from 'node:http'
 import { resolve } from 'node:path'
@@ -35,7 +35,7 @@ export interface CollectedSpan {
   readonly name: string
   readonly failed: boolean
   readonly events: readonly string[]
-  /** Its own and those of its process. */
+  /** The attributes of the span and of its process. */
   readonly attributes: Readonly<Record<string, string>>
 }
 
@@ -66,7 +66,7 @@ export class TraceCollector {
     this.#port = (this.#server.address() as { port: number }).port
   }
 
-  /** What a process gets in its environment to send its traces here, by the file that operators are given. */
+  /** The environment that makes a process send its traces here, using the tracing file that operators get. */
   get env(): Readonly<Record<string, string>> {
     return {
       NODE_OPTIONS: `--import ${resolve('deploy/tracing.mjs')}`,

@@ -1,10 +1,9 @@
 /**
- * Clients that write and read a few keys at once, all the time, and keep a record of what they did and saw: the history
- * that a linearizability check judges.
+ * Concurrent clients that write and read a few keys, and record the history for a linearizability check.
  *
- * Every put carries a value of its own (as content type, which lists show too), most without any chunk. A write that ends
- * without an answer stays open for ever: it may appear at any later time, or never. Beside the contended keys each client
- * puts keys of its own that nobody deletes; those that were acknowledged must be there at the end.
+ * Every put has a unique value, stored as the content type so that lists show it. Most objects are empty. An unanswered
+ * write stays open: it may take effect at any later time, or never. Each client also puts private keys that are never
+ * deleted, and the acknowledged ones must exist at the end.
  */
 
 import { Prng } from '../../../src/base/prng.ts'
@@ -18,14 +17,14 @@ export interface ClientOptions {
   readonly clients: number
   readonly keys: number
   readonly seed: number
-  /** Bytes of objects that are not empty, of which every eighth put is one; 0: all are empty. */
+  /** Size of the object in every eighth put. With 0, all objects are empty. */
   readonly bytes?: number
 }
 
 const bucket = 'history'
-/** A call that takes longer is given up, its outcome unknown. */
+/** Timeout of a call. The outcome of a timed-out call is unknown. */
 const callMs = 4_000
-/** After so many open writes a key is left for a fresh one: each of them doubles what a checker has to think of. */
+/** A key is abandoned after this many open writes, because each doubles the checker's work. */
 const openMax = 8
 
 export class HistoryClients {
@@ -72,7 +71,7 @@ export class HistoryClients {
     return this.#stores[client] as Store
   }
 
-  /** True when a client ended by itself; `finish` says why. */
+  /** True if a client has failed. `finish` rejects with the reason. */
   get failed(): boolean {
     return this.#failure !== undefined
   }
@@ -115,7 +114,7 @@ export class HistoryClients {
     this.#lastAckMs = now
   }
 
-  /** What a failed write says about its key. Rejects with what a store must never answer. */
+  /** Records what a failed write means for its key. Rejects on an error that a store must never return. */
   #failed(client: number, key: string, op: RegisterOp, call: number, thrown: unknown): void {
     if (!isStoreError(thrown) || thrown.code === 'INTERNAL') throw thrown
     if (thrown.outcome === 'unknown') this.#record(client, key, op, call, undefined)
@@ -124,7 +123,7 @@ export class HistoryClients {
     }
   }
 
-  /** Puts on the condition that `onVersion` is in place (0: nothing is), or on none. */
+  /** Puts on the condition that the version is `onVersion` (0: absent), or unconditionally. */
   async #put(client: number, key: string, onVersion: number | undefined): Promise<void> {
     const value = `v/${client}-${++this.#values}`
     const op: RegisterOp = onVersion === undefined ? { kind: 'put', value } : { kind: 'cas', onVersion, value }
@@ -201,8 +200,8 @@ export class HistoryClients {
   }
 
   /**
-   * Ends the clients, then reads everything once more with all nodes well. Rejects when a client failed, or when an
-   * acknowledged own key is not there.
+   * Stops the clients and reads everything once more from the healthy cluster. Rejects if a client failed or an
+   * acknowledged private key is missing.
    */
   async finish(): Promise<void> {
     this.#stopped = true

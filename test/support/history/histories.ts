@@ -1,4 +1,4 @@
-/** Random histories of one register, for whoever checks checkers. */
+/** Random histories of one register, for testing linearizability checkers. */
 
 import type { Prng } from '../../../src/base/prng.ts'
 import {

@@ -1,6 +1,6 @@
 /**
- * The network between the meta nodes of a test cluster: every node is reached through its own proxy, which knows who
- * connects, so that each directed link can be blocked by itself. Clients pass as `client` and are left alone unless named.
+ * The network between the meta nodes of a test cluster. Each node is behind a proxy that identifies the caller, so each
+ * directed link can be blocked separately. Clients count as `client` and are affected only when named.
  */
 
 import { connectionOwner } from '../../../src/drivers/net/connection-owner.ts'
@@ -35,7 +35,7 @@ export class Links {
     return this.#proxy(id).sources()
   }
 
-  /** Everything that `from` sends to `to` is held, on whoever's connection it travels. */
+  /** Holds all traffic from `from` to `to`, whichever side opened the connection. */
   block(from: string, to: string): void {
     this.#proxies.get(to)?.set(from, { holdThere: true })
     this.#proxies.get(from)?.set(to, { holdBack: true })
@@ -52,12 +52,12 @@ export class Links {
     }
   }
 
-  /** `id` sends, and hears nobody. */
+  /** `id` can send but not receive. */
   deafen(id: string): void {
     for (const other of this.#proxies.keys()) if (other !== id) this.block(other, id)
   }
 
-  /** `id` hears, and nobody hears it. */
+  /** `id` can receive but not send. */
   mute(id: string): void {
     for (const other of this.#proxies.keys()) if (other !== id) this.block(id, other)
   }
@@ -67,7 +67,7 @@ export class Links {
     this.#proxy(to).set(from, faults)
   }
 
-  /** Every piece between meta nodes takes so much longer. */
+  /** Delays all traffic between meta nodes. */
   delayAll(delayMs: number): void {
     for (const [to, proxy] of this.#proxies) {
       for (const from of this.#proxies.keys()) if (from !== to) proxy.set(from, { delayMs })

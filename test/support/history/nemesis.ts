@@ -1,6 +1,6 @@
 /**
- * What goes wrong in a cluster of real processes while clients run: kills, pauses, partitions through the proxies, jumps
- * of the clock. Each trouble ends healed; a minority is harmed at most, except where the name says otherwise.
+ * Faults for a cluster of real processes under load: kills, pauses, partitions and clock jumps. Each fault is healed at
+ * its end, and affects at most a minority unless its name says otherwise.
  */
 
 import { writeFile } from 'node:fs/promises'
@@ -9,7 +9,7 @@ import type { Prng } from '../../../src/base/prng.ts'
 import type { TestCluster } from '../cluster.ts'
 import { until } from '../processes.ts'
 
-/** One kind of trouble; resolves when it is over and healed. */
+/** One kind of fault. `run` resolves when it is healed. */
 export interface Trouble {
   readonly name: string
   /** Always ends with another leader, so with a higher term. */
@@ -41,11 +41,11 @@ function sleep(ms: number): Promise<void> {
   return new Promise((done) => setTimeout(done, ms))
 }
 
-/** What troubles act upon. */
+/** The cluster that faults act on. */
 export class World {
   readonly cluster: TestCluster
   readonly random: Prng
-  /** How long one trouble lasts, least and most. */
+  /** Minimum and maximum duration of a fault. */
   readonly lastMs: readonly [number, number]
   /** File that sets the wall clock of each meta node, where the cluster was started under libfaketime. */
   readonly clocks: ReadonlyMap<string, string>
@@ -85,7 +85,7 @@ export class World {
     return Array.from({ length: count }, (_, i) => others[(from + i) % others.length] as string)
   }
 
-  /** `leader`: also until another node leads, which takes longer where silences lately ended by themselves. */
+  /** With `leader`, also waits for another leader. That takes longer after recent silences that ended by themselves. */
   async wait(leader?: string): Promise<void> {
     const [least, most] = this.lastMs
     await sleep(least + this.random.unit() * (most - least))
@@ -112,7 +112,7 @@ export class World {
     }
   }
 
-  /** Holds what `make` blocks; afterwards what was held arrives late, or half the time is lost. */
+  /** Holds the traffic that `make` blocks. Afterwards it is delivered late, or half the time dropped. */
   async partition(make: () => void, leader?: string): Promise<void> {
     make()
     await this.wait(leader)
@@ -167,7 +167,7 @@ const muteFollower: Trouble = {
   },
 }
 
-/** One of each kind that matters most: what a short run goes through. */
+/** The most important faults, for a short run. */
 export const shortTroubles: readonly Trouble[] = [
   isolateLeader,
   killLeader,

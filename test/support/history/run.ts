@@ -1,4 +1,4 @@
-/** One run of history clients against a cluster of real processes in trouble, judged at its end. */
+/** Runs the history clients against real processes under faults, and checks the history. */
 
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
@@ -13,11 +13,11 @@ import { until } from '../processes.ts'
 
 export interface HistoryRun {
   readonly meta: number
-  /** Which troubles hit whom, and what the clients do, as far as real processes let it be repeated. */
+  /** Seeds the fault targets and the workload, as far as real processes are repeatable. */
   readonly seed: number
-  /** Gone through in this order, once. */
+  /** Each runs once, in this order. */
   readonly troubles: readonly Trouble[]
-  /** How long each lasts, least and most. */
+  /** Minimum and maximum duration of each fault. */
   readonly lastMs: readonly [number, number]
   readonly clients: number
   /** Storage nodes; without any, all objects are empty. */
@@ -26,9 +26,9 @@ export interface HistoryRun {
   readonly faketime?: string | undefined
 }
 
-/** Writes that must be acknowledged after a trouble before the next begins. */
+/** Writes that must be acknowledged between two faults. */
 const writesBetween = 30
-/** A loaded machine takes long to start five processes; a cluster that is stuck takes for ever. */
+/** Generous, because a loaded machine is slow to start five processes. */
 const recoverMs = 60_000
 
 /** Clock files for the meta nodes, and the environment that makes each node obey its own. */
@@ -47,7 +47,7 @@ async function clockFiles(
   return { files, env: (id) => faketimeEnv(library, files.get(id) ?? '') }
 }
 
-/** Runs the clients through all troubles. Rejects when what they saw is impossible, or when anything acknowledged is lost. */
+/** Runs the clients through all faults. Rejects if the history is not linearizable or an acknowledged write is lost. */
 export async function runHistory(run: HistoryRun): Promise<void> {
   const scratch = await mkdtemp(join(tmpdir(), 'holdfast-clocks-'))
   const { files, env } = await clockFiles(run, scratch)
@@ -106,7 +106,7 @@ async function untilWrites(clients: HistoryClients): Promise<void> {
   if (clients.failed) await clients.finish()
 }
 
-/** What each node tells of its Raft, and the last lines that it wrote. */
+/** The Raft metrics and the last log lines of each node. */
 async function describeNodes(cluster: TestCluster): Promise<string> {
   const told: string[] = []
   for (const node of cluster.nodes) {

@@ -1,6 +1,6 @@
 /**
- * The store of corruption.ts in memory: lives there take a hundredth of the time of those on real files, so that every byte of the
- * log can be flipped. The disk engine is the same; under it is the disk of the crash driver (test/support/disk/journal.ts).
+ * The store of corruption.ts in memory. Runs are a hundred times faster than on real files, so every byte of the log
+ * can be flipped. The real engine runs on the journal disk (test/support/disk/journal.ts).
  */
 
 import { cp, readdir, readFile, rm } from 'node:fs/promises'
@@ -45,7 +45,7 @@ export async function imageOf(directory: string, work: string): Promise<Image> {
   return image
 }
 
-/** Flips one byte of an extent and lives with it, as `flipAndLive` does on real files. */
+/** Flips one byte of an extent and runs the engine, as `flipAndLive` does on real files. */
 export function flipInMemory(image: Image, spot: Spot): Promise<Outcome> {
   const number = extentNumberOf(spot.file)
   if (number === undefined) throw new Error(`${spot.file} is no extent`)

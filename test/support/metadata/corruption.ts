@@ -1,9 +1,9 @@
 /**
- * Rot: a small store on the real drivers, one byte of it flipped at a time, and what must hold afterwards.
+ * Flips one byte at a time in a small store on the real drivers, and checks the result.
  *
- * What a flip may do: nothing; be repaired by the disk itself; take a chunk out of service with a report of its id; make
- * the disk refuse to open in one sentence. What it may never do: give a reader a wrong byte, take an acknowledged chunk away
- * without a word, bring the process down, or leave a disk that does not take a repair.
+ * A flip may have no effect, be repaired by the disk, quarantine and report a chunk, or fail the open with a one-line
+ * error. It must never return a wrong byte, silently lose an acknowledged chunk, crash the process, or prevent a
+ * repair.
  */
 
 import { existsSync } from 'node:fs'
@@ -18,7 +18,7 @@ import { content, get, put } from '../disk/world.ts'
 import { realDeps } from '../disk/real-engine.ts'
 
 const KiB = 1024
-/** Where stores are flipped: in memory where the system has a filesystem there, because nothing of this is about fsync. */
+/** The directory for the stores: an in-memory filesystem if there is one, because fsync is not under test. */
 export const rotPlace: string = existsSync('/dev/shm') ? '/dev/shm' : tmpdir()
 
 /** The smallest extents that take the chunks of the store. */
@@ -71,8 +71,8 @@ async function fill(disk: DiskEngine, from: number, to: number): Promise<void> {
 }
 
 /**
- * Makes the store in `directory`: three lives, so that the index has several tables. `crash`: the last life did not end in
- * order, and the index has to be brought up from the log.
+ * Creates the store in three runs, so that the index has several tables. With `crash`, the last run ends uncleanly and
+ * the next start must replay the log.
  */
 export async function makeStore(directory: string, stop: 'clean' | 'crash'): Promise<void> {
   const live = `${directory}-live`
@@ -142,7 +142,7 @@ export async function spotsOf(store: string): Promise<Spot[]> {
   return spots
 }
 
-/** What became of a flip. */
+/** The outcome of a flip. */
 export type Outcome = 'untouched' | 'repaired' | 'reported' | 'refused'
 
 async function readAll(disk: DiskEngine, reported: ReadonlySet<number>): Promise<number[]> {
@@ -176,7 +176,7 @@ async function checkOthers(disk: DiskEngine): Promise<void> {
   }
 }
 
-/** The world of the damaged disk, the same one each time. */
+/** Deterministic dependencies for the damaged disk. */
 type World = () => Promise<DiskDeps>
 
 async function life(
@@ -208,7 +208,10 @@ async function life(
   }
 }
 
-/** Lives twice with a disk that was damaged. Throws when a promise is broken. `mayRefuse`: its identity is what was damaged. */
+/**
+ * Runs the engine twice on a damaged disk, and throws if a guarantee is broken. `mayRefuse`: the identity file was
+ * damaged.
+ */
 export async function outcomeOf(world: World, mayRefuse = false): Promise<Outcome> {
   const reported = new Set<number>()
   let found: { gone: number[]; rebuilt: boolean }
@@ -219,7 +222,7 @@ export async function outcomeOf(world: World, mayRefuse = false): Promise<Outcom
     if (error.code !== 'CORRUPT' && error.code !== 'INCOMPATIBLE_VERSION') throw error
     return 'refused'
   }
-  // What was put again, and what is new, stays: the damage does not come back.
+  // Repaired and new chunks survive the restart.
   const later = await life(world, new Set(), false)
   if (later.gone.length > 0) throw new Error(`chunks ${later.gone.join(' ')} were repaired and are gone again`)
   reported.delete(quarantinedId)
@@ -227,7 +230,7 @@ export async function outcomeOf(world: World, mayRefuse = false): Promise<Outcom
   return found.rebuilt ? 'repaired' : 'untouched'
 }
 
-/** Copies the store to `work`, flips one byte there and lives with it. */
+/** Copies the store to `work`, flips one byte there and runs the engine. */
 export async function flipAndLive(store: string, work: string, spot: Spot): Promise<Outcome> {
   await rm(work, { recursive: true, force: true })
   await cp(store, work, { recursive: true })
@@ -235,7 +238,7 @@ export async function flipAndLive(store: string, work: string, spot: Spot): Prom
   return outcomeOf(() => realDeps(work), spot.file === 'identity')
 }
 
-/** Flips the bytes of `spots` one after the other. Gives how many ended how, by kind, and the promises that were broken. */
+/** Flips each of `spots` in turn. Returns the counts by kind and outcome, and the broken guarantees. */
 export async function rotAll(
   spots: readonly Spot[],
   flipOne: (spot: Spot) => Promise<Outcome>,

@@ -1,6 +1,6 @@
 /**
- * A rolling upgrade from 0.1.0 to this build on real processes, under load from clients of both versions: node by node
- * on the same directories, back and forth before the cluster version is raised, never back after it.
+ * A rolling upgrade from 0.1.0 to this build, under load from clients of both versions. Nodes can be rolled back until
+ * the cluster version is raised, and not afterwards.
  */
 
 import { expect } from 'chai'
@@ -20,7 +20,7 @@ class Upgrade {
     this.#streams = streams
   }
 
-  /** Puts of both clients go on. */
+  /** Waits for further puts by both clients. */
   async #untilPuts(): Promise<void> {
     const wanted = this.#streams.map((stream) => stream.acknowledged + 3)
     await until('puts of both versions go on', () => {
@@ -29,7 +29,7 @@ class Upgrade {
     })
   }
 
-  /** Stops a node in order and starts it with another build, on the same directory. */
+  /** Stops a node gracefully and starts another build on its directory. */
   async replace(id: string, build: string): Promise<void> {
     const ended = await this.#cluster.kill(id, 'SIGTERM')
     expect(ended.code, `${id} stops in order: ${ended.stderr}`).to.equal(0)
@@ -86,7 +86,7 @@ export async function runUpgrade(): Promise<void> {
   }
 }
 
-/** The old program does not start on the directory of a cluster that was raised, says why in one line, and harms nothing. */
+/** After the cluster version is raised, the old binary refuses to start with a one-line error, and damages nothing. */
 async function expectOldRefused(cluster: TestCluster, id: string, old: Release): Promise<void> {
   const node = cluster.node(id)
   await cluster.kill(id, 'SIGTERM')

@@ -1,4 +1,4 @@
-/** Whole simulated runs: fixed seeds hold every invariant, a seed gives the same run twice, and no loop goes unnoticed. */
+/** Whole-cluster simulations: fixed seeds satisfy all invariants, runs are deterministic, and hangs are detected. */
 
 import { readFileSync } from 'node:fs'
 import { resolve } from 'node:path'
@@ -8,12 +8,12 @@ import type { FaultKind } from '../../src/sim/cluster/nemesis.ts'
 import type { SwarmOverrides } from '../../src/sim/cluster/swarm.ts'
 import { slowTurns, turns } from '../../tools/turns.ts'
 
-/** One run that once failed; a change of what a seed draws takes the reason away, not the run. */
+/** A run that once failed. If the seed's random choices change, it still runs but no longer covers that bug. */
 interface Pinned extends SwarmOverrides {
   readonly seed: number
   readonly faults?: readonly FaultKind[]
   readonly chaosMs: number
-  /** What it found. */
+  /** The bug that the run found. */
   readonly why: string
 }
 
@@ -23,26 +23,26 @@ const healMs = 120_000
 
 describe('sim: cluster', () => {
   for (const storage of ['real', 'model'] as const) {
-    it(`holds every invariant and comes back to health, with ${storage} storage nodes`, async () => {
+    it(`satisfies all invariants and recovers, with ${storage} storage nodes`, async () => {
       const result = await simulate({ seed: 1, turns, chaosMs: 5000, healMs, storage })
-      // Chaos of five seconds stops clients for most of it; with none at all the run would have shown nothing.
+      // Five seconds of faults block clients most of the time. A run without any successful operation proves nothing.
       expect(result.operations).to.be.at.least(10)
     })
   }
 
-  it('keeps everything while storage nodes are drained and maintained, and things break', async () => {
+  it('loses no data while storage nodes are drained and maintained during faults', async () => {
     const faults: FaultKind[] = ['node-mode', 'crash-storage', 'crash-leader', 'reset']
     for (const seed of [21, 22, 23]) await simulate({ seed, turns, chaosMs: 4000, healMs, storage: 'model', faults })
   })
 
   for (const { why, ...options } of pinned) {
-    it(`still holds seed ${options.seed}, which once failed: ${why}`, async () => {
+    it(`passes regression seed ${options.seed}: ${why}`, async () => {
       await simulate({ ...options, turns, healMs })
     })
   }
 
   for (const storage of ['real', 'model'] as const) {
-    it(`gives the same run for the same seed and another one for another, with ${storage} storage nodes`, async () => {
+    it(`is deterministic for a seed and differs between seeds, with ${storage} storage nodes`, async () => {
       const options = { chaosMs: 2000, healMs, storage }
       const first = await simulate({ ...options, seed: 11, turns })
       const second = await simulate({ ...options, seed: 11, turns })
@@ -55,7 +55,7 @@ describe('sim: cluster', () => {
     })
   }
 
-  it('says of a run that failed what it was a run of, so that it can be repeated', async () => {
+  it('reports the options that reproduce a failed run', async () => {
     const drawn: unknown = await simulate({ seed: 6, turns, chaosMs: 500, healMs: 1 }).catch((error: unknown) => error)
     expect(drawn).to.be.instanceOf(SimFailure)
     const { message, faults, clients, storage } = drawn as SimFailure

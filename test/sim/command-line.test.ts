@@ -1,4 +1,4 @@
-/** The simulator's command line: what is wrong in it is a usage error, not a run of something else; failures repeat. */
+/** The simulator's command line: invalid arguments are usage errors, and runs can be reproduced. */
 
 import { spawnSync } from 'node:child_process'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
@@ -24,7 +24,7 @@ describe('sim command line', () => {
     expect(stdout).to.match(/^usage: [^]*--seed N/)
   })
 
-  it('ends usage errors with 2 and one line', () => {
+  it('exits with 2 and one line on a usage error', () => {
     for (const args of [
       ['--seed', 'abc'],
       ['--swarm', '1.5'],
@@ -44,7 +44,7 @@ describe('sim command line', () => {
     }
   })
 
-  it('runs a swarm at both levels, tells what it did, and gives a seed the same hash again', () => {
+  it("runs a swarm at both levels, prints a summary, and reproduces a seed's hash", () => {
     const swarm = runSim('--swarm', '8', '--chaos', '1000', '--verbose', '--workers', '2')
     expect(swarm.code, swarm.stdout).to.equal(0)
     expect(swarm.stdout).to.match(/^raft: 8 runs, \d+ events, \d+ events\/s on one core/m)
@@ -54,7 +54,7 @@ describe('sim command line', () => {
     expect(single.stdout).to.contain(`hash ${hash};`)
   })
 
-  it('traces a run up to a moment', () => {
+  it('traces a run up to a given time', () => {
     const { code, stdout } = runSim('--seed', '3', '--until', '700', '--trace')
     expect(code).to.equal(0)
     const times = [...stdout.matchAll(/^ +(\d+\.\d{3}) {2}/gm)].map((match) => Number(match[1]))
@@ -93,7 +93,7 @@ describe('sim command line', () => {
 })
 
 describe('mutants command line', () => {
-  it('ends usage errors with 2, what is wrong, and the usage', () => {
+  it('exits with 2, the error and the usage on a usage error', () => {
     for (const args of [['--onyl', 'x'], ['--only'], ['--only', 'no such mutant']]) {
       const { code, stderr } = runTool('mutants.js', ...args)
       expect(code, args.join(' ')).to.equal(2)
@@ -106,7 +106,7 @@ describe('sim: shrinking', () => {
   const failed: Task = { level: 'cluster', seed: 7, chaosMs: 8000, trace: true, twice: false }
   const drawn = { faults: ['rot', 'pause', 'split', 'clock'], clients: 5, storage: 'real' } as const
 
-  it('leaves what the failure needs and nothing else', async () => {
+  it('keeps only what the failure needs', async () => {
     const run = (task: Task): Promise<Ended> => {
       const fails = task.faults?.includes('split') === true && task.chaosMs >= 1500 && (task.clients ?? 0) >= 2
       return Promise.resolve(
@@ -122,12 +122,12 @@ describe('sim: shrinking', () => {
     expect(runs).to.be.lessThan(40)
   })
 
-  it('does not take another failure for the same', async () => {
+  it('does not accept a different failure', async () => {
     const run = (): Promise<Ended> => Promise.resolve({ kind: 'failed', reason: 'something else' })
     expect((await shrink(failed, drawn, 'broken', run, 100)).task.chaosMs).to.equal(8000)
   })
 
-  it('gives the run as it was when nothing can be left out, and keeps to its budget', async () => {
+  it('returns the original run if nothing can be removed, and respects its budget', async () => {
     let runs = 0
     const run = (): Promise<Ended> => {
       runs++

@@ -1,4 +1,4 @@
-/** Simulated disks keep what the ports promise and take away what they do not: stores, files, extents, failing devices. */
+/** Simulated stores, files, extents and devices provide the ports' guarantees and no more. */
 
 import { expect } from 'chai'
 import { utf8 } from '../../src/base/bytes.ts'
@@ -40,7 +40,7 @@ describe('sim: stores', () => {
     return left
   }
 
-  it('keeps every synced batch and any subset of the others over a crash', async () => {
+  it('keeps every synced batch and any subset of the others across a crash', async () => {
     const seen = new Set<string>()
     for (let seed = 1; seed <= 60; seed++) seen.add(await crashOnce(seed))
     for (const left of seen) expect(left).to.contain('c')
@@ -76,7 +76,7 @@ describe('sim: stores', () => {
 })
 
 describe('sim: failing disks', () => {
-  it('leaves a hole where a write failed, and takes no write after a failed sync until it is opened again', async () => {
+  it('leaves a hole after a failed write, and rejects writes after a failed sync until reopened', async () => {
     const world = new World({ turns })
     const process = living('p')
     const device = deviceOf(world, 3)
@@ -101,7 +101,7 @@ describe('sim: failing disks', () => {
     expect(await until(world, codeOf(again.batch([{ type: 'del', key: utf8('b') }], { sync: true })))).to.equal('none')
   })
 
-  it('refuses extents and batches on a full disk', async () => {
+  it('rejects extents and batches on a full disk', async () => {
     const world = new World({ turns })
     const process = living('p')
     const device = deviceOf(world, 1)
@@ -115,7 +115,7 @@ describe('sim: failing disks', () => {
     expect((await extents.space()).free).to.equal(0)
   })
 
-  it('holds everything back while it is stalled', async () => {
+  it('delays all I/O while stalled', async () => {
     const world = new World({ turns })
     const device = deviceOf(world, 1)
     device.stall(500)
@@ -128,7 +128,7 @@ describe('sim: extents', () => {
   const sector = 4096
   const filled = (value: number, sectors: number): Uint8Array => new Uint8Array(sectors * sector).fill(value)
 
-  /** Writes 1 and syncs it, writes 2 over it, crashes; what is there, by sector: old, new or torn. */
+  /** Writes and syncs 1, overwrites it with 2, and crashes. Returns each sector's state: old, new or torn. */
   async function crashOnce(seed: number, syncFails: boolean): Promise<string[]> {
     const world = new World({ turns })
     const process = living('p')
@@ -141,7 +141,7 @@ describe('sim: extents', () => {
     if (syncFails) {
       device.failSyncs = 1
       expect(await until(world, codeOf(file.sync()))).to.equal('IO')
-      // The next one succeeds, and covers nothing of what was lost.
+      // The next sync succeeds, but does not cover the lost sectors.
       await until(world, file.sync())
       const seen = new Uint8Array(1)
       await file.read(seen, 0)
@@ -167,13 +167,13 @@ describe('sim: extents', () => {
     expect(mixes.size).to.be.greaterThan(10)
   })
 
-  it('loses what a failed sync was for, whatever is synced later', async () => {
+  it('loses the sectors of a failed sync despite later syncs', async () => {
     for (let seed = 1; seed <= 10; seed++) {
       for (const content of await crashOnce(seed, true)) expect(content).to.contain('1')
     }
   })
 
-  it('covers with a sync what had come back before, not what was written since', async () => {
+  it('syncs only the writes that completed before the sync began', async () => {
     const outcomes = new Set<number>()
     for (let seed = 1; seed <= 40; seed++) {
       const world = new World({ turns })

@@ -1,4 +1,4 @@
-/** The history check finds what must not happen: each contradiction is made here once, beside a history that is fine. */
+/** The history check accepts valid histories and detects each kind of violation. */
 
 import { expect } from 'chai'
 import { checkHistory, History, type ReadRecord, type WriteRecord } from '../../src/sim/check/history.ts'
@@ -56,7 +56,7 @@ describe('sim: history check', () => {
     expect(verdict([put('a', 0, 1, 3)], [read(5, 6)])).to.contain('not there')
   })
 
-  it('finds a value that nobody wrote, or whose put failed for certain', () => {
+  it('finds a value that was never written, or whose put definitely failed', () => {
     expect(verdict([], [read(5, 6, 'z', 9)])).to.contain('nobody wrote')
     expect(verdict([put('a', 0, 1, 0, { outcome: 'failed' })], [read(5, 6, 'a', 3)])).to.contain('failed for certain')
   })
@@ -65,16 +65,16 @@ describe('sim: history check', () => {
     expect(verdict([put('a', 0, 1, 9), put('b', 5, 6, 4)], [])).to.contain('before version')
   })
 
-  it('finds a read that goes back, also over an unknown write', () => {
+  it('finds a non-monotonic read, also across a write of unknown outcome', () => {
     const writes = [put('a', 0, 1, 3), put('b', 2, 0, 0, lost)]
     expect(verdict(writes, [read(5, 6, 'b', 8), read(7, 8, 'a', 3)])).to.contain('after another had seen 8')
   })
 
-  it('finds a deleted version that comes back', () => {
+  it('finds a deleted version that reappears', () => {
     expect(verdict([put('a', 0, 1, 3), del(2, 3, 3)], [read(5, 6, 'a', 3)])).to.contain('after its delete')
   })
 
-  it('finds a conditional put that replaced another version than it named', () => {
+  it('finds a conditional put that replaced the wrong version', () => {
     const writes = [put('a', 0, 1, 3), put('b', 2, 9, 5), put('c', 3, 8, 6, { onVersion: 3 })]
     expect(verdict(writes, [])).to.contain('although it was put on 3')
   })
@@ -83,7 +83,7 @@ describe('sim: history check', () => {
     expect(verdict([put('a', 0, 1, 3)], [read(5, 6, 'a', 8)])).to.contain('has version 3 and 8')
   })
 
-  it('leaves to the search what has no version: a delete that took back a later put', () => {
+  it('uses the search for operations without a version: a delete that removed a later put', () => {
     const unplaced: WriteRecord = { ...del(20, 21, 0), version: 0 }
     const writes = [put('a', 0, 1, 3), unplaced]
     expect(verdict(writes, [read(30, 31)])).to.equal('fine')

@@ -1,4 +1,4 @@
-/** The invariants of the simulator notice when they are broken: each is broken here once. */
+/** The simulator detects a violation of each invariant. */
 
 import { expect } from 'chai'
 import { fromHex, utf8 } from '../../src/base/bytes.ts'
@@ -25,7 +25,7 @@ function entry(index: number, text: string, term = 1): Entry {
   return { index, term, type: 'noop', payload: utf8(text) }
 }
 
-/** The commit that brought the chunk. */
+/** The commit that added the chunk. */
 function committed(): Entry {
   const put = {
     kind: 'put' as const,
@@ -46,7 +46,7 @@ function committed(): Entry {
 }
 
 describe('sim: invariants', () => {
-  it('refuse a second leader of a term', () => {
+  it('reject a second leader in a term', () => {
     const invariants = new Invariants([], new History())
     invariants.leads('m1', 4)
     invariants.leads('m1', 4)
@@ -54,7 +54,7 @@ describe('sim: invariants', () => {
     expect(() => invariants.leads('m2', 4)).to.throw('two leaders in term 4')
   })
 
-  it('refuse what is acknowledged though its writer lease had expired', () => {
+  it('reject a commit acknowledged after its writer lease expired', () => {
     const expired = encodeCommand({ kind: 'expireLease', nowMs: 1, id: 1 })
     const before = new Invariants([], new History())
     before.applied('m1', committed())
@@ -66,14 +66,14 @@ describe('sim: invariants', () => {
     expect(() => after.acknowledged('k', 5, etag)).to.throw('version 5 of k was committed under lease 1 after its end')
   })
 
-  it('refuse different digests at one applied index', () => {
+  it('reject different digests at the same applied index', () => {
     const invariants = new Invariants([], new History())
     invariants.digest('m1', 3, 77)
     invariants.digest('m2', 3, 77)
     expect(() => invariants.digest('m3', 3, 78)).to.throw('differ')
   })
 
-  it('refuse another entry at an index that was applied', () => {
+  it('reject a different entry at an applied index', () => {
     const invariants = new Invariants([], new History())
     invariants.applied('m1', entry(9, 'aa'))
     invariants.applied('m2', entry(9, 'aa'))
@@ -81,7 +81,7 @@ describe('sim: invariants', () => {
     expect(() => invariants.applied('m3', entry(9, 'aa', 2))).to.throw('committed entry 9 changed')
   })
 
-  it('refuse the loss of the last copy of an acknowledged object, unless it may have been replaced', () => {
+  it("reject the loss of an acknowledged object's last replica, unless the object may have been replaced", () => {
     const disk = diskWith(chunk)
     const history = new History()
     const invariants = new Invariants([disk], history)
@@ -96,7 +96,7 @@ describe('sim: invariants', () => {
     invariants.replicaGone(chunk)
   })
 
-  it('refuse a delete of a replica that the metadata has not given up', () => {
+  it('reject the deletion of a replica that is not pending deletion', () => {
     const state = (replica: StoredReplicaState) => (key: Uint8Array) => {
       if (key[0] === keys.diskById(diskId)[0]) return encode(uint, 3)
       const replicas = [{ disk: 3, generation: 1, state: replica }]

@@ -1,4 +1,4 @@
-/** A simulated world that a test lets run by hand. */
+/** A simulated world that a test drives manually. */
 
 import { SimProcess, type World } from '../../src/sim/world/clock.ts'
 

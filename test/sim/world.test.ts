@@ -1,4 +1,4 @@
-/** The simulated world keeps what the ports promise and takes away what they do not. */
+/** The simulated clock and network provide the ports' guarantees and no more. */
 
 import { expect } from 'chai'
 import { simClock, type SimProcess, World } from '../../src/sim/world/clock.ts'
@@ -12,7 +12,7 @@ import { ignore, living, until } from './living.ts'
 const noFaults = { delayMinMs: 1, delayMeanMs: 1, lossRate: 0, duplicateRate: 0 }
 
 describe('sim: time', () => {
-  it('ends a run in which events follow each other and time does not go on', async () => {
+  it('fails a run whose events never advance time', async () => {
     const world = new World({ turns })
     const again = (): void => {
       world.after(0, 'again', undefined, again)
@@ -22,7 +22,7 @@ describe('sim: time', () => {
     expect(String(failure)).to.match(/time stands still at 0 ms.*"again"/)
   })
 
-  it('lets a clock run slow without ever going back', async () => {
+  it('keeps a slow clock monotonic', async () => {
     const world = new World({ turns })
     const process = living('slow')
     const clock = simClock(world, process)
@@ -74,7 +74,7 @@ describe('sim: ordered map', () => {
 })
 
 describe('sim: clock and processes', () => {
-  it('runs events in order of time, then of making', async () => {
+  it('runs events in time order, then in creation order', async () => {
     const world = new World({ turns })
     const seen: string[] = []
     world.after(2, 'b', undefined, () => seen.push('b'))
@@ -84,7 +84,7 @@ describe('sim: clock and processes', () => {
     expect(seen).to.deep.equal(['a', 'b', 'c'])
   })
 
-  it('forgets the timers of a crashed process and holds back those of a paused one', async () => {
+  it('drops the timers of a crashed process and defers those of a paused one', async () => {
     const world = new World({ turns })
     const process = living('p')
     const clock = simClock(world, process)
@@ -143,7 +143,7 @@ describe('sim: network', () => {
     expect(await until(world, late)).to.equal('TIMEOUT')
   })
 
-  it('keeps the order of a stream, holds it back over a cut and breaks it after a while', async () => {
+  it('keeps a stream in order, buffers it during a partition and eventually breaks it', async () => {
     const { world, net, client, server } = setup()
     const seen: number[] = []
     let closed: string | undefined
@@ -169,7 +169,7 @@ describe('sim: network', () => {
     expect(closed).to.equal('UNAVAILABLE')
   })
 
-  it('stops the sender of a paused receiver at the window and lets it go on', async () => {
+  it("blocks the sender when a paused receiver's window is full, and resumes it", async () => {
     const { world, net, client, server } = setup()
     let received = 0
     let resume = ignore
@@ -194,7 +194,7 @@ describe('sim: network', () => {
     expect(drained).to.equal(true)
   })
 
-  it('ends a stream in order on both sides', async () => {
+  it('closes a stream cleanly on both sides', async () => {
     const { world, net, client, server } = setup()
     const over: string[] = []
     net.listen(server, ['s:1']).stream(metaMethods.session, (stream) => {

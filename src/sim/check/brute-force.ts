@@ -1,14 +1,11 @@
-/**
- * The slow oracle of the linearizability search: tries every order of a small history, with nothing remembered and nothing
- * clever, so that the two can disagree.
- */
+/** Reference implementation for testing the linearizability search. Tries every order of a small history. */
 
 import { assert } from '../../base/assert.ts'
 import { emptyRegister, type Operation, type RegisterState, stepRegister } from './register.ts'
 
 const operationsMax = 10
 
-/** True when some order of the operations (those of unknown outcome may be left out) makes sense and keeps real time. */
+/** True if some order of the operations is legal and respects real time. Those of unknown outcome may be omitted. */
 export function bruteForce(all: readonly Operation[]): boolean {
   const operations = all.filter((operation) => operation.op.kind !== 'get' || operation.return !== undefined)
   assert(operations.length <= operationsMax, 'a small history')

@@ -1,11 +1,9 @@
 /**
- * The exact check of a history whose versions are log indexes: linear in the operations, so it comes first and takes
- * millions of them.
+ * Linear-time check of a history whose versions are log indexes. Runs before the search, on millions of operations.
  *
- * Where every answer names the index of the write that it made or saw, the order of all writes of a key is known. What is
- * left to check is that this order agrees with real time, that every read saw a write that was there, and that no write was
- * carried out twice.
- * Invariant: it finds fault only with histories that are not linearizable; what has no version is left to the search.
+ * The versions in the responses fix the order of a key's writes. The check verifies that this order respects real time,
+ * that every read saw an existing write, and that no write was applied twice.
+ * Invariant: it never rejects a linearizable history. Operations without a version are left to the search.
  */
 
 import type { Operation } from './register.ts'
@@ -53,7 +51,7 @@ function checkKey(operations: readonly Operation[]): Found | undefined {
   return checkReads(operations, versions) ?? checkOrder(operations)
 }
 
-/** Acknowledged writes that name their version; a fault when two of them have the same. */
+/** Acknowledged writes that report a version. Two writes with the same version are a violation. */
 function writesOf(operations: readonly Operation[]): Write[] | Found {
   const writes: Write[] = []
   const seen = new Map<number, Operation>()
@@ -103,10 +101,7 @@ function valueOf({ op }: Operation): string | undefined {
   return op.kind === 'put' || op.kind === 'cas' ? op.value : undefined
 }
 
-/**
- * In order of time, what an operation made or saw is never below what was made or seen before it was called; a write is
- * above it.
- */
+/** An operation's version is at least every version written or read before its call. A write's is higher. */
 function checkOrder(operations: readonly Operation[]): Found | undefined {
   const dated = operations.filter(
     (operation) => operation.return !== undefined && operation.result?.ok === true && indexOf(operation) !== undefined,

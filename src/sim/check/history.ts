@@ -1,12 +1,12 @@
 /**
- * The exact check of what clients saw, per key and in linear time.
+ * Checks the clients' history, per key and in linear time.
  *
- * Every write brings a value of its own, and every answer carries the Raft index of the version (`version`). So no search
- * is needed: acknowledged writes, ordered by index, must respect real time; a read must see at least what was
- * acknowledged before it began, nothing that was never written, and nothing that an earlier read had seen replaced.
- * A write whose outcome is unknown may appear at any later time or never; a read that failed says nothing.
- *
- * What that check cannot place (deletes, writes without an answer) is left to the search of check/linearizable.ts.
+ * Every write has a unique value and every response carries its version's Raft index, so no search is needed:
+ * - Acknowledged writes, ordered by index, respect real time.
+ * - A read sees at least what was acknowledged before it began. It never sees an unwritten value, or one that an
+ *   earlier read saw replaced.
+ * - A write of unknown outcome may take effect at any later time, or never. A failed read proves nothing.
+ * Deletes and unanswered writes that this check cannot order are left to the search in check/linearizable.ts.
  */
 
 import { checkLinearizable } from './linearizable.ts'
@@ -23,11 +23,10 @@ export interface WriteRecord {
   outcome: 'acked' | 'failed' | 'unknown'
   /** Index of the version that was put; for a delete: of the version it removed. 0: not known. */
   version: number
-  /** The put was made on the condition that this version was in place; 0: that there was none. */
+  /** The version that a conditional put required. 0: the key had to be absent. */
   readonly onVersion?: number | undefined
 }
 
-/** What a reader saw of one key. */
 export interface ReadRecord {
   readonly key: string
   readonly startMs: number
@@ -35,7 +34,7 @@ export interface ReadRecord {
   readonly seen: { readonly etag: string; readonly version: number } | undefined
 }
 
-/** What one list showed, at one index: every key of `versions`, with 0 for those that were not there. */
+/** The result of one list, at one index. Absent keys have version 0. */
 interface ListRecord {
   readonly versions: ReadonlyMap<string, number>
 }
@@ -74,7 +73,7 @@ function fail(key: string, what: string): never {
   throw new Error(`history of ${key}: ${what}`)
 }
 
-/** Gives every put that a read has seen its version, and checks that what was seen was written. */
+/** Assigns its version to every put that a read saw, and checks that every value read was written. */
 function matchReads(key: string, puts: Map<string, WriteRecord>, reads: readonly ReadRecord[]): void {
   for (const { seen, endMs } of reads) {
     if (seen === undefined) continue
@@ -124,7 +123,7 @@ function maybeDeleted(history: KeyHistory, put: WriteRecord, beforeMs: number): 
   )
 }
 
-/** What read `read` must have seen, given what was over when it began. */
+/** Checks `read` against the writes that had completed when it began. */
 function checkRead(key: string, history: KeyHistory, read: ReadRecord): void {
   for (const put of history.puts) {
     if (put.outcome !== 'acked' || put.endMs >= read.startMs) continue
@@ -164,7 +163,7 @@ function checkReadsAmong(key: string, history: KeyHistory): void {
   }
 }
 
-/** A list that shows one write of a commit shows all of them, or what came after. */
+/** A list that shows one write of a commit shows all of them, or later versions. */
 function checkTogether(history: History): void {
   for (const commit of history.commits) {
     const version = commit.find((write) => write.version > 0 && write.kind === 'put')?.version
@@ -197,7 +196,7 @@ export function operationsOf(history: History): Operation[] {
           : onVersion === undefined
             ? { kind, value: etag }
             : { kind: 'cas', value: etag, onVersion }
-      // A delete that does not say what it removed may have come second, to a key that was gone.
+      // A delete that reports no version may have found the key already deleted.
       const told = acked && (kind === 'put' || version > 0)
       const result = told ? { ok: true, ...(kind === 'put' ? { version } : {}) } : undefined
       return { client: `w${i}`, key, op, call: write.startMs, return: acked ? write.endMs : undefined, result }

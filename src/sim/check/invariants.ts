@@ -1,14 +1,14 @@
 /**
- * What must hold after every event, whatever the faults (docs/ARCHITECTURE.md, invariants I1, I4, I6, I7).
+ * Invariants checked after every event, under any faults (docs/ARCHITECTURE.md, invariants I1, I4, I6, I7).
  *
- * - At most one leader in a term.
- * - The entry at an index, once applied anywhere, is the same on every node that applies it.
- * - Nodes that applied the same index have the same state digest.
- * - A chunk of an acknowledged object that nobody may have deleted since has an intact copy on some disk, always.
- * - Nothing is acknowledged that was committed under a writer lease after the entry that expired it.
- * - A replica that a node deletes is one that the metadata has given up: `deleting` there, or not known on that disk.
+ * - A term has at most one leader.
+ * - All nodes apply the same entry at an index.
+ * - Nodes at the same applied index have the same state digest.
+ * - Every chunk of an acknowledged object has an intact replica, unless the object may have been deleted.
+ * - No commit is acknowledged that was applied after its writer lease expired.
+ * - A node deletes only replicas that the metadata marks as `deleting` or does not list on that disk.
  *
- * All checks are incremental: they look at what one event touched.
+ * The checks are incremental: they cover only what the event changed.
  */
 
 import { equalBytes, toHex } from '../../base/bytes.ts'
@@ -19,29 +19,29 @@ import { chunkRecord } from '../../core/meta/schema/records.ts'
 import type { Entry } from '../../core/raft/types.ts'
 import type { History, WriteRecord } from './history.ts'
 
-/** What the oracles and the nemesis know of one disk with replicas, beside what its node says. */
+/** The true contents of a disk, as the oracles and the nemesis see them, regardless of what its node reports. */
 export interface ReplicaDisk {
   /** True when the disk has acknowledged the chunk and nothing has happened to its bytes. */
   intact(id: number): boolean
   /** Ids of intact replicas, ascending. */
   intactIds(): number[]
-  /** True when the disk, or one before it in its place, has ever acknowledged the chunk. */
+  /** True if this disk, or one that it replaced, ever acknowledged the chunk. */
   everHad(id: number): boolean
   /** Damages the stored bytes of a chunk; false when they cannot be reached now. */
   rot(id: number): boolean
 }
 
-/** One version that a client was told is safe. */
+/** An object version that was acknowledged to a client. */
 interface AckedObject {
   readonly key: string
   readonly version: number
   readonly etag: string
 }
 
-/** Reads a key of the metadata as of the highest applied index; undefined when no node that has it runs. */
+/** Reads a metadata key at the highest applied index. Undefined if no running node has reached that index. */
 export type StatePeek = () => ((key: Uint8Array) => Uint8Array | undefined) | undefined
 
-/** The watcher of one run. Every method throws on a broken invariant. */
+/** Checks the invariants of one run. Every method throws on a violation. */
 export class Invariants {
   readonly #leaders = new Map<number, string>()
   readonly #digests = new Map<number, { readonly digest: number; readonly by: string }>()
@@ -49,7 +49,7 @@ export class Invariants {
   /** Highest index that any node has ever applied. */
   #highest = 0
   readonly #acked = new Map<string, AckedObject>()
-  /** Chunks of the content with this etag, as commits brought them: the same content may come more than once. */
+  /** The committed chunk lists for each etag. The same content may be committed more than once. */
   readonly #chunks = new Map<string, number[][]>()
   readonly #etagsOfChunk = new Map<number, string>()
   readonly #expired = new Set<number>()
@@ -65,7 +65,7 @@ export class Invariants {
     this.#state = state
   }
 
-  /** `node` says that it leads in `term`. */
+  /** Records that `node` claims to be the leader of `term`. */
   leads(node: string, term: number): void {
     const other = this.#leaders.get(term)
     if (other !== undefined && other !== node) throw new Error(`two leaders in term ${term}: ${other} and ${node}`)
@@ -82,7 +82,6 @@ export class Invariants {
     }
   }
 
-  /** The entry was applied by `node`. */
   applied(node: string, entry: Entry): void {
     const known = this.#entries.get(entry.index)
     if (known === undefined) {
@@ -95,7 +94,7 @@ export class Invariants {
     }
   }
 
-  /** Takes the chunks of new contents from the commits that bring them, and which leases are over. */
+  /** Records the chunks that commits add, and the leases that expire. */
   #learn(entry: Entry): void {
     if (entry.type !== 'command') return
     const command = decodeCommand(entry.payload)
@@ -117,7 +116,7 @@ export class Invariants {
     return this.#highest
   }
 
-  /** A client was told that this version is safe. */
+  /** Records that this version was acknowledged to a client. */
   acknowledged(key: string, version: number, etag: string): void {
     const lease = this.#late.get(version)
     if (lease !== undefined)
@@ -132,7 +131,7 @@ export class Invariants {
     this.replicaGone(id)
   }
 
-  /** A replica went, deleted or rotten: acknowledged objects that nobody may have replaced still have an intact copy. */
+  /** After a replica is deleted or corrupted, checks that live acknowledged objects still have an intact one. */
   replicaGone(id: number): void {
     const etag = this.#etagsOfChunk.get(id)
     if (etag === undefined || this.intactCopies(id) > 0) return
@@ -163,11 +162,11 @@ export class Invariants {
   /** True when some set of chunks with the object's content has an intact copy of each. */
   #isWhole(object: AckedObject): boolean {
     const sets = this.#chunks.get(object.etag)
-    // Applied entries that came to every node in a snapshot were not seen one by one.
+    // Entries that every node received in a snapshot were never observed individually.
     return sets === undefined || sets.some((ids) => ids.every((id) => this.intactCopies(id) > 0))
   }
 
-  /** Throws unless every acknowledged object is there as a whole, on whatever disks. */
+  /** Throws unless every chunk of every acknowledged object is intact on some disk. */
   checkWhole(): void {
     for (const object of this.mustBeThere()) {
       if (!this.#isWhole(object)) throw new Error(`${object.key} version ${object.version} has a chunk without a copy`)

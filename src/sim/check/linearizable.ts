@@ -1,6 +1,4 @@
-/**
- * The door of the checkers: a whole history, key by key, the exact check first and then the search.
- */
+/** Entry point of the linearizability checkers. For each key, runs the exact check and then the search. */
 
 import { byKey, checkExact } from './exact.ts'
 import { describeOperation, type Operation } from './register.ts'
@@ -9,7 +7,7 @@ import { checkRegister } from './wgl.ts'
 export interface HistoryReport {
   /** One text for each key that is not linearizable. */
   readonly violations: readonly string[]
-  /** One text for each key whose search ran out of steps. Not a violation, and no evidence either: whoever wants that fails. */
+  /** One message for each key whose search hit the step limit. These keys are neither violations nor verified. */
   readonly undecided: readonly string[]
   readonly operations: number
   readonly steps: number
@@ -39,7 +37,7 @@ export function checkLinearizable(history: readonly Operation[], stepsMax = 2_00
   return { violations, undecided, operations: history.length, steps }
 }
 
-/** The end of the longest order that makes sense, and what could not follow it. */
+/** Describes the end of the longest legal order, and the operations that could not follow it. */
 function describeViolation(key: string, operations: readonly Operation[], longest: readonly Operation[]): string {
   const placed = new Set(longest)
   const next = operations

@@ -1,6 +1,6 @@
 /**
- * What the Raft log of a simulated node says, read out of the bytes on their way to its disk: for checks of what was
- * applied, and for faults that have to hit an entry. It trusts nobody but the format.
+ * Decodes a simulated node's Raft log from the bytes that it writes to disk, relying only on the log format. Used to
+ * check applied entries and to aim faults at an entry.
  */
 
 import { decode } from '../../base/schema.ts'
@@ -36,7 +36,7 @@ function* entriesOf(frame: Frame, bytes: Uint8Array): Generator<{ entry: Entry; 
   }
 }
 
-/** Follows what is written. What a crash takes away again stays until something takes its place. */
+/** Observes writes. An entry lost in a crash stays recorded until another entry overwrites it. */
 export class LogWatch {
   readonly #entries = new Map<number, Entry>()
   readonly #seeds = new Map<number, number>()
@@ -96,7 +96,7 @@ export class LogWatch {
   }
 }
 
-/** Where each entry lies that the disk knows to be synced. The node must not run. */
+/** The location of each entry that is known to be synced. The node must be stopped. */
 export function syncedEntries(disk: SimExtentDisk): ReadonlyMap<number, EntryPlace> {
   const frames: { frame: Frame; segment: number; bytes: Uint8Array }[] = []
   for (const segment of disk.numbers) {

@@ -1,11 +1,9 @@
 /**
- * Histories of registers, and what a register that behaves does with one operation: the model that the checkers share.
+ * The register model and history format that the linearizability checkers share.
  *
- * A history is a plain list, whoever made it: the simulator in virtual time or real processes by a wall clock. One key is
- * one register. A version names one write of its key and rises from write to write; whether it is a log index or a counter
- * does not matter here.
- * Invariant: `stepRegister` is deterministic: a state and an operation give one next state, or none when the register
- * could not have answered that.
+ * A history is a list of operations, from the simulator or from real processes. Each key is one register. A version
+ * identifies a write of its key and increases with each write. It may be a log index or a counter.
+ * Invariant: `stepRegister` is deterministic. A state and an operation give one next state, or none if illegal.
  */
 
 /** What a client asked of one key. */
@@ -17,7 +15,7 @@ export type RegisterOp =
   /** Removes the key, if it has this version; answers ok false when it was absent or had another one. */
   | { readonly kind: 'delete'; readonly onVersion?: number }
 
-/** What it was told. Of a put: the version it made; of a get: what is there (value undefined: nothing). */
+/** The response. A put reports the version it created, a get the current value (undefined if absent). */
 export interface RegisterResult {
   /** False only for a conditional write whose condition did not hold, or a delete of nothing. */
   readonly ok: boolean
@@ -37,8 +35,8 @@ export interface Operation {
 }
 
 /**
- * A register. `version` is undefined while the newest write is one whose answer was never seen; then it is above `floor`,
- * the highest version that is known to have been before it.
+ * Register state. `version` is undefined if the newest write was never answered. It is then above `floor`, the highest
+ * earlier version known.
  */
 export interface RegisterState {
   readonly value: string | undefined
@@ -48,7 +46,7 @@ export interface RegisterState {
 
 export const emptyRegister: RegisterState = { value: undefined, version: 0, floor: 0 }
 
-/** A name for the state: equal states have equal names. */
+/** A key for the state: equal states have equal keys. */
 export function registerName(state: RegisterState): string {
   return `${state.value === undefined ? '-' : `=${state.value}`}|${state.version ?? '?'}|${state.floor}`
 }
@@ -66,13 +64,12 @@ function read(state: RegisterState, result: RegisterResult): RegisterState | und
   if (result.value !== state.value) return undefined
   const { version } = result
   if (version === undefined || version === state.version) return state
-  // Nothing is there: some stores answer version 0, others the version of what removed it.
+  // For an absent key, some stores report version 0 and others the version of the delete.
   if (state.value === undefined && version === 0) return state
   if (state.version !== undefined || version <= state.floor) return undefined
   return { value: state.value, version, floor: version }
 }
 
-/** What a conditional write names. */
 interface Condition {
   readonly onVersion?: number
   readonly onValue?: string
@@ -95,10 +92,7 @@ function conditionMayFail(state: RegisterState, op: Condition): boolean {
   return held === undefined || (state.version === undefined && op.onVersion !== undefined)
 }
 
-/**
- * The state after the operation was carried out in `state` with that result (undefined: any result). Undefined when the
- * register could not have answered that.
- */
+/** The state after the operation runs in `state` with that result (undefined: any). Undefined if illegal. */
 export function stepRegister(
   state: RegisterState,
   op: RegisterOp,
@@ -125,7 +119,6 @@ export function stepRegister(
   }
 }
 
-/** One line for people. */
 export function describeOperation(operation: Operation): string {
   const { client, key, op, result } = operation
   const what =

@@ -1,12 +1,11 @@
 /**
- * Is a history of one register linearizable? The search of Wing and Gong with Lowe's memory.
+ * Linearizability search for one register: the Wing and Gong algorithm with Lowe's memoization.
  *
- * Calls and returns stand in one linked list in order of time. The search takes ("lifts") any call before the first
- * return, if the register could have answered it then; a set of lifted operations together with the state it led to is
- * remembered and never tried twice; at a return whose call was not lifted it goes back. Operations with an unknown outcome
- * have no return: they may be lifted anywhere after their call, or never.
- * Invariants: no recursion (an explicit stack of lifted calls); the number of steps is bounded, and running out of them is
- * told as such, never as a verdict.
+ * Calls and returns form a linked list in time order. The search linearizes ("lifts") any legal call that precedes the
+ * first return, and backtracks at a return whose call is not lifted. It never visits the same set of lifted operations
+ * and state twice. An operation of unknown outcome has no return: it may be lifted at any point after its call, or
+ * never.
+ * Invariants: there is no recursion. Steps are limited, and reaching the limit is reported as `undecided`.
  */
 
 import {
@@ -22,7 +21,7 @@ export interface Verdict {
   /** `undecided`: the steps ran out. */
   readonly outcome: 'linearizable' | 'violation' | 'undecided'
   readonly steps: number
-  /** The longest order of operations that the search found to make sense. */
+  /** The longest legal order that the search found. */
   readonly longest: readonly Operation[]
 }
 
@@ -31,7 +30,7 @@ interface Node {
   readonly operation: Operation
   /** Position of the operation. */
   readonly id: number
-  /** Of a call: its return, undefined for an unknown outcome. Of a return: undefined. */
+  /** For a call, its return. Undefined for an unknown outcome, and for a return. */
   readonly match: Node | undefined
   readonly isCall: boolean
   before: Node | undefined
@@ -44,7 +43,7 @@ interface Moment {
   readonly node: Node
 }
 
-/** Calls and returns in order of time; of one moment, calls first, so that what touches counts as overlapping. */
+/** Calls and returns in time order. Calls win ties, so operations that touch count as overlapping. */
 function listOf(operations: readonly Operation[]): { head: Node; known: number } {
   const moments: Moment[] = []
   let known = 0
@@ -159,13 +158,13 @@ class Memory {
 interface Choice {
   readonly node: Node
   readonly state: RegisterState
-  /** There was nothing else to try. */
+  /** True if this choice had no alternative. */
   readonly free: boolean
 }
 
 /**
- * A read, or a write that was refused, that the register could answer now and learns nothing from. Where any order makes sense, one
- * with it first does too: it is taken without looking at others.
+ * Finds a read or rejected write that is legal now and leaves the state unchanged. If any legal order exists, one
+ * starts with this operation, so the search need not try others.
  */
 function freeCall(head: Node, state: RegisterState): Node | undefined {
   for (let at = head.after; at?.isCall === true; at = at.after) {
@@ -180,10 +179,10 @@ function longer(longest: readonly Operation[], stack: readonly Choice[]): readon
   return stack.length > longest.length ? stack.map((choice) => choice.node.operation) : longest
 }
 
-/** Stands for every value that nobody read and no condition names: nobody can tell them apart. */
+/** Replaces every value that no read or condition mentions. Such values are indistinguishable. */
 const unread = '*'
 
-/** What an operation would do, by name, when it was never answered and so may do it at any time. */
+/** A key for the effect of an unanswered operation, which may take effect at any time. */
 function effectOf({ op }: Operation, told: ReadonlySet<string | undefined>): string {
   const value = 'value' in op && !told.has(op.value) ? unread : 'value' in op ? `=${op.value}` : ''
   const condition = op.kind === 'cas' || op.kind === 'delete' ? `${op.onVersion ?? ''}` : ''
@@ -199,9 +198,8 @@ interface Problem {
 }
 
 /**
- * The operations of a search. Reads without an answer say nothing and are left out. Of writes without one that do the same, one
- * that was called earlier can always stand for a later one, so they are lifted in the order of their calls: what would be a choice for each
- * of them is a number.
+ * Prepares the operations for the search. Unanswered reads are dropped. Unanswered writes with the same effect are
+ * lifted in call order: an earlier one can always replace a later one, so only their number matters.
  */
 function problemOf(all: readonly Operation[]): Problem {
   const told = new Set<string | undefined>()
@@ -265,7 +263,7 @@ export function checkRegister(all: readonly Operation[], stepsMax = 2_000_000): 
       const result = at.match === undefined ? undefined : at.operation.result
       const next = stepRegister(state, ops[at.id] as RegisterOp, result)
       lifted.flip(at.id)
-      // What was never answered and would change nothing need not have happened.
+      // An unanswered operation that would change nothing can be skipped.
       const idle = at.match === undefined && next === state
       if (next !== undefined && !idle && memory.add(lifted, states.idOf(next))) {
         lift(at, next, false)

@@ -1,4 +1,4 @@
-/** Unary calls to the metadata leader, going where it points and repeating what can be repeated, as any client may. */
+/** Makes unary calls to the metadata leader. Follows redirects and retries retryable errors. */
 
 import { isStoreError, StoreError } from '../../model/errors.ts'
 import type { Clock } from '../../ports/clock.ts'
@@ -23,7 +23,7 @@ export interface Answer<T> {
 export class MetaCaller {
   readonly #options: MetaCallerOptions
   #leader: string
-  /** The last thing that did not work, for the trace. */
+  /** The last failure, for the trace. */
   trouble = ''
 
   constructor(options: MetaCallerOptions) {
@@ -31,7 +31,7 @@ export class MetaCaller {
     this.#leader = options.random.pick(options.meta)
   }
 
-  /** The next call goes to any node, so that one who no longer leads gets the chance to be wrong. */
+  /** Sends the next call to a random node, which gives a deposed leader the chance to answer wrongly. */
   wander(): void {
     this.#leader = this.#options.random.pick(this.#options.meta)
   }
@@ -42,7 +42,7 @@ export class MetaCaller {
     })
   }
 
-  /** Asks for at most `patienceMs`, each attempt for at most `attemptMs`. */
+  /** Retries for at most `timeoutMs`. Each attempt takes at most `attemptMs`. */
   async ask<QIn, RIn, QOut, ROut>(
     method: Method<QIn, RIn, QOut, ROut>,
     request: QOut,

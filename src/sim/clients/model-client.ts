@@ -1,9 +1,9 @@
 /**
- * Clients by the protocol alone: a small writer and reader that speaks to the metadata service and to storage nodes as any
- * program in another language may (unary calls, its own retries), and records what it saw.
+ * A minimal client without the SDK. It uses unary calls and its own retries, as a third-party client would, and records
+ * its history.
  *
- * Few keys, so that clients meet on them; every put has a value of its own. A commit is repeated under the same commit id
- * until its outcome is known or the patience is over.
+ * There are few keys, so that clients contend. Every put has a unique value. A commit is retried under the same commit
+ * id until its outcome is known or it times out.
  */
 
 import { equalBytes, toHex } from '../../base/bytes.ts'
@@ -26,15 +26,14 @@ function matches(bytes: Uint8Array, chunk: holdfast.v1.ChunkRef): boolean {
   return equalBytes(root, chunk.root)
 }
 
-/** One such client. */
 export class ModelClient implements SimWorker {
   readonly #options: ModelClientOptions
   readonly #meta: MetaCaller
   #lease: { id: number; next: number; end: number } | undefined
-  /** Where bytes came from that are not those of the manifest. */
+  /** Sources that returned bytes which do not match the manifest. */
   #wrong: string | undefined
   stopped = false
-  /** What did not work beside calls to meta. */
+  /** The last failure outside of metadata calls. */
   #trouble: string | undefined
   done = 0
 
@@ -47,7 +46,6 @@ export class ModelClient implements SimWorker {
     return this.#trouble ?? this.#meta.trouble
   }
 
-  /** Runs operations one after the other until `stopped`. */
   async run(): Promise<void> {
     while (!this.stopped) {
       const { random } = this.#options
@@ -61,7 +59,7 @@ export class ModelClient implements SimWorker {
     }
   }
 
-  /** Makes the bucket of the run; true when it is there. */
+  /** Creates the run's bucket. True if it exists. */
   async makeBucket(): Promise<boolean> {
     const request = { name: this.#options.bucket, commitId: toHex(this.#options.random.bytes(16)) }
     const { reply, error } = await this.#meta.ask(metaMethods.createBucket, request, 30_000)
@@ -166,7 +164,7 @@ export class ModelClient implements SimWorker {
     return true
   }
 
-  /** Now and then a condition on what this client's own history last saw of the key. */
+  /** Sometimes returns a condition on the key's last version in the history. */
   #condition(key: string): { condition: holdfast.v1.Condition.$Properties; onVersion: number | undefined } {
     const { random, history } = this.#options
     const dice = random.unit()
@@ -198,9 +196,9 @@ export class ModelClient implements SimWorker {
     if (answer.reply !== undefined) this.done++
   }
 
-  /** Reads the record and the first copy that answers of each chunk; true when all of it was there. */
+  /** Reads the record, then each chunk from the first replica that responds. True if all reads succeeded. */
   async read(key: string): Promise<boolean> {
-    // Now and then whoever is there is asked, so that one who no longer leads gets the chance to be wrong.
+    // Sometimes asks a random node, which gives a deposed leader the chance to answer wrongly.
     if (this.#options.random.chance(0.4)) this.#meta.wander()
     this.#trouble = undefined
     const startMs = this.#options.trueMs()

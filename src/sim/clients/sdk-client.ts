@@ -1,8 +1,7 @@
 /**
- * Clients of the SDK, the real one: puts, gets with every byte compared, deletes, lists, copies, commits of several
- * objects and admin calls, each recorded in the history.
- *
- * The options of each (sessions or commit ids alone, reads of the leader or of any node) are drawn from the seed.
+ * A simulated client that uses the real SDK: puts, verified gets, deletes, lists, copies, multi-object commits and
+ * admin calls, recorded in the history. The seed selects its options (sessions or only commit ids, reads from the
+ * leader or from any node).
  */
 
 import { asStoreError, type StoreError } from '../../model/errors.ts'
@@ -73,7 +72,7 @@ export class SdkClient implements SimWorker {
     return this.#options.history
   }
 
-  /** Runs one call; undefined when it failed, which is an outcome like any other. */
+  /** Runs one call. Returns undefined if it failed, which is a legal outcome. */
   async #try<T>(what: string, call: () => Promise<T>, onError?: (error: StoreError) => void): Promise<T | undefined> {
     try {
       const result = await call()
@@ -89,7 +88,7 @@ export class SdkClient implements SimWorker {
     }
   }
 
-  /** Mostly small; some that are kept outside of the index, some of several chunks. */
+  /** Mostly small sizes. Some are too large to be stored in the index, and some span several chunks. */
   #value(): Value {
     const { random, values } = this.#options
     const dice = random.unit()
@@ -168,7 +167,7 @@ export class SdkClient implements SimWorker {
     if (done === true) this.#acked(write, undefined)
   }
 
-  /** Several keys at once, all or none. */
+  /** Commits several keys atomically. */
   async #commit(): Promise<void> {
     const { random, keys, bucket, trueMs } = this.#options
     const chosen = random.shuffle(keys).slice(0, 2 + random.below(2))
@@ -190,7 +189,7 @@ export class SdkClient implements SimWorker {
     for (const [i, write] of writes.entries()) this.#acked(write, results[i])
   }
 
-  /** A copy by reference under a name of its own, read back and removed again. */
+  /** Copies an object by reference to a unique key, reads the copy and deletes it. */
   async #copy(key: string): Promise<void> {
     const { bucket, env } = this.#options
     const name = `copy-${env.clock.monotonicMs()}-${this.#copies++}-${this.#options.random.u32()}`
@@ -202,7 +201,7 @@ export class SdkClient implements SimWorker {
     await this.#try(`delete ${name}`, () => this.#store.delete(bucket, name))
   }
 
-  /** Reads all bytes; true when they were there, or the key was not. */
+  /** Reads the whole object. True if the read succeeded or the key is absent. */
   async read(key: string): Promise<boolean> {
     return await this.#read(key, (record) => this.#history.reads.push(record))
   }

@@ -1,6 +1,6 @@
 /**
- * The contents that simulated clients store: each put has bytes of its own, known by its etag, so that every read can be
- * checked byte for byte (docs/ARCHITECTURE.md, invariant I2) and every version be told from every other.
+ * The values that simulated clients store. Each put has unique bytes, identified by the etag, so that every read can be
+ * verified (docs/ARCHITECTURE.md, invariant I2) and all versions can be distinguished.
  */
 
 import { equalBytes, toHex } from '../../base/bytes.ts'
@@ -36,10 +36,7 @@ function contentOf(seed: number, length: number): Uint8Array {
   return new Uint8Array(words.buffer, 0, length)
 }
 
-/**
- * The name of the value that an object holds. All empty objects have the same etag, so their put carries the name as
- * its content type.
- */
+/** Identifies an object's value. Empty objects share one etag, so their puts carry the id as the content type. */
 export function valueOf(object: {
   readonly size: number
   readonly etag: string
@@ -48,12 +45,11 @@ export function valueOf(object: {
   return object.size === 0 ? object.contentType : object.etag
 }
 
-/** All values of a run. */
 export class Values {
   readonly #made = new Map<string, { readonly seed: number; readonly length: number }>()
   #next = 0
 
-  /** A value that nobody had before, cut into chunks of `chunkBytes`. An empty one gets a tag of its own all the same. */
+  /** A new unique value, split into chunks of `chunkBytes`. Even an empty value gets a unique tag. */
   make(length: number, chunkBytes: number): Value {
     const seed = this.#next++
     const bytes = contentOf(seed, length)

@@ -1,4 +1,4 @@
-/** What the clients of a simulated run share: the keys they meet on, the values they store, the record of what they saw. */
+/** State shared by the clients of a simulated run: keys, values and the history. */
 
 import type { History } from '../check/history.ts'
 import type { Seeded } from '../world/seed.ts'
@@ -19,9 +19,9 @@ export interface WorkloadOptions {
 /** A client that works until it is told to stop. */
 export interface SimWorker {
   stopped: boolean
-  /** Operations that ended well. */
+  /** The number of successful operations. */
   readonly done: number
-  /** The last thing that did not work, for the trace. */
+  /** The last failure, for the trace. */
   readonly trouble: string
   /** Runs operations one after the other until `stopped`. */
   run(): Promise<void>

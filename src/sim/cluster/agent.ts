@@ -1,9 +1,9 @@
 /**
- * The model of a storage node: a small and honest one that speaks the real protocol with meta and with clients.
+ * A minimal model of a storage node that speaks the real protocol with meta nodes and clients.
  *
- * It keeps chunk ids and roots instead of bytes. What it acknowledged survives a crash, what was being written may or
- * may not; a deleted chunk stays deleted. It refuses writes when it has not heard from meta for a while, refuses orders
- * of older terms and deletes of another generation, pulls copies from its peers and tells what it finds corrupt.
+ * It stores chunk ids and root hashes instead of bytes. Acknowledged writes and deletes survive a crash, and writes in
+ * flight may. It rejects writes after losing contact with the leader, commands of older terms, and deletes of another
+ * generation. It pulls replicas from peers and reports corruption.
  */
 
 import { equalBytes, toHex } from '../../base/bytes.ts'
@@ -23,9 +23,9 @@ type UpStream = Duplex<holdfast.v1.NodeMessage.$Properties, Order>
 interface HeldChunk {
   readonly length: number
   readonly root: Uint8Array
-  /** Its bytes rotted on the disk; nobody knows yet. */
+  /** Corrupted on disk, but not yet detected. */
   rotten: boolean
-  /** Found rotten and no longer served. */
+  /** Found corrupt and no longer served. */
   quarantined: boolean
 }
 
@@ -50,7 +50,7 @@ export class AgentDisk implements ReplicaDisk {
     this.number = 0
   }
 
-  /** The chunk is on disk, and is acknowledged with that. */
+  /** Marks the chunk as durable and acknowledged. */
   keep(id: ChunkId, chunk: HeldChunk): void {
     this.chunks.set(id, chunk)
     this.#ever.add(id)
@@ -60,7 +60,7 @@ export class AgentDisk implements ReplicaDisk {
     return this.#ever.has(id)
   }
 
-  /** Another, empty disk is in its place. */
+  /** Replaces the disk with an empty one. */
   replace(id: string): void {
     this.id = id
     this.chunks.clear()
@@ -99,7 +99,7 @@ export interface AgentOptions {
   readonly random: Seeded
   /** Cluster id on its disks and the highest term seen; outlives the process. */
   readonly memory: { clusterId: string; termSeen: number }
-  /** A replica is gone from a disk by order. */
+  /** Called when a command has deleted a replica. */
   readonly onDeleted: (disk: AgentDisk, id: ChunkId) => void
 }
 
@@ -107,7 +107,7 @@ function refusal(code: 'UNAVAILABLE' | 'NOT_FOUND' | 'CONFLICT' | 'CORRUPT', mes
   return new StoreError(code, message, { outcome: 'definite' })
 }
 
-/** Answers DigestIds for all that a disk holds, which is little here. */
+/** Answers DigestIds over the whole disk, which holds few chunks here. */
 export function digestsOf(ids: Iterable<ChunkId>): SpanDigest[] {
   const digester = new SpanDigester()
   const digests = [...ids].sort((a, b) => a - b).flatMap((id) => digester.add(id) ?? [])
@@ -167,7 +167,7 @@ export class Agent {
       { length: begin.length, root: begin.root.slice(), rotten: false, quarantined: false },
       false,
     )
-    // The generation may have gone with a new registration meanwhile: an acknowledgement is of the one in force now.
+    // A new registration may have changed the generation meanwhile. The acknowledgement uses the current one.
     return { id: begin.id, disk: disk.number, generation: disk.generation, root: begin.root }
   }
 
@@ -222,7 +222,7 @@ export class Agent {
         versionMax: 2,
       },
     })
-    // An attach that nobody answers is given up.
+    // An unanswered attach times out.
     this.#options.clock.after(2000, () => {
       if (this.#stream === stream && !this.#registered) stream.destroy()
     })
@@ -308,7 +308,7 @@ export class Agent {
     }
   }
 
-  /** The result to send; undefined when the answer went out another way. */
+  /** Returns the result to send, or undefined if the response was sent another way. */
   async #carryOut(stream: UpStream, order: Order): Promise<holdfast.v1.OrderResult.$Properties | undefined> {
     const { reportRange, digestIds, check, copy, verify } = order
     if (reportRange) {

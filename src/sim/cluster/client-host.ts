@@ -1,11 +1,11 @@
-/** A client process of a simulated run: works from its start to its end, and can be killed in between. */
+/** A client process of a simulated run, which the nemesis can kill and restart. */
 
 import type { Env } from '../../ports/env.ts'
 import { SimProcess } from '../world/clock.ts'
 import { killProcess, type SimContext, type Victim } from './context.ts'
 import type { SimWorker } from '../clients/workload.ts'
 
-/** Makes the worker of one life of the process. */
+/** Creates the worker for one incarnation of the process. */
 export type WorkerFactory = (env: Env, host: SimProcess) => SimWorker
 
 export class ClientHost implements Victim {
@@ -18,7 +18,7 @@ export class ClientHost implements Victim {
   #worker: SimWorker | undefined
   #doneBefore = 0
   #stopping = false
-  /** Its last worker has come to its end. */
+  /** True once the last worker has finished. */
   over = false
 
   constructor(context: SimContext, id: string, make: WorkerFactory) {
@@ -46,14 +46,14 @@ export class ClientHost implements Victim {
     )
   }
 
-  /** Its operations that wait for an answer never get one: their outcome stays unknown. */
+  /** Pending operations are never answered, so their outcome stays unknown. */
   crash(): void {
     this.#doneBefore = this.done
     this.#worker = undefined
     killProcess(this.host, this.#context.net)
   }
 
-  /** Comes to its end after the operation it is at. */
+  /** Stops after the current operation. */
   stop(): void {
     this.#stopping = true
     if (this.#worker !== undefined) this.#worker.stopped = true

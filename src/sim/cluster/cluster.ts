@@ -1,11 +1,10 @@
 /**
- * One simulated run: real meta nodes (the real service, the real Raft core), storage nodes and clients, in one process, on
- * virtual time, from one seed.
+ * One simulated run: real meta nodes, storage nodes and clients in one process, in virtual time, from one seed.
  *
- * Phases: form the cluster in quiet; let clients work while the nemesis strikes; mend everything; then demand that the
- * cluster comes back to health by itself: a leader, a fresh write, every acknowledged object readable, every chunk at
- * its wanted copies, equal digests. Invariants are checked after every event, the clients' history at the end.
- * The same seed gives the same run, event for event; `hash` says so.
+ * The run forms the cluster, runs clients while the nemesis injects faults, and heals all faults. The cluster must then
+ * recover by itself: it has a leader, accepts a write, serves every acknowledged object, has every chunk fully
+ * replicated, and has equal digests. Invariants are checked after every event, and the history at the end.
+ * The same seed gives the same events, and so the same `hash`.
  */
 
 import type { MetaConfig } from '../../config/types.ts'
@@ -33,13 +32,13 @@ export interface SimOptions extends SwarmOverrides {
   readonly seed: number
   readonly turns: Turns
   readonly trace?: TraceLine | undefined
-  /** The faults to choose from; by default some of all, drawn from the seed. */
+  /** The faults to choose from. By default the seed selects a subset. */
   readonly faults?: readonly FaultKind[] | undefined
-  /** Virtual time during which things break. */
+  /** Virtual time during which faults are injected. */
   readonly chaosMs: number
-  /** Virtual time the cluster is given to come back to health afterwards. */
+  /** Virtual time allowed for recovery afterwards. */
   readonly healMs: number
-  /** Ends the run at this virtual time, before its end, without the checks of the end. */
+  /** Stops the run at this virtual time and skips the final checks. */
   readonly untilMs?: number | undefined
 }
 
@@ -52,14 +51,14 @@ export interface SimResult {
   readonly hash: number
   readonly events: number
   readonly virtualMs: number
-  /** Client operations that ended well. */
+  /** The number of successful client operations. */
   readonly operations: number
   /** Highest Raft index applied. */
   readonly applied: number
   readonly plan: string
 }
 
-/** A run that failed, with what it was a run of. */
+/** A failed run, with the options that reproduce it. */
 export class SimFailure extends Error {
   readonly faults: readonly FaultKind[]
   readonly clients: number
@@ -80,7 +79,6 @@ function metaAddress(i: number): string {
   return `10.0.0.${i + 1}:7400`
 }
 
-/** A run and everything in it. */
 class Simulation implements SimContext {
   readonly world: World
   readonly random: Seeded
@@ -154,7 +152,7 @@ class Simulation implements SimContext {
     return new MetaHost(this, metaConfig(i, metaCount), metaTimes, limits)
   }
 
-  /** A process that nothing happens to. */
+  /** A process that is exempt from faults. */
   #bystander(id: string): SimProcess {
     const host = new SimProcess(id)
     host.alive = true
@@ -200,7 +198,7 @@ class Simulation implements SimContext {
     this.fail(new Error(`${event.host} logged an error: ${event.event} ${JSON.stringify(event.fields)}`))
   }
 
-  /** A meta node that has applied everything that any of them ever has. */
+  /** A meta node at the highest index that any node has ever applied. */
   #newest(): MetaHost | undefined {
     return this.#metas.find((meta) => meta.node !== undefined && meta.appliedIndex >= this.invariants.highestApplied)
   }
@@ -225,7 +223,7 @@ class Simulation implements SimContext {
     return new ModelClient({ ...workload, clock: env.clock, net: env.net, meta })
   }
 
-  /** A client that nothing happens to, for what the run itself has to ask. */
+  /** A client that is exempt from faults, for the run's own checks. */
   #probe(): ModelClient {
     const host = this.#bystander('probe')
     const { clock, net } = this.env(host)
@@ -235,7 +233,7 @@ class Simulation implements SimContext {
   #check(): void {
     if (this.#failure !== undefined) throw this.#failure
     if (this.world.nowMs >= (this.#options.untilMs ?? Number.POSITIVE_INFINITY)) throw new EndedEarly()
-    // A process changes in its own events and in those that are nobody's.
+    // A process changes state only in its own events and in events without a process.
     const { last } = this.world
     for (const meta of this.#metas) if (last === undefined || last === meta.host) meta.check()
   }
@@ -307,7 +305,7 @@ class Simulation implements SimContext {
     }
   }
 
-  /** Resolves when `done` says so, asked every 10 ms. */
+  /** Resolves when `done` returns true. Polls every 10 ms. */
   async #until(done: () => boolean): Promise<void> {
     while (!done()) {
       await new Promise<void>((resolve) => {
@@ -316,7 +314,7 @@ class Simulation implements SimContext {
     }
   }
 
-  /** Resolves when a fresh write is acknowledged, everything is readable and every chunk has its copies. */
+  /** Resolves when a new write is acknowledged, all objects are readable and all chunks are fully replicated. */
   async #healthy(probe: ModelClient): Promise<void> {
     for (;;) {
       await new Promise<void>((resolve) => {
@@ -339,10 +337,10 @@ class Simulation implements SimContext {
     this.invariants.checkWhole()
   }
 
-  /** Every disk is read through: no rot is left, and every chunk has its copies again. */
+  /** Scrubs every disk, then checks that no corruption remains and all chunks are fully replicated. */
   async #scrubbed(probe: ModelClient): Promise<void> {
     const disks = this.#storages.flatMap((storage) => (storage instanceof RealStorageHost ? storage.disks : []))
-    // Every chunk can have its copies before the last node is up again.
+    // All chunks can be fully replicated before the last node has restarted.
     await this.#until(() => disks.every((disk) => disk.isOpen))
     const over = disks.map((disk) => disk.beginScrub())
     await this.#until(() => over.every((done) => done()))
@@ -364,7 +362,7 @@ function metaConfig(i: number, count: number): MetaConfig {
     listen: metaAddress(i),
     advertise: [metaAddress(i)],
     dataDir: `/sim/${id}`,
-    // Those of the founding, and itself when it came later.
+    // The founding members, and the node itself if it joined later.
     peers: [...Array(count).keys(), ...(i < count ? [] : [i])].map((peer) => ({
       id: `m${peer + 1}`,
       address: metaAddress(peer),
@@ -379,7 +377,7 @@ function metaConfig(i: number, count: number): MetaConfig {
   }
 }
 
-/** Runs one seed; rejects with the first broken invariant, contradiction or missed goal, as a SimFailure. */
+/** Runs one seed. Rejects with a SimFailure on the first safety or liveness violation. */
 export async function simulate(options: SimOptions): Promise<SimResult> {
   return await new Simulation(options).run()
 }

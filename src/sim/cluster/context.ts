@@ -1,4 +1,4 @@
-/** What the parts of one simulated run get to use of it, and what the nemesis may do to them. */
+/** Interfaces between a simulated run, its components and the nemesis. */
 
 import type { Env } from '../../ports/env.ts'
 import type { SimProcess, World } from '../world/clock.ts'
@@ -13,9 +13,9 @@ export interface SimContext {
   readonly net: SimNet
   readonly random: Seeded
   readonly invariants: Invariants
-  /** The world of one process. An error in its log ends the run unless `excused` says that it was to be expected. */
+  /** The environment of one process. A logged error fails the run unless `excused` accepts it. */
   env(host: SimProcess, excused?: (event: LoggedEvent) => boolean): Env
-  /** Runs a check inside of a service's call: what it throws ends the run, and the service does not get to catch it. */
+  /** Runs a check inside a service's call. An exception fails the run, and the service cannot catch it. */
   watch(check: () => void): void
   /** Ends the run as failed. */
   fail(error: unknown): void
@@ -25,15 +25,15 @@ export interface SimContext {
 export interface Victim {
   readonly host: SimProcess
   readonly kind: 'meta' | 'storage' | 'client'
-  /** The devices under it; none for what has no disks that can fail. */
+  /** The process's devices. Empty if it has no disks that can fail. */
   readonly devices: readonly SimDevice[]
-  /** What it had was lost for good: it refuses to start, and is not started again. */
+  /** The process has permanently lost its data. It refuses to start and is not restarted. */
   readonly gone: boolean
   crash(): void
   start(): void
 }
 
-/** The process is gone, with everything that was in its memory. */
+/** Kills the process, which loses its memory. */
 export function killProcess(host: SimProcess, net: SimNet): void {
   host.alive = false
   host.paused = false
@@ -42,7 +42,7 @@ export function killProcess(host: SimProcess, net: SimNet): void {
   net.crash(host)
 }
 
-/** The process ends by itself, as soon as what it does at this moment is done. */
+/** Makes the process exit after the current event. */
 export function exitProcess(victim: Victim, world: World): void {
   const { incarnation } = victim.host
   world.after(0, `${victim.host.id} exits`, undefined, () => {

@@ -1,8 +1,8 @@
 /**
- * What goes wrong with disks: full, failing, slow, rotten, gone; and the fault atlas that keeps it survivable.
+ * Disk faults: full, failing, slow, corrupted and lost disks.
  *
- * The atlas: of every chunk that metadata may rest on, one intact copy stays on some disk; and only a minority of the meta
- * nodes ever loses its log, by rot or with its directory. Everything short of that may happen at any time.
+ * Two limits (the fault atlas) keep them survivable. Every chunk that metadata may reference keeps one intact replica.
+ * Only a minority of the meta nodes ever lose their log, through corruption or a lost directory.
  */
 
 import type { Victim } from './context.ts'
@@ -24,7 +24,7 @@ export const diskFaultKinds = [
 ] as const
 export type DiskFaultKind = (typeof diskFaultKinds)[number]
 
-/** What is left of a full disk: less than any reserve. */
+/** Free space on a full disk: less than any reserve. */
 const leftBytes = 512 * 1024
 
 export interface DiskFaultOptions {
@@ -44,7 +44,7 @@ export class DiskFaults {
   readonly #later: Later
   /** Meta nodes whose log was damaged or wiped. */
   readonly #lost = new Set<Victim>()
-  /** A minority of the founding members; whatever an operator adds may be a member or not. */
+  /** A minority of the founding members. Nodes that the operator adds may or may not be members. */
   readonly #lostMax: number
 
   constructor(options: DiskFaultOptions, later: Later) {
@@ -53,7 +53,7 @@ export class DiskFaults {
     this.#later = later
   }
 
-  /** All devices are sound again; processes whose disks failed are started anew, as their operators would. */
+  /** Heals all devices and restarts the processes whose disks failed, as an operator would. */
   stop(): void {
     for (const victim of this.#servers()) this.#mend(victim)
   }
@@ -98,7 +98,7 @@ export class DiskFaults {
     this.#later(100, 4000, () => this.#mend(victim))
   }
 
-  /** The device is sound again, and what failed with it is started anew. */
+  /** Heals the device and restarts the process if it failed with it. */
   #mend(victim: Victim): void {
     const faulted = victim.devices.some((device) => device.faulted)
     for (const device of victim.devices) device.mend()
@@ -113,7 +113,7 @@ export class DiskFaults {
     if (ids.length > 0) disk.rot(random.pick(ids))
   }
 
-  /** An empty disk in the place of one. Chunks that only one disk ever acknowledged are nothing that metadata rests on. */
+  /** Replaces a disk with an empty one. Metadata never references a chunk that only one disk acknowledged. */
   #wipeDisk(): void {
     const { random, storages } = this.#options
     const storage: StorageHost = random.pick(storages)
@@ -131,7 +131,7 @@ export class DiskFaults {
     return intactCopies(id) > 1 || everOn(id) < 2
   }
 
-  /** The log of one meta node is lost. It must refuse to start; what it was is replaced, or missing from then on. */
+  /** Destroys one meta node's log. The node must refuse to start. It is then replaced, or stays down. */
   #loseMeta(kind: 'rot-log' | 'wipe-meta'): void {
     const { random, metas } = this.#options
     const whole = metas.filter((meta) => !this.#lost.has(meta) && !meta.gone)

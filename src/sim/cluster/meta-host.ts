@@ -1,9 +1,9 @@
 /**
- * A meta node of a simulated run: the real service, and what of it outlives its processes.
+ * A meta node of a simulated run: the real service, and the state that survives its restarts.
  *
- * After every event the oracles look at who leads and at what was applied: index, digest, and each entry between. A node
- * that cannot go on ends by itself, as the real process does; that is a failure of the run unless its disk was made to
- * fail. A node that refuses to start is `gone` when its disk was damaged, and a failure of the run otherwise.
+ * After every event the oracles check leadership and the applied index, digest and entries. A node that exits fails the
+ * run, unless a disk fault was injected. A node that refuses to start fails the run, unless its disk was damaged: then
+ * it is `gone`.
  */
 
 import type { MetaConfig } from '../../config/types.ts'
@@ -22,10 +22,10 @@ import type { Seeded } from '../world/seed.ts'
 /** Written when a snapshot becomes the state. */
 const pointerFile = 'state-current'
 const capacityBytes = 1024 * 1024 * 1024
-/** Small, so that a run of seconds fills, rolls and recycles some. */
+/** Small, so that a run of a few seconds fills, rolls and recycles segments. */
 const segmentSizes = { first: 64 * 1024, max: 256 * 1024 }
 
-/** With what a node with a damaged disk may refuse to start. */
+/** Error codes with which a node with a damaged disk may refuse to start. */
 const refusals: readonly ErrorCode[] = ['CORRUPT', 'DATA_LOST', 'WRONG_CLUSTER']
 
 export class MetaHost implements Victim {
@@ -35,11 +35,11 @@ export class MetaHost implements Victim {
   readonly devices: readonly SimDevice[]
   readonly kv: SimKvDisk
   node: MetaNode | undefined
-  /** It refused to start, or is out of the cluster: only another node can take its place. */
+  /** The node refused to start or was removed. Only another node can replace it. */
   gone = false
-  /** It was, or is being, removed from the cluster: it may end as soon as it hears of that. */
+  /** The node was or is being removed. It may exit as soon as it learns that. */
   removed = false
-  /** It is being added: until it counts it may end because somebody it asks lags behind. */
+  /** The node is being added. Until it is a voter, it may exit because a peer that it asks is lagging. */
   joining = false
   readonly #context: SimContext
   readonly #config: MetaConfig
@@ -49,13 +49,13 @@ export class MetaHost implements Victim {
   readonly #extents: SimExtentDisk
   readonly #log = new LogWatch()
   readonly #random: Seeded
-  /** Its disk rotted or was wiped since it last started. */
+  /** The disk was corrupted or wiped since the last start. */
   #damaged = false
   /** Applied entries up to here were compared with those of the other nodes. */
   #compared = 0
-  /** Nothing of this incarnation was compared yet: its state may be behind what the last one had applied. */
+  /** This incarnation is unchecked so far. Its applied index may be below that of the previous one. */
   #fresh = true
-  /** A snapshot has taken the place of the state since it was last looked at. */
+  /** A snapshot has replaced the state since the last check. */
   #installed = false
 
   constructor(context: SimContext, config: MetaConfig, times: DiskTimes, limits: Partial<RaftLimits>) {
@@ -102,7 +102,7 @@ export class MetaHost implements Victim {
   }
 
   #fatal(reason: Error): void {
-    // A disk that fails ends a process that comes back; only hearing that it is out ends it for good.
+    // After a disk failure the process restarts. Only removal from the cluster stops it permanently.
     if (this.#failed(reason)) this.#exit(reason.message)
     else if (this.removed) this.#leave(reason.message)
     else this.#context.fail(reason)
@@ -115,13 +115,13 @@ export class MetaHost implements Victim {
     else this.#context.fail(failure)
   }
 
-  /** Its disk was made to fail, or to be full when the log needed room. */
+  /** True if an injected I/O error or a full disk explains the failure. */
   #failed(reason: Error): boolean {
     const full = this.device.othersBytes > 0 && asStoreError(reason, 'run').code === 'NO_SPACE'
     return this.device.faulted || full
   }
 
-  /** It cannot be what it was any more. */
+  /** Takes the node out of service permanently. */
   #leave(why: string): void {
     this.gone = true
     this.#exit(why)
@@ -142,8 +142,8 @@ export class MetaHost implements Victim {
   }
 
   /**
-   * Flips a bit of an entry of its log that it knows to be synced; the node must not run. False when there is none: what
-   * is beyond the watermark cannot be told from a torn write.
+   * Flips a bit in a log entry below the sync watermark. The node must be stopped. Returns false if there is no such
+   * entry: damage beyond the watermark looks like a torn write.
    */
   rotLog(): boolean {
     const places = [...syncedEntries(this.#extents).values()]
@@ -154,7 +154,7 @@ export class MetaHost implements Victim {
     return true
   }
 
-  /** Its directory is empty from now on; the node must not run. */
+  /** Empties the data directory. The node must be stopped. */
   wipe(): void {
     this.kv.wipe()
     this.#files.wipe()
@@ -174,7 +174,7 @@ export class MetaHost implements Victim {
     this.start()
   }
 
-  /** Looks at who leads and what was applied; called after every event. */
+  /** Checks leadership and applied entries. Called after every event. */
   check(): void {
     const { node, host } = this
     if (node === undefined) return
@@ -188,7 +188,7 @@ export class MetaHost implements Victim {
     }
     world.note(host.id, `applied ${index}`)
     invariants.digest(host.id, index, digest)
-    // What came as a snapshot is not in the log, which may still be the one that the snapshot replaces.
+    // Entries received in a snapshot are not in the log, which may still be the log that the snapshot replaces.
     const from = this.#installed ? index : Math.min(this.#compared, index)
     for (let at = from + 1; at <= index; at++) {
       const entry = this.#log.entry(at)
@@ -199,7 +199,7 @@ export class MetaHost implements Victim {
     this.#installed = false
   }
 
-  /** What the state has under a key, as applied; undefined while the node does not run. */
+  /** Reads a key from the applied state. Undefined while the node is down. */
   peek(): ((key: Uint8Array) => Uint8Array | undefined) | undefined {
     const { node } = this
     return node === undefined || this.#fresh ? undefined : (key) => node.peek(key)

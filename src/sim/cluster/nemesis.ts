@@ -1,9 +1,9 @@
 /**
- * The one who breaks things, from the seed: crashes, power loss, pauses, cuts, resets, wrong and slow clocks, bad disks.
+ * Injects seeded faults: crashes, power loss, pauses, partitions, resets, clock skew and drift, and disk faults.
  *
- * Every fault it makes is one that the store promises to survive: it never takes the last intact copy of a chunk, and the
- * logs of a majority of the meta nodes stay whole (disk-faults.ts). Which faults a run has, and how often, is drawn from
- * the seed as well, because runs with all faults at once hide what one of them alone would show.
+ * The store must survive every fault: each chunk keeps an intact replica, and a majority of meta nodes keep their logs
+ * (disk-faults.ts). The seed also selects the kinds and rate of faults, because enabling all at once hides bugs that
+ * one alone would expose.
  */
 
 import type { World } from '../world/clock.ts'
@@ -17,11 +17,11 @@ export interface NemesisOptions extends DiskFaultOptions {
   readonly world: World
   readonly net: SimNet
   readonly clients: readonly Victim[]
-  /** The faults to choose from; undefined: some of all, drawn from the seed. */
+  /** The faults to choose from. If undefined, the seed selects a subset. */
   readonly kinds: readonly FaultKind[] | undefined
-  /** The meta node that leads now, as far as anybody knows. */
+  /** The current metadata leader, if one is known. */
   readonly leader: () => string | undefined
-  /** Lets the operator do something; not a fault, but it meets them. */
+  /** Starts an operator action. It is not a fault, but it runs concurrently with faults. */
   readonly operate: (kind: OperatorKind) => void
 }
 
@@ -43,7 +43,6 @@ const processFaultKinds = [
 type ProcessFaultKind = (typeof processFaultKinds)[number]
 export type FaultKind = ProcessFaultKind | DiskFaultKind | OperatorKind
 const drawnKinds: readonly FaultKind[] = [...processFaultKinds, ...diskFaultKinds, ...operatorKinds]
-/** All there are. */
 export const faultKinds: readonly FaultKind[] = [...drawnKinds, nodeModeKind]
 
 function isDiskFault(kind: FaultKind): kind is DiskFaultKind {
@@ -54,7 +53,6 @@ function isOperatorWork(kind: FaultKind): kind is OperatorKind {
   return kind === nodeModeKind || (operatorKinds as readonly FaultKind[]).includes(kind)
 }
 
-/** The faults of one run. */
 export class Nemesis {
   readonly #options: NemesisOptions
   readonly #kinds: readonly FaultKind[]
@@ -90,7 +88,7 @@ export class Nemesis {
     this.#next()
   }
 
-  /** Stops and mends everything: all processes up and running, links joined, clocks right, disks sound. */
+  /** Stops injecting faults and heals all processes, links, clocks and disks. */
   stop(): void {
     this.#active = false
     const { net, world } = this.#options
@@ -176,7 +174,7 @@ export class Nemesis {
     }
   }
 
-  /** One after the other, each for a moment, as an upgrade does it in a hurry. */
+  /** Restarts the nodes in quick succession, like a hurried rolling upgrade. */
   #restartAll(servers: readonly Victim[]): void {
     const { random, world } = this.#options
     let atMs = 0
@@ -212,7 +210,7 @@ export class Nemesis {
     this.#later(100, 4000, () => net.heal())
   }
 
-  /** Its peers elect another leader, while it still has its clients and a slow clock, by which it has just been heard. */
+  /** Isolates the leader from its peers but not its clients, and slows its clock so that its lease seems valid. */
   #lonely(leader: Victim | undefined): void {
     if (leader === undefined) return
     const { net, random, world, metas } = this.#options

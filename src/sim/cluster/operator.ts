@@ -1,11 +1,10 @@
 /**
- * Who runs the cluster, as far as a simulated run needs one: replaces meta nodes that lost their disk, grows and shrinks the
- * metadata service, moves leadership, sets quotas, drains and maintains storage nodes. All by the calls that an operator's tools
- * make, one at a time.
+ * The simulated operator. Replaces meta nodes that lost their disk, adds and removes members, transfers leadership,
+ * sets quotas, and drains and maintains storage nodes. Uses the admin API, one action at a time.
  *
- * An operator does what the documentation says and no more: a healthy node is removed only when one more than at the
- * founding is there and none is lost; two of the founding addresses stay good, for that is what the others were told; a
- * change that did not come to its end is looked at again and taken further.
+ * It follows the documentation. It removes a healthy member only if there are more members than at bootstrap and none
+ * is lost. It keeps two bootstrap addresses valid, because the other processes are configured with them. It retries
+ * unfinished changes.
  */
 
 import type { MetaHost } from './meta-host.ts'
@@ -14,7 +13,10 @@ import type { Seeded } from '../world/seed.ts'
 import { metaMethods } from '../../wire/methods.ts'
 
 export const operatorKinds = ['transfer', 'churn', 'quota'] as const
-/** Only when it is asked for: drawn with the others it would change the runs of all seeds, those of found bugs too. */
+/**
+ * Runs only on request. Adding it to the random selection would change the run of every seed, including regression
+ * seeds.
+ */
 export const nodeModeKind = 'node-mode'
 export type OperatorKind = (typeof operatorKinds)[number] | typeof nodeModeKind
 
@@ -31,7 +33,7 @@ export interface OperatorOptions {
   readonly storages: readonly string[]
   readonly bucket: string
   readonly founding: number
-  /** A further meta node with an empty directory, not started. */
+  /** Creates another meta node with an empty directory, without starting it. */
   readonly spare: () => MetaHost
   readonly note: (text: string) => void
 }
@@ -39,21 +41,21 @@ export interface OperatorOptions {
 export class Operator {
   readonly #options: OperatorOptions
   #busy: Promise<void> | undefined
-  /** A quota may be in force. */
+  /** A quota may be set. */
   #bounded = false
   /** Storage nodes that may not be active. */
   readonly #directed = new Set<string>()
-  /** Nodes that an operator added or wants gone, until the cluster says so. */
+  /** Nodes to add or remove, until the cluster confirms the change. */
   readonly #toAdd = new Set<MetaHost>()
   readonly #toRemove = new Set<MetaHost>()
-  /** Nodes that come back with an empty directory once they are out. */
+  /** Nodes that rejoin with an empty directory after their removal. */
   readonly #toRevive = new Set<MetaHost>()
 
   constructor(options: OperatorOptions) {
     this.#options = options
   }
 
-  /** Begins something, unless something is under way. A failure of it is the caller's to see through the promise. */
+  /** Starts an action unless one is in progress. The promise rejects if the action fails. */
   strike(kind: OperatorKind, failed: (error: unknown) => void): void {
     if (this.#busy !== undefined) return
     this.#busy = this.#begin(kind)
@@ -69,7 +71,7 @@ export class Operator {
     return kind === 'churn' ? this.#churn() : this.#directNode()
   }
 
-  /** Brings what was begun to its end, replaces nodes that are lost, and takes bounds away. */
+  /** Finishes pending changes, replaces lost nodes and removes quotas. */
   async settle(): Promise<void> {
     while (this.#busy !== undefined) await this.#busy
     if (this.#bounded) {
@@ -88,7 +90,7 @@ export class Operator {
     })
   }
 
-  /** Repeats `step` until it says that it is done; who waits for it has a limit. */
+  /** Repeats `step` until it returns true. The caller enforces the timeout. */
   async #mustAsk(what: string, step: () => Promise<boolean>): Promise<void> {
     for (;;) {
       if (await step()) return
@@ -104,7 +106,7 @@ export class Operator {
     this.#options.note(`transfer to ${to}: ${reply?.leader ?? caller.trouble}`)
   }
 
-  /** A bound that is low enough to be met, or none. */
+  /** Sets a quota that is low enough to be reached, or removes it. */
   async #quota(): Promise<void> {
     const { caller, random, bucket } = this.#options
     const bounds = random.chance(0.5)
@@ -115,7 +117,7 @@ export class Operator {
     this.#options.note(`quota ${JSON.stringify(bounds)}: ${reply === undefined ? caller.trouble : 'set'}`)
   }
 
-  /** One node at a time leaves or is maintained: with more, chunks may find no place, which is no fault of the cluster. */
+  /** Drains or maintains one node at a time. With more, placement could fail through no fault of the cluster. */
   async #directNode(): Promise<void> {
     const { random, storages } = this.#options
     const [away] = this.#directed
@@ -147,7 +149,7 @@ export class Operator {
     await this.#finishChanges()
   }
 
-  /** Under another name, or under its own with an empty directory. */
+  /** Replaces a node, under a new id or under the same id with an empty directory. */
   #replace(lost: MetaHost): void {
     const spare = this.#options.random.chance(0.5) && this.#maySpare(lost)
     this.#remove(lost)
@@ -155,7 +157,7 @@ export class Operator {
     else this.#toRevive.add(lost)
   }
 
-  /** Two of the addresses that everybody was told at the founding stay good. */
+  /** Keeps two of the bootstrap addresses valid. */
   #maySpare(meta: MetaHost): boolean {
     const { metas, founding } = this.#options
     const left = metas.slice(0, founding).filter((one) => !one.removed && one !== meta)
@@ -170,12 +172,12 @@ export class Operator {
   }
 
   #remove(meta: MetaHost): void {
-    // From here on it may learn that it is out, and end.
+    // From now on the node may learn of its removal and exit.
     meta.removed = true
     this.#toRemove.add(meta)
   }
 
-  /** Removes first: a member that is lost for good counts against the majority until it is out. */
+  /** Removes before adding: a lost member counts against the quorum until it is removed. */
   async #finishChanges(): Promise<void> {
     for (const meta of this.#toRemove) {
       const { reply, error } = await this.#options.caller.ask(
@@ -197,7 +199,7 @@ export class Operator {
     for (const meta of this.#toAdd) await this.#addNow(meta)
   }
 
-  /** One attempt; when it is refused, what the answer says is to be done before the next. */
+  /** Makes one attempt. If it is rejected, follows the error's advice before the next. */
   async #addNow(meta: MetaHost): Promise<void> {
     const { caller, note } = this.#options
     const { id } = meta.host
@@ -213,7 +215,7 @@ export class Operator {
       // It lost its directory while it was being added.
       await caller.ask(metaMethods.removeMetaMember, { id, force: true }, changeMs, changeMs)
     } else if (error?.code === 'CONDITION_FAILED' && error.message.includes('empty')) {
-      // A leader that was lost half-way has left its entry in the new node's log.
+      // A leader that failed partway left its entry in the new node's log.
       meta.revive()
     }
   }

@@ -1,9 +1,8 @@
 /**
- * A simulated disk under the real disk engine, and the books that the oracles keep of what the engine has promised.
+ * A simulated disk under the real disk engine, with an independent record of what the engine acknowledged.
  *
- * The books are kept outside of the engine: an id enters when its commit resolved and leaves when its delete was begun.
- * After each start the engine must still have what they say (docs/ARCHITECTURE.md, invariant I5), intact, and must not
- * have what it said it had deleted.
+ * A chunk enters the record when its commit resolves and leaves when its delete starts. After each restart the engine
+ * must hold every recorded chunk intact (docs/ARCHITECTURE.md, invariant I5), and none whose delete it acknowledged.
  */
 
 import { assert } from '../../base/assert.ts'
@@ -33,20 +32,20 @@ import type { Seeded } from '../world/seed.ts'
 import { simHasher } from '../world/sinks.ts'
 
 const indexName = 'index'
-/** Small, so that a run of seconds fills, rolls and recycles some. */
+/** Small, so that a run of a few seconds fills, rolls and recycles extents. */
 const extentBytes = 512 * 1024
 const earlyBytes = 16 * 1024
 const arenaBytes = 1024 * 1024
 const reserveBytes = 1024 * 1024
-/** A pass every second or so, as fast as can be: a run lasts for seconds. */
+/** An unthrottled scrub about every second, because a run lasts only seconds. */
 const scrub = { on: true, periodMs: 7000, rateMin: 64 << 20, rateMax: 64 << 20 }
-/** Deletes that are looked for after a start. */
+/** The number of deletes that are verified after a restart. */
 const deletedKept = 512
 /** More chunks than a run stores. */
 const idsMax = 100_000
 
 interface Promised {
-  /** Its bytes rotted; nobody may know yet. */
+  /** Corrupted on disk, possibly not yet detected. */
   rotten: boolean
   /** The engine found it corrupt and does not serve it. */
   quarantined: boolean
@@ -54,7 +53,6 @@ interface Promised {
 
 const sum: Sum = (bytes, out, at) => simHasher.sumInto(bytes, out, at)
 
-/** One disk: outlives the processes that open it. */
 export class RealDisk implements ReplicaDisk {
   readonly device: SimDevice
   readonly #path: string
@@ -65,13 +63,13 @@ export class RealDisk implements ReplicaDisk {
   readonly #files: SimFilesDisk
   readonly #extents: SimExtentDisk
   readonly #promised = new Map<ChunkId, Promised>()
-  /** Rotten ones whose delete was begun: a node that ends before it is done has them again, as rotten as they were. */
+  /** Corrupted chunks whose delete has started. After a crash they may reappear, still corrupted. */
   readonly #leaving = new Map<ChunkId, Promised>()
   readonly #deleted = new Set<ChunkId>()
   readonly #ever = new Set<ChunkId>()
   /** The engine of the process that runs; undefined until it is open. */
   #engine: DiskEngine | undefined
-  /** Something on it rotted, so that what the engine then logs is right. */
+  /** Corruption was injected, so the engine's error logs are expected. */
   #damaged = false
 
   constructor(context: SimContext, path: string, node: string, random: Seeded, device: SimDevice) {
@@ -133,7 +131,7 @@ export class RealDisk implements ReplicaDisk {
     this.device.faulted = false
   }
 
-  /** Another, empty disk is in its place. */
+  /** Replaces the disk with an empty one. */
   replace(): void {
     this.#kv.wipe()
     this.#files.wipe()
@@ -144,7 +142,7 @@ export class RealDisk implements ReplicaDisk {
     this.#damaged = false
   }
 
-  /** Opens the disk for one incarnation of its node, and holds the engine to what it has promised before. */
+  /** Opens the disk for one incarnation of its node, and verifies everything that the engine acknowledged earlier. */
   async open(host: SimProcess): Promise<DiskEngine> {
     this.#engine = undefined
     const env = this.#context.env(host, () => this.#damaged || this.device.faulted)
@@ -154,7 +152,7 @@ export class RealDisk implements ReplicaDisk {
     )
     await this.#checkPromises(engine)
     this.#engine = engine
-    // By itself the scrub lets a node that has just started settle first, for longer than most runs last.
+    // By default the scrub waits after startup for longer than most runs last.
     if (this.#random.chance(0.7)) engine.startScrub()
     return new WatchedEngine(engine, this)
   }
@@ -172,7 +170,7 @@ export class RealDisk implements ReplicaDisk {
     const still = new Set(await engine.missing(deleted))
     const back = deleted.filter((id) => !still.has(id))
     if (back.length > 0) this.#broken(`has chunk ${back.join(', ')} again, which it had deleted`)
-    // What was on its way when the node ended may be there: from now on it is reported, and so it counts.
+    // A write that was in flight at the crash may have survived. The node now reports it, so it is recorded.
     for (const id of (await engine.list(0, Number.MAX_SAFE_INTEGER, idsMax)).ids) this.#enter(id)
   }
 
@@ -190,7 +188,7 @@ export class RealDisk implements ReplicaDisk {
     promised.quarantined = true
   }
 
-  /** Begins a pass on an open disk; what it gives says whether that is over, asked as often as one likes. */
+  /** Starts a scrub of an open disk. Returns a function that reports whether the scrub has finished. */
   beginScrub(): () => boolean {
     const engine = this.#engine
     assert(engine !== undefined, 'a disk is open before it is read through')
@@ -202,7 +200,7 @@ export class RealDisk implements ReplicaDisk {
     }
   }
 
-  /** After a pass: whatever rotted was found, or has been renewed from an intact copy. */
+  /** After a scrub, all corruption must have been detected, or repaired from an intact copy. */
   checkScrubbed(): void {
     for (const [id, promised] of this.#promised) {
       if (!promised.rotten || promised.quarantined) continue
@@ -228,7 +226,7 @@ export class RealDisk implements ReplicaDisk {
     const before = this.#promised.get(request.id)
     this.#deleted.delete(request.id)
     this.#leaving.delete(request.id)
-    // Bytes that are held already are not written again: what rots there goes on rotting.
+    // The engine does not rewrite a chunk that it already holds, so existing corruption remains.
     const kept = before !== undefined && !before.quarantined && request.replace !== true
     if (!kept) this.#promised.delete(request.id)
     this.#enter(request.id)
@@ -241,7 +239,7 @@ export class RealDisk implements ReplicaDisk {
     this.#ever.add(id)
   }
 
-  /** Its delete was begun: from here on nothing may rest on it. */
+  /** Records that the chunk's delete has started. Nothing may rely on this replica any more. */
   deleting(ids: readonly ChunkId[], diskId: string): void {
     for (const id of ids) {
       const promised = this.#promised.get(id)
@@ -265,7 +263,7 @@ export class RealDisk implements ReplicaDisk {
   }
 }
 
-/** The engine, with each promise that it makes entered in the books of its disk. */
+/** Wraps the engine and records each commit and delete. */
 class WatchedEngine implements DiskEngine {
   readonly #engine: DiskEngine
   readonly #disk: RealDisk
@@ -312,7 +310,6 @@ class WatchedEngine implements DiskEngine {
     return writer === undefined ? undefined : this.#watched(request, writer)
   }
 
-  /** Tells the disk what was committed. */
   #watched(request: PutRequest, writer: ChunkWriter): ChunkWriter {
     return {
       write: (bytes) => writer.write(bytes),

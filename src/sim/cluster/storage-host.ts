@@ -1,10 +1,8 @@
 /**
- * Storage nodes of a simulated run and what of them outlives their processes: the real service over the real disk engine
- * on simulated disks, or the model of agent.ts.
+ * Storage nodes of a simulated run: the real service and disk engine on simulated disks, or the model in agent.ts.
  *
- * Both exist for a reason. The real one is what is to be tested. The model runs in a tenth of the time and does things the
- * real one does seldom (report pages of any size, a put that survives a crash without having been acknowledged), so that
- * metadata and repair see more of them in the same hours.
+ * The real node is the code under test. The model runs ten times faster and often does what the real node rarely does
+ * (report pages of any size, unacknowledged puts that survive a crash), which exercises metadata and repair more.
  */
 
 import { toHex } from '../../base/bytes.ts'
@@ -23,10 +21,10 @@ const heartbeatMs = 200
 const metaSilenceMs = 1500
 /** Disks are only replaced on purpose here. */
 const acceptsEmpty = true
-/** Far more than a run stores: placement keeps room for whole chunks free. */
+/** Far more than a run stores, because placement reserves space for whole chunks. */
 const capacityBytes = 8 * 1024 * 1024 * 1024
 
-/** Where a node is and whom it attaches to. */
+/** A node's location and the meta nodes that it attaches to. */
 export interface StoragePlace {
   readonly id: string
   readonly zone: string
@@ -37,11 +35,10 @@ export interface StoragePlace {
 export interface StorageHost extends Victim {
   readonly kind: 'storage'
   readonly disks: readonly ReplicaDisk[]
-  /** Puts an empty disk in the place of one; the node must not run. False when it has no such disk. */
+  /** Replaces a disk with an empty one. The node must be stopped. False if it has no such disk. */
   replaceDisk(disk: ReplicaDisk): boolean
 }
 
-/** The model of a storage node. */
 export class ModelStorageHost implements StorageHost {
   readonly host: SimProcess
   readonly kind = 'storage'
@@ -96,7 +93,6 @@ export class ModelStorageHost implements StorageHost {
   }
 }
 
-/** The real storage node. */
 export class RealStorageHost implements StorageHost {
   readonly host: SimProcess
   readonly kind = 'storage'
@@ -161,7 +157,7 @@ export class RealStorageHost implements StorageHost {
     return this.disks.some((disk) => disk.device.faulted)
   }
 
-  /** The process ends by itself, as it does when none of its disks can be used; somebody starts it again later. */
+  /** Exits the process, as a real node does when it has no usable disk. It is restarted later. */
   #exit(reason: StoreError): void {
     this.#context.world.note(this.host.id, `ends: ${reason.message}`)
     exitProcess(this, this.#context.world)

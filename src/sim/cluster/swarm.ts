@@ -1,6 +1,6 @@
 /**
- * What a seed draws before its run begins: the size of the cluster, how bad the network and the disks are, which storage
- * nodes and clients there are. Each part is drawn from a fork of its own, so that setting one by hand leaves the others.
+ * Derives a run's configuration from its seed: cluster size, network and disk quality, storage nodes and clients. Each
+ * part uses its own random fork, so overriding one does not change the others.
  */
 
 import type { RaftLimits } from '../../core/raft/types.ts'
@@ -11,7 +11,7 @@ import type { Seeded } from '../world/seed.ts'
 /** `real`: the service over the real disk engine, and clients of the SDK. `model`: models of both. */
 export type StorageKind = 'real' | 'model'
 
-/** What may be set by hand instead of being drawn. */
+/** Settings that override the random choices. */
 export interface SwarmOverrides {
   readonly storage?: StorageKind | undefined
   readonly clients?: number | undefined
@@ -22,7 +22,7 @@ export interface Swarm {
   readonly storageCount: number
   readonly disksPerNode: number
   readonly storage: StorageKind
-  /** For each client: true for one of the SDK. */
+  /** For each client, whether it uses the SDK. */
   readonly sdkClients: readonly boolean[]
   readonly keyCount: number
   readonly net: NetFaults
@@ -50,7 +50,7 @@ export function drawSwarm(random: Seeded, overrides: SwarmOverrides): Swarm {
   const shape = random.fork('shape')
   const net = random.fork('net')
   const disks = random.fork('disks')
-  // Everything is drawn, also what is then set by hand.
+  // Overridden values are drawn too, which keeps the random sequence the same.
   const kind: StorageKind = shape.chance(0.4) ? 'real' : 'model'
   const clients = 3 + shape.below(4)
   const twoDisks = shape.chance(0.3)

@@ -1,9 +1,7 @@
 /**
- * Clients of the simulated cluster: each does one operation after the other on a few registers, looks for the leader,
- * repeats what was not answered under the same session and number, and writes down what it was told.
- *
- * A client that gives a write up does not know its outcome and goes on under a new session, as the real one does.
- * The history is judged at the end by the checkers of src/sim/check.
+ * Clients of the Raft simulator. Each runs sequential operations on a few registers, finds the leader, retries under
+ * the same session and sequence number, and records its history for the checkers in src/sim/check.
+ * After abandoning a write, whose outcome is then unknown, a client starts a new session, as the real client does.
  */
 
 import { Prng } from '../../base/prng.ts'
@@ -17,21 +15,20 @@ import type { Answer } from './node/machine.ts'
 import type { Oracles } from './oracles.ts'
 import type { RaftPlan } from './plan.ts'
 
-/** What clients need of their world. */
 export interface ClientGround {
   readonly loop: Loop
   readonly plan: RaftPlan
   readonly oracles: Oracles
   /** Ids of nodes that may be asked. */
   nodes(): readonly NodeId[]
-  /** Brings a request to a node, if it is there. */
+  /** Delivers a request to a node, if it is up. */
   ask(node: NodeId, request: Request): void
 }
 
-/** Tries of one operation before its client gives up. */
+/** Attempts before a client abandons an operation. */
 const triesMax = 40
 
-/** One operation of a client, until it is answered or given up. */
+/** One client operation in progress. */
 interface Doing {
   readonly op: RegisterOp
   readonly key: number
@@ -45,7 +42,7 @@ export class Clients implements Answers {
   readonly #ground: ClientGround
   readonly history: Operation[] = []
   readonly #clients: Client[]
-  /** Who hears of the answer to each request. */
+  /** Routes each response to the client that waits for it. */
   readonly #requests = new Map<number, (node: NodeId, told: Told) => void>()
   #ids = 0
   #sessions = 0
@@ -85,7 +82,7 @@ export class Clients implements Answers {
     hear?.(node, told)
   }
 
-  /** A client that asks until it is answered, for the time after the faults. */
+  /** Adds a client that retries until it succeeds, for the checks after healing. */
   probe(done: () => void): void {
     const seed = new Prng(this.#ground.plan.seed).fork('probe')
     const client = new Client(this, this.#ground, 'probe', seed, 0)
@@ -111,7 +108,7 @@ export class Client {
   #doing: Doing | undefined
   #request = 0
   #count = 0
-  /** Versions this client has seen, by key: what its conditions name. */
+  /** Versions that this client has seen, by key. Its conditional writes use them. */
   readonly #versions = new Map<number, number>()
   #survey: { left: RegisterOp[]; readonly keys: number[]; readonly done: () => void } | undefined
 
@@ -124,7 +121,7 @@ export class Client {
     this.#session = clients.newSession()
   }
 
-  /** Thinks, then does the next operation. */
+  /** Waits for the think time, then starts the next operation. */
   next(): void {
     const { workload } = this.#ground.plan
     if (this.#survey === undefined && (this.#clients.stopped || this.#count++ >= workload.operations)) return
@@ -132,7 +129,7 @@ export class Client {
     this.#ground.loop.after(thinkUs, 'client', undefined, () => this.#begin())
   }
 
-  /** Writes and reads every key once, with patience; then calls `done`. */
+  /** Writes and reads every key once, retrying as needed, then calls `done`. */
   survey(keys: number, done: () => void): void {
     const left: RegisterOp[] = []
     const of: number[] = []
@@ -216,7 +213,7 @@ export class Client {
     return minUs - Math.log(1 - this.#random.unit()) * Math.min(meanUs, 1000)
   }
 
-  /** A node answers; late answers to an earlier try count as well as any. */
+  /** Handles a response. A late response to an earlier attempt is valid too. */
   #hear(doing: Doing, node: NodeId, request: number, told: Told): void {
     const { loop } = this.#ground
     const arrived = (): void => {
@@ -227,7 +224,7 @@ export class Client {
       } else if (this.#request === request) {
         const hint = told.kind === 'refused' && told.leader !== '' && told.leader !== node ? told.leader : undefined
         this.#target = hint
-        // Nobody leads, or it has too much to do: not at once again.
+        // There is no leader, or it is overloaded: back off.
         if (hint !== undefined) this.#again(doing, request)
         else loop.after(this.#pauseUs(), 'client', undefined, () => this.#again(doing, request))
       }
@@ -260,7 +257,7 @@ export class Client {
     this.#clients.history.push({ client: this.#name, key: `k${key}`, op, call, return: end, result })
   }
 
-  /** What it is doing has an unknown outcome. */
+  /** Records the current operation's outcome as unknown. */
   giveUp(): void {
     const doing = this.#doing
     this.#doing = undefined

@@ -1,6 +1,6 @@
 /**
- * A plan from a seed ("swarm"): every parameter is drawn, each fault is in some runs and not in others, limits are often
- * tiny. Runs with everything at once hide what one fault alone would show.
+ * Generates a plan from a seed (swarm testing). Every parameter is random, limits are often tiny, and each fault occurs
+ * in only some runs: enabling all at once hides bugs that one alone would expose.
  */
 
 import { Prng } from '../../base/prng.ts'
@@ -8,7 +8,7 @@ import type { RaftLimits } from '../../core/raft/types.ts'
 import { Seeded } from '../world/seed.ts'
 import { cutShapes, type Fault, type RaftPlan, type Target } from './plan.ts'
 
-/** Time that faults and clients have at most. */
+/** The maximum duration of faults and client load. */
 const untilMaxUs = 9_000_000
 
 type FaultKind = Fault['kind']
@@ -135,7 +135,7 @@ function drawWorkload(random: Seeded, tickUs: number, leaseReads: boolean): Raft
 
 type Shape = Pick<RaftPlan, 'untilUs' | 'voters' | 'witness' | 'learners' | 'leaseReads' | 'tickUs' | 'electionTicks'>
 
-/** Lease reads are promised only while clocks run at about the same rate and no process stands still. */
+/** Lease reads are safe only while clocks run at about the same rate and no process is paused. */
 const leaseBreakers: readonly FaultKind[] = ['pause', 'rate', 'jump']
 
 function drawFaults(random: Seeded, shape: Shape): Fault[] {
@@ -154,7 +154,7 @@ function drawFaults(random: Seeded, shape: Shape): Fault[] {
   return faults.toSorted((a, b) => a.atUs - b.atUs)
 }
 
-/** A leader that holds a lease is cut off, and before that sometimes asked to hand over: it must not go on reading. */
+/** Isolates a leader that holds a lease, sometimes after a transfer request. It must stop serving reads. */
 function drawLeaseTraps(random: Seeded, untilUs: number, election: number): Fault[] {
   const faults: Fault[] = []
   for (let at = election * 3; at < untilUs; at += Math.round(election * random.between(5, 9))) {
@@ -166,8 +166,8 @@ function drawLeaseTraps(random: Seeded, untilUs: number, election: number): Faul
 }
 
 /**
- * One leader after the other is cut off with much in its log that nobody else has, or only few: logs that differ in length
- * and in term, which is what the rules of votes and of commit are for.
+ * Isolates successive leaders that hold many entries which few or no others have. The logs then differ in length and
+ * term, which tests the election and commit rules.
  */
 function drawSchism(random: Seeded, atUs: number, election: number): Fault[] {
   const faults: Fault[] = []
@@ -178,7 +178,7 @@ function drawSchism(random: Seeded, atUs: number, election: number): Fault[] {
     const shape = random.pick(['isolate', 'isolate', 'split', 'pair', 'mute'] as const)
     faults.push({ kind: 'cut', shape, node: 'leader', mask, clog: false, atUs: at, forUs })
     faults.push({ kind: 'flood', count: 1 + random.below(40), bytes: 0, atUs: at + random.below(1000) })
-    // The operator asks a leader that is cut off: its configuration will not be the one that stays.
+    // The operator asks an isolated leader, whose configuration change will be overwritten.
     if (random.chance(0.3)) faults.push({ kind: 'add', atUs: at + random.below(1000) })
     if (random.chance(0.3)) {
       const power = random.chance(0.5)
@@ -202,7 +202,7 @@ function drawFault(random: Seeded, kind: FaultKind, atUs: number, election: numb
     case 'crash': {
       const crash = { ...lasting, kind, power: random.chance(0.5) } as const
       if (random.chance(0.6)) return [crash]
-      // What was said to its earlier life arrives in the next one.
+      // Messages sent to the node's previous incarnation arrive at the new one.
       return [crash, ...echoes(random, atUs + forUs, election)]
     }
     case 'power-loss':
@@ -242,7 +242,7 @@ function drawFault(random: Seeded, kind: FaultKind, atUs: number, election: numb
   }
 }
 
-/** Old messages arrive once more, several times after `atUs`. */
+/** Replays old messages several times after `atUs`. */
 function echoes(random: Seeded, atUs: number, withinUs: number): Fault[] {
   const times = Array.from({ length: 1 + random.below(4) }, () => Math.round(atUs + withinUs * random.unit()))
   return times.map((at) => ({ kind: 'replay', count: 10 + random.below(60), atUs: at }))

@@ -1,7 +1,7 @@
 /**
- * The time after the faults: a random majority is made whole, the rest stays broken for ever, and the cluster has to come
- * back by itself within a bounded number of election timeouts: one leader, everybody on the same state, new writes
- * acknowledged, every acknowledged one there, and quiet.
+ * The liveness check after the faults. A random majority is healed and the rest stays broken. Within a limited number
+ * of election timeouts the cluster must have one leader and equal states, keep all acknowledged writes, accept new
+ * ones, and become idle.
  */
 
 import { Prng } from '../../base/prng.ts'
@@ -10,11 +10,11 @@ import type { SimEvent } from './loop.ts'
 import type { SimNode } from './node/node.ts'
 import type { RaftWorld } from './world.ts'
 
-/** Election timeouts within which the cluster is back. */
+/** Election timeouts allowed for recovery. */
 const backWithin = 40
-/** Virtual time that each entry a member lacks may take. */
+/** Extra virtual time allowed for each entry that a member lacks. */
 const perEntryUs = 4000
-/** Election timeouts of rest at the end, and messages that a member may send in each tick of it. */
+/** Election timeouts of idleness at the end, and the messages that a member may send per tick meanwhile. */
 const restFor = 6
 const restingMessages = 4
 
@@ -35,7 +35,7 @@ export function checkHealing(world: RaftWorld, seen: (event: SimEvent) => void):
   checkRest(world, members, seen)
 }
 
-/** Chooses who is whole from now on, and makes them so. */
+/** Chooses the nodes to heal, and heals them. */
 function heal(world: RaftWorld): SimNode[] {
   const { nodes, net, transfers, clients, operator, nemesis, plan, loop } = world
   const random = new Seeded(new Prng(plan.seed).fork('healing'))
@@ -61,9 +61,9 @@ function heal(world: RaftWorld): SimNode[] {
 }
 
 /**
- * Dead, or alone, or able to speak and not to hear, or the other way round. A leader beside a witness is never deaf: about
- * to be alone with the witness it might still send it what the other full member does not have, and then the cluster
- * waits for it by design (docs/RULES.md, rule 8).
+ * Leaves a node dead, isolated, or cut off in one direction. A leader with a witness never loses only its inbound
+ * links. It could then send the witness entries that the other voter lacks, and the cluster would wait for it by design
+ * (docs/RULES.md, rule 8).
  */
 function breakForEver(world: RaftWorld, node: SimNode, random: Seeded): void {
   const witnessed = node.core?.config.config.members.some(({ role }) => role === 'witness') === true
@@ -81,7 +81,7 @@ function breakForEver(world: RaftWorld, node: SimNode, random: Seeded): void {
   }
 }
 
-/** True when somebody counts on the node. */
+/** True if some node's configuration includes this node. */
 function isMember(world: RaftWorld, node: SimNode): boolean {
   return world.nodes.some(
     ({ core }) =>
@@ -90,7 +90,7 @@ function isMember(world: RaftWorld, node: SimNode): boolean {
   )
 }
 
-/** One leader, which is a voter, and all members that are whole have applied all it has. */
+/** True if there is one leader, it is a voter, and all healed members have applied its whole log. */
 function converged(members: readonly SimNode[]): boolean {
   const leader = leaderOf(members)
   const core = leader?.core
@@ -99,7 +99,7 @@ function converged(members: readonly SimNode[]): boolean {
   const { commit, lastIndex, term, solo } = core.view
   if (commit !== lastIndex || index > commit || config.outgoing.length > 0) return false
   if (!config.members.some(({ id, role }) => id === leader?.id && role === 'voter')) return false
-  // It is alone only while no other member that holds everything is there.
+  // The leader may be in solo mode only while no other full member is available.
   const full = members.filter(({ id }) => config.members.some((member) => member.id === id && member.role === 'voter'))
   if (solo && full.length > 1) return false
   return members.every((node) => {
@@ -115,7 +115,7 @@ function leaderOf(members: readonly SimNode[]): SimNode | undefined {
   return leaders.toSorted((a, b) => (b.core?.view.term ?? 0) - (a.core?.view.term ?? 0))[0]
 }
 
-/** Nothing happens, so nothing but heartbeats is said, and nobody is elected. */
+/** Checks that an idle cluster sends only heartbeats and holds no election. */
 function checkRest(world: RaftWorld, members: readonly SimNode[], seen: (event: SimEvent) => void): void {
   const { plan, loop, net, oracles } = world
   const leader = leaderOf(members)

@@ -1,12 +1,11 @@
 /**
- * The event loop of the Raft simulator: one heap of events by (time, order), synchronous from end to end.
+ * The synchronous event loop of the Raft simulator: a heap of events ordered by (time, sequence).
  *
- * Invariants: time is integer microseconds and never goes back; two events of one time run in the order they were made; an
- * event of a process runs only in the life that made it, and not while the process is paused (a pause holds events back,
- * in order).
+ * Invariants: time is in integer microseconds and never decreases. Simultaneous events run in creation order. A
+ * process's event runs only in the incarnation that created it. A pause defers the process's events, in order.
  */
 
-/** What happens, by kind: the first words of a line of the trace. Positions are part of the trace's hash. */
+/** Event kinds, which start each trace line. Their positions are part of the trace hash. */
 export const eventKinds = [
   'tick',
   'frame',
@@ -29,11 +28,11 @@ export const eventKinds = [
 ] as const
 export type EventKind = (typeof eventKinds)[number]
 
-/** What can crash and be paused. */
+/** A process that can crash and be paused. */
 export interface Process {
   /** Position among the processes. */
   readonly slot: number
-  /** Rises with every crash: events of older lives are dropped. */
+  /** Incremented by every crash. Events of earlier incarnations are dropped. */
   life: number
   paused: boolean
   /** Events held back by a pause. */
@@ -47,7 +46,7 @@ export interface SimEvent {
   readonly owner: Process | undefined
   readonly life: number
   readonly run: () => void
-  /** What the trace shows of it. */
+  /** Detail for the trace. */
   readonly detail: unknown
 }
 
@@ -65,7 +64,7 @@ export class Loop {
     return this.#heap.length
   }
 
-  /** Runs `run` after `delayUs`; of a process: unless it crashes before. */
+  /** Runs `run` after `delayUs`, unless its process crashes first. */
   after(delayUs: number, kind: EventKind, owner: Process | undefined, run: () => void, detail?: unknown): void {
     const timeUs = this.nowUs + Math.max(0, Math.round(delayUs))
     this.#push({ timeUs, order: this.#order++, kind, owner, life: owner?.life ?? 0, run, detail })
@@ -104,7 +103,7 @@ export class Loop {
     return first
   }
 
-  /** The paused process goes on: what was held back runs now, in order. */
+  /** Resumes a paused process and runs its deferred events in order. */
   resume(owner: Process): void {
     owner.paused = false
     const held = owner.held

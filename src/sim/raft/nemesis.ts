@@ -1,8 +1,8 @@
 /**
- * Carries out the faults of a plan at their moments, and mends each when its time is over.
+ * Injects the faults of a plan on schedule, and heals each when its duration ends.
  *
- * Every fault is one that the cluster promises to survive: crashes and cuts of everybody, but a disk is lost for good only
- * while the others are a majority of whatever configuration may be in force.
+ * The cluster must survive every fault. Any node may crash or be partitioned, but a disk is destroyed only if the other
+ * nodes form a majority of every configuration that may be active.
  */
 
 import { Prng } from '../../base/prng.ts'
@@ -22,7 +22,7 @@ export interface NemesisGround {
   readonly nodes: readonly SimNode[]
   readonly operator: Operator
   crash(node: SimNode, power: boolean): void
-  /** Ends the node, whose disk is about to be damaged or taken away. */
+  /** Stops the node, whose disk is about to be damaged or removed. */
   lose(node: SimNode): void
   /** The stream between the two broke at both ends. */
   reset(a: NodeId, b: NodeId): void
@@ -51,7 +51,7 @@ export class Nemesis {
     }
   }
 
-  /** Nothing is broken and nothing mended from now on. */
+  /** Stops injecting and healing faults. */
   stop(): void {
     this.#over = true
   }
@@ -180,7 +180,7 @@ export class Nemesis {
     }
   }
 
-  /** Damages what was acknowledged, and looks whether the node notices at its next start. */
+  /** Damages acknowledged data, and checks that the node detects it at its next start. */
   #rot(node: SimNode, { how, forUs }: Of<'rot'>): void {
     const { operator } = this.#ground
     if (node.state !== 'up' || !operator.canLose(node)) return
@@ -207,7 +207,7 @@ export class Nemesis {
     node.deaf = true
     node.start()
     this.#mend(forUs, () => {
-      // The operator may have put a sound node in its place since.
+      // The operator may have replaced the node since.
       if (node.incarnation !== incarnation) return
       node.retire()
       node.state = 'lost'
@@ -261,7 +261,7 @@ function cutPairs(fault: Of<'cut'>, one: SimNode, nodes: readonly SimNode[]): [N
   return pairs
 }
 
-/** What damages something acknowledged, undefined when there is nothing yet. */
+/** Returns a way to damage acknowledged data, or undefined if there is none yet. */
 function damageOf(node: SimNode, how: Of<'rot'>['how'], random: Seeded): (() => void) | undefined {
   const { disk } = node
   const { base, hard } = disk.image

@@ -1,10 +1,10 @@
 /**
- * The network of the Raft simulator: frames of messages on directed links, with loss, duplication, delay, cuts, clogs,
- * resets, and copies of old frames that arrive once more.
+ * The network of the Raft simulator: directed links with loss, duplication, delay, partitions, clogs, resets and
+ * replay.
  *
- * Two modes. `datagram` is what the core has to bear: anything may be lost, doubled and reordered. `stream` is what the
- * real transport gives: order is kept and nothing is lost, until a reset takes all that is under way and both ends hear of
- * it. What happens to a frame depends only on its link and its number on it.
+ * In `datagram` mode, which the core must tolerate, any frame may be lost, duplicated or reordered. `stream` mode
+ * models the real transport: frames arrive in order until a reset drops all in flight and notifies both ends. A frame's
+ * fate depends only on its link and its number on that link.
  */
 
 import { Prng } from '../../base/prng.ts'
@@ -14,7 +14,7 @@ import { Seeded } from '../world/seed.ts'
 import type { Loop } from './loop.ts'
 import type { RaftPlan } from './plan.ts'
 
-/** Who speaks to whom. */
+/** A frame's sender and receiver. */
 export interface FrameHead {
   readonly from: NodeId
   readonly incarnation: string
@@ -35,22 +35,22 @@ interface Link {
   count: number
   /** Stream mode: nothing arrives before this. */
   lastUs: number
-  /** Rises with every reset: what was under way is gone. */
+  /** Incremented by every reset, which drops the frames in flight. */
   epoch: number
   cuts: number
   clogs: number
   readonly held: Frame[]
 }
 
-/** Frames that are kept to be sent again, and that may be under way at once. */
+/** Limits on the frames kept for replay and on the frames in flight. */
 const recordedMax = 300
 const flyingMax = 50_000
 
 export interface NetHandlers {
   arrived(frame: Frame): void
-  /** The stream from `from` to `to` broke: `from` hears of it. */
+  /** Notifies `from` that its stream to `to` broke. */
   broken(from: NodeId, to: NodeId): void
-  /** Something that must not be: ends the run. */
+  /** Fails the run. */
   fail(what: string): never
 }
 
@@ -133,7 +133,7 @@ export class RaftNet {
     return random.chance(this.#late) ? usual * 10 : usual
   }
 
-  /** Keeps some of what was sent, old ones too. */
+  /** Keeps a sample of sent frames, including old ones, for replay. */
   #record(frame: Frame, random: Seeded): void {
     if (this.#recorded.length < recordedMax) this.#recorded.push(frame)
     else if (random.chance(0.2)) this.#recorded[random.below(recordedMax)] = frame
@@ -154,7 +154,7 @@ export class RaftNet {
     )
   }
 
-  /** Old frames arrive once more. Only datagrams do that. */
+  /** Replays old frames, in datagram mode only. */
   replay(count: number): void {
     if (this.#plan.mode === 'stream' || this.#recorded.length === 0) return
     for (let i = 0; i < count; i++) {
@@ -175,7 +175,7 @@ export class RaftNet {
     if (clog) link.clogs--
     else link.cuts--
     if (link.cuts > 0 || link.clogs > 0) return
-    // A stream that stood still for long breaks as often as it goes on.
+    // A stream that stalled for long is as likely to break as to resume.
     if (!clog && this.#plan.mode === 'stream' && link.random.chance(0.5)) this.#break(link, from, to)
     else this.#release(link)
   }
@@ -204,7 +204,7 @@ export class RaftNet {
     if (link.cuts + link.clogs === 0) this.#break(link, from, to)
   }
 
-  /** What is under way is lost; from now on nothing is lost, doubled, late, cut or clogged. */
+  /** Drops the frames in flight and ends all network faults. */
   heal(): void {
     this.#healed = true
     this.#loss = 0

@@ -1,9 +1,9 @@
 /**
- * The operator of the simulated cluster: adds nodes and makes them voters, removes members, replaces members whose disk is
- * gone by themselves with an empty one. Asked again and again of whoever leads.
+ * The operator of the Raft simulator. Adds and promotes nodes, removes members, and re-adds members that lost their
+ * disk. It retries each request against the current leader.
  *
- * Like a careful operator it removes nobody when that would leave the cluster without a usable majority (`canLose`,
- * `canRemove`), which is also what keeps the nemesis from making damage that nobody could survive.
+ * It never removes a member if that leaves no usable majority (`canLose`, `canRemove`). The nemesis uses the same check
+ * to keep its faults survivable.
  */
 
 import { voterGroups } from '../../core/raft/membership/quorum.ts'
@@ -24,9 +24,8 @@ type Task = Started &
     | { readonly kind: 'remove'; readonly node: SimNode; readonly stop: boolean; asked: boolean }
   )
 
-/** Voters that a cluster has at most. */
 const votersMax = 5
-/** Election timeouts after which a task is given up. */
+/** Election timeouts after which a task is abandoned. */
 const patience = 40
 
 export class Operator {
@@ -48,7 +47,7 @@ export class Operator {
     return String(++this.#incarnations).padStart(32, '0')
   }
 
-  /** Who leads in the highest term, if anybody does. */
+  /** The leader with the highest term, if any. */
   get leader(): SimNode | undefined {
     let best: SimNode | undefined
     for (const node of this.#nodes) {
@@ -80,7 +79,7 @@ export class Operator {
     })
   }
 
-  /** Two tasks at a time: that only one change is under way is for the core to say. */
+  /** Runs two tasks at a time, because the core itself must allow only one change in progress. */
   #work(): void {
     const { tickUs, electionTicks } = this.#plan
     for (const task of this.#tasks.slice(0, 2)) {
@@ -92,7 +91,7 @@ export class Operator {
     }
   }
 
-  /** The member that is on its way out by what any node knows: to remove another one too may be one too many. */
+  /** A member that is leaving in any node's configuration. Removing a second one could lose the majority. */
   get leaving(): SimNode | undefined {
     for (const config of this.#configs()) {
       const member = config.members.find(({ role }) => role.startsWith('leaving'))
@@ -157,7 +156,7 @@ export class Operator {
     return possible
   }
 
-  /** Configurations that may be in force somewhere. */
+  /** Configurations that may be active on some node. */
   #configs(): ClusterConfig[] {
     const configs: ClusterConfig[] = []
     for (const { core } of this.#nodes) {
@@ -167,7 +166,7 @@ export class Operator {
     return configs
   }
 
-  /** True when the node of that name has the disk that the configuration counts on. */
+  /** True if the node still has the disk that the configuration refers to. */
   #usable(config: ClusterConfig, id: NodeId): boolean {
     const node = this.#nodes.find((other) => other.id === id)
     const member = config.members.find((other) => other.id === id)
@@ -175,16 +174,16 @@ export class Operator {
     return there && member?.incarnation === node.incarnation && !node.deaf
   }
 
-  /** True when the cluster goes on without this node's disk for good. */
+  /** True if the cluster survives the permanent loss of this node's disk. */
   canLose(node: SimNode): boolean {
     // A crashed node may hold a configuration that nobody else knows of.
     if (this.#nodes.some((other) => other.state === 'down')) return false
-    // Somebody who is about to be promoted is counted on before that shows.
+    // A node that is about to be promoted is relied on before any configuration shows it.
     if (this.#tasks.some((task) => task.node === node)) return false
     return this.expendable(node, new Set())
   }
 
-  /** True when a majority is left of whatever may be in force without `node` and those that are `gone`. */
+  /** True if every possibly active configuration keeps a majority without `node` and the `gone` nodes. */
   expendable(node: SimNode, gone: ReadonlySet<SimNode>): boolean {
     if (node.state === 'lost' || node.state === 'spare' || node.deaf) return false
     const stays = (config: ClusterConfig, id: NodeId): boolean =>
@@ -197,8 +196,8 @@ export class Operator {
   }
 
   /**
-   * Majorities say nothing of who can be elected: among the others a voter must be at least as far as everybody who votes. A
-   * witness that has more than all voters would stand in their way for ever.
+   * A majority is not enough to elect a leader: one remaining voter's log must be at least as up to date as those of
+   * all that vote. A witness that is ahead of all voters would block elections forever.
    */
   #othersHoldAll(node: SimNode, gone: ReadonlySet<SimNode>): boolean {
     const rest = this.#nodes.filter((other) => other !== node && other.core !== undefined && !gone.has(other))
@@ -206,7 +205,7 @@ export class Operator {
       const role = core?.config.config.members.find((member) => member.id === id)?.role
       return role !== undefined && role !== 'learner'
     })
-    // What those that go have sent to a witness may still arrive there.
+    // Entries that the departing nodes sent to a witness may still arrive.
     const witnessed = others.some(({ id, core }) =>
       core?.config.config.members.some((member) => member.id === id && member.role === 'witness'),
     )
@@ -222,7 +221,7 @@ export class Operator {
     })
   }
 
-  /** True when the members that stay are enough of a majority. */
+  /** True if the remaining members form a usable majority. */
   canRemove(node: SimNode): boolean {
     const config = this.leader?.core?.config.config
     if (config === undefined) return false

@@ -1,14 +1,13 @@
 /**
- * What must hold of all nodes together, looked at after every event, each time only at what the event touched.
+ * Raft's safety properties, checked incrementally across all nodes after every event.
  *
- * - One leader in a term, ever; terms of a node never go back.
- * - Two logs with an entry of the same index and term agree up to there (log matching, by a hash chain over everything
- *   that was ever appended).
- * - A leader holds everything that was committed in earlier terms. What was committed never changes.
- * - At the moment of commit the entry is on the disks of a majority of every group of voters that decides.
- * - A vote, a message or an acknowledgement leaves only after what it says is on the disk; one vote in a term.
- * - Only what is committed and on the disk is applied; equal index, equal state; each command has one effect.
- * - A linearizable read has everything in it that was committed when it began.
+ * - A term has at most one leader. A node's term never decreases.
+ * - Log matching: logs that share an index and term agree up to that entry (checked with a hash chain).
+ * - A leader holds every entry committed in earlier terms. Committed entries never change.
+ * - When an entry commits, it is durable on a majority of every active voter set.
+ * - A vote, message or acknowledgement is sent only after its content is durable. A node votes once per term.
+ * - Only committed, durable entries are applied. Equal indexes give equal states. Each command takes effect once.
+ * - A linearizable read reflects everything that was committed when it began.
  */
 
 import { encodeConfig, type Message } from '../../core/raft/messages.ts'
@@ -34,7 +33,7 @@ export interface Cursors {
   readonly solo: boolean
 }
 
-/** What was last seen of a node in its present life. */
+/** The last observed state of a node's current incarnation. */
 interface Seen {
   role: string
   term: number
@@ -54,7 +53,6 @@ function chainOf(previous: number, entry: Entry): number {
   return mix(mix(mix(previous, entry.index), entry.term), entryHash(entry))
 }
 
-/** A broken invariant. */
 export class Violation extends Error {
   override readonly name = 'Violation'
 }
@@ -67,12 +65,12 @@ export class Oracles {
   readonly #committed: Committed[] = [{ term: 0, byTerm: 0 }]
   /** By index: hash of the state there. */
   readonly #states: number[] = []
-  /** By voter, incarnation and term: who got the vote. */
+  /** The candidate voted for, by voter, incarnation and term. */
   readonly #votes = new Map<string, NodeId>()
   /** By session and sequence: the index where it had its effect. */
   readonly #effects = new Map<string, number>()
   readonly #seen = new Map<Watched, Seen>()
-  /** What disks held that were lost later: it was acknowledged, and that may be on its way still. */
+  /** The contents of disks that were lost. Their acknowledgements may still be in flight. */
   readonly #lost = new Map<string, Pick<RaftDisk, 'has'>>()
   readonly #diskOf: (id: NodeId, incarnation: string) => RaftDisk | undefined
   /** Entries that a leader may have proposed and not committed. */
@@ -96,7 +94,7 @@ export class Oracles {
     throw new Violation(what)
   }
 
-  /** The configuration in force, of entry `index`, which is of type `type` (undefined: not in memory). */
+  /** The active configuration, from entry `index` of type `type` (undefined if the entry is not in memory). */
   configured(node: Watched, index: number, lastIndex: number, type: Entry['type'] | undefined): void {
     if (index > lastIndex || (type !== undefined && type !== 'config')) {
       this.fail(`${node.id} is under a configuration of entry ${index}, which is not in its log any more`)
@@ -111,7 +109,7 @@ export class Oracles {
     this.#committed.push({ term: 1, byTerm: 1 })
   }
 
-  /** A new life of a node: it remembers what is on its disk. */
+  /** Records a node's restart from its disk. */
   started(node: Watched, { role, term, commit }: Cursors): void {
     this.#seen.set(node, { role, term, commit })
   }
@@ -125,7 +123,7 @@ export class Oracles {
     })
   }
 
-  /** The node has done something: compares with what it was before. */
+  /** Compares the node's state after an event with its previous state. */
   looked(node: Watched, now: Cursors, termOf: (index: number) => number | undefined, config: ClusterConfig): void {
     const seen = this.#seen.get(node)
     if (seen === undefined) return
@@ -151,7 +149,7 @@ export class Oracles {
     }
   }
 
-  /** What a leader believes of `id` is on the disk there, unless that member has moved on to a newer term. */
+  /** Checks that the leader's match index for `id` is durable there, unless that member is in a newer term. */
   believed(node: Watched, term: number, id: NodeId, incarnation: string, match: number, matchTerm: number): void {
     const lost = this.#lost.get(`${id} ${incarnation}`)
     const disk = this.#diskOf(id, incarnation)
@@ -174,7 +172,7 @@ export class Oracles {
     const known = this.committed
     for (let index = before + 1; index <= now.commit; index++) {
       const term = termOf(index)
-      // Behind a snapshot the log does not say; the state's hash does.
+      // The log no longer has entries that a snapshot covers. The state hash checks those.
       if (term === undefined && index <= known) continue
       if (term === undefined) this.fail(`${node.id} committed entry ${index}, which it does not have`)
       const settled = this.#committed[index]
@@ -186,7 +184,7 @@ export class Oracles {
     if (this.committed > known) this.#durable(node, this.committed, now, config)
   }
 
-  /** The newest committed entry is on the disks of a majority of every group that decides. */
+  /** Checks that the newest committed entry is durable on a majority of every active voter set. */
   #durable(node: Watched, index: number, now: Cursors, { members, outgoing }: ClusterConfig): void {
     const term = this.termAt(index) ?? 0
     const has = (id: NodeId): boolean => {
@@ -213,7 +211,7 @@ export class Oracles {
     )
   }
 
-  /** With a witness: payloads are on two disks, unless the leader says that it goes on alone. */
+  /** With a witness, payloads must be on two disks unless the leader is in solo mode. */
   #beyondWitness(
     node: Watched,
     index: number,
@@ -251,12 +249,12 @@ export class Oracles {
     }
   }
 
-  /** A message leaves its node: what it says is on the disk. */
+  /** Checks that the content of an outgoing message is durable. */
   sends(node: Watched, message: Message): void {
     const { disk } = node
     const hard = disk.hard ?? { term: 0, vote: '' }
     const pre = (message.kind === 'vote' || (message.kind === 'voteReply' && message.granted)) && message.pre
-    // A pre-vote and its grant name a term that nobody is in yet.
+    // A pre-vote and its grant carry a term that no node has entered yet.
     if (!pre && message.term > hard.term) {
       this.fail(`${node.id} sends ${message.kind} of term ${message.term}, its disk knows of term ${hard.term}`)
     }
@@ -280,8 +278,8 @@ export class Oracles {
 
   #acknowledges(node: Watched, index: number, term: number): void {
     const { image, hard } = node.disk
-    // An answer of an earlier term was true when the entry became durable, and the entry may be replaced by now. It is as
-    // good as one that was long on its way: whoever leads a newer term without the entry was refused this node's vote.
+    // A reply of an earlier term was true when the entry became durable, even if the entry is now replaced. It is
+    // equivalent to a delayed reply: this node refused its vote to any newer leader that lacks the entry.
     if (hard !== undefined && term < hard.term) return
     if (index > image.base.index && !image.entries.has(index)) {
       this.fail(`${node.id} acknowledges entry ${index}, which is not on its disk`)

@@ -1,15 +1,15 @@
 /**
- * What one run of the Raft simulator does, as a plain JSON value: the cluster, its limits, network, disks, clients and
- * every fault with its moment. A seed draws a plan (draw.ts); shrinking edits it; a file replays it.
+ * The plan of one Raft simulator run, as JSON: cluster, limits, network, disks, clients and the fault schedule. A plan
+ * is generated from a seed (draw.ts), reduced by shrinking, or replayed from a file.
  *
- * What is left to chance within a plan (delays, which unsynced batch survives) comes from named streams of its seed, so
- * that taking one fault out does not reshuffle the rest.
+ * Remaining random choices (delays, which unsynced batches survive) use named streams of the plan's seed, so removing
+ * one fault does not change the rest.
  */
 
 import { defaultRaftLimits, type RaftLimits } from '../../core/raft/types.ts'
 import type { DiskFault, DiskTimes } from './node/disk.ts'
 
-/** One node: by position, or by what it is at that moment. */
+/** Selects a node by position or by its current role. */
 export type Target = number | 'leader' | 'follower' | 'witness'
 
 interface Timed {
@@ -32,7 +32,7 @@ export type Fault =
   | (Lasting & { readonly kind: 'rate'; readonly node: Target; readonly rate: number })
   /** The clock jumps ahead by so many ticks. */
   | (Timed & { readonly kind: 'jump'; readonly node: Target; readonly ticks: number })
-  /** `clog`: what is sent meanwhile arrives afterwards, instead of never. */
+  /** `clog`: frames are delayed until the cut ends, instead of dropped. */
   | (Lasting & {
       readonly kind: 'cut'
       readonly shape: CutShape
@@ -49,13 +49,13 @@ export type Fault =
   | (Lasting & { readonly kind: 'fail-disk'; readonly node: Target; readonly how: DiskFault })
   /** Part of what was acknowledged is damaged: the node must not start; it is replaced after `forUs`. */
   | (Lasting & { readonly kind: 'rot'; readonly node: Target; readonly how: 'bit' | 'tail' | 'stale' | 'slots' })
-  /** The disk is replaced by an empty one, and the node comes back under its old name without being asked. */
+  /** The disk is replaced with an empty one, and the node restarts under its old id without being re-added. */
   | (Lasting & { readonly kind: 'impostor'; readonly node: Target })
   | (Timed & { readonly kind: 'compact'; readonly node: Target })
   | (Timed & { readonly kind: 'transfer'; readonly to: Target })
   /** Commands that nobody waits for, proposed at once. */
   | (Timed & { readonly kind: 'flood'; readonly count: number; readonly bytes: number })
-  /** What an operator does: adds a spare node (up to voter), removes a member, or replaces one by itself, emptied. */
+  /** Operator actions: add a spare node as a voter, remove a member, or re-add a member with an empty disk. */
   | (Timed & { readonly kind: 'add' })
   | (Timed & { readonly kind: 'remove'; readonly node: Target; readonly stop: boolean })
   | (Timed & { readonly kind: 'replace'; readonly node: Target })
@@ -64,10 +64,10 @@ export interface RaftPlan {
   readonly seed: number
   /** When faults and clients end. */
   readonly untilUs: number
-  /** Founding members that hold everything, and whether a witness stands beside them. */
+  /** The number of founding full members, and whether there is also a witness. */
   readonly voters: number
   readonly witness: boolean
-  /** Founding members that only learn. */
+  /** The number of founding learners. */
   readonly learners: number
   readonly clusterVersion: number
   readonly leaseReads: boolean
@@ -77,7 +77,7 @@ export interface RaftPlan {
   readonly heartbeatTicks: number
   readonly limits: RaftLimits
   readonly net: {
-    /** `stream`: in order, nothing lost but by resets, which the ends hear of. */
+    /** `stream`: frames arrive in order and are lost only in resets, which both ends notice. */
     readonly mode: 'datagram' | 'stream'
     readonly minUs: number
     readonly meanUs: number
@@ -106,7 +106,7 @@ export interface RaftPlan {
     /** Operations of each client. */
     readonly operations: number
     readonly reads: number
-    /** So many of the clients only read: no write that waits keeps them from a leader that is none any more. */
+    /** The number of read-only clients. They never block on a write, so they keep reading from a deposed leader. */
     readonly readers: number
     readonly paddingMax: number
     /** Reads go to any node instead of the leader. */
@@ -115,14 +115,13 @@ export interface RaftPlan {
   /** Nodes that were removed go on running and campaigning. */
   readonly ghosts: boolean
   /**
-   * Acknowledgements of an earlier incarnation of a member reach the core, as if the transport did not look: what they are
-   * worth is for the replication session to say.
+   * Bypasses the transport's incarnation check for acknowledgements. The replication session must reject stale ones.
    */
   readonly oldAnswers: boolean
   readonly faults: readonly Fault[]
 }
 
-/** A quiet small cluster: what a hand-written scenario starts from. */
+/** A small cluster without faults: the base of hand-written scenarios. */
 export const calmPlan: RaftPlan = {
   seed: 1,
   untilUs: 3_000_000,
@@ -177,7 +176,7 @@ export function planFrom(partial: PartialPlan): RaftPlan {
   }
 }
 
-/** What of `plan` differs from the calm one: short enough to be kept as a file. */
+/** The differences between `plan` and the calm plan, short enough to keep in a file. */
 export function shortPlan(plan: RaftPlan): PartialPlan {
   return differences(plan, calmPlan) as PartialPlan
 }
@@ -198,7 +197,7 @@ function isPlain(value: unknown): value is object {
   return typeof value === 'object' && value !== null && !Array.isArray(value)
 }
 
-/** Reads a scenario file's content; "about" is for people. Throws when it cannot be one. */
+/** Parses a scenario file, ignoring its "about" field. Throws if it is invalid. */
 export function planOf(json: unknown): RaftPlan {
   if (!isPlain(json)) throw new Error('a scenario is a JSON object')
   const { about: _, ...plan } = json as { about?: unknown }

@@ -1,7 +1,6 @@
 /**
- * Makes a failing plan small while it goes on failing for the same reason: a shorter time, fewer faults, fewer clients and
- * operations, fewer nodes, a network and disks without troubles, ordinary limits, and at last single frames that do not
- * arrive. What is left is a scenario that can be read.
+ * Shrinks a failing plan to a readable scenario that fails for the same reason. Reduces the duration, faults, clients,
+ * operations and nodes, resets network, disks and limits to their defaults, and finally drops single frames.
  */
 
 import type { Fault, RaftPlan } from './plan.ts'
@@ -11,22 +10,22 @@ import { RaftFailure, simulatePlan } from './simulate.ts'
 export interface ShrunkPlan {
   readonly plan: RaftPlan
   readonly reason: string
-  /** Events of the run that is left. */
+  /** The number of events in the shrunk run. */
   readonly events: number
   readonly runs: number
 }
 
-/** A run with more frames is not made smaller by leaving single ones out; and so many are left out at most. */
+/** The largest run, in frames, from which single frames are dropped, and the most that are dropped. */
 const framesMax = 400
 const dropsMax = 24
 
-/** What a failure is about, without its numbers. */
+/** The failure message without its numbers. */
 function natureOf(message: string): string {
   const [head = ''] = message.replace(/^at [\d.]+ ms: (broken invariant: )?/, '').split(': ')
   return head.replace(/\d+/g, '#').slice(0, 60)
 }
 
-/** `plan` fails. `runsMax` bounds how often a smaller one is tried. */
+/** `plan` must fail. `runsMax` limits the number of attempts. */
 export function shrinkPlan(plan: RaftPlan, runsMax: number): ShrunkPlan {
   const shrinker = new Shrinker(plan, runsMax)
   shrinker.shorter()
@@ -88,7 +87,7 @@ class Shrinker {
     }
   }
 
-  /** Leaves faults out, half of them first, one by one at last. */
+  /** Removes faults: first half of them at a time, finally one by one. */
   fewerFaults(): void {
     for (let size = this.#best.faults.length; size >= 1; size = Math.floor(size / 2)) {
       for (let at = 0; at < this.#best.faults.length; ) {
@@ -120,7 +119,7 @@ class Shrinker {
     }
   }
 
-  /** Frames that need not arrive: each that makes a short run shorter is left out. */
+  /** Drops each frame whose loss makes a short run shorter. */
   fewerFrames(): void {
     const frames = framesOf(this.#best)
     if (this.#best.net.mode === 'stream' || frames.length > framesMax) return

@@ -1,6 +1,6 @@
 /**
- * The simulator of the Raft core: one plan (drawn from a seed, or read from a file) runs from the first election to the
- * healed cluster at its end, synchronously, the same way each time. Throws on the first broken invariant.
+ * The deterministic, synchronous simulator of the Raft core. Runs one plan from the first election to the healed
+ * cluster, and throws on the first violated invariant.
  */
 
 import { checkLinearizable } from '../check/linearizable.ts'
@@ -24,7 +24,7 @@ export interface RaftResult {
   readonly hash: number
   readonly events: number
   readonly virtualMs: number
-  /** Operations of clients that were answered or given up. */
+  /** Client operations that were answered or abandoned. */
   readonly operations: number
   /** Entries that were committed. */
   readonly committed: number
@@ -33,7 +33,7 @@ export interface RaftResult {
   readonly plan: string
 }
 
-/** A run that failed: what broke, when, and in which state of the trace's hash. */
+/** A failed run, with the cause, the time and the trace hash at that time. */
 export class RaftFailure extends Error {
   override readonly name = 'RaftFailure'
   readonly atUs: number

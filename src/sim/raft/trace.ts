@@ -4,7 +4,7 @@ import type { Message } from '../../core/raft/messages.ts'
 import type { SimEvent } from './loop.ts'
 import type { SimNode } from './node/node.ts'
 
-/** Virtual milliseconds, who, what. The same shape as the traces of the whole-cluster simulator. */
+/** Virtual milliseconds, process and event, as in the traces of the cluster simulator. */
 export type TraceLine = (timeMs: number, host: string, text: string) => void
 
 const roleLetters: Readonly<Record<string, string>> = {

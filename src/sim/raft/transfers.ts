@@ -1,7 +1,7 @@
 /**
- * Snapshots on their way from one node to another: a stream of its own for each, piece by piece. A stream breaks when its
- * link is cut, when an end dies, and sometimes for no reason; a piece can be damaged, which its receiver notices.
- * Invariant: both ends hear how it ended, each once, unless they died.
+ * Snapshot transfers, each on its own stream. A stream breaks when its link is cut, when an end crashes, or at random.
+ * A piece may be corrupted, which the receiver detects.
+ * Invariant: each surviving end is notified of the outcome exactly once.
  */
 
 import { Prng } from '../../base/prng.ts'
@@ -13,13 +13,13 @@ import type { RaftNet } from './net.ts'
 import type { SimNode } from './node/node.ts'
 import type { RaftPlan } from './plan.ts'
 
-/** A paused receiver is waited for so many times. */
+/** How many times a transfer waits for a paused receiver. */
 const waitsMax = 20
 
 interface Stream {
   readonly transfer: Transfer
   readonly receiver: SimNode
-  /** Life of the receiver that began to receive. */
+  /** The receiver's incarnation when the transfer began. */
   life: number
   finish: ((whole: boolean) => void) | undefined
   waits: number
@@ -33,7 +33,7 @@ export class Transfers {
   readonly #random: Seeded
   readonly #nodeOf: (id: NodeId) => SimNode | undefined
   readonly #streams = new Set<Stream>()
-  /** Streams do not break by themselves any more. */
+  /** Ends random stream failures. */
   healed = false
 
   constructor(loop: Loop, plan: RaftPlan, net: RaftNet, nodeOf: (id: NodeId) => SimNode | undefined) {
@@ -86,7 +86,7 @@ export class Transfers {
     else stream.finish?.(true)
   }
 
-  /** The receiver has installed the snapshot, or given up. */
+  /** The receiver has installed the snapshot, or abandoned it. */
   answered(transfer: Transfer, installed: boolean): void {
     for (const stream of this.#streams) {
       if (stream.transfer !== transfer || stream.over) continue
@@ -107,7 +107,7 @@ export class Transfers {
     const { receiver, finish } = stream
     this.#end(stream, false)
     if (finish === undefined || receiver.life !== stream.life) return
-    // The receiver hears of it like of anything else.
+    // The receiver is notified through an ordinary event.
     this.#loop.after(this.#plan.machine.pieceUs, 'lost', receiver, () => finish(false))
   }
 

@@ -1,7 +1,4 @@
-/**
- * The simulated Raft cluster put together: nodes, network, clients, operator, nemesis and oracles around one event loop,
- * and what happens between them.
- */
+/** Connects the Raft simulator's nodes, network, clients, operator, nemesis and oracles to one event loop. */
 
 import { Prng } from '../../base/prng.ts'
 import type { Raft } from '../../core/raft/raft.ts'
@@ -128,7 +125,7 @@ export class RaftWorld {
     else node?.receive(frame)
   }
 
-  /** `from` hears that its stream to `to` is gone. */
+  /** Notifies `from` that its stream to `to` broke. */
   #broken(from: NodeId, to: NodeId): void {
     const node = this.nodeOf(from)
     if (node === undefined) return

@@ -1,11 +1,9 @@
 /**
- * Virtual time: one queue of events for the whole simulated world, ordered by (time, sequence), and the Clock port of
- * each simulated process.
+ * Virtual time: one event queue ordered by (time, sequence), and the Clock port of each simulated process.
  *
- * Invariants: time is integer microseconds and never goes back; two events of one time run in the order they were made;
- * an event of a process runs only in the incarnation that made it (a crash forgets all of them) and only while the
- * process is not paused (a pause holds them back, in order). After each event every promise that it settled is
- * followed to its end before the next event runs: that is what makes asynchronous services deterministic here.
+ * Invariants: time is in integer microseconds and never decreases. Simultaneous events run in creation order. A
+ * process's event runs only in the incarnation that created it. A pause defers the process's events, in order. The
+ * microtask queue is drained after each event, which makes asynchronous services deterministic.
  */
 
 import type { Clock, Timer } from '../../ports/clock.ts'
@@ -20,7 +18,7 @@ interface SimEvent {
   run: (() => void) | undefined
 }
 
-/** One simulated process: what can be crashed, paused and given a wrong clock. */
+/** A simulated process, which can be crashed, paused or given a skewed clock. */
 export class SimProcess {
   readonly id: string
   /** Rises with every crash; events of older ones are dropped. */
@@ -29,9 +27,9 @@ export class SimProcess {
   paused = false
   /** Events held back by a pause. */
   held: SimEvent[] = []
-  /** Wall clock minus what a right one would show. */
+  /** The wall clock's offset from true time. */
   wallOffsetMs = 0
-  /** How fast its clocks run: 1 is right. */
+  /** The clock rate. 1 is accurate. */
   #rate = 1
   #rateSinceMs = 0
   #clockAtRateMs = 0
@@ -105,12 +103,12 @@ class EventQueue {
   }
 }
 
-/** One line of a trace: virtual milliseconds, who, what. */
+/** One trace line: virtual milliseconds, process and event. */
 export type TraceLine = (timeMs: number, host: string, text: string) => void
 
 /**
- * Calls `step` again and again until it gives false, and between two calls lets every settled promise be followed to its
- * end. Given from outside, because only the real event loop can do that. Rejects with what `step` throws.
+ * Calls `step` until it returns false, and drains the microtask queue between calls. Rejects if `step` throws. It is
+ * injected because it needs the real event loop.
  */
 export type Turns = (step: () => boolean) => Promise<void>
 
@@ -119,7 +117,7 @@ export interface WorldOptions {
   readonly trace?: TraceLine | undefined
 }
 
-/** More events than this at one instant are a loop that does not let time go on. */
+/** More events than this at one instant indicate a livelock. */
 const eventsPerInstantMax = 20_000
 
 /** The event loop of a simulated world. */
@@ -132,7 +130,7 @@ export class World {
   #hash = 0x811c9dc5
   #events = 0
   #eventsNow = 0
-  /** Whose event ran last; undefined when it was nobody's. */
+  /** The process of the last event, if it had one. */
   last: SimProcess | undefined
 
   constructor(options: WorldOptions) {
@@ -178,7 +176,7 @@ export class World {
     }
   }
 
-  /** Lets a paused process go on: what was held back runs now, in order. */
+  /** Resumes a paused process and runs its deferred events in order. */
   resume(host: SimProcess): void {
     host.paused = false
     const held = host.held
@@ -197,7 +195,7 @@ export class World {
     let ran = false
     await this.#turns(() => {
       if (!begun) {
-        // The first turn follows up what was begun before the run.
+        // The first iteration drains the promises created before the run.
         begun = true
         return true
       }

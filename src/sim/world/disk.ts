@@ -1,9 +1,8 @@
 /**
- * One simulated disk as a device: how slow it is, how full, and which of its writes and syncs fail.
+ * A simulated block device: its latency, free space, and write and sync failures.
  *
- * The stores, small files and extents of a disk (kv.ts, files.ts, extents.ts) share one, so that a stalled or failing
- * device is that for all of them. A fault outlives nothing: it is switched on and off from outside (the nemesis), and
- * `faulted` remembers that there was one in this run of the process, which excuses what its owner then logs or refuses.
+ * A disk's stores, small files and extents (kv.ts, files.ts, extents.ts) share one device, so a fault affects them all.
+ * The nemesis turns faults on and off. `faulted` records a fault since the process started, which excuses its errors.
  */
 
 import { StoreError } from '../../model/errors.ts'
@@ -19,7 +18,7 @@ export interface DiskTimes {
   readonly stallMs: number
 }
 
-/** What an operation asks of the device. */
+/** The kind of device operation. */
 export type DiskWork = 'write' | 'sync'
 
 export class SimDevice {
@@ -28,9 +27,9 @@ export class SimDevice {
   readonly #times: DiskTimes
   /** Every write fails with EIO. */
   failWrites = false
-  /** So many syncs from now on fail; those after them succeed again, which is the trap. */
+  /** The number of upcoming syncs that fail. Later syncs succeed, which can hide the data loss. */
   failSyncs = 0
-  /** Bytes on the filesystem that are not ours: what makes it full. */
+  /** Bytes that other programs use on the filesystem. */
   othersBytes = 0
   readonly capacityBytes: number
   readonly #uses: (() => number)[] = []
@@ -46,12 +45,12 @@ export class SimDevice {
     this.capacityBytes = capacityBytes
   }
 
-  /** Nothing gets done for so long. */
+  /** Stalls all I/O for the given time. */
   stall(forMs: number): void {
     this.#stalledUntilMs = Math.max(this.#stalledUntilMs, this.#world.nowMs + forMs)
   }
 
-  /** All faults are over. */
+  /** Clears all faults. */
   mend(): void {
     this.failWrites = false
     this.failSyncs = 0
@@ -59,7 +58,7 @@ export class SimDevice {
     this.#stalledUntilMs = 0
   }
 
-  /** From now on `used` is asked how many bytes of the filesystem are somebody's of ours. */
+  /** Registers `used`, which reports the bytes that one of our components occupies. */
   countsUse(used: () => number): void {
     this.#uses.push(used)
   }

@@ -1,12 +1,10 @@
 /**
- * Simulated extent files of one disk, honest about what a crash and a bad device leave of unsynced writes.
+ * Simulated extent files of one disk, with realistic loss of unsynced writes.
  *
- * A crash keeps any subset of the sectors that were written and not synced, and tears some of them at 512 bytes; a write
- * in flight counts as unsynced. A sync covers the writes that had come back before it was called. A sync that fails drops
- * the sectors it was for: reads still see them, as the page cache does, no later sync writes them, and a crash takes them.
- * Names (create, rename, remove) are durable when the call resolves; a crash in its middle leaves either state.
- *
- * Kept: the present content, and for each sector that is not synced what a crash may put back.
+ * A crash keeps any subset of the unsynced sectors, including writes in flight, and tears some at 512 bytes. A sync
+ * covers the writes that completed before it was called. A failed sync drops its sectors: reads still see them, as in
+ * the page cache, but no later sync writes them and a crash loses them. Create, rename and remove are durable once they
+ * resolve. A crash during one leaves either state.
  */
 
 import { assert } from '../../base/assert.ts'
@@ -20,15 +18,15 @@ const sectorBytes = 4096
 const tornBytes = 512
 
 interface Dirty {
-  /** What is on disk for certain. */
+  /** The durable content. */
   durable: Uint8Array
-  /** What a sync that runs now will have made durable, when the sector was written again since. */
+  /** The content that the running sync will make durable, if the sector was rewritten since. */
   covered: Uint8Array | undefined
   /** A sync failed for it: no later one writes it. */
   dropped: boolean
 }
 
-/** One file: present content and what of it is not on disk. */
+/** One file: its current content and its unsynced sectors. */
 class Extent {
   readonly bytes: Uint8Array
   readonly dirty = new Map<number, Dirty>()
@@ -55,7 +53,7 @@ class Extent {
     }
   }
 
-  /** The sectors that a sync from now on covers; each as it is now. */
+  /** Captures the sectors that a sync starting now covers. */
   cover(): number[] {
     const out: number[] = []
     for (const [index, dirty] of this.dirty) {
@@ -66,7 +64,7 @@ class Extent {
     return out
   }
 
-  /** The sync came back. What was written since it began is still not on disk. */
+  /** Completes a sync. Writes made since it began remain unsynced. */
   harden(sectors: readonly number[]): void {
     for (const index of sectors) {
       const dirty = this.dirty.get(index)
@@ -136,7 +134,7 @@ export class SimExtentDisk {
     return this.#files.get(number)?.bytes
   }
 
-  /** Flips a bit of what is on disk; false when that place is not synced yet, so that nothing is there to rot. */
+  /** Flips a bit on disk. Returns false if that position is not synced yet. */
   flip(number: number, offset: number): boolean {
     const extent = this.#files.get(number)
     if (extent === undefined || extent.dirty.has(Math.floor(offset / sectorBytes))) return false
@@ -164,7 +162,7 @@ export class SimExtentDisk {
         }
         assert(!this.#files.has(number), 'an extent is made once')
         const extent = new Extent(size)
-        // From here on a crash may leave it or not: it is there, and empty either way.
+        // From here on the file may or may not survive a crash. If it does, it is empty.
         if (this.#random.chance(0.5)) this.#files.set(number, extent)
         await device.work('sync', host, `extent ${number} made`)
         this.#files.set(number, extent)
@@ -207,7 +205,7 @@ export class SimExtentDisk {
       write: async (bytes, offset) => {
         assert(offset % sectorBytes === 0 && bytes.length % sectorBytes === 0, 'a write is whole sectors')
         assert(offset + bytes.length <= extent.bytes.length, 'a write is inside of its extent')
-        // Not a copy: the device takes the bytes when it pleases, and their owner must leave them alone until then.
+        // Not copied: the device may read the bytes at any time, so the caller must not change them until then.
         const flight = { extent, bytes, offset }
         this.#inFlight.add(flight)
         try {

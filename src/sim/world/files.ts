@@ -1,7 +1,6 @@
 /**
- * Simulated small files of one disk. `write` is atomic: a crash in its middle leaves the old content or the new one.
- * `overwrite` is not: a crash, or a write that fails, leaves any mix of small pieces of the two, which is harsher than
- * real sectors.
+ * Simulated small files of one disk. `write` is atomic. An `overwrite` that fails or is interrupted leaves any mix of
+ * small pieces of the old and new content, which is harsher than real sectors.
  */
 
 import { assert } from '../../base/assert.ts'
@@ -41,7 +40,7 @@ export class SimFilesDisk {
     this.#pending.clear()
   }
 
-  /** What is left of a write that did not come to its end. */
+  /** Leaves the result of an interrupted write. */
   #half(write: PendingWrite): void {
     if (!write.atomic) this.#files.set(write.name, this.#torn(this.#files.get(write.name), write.bytes))
     else if (this.#random.chance(0.5)) this.#files.set(write.name, write.bytes)
@@ -56,7 +55,7 @@ export class SimFilesDisk {
     return this.#files.has(name)
   }
 
-  /** Flips a bit of a file, as rot does. */
+  /** Flips a bit in a file. */
   flip(name: string, offset: number): void {
     const bytes = this.#files.get(name)
     assert(bytes !== undefined && offset < bytes.length, 'what rots is there')

@@ -1,12 +1,12 @@
 /**
- * Simulated key-value stores of one disk, with what a crash really does to LevelDB.
+ * Simulated key-value stores of one disk, with LevelDB's crash behaviour.
  *
- * A batch is visible once it has resolved; with `sync` it is then on disk. A crash keeps every synced batch and a random
- * subset, not a prefix, of the others, in their order; a batch in flight may be there or not. Two batches in flight
- * finish in any order. Reads resolve at once, because order among reads is not what is being tested.
+ * A batch is visible once it resolves, and durable if it was written with `sync`. A crash keeps all synced batches and
+ * a random subset (not a prefix) of the others, including those in flight. Concurrent batches finish in any order.
+ * Reads resolve immediately, because their order is not under test.
  *
- * A batch whose write fails is not visible, and what comes after it is written all the same: a hole, as a failed append to
- * LevelDB's log leaves one. A sync that fails ends the store until it is opened again, and its batch is on disk or not.
+ * A failed write leaves a hole, as in LevelDB's log: its batch is invisible, but later batches are written. After a
+ * failed sync, the batch may or may not be durable, and the store rejects writes until it is reopened.
  */
 
 import { assert } from '../../base/assert.ts'
@@ -17,7 +17,7 @@ import type { SimDevice } from './disk.ts'
 import { bytesOf, keyOf, type Tree, treeDelete, treeGet, treePut, treeScan } from './ordered-map.ts'
 import type { Seeded } from './seed.ts'
 
-/** Unsynced batches beyond these age to disk, as LevelDB's do when a memtable is written out. */
+/** Older unsynced batches become durable, as when LevelDB flushes a memtable. */
 const unsyncedMax = 64
 
 interface StoredOperation {
@@ -137,7 +137,7 @@ export class SimKvDisk {
     }
   }
 
-  /** Changes a stored value behind everybody's back, as rot does. The key must be there. */
+  /** Silently corrupts a stored value. The key must exist. */
   tamper(name: string, key: Uint8Array, change: (value: Uint8Array) => Uint8Array): void {
     const store = this.#stores.get(name)
     const text = keyOf(key)
@@ -146,7 +146,7 @@ export class SimKvDisk {
     const value = change(old.slice())
     store.visible = treePut(store.visible, text, value)
     if (treeGet(store.durable, text) !== undefined) store.durable = treePut(store.durable, text, value)
-    // Batches above it that wrote the key hold what rotted.
+    // Newer batches that wrote the key get the corrupted value too.
     store.batches = store.batches.map((batch) => ({
       ...batch,
       operations: batch.operations.map((one) =>
@@ -159,7 +159,7 @@ export class SimKvDisk {
     for (const store of this.#stores.values()) store.crash(this.#random)
   }
 
-  /** Everything on the disk is gone: a new disk in the same place. */
+  /** Replaces the disk with an empty one. */
   wipe(): void {
     this.#stores.clear()
   }
@@ -231,7 +231,7 @@ export class SimKvDisk {
       },
       close: async () => {
         check()
-        // LevelDB writes its buffers out when it is closed in order.
+        // LevelDB flushes its buffers on a clean close.
         if (!store.latched) store.flush()
         store.openBy = undefined
       },

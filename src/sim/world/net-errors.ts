@@ -1,12 +1,8 @@
-/**
- * Errors on the simulated wire: encoded as the real driver sends them (ErrorDetail), so that nothing crosses between two
- * simulated processes except bytes.
- */
+/** Encodes errors as the real driver does (ErrorDetail), so that only bytes pass between simulated processes. */
 
 import { asStoreError, isErrorCode, StoreError } from '../../model/errors.ts'
 import { v1 } from '../../wire/messages.ts'
 
-/** Bytes of whatever a handler threw. */
 export function encodeError(thrown: unknown, doing: string): Uint8Array {
   const error = asStoreError(thrown, doing)
   return v1.ErrorDetail.encode({
@@ -19,7 +15,6 @@ export function encodeError(thrown: unknown, doing: string): Uint8Array {
   }).finish()
 }
 
-/** The error that `encodeError` made bytes of. */
 export function decodeError(bytes: Uint8Array): StoreError {
   const detail = v1.ErrorDetail.decode(bytes)
   const code = isErrorCode(detail.code) ? detail.code : 'INTERNAL'

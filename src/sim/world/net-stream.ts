@@ -1,9 +1,9 @@
 /**
- * One simulated bidirectional stream: two directions with order, windows, half close and breaks.
+ * A simulated bidirectional stream, with ordering, flow control, half-close and connection failures.
  *
- * While its link is cut, what is sent is held back, as TCP retransmits; after a drawn time the connection breaks and
- * both ends hear of it, each on its own. A break loses what is still on the way, never a message in the middle.
- * `send` answers false above the window; a paused receiver keeps its messages and with them the sender's window.
+ * While the link is cut, messages are buffered, as with TCP retransmission. After a random time the connection breaks,
+ * and each end is notified separately. A break loses the messages in flight, but never leaves a gap.
+ * `send` returns false when the window is full. A paused receiver does not release the sender's window.
  */
 
 import { StoreError } from '../../model/errors.ts'
@@ -95,7 +95,7 @@ class StreamEnd implements Duplex<unknown, unknown> {
     this.#stream.world.after(0, `${this.host.id} resumed`, this.host, () => this.#deliver())
   }
 
-  /** Whole messages come and go at once here. */
+  /** Messages are delivered whole here. */
   traffic(): Traffic {
     return { receivedBytes: 0, queuedBytes: 0 }
   }
@@ -147,7 +147,7 @@ class StreamEnd implements Duplex<unknown, unknown> {
     }
   }
 
-  /** The window is used up: what gives it back is an event, for somebody waits for it. */
+  /** The window is full. The sender is waiting, so the window update must be an event. */
   get full(): boolean {
     return this.#full
   }
@@ -171,7 +171,7 @@ class StreamEnd implements Duplex<unknown, unknown> {
   }
 }
 
-/** What is on its way in one direction. */
+/** The items in flight in one direction. */
 interface Direction {
   held: Item[]
   /** No item arrives before the one sent before it. */
@@ -189,7 +189,6 @@ interface StreamNet {
   forget(stream: SimStream): void
 }
 
-/** Both ends and what is between them. */
 export class SimStream {
   readonly #net: StreamNet
   readonly #address: string
@@ -279,7 +278,7 @@ export class SimStream {
     })
   }
 
-  /** Sends what a cut held back, if the link carries again. */
+  /** Sends the messages buffered during a cut, if the link is up again. */
   flushHeld(): void {
     for (const end of [this.clientEnd, this.#serverEnd]) {
       const to = end === undefined ? undefined : this.#peerProcess(end)
@@ -318,7 +317,7 @@ export class SimStream {
     if (this.clientEnd.closed && (this.#serverEnd?.closed ?? true)) this.#net.forget(this)
   }
 
-  /** Both ends lose the connection; each hears of it in its own time. */
+  /** Breaks the connection. Each end is notified after its own delay. */
   break(error: StoreError): void {
     if (this.#broken) return
     this.#broken = true

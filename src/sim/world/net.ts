@@ -1,12 +1,11 @@
 /**
- * The simulated network: who listens where, which links are cut, and unary calls between processes.
+ * The simulated network: listeners, directed links, partitions and unary calls. Only encoded bytes cross it.
  *
- * Only encoded bytes cross it. A link is directed, from one process to another. What a real TCP and HTTP/2 stack does
- * with loss is what happens here: a message is late, or the connection breaks; a stream never loses or reorders one
- * message alone. A unary request may arrive twice, because callers repeat what they do not know the end of;
- * a refusal of one that did has an unknown outcome, for the other arrival may have been carried out.
+ * As with TCP and HTTP/2, packet loss delays a message or breaks the connection. A stream never drops or reorders a
+ * single message. A unary request may arrive twice, as if retried. Its rejection then has an unknown outcome, because
+ * the duplicate may have been executed.
  *
- * Faults are drawn from the network's own random numbers; cuts are set from outside (sim/cluster/nemesis.ts).
+ * Faults use the network's own random fork. Partitions are set by sim/cluster/nemesis.ts.
  */
 
 import { asStoreError, StoreError, withOutcome } from '../../model/errors.ts'
@@ -16,7 +15,6 @@ import { decodeError, encodeError } from './net-errors.ts'
 import { SimStream, type StreamBinding, type StreamHandler } from './net-stream.ts'
 import type { Seeded } from './seed.ts'
 
-/** How bad the network is. */
 export interface NetFaults {
   readonly delayMinMs: number
   /** Mean of the exponential part above the minimum. */
@@ -30,7 +28,7 @@ export interface NetFaults {
 type AnyMethod = Method<unknown, unknown, unknown, unknown>
 type UnaryHandler = (request: unknown, context: { signal: AbortSignal; peer: string }) => Promise<unknown>
 
-/** What one process listens with. */
+/** The handlers of one process. */
 class Listener implements NetServer {
   readonly host: SimProcess
   readonly unaries = new Map<string, { method: AnyMethod; handler: UnaryHandler }>()
@@ -66,7 +64,6 @@ interface PendingCall {
   settle(outcome: { reply: Uint8Array } | { error: StoreError }): void
 }
 
-/** The whole network of one simulated world. */
 export class SimNet {
   readonly world: World
   readonly random: Seeded
@@ -98,7 +95,7 @@ export class SimNet {
     if (from !== to) this.#cuts.add(`${from.id}>${to.id}`)
   }
 
-  /** Joins all links again; what streams hold back is sent now. */
+  /** Heals all links and sends the messages that streams have buffered. */
   heal(): void {
     this.#cuts.clear()
     for (const stream of this.#streams) stream.flushHeld()
@@ -111,7 +108,7 @@ export class SimNet {
     }
   }
 
-  /** Forgets the process: it listens no more, and its peers find their connections broken. */
+  /** Removes the process's listeners and breaks its connections. */
   crash(host: SimProcess): void {
     for (const stream of this.#streams) {
       if (stream.joins(host, host)) stream.break(new StoreError('UNAVAILABLE', `${host.id} closed the connection`))
@@ -187,7 +184,7 @@ export class SimNet {
       }
       const give = (error: StoreError): void => {
         call.settle({ error })
-        // The server hears of it one way later, if it can.
+        // The server is notified after a one-way delay, if it is reachable.
         this.world.after(this.delayMs(), `abort ${method.path}`, undefined, () => call.abort.abort())
       }
       const cancelled = (): void => give(new StoreError('CANCELLED', `call ${method.path}: cancelled`))
@@ -256,7 +253,7 @@ export class SimNet {
     this.world.after(this.delayMs(), label, call.client, () => call.settle(outcome))
   }
 
-  /** A message is lost: the connection breaks soon, or only the caller's deadline tells. */
+  /** Loses a message: either the connection breaks soon, or the caller waits until its deadline. */
   #lose(call: PendingCall, other: SimProcess): void {
     if (this.random.chance(0.5)) return
     this.#failLater(call, other, new StoreError('UNAVAILABLE', `connection of ${call.client.id} and ${other.id} broke`))

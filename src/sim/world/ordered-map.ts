@@ -1,9 +1,9 @@
 /**
  * A persistent ordered map from byte keys to byte values (a treap with path copying).
  *
- * Why persistent: a simulated store hands out consistent views and remembers what was on disk before each crash; here
- * each is one reference instead of a copy. Keys are kept as strings with one character per byte, whose order is byte
- * order. A node's priority is a hash of its key, so the shape depends on the content alone.
+ * Persistence makes a store's snapshots and durable state cost one reference each. Keys are strings with one character
+ * per byte, so they sort in byte order. A node's priority is a hash of its key, so the shape depends only on the
+ * content.
  */
 
 import { fnv } from './seed.ts'
@@ -19,7 +19,7 @@ interface TreeNode {
 /** The map; `undefined` is the empty one. Never changed in place. */
 export type Tree = TreeNode | undefined
 
-/** What one call takes as arguments. */
+/** The maximum number of arguments in one call. */
 const argumentsMax = 1024
 
 export function keyOf(bytes: Uint8Array): string {
@@ -106,7 +106,7 @@ export function* treeScan(
     reverse ? lt !== undefined && key >= lt : gte !== undefined && key < gte
   const isLate = ({ key }: TreeNode): boolean =>
     reverse ? gte !== undefined && key < gte : lt !== undefined && key >= lt
-  /** Nodes that come after everything below them that is still to be walked. */
+  /** The stack of nodes still to visit. */
   const open: TreeNode[] = []
   let at = tree
   for (;;) {

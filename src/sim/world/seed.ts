@@ -1,8 +1,8 @@
 /**
- * Randomness of a simulated run: the project's seeded generator with what a simulation draws from it.
+ * Seeded random numbers for the simulators. A seed gives the same numbers on every machine.
  *
- * Every part of the simulation (network, disks, crashes, workload) draws from its own fork, so that taking one kind of
- * fault away does not reshuffle all the others. The same seed gives the same numbers on every machine.
+ * Each component (network, disks, crashes, workload) uses its own fork, so removing one kind of fault does not change
+ * the others.
  */
 
 import { assert } from '../../base/assert.ts'
@@ -15,7 +15,6 @@ export function fnv(text: string, from = 0x811c9dc5): number {
   return hash >>> 0
 }
 
-/** A generator; see the file comment. */
 export class Seeded {
   readonly #prng: Prng
 
@@ -23,7 +22,9 @@ export class Seeded {
     this.#prng = typeof seed === 'number' ? new Prng(seed) : seed
   }
 
-  /** An independent generator for `label`; another one each time, for what starts anew draws anew. */
+  /**
+   * An independent generator for `label`. Each call gives a different one, so a restarted component gets new numbers.
+   */
   fork(label: string): Seeded {
     return new Seeded(new Prng(this.u32()).fork(label))
   }

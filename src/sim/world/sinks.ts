@@ -1,8 +1,7 @@
 /**
- * The small ports of a simulated process: entropy from the seed, a 64-bit hash, a log and counters that feed the trace.
- *
- * The hash is not XXH64 (no package may be imported here); it only has to tell different bytes apart and be the same
- * everywhere.
+ * The small ports of a simulated process: seeded entropy, a 64-bit hash, a log that feeds the trace, and metrics.
+ * The hash is not XXH64, because no package may be imported here. It only needs to be deterministic and to distinguish
+ * different bytes.
  */
 
 import { Histogram } from '../../base/histogram.ts'
@@ -25,7 +24,7 @@ export const simHasher: Hasher = {
     let a = 0x2545f491 ^ length
     let b = 0x9e3779b1 ^ length
     for (let i = 0; i < length; i += 4) {
-      // Bytes past the end are undefined, which the shifts take for 0.
+      // Bytes past the end are undefined, which the shifts treat as 0.
       const word =
         (bytes[i] as number) |
         ((bytes[i + 1] as number) << 8) |

@@ -1,6 +1,6 @@
 /**
- * Crashes while extents are being compacted, each losing a random part of what was not synced: everything acknowledged is
- * there, what was deleted stays deleted, no extent is missed, and the space comes back all the same. Seeded.
+ * Seeded crashes during extent compaction, each losing a random part of the unsynced writes. Acknowledged chunks
+ * survive, deleted chunks stay deleted, no extent is missed, and space is still reclaimed.
  */
 
 import { expect } from 'chai'
@@ -22,7 +22,7 @@ interface Books {
 }
 
 async function open(world: DiskWorld, errors: string[]): Promise<DiskEngine> {
-  // A world that has stopped hangs in its last operation, which looks like a failing disk to the dead process.
+  // A stopped world hangs in its last operation, which the crashed process sees as a failing disk.
   const note = (message: string): void => {
     if (message !== 'disk failed') errors.push(message)
   }
@@ -30,7 +30,7 @@ async function open(world: DiskWorld, errors: string[]): Promise<DiskEngine> {
   return openDisk({ ...world.deps, log }, world.options)
 }
 
-/** Puts, deletes and lets compaction work, until the world stops. */
+/** Runs puts, deletes and compaction until the world stops. */
 async function live(
   world: DiskWorld,
   disk: DiskEngine,
@@ -105,7 +105,7 @@ async function runCase(seed: number): Promise<void> {
 }
 
 describe('compaction after a crash', () => {
-  it(`has lost nothing and brings nothing back, in ${cases} seeded lives`, async () => {
+  it(`loses no chunk and resurrects none, in ${cases} seeded runs`, async () => {
     for (let seed = 1; seed <= cases; seed++) await runCase(seed)
   })
 })

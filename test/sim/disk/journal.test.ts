@@ -1,4 +1,4 @@
-/** The journal disk of these tests does not itself do what it is there to find. */
+/** Tests the journal disk itself, which must not cause the faults that it is meant to detect. */
 
 import { expect } from 'chai'
 import { DiskJournal, Image } from '../../support/disk/journal.ts'
@@ -7,7 +7,7 @@ import { turn } from '../../support/turns.ts'
 const sector = 4096
 
 describe('the journal disk', () => {
-  it('leaves a life that was not closed the memory that it writes from', async () => {
+  it('does not reuse the write buffers of an engine that was not closed', async () => {
     const { extents, kv } = new DiskJournal(new Image(), turn)
     const index = await kv.open('index')
     const memory = extents.arena(sector).fill(1)

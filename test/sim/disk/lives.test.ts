@@ -1,6 +1,6 @@
 /**
- * Crashes at many points, each losing a random part of what was not synced: what was acknowledged is there, what was
- * deleted stays deleted, and nothing is served that was never put. Seeded: a failing case names its seed.
+ * Seeded crashes of the disk engine, each losing a random part of the unsynced writes. Acknowledged chunks survive,
+ * deleted chunks stay deleted, and only chunks that were put are served. A failure reports its seed.
  */
 
 import { expect } from 'chai'
@@ -91,7 +91,7 @@ async function runCase(seed: number): Promise<void> {
 }
 
 describe('disk engine after a crash', () => {
-  it(`has everything acknowledged and invents nothing, in ${cases} seeded lives`, async () => {
+  it(`keeps all acknowledged chunks and invents none, in ${cases} seeded runs`, async () => {
     for (let seed = 1; seed <= cases; seed++) await runCase(seed)
   })
 })

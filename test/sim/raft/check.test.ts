@@ -20,7 +20,7 @@ function verdict(history: readonly Operation[]): string {
 }
 
 describe('sim: linearizability: golden histories', () => {
-  it('accepts and refuses the pair of the Porcupine readme', () => {
+  it('accepts and rejects the two examples of the Porcupine readme', () => {
     const start = [done(0, 0, put('0'), made())]
     const legal = [...start, done(1, 10, put('100'), made()), done(2, 8, get, saw('100')), done(3, 6, get, saw('0'))]
     const illegal = [...start, done(1, 10, put('200'), made()), done(2, 4, get, saw('200')), done(5, 8, get, saw('0'))]
@@ -52,31 +52,31 @@ describe('sim: linearizability: golden histories', () => {
       expect(verdict([...history, done(4, 5, get, saw('a', versions ? 7 : undefined))])).to.not.equal('fine')
     })
 
-    it(`finds a read of what is written later, ${how}`, () => {
+    it(`finds a read of a future write, ${how}`, () => {
       expect(verdict([done(0, 1, get, saw('a', at(1))), done(2, 3, put('a'), made(at(1)))])).to.not.equal('fine')
     })
 
-    it(`finds a delete that comes undone, ${how}`, () => {
+    it(`finds a delete that is undone, ${how}`, () => {
       const history = [done(0, 1, put('a'), made(at(1))), done(2, 3, { kind: 'delete' }, made(at(2)))]
       expect(verdict([...history, done(4, 5, get, saw(undefined, at(2)))])).to.equal('fine')
       expect(verdict([...history, done(4, 5, get, saw('a', at(1)))])).to.not.equal('fine')
     })
   }
 
-  it('lets a write of unknown outcome happen late or never, and a read without an answer say nothing', () => {
+  it('lets a write of unknown outcome happen late or never, and ignores unanswered reads', () => {
     const history = [done(0, 1, put('a'), made(1)), unknown(2, put('b')), unknown(2, get)]
     expect(verdict([...history, done(5, 6, get, saw('a', 1)), done(8, 9, get, saw('b', 4))])).to.equal('fine')
     expect(verdict([...history, done(5, 6, get, saw('b', 4)), done(8, 9, get, saw('a', 1))])).to.not.equal('fine')
   })
 
-  it('keeps keys apart, and conditions on versions honest', () => {
+  it('checks keys independently and enforces version conditions', () => {
     const cas = (onVersion: number): RegisterOp => ({ kind: 'cas', onVersion, value: 'n' })
     expect(verdict([done(0, 1, cas(0), made(2)), done(0, 1, cas(0), made(3), 'other')])).to.equal('fine')
     expect(verdict([done(0, 1, cas(0), made(2)), done(2, 3, cas(1), made(3))])).to.not.equal('fine')
     expect(verdict([done(0, 1, cas(0), made(2)), done(2, 3, cas(2), { ok: false })])).to.not.equal('fine')
   })
 
-  it('tells that the steps ran out instead of giving a verdict', () => {
+  it('reports the step limit instead of a verdict', () => {
     const history = [done(0, 1, put('a'), made()), done(2, 3, get, saw('a'))]
     expect(checkRegister(history, 1).outcome).to.equal('undecided')
   })
@@ -91,7 +91,7 @@ describe('sim: linearizability: golden histories', () => {
     ).to.equal('violation')
   })
 
-  it('lets a delete that did not say what it removed come late', () => {
+  it('lets a delete without a version take effect late', () => {
     const removal: Operation = { ...done(0, 10, { kind: 'delete' }, made()), result: undefined }
     expect(verdict([removal, done(1, 2, put('a'), made(1)), done(12, 13, get, saw(undefined))])).to.equal('fine')
   })
@@ -108,7 +108,7 @@ describe('sim: linearizability: golden histories', () => {
 })
 
 describe('sim: linearizability: search against brute force', () => {
-  it('agrees on 20,000 random small histories, legal and changed; the exact check never finds fault with a good one', () => {
+  it('agrees on 20,000 random small histories, legal and mutated; the exact check never rejects a legal one', () => {
     const prng = new Prng(20260101)
     const counts = { good: 0, bad: 0, exact: 0 }
     for (let round = 0; round < 20_000; round++) {

@@ -1,7 +1,7 @@
 /**
- * Every crash point of everything that the log store and the hard-state slots write, with every subset of what was not
- * synced: the next start finds the state before the step that was under way, or the one after it, never a third one, and
- * never less than what had returned. A crash in the middle of that start changes nothing either.
+ * Crashes the log store and the hard-state slots at every write, with every subset of the unsynced writes. Recovery
+ * must find the state before or after the interrupted step, and lose no completed step. A crash during recovery must
+ * not change the result.
  */
 
 import { expect } from 'chai'
@@ -46,7 +46,7 @@ interface Opened {
   readonly slots: HardStateSlots
 }
 
-/** Segments of a few frames, so that every procedure begins some. */
+/** Segments of a few frames, so that every procedure starts new ones. */
 const segmentSizes = { first: 20 * 1024, max: 20 * 1024 }
 
 function storesOf(journal: Journal): NodeStores {
@@ -152,7 +152,7 @@ const procedures: Readonly<Record<string, readonly Step[]>> = {
   'give an install up': [({ store }) => store.beginInstall(mark(10, 2)), ({ store }) => store.cancelInstall()],
 }
 
-/** States of contents that were tried already, with a crash at each point of their start: many crashes leave the same. */
+/** Caches the recovered state of each disk content, because many crashes leave the same content. */
 type Tried = Map<string, string>
 
 function keyOf({ kv, files, extents, applied }: Content): string {
@@ -160,7 +160,7 @@ function keyOf({ kv, files, extents, applied }: Content): string {
   return `${applied} ${parts.sort().join(' ')}`
 }
 
-/** The start from `content`, and again after a crash at each point of that start: always the same state. */
+/** Recovers from `content`, and again after a crash at each point of that recovery. All must give the same state. */
 async function startsAs(
   content: Content,
   format: LogFormat,
@@ -192,7 +192,7 @@ async function startsAs(
   return starts
 }
 
-/** Carries the steps out without a crash; then crashes everywhere. Returns how many starts were tried. */
+/** Runs the steps without a crash, then crashes at every point. Returns the number of recoveries tried. */
 async function crashEverywhere(name: string, steps: readonly Step[], format: LogFormat): Promise<number> {
   const start = await sixEntries(format)
   const opened = await open(start, format)
@@ -206,7 +206,7 @@ async function crashEverywhere(name: string, steps: readonly Step[], format: Log
   let starts = 0
   const tried: Tried = new Map()
   for (let done = 0; done <= opened.journal.count; done++) {
-    // The last step that had returned, and the one under way; the start itself changes nothing.
+    // The last completed step and the interrupted one. Recovery itself changes nothing.
     const returned = Math.max(
       0,
       ends.findLastIndex((end) => end <= done),
@@ -222,14 +222,14 @@ async function crashEverywhere(name: string, steps: readonly Step[], format: Log
 for (const [kind, format] of Object.entries(logFormats)) {
   describe(`sim: raft storage at every crash point, log in ${kind}`, () => {
     for (const [name, steps] of Object.entries(procedures)) {
-      it(`${name}: starts from before or after the step`, async () => {
+      it(`${name}: recovers to the state before or after the step`, async () => {
         expect(await crashEverywhere(name, steps, format)).to.be.greaterThan(2)
       })
     }
   })
 }
 
-/** Starts a node whose log may be moved into segments; what its directory holds then. */
+/** Starts a node that may migrate its log to segments. Returns the resulting directory contents. */
 async function startAndMove(content: Content): Promise<Journal> {
   const journal = new Journal(content)
   const identity = await readIdentity(journal.files, 'test')
@@ -245,8 +245,8 @@ async function formatOf(content: Content): Promise<LogFormat> {
   return ((await readIdentity(new Journal(content).files, 'test'))?.log ?? 0) as LogFormat
 }
 
-describe('sim: raft storage at every crash point of the move into segments', () => {
-  it('one of the two logs is in force, both say the same, and the next start ends the move', async () => {
+describe('sim: raft storage at every crash point of the migration to segments', () => {
+  it('keeps one of two equal logs active, and finishes the migration at the next start', async () => {
     const before = new Journal(await sixEntries(logFormats.level))
     const identity = { ...newIdentity('a', owner.incarnation, false), clusterId: owner.clusterId, config, ready: true }
     await writeIdentity(before.files, identity)
@@ -272,7 +272,7 @@ describe('sim: raft storage at every crash point of the move into segments', () 
     expect(formats.size, 'the move was interrupted before and after it was in force').to.equal(2)
   })
 
-  it('an install that was under way is settled first', async () => {
+  it('resolves an interrupted snapshot install first', async () => {
     const journal = new Journal(await sixEntries(logFormats.level))
     await writeIdentity(journal.files, {
       ...newIdentity('a', owner.incarnation, false),
@@ -303,12 +303,12 @@ function changed(content: Content, change: (kv: Map<string, Uint8Array>) => void
   return { ...content, kv }
 }
 
-describe('sim: raft storage that lost what it acknowledged', () => {
+describe('sim: raft storage that lost acknowledged data', () => {
   const at = (index: number): string => toHex(entryKey(index))
 
-  it('refuses every acknowledged entry that is missing, damaged, or older than what replaced it', async () => {
+  it('refuses to start if an acknowledged entry is missing, damaged or stale', async () => {
     const content = await sixEntries(logFormats.level)
-    // Entry 6 is the last batch: nothing behind it says that it was synced.
+    // Entry 6 is the last batch, so no later record proves that it was synced.
     for (let index = 1; index <= 5; index++) {
       const missing = changed(content, (kv) => kv.delete(at(index)))
       expect(await refusal(missing), `entry ${index} is missing`).to.equal('DATA_LOST')
@@ -321,13 +321,13 @@ describe('sim: raft storage that lost what it acknowledged', () => {
     }
     for (let index = 2; index <= 5; index++) {
       const term = index < 4 ? 1 : 2
-      // Well formed, of the right index and term, and from a log that was not this one.
+      // The entry is well formed and has the right index and term, but comes from another log.
       const stale = changed(content, (kv) => kv.set(at(index), encodeEntry(entry(index, term), 12345).value))
       expect(await refusal(stale), `entry ${index} is stale`).to.equal('DATA_LOST')
     }
   })
 
-  it('cuts off a damaged end that nobody was told of', async () => {
+  it('truncates a damaged tail that was never acknowledged', async () => {
     const content = await sixEntries(logFormats.level)
     const missing = await refusal(changed(content, (kv) => kv.delete(at(6))))
     const damaged = await refusal(changed(content, (kv) => kv.set(at(6), new Uint8Array(40))))
@@ -335,7 +335,7 @@ describe('sim: raft storage that lost what it acknowledged', () => {
     expect(damaged).to.equal(missing)
   })
 
-  it('refuses slots that are older than the log, and two damaged ones', async () => {
+  it('refuses hard-state slots that are older than the log, or both damaged', async () => {
     const content = await sixEntries(logFormats.level)
     const opened = await open(content, logFormats.level)
     await opened.slots.save({ term: 3, vote: 'c' })

@@ -1,8 +1,6 @@
 /**
- * A disk that remembers every write since a moment, so that each state which a crash may leave behind can be made: for the
- * exhaustive crash tests of the real log stores and hard-state slots.
- *
- * What is not synced is lost or kept piece by piece: a batch of the key-value store, a sector of a segment file.
+ * A disk that journals every write, so that the crash tests of the real log stores and hard-state slots can construct
+ * every state that a crash may leave. Unsynced data is lost or kept per key-value batch and per segment sector.
  */
 
 import { fromHex, toHex } from '../../../src/base/bytes.ts'
@@ -45,7 +43,7 @@ export interface Content {
 export const emptyContent: Content = { kv: new Map(), files: new Map(), extents: new Map(), applied: 0 }
 
 const sectorBytes = 4096
-/** Subsets of what was not synced: all of them, when there are not more. */
+/** The limit on subsets of unsynced writes. Up to this number, all are tried. */
 const subsetsMax = 16
 
 /** Pieces that an interrupted overwrite may have written. */
@@ -83,8 +81,8 @@ export class Journal {
   }
 
   /**
-   * Every content that a loss of power may leave when `done` writes had ended and the next one (if there is one) was under
-   * way: all synced ones, any subset of the pieces of the others.
+   * Every disk content that a power loss may leave after `done` completed writes, with the next one (if any) in flight:
+   * all synced writes and any subset of the other pieces.
    */
   *crashes(done: number): Generator<Content> {
     const next = this.#writes[done]
@@ -278,7 +276,7 @@ function piecesOf(write: Sectors): Sectors[] {
 /** A write, or one sector of it. */
 interface Step {
   readonly write: Write
-  /** Not synced: the power may take it. */
+  /** Unsynced, so a power loss may drop it. */
   loose: boolean
 }
 
@@ -314,7 +312,7 @@ function stepsOf(ended: readonly Write[], next: Write | undefined): Step[] {
   return steps
 }
 
-/** Subsets of what may be lost: all of them; or of too many nothing, everything, and some by chance. */
+/** All subsets of the unsynced pieces or, if there are too many, the empty set, the full set and a random sample. */
 function* subsets(loose: readonly Step[], seed: number): Generator<Set<Step>> {
   const count = 2 ** loose.length
   if (count <= subsetsMax) {

@@ -1,6 +1,6 @@
 /**
- * The lanes of a real meta node, alone: messages wait for the disk, and the log loses only what the state machine has on
- * disk. (The simulator of the Raft core has lanes of its own, in the same order.)
+ * The real Raft pipelines in isolation: messages wait for the disk, and the log is compacted only below the synced
+ * state. The Raft simulator has its own pipelines, which follow the same order.
  */
 
 import { expect } from 'chai'
@@ -9,8 +9,8 @@ import { simMetrics } from '../../../src/sim/world/sinks.ts'
 import type { Entry, HardState } from '../../../src/core/raft/types.ts'
 import { type PipelineHost, Pipelines } from '../../../src/meta/raft/pipelines.ts'
 
-describe('sim: lanes of a meta node', () => {
-  it('compact the log only below what the state has on disk', () => {
+describe('sim: pipelines of a meta node', () => {
+  it('compact the log only below the synced state', () => {
     const compacted: number[] = []
     let durable = 3
     const host = {
@@ -36,7 +36,7 @@ describe('sim: lanes of a meta node', () => {
     expect(compacted).to.deep.equal([60])
   })
 
-  /** Carries out one append task on disks that finish when they are told to; what happened, in order. */
+  /** Runs one append task on disks that complete on demand. Returns the events in order. */
   async function order(entries: readonly Entry[], hardState: HardState | undefined): Promise<string[]> {
     const seen: string[] = []
     const disk = async (what: string): Promise<void> => {
@@ -62,14 +62,14 @@ describe('sim: lanes of a meta node', () => {
     return seen
   }
 
-  it('tell of an append after its batch, which begins after the slot', async () => {
+  it('write the hard state, then the batch, then acknowledge the append', async () => {
     const entries: Entry[] = [{ index: 2, term: 3, type: 'noop', payload: new Uint8Array(0) }]
     const batch = ['batch begins', 'batch ends', 'done', 'sent']
     expect(await order(entries, undefined)).to.deep.equal(batch)
     expect(await order(entries, { term: 3, vote: '' })).to.deep.equal(['slot begins', 'slot ends', ...batch])
   })
 
-  it('tell of a vote after its slot, and not before', async () => {
+  it('send a vote only after the hard state is written', async () => {
     const seen = await order([], { term: 3, vote: 'b' })
     expect(seen.slice(0, 2)).to.deep.equal(['slot begins', 'slot ends'])
     expect(seen.filter((what) => what === 'done' || what === 'sent')).to.deep.equal(['done', 'sent'])

@@ -1,4 +1,4 @@
-/** The Raft simulator: the same run from the same seed, pinned scenarios, faults that it must notice, and shrinking. */
+/** The Raft simulator: determinism, stored scenarios, fault detection and shrinking. */
 
 import { readdirSync, readFileSync } from 'node:fs'
 import { resolve } from 'node:path'
@@ -17,28 +17,28 @@ function traceOf(plan: RaftPlan): string[] {
 }
 
 describe('sim: raft runs', () => {
-  it('are the same for the same seed, to the last event', () => {
+  it('are deterministic for a seed', () => {
     for (let seed = 1; seed <= 5; seed++) {
       expect(simulateRaft({ seed }), `seed ${seed}`).to.deep.equal(simulateRaft({ seed }))
     }
     expect(traceOf(drawPlan(3))).to.deep.equal(traceOf(drawPlan(3)))
   })
 
-  it('are the same with messages in bytes as with messages as objects', () => {
+  it('are the same with encoded and unencoded messages', () => {
     const plan = drawPlan(5)
     const encoded = { ...plan, net: { ...plan.net, codec: true } }
     const plain = { ...plan, net: { ...plan.net, codec: false } }
     expect(simulatePlan(encoded).hash).to.equal(simulatePlan(plain).hash)
   })
 
-  it('do what clients want: operations are answered, entries committed', () => {
+  it('make progress: operations are answered and entries committed', () => {
     const { operations, committed, events } = simulatePlan(planFrom({ seed: 4 }))
     expect(operations).to.be.greaterThan(200)
     expect(committed).to.be.greaterThan(100)
     expect(events).to.be.greaterThan(1000)
   })
 
-  it('take a plan from a file, and refuse what is none', () => {
+  it('load a plan from a file, and reject an invalid one', () => {
     const plan = drawPlan(11)
     expect(planOf(JSON.parse(JSON.stringify({ about: 'words', ...shortPlan(plan) })))).to.deep.equal(plan)
     expect(() => planOf([])).to.throw('a scenario is a JSON object')
@@ -55,7 +55,7 @@ describe('sim: raft scenarios', () => {
   }
 })
 
-/** No command fits an entry, so no write is ever acknowledged: a failure that is always there, whatever else happens. */
+/** No command fits in an entry, so no write is ever acknowledged. This plan fails under any faults. */
 const nothingFits = planFrom({
   seed: 5,
   untilUs: 1_500_000,
@@ -69,7 +69,7 @@ const nothingFits = planFrom({
 })
 
 describe('sim: raft shrinking', () => {
-  it('leaves what matters of a failing plan', () => {
+  it('keeps only what a failing plan needs', () => {
     const { plan, reason } = shrinkPlan(nothingFits, 60)
     expect(reason).to.contain('no new write was acknowledged after healing')
     expect(plan).to.deep.include({ faults: [], clients: [], voters: 3 })

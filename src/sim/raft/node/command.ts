@@ -1,24 +1,22 @@
-/**
- * The commands of the simulated state machine, as bytes in entries: one operation of one client on one register.
- */
+/** Encodes the commands of the simulated state machine. Each is one client operation on one register. */
 
 import { getU32, putU32 } from '../../../base/bytes.ts'
 import { crc32c } from '../../../base/crc32c.ts'
 import { decodeReceipt } from '../../../core/raft/replication/receipts.ts'
 import type { Entry } from '../../../core/raft/types.ts'
 
-/** Positions are what is stored. */
+/** A kind is encoded as its position in this list. */
 export const commandKinds = ['put', 'cas', 'delete', 'filler'] as const
 
 export interface Command {
   readonly kind: (typeof commandKinds)[number]
-  /** Session of the client and number of the command in it: the same when it is sent again. */
+  /** The client's session and the command's sequence number. A retry uses the same ones. */
   readonly session: number
   readonly sequence: number
   readonly key: number
   /** Unique for each write. */
   readonly value: number
-  /** Of a cas: the version that must be there; 0: nothing must be. */
+  /** For a cas, the required version. 0: the register must be empty. */
   readonly onVersion: number
 }
 
@@ -58,7 +56,7 @@ export function payloadHash(payload: Uint8Array): number {
   return hash
 }
 
-/** Hash of what an entry says: a witness's receipt has that of the entry it stands for. */
+/** Hash of an entry's content. A witness's receipt has the hash of the entry that it replaces. */
 export function entryHash(entry: Entry): number {
   if (entry.type === 'command') return mix(payloadHash(entry.payload), entry.payload.length)
   if (entry.type !== 'receipt') return payloadHash(entry.payload)
@@ -66,7 +64,7 @@ export function entryHash(entry: Entry): number {
   return mix(crc, length)
 }
 
-/** One number after the other into one hash. */
+/** Mixes a number into a hash. */
 export function mix(hash: number, value: number): number {
   let out = Math.imul(hash ^ value ^ (value / 0x1_0000_0000), 0x01000193)
   out ^= out >>> 15

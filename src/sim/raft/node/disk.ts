@@ -1,11 +1,11 @@
 /**
- * The disk of one simulated Raft node, as batches: a synced image of its log, batches that were written and not synced,
- * the one that is being written, and the two slots of the hard state.
+ * The disk of a simulated Raft node: a synced log image, unsynced batches, the batch in flight and two hard-state
+ * slots.
  *
- * A power loss keeps the synced image and a random subset, not a prefix, of the unsynced batches; the batch under way is
- * there, or not, or (when it only appends) there in part with a damaged end. The end of the process alone loses nothing
- * that was written. A write that fails has left nobody knows what.
- * Invariant: one batch is under way at most; batches are atomic but for the torn append.
+ * A power loss keeps the synced image and a random subset (not a prefix) of the unsynced batches. The batch in flight
+ * is kept, lost or, if it only appends, torn. A process crash loses no completed write. A failed write has an undefined
+ * result.
+ * Invariant: at most one batch is in flight. Batches are atomic, except for a torn append.
  */
 
 import { assert } from '../../../base/assert.ts'
@@ -34,18 +34,17 @@ export interface HardRecord extends HardState {
   readonly watermark: number
 }
 
-/** What one write changes, in this order: entries `dropFrom..dropTo` go, `entries` come. */
+/** One write: deletes entries `dropFrom..dropTo`, then adds `entries`. */
 export interface Batch {
   readonly dropFrom?: number
   readonly dropTo?: number
   readonly entries?: readonly StoredEntry[]
   readonly base?: BaseRecord
   readonly hard?: HardRecord
-  /** null takes the record away. */
+  /** null deletes the record. */
   readonly install?: SnapshotMark | null
 }
 
-/** The log as it lies on the disk. */
 export interface DiskImage {
   readonly entries: Map<number, StoredEntry>
   base: BaseRecord
@@ -83,13 +82,13 @@ export class RaftDisk {
   #unsynced: Batch[] = []
   #writing: Batch | undefined
   #overwriting: { readonly position: 0 | 1; readonly record: SlotRecord } | undefined
-  /** Set when the faults are over: it is fast from then on. */
+  /** Set when the faults end. The disk is fast from then on. */
   healed = false
   /** Armed by the nemesis. */
   fault: DiskFault | undefined
-  /** Times longer than they should be. */
+  /** The factor by which writes are slowed down. */
   slowness = 1
-  /** Nothing is written before. */
+  /** No write completes before this time. */
   stalledUntilUs = 0
 
   constructor(loop: Loop, owner: Process, random: Seeded, times: DiskTimes, image: DiskImage, slot: HardState) {
@@ -119,7 +118,7 @@ export class RaftDisk {
     })
   }
 
-  /** A synced batch is there for good; what unsynced ones wrote before in the same place is over. */
+  /** Makes a synced batch durable. It supersedes earlier unsynced writes to the same keys. */
   #settle(batch: Batch): void {
     apply(this.image, batch)
     if (batch.hard === undefined || this.#unsynced.length === 0) return
@@ -151,7 +150,7 @@ export class RaftDisk {
     return waiting + Math.min(usual * this.slowness, Math.max(usual, slowestUs)) + stall
   }
 
-  /** The process ended (`power`: with its machine). Then everything that is there is durable, as reopening it makes it. */
+  /** Simulates a crash (`power`: a power loss). Whatever survives becomes durable, as reopening makes it. */
   crash(power: boolean): void {
     const random = this.#random
     for (const batch of this.#unsynced) if (!power || random.chance(0.5)) apply(this.image, batch)
@@ -174,7 +173,7 @@ export class RaftDisk {
     this.fault = undefined
   }
 
-  /** Some of an append is there, and its last entry is damaged. */
+  /** Tears an append: keeps a prefix and corrupts its last entry. */
   #tear(batch: Batch): void {
     const { entries } = batch
     if (entries === undefined || batch.dropFrom !== undefined || batch.base !== undefined) return
@@ -190,7 +189,7 @@ export class RaftDisk {
     this.fault = undefined
   }
 
-  /** True when `index` with `term` is on the disk for good. */
+  /** True if the entry at `index` with `term` is durable. */
   has(index: number, term: number): boolean {
     const { base, entries } = this.image
     if (index <= base.index) return true

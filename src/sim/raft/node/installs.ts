@@ -1,7 +1,7 @@
 /**
- * Snapshots of a simulated node: taken and streamed to a follower in pieces, received and put in place. The order of an
- * install is that of `src/meta/raft/snapshots.ts`: install record, pieces, new state durable, appends held and the
- * offer looked at again, state replaced, log reset in one batch, only then acknowledged. A crash may come between any two.
+ * Sends and installs a simulated node's snapshots. An install follows `src/meta/raft/snapshots.ts`: write the install
+ * record, receive the pieces, sync the new state, block appends and recheck the offer, replace the state, reset the log
+ * in one batch, acknowledge. A crash may occur between any two steps.
  */
 
 import type { SnapshotOffer } from '../../../core/raft/messages.ts'
@@ -14,7 +14,7 @@ import type { FrameHead } from '../net.ts'
 import type { RaftPlan } from '../plan.ts'
 import type { SimStore } from './store.ts'
 
-/** A snapshot on its way. */
+/** A snapshot in transit. */
 export interface Transfer {
   readonly head: FrameHead
   readonly offer: SnapshotOffer
@@ -23,7 +23,6 @@ export interface Transfer {
   readonly ended: (installed: boolean) => void
 }
 
-/** What snapshots need of their node. */
 export interface InstallHost {
   readonly loop: Loop
   readonly owner: Process
@@ -35,7 +34,7 @@ export interface InstallHost {
   onMachine(use: (release: () => void) => void): void
   /** Carries a transfer to its receiver, piece by piece. */
   carry(transfer: Transfer): void
-  /** This node has installed what it received, or given up. */
+  /** This node has installed the snapshot, or abandoned it. */
   answered(transfer: Transfer, installed: boolean): void
   installed(mark: SnapshotMark): void
   pump(): void
@@ -85,7 +84,7 @@ export class Installs {
     })
   }
 
-  /** The first piece has arrived: prepares the install. Gives what hears of the end; undefined when it is refused. */
+  /** Prepares an install when the first piece arrives. Returns the completion callback, or undefined if refused. */
   begin(transfer: Transfer): ((whole: boolean) => void) | undefined {
     const { core, store, onMachine } = this.#host
     const { offer } = transfer
@@ -122,13 +121,13 @@ export class Installs {
     }
   }
 
-  /** The new state is made beside the old one, while the log goes on. */
+  /** Builds the new state next to the old one, while appends continue. */
   #build(transfer: Transfer, mark: SnapshotMark, release: () => void): void {
     const { loop, owner, plan } = this.#host
     loop.after(plan.disk.syncUs * 2, 'install', owner, () => this.#gate(transfer, mark, release))
   }
 
-  /** The new state is durable: the log stands still, and the snapshot is still wanted. */
+  /** Runs once the new state is durable: blocks appends and checks that the snapshot is still needed. */
   #gate(transfer: Transfer, mark: SnapshotMark, release: () => void): void {
     const { core, loop, owner, plan } = this.#host
     if (core.hasUnsaved || !core.hold(true)) {

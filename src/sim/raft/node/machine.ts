@@ -1,15 +1,14 @@
 /**
- * The state machine of the Raft simulator: a few registers with versions, client sessions, and a hash over everything
- * that was ever applied. Two replicas that applied the same prefix have the same hash, and no others have.
+ * The state machine of the Raft simulator: versioned registers, client sessions and a hash of all applied entries.
  *
- * Like the real one it is applied in memory first and synced behind: a power loss takes it back to what was synced.
- * Invariant: a command of a session is carried out once; sent again it gets its first answer.
+ * Like the real one, it applies in memory and syncs later, so a power loss rolls it back to the last sync.
+ * Invariant: a session's command is applied once. A retry gets the first response.
  */
 
 import type { Entry } from '../../../core/raft/types.ts'
 import { type Command, decodeCommand, entryHash, mix } from './command.ts'
 
-/** What a client is told. */
+/** The response to a client. */
 export interface Answer {
   readonly ok: boolean
   /** 0: nothing is there. */
@@ -34,12 +33,12 @@ export interface Image {
 
 const emptyImage: Image = { index: 0, term: 0, hash: 1, registers: new Map(), sessions: new Map() }
 
-/** What a witness is given: the place, and nothing of the state. */
+/** The snapshot for a witness: the log position without any state. */
 export function markImage({ index, term }: Image): Image {
   return { ...emptyImage, index, term }
 }
 
-/** A command that had an effect, for those who watch. */
+/** Observes each command that takes effect. */
 export type EffectWatcher = (command: Command, index: number) => void
 
 export class Machine {
@@ -48,7 +47,7 @@ export class Machine {
   #hash = 1
   #registers = new Map<number, Register>()
   #sessions = new Map<number, { sequence: number; answer: Answer }>()
-  /** What a power loss leaves. */
+  /** The state that survives a power loss. */
   #durable: Image = emptyImage
   readonly #watch: EffectWatcher
 
@@ -98,7 +97,6 @@ export class Machine {
     return { ok: true, value: register?.value ?? 0, version: register?.version ?? 0 }
   }
 
-  /** The state as it is now. */
   image(): Image {
     return {
       index: this.#index,

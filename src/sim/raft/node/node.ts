@@ -1,10 +1,9 @@
 /**
- * One simulated meta node: the Raft core with its lanes, disk, state machine and waiting clients, its lives and deaths.
+ * One node of the Raft simulator: the Raft core with its pipelines, disk, state machine and waiting clients.
  *
- * It does with the core what `src/meta/raft/host.ts` does, without promises: whatever is stepped in, what the core
- * asks for is carried out before the next event.
- * Invariants: a frame is looked at only if its head fits (`standingOf` of the real transport); a node that met a write
- * error is dead until it is started again; one that lost acknowledged entries does not start at all.
+ * It is a synchronous counterpart of `src/meta/raft/host.ts`: the core's output is handled before the next event.
+ * Invariants: a frame is processed only if its header passes the real transport's `standingOf` rule. After a write
+ * error the node is down until restarted. A node that lost acknowledged entries refuses to start.
  */
 
 import { encodeConfig, type Message } from '../../../core/raft/messages.ts'
@@ -23,7 +22,6 @@ import type { Oracles } from '../oracles.ts'
 import type { RaftPlan } from '../plan.ts'
 import { bootStore, chainAfter, SimStore } from './store.ts'
 
-/** What a node needs of its world. */
 export interface NodeGround {
   readonly loop: Loop
   readonly plan: RaftPlan
@@ -32,13 +30,13 @@ export interface NodeGround {
   send(head: FrameHead, messages: readonly Message[]): void
   carry(transfer: Transfer): void
   answered(transfer: Transfer, installed: boolean): void
-  /** The node has done what there was to do. */
+  /** Called when the node has handled an event. */
   looked(node: SimNode, core: Raft): void
-  /** The node cannot go on; it is down now. */
+  /** Called when the node has stopped on a fatal error. */
   died(node: SimNode, reason: string): void
 }
 
-/** One run in so many also checks the invariants of the core that cost time. */
+/** One run in this many also checks the core's expensive invariants. */
 const thoroughEvery = 16
 
 interface Running {
@@ -63,7 +61,7 @@ export class SimNode implements Process {
   held: SimEvent[] = []
   state: NodeState = 'spare'
   incarnation = ''
-  /** It came back under a name that is not its own: nobody talks to it. */
+  /** The node restarted empty under a member's id, so its peers reject it. */
   deaf = false
   /** How fast its clock runs. */
   rate = 1
@@ -93,12 +91,12 @@ export class SimNode implements Process {
     return this.#running?.store
   }
 
-  /** Runs, and is not standing still. */
+  /** True if the node is up and not paused. */
   get active(): boolean {
     return this.state === 'up' && !this.paused
   }
 
-  /** A directory as formation makes it: `config` is the first entry (`term` 1), or what a joining node was told (0). */
+  /** Initializes the directory. `config` is the first entry (`term` 1), or the one given to a joining node (0). */
   #emptyDisk(config: ClusterConfig, term: number): RaftDisk {
     const base = { index: 0, term: 0, chain: 0, config: { index: 0, config } }
     const hard = { term, vote: '', commit: term, watermark: 0 }
@@ -121,7 +119,7 @@ export class SimNode implements Process {
     if (!joins) this.#ground.oracles.founded(config)
   }
 
-  /** Starts from what is on the disk, unless that must not be. */
+  /** Starts from the disk's contents, unless they are invalid. */
   start(): void {
     const { plan, oracles, loop } = this.#ground
     if (this.state !== 'down') return
@@ -208,7 +206,7 @@ export class SimNode implements Process {
     this.jump(1)
   }
 
-  /** So many ticks pass at once. */
+  /** Advances the clock by several ticks at once. */
   jump(ticks: number): void {
     const running = this.#running
     if (running === undefined) return
@@ -229,7 +227,7 @@ export class SimNode implements Process {
     this.#clockUs = loop.nowUs
   }
 
-  /** Uses the core, then carries out what it asks for; nothing when the node is down. */
+  /** Calls the core and handles its output. Does nothing if the node is down. */
   use(step: (core: Raft) => void): void {
     const core = this.#running?.core
     if (core === undefined) return
@@ -241,7 +239,7 @@ export class SimNode implements Process {
     this.pump()
   }
 
-  /** A frame has arrived; its head is looked at first, as the transport does. */
+  /** Receives a frame. Checks its header first, as the transport does. */
   receive(frame: Frame): void {
     const { core } = this
     if (core === undefined || this.deaf) return
@@ -252,14 +250,14 @@ export class SimNode implements Process {
     })
   }
 
-  /** The rule of `standingOf`: a member's name under another incarnation is refused, unless the sender knows more. */
+  /** The rule of `standingOf`: rejects a member's id with another incarnation, unless the sender's config is newer. */
   #listensTo(core: Raft, head: FrameHead): boolean {
     const { config, index } = core.config
     const expected = config.members.find((member) => member.id === head.from)?.incarnation
     return expected === undefined || expected === head.incarnation || head.configIndex > index
   }
 
-  /** The first piece of a snapshot has arrived; gives what takes the last one, undefined when it is refused. */
+  /** Starts receiving a snapshot. Returns the callback for its last piece, or undefined if refused. */
   offered(transfer: Transfer): ((whole: boolean) => void) | undefined {
     const running = this.#running
     if (running === undefined || this.deaf || !this.#listensTo(running.core, transfer.head)) return undefined
@@ -314,7 +312,7 @@ export class SimNode implements Process {
     }
   }
 
-  /** Ends the process; `power`: with what was not synced. */
+  /** Crashes the process. With `power`, unsynced writes are lost too. */
   crash(power: boolean): void {
     if (this.state !== 'up') return
     this.#end()
@@ -332,7 +330,7 @@ export class SimNode implements Process {
     this.#outbox.clear()
   }
 
-  /** Taken out of service for good, until it is formed again. */
+  /** Takes the node out of service until it is initialized again. */
   retire(): void {
     if (this.state === 'up') this.#end()
     this.state = 'spare'

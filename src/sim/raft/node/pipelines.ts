@@ -1,9 +1,9 @@
 /**
- * The lanes of a simulated node: what `src/meta/raft/pipelines.ts` does with a Ready, in the same order and without
- * promises. The slot before the batch, the batch before `appendDone`, `sendAfter` after that; one append and one user of
- * the state machine at a time; only what is committed and durable is applied; the log is compacted below what the state
- * has on disk. One courtesy is left out on purpose: the log is not kept for members that are being sent a snapshot, so that
- * they meet a log that is compacted again.
+ * A synchronous counterpart of `src/meta/raft/pipelines.ts`, which handles a Ready in the same order: hard-state slot,
+ * batch, `appendDone`, `sendAfter`. One append and one state machine user run at a time. Only committed, durable
+ * entries are applied. The log is compacted only below the synced state.
+ * Unlike the real node, it does not retain the log for members that are receiving a snapshot. This tests followers that
+ * find the log compacted again.
  */
 
 import type { Raft } from '../../../core/raft/raft.ts'
@@ -18,7 +18,6 @@ import type { SimStore } from './store.ts'
 /** Ticks without an append after which the closing watermark is written. */
 const idleTicks = 10
 
-/** What the lanes need of their node. */
 export interface LaneHost {
   readonly loop: Loop
   readonly owner: Process
@@ -27,7 +26,7 @@ export interface LaneHost {
   readonly store: SimStore
   readonly machine: Machine
   readonly limits: RaftLimits
-  /** It has no state, so its log is all there is to keep. */
+  /** A witness has no state machine, only a log. */
   readonly witness: boolean
   installing(): boolean
   /** Messages that may leave now. */
@@ -152,7 +151,7 @@ export class Lanes {
     })
   }
 
-  /** The state follows the log onto the disk. */
+  /** Syncs the state machine. */
   #flushLater(): void {
     if (this.#flushing) return
     this.#flushing = true
@@ -180,7 +179,7 @@ export class Lanes {
     })
   }
 
-  /** Drops the prefix that the state has on disk; `forced`: however short it is, and whoever still needs it. */
+  /** Compacts the log below the synced state. `forced`: even if the prefix is short or a member still needs it. */
   compact(forced: boolean): void {
     const { core, store, limits, machine, witness } = this.#host
     const { compactEntries, compactBytes, trailingEntries } = limits

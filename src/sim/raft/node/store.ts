@@ -1,10 +1,10 @@
 /**
- * The log of a simulated node: what both real ones (`RaftLog`), `HardStateSlots` and the start of a node do, on the
- * simulated disk and without promises. Order of writes, watermark, chain and the reasons to refuse are theirs; a change
- * there has a counterpart here. What a crash leaves here is what it leaves in LevelDB, which is more than segments allow:
- * there a torn append is gone whole but for appends above a MiB, and of writes that were not synced a prefix is left, not
- * any subset. (The real ones are tried at every crash point in test/sim/raft/crash-points.test.ts, and the simulated
- * cluster runs on segments.)
+ * A synchronous model of `RaftLog`, `HardStateSlots` and node startup on the simulated disk. It mirrors their write
+ * order, watermark, hash chain and reasons to refuse a start. Keep it in step with them.
+ *
+ * Crashes follow LevelDB, which allows more outcomes than segments do. In segments, a torn append of up to 1 MiB is
+ * lost entirely, and unsynced writes survive as a prefix. test/sim/raft/crash-points.test.ts tests the real logs at
+ * every crash point, and the cluster simulator uses segments.
  */
 
 import { assert } from '../../../base/assert.ts'
@@ -32,7 +32,7 @@ export type Boot =
 
 interface Job {
   readonly sync: boolean
-  /** Looks at the store when its turn has come; undefined: nothing to write. */
+  /** Builds the batch when the job runs. Undefined: nothing to write. */
   readonly batch: () => Batch | undefined
   readonly done: (worked: boolean) => void
 }
@@ -46,7 +46,7 @@ export class SimStore {
   #last: number
   #synced: number
   #bytes = 0
-  /** Entries that a batch could not be written for: nothing may be written after that. */
+  /** Set when a batch has failed. No write may follow. */
   failed = false
 
   constructor(disk: RaftDisk) {
@@ -199,7 +199,7 @@ export class SimStore {
     return out
   }
 
-  /** Moves the base first, synced; then the prefix goes, unsynced. */
+  /** Advances the base with a synced write, then deletes the prefix without a sync. */
   compact(index: number, term: number, config: ConfigAt, done: (worked: boolean) => void): void {
     const from = this.baseIndex + 1
     this.#run({
@@ -310,7 +310,7 @@ function lastOf(disk: RaftDisk): number {
   return last
 }
 
-/** Cuts off a torn tail; why the log is refused, if it is. */
+/** Truncates a torn tail. Returns the reason if the log must be refused. */
 function scan(disk: RaftDisk): string | undefined {
   const { base, entries, hard } = disk.image
   let last = base.index

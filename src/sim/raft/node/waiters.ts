@@ -1,6 +1,6 @@
 /**
- * Clients that wait at one node: for their proposal to be applied, or for a read to be safe. What
- * `src/meta/raft/waiters.ts` does, with the oracle's look at every read.
+ * Clients that wait at a node for a proposal to be applied or a read to be confirmed. Mirrors
+ * `src/meta/raft/waiters.ts`, and has the oracles check every read.
  */
 
 import type { Raft } from '../../../core/raft/raft.ts'
@@ -16,7 +16,7 @@ export type Request =
 
 export type Told =
   | { readonly kind: 'answer'; readonly answer: Answer }
-  /** Nothing was done; `leader` may know more. */
+  /** The request had no effect. `leader` is a redirect hint. */
   | { readonly kind: 'refused'; readonly leader: NodeId }
   | { readonly kind: 'unknown' }
 
@@ -28,7 +28,7 @@ export interface Answers {
 interface Read {
   readonly request: number
   readonly key: number
-  /** What was committed anywhere when the read began. */
+  /** The highest index committed on any node when the read began. */
   readonly floor: number
 }
 
@@ -45,7 +45,7 @@ export class Asked {
   readonly #reads = new Map<number, Read>()
   #confirmed: { readonly index: number; readonly read: Read }[] = []
   #tokens = 0
-  /** Term in which this node led when it was last looked at. */
+  /** The term in which this node was leader at the last check. */
   #led: number | undefined
 
   constructor(node: Watched, core: Raft, machine: Machine, answers: Answers, oracles: Oracles) {
@@ -86,7 +86,7 @@ export class Asked {
     this.#answers.told(this.#node.id, request, told)
   }
 
-  /** Reads that the core confirmed or gave up. */
+  /** Handles reads that the core confirmed or abandoned. */
   carryOut({ reads, droppedReads }: Ready): void {
     for (const token of droppedReads) {
       const read = this.#reads.get(token)
@@ -126,7 +126,7 @@ export class Asked {
     })
   }
 
-  /** Whoever waits for a proposal of a term that is over is told that nobody knows. */
+  /** Reports an unknown outcome for the proposals of a leader term that has ended. */
   noticeRole(): void {
     const { role, term } = this.#core.view
     const led = role === 'leader' ? term : undefined
@@ -145,7 +145,7 @@ export class Asked {
     for (const { request } of reads) this.#tell(request, { kind: 'refused', leader })
   }
 
-  /** The process is gone: nobody is told anything. */
+  /** Drops all waiters without a response, after a crash. */
   end(): void {
     this.#proposals.clear()
     this.#reads.clear()

@@ -1,13 +1,13 @@
 /**
- * What it costs a member to apply metadata puts: the real state machine over LevelDB, without log and network.
+ * The cost of applying metadata puts: the real state machine on LevelDB, without log or network.
  *
  * Usage: npm run bench apply [-- --entries 100000] [--clients 256] [--group 64] [--rate 0] [--chunks 0] [--runs 1]
- * [--small [--together 1]]. Each entry is
- * the commit of an object without chunks that carries 1 KiB of user metadata, as in the bench `meta`; with `--small`, of new objects of
- * one chunk in three copies, `--together` of them in one commit, as clients send what is ready at once. They are applied in groups,
- * `rate` entries a second (0: as fast as it goes), to a state that holds the records of so many `chunks`. What is told is the CPU
- * of the whole process, LevelDB's threads included, in microseconds an object, with what of it is the main thread's, and the bytes
- * that reached the disk.
+ * [--small [--together 1]]
+ *
+ * Each entry commits an object with no chunks and 1 KiB of user metadata, as in the `meta` benchmark. With `--small` it
+ * commits `--together` new objects, each one chunk with three replicas. Entries are applied in groups, at `rate` per
+ * second (0: unlimited), to a state with `chunks` chunk records. Reports CPU microseconds per object, for the whole
+ * process (with LevelDB's threads) and for the main thread, and the bytes written to disk.
  */
 
 import { randomBytes } from 'node:crypto'
@@ -26,7 +26,7 @@ import { median, nowMs, pause, rounded, say } from './lib/figures.ts'
 
 const keysEach = 1024
 const fillChunks = 1024
-/** After filling, for what the store merges behind. */
+/** The pause after filling, for background compaction. */
 const settleMs = 5_000
 const nowAt = 1_700_000_000_000
 const firstLease = 65_536
@@ -71,7 +71,7 @@ function planOf(args: readonly string[]): Plan {
 
 const id = (): string => randomBytes(16).toString('hex')
 
-/** A new object each, of one chunk of 4 KiB in three copies, as writers with leases and three disks commit them. */
+/** Commits of new objects under a writer lease, each one 4 KiB chunk with three replicas. */
 function* smallObjects(plan: Plan): Generator<Command> {
   const disks = [1, 2, 3]
   for (const disk of disks) {
@@ -146,7 +146,7 @@ function bytesWritten(): number {
   return Number(/^write_bytes: (\d+)$/m.exec(readFileSync('/proc/self/io', 'utf8'))?.[1] ?? 0)
 }
 
-/** Writes the records of `chunks` chunks of three copies into the store of a state that is empty. */
+/** Writes the records of `chunks` chunks with three replicas into an empty state. */
 async function fill(directory: string, chunks: number): Promise<void> {
   const kv = await metaStores(directory).kv.open('state')
   const [value, mirror] = [randomBytes(60), randomBytes(12)]
@@ -207,4 +207,4 @@ for (let i = 0; i < plan.runs; i++) {
     rmSync(directory, { recursive: true })
   }
 }
-say(`median: ${median(runs.map(({ cpu }) => cpu))} us of CPU an object`)
+say(`median: ${median(runs.map(({ cpu }) => cpu))} us of CPU per object`)

@@ -1,13 +1,13 @@
 /**
- * The data path beside the floors of this machine and beside the stores that people would choose instead: the same work, in
- * turn, in one run. Usage: npm run bench -- data [--kind put,get] [--size 4MiB,64KiB,4KiB] [--flight 1,16,64]
- * [--write all,quorum] [--chunks] [--seconds 3] [--rounds 1] [--warm 10] [--with floors,ceph,moosefs] [--goals] [--only-goals]
- * [--dir DIR] [--profile DIR]
+ * The data path's throughput, compared with this machine's baselines and with other stores in the same run.
  *
- * Every round does each piece of work with each store in turn; medians of the rounds count, and the first work of each kind
- * and size is done for `--warm` seconds before. Gets read what the puts of the same size left: each object once, off the disk, or single
- * chunks again and again, out of memory.
- * Results go to bench/results/ with machine and commit.
+ * Usage: npm run bench -- data [--kind put,get] [--size 4MiB,64KiB,4KiB] [--flight 1,16,64] [--write all,quorum]
+ * [--chunks] [--seconds 3] [--rounds 1] [--warm 10] [--with floors,ceph,moosefs] [--goals] [--only-goals] [--dir DIR]
+ * [--profile DIR]
+ *
+ * Each round runs each workload on each store, and the medians are reported. Each kind and size first warms up for
+ * `--warm` seconds. Gets read what the puts of that size wrote: each object once from disk, or single chunks repeatedly
+ * from memory. Results go to bench/results/, with the machine and commit.
  */
 
 import { tmpdir } from 'node:os'
@@ -30,13 +30,13 @@ import { moosefsVersion, runFileLoad, startMoosefs } from './peers/moosefs.ts'
 interface Plan {
   readonly works: readonly Work[]
   readonly rounds: number
-  /** Of the first work of a kind and size, before anything counts. */
+  /** Warm-up time for the first workload of each kind and size. */
   readonly warmSeconds: number
   readonly stores: ReadonlySet<string>
   readonly directory: string
   readonly profile: string | undefined
   readonly goals: boolean
-  /** Nothing is measured that no goal is about. */
+  /** Measures only the workloads that have a goal. */
   readonly onlyGoals: boolean
 }
 
@@ -95,13 +95,13 @@ async function startStores(scratch: string, plan: Plan): Promise<BenchStore[]> {
     }
   }
   if (plan.stores.has('ceph')) {
-    if (cephVersion() === undefined) say('ceph is not installed (Debian: ceph-mon ceph-mgr ceph-osd): left out')
+    if (cephVersion() === undefined) say('ceph is not installed (Debian: ceph-mon ceph-mgr ceph-osd): skipped')
     else stores.push(await startCeph(join(scratch, 'ceph')))
   }
   if (plan.stores.has('moosefs')) {
     if (moosefsVersion() === undefined) {
       say(
-        'moosefs is not installed, or there is no FUSE (Debian: moosefs-master moosefs-chunkserver moosefs-client moosefs-cli): left out',
+        'moosefs is not installed, or there is no FUSE (Debian: moosefs-master moosefs-chunkserver moosefs-client moosefs-cli): skipped',
       )
     } else stores.push(await startMoosefs(join(scratch, 'moosefs')))
   }
@@ -111,7 +111,7 @@ async function startStores(scratch: string, plan: Plan): Promise<BenchStore[]> {
 async function measureAll(scratch: string, plan: Plan): Promise<void> {
   const stores = await startStores(scratch, plan)
   const rows: Row[] = []
-  // Processes that have just started run code that V8 has not compiled yet, and caches of their own that are empty.
+  // New processes run uncompiled code and have cold caches.
   const warmed = new Set<string>()
   /** Sizes of which there are objects to get. */
   const filled = new Set<number>()

@@ -1,11 +1,11 @@
 /**
- * What a disk with very many chunks costs: time to open after a clean stop and after kill -9, and resident memory.
+ * Open time and resident memory of a disk with millions of chunks, after a clean stop and after kill -9.
  *
- * Run: `node dist/bench/disk-scale.js [chunks] [directory]`; 1 million chunks by default, the goal is stated for 10 million,
- * which take about twenty minutes to put.
- * The disk is filled by the real engine through its own puts, chunks of 64 bytes in the log and in the index, so that no
- * figure rests on a shortcut; records of larger chunks have the same size but for their block sums (8 bytes for 64 KiB).
- * Each step is a process of its own: fill and stop in order; open; open, write on, and be killed in the middle; open.
+ * Usage: `node dist/bench/disk-scale.js [chunks] [directory]`. The default is 1 million chunks. The goal is stated for
+ * 10 million, which take about twenty minutes to put.
+ * The real engine fills the disk with ordinary puts of 64 bytes, stored in both the log and the index. Larger chunks
+ * have records of the same size, plus 8 bytes of checksum per 64 KiB.
+ * Each step is a separate process: fill and stop cleanly; open; open, write and be killed; open.
  */
 
 import { fork } from 'node:child_process'
@@ -20,7 +20,7 @@ const MiB = 1024 * 1024
 const options = { extentBytes: 256 * MiB, reserveBytes: 64 * MiB }
 const chunkBytes = 64
 const inFlight = 4096
-/** Written after the last checkpoint that a clean stop made, before the kill. */
+/** Chunks written between the last clean checkpoint and the kill. */
 const dirtyChunks = 300_000
 
 interface Figures {

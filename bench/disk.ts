@@ -1,10 +1,9 @@
 /**
- * How far the disk engine is from the disk: puts and reads through the engine beside bare files that do the same work with
- * the same grouping, in turn, in the same directory.
+ * Disk engine puts and reads, compared with plain files that do the same I/O in the same directory.
  *
  * Usage: npm run bench -- disk [--part large,medium,small,read,amplification] [--rounds 5] [--mib 1024] [--dir DIR]
- * Figures are medians of the rounds; the ratios travel between machines, the absolute figures do not. The engine writes into
- * recycled extents: a window of chunks is kept and the oldest is deleted as new ones come. Results go to bench/results/.
+ * Figures are medians of the rounds. Only the ratios are comparable between machines. The engine writes into recycled
+ * extents, because the oldest chunks are deleted as new ones arrive. Results go to bench/results/.
  */
 
 import { readdirSync, statSync } from 'node:fs'
@@ -31,7 +30,7 @@ const partsKnown = ['large', 'medium', 'small', 'read', 'amplification']
 const KiB = 1024
 const MiB = 1024 * KiB
 const extentBytes = 128 * MiB
-/** Live bytes that the engine keeps while it writes on: what is older is deleted. */
+/** The window of live bytes. Older chunks are deleted. */
 const windowBytes = 512 * MiB
 
 interface Plan {
@@ -62,7 +61,7 @@ function planOf(args: readonly string[]): Plan {
 interface Pair {
   readonly engine: Work[]
   readonly bare: Work[]
-  /** The bare file again, of bytes that are copied and hashed first: the least that any store does with what it is sent. */
+  /** The plain-file baseline with copying and hashing added, which is the minimum work of any store. */
   readonly least?: Work[]
 }
 
@@ -139,8 +138,8 @@ interface Puts {
   readonly width: number
   readonly firstId: number
   /**
-   * All whose answers came together begin in one turn of the event loop, and the disk rests until the last is hashed. Otherwise they
-   * come as a socket brings them.
+   * If true, puts that completed together restart in one event-loop iteration, and the disk idles until the last is
+   * hashed. Otherwise their data arrives as from a socket.
    */
   readonly lockstep?: boolean
 }
@@ -164,13 +163,13 @@ async function puts(
   const sum = new Uint8Array(8)
   const copies = filled(bench, chunkBytes * width)
   let place = 0
-  /** Each chunk in flight has memory of its own: one that is written again and again comes out of the processor's cache. */
+  /** Each chunk in flight has its own buffer. A shared one would be served from the CPU cache. */
   const held = (count: number): Uint8Array[] =>
     Array.from({ length: count }, () => {
       place = (place + 1) % width
       return copies.subarray(place * chunkBytes, (place + 1) * chunkBytes)
     })
-  /** As a store does with what came in. */
+  /** Copies and hashes the data, as a store must. */
   const taken = (count: number): Uint8Array[] =>
     held(count).map((copy) => {
       copy.set(chunk)
@@ -179,7 +178,7 @@ async function puts(
     })
   const put = (): Promise<void> => window.put(chunk, lockstep ? putChunk : receiveChunk)
   let groups = 0
-  // One round more than count: in the first neither has recycled space to write into.
+  // One extra round: in the first, neither side has recycled space to write into.
   for (let round = 0; round <= plan.rounds + 1; round++) {
     const before = bench.syncs()
     const engine = await timed(() => inParallel(count, width, put))
@@ -193,7 +192,7 @@ async function puts(
       })
     const bare = await appendAll(held)
     const least = await appendAll(taken)
-    // A disk that had nothing to do may be quicker for a while: both come after the same rest.
+    // A disk may be faster after being idle, so both sides start after the same pause.
     await pause(rest.seconds * 1000)
     if (round < 2) continue
     engines.push(engine)
@@ -206,7 +205,7 @@ async function puts(
   return { ...figures, meanGroup: rounded(groups / plan.rounds, 1) }
 }
 
-/** Resolves when the engine has taken back the extents that hold nothing of use. */
+/** Resolves when the engine has reclaimed the extents without live data. */
 async function recycled(bench: BenchDisk): Promise<void> {
   const until = Date.now() + 10_000
   let before = -1
@@ -248,8 +247,8 @@ interface ReadFigures {
 const firstRead = 400_000_000
 
 /**
- * Random reads of 64 KiB out of 4 MiB chunks, 16 at once, each block once in a round. Bare reads give what is in the same
- * files; `checked` ones are hashed, as the engine hashes all that it gives. `prepare` runs before each of the three.
+ * Random 64 KiB reads from 4 MiB chunks, 16 in flight, each block once per round. Baseline reads use the same files.
+ * `checked` reads also hash the data, as the engine does. `prepare` runs before each of the three.
  */
 async function reads(plan: Plan, bench: BenchDisk, prepare: () => Promise<void>): Promise<ReadFigures> {
   const chunks = windowBytes / (4 * MiB)
@@ -291,7 +290,7 @@ async function reads(plan: Plan, bench: BenchDisk, prepare: () => Promise<void>)
   return { plain: against(plain), checked: against(checked) }
 }
 
-/** In place, each order as likely as another. */
+/** Shuffles uniformly, in place. */
 function shuffle(items: unknown[]): void {
   for (let i = items.length - 1; i > 0; i--) {
     const j = Math.floor(Math.random() * (i + 1))
@@ -310,13 +309,13 @@ function extentsIn(directory: string): { name: string; size: number; taken: numb
 
 interface Amplification {
   readonly writtenPerStored: number
-  /** Bytes that the filesystem got back for each deleted one, when the idle disk was tidied. */
+  /** Bytes returned to the filesystem per deleted byte, after idle compaction. */
   readonly backPerDeleted: number
 }
 
 /**
- * Bytes sent to the disk for each byte stored in 4 MiB chunks, a fifth of which are deleted, spread evenly; the disk is idle
- * afterwards and tidies up. On a disk of its own, which takes two seconds without clients for idle.
+ * Write amplification for 4 MiB chunks of which every fifth is deleted, including idle compaction. Uses its own disk,
+ * which counts as idle after two seconds without clients.
  */
 async function amplification(plan: Plan): Promise<Amplification> {
   const directory = join(plan.directory, 'amplification')
@@ -347,7 +346,7 @@ async function amplified(plan: Plan, bench: BenchDisk, directory: string): Promi
   }
 }
 
-/** Resolves when compaction has done what it wants to do. */
+/** Resolves when compaction has finished. */
 async function settled(): Promise<void> {
   const until = Date.now() + 120_000
   let quiet = 0
@@ -370,7 +369,7 @@ async function main(): Promise<void> {
   }
 }
 
-/** Each of the three has a disk of its own: one that tidies up would write and read meanwhile, too. */
+/** Each of the three uses its own disk, because background compaction would add reads and writes. */
 async function measure(plan: Plan): Promise<void> {
   const results: Record<string, unknown> = {}
   if (plan.parts.has('amplification')) {
@@ -404,7 +403,7 @@ async function measure(plan: Plan): Promise<void> {
   say(`results in ${path}`)
 }
 
-/** A node that has run for a minute has its code compiled; the few large puts of a round would not bring that about. */
+/** Warms up the JIT as on a long-running node. The few large puts of a round would not. */
 async function warmUp(bench: BenchDisk): Promise<void> {
   const chunk = filled(bench, 64 * KiB)
   const window = new Window(bench, 100_000_000, chunk.length)

@@ -1,11 +1,12 @@
 /**
- * What failures cost a user, on real processes: the gap in writes after the meta leader is killed, the time until
- * everything a killed storage node held has three copies again, what clients notice of that. Usage: npm run bench -- failures
- * [--part leader,recovery,small,repair,writes,reads] [--gib 3] [--objects 20000] [--runs 5] [--rounds 1] [--with ceph,moosefs,moosefs-default].
- * `recovery`, `small` and `repair`: see lib/repair-cost.ts; `writes` and `reads`: lib/storage-loss.ts. Peers do `recovery` only, in turns
- * with Holdfast, `--rounds` times.
+ * What failures cost on real processes: the write gap after a leader is killed, the time to re-replicate a killed
+ * storage node, and the effect on clients.
  *
- * The gap is the longest time between two acknowledged small puts around the kill, minus nothing: what a client sees.
+ * Usage: npm run bench -- failures [--part leader,recovery,small,repair,writes,reads] [--gib 3] [--objects 20000]
+ * [--runs 5] [--rounds 1] [--with ceph,moosefs,moosefs-default]
+ * See lib/repair-cost.ts for `recovery`, `small` and `repair`, and lib/storage-loss.ts for `writes` and `reads`. Peers
+ * run only `recovery`, alternating with Holdfast for `--rounds` rounds.
+ * The gap is the longest time between two acknowledged small puts around the kill, as a client sees it.
  */
 
 import { randomBytes } from 'node:crypto'
@@ -101,7 +102,7 @@ async function peerRecoveries(scratch: string, gib: number, peers: ReadonlySet<s
   return out
 }
 
-/** Holdfast and the peers in turns. Rates are over detection and copying; `ofBestPeer` is that of the medians. */
+/** Alternates Holdfast and the peers. Rates include detection time. `ofBestPeer` compares the medians. */
 async function recoveries(scratch: string, gib: number, rounds: number, peers: ReadonlySet<string>) {
   const machine = new MachineWatch()
   const own = []

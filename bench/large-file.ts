@@ -1,10 +1,11 @@
 /**
- * Large objects, and very many, through a real local cluster. Usage: npm run bench -- large-file [--part file,stream,objects]
- * [--gib 5] [--stream 12] [--objects 1000000] [--rounds 6] [--seconds 5] [--write all] [--dir DIR]
+ * Large objects and large object counts on a real local cluster.
  *
- * `file`: put and get of one file with the command line beside objects of 4 MiB, 16 in flight, in the same cluster: rates,
- * CPU seconds per GB over all processes, peak memory. `stream`: time and CPU per GiB of one long generated stream beside those
- * of 1 GiB before and after it. `objects`: time per put with so many objects stored beside an empty cluster (lib/many-objects.ts).
+ * Usage: npm run bench -- large-file [--part file,stream,objects] [--gib 5] [--stream 12] [--objects 1000000] [--rounds
+ * 6] [--seconds 5] [--write all] [--dir DIR]
+ * - `file`: CLI put and get of one file, against 4 MiB objects with 16 in flight: rate, total CPU per GB, peak memory.
+ * - `stream`: time and CPU per GiB of one long generated stream, against 1 GiB streams before and after it.
+ * - `objects`: time per put in a full cluster, against an empty one (lib/many-objects.ts).
  */
 
 import { createHash, randomBytes } from 'node:crypto'
@@ -62,7 +63,7 @@ async function sha256(path: string): Promise<string> {
   return hash.digest('hex')
 }
 
-/** What one command cost, and its rate beside that of many objects in flight. "-" is dropped. */
+/** Measures one command and compares its rate with that of parallel objects. Output to "-" is discarded. */
 async function runLarge(cluster: BenchCluster, bytes: number, parallel: number, args: readonly string[]) {
   const pids = clusterPids(cluster.file)
   const before = cpuOf(pids)
@@ -98,7 +99,7 @@ async function largeFile(cluster: BenchCluster, { scratch, gib, write }: Plan) {
   }
   const put = await runLarge(cluster, bytes, objects.put, ['put', source, 'files/file', '--write', write])
   const get = await runLarge(cluster, bytes, objects.get, ['get', 'files/file', copy])
-  // The objects in flight are dropped as well; a file has to be written.
+  // The parallel gets discard their data too, whereas a get to a file must write it.
   const dropped = await runLarge(cluster, bytes, objects.get, ['get', 'files/file', '-'])
   const identical = (await sha256(source)) === (await sha256(copy))
   if (!identical) process.exitCode = 1
@@ -118,7 +119,7 @@ async function largeFile(cluster: BenchCluster, { scratch, gib, write }: Plan) {
   }
 }
 
-/** So many bytes, each block of them different. */
+/** Generates a stream in which every block is different. */
 function generated(bytes: number): FillSource {
   const random = randomBytes(8 << 20)
   let at = 0
@@ -143,7 +144,7 @@ async function streamOf(cluster: BenchCluster, store: Store, gib: number, write:
   const seconds = (nowMs() - startMs) / 1000 / gib
   const used = (cpuOf(pids) - cpu) / gib
   await store.delete('streams', 'stream')
-  say(`stream of ${gib} GiB: ${rounded(seconds, 2)} s and ${rounded(used, 2)} CPU s for each`)
+  say(`stream of ${gib} GiB: ${rounded(seconds, 2)} s and ${rounded(used, 2)} CPU s per GiB`)
   return { gib, secondsPerGib: rounded(seconds, 2), cpuSecondsPerGib: rounded(used, 2) }
 }
 

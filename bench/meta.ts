@@ -1,9 +1,10 @@
 /**
- * The metadata service beside etcd: three members each on this machine, the same load in turn, fsync on both sides.
+ * The metadata service compared with etcd: three local members each, the same load, and fsync on both sides.
  *
- * Usage: npm run bench meta [-- --part put,read,kill,stop,transfer,terms] [--clients 1,64,256] [--seconds 6]
- * [--runs 3] [--minutes 10] [--only holdfast|etcd] [--profile DIR]. By default all but `terms`,
- * which takes long. Without etcd on the path ours is measured alone. Results go to bench/results/.
+ * Usage: npm run bench meta [-- --part put,read,kill,stop,transfer,terms] [--clients 1,64,256] [--seconds 6] [--runs 3]
+ * [--minutes 10] [--only holdfast|etcd] [--profile DIR]
+ * The default is all parts except the slow `terms`. etcd is skipped if it is not on the PATH. Results go to
+ * bench/results/.
  */
 
 import { mkdtempSync } from 'node:fs'
@@ -36,7 +37,7 @@ interface Plan {
 const kindsKnown: readonly Kind[] = ['holdfast', 'etcd']
 const partsDefault = ['put', 'read', 'kill', 'stop', 'transfer']
 const readClients = 64
-/** Both ends compile their code and etcd its pages before anything is measured. */
+/** Warm-up before measuring, for the JIT and for etcd's pages. */
 const settleSeconds = 8
 
 function planOf(args: readonly string[]): Plan {
@@ -132,7 +133,7 @@ async function measureAll(kinds: readonly Kind[], scratch: string, plan: Plan): 
 async function main(): Promise<void> {
   const plan = planOf(process.argv.slice(2))
   const version = etcdVersion()
-  if (version === undefined) say('etcd is not installed (Debian: etcd-server): ours is measured alone')
+  if (version === undefined) say('etcd is not installed (Debian: etcd-server): measuring only Holdfast')
   const kinds = kindsKnown.filter((kind) =>
     plan.only === undefined ? kind === 'holdfast' || version !== undefined : kind === plan.only,
   )

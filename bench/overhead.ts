@@ -1,10 +1,10 @@
 /**
- * What metrics and the following of incidents cost: puts in a cluster as it is beside one without them, in turns. Usage:
- * npm run bench -- overhead [--rounds 12] [--seconds 2].
+ * The overhead of metrics and incident tracking on puts.
  *
- * All clusters, and a load process for each, run all the time, so that all are warm; one of them works at a time, and which is
- * first changes from round to round. What counts is the median over the rounds of the ratio within a round. A third cluster is like
- * the first: what lies between these two is what the method cannot tell.
+ * Usage: npm run bench -- overhead [--rounds 12] [--seconds 2]
+ * Compares a normal cluster with one that has neither. All clusters and load processes stay up and warm. They run one
+ * at a time, in an order that changes each round, and the result is the median ratio within a round. A third cluster,
+ * identical to the first, shows the measurement noise.
  */
 
 import { type ChildProcess, fork } from 'node:child_process'
@@ -93,7 +93,7 @@ async function turn({ load, pids }: Side, task: Task): Promise<Turn> {
 
 interface Cost {
   readonly medianPercent: number
-  /** Half of the rounds lie between them. */
+  /** The interquartile range of the rounds. */
   readonly from: number
   readonly to: number
 }
@@ -110,7 +110,7 @@ function compare(one: readonly Turn[], other: readonly Turn[]): { readonly time:
   return { time: costOf(ratios(({ perSecond }) => 1 / perSecond)), cpu: costOf(ratios(({ cpuMsEach }) => cpuMsEach)) }
 }
 
-/** The turns of each side, in the order of the rounds. */
+/** Each side's measurements, in round order. */
 async function play(sides: readonly Side[], kind: Kind, rounds: number, ms: number): Promise<Turn[][]> {
   const turns: Turn[][] = sides.map(() => [])
   // The first rounds warm them up.

@@ -1,10 +1,9 @@
 /**
- * What an append to the Raft log costs: the log in segment files against the one in LevelDB, on one disk, in turns.
+ * The cost of a Raft log append: segment files compared with LevelDB on the same disk.
  *
- * Usage: npm run bench raft-log [-- --seconds 3] [--size 1024] [--batch 1,64] [--dir DIR] [--runs 3]. One append after the other,
- * each synced, of so many entries of `size` bytes; nothing else runs. What is told is the median of the runs: appends a
- * second, the median time of one, and the CPU of the whole process (LevelDB's threads included) for an append and an entry.
- * The log is compacted as a member compacts it, and has been twice when the run begins.
+ * Usage: npm run bench raft-log [-- --seconds 3] [--size 1024] [--batch 1,64] [--dir DIR] [--runs 3]
+ * Runs sequential synced appends of `batch` entries of `size` bytes. Reports the medians of appends per second,
+ * latency, and process CPU (with LevelDB's threads) per append and per entry. The log is compacted as on a real member.
  */
 
 import { randomBytes } from 'node:crypto'
@@ -46,7 +45,7 @@ async function run(directory: string, format: LogFormat, batch: number, size: nu
     await compacting
     compacting = store.compact(index - trailingEntries, 1, { index: 0, config })
   }
-  // A log that has been running: it was compacted twice, and its space is used again.
+  // Starts from a steady state: the log has been compacted twice and reuses its space.
   while (index < warmEntries) await append(warmBatch)
   await compacting
   const cpu = process.cpuUsage()

@@ -1,12 +1,13 @@
 /**
- * How soon repair of a dead node begins, and what planning it costs the leader: the real controllers over the real state
- * machine on LevelDB, with storage nodes that answer every order at once.
+ * How soon the repair of a dead node starts, and what planning costs the leader: the real controllers and state machine
+ * on LevelDB, with stub storage nodes that complete every command immediately.
  *
- * Usage: npm run bench repair-plan [-- --chunks 1000000] [--copies 3] [--nodes 12] [--runs 3] [--seconds 10] [--state DIR]. The state is
- * made anew, or once in DIR. Each run has a copy of it, and a process of its own whose V8 is told what that of a meta node is. Every chunk
- * has a copy on the node that dies and the others elsewhere, drawn at random: with `--copies 2` all are at their last one. The status is asked for
- * twenty times a second. Told are the times from the committed death of the node to the first order of a copy and to the last chunk in the
- * queue, the longest time that the event loop was blocked in each phase, the heap, and how many copies were ordered in a second.
+ * Usage: npm run bench repair-plan [-- --chunks 1000000] [--copies 3] [--nodes 12] [--runs 3] [--seconds 10] [--state
+ * DIR]
+ * The state is generated each time, or once in DIR. Each run uses a copy, in its own process with a meta node's V8
+ * flags. Every chunk has one replica on the dying node and the rest on random nodes, so `--copies 2` leaves each with
+ * one. Status is polled 20 times a second. Reports the time from the committed death to the first copy command and to
+ * the last queued chunk, each phase's longest event-loop stall, the heap size, and copy commands per second.
  */
 
 import { spawn } from 'node:child_process'
@@ -49,9 +50,9 @@ import { type LongestTurn, Turns } from './lib/turns.ts'
 import { wordsOf } from './lib/words.ts'
 
 const firstChunk = 1 << 16
-/** A copy takes a moment, or the machine would only ever be asked to note copies. */
+/** A copy takes a short time. Otherwise the state machine would do nothing but record copies. */
 const copyMs = 20
-/** The log answers from outside: without this, all that follows from an entry would be done in the turn that gave it. */
+/** Commits asynchronously. Otherwise all effects of an entry would run in the iteration that proposed it. */
 const nextTurn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
 
 async function found(directory: string, nodes: readonly StandInNode[]): Promise<void> {
@@ -71,7 +72,7 @@ async function fill(directory: string, { chunks, copies, nodes }: Plan): Promise
   const about = { length: 4 * 2 ** 20, root: new Uint8Array(8), copies, references: 1, pinned: true }
   const times = { commitId: hex(7), committedMs: Date.now() - 60_000, garbageMs: 0 }
   for (let chunk = firstChunk; chunk < firstChunk + chunks; chunk++) {
-    // One copy in each of the three zones, as placement has it.
+    // One replica in each of the three zones, as placement chooses.
     const others = [2, 3].map((zone) => zone + 3 * random.below(Math.floor((nodes - zone) / 3) + 1))
     const replicas: ReplicaRecord[] = [1, ...others]
       .slice(0, copies)
@@ -105,7 +106,7 @@ interface Phase {
 }
 
 const shown = ({ longestTurn: { wallMs, waitedMs, cpuMs }, heapMiB }: Phase): string =>
-  `longest turn of the event loop ${wallMs} ms (${waitedMs} without a core), most CPU in one ${cpuMs} ms, heap ${heapMiB} MiB`
+  `longest event-loop iteration ${wallMs} ms (${waitedMs} without a core), most CPU in one ${cpuMs} ms, heap ${heapMiB} MiB`
 
 const standIns = (count: number, copy: CopyWork): StandInNode[] =>
   Array.from({ length: count }, (_, i) => new StandInNode(i + 1, `z${(i + 1) % 3}`, copy))

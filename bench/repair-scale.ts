@@ -1,11 +1,11 @@
 /**
- * Repair in a cluster of 1,000 nodes and ten million chunks, in virtual time: the real controllers, planner, queue and placement
- * of the meta leader over its real state machine, with storage nodes that are as fast as they are said to be.
+ * Repair of a cluster with 1,000 nodes and ten million chunks, in virtual time: the leader's real controllers, planner,
+ * queue, placement and state machine, with stub storage nodes of a given speed.
  *
- * Usage: npm run bench repair-scale [-- --loss node,five,zone] [--nodes 1000] [--zones 100] [--chunks 10000000] [--rate 200]
- * [--copies-max 32]. Lost are one node, then five random ones, then all of a zone, for good. Told are the time to full
- * redundancy beside what the bytes need at the rate that the settings allow, when each class was done, what the leader's CPU
- * would have had to do in that time, and its memory.
+ * Usage: npm run bench repair-scale [-- --loss node,five,zone] [--nodes 1000] [--zones 100] [--chunks 10000000] [--rate
+ * 200] [--copies-max 32]
+ * Permanently loses one node, then five random nodes, then a zone. Reports the time to full redundancy against the
+ * minimum that the settings allow, when each priority class finished, and the leader's CPU and memory.
  */
 
 import { parseArgs } from 'node:util'
@@ -27,17 +27,17 @@ import { circumstances, rounded, say, writeResults } from './lib/figures.ts'
 import { type CopyWork, deadNet, foundState, leaderConfig, OneLeader, StandInNode, watchLog } from './lib/one-leader.ts'
 import { wordsOf } from './lib/words.ts'
 
-/** Heartbeats of the stand-ins: as seldom as health lets them be, for they are most of the events. */
+/** The stubs send heartbeats as rarely as the health checks allow, because heartbeats are most of the events. */
 const beatMs = 2000
-/** A read of a page of entries, and an entry's way to the disks of a majority. */
+/** The latency of reading a page of entries, and of committing an entry. */
 const readMs = 1
 const logMs = 2
 const stormMs = 1_800_000
-/** How often the leader is asked whether it has walked over all disks. */
+/** How often to poll whether the leader has scanned all disks. */
 const askMs = 5000
 /** By then everything that was lost is in the queue. */
 const queuedMs = 2000
-/** Between two losses, for what is read again. */
+/** The pause between two losses, for post-repair verification. */
 const restMs = 60_000
 const mib = 2 ** 20
 const losses = ['node', 'five', 'zone'] as const
@@ -48,11 +48,11 @@ interface Plan {
   readonly nodes: number
   readonly zones: number
   readonly copiesMax: number
-  /** Bytes per second that a node reads and sends, and as many that it takes and writes. */
+  /** A node's bandwidth in each direction, in bytes per second. */
   readonly rate: number
 }
 
-/** Chunks that lost copies, by the class they are in, and when a class had none any more. */
+/** The number of degraded chunks in each priority class, and when each class became empty. */
 class Progress {
   readonly doneMs = new Map<Lack, number>()
   readonly open = new Map<Lack, number>()
@@ -105,7 +105,7 @@ class Cluster {
   readonly #store: ImageStore
   readonly #plan: Plan
   readonly #env: Env
-  /** When each node has sent, and taken, what it was told so far. */
+  /** When each node finishes its queued sends and receives. */
   readonly #sentMs = new Map<number, number>()
   readonly #takenMs = new Map<number, number>()
 
@@ -163,7 +163,7 @@ class Cluster {
     }
   }
 
-  /** A new leader looks at every chunk once: what is lost meanwhile comes first, but this is measured without it. */
+  /** Waits for a new leader's scan of all chunks. Repair would take priority over it, but is measured without it. */
   async walked(): Promise<void> {
     for (;;) {
       await this.run(this.#wait(askMs))
@@ -177,7 +177,7 @@ class Cluster {
     }
   }
 
-  /** Kills the nodes at once; answers what is missing from then on. */
+  /** Kills the nodes simultaneously and returns the missing replicas. */
   lose(lost: readonly StandInNode[]): Progress {
     for (const node of lost) node.die()
     const progress = new Progress(this.#store, lost, (disk) => this.nodes[disk - 1]?.alive === true)
@@ -264,7 +264,7 @@ async function measure(cluster: Cluster, plan: Plan, loss: Loss) {
     secondsToFirstCopy: since(firstMs),
     secondsToDone: Object.fromEntries([...progress.doneMs].map(([of, timeMs]) => [of, since(timeMs)])),
     secondsCopying: rounded((world.nowMs - firstMs) / 1000, 1),
-    /** The bytes at the rate that slots and nodes allow together. */
+    /** The minimum time for the bytes, given the copy slots and node bandwidth. */
     secondsLeast: rounded(
       (copies * chunkBytes) / (plan.rate * Math.min(plan.copiesMax, alive.length - lost.length)),
       1,
@@ -297,7 +297,7 @@ const cluster = new Cluster(image, plan)
 await cluster.start()
 await cluster.walked()
 const walk = { cpuSeconds: rounded(cpuSeconds()), seconds: rounded(cluster.world.nowMs / 1000) }
-say(`a new leader has looked at all of it: ${JSON.stringify(walk)}`)
+say(`a new leader has scanned all chunks: ${JSON.stringify(walk)}`)
 const results = []
 for (const loss of losses.filter((one) => wanted.has(one))) {
   const result = await measure(cluster, plan, loss)

@@ -1,6 +1,6 @@
 /**
- * Runs a bench by its name, `data` without one: `npm run bench -- [NAME [options]]`. `--help` tells which there are; each says
- * what it measures in the first sentence of its file.
+ * Runs a benchmark by name: `npm run bench -- [NAME [options]]`. The default is `data`. `--help` lists each benchmark
+ * with the first sentence of its file header.
  */
 
 import { readdirSync, readFileSync } from 'node:fs'
@@ -27,7 +27,7 @@ function isOfUsage(error: unknown): error is Error {
 
 async function run(name: string): Promise<void> {
   const script = join(import.meta.dirname, `${name}.js`)
-  // Benches start themselves again for their clients and stores.
+  // Benchmarks spawn themselves as client and store processes.
   process.argv.splice(1, 2, script)
   try {
     await import(pathToFileURL(script).href)
@@ -39,7 +39,7 @@ async function run(name: string): Promise<void> {
 
 function refuse(what: string): void {
   process.stderr.write(
-    `bench ${what}; bench/README.md tells the options of each, "npm run bench -- --help" lists them\n`,
+    `bench ${what}; bench/README.md describes the options, and "npm run bench -- --help" lists the benchmarks\n`,
   )
   process.exitCode = 2
 }
@@ -54,7 +54,7 @@ if (name === undefined) {
 } else if (name === '--help' || name === '-h') {
   const rows = names.map((one) => [one, firstSentence(one)])
   process.stdout.write(
-    `npm run bench -- [NAME [options]], data without a name; bench/README.md tells the options\n\n${table([], rows)}\n`,
+    `npm run bench -- [NAME [options]] (default: data); bench/README.md describes the options\n\n${table([], rows)}\n`,
   )
 } else if (names.includes(name)) await run(name)
-else refuse(`${name}: there is none of this name`)
+else refuse(`${name}: no such benchmark`)

@@ -1,12 +1,12 @@
 /**
- * A metadata service with ten million chunks in its state: what that costs against an empty one on the same machine in the
- * same run.
+ * A metadata service with ten million chunks, compared with an empty one in the same run.
  *
  * Usage: npm run bench scale [-- --chunks 10000000] [--runs 3] [--seconds 5] [--part state,object] [--pages 2560]
- * [--keep DIR]. Part `state` fills a stopped cluster of three (bench/lib/state-image.ts), starts it, and measures restart to
- * the first committed write, resident memory, put rate beside an empty cluster in turn, and the latency of puts while a member
- * that was wiped is added again and sent all of the state. Part `object` commits one object of `pages` full pages through
- * real nodes and deletes it again. Results go to bench/results/. `--keep DIR` keeps the filled directories for another run.
+ * [--keep DIR]
+ * - `state` fills a stopped three-node cluster (lib/state-image.ts). It measures the time from restart to the first
+ *   commit, resident memory, put rate, and put latency while a new member receives a snapshot.
+ * - `object` commits and deletes one object of `pages` full pages on real nodes.
+ * Results go to bench/results/. `--keep DIR` keeps the filled directories for another run.
  */
 
 import { type ChildProcess, spawn } from 'node:child_process'
@@ -32,7 +32,7 @@ import { wordsOf } from './lib/words.ts'
 
 const partsKnown = ['state', 'object']
 const clients = 64
-/** A member that is sent the state gets so long to have it and what came meanwhile. */
+/** Timeout for a new member to receive the snapshot and catch up. */
 const memberMs = 400_000
 const members = ['m1', 'm2', 'm3']
 
@@ -89,7 +89,7 @@ async function filled(directory: string, plan: Plan, basePort: number): Promise<
   return made
 }
 
-/** Starts the cluster and answers how long it took to the first committed write. */
+/** Starts the cluster and returns the time to the first committed write. */
 async function startTimed(directory: string, basePort: number, name: string) {
   const startMs = nowMs()
   const cluster = await startMeta({ directory, basePort, name })
@@ -106,7 +106,7 @@ async function startTimed(directory: string, basePort: number, name: string) {
 
 const memoryOfAll = (cluster: Contender) => cluster.members.map(({ id, pid }) => ({ id, ...memoryOf(pid) }))
 
-/** A follower's process ends, it is removed, and it comes back under another id with an empty directory. */
+/** Stops and removes a follower, then adds it under a new id with an empty directory. */
 async function wipeAndAdd(cluster: Contender, directory: string, load: SteadyLoad) {
   const store = await connect({ meta: cluster.members.map((member) => member.address) })
   let child: ChildProcess | undefined
@@ -134,7 +134,7 @@ async function wipeAndAdd(cluster: Contender, directory: string, load: SteadyLoa
       const member = (await store.admin.status()).meta.find((one) => one.id === 'm4')
       if (member?.role === 'follower') break
       if (child.exitCode !== null) throw new Error(`m4 ended with ${child.exitCode}: see ${directory}/meta.log`)
-      if (nowMs() - startMs > memberMs) throw new Error(`m4 is no member after ${memberMs / 1000} s`)
+      if (nowMs() - startMs > memberMs) throw new Error(`m4 is not a member after ${memberMs / 1000} s`)
       await pause(500)
     }
     const seconds = secondsSince(startMs)
@@ -149,7 +149,7 @@ async function wipeAndAdd(cluster: Contender, directory: string, load: SteadyLoa
   }
 }
 
-/** Samples memory until asked; answers the highest of each. */
+/** Samples memory until the result is requested, and returns the peaks. */
 function watchMemory(pids: readonly number[]): () => readonly object[] {
   const highest = pids.map(() => ({ residentMiB: 0, anonymousMiB: 0 }))
   const timer = setInterval(() => {
@@ -231,7 +231,7 @@ async function main(): Promise<void> {
     say(`results in ${writeResults('scale', { ...circumstances(), ...results })}`)
     await rm(scratch, { recursive: true, force: true })
   } catch (error) {
-    say(`what it left is in ${scratch}`)
+    say(`the files are kept in ${scratch}`)
     throw error
   }
 }

@@ -1,7 +1,4 @@
-/**
- * The mutants: each is the built program with one safety rule taken out, as a change of text in the compiled code. They
- * exist only in the copies that `npm run mutants` makes.
- */
+/** The mutants. Each removes one safety rule by patching the compiled code, in a copy that `npm run mutants` makes. */
 
 import { engine } from './mutant-engine.ts'
 import { incidents, repair } from './mutant-repair.ts'

@@ -1,4 +1,4 @@
-/** Mutants of repair and of the incidents that tell of it (mutant-list.ts). */
+/** Mutants of repair and incident tracking (see mutant-list.ts). */
 
 import { type Finder, type Mutant, mutant } from './mutant.ts'
 

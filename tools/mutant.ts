@@ -1,18 +1,18 @@
-/** What a mutant is: a rule taken out of the built program, and who has to notice. */
+/** Defines a mutant: a patch that removes a rule from the build, and the check that must detect it. */
 
-/** Who has to find a mutant: seeds of the Raft simulator, seeds of the whole cluster, or one test file. */
+/** The check that must detect a mutant: the Raft simulator, the cluster simulator or one test file. */
 export type Finder =
-  /** `scenario`: a file of test/sim/raft/seeds, for what random runs meet too seldom. */
+  /** `scenario`: a file in test/sim/raft/seeds, for cases that random runs rarely reach. */
   | { readonly by: 'raft'; readonly scenario?: string }
-  /** `faults`: the only ones, where others would hide what the rule is for. */
+  /** `faults`: restricts the faults, where others would hide the bug. */
   | { readonly by: 'cluster'; readonly faults?: string }
   | { readonly by: 'test'; readonly file: string }
 
 export interface Mutant {
   readonly name: string
-  /** Below the build's src folder. */
+  /** Relative to the build's src folder. */
   readonly file: string
-  /** Each text must be there once; what it becomes. */
+  /** Pairs of text and replacement. Each text must occur exactly once. */
   readonly edits: readonly (readonly [from: string, to: string])[]
   readonly finder: Finder
 }

@@ -1,15 +1,15 @@
 /**
- * `npm run mutants`: measures the simulators and the tests. Each mutant (mutant-list.ts) is the built program with one safety
- * rule taken out; seeds of the simulator must find it, or the named test file must fail. A mutant that survives means that
- * a rule is not tested, and is a failure.
+ * `npm run mutants`: mutation testing. Each mutant (mutant-list.ts) removes one safety rule from the build, and a
+ * simulator seed or the named test file must detect it. A surviving mutant fails the run, as does a stale one, whose
+ * patch no longer applies.
  *
- * The seed, or the test of the named file, that is known to find a mutant (test/sim/mutants.json) is tried first; when it does not any
- * more, others are searched for within a budget, or the rest of the file is run. A find counts only when the same seed, or the same test file, passes on the program as it
- * is. A mutant whose text is not in the program any more is stale, and that is a failure too.
+ * The known seed or test (test/sim/mutants.json) runs first. If it passes, other seeds are searched within a budget, or
+ * the whole test file runs. A detection counts only if the same seed or test passes on the unmodified build.
  *
- * `--tested`: the test files run on this build anyway, as in `npm test`, and need not run on it again.
- * `--find` searches all anew and writes the file; `--only TEXT` takes the mutants with TEXT in their name, and may be repeated.
- * `--shard K/N` takes every N-th mutant, from the K-th on. `--workers N` examines N mutants at a time.
+ * - `--tested`: assumes that the test files pass on this build, as in `npm test`.
+ * - `--find`: repeats every search and rewrites mutants.json.
+ * - `--only TEXT`: selects the mutants with TEXT in their name. May be repeated.
+ * - `--shard K/N`: selects every Nth mutant, starting at the Kth. `--workers N` runs N mutants at a time.
  */
 
 import { spawn } from 'node:child_process'
@@ -22,14 +22,14 @@ import { parseSlice, shardOf } from './suite/slices.ts'
 
 const build = resolve(import.meta.dirname, '..')
 const tablePath = resolve('test/sim/mutants.json')
-/** Seeds searched when no known one finds a mutant, and the time that may take. */
+/** Limits on the seeds and time of a search, when the known seed does not detect a mutant. */
 const raftSeedsMax = 20_000
 const clusterSeedsMax = 400
 const searchSeconds = 90
-/** Failures of a mutant that may turn out to be failures of the program as it is. */
+/** How many of a mutant's failures may turn out to occur on the unmodified build too. */
 const soundTries = 3
 
-/** What an original run of the simulator or a test file says of the program as it is. */
+/** The result of a simulator run or test file on the unmodified build. */
 type Verdict = { readonly ok: true } | { readonly ok: false; readonly why: string }
 
 interface Found {
@@ -45,7 +45,7 @@ type Known = number | string
 interface Result {
   readonly mutant: Mutant
   readonly found: Found | undefined
-  /** Why it does not count although something failed, or why it could not be tried. */
+  /** Why a failure does not count as a detection, or why the mutant could not run. */
   readonly fault: string | undefined
   readonly seconds: number
 }
@@ -54,7 +54,7 @@ interface Result {
 const raftParts = ['src/base', 'src/model', 'src/core/raft', 'src/sim/check', 'src/sim/raft']
 const raftFiles = ['src/sim/world/seed.js', 'tools/raft-seeds.js']
 
-/** What runs longer hangs, as a program without one of its rules may: then it was found. */
+/** A longer run is considered hung, which counts as a detection. */
 const runMs = 240_000
 
 function run(args: readonly string[]): Promise<{ code: number | null; output: string }> {
@@ -67,7 +67,7 @@ function run(args: readonly string[]): Promise<{ code: number | null; output: st
   })
 }
 
-/** Links the code below `part` of the build into `directory`: a copy of it all would take longer than most finders. */
+/** Hard-links `part` of the build into `directory`. Copying would take longer than most checks. */
 async function linkInto(directory: string, part: string): Promise<void> {
   await mkdir(join(directory, part), { recursive: true })
   for (const entry of await readdir(join(build, part), { withFileTypes: true })) {
@@ -77,7 +77,7 @@ async function linkInto(directory: string, part: string): Promise<void> {
   }
 }
 
-/** The build as far as the mutant's finder needs it, with the rule taken out. Throws when the text is stale. */
+/** Creates the mutated build, with only the parts that its check needs. Throws if the patch is stale. */
 async function copyOf(mutant: Mutant, directory: string): Promise<void> {
   if (mutant.finder.by === 'raft') {
     for (const part of raftParts) await linkInto(directory, part)
@@ -90,7 +90,7 @@ async function copyOf(mutant: Mutant, directory: string): Promise<void> {
   }
   const path = join(directory, 'src', mutant.file)
   const text = mutate(mutant, await readFile(path, 'utf8'))
-  // The file is the build's own until it is replaced.
+  // The file is a hard link into the original build until it is replaced.
   await rm(path)
   await writeFile(path, text)
 }
@@ -103,9 +103,9 @@ async function raftFailure(directory: string, args: readonly string[]): Promise<
     const said = JSON.parse(line) as { seed?: number; reason?: string }
     if (said.seed !== undefined) return { seed: said.seed, why: said.reason ?? '' }
   }
-  // A mutant that spins until it runs out of time or memory, and is killed, is found as well, but not by a seed that can be named.
-  if (code === null) return { seed: undefined, why: 'the simulator did not come to an end' }
-  if (code !== 0) throw new Error(`the simulator did not run: it ended with ${code}`)
+  // A mutant that is killed for running out of time or memory is detected too, but without a seed.
+  if (code === null) return { seed: undefined, why: 'the simulator did not finish' }
+  if (code !== 0) throw new Error(`the simulator did not run: it exited with ${code}`)
   return undefined
 }
 
@@ -119,18 +119,18 @@ async function clusterFailure(directory: string, faults: string | undefined, arg
   return undefined
 }
 
-/** Of one test when a `title` is given. */
+/** Runs a test file, or only the test `title` in it. */
 async function testFailure(directory: string, file: string, title?: string): Promise<Found | undefined> {
-  // What bin/mocha.js would start as a further process, for the options of Node in .mocharc.json: a mutant has no source maps.
+  // Skips bin/mocha.js, which would spawn a process for the Node options in .mocharc.json. Mutants have no source maps.
   const mocha = resolve('node_modules/mocha/lib/cli/cli.js')
   const only = title === undefined ? [] : ['--fgrep', title]
   const { output, code } = await run([mocha, '--bail', ...only, join(directory, file)])
   if (code === 0) return undefined
-  // A file that is not there or cannot be loaded fails no test, and finds nothing.
+  // A missing or unloadable file fails no test, so it detects nothing.
   if (code !== null && !/^ *[1-9]\d* failing/m.test(output))
     throw new Error(`${file} did not run: ${output.slice(0, 200)}`)
   const why = /^ {2}1\) (.*\n.*\n.*)/m.exec(output)?.[1]?.replace(/\s+/g, ' ') ?? output.slice(-100)
-  // Below the name of its group, and ending with a colon.
+  // Mocha prints the title below the suite name and ends it with a colon.
   const test = /^ {2}1\) ([^"].*(?:\n {7}.*?)*?):\n/m.exec(output)?.[1]?.replace(/\n +/g, ' ')
   return { seed: undefined, why: `${file}: ${why}`, ...(test === undefined ? {} : { test }) }
 }
@@ -161,7 +161,7 @@ async function find(
 
 /** Every test file passed on this build. */
 const tested = process.argv.includes('--tested')
-/** Verdicts on the program as it is, by what was run. */
+/** Cached results on the unmodified build. */
 const originals = new Map<string, Promise<Verdict>>()
 
 /** `title`: the one test that failed on the mutant. Without it, the finder's whole file runs. */
@@ -197,7 +197,7 @@ async function examine(mutant: Mutant, known: Known | undefined): Promise<Result
       if (found === undefined) break
       const sound = await original(mutant, found.seed, found.test === known ? found.test : undefined)
       if (sound.ok) return { mutant, found, fault: undefined, seconds: seconds() }
-      fault = `the program as it is fails too: ${sound.why}`
+      fault = `the unmodified build fails too: ${sound.why}`
       if (found.seed === undefined) break
       from = found.seed + 1
     }

@@ -1,9 +1,8 @@
 /**
- * Runs seeds of the Raft simulator in this process and says which of them fail: what `npm run mutants` runs on each mutant.
+ * Runs Raft simulator seeds in this process, for `npm run mutants`. Prints a JSON line for each failure and a summary.
  *
- * `node raft-seeds.js --seeds 3,17` runs these, `--replay FILE` a scenario (told as seed 0); `--from 1 --count 500 --budget 20`
- * runs so many after them, for so many seconds; `--first` ends at the first that fails. One JSON line for each failing seed, and
- * one at the end.
+ * `--seeds 3,17` runs those seeds, and `--replay FILE` a scenario (reported as seed 0). `--from 1 --count 500 --budget
+ * 20` then runs up to 500 more for up to 20 seconds. `--first` stops at the first failure.
  */
 
 import { readFileSync } from 'node:fs'

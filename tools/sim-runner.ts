@@ -1,13 +1,13 @@
 /**
- * Runs tasks of the simulator in worker threads, one after the other in each. A task that is not done in time, be it that
- * it spins and never comes back to its event loop, is stopped with its thread and has failed like any other.
+ * Runs simulator tasks in worker threads. A task that times out, even in a busy loop, fails and its thread is
+ * terminated.
  */
 
 import { fileURLToPath } from 'node:url'
 import { isMainThread, parentPort, Worker } from 'node:worker_threads'
 import type { Ended, Report, Task } from './sim-tasks.ts'
 
-/** A worker thread that survives good seeds and is replaced after bad ones. */
+/** A worker thread that is reused after a passing seed and replaced after a failing one. */
 export class Runner {
   readonly #limitMs: number
   #worker: Worker | undefined
@@ -64,7 +64,7 @@ async function serveTasks(port: NonNullable<typeof parentPort>): Promise<void> {
     runTask(task, (line) => send({ kind: 'trace', line }))
       .then(send)
       .catch((error: unknown) => {
-        // A report that cannot be sent: thrown outside the promise, it ends the thread.
+        // If the report cannot be sent, throwing outside the promise ends the thread.
         process.nextTick(() => {
           throw error
         })

@@ -1,6 +1,6 @@
 /**
- * Makes a failing run of the whole cluster smaller while it goes on failing for the same reason: fewer kinds of faults,
- * then a shorter time of chaos, then fewer clients, then models in place of real storage nodes.
+ * Shrinks a failing cluster run while it fails for the same reason. Reduces the fault kinds, the fault duration and the
+ * clients, then replaces real storage nodes with models.
  */
 
 import type { FaultKind } from '../src/sim/cluster/nemesis.ts'
@@ -14,12 +14,12 @@ export interface Shrunk {
   readonly runs: number
 }
 
-/** What a failure is about: its first line, without numbers. */
+/** The first line of a failure, without its numbers. */
 function natureOf(reason: string): string {
   return (reason.split('\n')[0] ?? '').replace(/\d+/g, '#').slice(0, 60)
 }
 
-/** `run` runs a task; `runsMax` bounds how often. */
+/** `run` runs a task, at most `runsMax` times. */
 export async function shrink(
   failed: Task,
   drawn: Drawn,

@@ -1,7 +1,5 @@
 /**
- * What the simulator's command line asks of its workers: one run of one seed at one level, and how it ended.
- *
- * Runs on the worker's side; everything that crosses is plain data.
+ * The worker side of the simulator's command line. A task is one seed at one level. Tasks and results are plain data.
  */
 
 import { simulate, SimFailure } from '../src/sim/cluster/cluster.ts'
@@ -20,9 +18,9 @@ export type Level = 'raft' | 'cluster'
 export interface Task {
   readonly level: Level
   readonly seed: number
-  /** How long things break, in virtual milliseconds. */
+  /** The duration of fault injection, in virtual milliseconds. */
   readonly chaosMs: number
-  /** End the run here, whatever has come to pass; undefined: at its own end. */
+  /** Stops the run at this virtual time. Undefined: runs to the end. */
   readonly untilMs?: number | undefined
   readonly trace: boolean
   /** Only what happens at this process is traced; undefined: everything. */
@@ -30,15 +28,15 @@ export interface Task {
   readonly faults?: readonly FaultKind[] | undefined
   readonly clients?: number | undefined
   readonly storage?: StorageKind | undefined
-  /** Scenario of the Raft level to run instead of the one that the seed draws: what a file holds, as JSON. */
+  /** A Raft scenario, as JSON, to run instead of the seed's plan. */
   readonly scenario?: string | undefined
   /** Run it a second time and compare. */
   readonly twice: boolean
-  /** Of a failing run of Raft: so many smaller ones are tried. */
+  /** The maximum number of attempts to shrink a failing Raft run. */
   readonly shrinkRuns?: number | undefined
 }
 
-/** What was drawn in a run that failed, for shrinking it. */
+/** The random choices of a failed run, for shrinking it. */
 export interface Drawn {
   readonly faults: readonly FaultKind[]
   readonly clients: number
@@ -56,7 +54,7 @@ export type Ended =
       readonly scenario?: string | undefined
     }
 
-/** What a worker says: lines of the trace, then how the run ended. */
+/** A worker's messages: trace lines, then the result. */
 export type Report = { readonly kind: 'trace'; readonly line: string } | Ended
 
 const healMs = 120_000
@@ -65,7 +63,7 @@ function traceLine(timeMs: number, who: string, text: string): string {
   return `${timeMs.toFixed(3).padStart(12)}  ${who.padEnd(8)} ${text}`
 }
 
-/** What a run of the task is to call with each event; undefined when nobody wants to see them. */
+/** The task's trace callback. Undefined if tracing is off. */
 function tracer({ trace, node }: Task, print: (line: string) => void): TraceLine | undefined {
   if (!trace) return undefined
   return (timeMs, who, text) => {
@@ -78,7 +76,7 @@ function hex(hash: number): string {
 }
 
 function differ(): Error {
-  return new Error('two runs of the same seed differ: something reads the real world')
+  return new Error('two runs of the same seed differ: the code is not deterministic')
 }
 
 async function runCluster(task: Task, trace: (line: string) => void): Promise<Ended> {

@@ -1,9 +1,8 @@
 /**
- * `npm run sim`: runs seeds of the simulators.
+ * `npm run sim`: runs the simulators. See `usage` below.
  *
- * `--seed N [--trace [--node NAME]]` runs one seed and prints every event with --trace. `--swarm N [--from S]` runs N seeds, prints the
- * failing ones with the command that repeats them, and exits 1 if there is one. A seed of a swarm is a run of Raft alone,
- * and every eighth is a run of the whole cluster too; one in a hundred runs twice and must give the same hash.
+ * A swarm runs the Raft simulator for every seed, and the cluster simulator for every eighth. One run in a hundred is
+ * repeated and must give the same hash. Each failure prints the command that reproduces it, and the exit code is 1.
  */
 
 import { readFileSync, writeFileSync } from 'node:fs'
@@ -17,9 +16,9 @@ import { Runner } from './sim-runner.ts'
 import { shrink } from './sim-shrink.ts'
 import type { Drawn, Level, Task } from './sim-tasks.ts'
 
-/** A swarm runs the whole cluster for every so many-th seed. */
+/** A swarm runs the cluster simulator for one seed in this many. */
 const clusterEvery = 8
-/** A swarm runs every so many-th run twice. */
+/** A swarm repeats one run in this many. */
 const twiceEvery = 100
 const shrinkRunsMax = 150
 const chaosDefaultMs = 8000
@@ -31,36 +30,35 @@ function printLine(line: string): void {
 const usage = `usage: npm run sim -- [--seed N [--trace] | --swarm N [--from S]] [options]
   --level L         raft, cluster or all (default: all; with --seed: cluster)
   --seed N          run one seed
-  --replay FILE     run a scenario of the Raft level
+  --replay FILE     run a Raft scenario file
   --trace           print every event
-  --node NAME       with --trace: only what happens at this process, such as n2 or s1
+  --node NAME       with --trace: only the events of this process, such as n2 or s1
   --until MS        end the run at this virtual time
   --swarm N         run N seeds (default: 20)
   --from S          first seed of a swarm (default: 1)
   --first           end a swarm at the first failing seed
-  --budget SECONDS  end a swarm after so long, with what was run until then (default: it runs all)
-  --limit SECONDS   a seed that takes longer has failed (default: 60)
+  --budget SECONDS  stop a swarm after this time (default: no limit)
+  --limit SECONDS   timeout for each seed (default: 60)
   --workers N       seeds at a time (default: the number of cores)
-  --shrink          make a failing run as small as it goes on failing
-  --verbose         print a line for good seeds too
-of the whole cluster:
-  --chaos MS        how long there are faults, in virtual milliseconds (default: ${chaosDefaultMs})
-  --faults A,B      these faults instead of drawn ones: ${faultKinds.join(', ')}
-  --clients N       so many clients
+  --shrink          reduce a failing run to a minimal one
+  --verbose         print a line for passing seeds too
+cluster level only:
+  --chaos MS        duration of fault injection, in virtual milliseconds (default: ${chaosDefaultMs})
+  --faults A,B      inject these faults instead of random ones: ${faultKinds.join(', ')}
+  --clients N       number of clients
   --storage KIND    real or model storage nodes`
 
-/** A command line that cannot be run. */
 class UsageError extends Error {}
 
 function wholeNumber(text: string, name: string, min: number): number {
   const value = /^\d{1,15}$/.test(text) ? Number(text) : Number.NaN
-  if (!(value >= min)) throw new UsageError(`--${name} ${JSON.stringify(text)} is not a whole number from ${min} on`)
+  if (!(value >= min)) throw new UsageError(`--${name} ${JSON.stringify(text)} is not an integer of at least ${min}`)
   return value
 }
 
 function oneOf<T extends string>(text: string, name: string, all: readonly T[]): T {
   const found = all.find((candidate) => candidate === text)
-  if (found === undefined) throw new UsageError(`--${name} ${JSON.stringify(text)} is none of ${all.join(', ')}`)
+  if (found === undefined) throw new UsageError(`--${name} ${JSON.stringify(text)} is not one of ${all.join(', ')}`)
   return found
 }
 
@@ -121,10 +119,10 @@ interface Settings {
   readonly workers: number
 }
 
-/** Options of the whole cluster, which a run of Raft alone does not look at. */
+/** Options that only the cluster simulator uses. */
 const clusterOptions = ['chaos', 'clients', 'faults', 'storage'] as const
 
-/** Refuses what the run would not look at: whoever gives it expects another run. */
+/** Rejects options that the run would ignore, because the user expects them to have an effect. */
 function checkTogether(flags: Flags, level: Level | 'all'): void {
   const refuse = (names: readonly (keyof Flags)[], other: string): void => {
     const name = names.find((one) => flags[one] !== undefined)
@@ -278,7 +276,7 @@ class Swarm {
     }
     printLine(`${this.passed} runs passed\n${this.failed} runs failed`)
     if (this.#tasks.next().done !== true)
-      printLine('not all seeds were run: the time was up (--budget), or one failed (--first)')
+      printLine('not all seeds were run: the time ran out (--budget), or one failed (--first)')
   }
 }
 
@@ -299,6 +297,6 @@ async function main(): Promise<number> {
   }
 }
 
-// Who has seen enough of a trace closes the pipe.
+// A reader such as `head` may close the pipe early.
 process.stdout.on('error', () => process.exit())
 process.exitCode = await main()

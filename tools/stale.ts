@@ -1,9 +1,9 @@
-/** Takes out of the build what has no source any more: a test that was moved would be run at both places. */
+/** Deletes build output whose source no longer exists. Otherwise a moved test would run twice. */
 
 import { existsSync, readdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 
-/** What the compiler does not make. */
+/** Build output that does not come from the compiler. */
 const others = [join('src', 'wire', 'gen'), join('src', 'web')]
 
 for (const folder of ['src', 'test', 'tools', 'bench']) {

@@ -1,8 +1,8 @@
 /**
- * How a simulated world is driven on the real event loop: one event, then everything that its promises set off, and so on.
+ * Drives a simulated world on the real event loop: runs one event, drains the microtask queue, and repeats.
  *
- * V8 is told to run its queue of settled promises between two events, which takes a fifth of the time of a turn of
- * Node's event loop. What runs and in which order is the same either way (a test compares the two).
+ * Asking V8 to drain the queue takes a fifth of the time of an event-loop iteration. The execution order is the same
+ * either way, which a test verifies.
  */
 
 import { setFlagsFromString } from 'node:v8'
@@ -15,7 +15,7 @@ const followUp = runInThisContext('() => %PerformMicrotaskCheckpoint()') as () =
 /** Steps within one callback of the event loop. */
 export const turns: Turns = (step) =>
   new Promise((resolve, reject) => {
-    // In a callback of its own: V8 does not run the queue from inside of a promise's reaction.
+    // Needs its own callback: V8 does not drain the queue from inside a promise reaction.
     setImmediate(() => {
       try {
         while (step()) followUp()
@@ -26,7 +26,7 @@ export const turns: Turns = (step) =>
     })
   })
 
-/** The same with a turn of the event loop for each step. */
+/** The same, with one event-loop iteration per step. */
 export const slowTurns: Turns = async (step) => {
   const turn = (): Promise<void> =>
     new Promise((resolve) => {

@@ -1,8 +1,6 @@
 /**
- * The state of millions of chunks without storing them: where each chunk's copies are is a few bytes in arrays, and its records
- * are made when somebody reads them. What is written over them is kept as it is.
- *
- * Every chunk has three copies on random nodes of three zones, as placement would have put them.
+ * A virtual metadata state with millions of chunks. Replica locations take a few bytes in arrays, and records are
+ * generated on read. Writes are stored in an overlay. Every chunk has three replicas, on random nodes in three zones.
  */
 
 import { getU32, getU64, toHex } from '../../src/base/bytes.ts'
@@ -136,7 +134,7 @@ export const noFiles: Files = {
   freeBytes: async () => 2 ** 40,
 }
 
-/** In place of a value that was deleted. */
+/** A tombstone for a deleted value. */
 const deleted = new Uint8Array(0)
 
 /** A store that begins with the image. `wait` passes before a scan gives its first entry. */
@@ -150,7 +148,7 @@ export class ImageStore implements KvFactory {
     this.#wait = wait
   }
 
-  /** Stores of other names hold nothing: a machine that opens its state clears away what an install left beside it. */
+  /** Stores with other names are empty. The state machine clears them on open, as leftovers of an install. */
   async destroy(name: string): Promise<void> {
     if (name === stateName) this.#written = undefined
   }
@@ -177,7 +175,7 @@ export class ImageStore implements KvFactory {
   }
 
   #write(name: string, operation: KvOperation): void {
-    // Only what the image would show again needs a mark in its place.
+    // Only keys that exist in the image need a tombstone.
     const shows = operation.key[0] === chunkPrefix || operation.key[0] === diskPrefix
     if (operation.type === 'put') this.#written = treePut(this.#written, name, operation.value)
     else this.#written = shows ? treePut(this.#written, name, deleted) : treeDelete(this.#written, name)
@@ -200,7 +198,7 @@ export class ImageStore implements KvFactory {
     }
   }
 
-  /** What was written comes before what the image has under the same key. */
+  /** The overlay takes precedence over the image. */
   *#merged(range: KvRange): Generator<KvEntry> {
     const text = (key: Uint8Array | undefined): string | undefined => (key === undefined ? undefined : keyOf(key))
     const written = treeScan(this.#written, text(range.gte), text(range.lt), false)

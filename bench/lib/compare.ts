@@ -1,6 +1,6 @@
 /**
- * The same closed loop against each contender in turn, several times, on one machine in one run: what is compared is
- * medians, and CPU per call, which a busy neighbour disturbs less than rates.
+ * Runs the same closed loop against each contender, alternating, several times. Compares medians, and CPU per call,
+ * which other load on the machine disturbs less than rates.
  */
 
 import type { Contender } from './contender.ts'
@@ -17,7 +17,7 @@ export interface ComparePlan {
   readonly profile?: string | undefined
 }
 
-/** One run in the shape that is kept. */
+/** One run, in the format of the result file. */
 function shown(figures: LoadFigures, members: number) {
   const perCall = 1e6 / figures.calls
   return {

@@ -1,6 +1,4 @@
-/**
- * Two systems under the same load: what the bench asks of a cluster and of a client of it, whoever it is.
- */
+/** The cluster and client interfaces that each system in the metadata benchmark implements. */
 
 /** A member's process. */
 export interface MemberProcess {
@@ -12,19 +10,19 @@ export interface MemberProcess {
 /** Three members on this machine, each its own process, with fsync on. */
 export interface Contender {
   readonly kind: 'holdfast' | 'etcd'
-  /** What results call it. */
+  /** The name in the results. */
   readonly name: string
   readonly members: readonly MemberProcess[]
   /** The member that leads now. */
   leader(): Promise<MemberProcess>
-  /** Kills a member outright, or stops its clock. */
+  /** Kills or pauses a member. */
   signal(id: string, signal: 'SIGKILL' | 'SIGSTOP' | 'SIGCONT'): Promise<void>
   /** Starts a killed member again, with its data. */
   restart(id: string): Promise<void>
   stop(): Promise<void>
 }
 
-/** One connection of a client. Calls may be made at once; each resolves when it was acknowledged. */
+/** One client connection. Calls may be concurrent, and each resolves when acknowledged. */
 export interface Connection {
   put(key: string): Promise<void>
   /** Linearizable. */

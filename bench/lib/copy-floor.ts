@@ -1,6 +1,6 @@
 /**
- * The floors of the data path as stores of the data bench: a client that sends each payload to three processes and waits
- * for all of them, or asks them in turn, over plain TCP or bare gRPC messages (copy-store.ts, copy-wire.ts).
+ * The baselines of the data benchmark. A client sends each payload to three processes and waits for all, or reads from
+ * them in rotation, over plain TCP or bare gRPC (copy-store.ts, copy-wire.ts).
  */
 
 import { type ChildProcess, fork, spawn } from 'node:child_process'

@@ -1,11 +1,10 @@
 /**
- * The floor of the data path, as one of three store processes: takes payloads from a client, puts them on disk and
- * acknowledges, or reads them and sends them, and does nothing else: no checksum, no index, no names.
+ * One of the three store processes of the data path baseline. It only writes and reads payloads, with no checksums,
+ * index or names.
  *
- * The wire carries payload after payload of a size that both ends know, a power of two. The answer to a put is one byte for
- * each payload that is on disk; a get is one byte, and means the next payload of the file. Writes are grouped as the disk
- * engine groups them: what arrived during one sync goes with the next. They go past the page cache, into files that are new
- * or were written before, as the bench asks.
+ * Payloads have a fixed size, a power of two. A put is acknowledged with one byte once it is durable. A get is one
+ * byte, and requests the file's next payload. Writes use group commit, like the disk engine. They bypass the page cache
+ * and go to new or recycled files, as the benchmark requests.
  */
 
 import { mkdirSync } from 'node:fs'
@@ -15,14 +14,14 @@ import { serveGrpc, serveTcp, type Peer, type Transport } from './copy-wire.ts'
 
 /** Space for payloads that wait for the disk. */
 const ringBytes = 64 << 20
-/** A sender is stopped while there is less room. */
+/** The sender is paused while less space than this is free. */
 const marginBytes = 4 << 20
-/** Most that one write takes. */
+/** The maximum size of one write. */
 const writeBytesMax = 16 << 20
 
 /** Bytes of one read, and of one message. */
 const unitBytes = 512 * 1024
-/** Units that are read before their turn to be sent. */
+/** Units of read-ahead. */
 const unitsAhead = 16
 
 export interface CopyTask {
@@ -39,7 +38,7 @@ export interface CopyRun {
 
 /** A file that was written before; gets read it once, from its beginning. */
 export const writtenFileBytes: number = 2 ** 30
-/** A new file has more room, so that nothing is written twice in a run. */
+/** A new file is larger, so that a run never writes the same position twice. */
 const freshFileBytes = 3 * 2 ** 30
 
 /** The files of a store process. */
@@ -73,7 +72,7 @@ class CopyFiles {
   }
 }
 
-/** Nothing of a floor may fail: the process ends, and the bench with it. */
+/** Any error in a baseline ends the process, and with it the benchmark. */
 function fail(error: unknown): never {
   process.stderr.write(`floor: ${String(error)}\n`)
   process.exit(1)
@@ -83,7 +82,7 @@ interface Session {
   take(piece: Uint8Array): void
 }
 
-/** Puts what one client sends on disk. Memory is the ring; a sender that is ahead of the disk is stopped. */
+/** Writes one client's payloads through a ring buffer. Pauses a sender that is ahead of the disk. */
 class CopyWriter implements Session {
   readonly #file: ExtentFile
   readonly #payload: number
@@ -181,7 +180,7 @@ class CopyReader implements Session {
   }
 }
 
-/** The store process: says its port, then makes ready for each run that it is told of. Ends with its parent. */
+/** The store process. Reports its port, then prepares for each announced run. Exits with its parent. */
 export async function runCopyStore(text: string): Promise<void> {
   const task = JSON.parse(text) as CopyTask
   mkdirSync(task.directory, { recursive: true })

@@ -1,6 +1,6 @@
 /**
- * The two ways in which the floor of the data path moves bytes: a plain TCP connection, and one long stream of bare gRPC
- * messages with the receive windows open at both ends, as the data path has them.
+ * The two transports of the data path baseline: plain TCP, and one long stream of bare gRPC messages with the same
+ * receive windows as the data path.
  */
 
 import { connect, createServer, type AddressInfo } from 'node:net'
@@ -40,7 +40,7 @@ function peerOf(stream: Writable): Peer {
   }
 }
 
-/** Listens on a free port and answers it. */
+/** Listens on a free port and returns it. */
 export function serveTcp(open: OpenSession): Promise<number> {
   const server = createServer({ noDelay: true }, (socket) => {
     const session = open(peerOf(socket))
@@ -82,7 +82,7 @@ export async function serveGrpc(open: OpenSession): Promise<number> {
   return port
 }
 
-/** A client's connection: `received` is told the length of what comes. */
+/** A client's connection. `received` is called with the length of incoming data. */
 export interface Link {
   send(bytes: Buffer): void
   close(): void

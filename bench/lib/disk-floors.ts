@@ -1,9 +1,8 @@
 /**
- * The floors of one disk: what a small Node program reaches with bare files in the same directory, grouped as the engine
- * grouped its own writes in the same run.
+ * Disk baselines: what a small Node program achieves with plain files, using the engine's write grouping.
  *
- * `recycled` space was written before and is written again, which is how the engine lives; a growing file costs a journal
- * commit for each sync. Writes are O_DIRECT where the filesystem takes it.
+ * `recycled` space is overwritten, as the engine does, because a growing file costs a journal commit per sync. Writes
+ * use O_DIRECT if the filesystem supports it.
  */
 
 import { constants } from 'node:fs'
@@ -27,7 +26,7 @@ export async function timed(work: () => Promise<void>): Promise<Work> {
   return { seconds, cpuSeconds: (user + system) / 1e6 }
 }
 
-/** A file whose space was written once, in turn overwritten by `append` from its beginning on. */
+/** A fully written file that `append` overwrites from the beginning. */
 export class BareFile {
   readonly #file: FileHandle
   readonly #path: string
@@ -67,8 +66,7 @@ export class BareFile {
 }
 
 /**
- * Reads `length` bytes at each of `places`, `width` at once, each reader into memory of its own that it uses again. `look` is
- * given what was read.
+ * Reads `length` bytes at each of `places`, with `width` readers that each reuse one buffer. Passes the data to `look`.
  */
 export async function bareReads(
   places: readonly { readonly path: string; readonly at: number }[],
@@ -97,8 +95,9 @@ export async function bareReads(
 }
 
 /**
- * Copies within one disk, with nothing around them: each of `lanes` reads blocks of `blockBytes` past the page cache out of a file of its
- * own, writes them to another one and syncs each. `fresh` is MB/s into files that are preallocated, `recycled` into the same once more.
+ * Plain copies within one disk. Each of `lanes` workers reads blocks of `blockBytes` from its own file, bypassing the
+ * page cache, and writes and syncs them to another. `fresh` is MB/s into preallocated files, and `recycled` is MB/s
+ * when overwriting them.
  */
 export async function bareCopies(directory: string, bytes: number, blockBytes: number, lanes: number) {
   const files = await openExtentFiles(directory)

@@ -1,4 +1,4 @@
-/** The disk engine over the real drivers, for benches: a disk in a directory, its syncs counted, chunks put and read. */
+/** Opens the disk engine on the real drivers for benchmarks, counts its syncs, and puts and reads chunks. */
 
 import { readFileSync } from 'node:fs'
 import { setImmediate as turn } from 'node:timers/promises'
@@ -56,7 +56,7 @@ export async function putChunk(disk: DiskEngine, id: number, chunk: Uint8Array):
   await writer.commit()
 }
 
-/** The same as a socket brings it: each frame in a turn of the event loop, so that the disk's answers get in between. */
+/** Writes one frame per event-loop iteration, as from a socket, so that disk completions can interleave. */
 export async function receiveChunk(disk: DiskEngine, id: number, chunk: Uint8Array): Promise<void> {
   const writer = await disk.beginPut({ id, length: chunk.length, lease: 1 }, signal)
   for (let at = 0; at < chunk.length; at += frameBytes) {
@@ -82,7 +82,7 @@ export async function inParallel(count: number, width: number, task: (index: num
   await Promise.all(Array.from({ length: width }, lane))
 }
 
-/** Bytes that this process sent to storage since it started (write_bytes), 0 where the system does not tell. */
+/** Bytes that this process has written to storage (write_bytes), or 0 if unavailable. */
 export function bytesToStorage(): number {
   try {
     return Number(/^write_bytes: (\d+)$/m.exec(readFileSync('/proc/self/io', 'utf8'))?.[1] ?? 0)

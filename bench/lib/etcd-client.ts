@@ -1,8 +1,6 @@
 /**
- * A client of etcd's v3 API over node:http2, just enough for a bench: put, linearizable range, member status.
- *
- * gRPC framing and the few protobuf fields are laid by hand, because grpc-js costs several times the CPU of bare HTTP/2 and
- * the client shares the machine with what is measured.
+ * A minimal etcd v3 client on node:http2: put, linearizable range and member status. Framing and protobuf fields are
+ * encoded by hand, because grpc-js uses several times the CPU and the client shares the machine with the servers.
  */
 
 import http2 from 'node:http2'
@@ -63,7 +61,7 @@ class Http2Connection implements EtcdConnection {
     return this.#session.closed || this.#session.destroyed
   }
 
-  /** Sends one message; resolves with the answer's when the trailers say OK. */
+  /** Sends one message. Resolves with the response if the trailers report OK. */
   #call(path: string, message: Buffer): Promise<Buffer> {
     return new Promise((resolve, reject) => {
       const stream = this.#session.request({

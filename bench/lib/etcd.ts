@@ -1,6 +1,6 @@
 /**
- * Three etcd members on this machine, with etcd's defaults: heartbeat 100 ms, election 1,000 ms, fsync of the log before
- * every acknowledgement. Nothing is installed here: without an `etcd` on the path there is no comparison.
+ * Runs three local etcd members with the defaults: 100 ms heartbeat, 1,000 ms election timeout, and an fsync before
+ * every acknowledgement. Requires `etcd` on the PATH.
  */
 
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process'
@@ -72,7 +72,7 @@ class EtcdCluster implements Contender {
       }
       await pause(100)
     }
-    throw new Error('no etcd member leads: look at etcd.log')
+    throw new Error('etcd has no leader: see etcd.log')
   }
 
   async signal(id: string, signal: NodeJS.Signals): Promise<void> {
@@ -93,7 +93,7 @@ class EtcdCluster implements Contender {
   }
 }
 
-/** A paused member accepts connections and says nothing. */
+/** A paused member accepts connections but does not respond. */
 async function leads(address: string): Promise<boolean> {
   try {
     const connection = await connectEtcd(address)

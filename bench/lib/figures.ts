@@ -1,6 +1,4 @@
-/**
- * Figures of a bench: quantiles, medians, CPU accounting by process, and what a results file says of the machine.
- */
+/** Benchmark statistics and result files: quantiles, CPU accounting by process, and the machine description. */
 
 import { execFileSync } from 'node:child_process'
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
@@ -16,7 +14,7 @@ export const nowMs = (): number => Number(process.hrtime.bigint()) / 1e6
 
 export const pause = (ms: number): Promise<void> => new Promise((done) => setTimeout(done, ms))
 
-/** The value below which the part `share` of `sorted` lies. */
+/** The quantile `share` of `sorted`. */
 export function quantile(sorted: readonly number[], share: number): number {
   return sorted[Math.min(sorted.length - 1, Math.floor(sorted.length * share))] ?? Number.NaN
 }
@@ -60,7 +58,7 @@ function gitCommit(): string {
   }
 }
 
-/** Where and of what a result was measured. */
+/** The machine and commit on which a result was measured. */
 export function circumstances(): Record<string, unknown> {
   return {
     at: new Date().toISOString(),

@@ -1,6 +1,6 @@
 /**
- * What the data path is meant to reach, as ratios of Holdfast's rate to that of another store in the same run; and the CPU
- * that bulk puts may cost. Write concern `all`.
+ * Performance goals of the data path, with write concern `all`: throughput ratios against other stores in the same run,
+ * and a CPU limit for bulk puts.
  */
 
 import { table } from '../../src/cli/format.ts'
@@ -10,7 +10,7 @@ import type { Work } from './store.ts'
 
 interface Goal extends Pick<Work, 'kind' | 'bytes' | 'inFlight'> {
   readonly against: string
-  /** Least ratio of the rates. */
+  /** The minimum ratio of the rates. */
   readonly ratio: number
   /** Single chunks by id and not objects. */
   readonly chunks?: boolean
@@ -44,12 +44,12 @@ function isFor(goal: Goal, { work }: Pick<Row, 'work'>): boolean {
   return same && work.chunks === chunks && work.write === 'all'
 }
 
-/** True when a goal is about this work; with `store`: when it compares Holdfast to that one. */
+/** True if this workload has a goal. With `store`, only goals against that store count. */
 export function hasGoal(work: Work, store?: string): boolean {
   return goals.some((goal) => isFor(goal, { work }) && (store === undefined || store === goal.against))
 }
 
-/** The goals that the rows tell something about. */
+/** Evaluates the goals that the rows cover. */
 export function showGoals(rows: readonly Row[]): string {
   const lines = goals.flatMap((goal) => {
     const row = rows.find((one) => one.store === goal.against && isFor(goal, one))

@@ -1,6 +1,4 @@
-/**
- * Holdfast as a store of the data bench: a local cluster of real processes, and `holdfast bench` as its client.
- */
+/** Holdfast in the data benchmark: a local cluster of real processes, with `holdfast bench` as its client. */
 
 import { spawn } from 'node:child_process'
 import { prefixOf } from '../../src/cli/bench/bench.ts'
@@ -12,12 +10,12 @@ import { type BenchStore, figuresOf, type Figures, type Work } from './store.ts'
 import { ProcessWatch } from './watch.ts'
 
 const port = '17400'
-/** Deleted chunks are kept so long: short, so that their space is written again within the run. */
+/** The grace period of deleted chunks. It is short, so that their space is reused within the run. */
 const grace = '1s'
 /** The bucket of `holdfast bench`. */
 const bucket = 'holdfast-bench'
 const deletesAtOnce = 128
-/** Deleting a great many small objects goes on for longer than it is worth waiting for. */
+/** Limits the wait for deletion, which takes too long for many small objects. */
 const emptyMs = 60_000
 
 function argumentsOf(work: Work, meta: string): string[] {
@@ -45,7 +43,7 @@ async function recycle(store: Store, bytes: number): Promise<void> {
   }
 }
 
-/** One run of `holdfast bench`, whose objects stay, with what the nodes used for it. */
+/** Runs `holdfast bench` once, keeping its objects, and measures the nodes' resource use. */
 export async function measureCluster(
   cluster: BenchCluster,
   work: Work,
@@ -67,7 +65,7 @@ export async function measureCluster(
   }
 }
 
-/** Three storage nodes, so that each holds a copy of everything, as with the floors and peers. */
+/** Three storage nodes, so that each holds a replica of everything, as with the baselines and peers. */
 export async function startHoldfast(directory: string, profile: string | undefined): Promise<BenchStore> {
   const cluster = await startCluster(directory, ['--port', port, '--storage', '3', '--zones', '3'], {
     HOLDFAST_GC_GRACE: grace,

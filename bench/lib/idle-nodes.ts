@@ -1,9 +1,9 @@
 /**
- * Three storage nodes that do nothing, so that the leader of a filled state has a quiet cluster as it would in life: they
- * attach with the real code, send heartbeats and answer orders, over disks that say they hold every chunk that was filled.
+ * Three idle storage nodes for a generated state. They use the real code to attach, send heartbeats and answer
+ * commands, on stub disks that claim to hold every generated chunk.
  *
- * They come with the incarnation that the state knows, as processes that went on while the metadata service restarted: so
- * their disks count at once, no report is compared and nothing is short.
+ * They use the incarnation recorded in the state, as if only the meta nodes had restarted. Their disks are therefore
+ * available immediately, no report is compared, and no chunk is under-replicated.
  */
 
 import { fromHex } from '../../src/base/bytes.ts'

@@ -1,6 +1,6 @@
 /**
- * One object of as many chunks as 5 TiB have, staged page by page and committed through a running cluster, beside a light load
- * of other commits; then deleted, until nothing is left of it. The chunks are on disks that only say that they hold them.
+ * Stages and commits one object with as many chunks as 5 TiB has, under a light load of other commits, then deletes it
+ * completely. The chunks are on stub disks.
  */
 
 import { toHex } from '../../src/base/bytes.ts'
@@ -20,9 +20,9 @@ import { SteadyLoad } from './steady-load.ts'
 const chunkBytes = 4 * 1024 * 1024
 const key = 'five-tebibytes'
 const otherClients = 8
-/** Nobody reads the deleted object any more: its pages go at once. */
+/** The deleted object has no readers, so its pages can be removed immediately. */
 const flags = ['--gc-grace', '1s']
-/** The deletion is watched for so long. */
+/** How long to wait for the deletion. */
 const deleteSeconds = 240
 
 interface Ack {

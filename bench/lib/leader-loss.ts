@@ -1,7 +1,4 @@
-/**
- * What the loss of the leader costs those who write, what handing over costs them, and whether a leader is ever lost
- * without need while the machine is busy.
- */
+/** Measures the write gap after a leader failure or transfer, and counts needless elections under load. */
 
 import { randomBytes } from 'node:crypto'
 import { Readable } from 'node:stream'
@@ -66,7 +63,7 @@ async function* body(bytes: number): AsyncGenerator<Buffer> {
 const putsAtOnce = 4
 const objectBytes = 256 << 20
 
-/** Terms that passed on a full local cluster that large objects are put into without a pause. */
+/** Counts term changes on a local cluster under continuous puts of large objects. */
 export async function termsUnderLoad(directory: string, minutes: number) {
   const cluster = await startCluster(directory, ['--port', '17600'])
   const store = await connect({ meta: cluster.file.meta.map((node) => node.address) })

@@ -1,11 +1,10 @@
 /**
- * The load of the metadata bench, in a process of its own, so that its CPU can be told from the rest and neither contender's
- * client runs with the other's garbage. The bench starts itself again with a task as JSON; what comes back is one line of
- * JSON when the measured time begins and one with the figures.
+ * The load generator of the metadata benchmark. It is a separate process, so that its CPU is measured separately and
+ * the contenders' clients share no heap. It takes a JSON task, and prints one JSON line when measurement begins and one
+ * with the results.
  *
- * Closed loop: as many clients as the task says, each with one call under way; connections are shared by several clients,
- * the same number of them for either contender. Open loop: one call every so many milliseconds, whether or not the earlier
- * ones were answered; what counts is the longest time without an answer.
+ * Closed loop: each client has one call in flight. Clients share connections, equally many for both contenders.
+ * Open loop: calls start at a fixed interval, and the result is the longest time without a response.
  */
 
 import { spawn } from 'node:child_process'
@@ -21,9 +20,8 @@ const gapValueBytes = 64
 const keysEach = 1024
 const connectionsMax = 8
 /**
- * Calls before anything counts, however long they take. V8 compiles what is called often, on the nodes and in this process, and
- * for one client alone other code is hot than for many: its first 500 calls cost three times the CPU of later ones, and after
- * 5,000 they still became cheaper.
+ * The minimum number of warm-up calls, for the JIT on both sides. One client exercises different code than many do: its
+ * first 500 calls cost three times the CPU of later ones, and the cost still fell after 5,000.
  */
 const warmCalls = 10_000
 
@@ -87,7 +85,7 @@ async function open(task: ClosedTask): Promise<Connection[]> {
   return Promise.all(Array.from({ length: count }, one))
 }
 
-/** Runs the clients until `untilMs`, and for `callsMin` calls; answers the latencies and how many calls failed. */
+/** Runs the clients until `untilMs`, and for at least `callsMin` calls. Returns the latencies and the failure count. */
 async function closedLoop(
   connections: readonly Connection[],
   task: ClosedTask,
@@ -117,7 +115,7 @@ async function closedLoop(
 
 async function runClosed(task: ClosedTask): Promise<void> {
   const connections = await open(task)
-  // Every key that is read exists, and both ends have met the code that runs.
+  // Creates every key that will be read, and warms up both sides.
   if (task.kind === 'read') {
     for (let n = 0; n < keysEach; n += 8) {
       const some = Array.from({ length: task.clients }, (_, i) => i)
@@ -147,7 +145,7 @@ async function runClosed(task: ClosedTask): Promise<void> {
   for (const connection of connections) await connection.close()
 }
 
-/** Puts to the survivors in turn. A connection of etcd's that broke is made again; ours looks for the leader by itself. */
+/** Puts to the survivors in rotation. Reconnects to etcd after a failure; Holdfast's client finds the leader itself. */
 class GapTarget {
   readonly #task: GapTask
   readonly #value: string
@@ -259,7 +257,7 @@ export async function load(
   return { ...figures, daemonCpu: cpuOf(pids) - before, leaderCpu: cpuOf([pid]) - leaderBefore }
 }
 
-/** Puts every `everyMs`; `fault` is called once it flows. */
+/** Puts every `everyMs`, and calls `fault` once the load is running. */
 export async function gapUnder(
   contender: Contender,
   addresses: readonly string[],

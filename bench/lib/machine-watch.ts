@@ -1,6 +1,6 @@
 /**
- * What the processors of the whole machine did in a span of time that is known only afterwards, from /proc/stat (Linux). It tells a rate
- * that they held up from one that the disk or the host did.
+ * Samples the whole machine's CPU use from /proc/stat (Linux), for a time span that is chosen afterwards. Shows whether
+ * the CPUs, the disk or the hypervisor limited a rate.
  */
 
 import { readFileSync } from 'node:fs'
@@ -19,7 +19,7 @@ interface Sample {
 
 export interface MachineFigures {
   readonly cpuSeconds: number
-  /** Parts of the time of all processors: at work, idle while the disk is waited for, taken by the host. */
+  /** Fractions of total CPU time: busy, I/O wait and steal. */
   readonly busy: number
   readonly waitingForDisk: number
   readonly stolen: number

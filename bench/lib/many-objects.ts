@@ -1,7 +1,7 @@
 /**
- * What many stored objects cost a put: one cluster is filled with objects of 1 KiB, then it and one that began empty take puts
- * of 4 KiB, 64 in flight, in turns. Nothing is deleted, for that would go on during the other's turn: so the result tells how
- * many objects each held at the end.
+ * Measures how the object count affects puts. One cluster is filled with 1 KiB objects. It then alternates with an
+ * initially empty one at 4 KiB puts, 64 in flight. Nothing is deleted, because deletion would overlap the other
+ * cluster's run, so the result includes both final object counts.
  */
 
 import { randomBytes } from 'node:crypto'
@@ -18,7 +18,7 @@ const bucket = 'stored'
 /** The fill ends with its last object, not by the clock. */
 const fillLoop = { bytes: 1024, inFlight: 256, seconds: 7 * 86_400, warmSeconds: 0 }
 const sayEvery = 100_000
-/** Of the time per put in the filled cluster to that in the empty one. */
+/** The goal for the ratio of put times, filled cluster to empty cluster. */
 const ratioMax = 1.15
 
 export interface ObjectsPlan extends Pick<Work, 'seconds' | 'write'> {
@@ -61,7 +61,7 @@ export async function manyObjects(directory: string, { objects, rounds, seconds,
   const fillPerSecond = rounded(await fill(filled.store, objects))
   const empty = await startSide(directory, 'empty', '17500')
   const work: Work = { kind: 'put', bytes: 4096, inFlight: 64, seconds, write, chunks: false }
-  // The fill has had V8 compile the code of one cluster: without a long turn that does not count, the other would look slow.
+  // Filling has warmed up one cluster's JIT. The other needs a long warm-up too, or it would look slow.
   const [ofFilled, ofEmpty] = (await measureRows([filled, empty], work, rounds, 2 * seconds)) as [Row, Row]
   const ratio = ofEmpty.medians.perSecond / ofFilled.medians.perSecond
   const met = ratio <= ratioMax

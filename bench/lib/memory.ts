@@ -1,7 +1,4 @@
-/**
- * Resident memory of a process by what it is (Linux): its own, and pages of files that it has mapped, which the system
- * takes back when it needs them. LevelDB maps its tables, so both are told.
- */
+/** A process's resident memory (Linux), split into anonymous and reclaimable file pages. LevelDB maps its tables. */
 
 import { readFileSync } from 'node:fs'
 
@@ -19,7 +16,7 @@ export function memoryOf(pid: number): Memory {
   try {
     text = readFileSync(`/proc/${pid}/status`, 'utf8')
   } catch {
-    // It ended.
+    // The process has exited.
   }
   const of = (field: string): number =>
     Math.round(Number(new RegExp(`${field}:\\s+(\\d+) kB`).exec(text)?.[1] ?? 0) / 1024)

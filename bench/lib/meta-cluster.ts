@@ -1,8 +1,8 @@
 /**
- * Three meta nodes of ours on this machine, each its own process, and a client of them over the SDK's Meta Session.
+ * Three local Holdfast meta nodes, each a separate process, and a client that uses the SDK's meta session.
  *
- * A put is the commit of an object without chunks that carries its value as user metadata: one Raft entry, like a put of a
- * key-value store. A read opens such an object, linearizably.
+ * A put commits an object without chunks, with the value as user metadata. That is one Raft entry, like a key-value
+ * put. A read opens such an object linearizably.
  */
 
 import { type ChildProcess, spawn } from 'node:child_process'
@@ -28,7 +28,7 @@ interface Member {
 export interface MetaClusterOptions {
   readonly directory: string
   readonly basePort: number
-  /** What results call it. */
+  /** The name in the results. */
   readonly name?: string | undefined
   /** Further flags of the nodes. */
   readonly flags?: readonly string[] | undefined
@@ -66,7 +66,7 @@ class MetaCluster implements Contender {
       profile === undefined ? [] : ['--cpu-prof', '--cpu-prof-dir', profile, '--cpu-prof-name', `${id}.cpuprofile`]
     const args = [cliPath, 'meta', '--id', id, '--listen', address, '--data', join(directory, id), '--peers', peers]
     return spawn(process.execPath, [...node, ...args, ...flags, '--end-with-stdin'], {
-      // Ends with this process, however that ends.
+      // The child exits when this process does, for any reason.
       stdio: ['pipe', this.#log, this.#log],
       env: { ...process.env, ...nodeSettings('meta', process.env) },
     })
@@ -82,7 +82,7 @@ class MetaCluster implements Contender {
       const status = await store.admin.status()
       const id = status.meta.find((node) => node.role === 'leader')?.id
       const leader = this.members.find((member) => member.id === id)
-      if (leader === undefined) throw new Error('no meta node leads')
+      if (leader === undefined) throw new Error('no meta node is the leader')
       return leader
     } finally {
       await store.close()

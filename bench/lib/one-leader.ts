@@ -1,6 +1,6 @@
 /**
- * A meta leader without its log and network: the real controllers over the real state machine, and a replicator that commits
- * what it is given. Storage nodes are stand-ins that hold no byte.
+ * A meta leader without log or network: the real controllers and state machine, a replicator that commits every
+ * proposal, and stub storage nodes.
  */
 
 import type { MetaConfig } from '../../src/config/types.ts'
@@ -20,7 +20,7 @@ const gib = 2 ** 30
 /** An id of 32 hex digits from a small number. */
 export const hex = (number: number): string => number.toString(16).padStart(32, '0')
 
-/** What repair and health do by themselves, without the waits for a node to come back. */
+/** The default repair and health settings, without the waits for a node to return. */
 export const leaderConfig: MetaConfig = {
   id: 'm1',
   listen: 'm1:1',
@@ -36,7 +36,7 @@ export const leaderConfig: MetaConfig = {
   gcGraceMs: 600_000,
 }
 
-/** Tells each event, and shows failures. */
+/** A log that forwards each event and prints failures. */
 export function watchLog(seen: (event: string) => void): Log {
   const log: Log = {
     debug: () => undefined,
@@ -53,7 +53,7 @@ export function watchLog(seen: (event: string) => void): Log {
 
 const refused = (): Promise<never> => Promise.reject(new StoreError('UNAVAILABLE', 'refused'))
 
-/** A network on which nobody answers: a node whose stream broke is dead. */
+/** A network on which every call fails, so a node whose stream broke is considered dead. */
 export const deadNet: Env['net'] = {
   call: refused,
   open: () => {
@@ -126,7 +126,7 @@ export class OneLeader {
 /** Carries out a copy and calls `done` when the node would answer. */
 export type CopyWork = (copy: holdfast.v1.Copy.$Properties, to: StandInNode, done: () => void) => void
 
-/** A storage node with one disk of its own number that does what it is told, as far as anybody can see. */
+/** A stub storage node that acknowledges every command. Its one disk has the node's number. */
 export class StandInNode {
   readonly id: string
   readonly number: number

@@ -1,7 +1,4 @@
-/**
- * A cluster of real processes for a bench, and what those processes cost: CPU seconds and resident memory by pid, read
- * from /proc (Linux).
- */
+/** Runs a cluster of real processes for a benchmark, and reads their CPU time and memory from /proc (Linux). */
 
 import { type ChildProcess, spawn } from 'node:child_process'
 import { mkdtempSync, readFileSync } from 'node:fs'
@@ -17,12 +14,12 @@ export interface BenchCluster {
 
 const stops: (() => Promise<void>)[] = []
 
-/** `stop` is called when the bench ends, however it ends; it may have been called before. */
+/** Registers `stop` to run when the benchmark ends for any reason. It may already have been called. */
 export function stopAtEnd(stop: () => Promise<void>): void {
   stops.push(stop)
 }
 
-/** Does `work` in `directory`. What it started is stopped then and its files are removed, so that the next has the machine to itself. */
+/** Runs `work` in `directory`, then stops its processes and removes its files. */
 export async function alone<T>(directory: string, work: (directory: string) => Promise<T>): Promise<T> {
   const before = stops.length
   const result = await work(directory)
@@ -31,13 +28,13 @@ export async function alone<T>(directory: string, work: (directory: string) => P
   return result
 }
 
-/** Resolves when the bench is told to end. */
+/** Resolves when the benchmark receives a termination signal. */
 function interrupted(): Promise<void> {
   return new Promise((done) => {
     for (const signal of ['SIGINT', 'SIGTERM'] as const) {
       process.once(signal, () => {
         process.exitCode = 1
-        process.stderr.write(`${signal}: the bench stops what it started\n`)
+        process.stderr.write(`${signal}: stopping the benchmark's processes\n`)
         done()
       })
     }
@@ -45,8 +42,8 @@ function interrupted(): Promise<void> {
 }
 
 /**
- * Runs a bench in a scratch directory of its own below `parent`, and ends the process. However the bench ends, by a signal
- * too, what it started is stopped, the last first, and its files are removed.
+ * Runs a benchmark in a scratch directory below `parent`, then exits. In every case, even after a signal, it stops the
+ * started processes in reverse order and removes the files.
  */
 export async function runInScratch(parent: string, bench: (scratch: string) => Promise<void>): Promise<never> {
   const scratch = mkdtempSync(join(parent, 'holdfast-bench-'))
@@ -93,7 +90,7 @@ export async function endProcess(child: ChildProcess, signal: NodeJS.Signals): P
   await exited
 }
 
-/** What a child that was just started prints until it ends. Rejects when it ends otherwise than with 0. */
+/** Collects a new child's output until it exits. Rejects on a nonzero exit code. */
 export async function outputOf(child: ChildProcess): Promise<string> {
   let text = ''
   child.stdout?.on('data', (piece: Buffer) => {
@@ -135,7 +132,7 @@ export interface RunResult {
   readonly stdout: string
 }
 
-/** Runs one command line to its end; its own CPU and peak memory are sampled while it lives. `output`: what it prints is kept, or dropped. */
+/** Runs one CLI command, sampling its CPU time and peak memory. `output`: whether to keep its stdout. */
 export async function runCli(args: readonly string[], output: 'kept' | 'dropped' = 'kept'): Promise<RunResult> {
   const start = process.hrtime.bigint()
   const stdout = output === 'kept' ? 'pipe' : 'ignore'

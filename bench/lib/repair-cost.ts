@@ -1,9 +1,7 @@
 /**
- * A storage node is killed for good: how long each step takes until everything has all copies again, how fast the copies are made
- * beside the floor of this machine, and what clients that are at work notice.
- *
- * The steps are those of the incident that the cluster itself records. A local cluster waits 5 s before it repairs, which is told
- * apart.
+ * Permanently kills a storage node. Measures each step to full redundancy, the copy rate against this machine's
+ * baseline, and the effect on active clients.
+ * The steps come from the cluster's own incident record. A local cluster's 5 s repair delay is reported separately.
  */
 
 import { randomBytes } from 'node:crypto'
@@ -19,11 +17,11 @@ import type { BenchCluster } from './processes.ts'
 import { withCluster } from './storage-loss.ts'
 
 const chunkBytes = 4 << 20
-/** Copies of a chunk, and storage nodes that they are spread over. */
+/** Replicas per chunk, and the number of storage nodes. */
 const copies = 3
 const nodes = 4
 const floorBytes = 1 << 30
-/** Copies at once, as a cluster of this size has them. */
+/** The number of concurrent copies in a cluster of this size. */
 const floorLanes = 6
 const clientBytes = 64 * 1024
 const clientSeconds = 8
@@ -45,7 +43,7 @@ async function fill(store: Store, gib: number): Promise<void> {
   await store.put('bench', 'body', Readable.from(randomBody(bytes)), { write: 'all' })
 }
 
-/** Kills the fullest storage node; answers when, and what it held. */
+/** Kills the fullest storage node. Returns the time and what the node held. */
 async function kill(
   store: Store,
   { file }: BenchCluster,
@@ -90,7 +88,7 @@ export function repairSteps(directory: string, gib: number) {
       megabytesPerSecond: rounded(megabytesPerSecond),
       putFloorMegabytesPerSecond: rounded(putFloor),
       ofPutFloor: rounded(megabytesPerSecond / putFloor, 2),
-      /** What this disk gives when it copies, and nothing else is done. */
+      /** The disk's copy rate without other load. */
       copyFloorMegabytesPerSecond: { fresh: rounded(copyFloor.fresh), recycled: rounded(copyFloor.recycled) },
     }
     say(`repair without clients: ${JSON.stringify(steps)}`)
@@ -98,7 +96,7 @@ export function repairSteps(directory: string, gib: number) {
   })
 }
 
-/** The same with so many small chunks, of which the number counts and not the bytes. */
+/** The same with many small chunks, where their number matters rather than their bytes. */
 export function smallRepairSteps(directory: string, objects: number) {
   return withCluster(directory, async (store, cluster) => {
     let next = 0
@@ -150,7 +148,7 @@ export function clientsDuringRepair(directory: string, gib: number) {
       repairing,
       putRatio: rounded(repairing.putP99Ms / quiet.putP99Ms, 2),
       getRatio: rounded(repairing.getP99Ms / quiet.getP99Ms, 2),
-      /** False: it was over before the clients were, and part of their time was quiet. */
+      /** False if the repair finished before the clients did. */
       repairedThroughout: after.wholeMs === null,
       repairedGigabytes: rounded(after.bytesRepaired / 1e9, 2),
     }

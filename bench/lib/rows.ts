@@ -1,6 +1,4 @@
-/**
- * One piece of work of the data bench with each store that can do it: medians, and Holdfast's rate against each of the others.
- */
+/** Runs one data workload on each store that supports it. Reports medians and Holdfast's ratio to each other store. */
 
 import { table } from '../../src/cli/format.ts'
 import { median, rounded } from './figures.ts'
@@ -33,7 +31,7 @@ export interface Row {
   readonly name: string
   readonly store: string
   readonly medians: Figures
-  /** Of the first store's rate to this one's. */
+  /** The ratio of the first store's rate to this one's. */
   readonly ratio: number
   readonly runs: readonly Figures[]
 }
@@ -50,14 +48,16 @@ export function showRows(rows: readonly Row[]): string {
   return `${rows[0]?.name}\n${table(header, lines, header.slice(1))}\n`
 }
 
-/** Large objects are put anew for each round of gets: a store that remembers a chunk to be in demand reads it in another way. */
+/**
+ * Large objects are rewritten for each round of gets, because a store reads chunks that it knows are hot differently.
+ */
 async function runOnce(store: BenchStore, work: Work): Promise<Figures> {
   if (work.kind === 'get' && !work.chunks && work.bytes >= 1 << 20)
     await store.run({ ...work, kind: 'put', inFlight: 16 })
   return store.run(work)
 }
 
-/** One piece of work, with each store that can do it, in turn; for `warmSeconds` once before, which does not count. */
+/** Runs one workload on each store that supports it, after a warm-up of `warmSeconds`. */
 export async function measureRows(
   stores: readonly BenchStore[],
   work: Work,

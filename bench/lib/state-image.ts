@@ -1,10 +1,9 @@
 /**
- * A stopped cluster given a large state, as if its objects had been put: consistent records of every kind written straight
- * into the state's store, with the encodings that apply uses, and each node's log cut to begin where that state ends.
+ * Generates a large state for a stopped cluster, because ten million chunks would take hours through the API. Writes
+ * records directly to the state store, and resets each node's log to start where that state ends.
  *
- * Through the front door ten million chunks would take hours. What is written is what commits of the same objects leave
- * behind: chunks with their mirrors on three disks, objects, manifests and pages, in the order in which commits of rising
- * ids write them, so that LevelDB's tables overlap and are compacted as they would be.
+ * The records are those that real commits write: chunks with their mirrors on three disks, objects, manifests and
+ * pages. They are written in commit order, so that LevelDB's tables overlap and compact realistically.
  */
 
 import { randomFillSync } from 'node:crypto'
@@ -217,7 +216,7 @@ async function fill(kv: Kv, chunks: number): Promise<{ filled: Filled; index: nu
 async function cutLog(directory: string, index: number): Promise<void> {
   const stores = metaStores(directory)
   const identity = await readIdentity(stores.files, 'cut the log')
-  // A node moves its log into segment files some time after the cluster was founded.
+  // A node migrates its log to segment files some time after the cluster is formed.
   const place = await openBackend(stores, identity?.log as LogFormat)
   const { store, recovered } = await place.open(0)
   const config = recovered.configs.at(-1) ?? recovered.base.config
@@ -226,7 +225,7 @@ async function cutLog(directory: string, index: number): Promise<void> {
   await store.close()
 }
 
-/** Resolves when the store in `directory` compacts no more: what was written in a minute is not to be paid for in the runs. */
+/** Resolves when the store in `directory` has finished compacting, so that the fill does not slow the measurements. */
 async function settled(directory: string): Promise<void> {
   let last = ''
   for (let unchanged = 0; unchanged < settledLooks; ) {

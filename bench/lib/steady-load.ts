@@ -1,10 +1,9 @@
 /**
- * One load that goes on while the bench does things to the cluster: a process of its own that puts 1 KiB of metadata in a
- * closed loop and tells, second by second, how many were acknowledged and how long they took. So a quiet phase and a busy
- * one are measured by the same process, warm in both.
+ * A continuous load process. It puts 1 KiB of metadata in a closed loop and reports counts and latencies every second,
+ * so that quiet and busy phases are measured by the same warm process.
  *
- * Latencies travel as counts by logarithmic class (2 % wide), so that quantiles of any span of seconds are those of all its
- * calls and not means of quantiles.
+ * Latencies are reported as logarithmic histograms (buckets 2 % wide), so that any span has true quantiles rather than
+ * means of quantiles.
  */
 
 import { type ChildProcess, spawn } from 'node:child_process'
@@ -24,11 +23,11 @@ interface Task {
   readonly clients: number
 }
 
-/** What a second of load saw. */
+/** The results of one second. */
 interface Window {
   readonly calls: number
   readonly failures: number
-  /** Class and count, in turn. */
+  /** Alternating bucket numbers and counts. */
   readonly classes: readonly number[]
 }
 
@@ -148,7 +147,7 @@ export class SteadyLoad {
     })
   }
 
-  /** Seconds told so far: the beginning of a span. */
+  /** The number of seconds reported so far. Marks the start of a span. */
   get at(): number {
     return this.#windows.length
   }
@@ -158,7 +157,7 @@ export class SteadyLoad {
     return figuresOf(this.#windows.slice(from))
   }
 
-  /** Resolves after so many more seconds were told. */
+  /** Resolves after this many more seconds are reported. */
   async wait(seconds: number): Promise<void> {
     for (const end = this.at + seconds; this.at < end; ) await pause(50)
   }

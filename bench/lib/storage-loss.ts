@@ -1,6 +1,6 @@
 /**
- * What the loss of a storage node costs those who write and read meanwhile: killed, its connections break at once; hung, they
- * stay open and nobody answers.
+ * Measures how losing a storage node affects writers and readers. A killed node's connections break immediately. A hung
+ * node's stay open without responses.
  */
 
 import { randomBytes } from 'node:crypto'
@@ -76,7 +76,7 @@ export function writesWithout(directory: string, loss: Loss, write: 'all' | 'quo
   })
 }
 
-/** p99 of 4 KiB gets with every node up, and from the moment on in which one hangs. */
+/** p99 of 4 KiB gets with all nodes up, and after one hangs. */
 export function readsWithout(directory: string) {
   return withCluster(directory, async (store, cluster) => {
     const body = randomBytes(readBytes)

@@ -1,7 +1,4 @@
-/**
- * What the data bench asks of a store that it measures: Holdfast, a floor, or a peer. All do the same work on the same
- * machine in the same run, three copies each.
- */
+/** The interface of a store in the data benchmark: Holdfast, a baseline or a peer. All keep three replicas. */
 
 import type { LoopFigures } from '../../src/cli/bench/closed-loop.ts'
 import type { WriteConcern } from '../../src/model/states.ts'
@@ -13,7 +10,7 @@ export interface Work {
   readonly bytes: number
   readonly inFlight: number
   readonly seconds: number
-  /** When a put is acknowledged. Floors and peers know `all` only. */
+  /** The write concern. Baselines and peers support only `all`. */
   readonly write: WriteConcern
   /** Single chunks by id, and not objects by name; of Holdfast only. */
   readonly chunks: boolean
@@ -22,7 +19,7 @@ export interface Work {
 export interface Figures {
   readonly perSecond: number
   readonly megabytesPerSecond: number
-  /** NaN where the store's own load generator does not tell. */
+  /** NaN if the store's load generator does not report it. */
   readonly p50Ms: number
   readonly p99Ms: number
   readonly maxMs: number
@@ -33,7 +30,7 @@ export interface Figures {
   readonly writtenPerByte: number
 }
 
-/** What it started ends with the bench (`stopAtEnd`). */
+/** The store's processes are stopped when the benchmark ends (`stopAtEnd`). */
 export interface BenchStore {
   readonly name: string
   /** Whether it can do the work; gets read what puts of the same size left. */
@@ -41,7 +38,7 @@ export interface BenchStore {
   run(work: Work): Promise<Figures>
 }
 
-/** Joins what the client's process told with what the others used in the same time. */
+/** Combines the client's report with the other processes' resource use over the same time. */
 export function figuresOf(work: Work, loop: LoopFigures, watch: ProcessWatch): Figures {
   watch.stop()
   const { cpu, written } = watch.between(loop.fromMs, loop.untilMs)

@@ -1,6 +1,6 @@
 /**
- * The longest turn of the event loop: what else wanted to run had to wait so long. On a machine with other work the wall time of
- * a turn says little, so the CPU time that the thread used in it is told beside it (Linux).
+ * Measures the longest event-loop iteration. Wall time is unreliable on a busy machine, so the thread's CPU time is
+ * reported too (Linux).
  */
 
 import { closeSync, openSync, readSync } from 'node:fs'
@@ -8,9 +8,9 @@ import { rounded } from './figures.ts'
 
 export interface LongestTurn {
   readonly wallMs: number
-  /** Of these, the thread could have run and had no core. */
+  /** The part of that time in which the thread was runnable but had no core. */
   readonly waitedMs: number
-  /** Of the turn that used most; garbage collection included. */
+  /** The highest CPU time of an iteration, including garbage collection. */
   readonly cpuMs: number
 }
 
@@ -26,7 +26,7 @@ export class Turns {
   #waitedMs = 0
   #longestCpuMs = 0
 
-  /** Its first fields are the time on a core and in line for one, in nanoseconds. */
+  /** The file's first fields are the time on a core and the time waiting for one, in nanoseconds. */
   #times(): { readonly cpuMs: number; readonly waitedMs: number } {
     const length = readSync(this.#stat, this.#text, 0, this.#text.length, 0)
     const [cpu, waited] = this.#text.toString('latin1', 0, length).split(' ')

@@ -1,8 +1,6 @@
 /**
- * Loaded before a node's program, it takes out what measures and follows: metrics, what clients wait for, incidents. This is the
- * off switch of the bench `overhead`; the product has none.
- *
- * It replaces methods of the real classes, so that everything else is the very same code.
+ * Preloaded into a node by the `overhead` benchmark to disable metrics, client latency tracking and incidents. The
+ * product has no such switch. It patches methods of the real classes, so all other code is unchanged.
  */
 
 import { createTextMetrics } from '../../src/drivers/telemetry/metrics-text.ts'
@@ -19,7 +17,7 @@ const { histogram } = metrics
 Object.assign(metrics, {
   count: nothing,
   gauge: nothing,
-  // Only those that are told: nodes also judge their disks by histograms.
+  // Disables only exported histograms. Nodes also use histograms to assess their disks.
   histogram(this: Metrics, ...which: Parameters<Metrics['histogram']>) {
     return Object.assign(histogram.apply(this, which), { observe: nothing })
   },

@@ -1,6 +1,6 @@
 /**
- * What processes use over time: CPU seconds and bytes sent to storage, sampled from /proc (Linux), so that any span can be
- * asked for afterwards. The span that counts is known only when the load generator has told it.
+ * Samples processes' CPU time and written bytes from /proc (Linux). Any span can be queried afterwards, because the
+ * measured span is known only once the load generator reports it.
  */
 
 import { readFileSync } from 'node:fs'

@@ -1,7 +1,4 @@
-/**
- * Options of a bench that take words or counts. A typo is refused before anything starts: left out in silence, it would be
- * noticed only when a long run has ended without the line that it was made for.
- */
+/** Parses benchmark options that take words or counts. Rejects typos up front, rather than after a long run. */
 
 import { StoreError } from '../../src/model/errors.ts'
 import { quote } from '../../src/model/names.ts'

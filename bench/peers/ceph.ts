@@ -1,10 +1,10 @@
 /**
- * Ceph RADOS from Debian's packages as a store of the data bench: one monitor, one manager, three OSDs (BlueStore on files
- * whose space was written before), three copies, on 127.0.0.1 and in the bench's scratch directory only. Its client is its
- * own `rados bench`. An acknowledgement means that all three OSDs have the object on stable storage.
+ * Ceph RADOS (Debian packages) in the data benchmark: one monitor, one manager and three OSDs (BlueStore on prewritten
+ * files), with three replicas, on 127.0.0.1 and in the scratch directory only. The client is `rados bench`. A write is
+ * acknowledged when it is durable on all three OSDs.
  *
- * Object gets are its `seq`, after its caches and the page cache were dropped; gets of single chunks its `rand`, which reads each
- * object many times: out of memory, on both sides, after as long that does not count.
+ * Object gets use `seq`, after dropping Ceph's caches and the page cache. Chunk gets use `rand`, which rereads objects
+ * from memory, as Holdfast does, after an equally long warm-up.
  */
 
 import { type ChildProcess, execFile, execFileSync, spawn } from 'node:child_process'
@@ -88,7 +88,7 @@ class Ceph {
 
   #daemon(name: string, id: string): ChildProcess {
     const log = openSync(join(this.#directory, `${name}.${id}.out`), 'a')
-    // It ends with the bench, even if that is killed.
+    // The daemon exits with the benchmark, even if that is killed.
     const args = ['--pdeathsig', 'KILL', name, '-c', this.#config, '-f', '-i', id]
     const daemon = spawn('setpriv', args, { stdio: ['ignore', log, log] })
     stopAtEnd(() => endProcess(daemon, 'SIGKILL'))
@@ -133,10 +133,10 @@ class Ceph {
     let daemon = this.#daemon('ceph-osd', `${osd}`)
     // The monitor refuses a question now and then while it starts.
     const up = (): Promise<string> => this.tool('ceph', 'osd', 'tree', 'up')
-    // One that reaches the monitor before it has its map is refused ("wrong fsid") and ends.
+    // An OSD that reaches the monitor before it has its map is rejected ("wrong fsid") and exits.
     for (let tries = 1; !(await up().catch(up)).includes(`osd.${osd} `); await pause(200)) {
       if (daemon.exitCode === null) continue
-      if (tries++ === 5) throw new Error(`osd.${osd} of Ceph ends as soon as it is started`)
+      if (tries++ === 5) throw new Error(`osd.${osd} of Ceph exits immediately after starting`)
       daemon = this.#daemon('ceph-osd', `${osd}`)
     }
   }
@@ -204,7 +204,7 @@ export async function startCeph(directory: string): Promise<BenchStore> {
   return { name: 'ceph', can: (work) => work.write === 'all', run: (work) => measure(ceph, work) }
 }
 
-/** What Ceph holds back by itself while it recovers; lifted, it is as quick as it can be. */
+/** Lifts Ceph's recovery throttles, so that it recovers as fast as it can. */
 const lifted = {
   osd_max_backfills: 16,
   osd_recovery_max_active: 64,
@@ -220,8 +220,8 @@ async function soon(holds: () => boolean): Promise<void> {
 }
 
 /**
- * Kills one of four OSDs that hold `gib` each, takes it out at once, which Ceph by itself does after ten minutes, and waits until
- * everything has three copies. Times are those of the cluster's log, whose figures are a second apart.
+ * Kills one of four OSDs that hold `gib` each, marks it out immediately (Ceph would wait ten minutes), and waits for
+ * full redundancy. Times come from the cluster log, which has one-second resolution.
  */
 export async function cephRepair(directory: string, gib: number): Promise<PeerRepair> {
   const ceph = new Ceph(directory, { count: 4, mebibytes: Math.ceil(gib * 2) * 1024 })

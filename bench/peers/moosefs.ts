@@ -1,10 +1,10 @@
 /**
- * MooseFS from Debian's packages as a store of the data bench: one master, three chunk servers on plain directories, goal 3,
- * and its FUSE mount. It refuses the addresses 127.0.0.0/8, so all of it lives in a network namespace made for the run, whose
- * loopback device has another address. Needs root, `ip`, `nsenter`, `setpriv` and /dev/fuse.
+ * MooseFS (Debian packages) in the data benchmark: one master, three chunk servers on plain directories, goal 3, and
+ * its FUSE mount. It rejects 127.0.0.0/8, so it runs in a temporary network namespace with another loopback address.
+ * Needs root, `ip`, `nsenter`, `setpriv` and /dev/fuse.
  *
- * An object is a file: created, written and closed, or opened, read and closed. An acknowledgement means less than ours: the
- * chunk servers sync a chunk when it is closed, but the master syncs nothing. Gets are made after a new mount and without page cache.
+ * Each object is a file. Acknowledgements are weaker than Holdfast's: chunk servers sync a chunk on close, but the
+ * master never syncs. Gets run after a remount, with a cold page cache.
  */
 
 import { type ChildProcess, execFile, execFileSync, spawn } from 'node:child_process'
@@ -51,7 +51,7 @@ function writeSettings(file: string, settings: Readonly<Record<string, string | 
 
 async function until(what: string, holds: () => Promise<boolean> | boolean): Promise<void> {
   for (const endMs = Date.now() + patienceMs; !(await holds()); await pause(100)) {
-    if (Date.now() > endMs) throw new Error(`MooseFS: ${what} does not come about within ${patienceMs / 1000} s`)
+    if (Date.now() > endMs) throw new Error(`MooseFS: ${what} did not happen within ${patienceMs / 1000} s`)
   }
 }
 
@@ -93,7 +93,7 @@ class MooseFs {
     await this.mount()
     await until('all chunk servers', async () => {
       const servers = await this.#tool('mfscli', '-H', address, '-SCS')
-      // One that has not told of its space yet is given no chunks.
+      // A server receives no chunks until it has reported its space.
       return this.#ports.every((port) => new RegExp(`\\t${port}\\t.*\\t\\d{6,}\\t\\d{6,}\\t`).test(servers))
     })
     await this.#tool('mfssetgoal', '-r', '3', this.mountPoint)
@@ -229,7 +229,7 @@ export async function startMoosefs(directory: string): Promise<BenchStore> {
   }
 }
 
-/** What the master holds back by itself while it replicates: lifted, so that it is as quick as it can be, or as it comes. */
+/** The master's replication throttles: lifted for maximum speed, or left at their defaults. */
 const replicationLimits = {
   moosefs: { CHUNKS_WRITE_REP_LIMIT: 50, CHUNKS_READ_REP_LIMIT: 50 },
   'moosefs-default': {},
@@ -238,9 +238,9 @@ const replicationLimits = {
 const settleMs = 20_000
 
 /**
- * Kills one of four chunk servers that hold `gib` each and waits until every chunk has three copies. They are told to sync
- * files when they close them. The master answers late while it is busy with a loss, so its detection and its copying are told
- * apart badly; their sum is right.
+ * Kills one of four chunk servers that hold `gib` each, and waits for full redundancy. The servers sync files on close.
+ * The master responds slowly during a loss, so the split between detection and copying is imprecise, but their sum is
+ * right.
  */
 export async function moosefsRepair(
   directory: string,

@@ -1,11 +1,11 @@
-/** What a peer took until everything that a killed server held had all copies again, in the terms of lib/repair-cost.ts. */
+/** A peer's time to restore full redundancy after a server is killed, in the terms of lib/repair-cost.ts. */
 
 import { rounded } from '../lib/figures.ts'
 
 export interface PeerRepair {
   readonly store: string
   readonly gigabytes: number
-  /** From the kill until the store knew. */
+  /** From the kill until the store detected it. */
   readonly detectionMs: number
   /** From the decision to repair until all copies were there. */
   readonly copyMs: number

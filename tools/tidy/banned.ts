@@ -1,14 +1,13 @@
 /**
- * What must not stand in our source: globals that reach around the ports, barrels, default exports, files that do not
- * say what they are, names that say nothing.
+ * Bans globals that bypass the ports, barrel files, default exports, files without a header and meaningless names.
  *
- * Why the globals: one call of a real clock or of real randomness in a service makes the simulator's runs differ from
- * each other, and a failing seed stops being a bug report.
+ * A single use of real time or randomness in a service makes the simulator nondeterministic, so that a failing seed no
+ * longer reproduces.
  */
 
 import { codeOnly, type Finding, lineAt, type SourceFile } from './source.ts'
 
-/** Folders whose code sees the world only through ports. */
+/** Folders whose code may do I/O only through ports. */
 const pureFolders = ['base', 'model', 'core', 'ports', 'telemetry', 'meta', 'storage', 'sdk', 'sim', 'drills'] as const
 
 /** Globals that are not allowed there, with what to use instead. */
@@ -34,7 +33,7 @@ const bannedInCore: Readonly<Record<string, string>> = {
   AbortSignal: 'a core does no waiting',
 }
 
-/** Words that say nothing wherever they stand; `data` says something beside another word ("data-frames"). */
+/** Meaningless words in file names. `data` is allowed in combination with another word ("data-frames"). */
 const emptyWords = /(^|-)(manager|helper|helpers|util|utils|info|master|slave|misc|common)(-|$)|^data$/
 
 function folderOf(path: string): string | undefined {
@@ -90,7 +89,6 @@ function checkShape(file: SourceFile, code: string): Finding[] {
   return findings
 }
 
-/** Everything in `files` that breaks the rules above. */
 export function checkBanned(files: readonly SourceFile[]): Finding[] {
   const findings: Finding[] = []
   for (const file of files) {

@@ -1,9 +1,8 @@
 /**
- * The layer rule: who may import whom, as a table, checked on every import of `src` (type imports count).
+ * Checks every import in `src`, including type imports, against the layer table (docs/ARCHITECTURE.md, "Layers").
  *
- * The table is the one of docs/ARCHITECTURE.md, "Layers". Lower layers know nothing of higher ones; services and cores
- * never see a driver; only `src/main` joins drivers with services. That is what lets the simulator put another world
- * behind the ports, so an import that breaks it is an error, never a warning.
+ * Lower layers never import higher ones. Services and cores never import a driver: only `src/main` connects them. The
+ * simulator depends on this to replace the drivers, so a violation is an error.
  */
 
 import { posix } from 'node:path'
@@ -54,7 +53,7 @@ export const layers: Readonly<Record<string, Layer>> = {
     folders: ['base', 'model', 'ports', 'config', 'sdk', 'drills'],
     packages: ['node:*', 'commander', 'string-width'],
   },
-  // What runs in the browser knows the server by what it is told, and by types alone.
+  // Browser code may import only the types of the server's protocol.
   web: {
     folders: [
       'model/health-codes.ts',
@@ -107,7 +106,6 @@ function judge(path: string, name: string, layer: Layer, specifier: string): str
   return `src/${name} may import ${folders}, not "${target}": move the code down or pass it in from above`
 }
 
-/** Everything in `files` that breaks the table. */
 export function checkLayers(files: readonly SourceFile[]): Finding[] {
   const findings: Finding[] = []
   for (const file of files) {

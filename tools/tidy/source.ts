@@ -1,10 +1,8 @@
 /**
- * Reading our own source for the tidy checks: which files there are, and what their text is with comments and the
- * insides of strings blanked out, so that a word in a comment is never taken for code.
+ * Reads source files for the tidy checks, and blanks comments and strings so that they are not mistaken for code.
  *
- * This is a scanner, not a parser: it knows comments, strings, templates and regular expressions, and keeps every
- * newline, so that line numbers in findings are right. It is exact for the code style of this project and is tested. In JSX a
- * quote in running text hides the rest of its line, never more.
+ * This is a scanner, not a parser. It recognizes comments, strings, templates and regular expressions, and preserves
+ * line numbers. It is exact for this project's code style. In JSX text, a quote hides at most the rest of its line.
  */
 
 import { readdir, readFile } from 'node:fs/promises'
@@ -16,7 +14,7 @@ export interface SourceFile {
   readonly text: string
 }
 
-/** One thing that is wrong, for people. */
+/** A violation to report. */
 export interface Finding {
   readonly path: string
   readonly line: number

@@ -1,7 +1,4 @@
-/**
- * `npm run tidy`: the checks of ours that no linter has, over the whole source. Prints one line for each finding and
- * exits 1 when there is one.
- */
+/** `npm run tidy`: project-specific lint checks. Prints one line per finding and exits with 1 if there are any. */
 
 import { checkBanned } from './banned.ts'
 import { checkCycles } from './cycles.ts'

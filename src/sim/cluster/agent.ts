@@ -24,7 +24,7 @@ interface HeldChunk {
   readonly length: number
   readonly root: Uint8Array
   /** Corrupted on disk, but not yet detected. */
-  rotten: boolean
+  corrupted: boolean
   /** Found corrupt and no longer served. */
   quarantined: boolean
 }
@@ -69,7 +69,7 @@ export class AgentDisk implements ReplicaDisk {
 
   intact(id: ChunkId): boolean {
     const chunk = this.chunks.get(id)
-    return chunk !== undefined && !chunk.rotten && !chunk.quarantined
+    return chunk !== undefined && !chunk.corrupted && !chunk.quarantined
   }
 
   intactIds(): ChunkId[] {
@@ -79,7 +79,7 @@ export class AgentDisk implements ReplicaDisk {
   rot(id: ChunkId): boolean {
     const chunk = this.chunks.get(id)
     if (chunk === undefined) return false
-    chunk.rotten = true
+    chunk.corrupted = true
     return true
   }
 }
@@ -164,7 +164,7 @@ export class Agent {
     await this.#store(
       disk,
       begin.id,
-      { length: begin.length, root: begin.root.slice(), rotten: false, quarantined: false },
+      { length: begin.length, root: begin.root.slice(), corrupted: false, quarantined: false },
       false,
     )
     // A new registration may have changed the generation meanwhile. The acknowledgement uses the current one.
@@ -186,7 +186,7 @@ export class Agent {
   #get(request: holdfast.v1.Get): holdfast.v1.GetChunkReply.$Properties {
     const disk = this.#diskOf(request.disk)
     const chunk = disk.chunks.get(request.id)
-    if (chunk?.rotten === true && !chunk.quarantined) this.#quarantine(disk, request.id, chunk)
+    if (chunk?.corrupted === true && !chunk.quarantined) this.#quarantine(disk, request.id, chunk)
     if (chunk === undefined || chunk.quarantined) {
       throw refusal('NOT_FOUND', `chunk ${request.id} is not on disk ${request.disk} of ${this.#options.id}`)
     }
@@ -332,7 +332,7 @@ export class Agent {
       await this.#wait(this.#options.syncMs)
       for (const id of verify.ids) {
         const chunk = disk.chunks.get(id)
-        if (chunk?.rotten === true) this.#quarantine(disk, id, chunk)
+        if (chunk?.corrupted === true) this.#quarantine(disk, id, chunk)
       }
       return { generation: disk.generation, ids: verify.ids.filter((id) => !disk.intact(id)) }
     }
@@ -368,7 +368,7 @@ export class Agent {
         )
         const root = reply.begin?.root ?? new Uint8Array(0)
         if (!equalBytes(root, copy.root)) throw refusal('CORRUPT', 'the source has another root')
-        const chunk = { length: copy.length, root: root.slice(), rotten: false, quarantined: false }
+        const chunk = { length: copy.length, root: root.slice(), corrupted: false, quarantined: false }
         await this.#store(disk, copy.chunk, chunk, copy.replace)
         return { generation: disk.generation, bytes: copy.length, source: source.disk }
       } catch (thrown) {

@@ -46,7 +46,7 @@ const idsMax = 100_000
 
 interface Promised {
   /** Corrupted on disk, possibly not yet detected. */
-  rotten: boolean
+  corrupted: boolean
   /** The engine found it corrupt and does not serve it. */
   quarantined: boolean
 }
@@ -85,7 +85,7 @@ export class RealDisk implements ReplicaDisk {
 
   intact(id: ChunkId): boolean {
     const promised = this.#promised.get(id)
-    return promised !== undefined && !promised.rotten && !promised.quarantined
+    return promised !== undefined && !promised.corrupted && !promised.quarantined
   }
 
   everHad(id: ChunkId): boolean {
@@ -113,7 +113,7 @@ export class RealDisk implements ReplicaDisk {
       const { extent, payload } = record.location
       if (!this.#extents.flip(extent, payload + this.#random.below(record.length))) return false
     }
-    promised.rotten = true
+    promised.corrupted = true
     this.#damaged = true
     this.#context.world.note(this.#node, `rot of chunk ${id}`)
     return true
@@ -182,7 +182,7 @@ export class RealDisk implements ReplicaDisk {
   foundCorrupt(id: ChunkId): void {
     const promised = this.#promised.get(id)
     if (promised === undefined) return
-    if (!promised.rotten && !this.device.faulted) {
+    if (!promised.corrupted && !this.device.faulted) {
       this.#context.fail(new Error(`disk of ${this.#node} calls chunk ${id} corrupt, which nothing has damaged`))
     }
     promised.quarantined = true
@@ -203,10 +203,10 @@ export class RealDisk implements ReplicaDisk {
   /** After a scrub, all corruption must have been detected, or repaired from an intact copy. */
   checkScrubbed(): void {
     for (const [id, promised] of this.#promised) {
-      if (!promised.rotten || promised.quarantined) continue
+      if (!promised.corrupted || promised.quarantined) continue
       if (!this.#isSound(id))
         this.#context.fail(new Error(`disk of ${this.#node}: the scrub did not find rot of chunk ${id}`))
-      promised.rotten = false
+      promised.corrupted = false
     }
   }
 
@@ -234,7 +234,7 @@ export class RealDisk implements ReplicaDisk {
 
   #enter(id: ChunkId): void {
     if (!this.#promised.has(id)) {
-      this.#promised.set(id, this.#leaving.get(id) ?? { rotten: false, quarantined: false })
+      this.#promised.set(id, this.#leaving.get(id) ?? { corrupted: false, quarantined: false })
     }
     this.#ever.add(id)
   }
@@ -245,7 +245,7 @@ export class RealDisk implements ReplicaDisk {
       const promised = this.#promised.get(id)
       if (promised === undefined) continue
       this.#promised.delete(id)
-      if (promised.rotten) this.#leaving.set(id, promised)
+      if (promised.corrupted) this.#leaving.set(id, promised)
       this.#context.world.note(this.#node, `deletes chunk ${id}`)
       this.#context.watch(() => this.#context.invariants.replicaDeleted(id, diskId))
     }

@@ -1,4 +1,4 @@
-/** The command line over a cluster in memory: output, exit codes, files and trees. */
+/** The CLI against an in-memory cluster: output, exit codes, files and directory trees. */
 
 import { execFileSync } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
@@ -49,7 +49,7 @@ describe('command line', () => {
     return runOnFake(cluster, args, { stdin, onInterrupt })
   }
 
-  it('puts and gets a file and prints one JSON document with what the contract names', async () => {
+  it('puts and gets a file, and prints one JSON document with the documented fields', async () => {
     const source = join(dir, 'source')
     const bytes = randomBytes(5_000_000)
     writeFileSync(source, bytes)
@@ -70,7 +70,7 @@ describe('command line', () => {
     expect((await run('get', 'photos/cat', '-', '--range', '0-3')).out).to.equal(bytes.subarray(0, 4).toString())
   })
 
-  it('copies by reference and claims no durable copies of its own', async () => {
+  it('copies by reference and reports no durable replicas for the copy', async () => {
     await run('put', '-', 'photos/in')
     const { code, out, err } = await run('cp', 'photos/in', 'photos/out', '--json')
     expect(code, err).to.equal(0)
@@ -83,7 +83,7 @@ describe('command line', () => {
     expect((await run('get', 'photos/in', '-')).out).to.equal('from stdin')
   })
 
-  it('ends usage errors with 2, one line and a suggestion', async () => {
+  it('exits with 2, one line and a suggestion on a usage error', async () => {
     const cases: [string[], string][] = [
       [['putt'], 'did you mean put?): see "holdfast --help"'],
       [['put'], 'see "holdfast put --help"'],
@@ -120,7 +120,7 @@ describe('command line', () => {
     }
   })
 
-  it('says of a name with objects below it what to do, as of a directory', async () => {
+  it('gives advice when a name is a prefix of other objects', async () => {
     await run('mb', 'photos')
     await run('put', '-', 'photos/cats/tom.jpg')
     const cases: [string[], string][] = [
@@ -136,7 +136,7 @@ describe('command line', () => {
     expect((await run('get', 'photos/cat', '-')).err).to.not.include('prefix')
   })
 
-  it('ends with 2 when help is asked for a command that does not exist', async () => {
+  it('exits with 2 on help for an unknown command', async () => {
     const cases: [string[], string][] = [
       [['chunk', 'whose', '--help'], '"chunk whose"'],
       [['node', 'shwo', '-h'], '"node shwo"'],
@@ -158,7 +158,7 @@ describe('command line', () => {
     }
   })
 
-  it('shows one screen, verdict first, and ends with 5 while no meta node leads', async () => {
+  it('shows one screen, verdict first, and exits with 5 when there is no meta leader', async () => {
     cluster.meta.before = () => new StoreError('NOT_LEADER', 'no leader is known')
     const shown = await run('status', '--timeout', '500ms')
     expect(shown.code, shown.err).to.equal(5)
@@ -187,7 +187,7 @@ describe('command line', () => {
     expect(status).to.deep.include({ canLose: 0, nodes: [], scrub: null, incidents: [] })
   })
 
-  it('shows meta nodes that are silent or gone as not reachable', async () => {
+  it('shows hung or stopped meta nodes as unreachable', async () => {
     cluster.meta.before = () => 'hang'
     const silent = await run('status', '--json', '--timeout', '300ms')
     expect(silent.code).to.equal(5)
@@ -198,7 +198,7 @@ describe('command line', () => {
     expect(gone.out).to.match(/^no answer: no meta node answered within [\d.]+ s[^]*meta:7400 +NO/)
   })
 
-  it('ends with 3 for what is not there, 4 for a conflict, 5 for no answer in time, 6 for lost data', async () => {
+  it('exits with 3 for not found, 4 for a conflict, 5 for a timeout, 6 for lost data', async () => {
     expect((await run('get', 'photos/none', join(dir, 'x'))).code).to.equal(3)
     await run('put', '-', 'photos/in')
     expect((await run('put', '-', 'photos/in', '--if-absent')).code).to.equal(4)
@@ -216,7 +216,7 @@ describe('command line', () => {
     expect((await run('stat', 'photos/x', '--verbose')).err).to.include('caused by: no leader is known [NOT_LEADER]')
   })
 
-  it('leaves nothing visible and gives the lease back on Ctrl-C during put, and ends with 130', async () => {
+  it('commits nothing, releases the lease and exits with 130 on Ctrl-C during put', async () => {
     for (const node of cluster.storage) node.onPut = () => 'hang'
     const putting = run('put', '-', 'photos/in')
     while (cluster.storage.every((node) => node.inFlightPeak === 0)) await turn()
@@ -252,7 +252,7 @@ describe('command line', () => {
     }
   })
 
-  it('removes the temporary file and tells NO_SPACE when the disk is full', async () => {
+  it('removes the temporary file and reports NO_SPACE when the disk is full', async () => {
     async function* pieces(): AsyncGenerator<Uint8Array> {
       yield Buffer.from('half')
       throw Object.assign(new Error('write'), { code: 'ENOSPC' })
@@ -265,14 +265,14 @@ describe('command line', () => {
     expect(readdirSync(dir)).to.deep.equal([])
   })
 
-  it('stores all of a file that says it is empty, as those of /proc do', async () => {
+  it('stores all of a file that reports size 0, like those in /proc', async () => {
     if (!existsSync('/proc/version')) return
     const put = await run('put', '/proc/version', 'photos/version')
     expect(put.code, put.err).to.equal(0)
     expect((await run('get', 'photos/version', '-')).out).to.equal(readFileSync('/proc/version', 'utf8'))
   })
 
-  it('waits for the writer of a pipe, and can end without one', async () => {
+  it('waits for the writer of a pipe, and can be cancelled without one', async () => {
     const path = join(dir, 'pipe')
     execFileSync('mkfifo', [path])
     const idle = await openSource(path)
@@ -288,7 +288,7 @@ describe('command line', () => {
     expect(readFileSync(join(dir, 'out')).equals(bytes)).to.equal(true)
   })
 
-  it('writes to a pipe when it is read, and can end before and after that', async () => {
+  it('writes to a pipe once it has a reader, and can be cancelled before and after that', async () => {
     const path = join(dir, 'pipe')
     execFileSync('mkfifo', [path])
     const bytes = randomBytes(1_000_000)
@@ -334,7 +334,7 @@ describe('command line', () => {
       expect(JSON.parse(out)).to.deep.include({ files: 2, bytes: 3 })
     })
 
-    it('reads what is there of a prefix from which an object is removed meanwhile', async () => {
+    it('reads the remaining objects of a prefix when one is removed meanwhile', async () => {
       expect((await run('put', '-r', tree(), 'photos/all')).code).to.equal(0)
       const [first, ...others] = [...cluster.meta.objects.keys()].sort()
       cluster.meta.before = ({ openObject }) => {
@@ -347,7 +347,7 @@ describe('command line', () => {
       expect(JSON.parse(got.out)).to.deep.include({ files: others.length })
     })
 
-    it('empties a whole bucket only when it is told to: a variable that is not set names one, too', async () => {
+    it('empties a whole bucket only with confirmation, since an unset shell variable can name one', async () => {
       await run('put', '-r', tree(), 'photos/t')
       const objects = async (): Promise<number> =>
         JSON.parse((await run('ls', 'photos', '--recursive', '--json')).out).length
@@ -365,7 +365,7 @@ describe('command line', () => {
       expect(await objects()).to.equal(0)
     })
 
-    it('stores the rest of a tree with a name that is no key, and names the file', async () => {
+    it('reports a file whose name is not a valid key, and stores the rest of the tree', async () => {
       const root = tree()
       writeFileSync(Buffer.concat([Buffer.from(`${root}/`), Buffer.from([0xff, 0xfe])]), 'x')
       const { code, err } = await run('put', '-r', root, 'photos/t')
@@ -374,7 +374,7 @@ describe('command line', () => {
       expect(cluster.meta.objects.size).to.equal(2)
     })
 
-    it('writes nothing outside of its directory, also through a link', async () => {
+    it('writes nothing outside its directory, even through a link', async () => {
       await run('put', '-', 'photos/t/link/file')
       const target = join(dir, 'target')
       const outside = join(dir, 'outside')
@@ -391,7 +391,7 @@ describe('command line', () => {
     })
   })
 
-  it('ends with 3 for a tree of which nothing is there', async () => {
+  it('exits with 3 for an empty prefix', async () => {
     const { code } = await run('get', '-r', 'photos/none', join(dir, 'x'))
     expect(code).to.equal(3)
   })

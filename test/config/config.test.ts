@@ -1,4 +1,4 @@
-/** Where configuration comes from and what it refuses. */
+/** Configuration sources, precedence and validation. */
 
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -45,7 +45,7 @@ describe('config', () => {
     )
   })
 
-  it('refuses values without a unit it knows or outside their bounds', () => {
+  it('refuses values with an unknown unit or out of range', () => {
     const heartbeat = metaOptions.find((option) => option.name === 'heartbeat')
     if (heartbeat === undefined) throw new Error('no such option')
     for (const value of ['1ms', '2h', 'soon', '5 parsecs', '-1s', '']) {
@@ -54,7 +54,7 @@ describe('config', () => {
     expect(parseOption(heartbeat, '1.5s', 'test')).to.equal(1500)
   })
 
-  it('names all that is missing at once, and where it may be given', () => {
+  it('names all missing options at once, and how to set them', () => {
     const load = (flags: object) => () => loadConfig(storageOptions, { flags: { ...flags }, environment: {} })
     expect(load({ id: 's1', listen: 'a:1' })).to.throw(
       'disk, meta are missing: give --disk DIR[,DIR] --meta H:P,..., or use HOLDFAST_DISK, HOLDFAST_META or the --config file',
@@ -62,7 +62,7 @@ describe('config', () => {
     expect(load({ id: 's1', listen: 'a:1', disk: '/d' })).to.throw(/^meta is missing: give --meta H:P,/)
   })
 
-  it('names the place where a wrong value was written', () => {
+  it('names the source of an invalid value', () => {
     const flags = { id: 's1', listen: 'a:1', disk: '/d', meta: 'a:1' }
     const load = (more: object, environment = {}, path?: string) =>
       storageConfig(loadConfig(storageOptions, { flags: { ...flags, ...more }, environment, file: path }))
@@ -72,7 +72,7 @@ describe('config', () => {
     expect(() => load({}, {}, file('{"scrub": "maybe"}'))).to.throw(/config\.json: scrub: "maybe"/)
   })
 
-  it('wants an address to advertise when it listens on a wildcard', () => {
+  it('requires an advertise address when listening on a wildcard', () => {
     const flags = { id: 's1', listen: '0.0.0.0:7500', disk: '/d', meta: 'a:1' }
     for (const advertise of [undefined, '0.0.0.0:7500', 'a:1,[::]:7500']) {
       const given = { ...flags, advertise }
@@ -91,7 +91,7 @@ describe('config', () => {
     expect(config.compaction).to.deep.equal({ liveRatio: 0.5, bytesPerSecond: 64 * 1024 * 1024, idleMs: 300_000 })
   })
 
-  it('wants itself among the peers, each once', () => {
+  it('requires the node itself among the peers, and no duplicates', () => {
     const load = (peers: string) =>
       metaConfig(loadConfig(metaOptions, { flags: { ...metaFlags, peers }, environment: {} }))
     expect(() => load('m2=127.0.0.1:7401')).to.throw('is not in the list')
@@ -99,7 +99,7 @@ describe('config', () => {
     expect(() => load('m1')).to.throw('id=host:port')
   })
 
-  it('takes the options of a meta node for a witness, and knows which are of use to it', () => {
+  it('accepts the options of a meta node for a witness, and knows which ones apply', () => {
     const path = file('{"gc-grace": "1m", "reserve": "1GiB"}')
     const values = loadConfig(metaOptions, { flags: metaFlags, environment: {}, file: path })
     expect(metaConfig(values)).to.deep.include({ witness: false, reserveBytes: 1024 ** 3 })
@@ -124,7 +124,7 @@ describe('config', () => {
     expect(() => load({ 'raft-tick': '1ms' })).to.throw('out of bounds')
   })
 
-  it('accepts empty disks at one start only: not by a file or a variable, which stay', () => {
+  it('accepts empty disks only by a flag, because a file or variable would persist across starts', () => {
     const given = { id: 's1', listen: '127.0.0.1:7410', disk: '/d', meta: '127.0.0.1:7400' }
     const load = (flags: Record<string, string>, environment: Record<string, string>, written: object) =>
       storageConfig(
@@ -137,7 +137,7 @@ describe('config', () => {
     expect(() => load({}, { HOLDFAST_EMPTY_DISK: 'accept' }, {})).to.throw('HOLDFAST_EMPTY_DISK')
   })
 
-  it('takes what was written on Windows', () => {
+  it('reads files written on Windows', () => {
     const path = file('\uFEFF{\r\n  "reserve": "1GiB"\r\n}\r\n')
     const environment = { HOLDFAST_DATA: '/data\r', HOLDFAST_GC_GRACE: '3m\r' }
     const { data: _, ...flags } = metaFlags

@@ -1,4 +1,4 @@
-/** The console's server: what it tells of a cluster that is well, that has no leader, and that comes back. */
+/** The console server with a cluster that is healthy, loses its leader, and recovers. */
 
 import { expect } from 'chai'
 import { Console } from '../../src/console/console.ts'
@@ -17,7 +17,7 @@ const healthy = {
   repair: { bytesPerSecond: 7 },
 } as unknown as ClusterStatus
 
-/** A cluster that answers as it is told. */
+/** A cluster whose answers the test controls. */
 class FakeCluster {
   calls = 0
   down: 'no' | 'no-quorum' | 'unreachable' = 'no'
@@ -62,7 +62,7 @@ describe('console: the server', () => {
     return (await get(path, method)) as WebPage
   }
 
-  /** Opens a feed; `states` grows with what it says. */
+  /** Opens a feed, and collects its states in `states`. */
   async function feed(): Promise<{ states: LiveState[]; events: string[]; close: () => void }> {
     const answer = (await get('/api/feed')) as WebFeed
     const states: LiveState[] = []
@@ -78,7 +78,7 @@ describe('console: the server', () => {
     return { states, events, close: answer.open(reader) }
   }
 
-  it('serves the page with a policy that lets nothing foreign in', async () => {
+  it('serves the page with a content security policy that blocks foreign content', async () => {
     const { status, headers, body } = await page('/')
     expect(status).to.equal(200)
     expect(new TextDecoder().decode(body as Uint8Array)).to.equal('page')
@@ -88,7 +88,7 @@ describe('console: the server', () => {
     expect((await page('/', 'POST')).status).to.equal(400)
   })
 
-  it('tells every reader the same, from one look at the cluster', async () => {
+  it('serves all readers from one status request', async () => {
     const feeds = await Promise.all(Array.from({ length: 10 }, feed))
     await until('everybody knows', () => feeds.every(({ states }) => states.at(-1)?.contact === 'live'))
     expect(feeds[0]?.events.slice(0, 2)).to.deep.equal(['history', 'state'])
@@ -97,7 +97,7 @@ describe('console: the server', () => {
     for (const { close } of feeds) close()
   })
 
-  it('refuses one page too many, and takes another when one is closed', async () => {
+  it('refuses a feed over the limit, and accepts another when one closes', async () => {
     const open = await Promise.all(Array.from({ length: 64 }, feed))
     expect((await page('/api/feed')).status).to.equal(503)
     open[0]?.close()
@@ -105,7 +105,7 @@ describe('console: the server', () => {
     for (const { close } of open) close()
   })
 
-  it('keeps what it knew while nobody leads, says since when, and goes on by itself', async () => {
+  it('keeps the last status and its time while there is no leader, and recovers automatically', async () => {
     const { states, close } = await feed()
     await until('it is live', () => states.at(-1)?.contact === 'live')
     cluster.down = 'no-quorum'
@@ -123,7 +123,7 @@ describe('console: the server', () => {
     close()
   })
 
-  it('looks for a leader all the time while there is none, however long each look takes', async () => {
+  it('polls continuously while there is no leader, however long each poll takes', async () => {
     const { states, close } = await feed()
     await until('it is live', () => states.at(-1)?.contact === 'live')
     cluster.patienceMs = 500

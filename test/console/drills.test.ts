@@ -1,4 +1,4 @@
-/** Drills from the page: one at a time, told from the beginning to whoever looks, and gone with the console. */
+/** Drills started from the console: one at a time, replayed to late readers, and stopped with the console. */
 
 import { expect } from 'chai'
 import type { DrillEvent, DrillReport, DrillRunner } from '../../src/drills/types.ts'
@@ -7,7 +7,7 @@ import type { DrillView } from '../../src/console/protocol.ts'
 import { isStoreError, StoreError } from '../../src/model/errors.ts'
 import { until } from '../support/processes.ts'
 
-/** A runner that does what the test says. */
+/** A runner that the test controls. */
 class FakeRunner implements DrillRunner {
   readonly scenarios = [{ name: 'kill', title: 'Kill', about: 'it', needs: [] }]
   emit: (event: DrillEvent) => void = () => undefined
@@ -60,7 +60,7 @@ describe('console: drills', () => {
     expect(refusal('kill')).to.equal('ALREADY_EXISTS')
   })
 
-  it('give each who asks what is new to him, and all to who comes late', async () => {
+  it('send each reader only new events, and all events to a late reader', async () => {
     desk.start('kill')
     runner.emit({ kind: 'phase', atMs: 1, phase: 'failure' })
     runner.emit({ kind: 'point', atMs: 70, point: { name: 'T0', atMs: 0, what: 'killed' } })

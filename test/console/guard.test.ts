@@ -1,4 +1,4 @@
-/** Who may ask the console: its own page and programs, never a page of somebody else. */
+/** The console accepts requests from its own page and from programs, never from other sites. */
 
 import { expect } from 'chai'
 import { checkCaller } from '../../src/console/guard.ts'
@@ -23,8 +23,8 @@ function ask(headers: Record<string, string>, more: Partial<WebRequest> = {}): s
   }
 }
 
-describe('console: who may ask', () => {
-  it('takes addresses, localhost and names that were allowed, on any port; no name that could be rebound', () => {
+describe('console: request guard', () => {
+  it('accepts IP addresses, localhost and allowed names on any port, but no name open to DNS rebinding', () => {
     for (const host of [own, 'localhost:7490', 'LOCALHOST', '[::1]:80', '10.0.0.7:1', 'store.example:7490']) {
       expect(ask({ host }), host).to.equal('taken')
     }
@@ -50,14 +50,14 @@ describe('console: who may ask', () => {
     }
   })
 
-  it('lets a link of another site open the page, and nothing behind it', () => {
+  it('lets a link on another site open the page, but not the API', () => {
     const link = { 'sec-fetch-site': 'cross-site', 'sec-fetch-mode': 'navigate' }
     expect(ask(link, { path: '/' })).to.equal('taken')
     expect(ask(link)).to.match(/cross-site requests/)
     expect(ask(link, { path: '/', method: 'POST' })).to.match(/cross-site requests/)
   })
 
-  it('takes changes only as JSON, which no form sends', () => {
+  it('accepts changes only as JSON, which an HTML form cannot send', () => {
     const method = 'POST'
     expect(ask({ 'content-type': 'application/json' }, { method })).to.equal('taken')
     expect(ask({ 'content-type': 'text/plain' }, { method })).to.match(/application\/json/)

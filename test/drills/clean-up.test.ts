@@ -1,4 +1,4 @@
-/** What a drill leaves of itself in a cluster that is in use: nothing, whatever goes wrong or is interrupted while it cleans up. */
+/** A drill leaves nothing behind in a live cluster, even if its clean-up fails or is interrupted. */
 
 import { expect } from 'chai'
 import { createNodeClock } from '../../src/drivers/system/clock.ts'
@@ -33,7 +33,7 @@ describe('drills: cleaning up', () => {
   let interrupt: AbortController
   /** Called when a node is to be resumed. */
   let resume: () => void
-  /** Called when somebody asks for the status after that. */
+  /** Called on a status request after that. */
   let asked: () => void
 
   function world(): DrillWorld {
@@ -83,7 +83,7 @@ describe('drills: cleaning up', () => {
     asked = () => undefined
   })
 
-  it('removes its bucket when it is interrupted while it waits for the cluster to be whole', async () => {
+  it('removes its bucket when interrupted while waiting for the cluster to become healthy', async () => {
     resume = () => {
       chunks = { total: 1, full: 0, lost: 0 }
     }
@@ -93,7 +93,7 @@ describe('drills: cleaning up', () => {
     expect([...buckets]).to.deep.equal([])
   })
 
-  it('tries again to bring a node back, for Ctrl-C may have ended the command that was to do it', async () => {
+  it('retries restoring a node, because Ctrl-C may have killed the fault command', async () => {
     let tries = 0
     resume = () => {
       if (++tries === 1) throw new StoreError('UNAVAILABLE', 'ended by SIGINT')
@@ -102,7 +102,7 @@ describe('drills: cleaning up', () => {
     expect(done).to.deep.equal(['pause', 'resume'])
   })
 
-  it('names the node that it could not bring back, and removes its bucket all the same', async () => {
+  it('names the node that it could not restore, and still removes its bucket', async () => {
     resume = () => {
       throw new StoreError('UNAVAILABLE', 'no way there')
     }

@@ -1,4 +1,4 @@
-/** Processor time over a span, however late the nodes answer. */
+/** CPU usage over an interval, measured correctly even if the nodes answer slowly. */
 
 import { expect } from 'chai'
 import { CpuWatch } from '../../src/drills/cpu-watch.ts'
@@ -6,11 +6,11 @@ import type { FaultInjector } from '../../src/ports/fault-injector.ts'
 import { ManualClock } from '../support/fakes/manual-clock.ts'
 import { turn } from '../support/turns.ts'
 
-describe('drills: processor time', () => {
-  it('is known of a short span too when the nodes answer seconds later', async () => {
+describe('drills: CPU time', () => {
+  it('is measured for a short interval even when the nodes answer seconds later', async () => {
     const clock = new ManualClock()
     const startMs = clock.monotonicMs()
-    /** A node that uses half a core, and takes 5 s to say so. */
+    /** A node that uses half a core and takes 5 s to respond. */
     const cpuMs = async (): Promise<ReadonlyMap<string, number>> => {
       const used = (clock.monotonicMs() - startMs) / 2
       clock.advance(5000)

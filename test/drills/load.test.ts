@@ -1,4 +1,4 @@
-/** The clients of a drill notice whatever a store does to what it acknowledged. */
+/** The workload of a drill detects any loss or change of acknowledged data. */
 
 import { expect } from 'chai'
 import { createNodeClock } from '../../src/drivers/system/clock.ts'
@@ -11,7 +11,7 @@ import { until } from '../support/processes.ts'
 /** A store in memory that a test can damage. */
 class MemoryStore {
   readonly objects = new Map<string, Uint8Array>()
-  /** Every put fails with it; the bytes are there or not, as `keeps` says. */
+  /** Every put fails with this error. `keeps` decides whether the data is stored anyway. */
   refusal: StoreError | undefined
   keeps = false
 
@@ -48,7 +48,7 @@ describe('drills: the load', () => {
 
   afterEach(() => load.stop())
 
-  it('finds everything as it was acknowledged in a store that keeps it', async () => {
+  it('finds no loss in a store that keeps all acknowledged data', async () => {
     await load.stop()
     const { lost, objects, deleted, bytes } = await load.verify()
     expect(lost).to.deep.equal([])
@@ -58,7 +58,7 @@ describe('drills: the load', () => {
     expect(slices.reduce((sum, { done }) => sum + done, 0)).to.be.greaterThan(10)
   })
 
-  it('names what is gone, what has other bytes, and what came back from the dead', async () => {
+  it('reports missing objects, changed objects, and deleted objects that reappear', async () => {
     await load.stop()
     const [gone = '', changed = ''] = memory.objects.keys()
     memory.objects.delete(gone)
@@ -72,7 +72,7 @@ describe('drills: the load', () => {
   })
 
   for (const keeps of [true, false]) {
-    it(`takes either for right after a put of unknown end that ${keeps ? 'was' : 'was not'} carried out`, async () => {
+    it(`accepts both states after a put with an unknown outcome that ${keeps ? 'was' : 'was not'} carried out`, async () => {
       memory.keeps = keeps
       memory.refusal = new StoreError('UNAVAILABLE', 'the answer was lost')
       await until('a put has failed', () => load.counts.failed > 3)
@@ -83,7 +83,7 @@ describe('drills: the load', () => {
     })
   }
 
-  it('leaves nothing, though a delete and a put that were under way are carried out after it has looked', async () => {
+  it('leaves nothing behind, even if a delete and a put in flight are applied after it has listed the objects', async () => {
     await load.stop()
     const { objects } = memory
     let looks = 0

@@ -1,4 +1,4 @@
-/** What people read of a drill: text, a page, and how it is scheduled. */
+/** Drill reports in Markdown and HTML, and schedule entries. */
 
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -43,7 +43,7 @@ const report: DrillReport = {
 }
 
 describe('drills: the report', () => {
-  it('as Markdown has the verdict, the timeline, the checks and a picture of the waits', () => {
+  it('as Markdown has the verdict, the timeline, the checks and a latency chart', () => {
     const text = renderMarkdown(report)
     expect(text).to.match(/^# Drill: Kill a storage node\n\n\*\*NOT passed: throughput is out of tolerance\*\*/)
     expect(text).to.include('2026-01-31 23:59:58 UTC')
@@ -52,7 +52,7 @@ describe('drills: the report', () => {
     expect(text).to.include('| throughput | 100.0 calls/s | 80.0 calls/s | -10 % | FAILED |')
     expect(text).to.include('| cpu | - | - | +20 points | not measured |')
     const [bars = '', marks = ''] = /```text\n([^`]*)\n```/.exec(text)?.[1]?.split('\n') ?? []
-    // What was waited for after the failure is the highest bar, right of the mark of T0.
+    // The latency after the failure is the highest bar, to the right of the T0 mark.
     expect(bars.indexOf('█')).to.be.within(marks.indexOf('0'), marks.indexOf('2'))
   })
 
@@ -66,7 +66,7 @@ describe('drills: the report', () => {
     expect(page).to.include('prefers-color-scheme:dark')
   })
 
-  it('is told also when a file for it cannot be written, and that is said before a drill', () => {
+  it('is printed even if a report file cannot be written, and report paths are checked before the drill', () => {
     const dir = mkdtempSync(join(tmpdir(), 'holdfast-report-'))
     try {
       const [file, taken] = [join(dir, 'drill.json'), join(dir, 'drill.md')]
@@ -90,7 +90,7 @@ describe('drills: the report', () => {
     }
   })
 
-  it('is scheduled by lines that survive a shell and cron', () => {
+  it('quotes schedule entries for the shell and cron', () => {
     const text = renderSchedule('pause-node', ['node', '/opt/a b/cli.js', 'drill', 'pause-node', '100%'], '/srv')
     expect(text).to.include(`0 10 * * 2  cd /srv && node '/opt/a b/cli.js' drill pause-node '100\\%'`)
     expect(text).to.include('OnCalendar=Tue 10:00')

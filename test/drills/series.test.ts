@@ -1,4 +1,4 @@
-/** How clients were served, from single operations: levels, the end of a slow time, gaps. */
+/** Service levels computed from single operations: rates, the end of a slow period, and gaps. */
 
 import { expect } from 'chai'
 import { Series } from '../../src/drills/series.ts'
@@ -9,7 +9,7 @@ function load(series: Series, fromMs: number, toMs: number, tookMs: number): voi
 }
 
 describe('drills: the series of a load', () => {
-  it('gives rate, wait and failures over a time, and nothing where nobody asked', () => {
+  it('gives rate, latency and failures for an interval, and nothing for one without calls', () => {
     const series = new Series(1000)
     load(series, 1000, 3000, 8)
     for (let i = 0; i < 100; i++) series.add(2500, 2550, false)
@@ -18,7 +18,7 @@ describe('drills: the series of a load', () => {
     expect(series.level(5000, 6000)).to.equal(undefined)
   })
 
-  it('finds the end of the last slow wait to a tenth of a second, and no end where nothing was slow', () => {
+  it('finds the end of the last slow call to a tenth of a second, and none if no call was slow', () => {
     const series = new Series(0)
     load(series, 0, 10_000, 8)
     expect(series.lastSlowMs(0, 10_000, 20)).to.equal(undefined)
@@ -28,7 +28,7 @@ describe('drills: the series of a load', () => {
     expect(series.lastSlowMs(6000, 10_000, 20)).to.equal(undefined)
   })
 
-  it('counts those who wait while nobody is answered', () => {
+  it('counts waiting calls while none completes', () => {
     const series = new Series(0)
     load(series, 0, 2000, 8)
     for (let slice = 0; slice < 40; slice++) series.close(slice, slice < 20 ? undefined : 2000)
@@ -37,7 +37,7 @@ describe('drills: the series of a load', () => {
     expect(series.columns(1900, 2200, 2000)).to.deep.include({ fromMs: -100, done: [5, 0, 0], maxMs: [8, 100, 200] })
   })
 
-  it('knows the slowest second of a time', () => {
+  it('finds the slowest second of an interval', () => {
     const series = new Series(0)
     load(series, 0, 3000, 8)
     load(series, 3000, 4000, 30)

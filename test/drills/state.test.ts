@@ -1,4 +1,4 @@
-/** Which clusters a drill leaves alone, and why. */
+/** The safety check that refuses a drill on an unhealthy or too small cluster. */
 
 import { expect } from 'chai'
 import { unsafeReason, type Targets, otherFailure } from '../../src/drills/state.ts'
@@ -20,8 +20,8 @@ const healthy = {
 
 const hit = (storage: readonly string[], meta: readonly string[] = []): Targets => ({ storage, meta })
 
-describe('drills: the check of the blast radius', () => {
-  it('lets a healthy cluster lose what it can lose', () => {
+describe('drills: the safety check', () => {
+  it('allows failures that a healthy cluster tolerates', () => {
     expect(unsafeReason(healthy, hit(['s1']))).to.equal(undefined)
     expect(unsafeReason(healthy, hit(['s1', 's3']))).to.equal(undefined)
     expect(unsafeReason(healthy, hit([], ['m2']))).to.equal(undefined)
@@ -37,13 +37,13 @@ describe('drills: the check of the blast radius', () => {
     ['so many that nothing can be stored', { canLose: 3 }, hit(['s1', 's2', 's3']), /1 storage node would be left/],
     ['the majority of the meta nodes', {}, hit([], ['m1', 'm2']), /1 of 3 meta nodes would be left/],
     [
-      'chunks that are short',
+      'under-replicated chunks',
       { chunks: { ...healthy.chunks, full: 9, degraded: 1 } },
       hit(['s1']),
       /1 chunks are under-replicated/,
     ],
     [
-      'a node that no leader has heard since all of them started',
+      'a node that has not reported since the meta nodes started',
       { nodes: [{ ...node('s1', 'a'), disks: node('s1', 'a').disks.map((disk) => ({ ...disk, heard: false })) }] },
       hit(['s2']),
       /storage node s1 has not connected to the leader yet/,
@@ -60,14 +60,14 @@ describe('drills: the check of the blast radius', () => {
     it(`refuses ${what}`, () => expect(unsafeReason({ ...healthy, ...change }, whom)).to.match(reason))
   }
 
-  it('lets every node be restarted one by one where one may go, and refuses it where none may', () => {
+  it('allows a rolling restart only if the cluster tolerates one failure', () => {
     const restart = scenarios.find((one) => one.name === 'rolling-restart')?.selectTargets(healthy, 1) ?? hit([])
     expect(restart.storage.length + restart.meta.length).to.equal(7)
     expect(unsafeReason(healthy, restart)).to.equal(undefined)
     expect(unsafeReason({ ...healthy, canLose: 0 }, restart)).to.match(/takes 1 storage node down/)
   })
 
-  it('refuses the power cut of a cluster that is in use, and goes through the nodes by seed', () => {
+  it('refuses a power cut on a live cluster, and selects the target node by seed', () => {
     const scenario = (name: string) => scenarios.find((one) => one.name === name)
     expect(unsafeReason(healthy, scenario('power-cut')?.selectTargets(healthy, 1) ?? hit([]))).to.be.a('string')
     const victims = [1, 2, 3, 4].map((seed) => scenario('kill-storage-node')?.selectTargets(healthy, seed).storage[0])
@@ -77,7 +77,7 @@ describe('drills: the check of the blast radius', () => {
     expect(() => scenario('lose-zone')?.selectTargets(oneZone, 0)).to.throw(/all storage nodes are in one zone/)
   })
 
-  it('tells a failure of something else from its own', () => {
+  it('distinguishes an unrelated failure from the injected one', () => {
     const down = (id: string): ClusterStatus => ({
       ...healthy,
       nodes: healthy.nodes.map((one) => (one.id === id ? { ...one, health: 'down' } : one)),

@@ -27,7 +27,7 @@ describe('node clock', () => {
     expect(cancelled).equal(0)
   })
 
-  it('ends a turn after everything that came of what had arrived by then', async () => {
+  it('ends an event-loop iteration after all work caused by input that had already arrived', async () => {
     const seen: string[] = []
     await new Promise<void>((resolve) => {
       createNodeClock().turn?.(() => {
@@ -46,7 +46,7 @@ describe('node clock', () => {
 })
 
 describe('shell command', () => {
-  it('has ended when its shell has, whatever that leaves running', async () => {
+  it('finishes when its shell exits, even if children keep running', async () => {
     const command = createCommand('sleep 300 & echo $!; exit 1')
     for (let run = 0; run < 2; run++) {
       const { exitCode, line } = await command.run(5000)
@@ -55,7 +55,7 @@ describe('shell command', () => {
     }
   })
 
-  it('is killed with all that it has started when it takes too long', async () => {
+  it('is killed with all its children on timeout', async () => {
     const command = createCommand('sleep 300 & sleep 300')
     expect(await command.run(50)).deep.equal({ exitCode: undefined, line: 'timed out after 50 ms' })
   })
@@ -87,7 +87,7 @@ describe('XXH64', () => {
     })
   }
 
-  it('is the same by both, wherever in memory the bytes lie', async () => {
+  it('is the same in both implementations, at any memory alignment', async () => {
     const hashers = [await createXxHasher(), await createWasmHasher()]
     const memory = createNodeEntropy().bytes(70_000)
     for (let at = 0; at < 9; at++) {
@@ -139,7 +139,7 @@ describe('text metrics', () => {
     expect(page.indexOf('holdfast_chunk_failures')).lessThan(page.indexOf('holdfast_raft_term'))
   })
 
-  it('puts labels on everything, and shows the counters that have no others at 0', () => {
+  it('adds common labels to everything, and starts counters without other labels at 0', () => {
     const metrics = createTextMetrics('storage')
     const disk = metrics.with({ path: '/a' })
     expect(metrics.render()).include('holdfast_disk_read_bytes_total{path="/a"} 0\n')
@@ -151,7 +151,7 @@ describe('text metrics', () => {
     expect(page).include('holdfast_rpc_broken_connections_total 0\n')
   })
 
-  it('names every metric of its kind of node before it has a value, and none of another', () => {
+  it('lists all metrics of its node kind before they have values, and no others', () => {
     const page = createTextMetrics('meta').render()
     expect(page).include('# TYPE holdfast_raft_term gauge\n').and.include('# TYPE holdfast_incidents_open gauge\n')
     expect(page).not.include('holdfast_disk_')
@@ -171,7 +171,7 @@ describe('text metrics', () => {
     expect(page).not.include('peer="a"')
   })
 
-  it('drops series beyond its bound and says how many', () => {
+  it('drops series over its limit and reports how many', () => {
     const metrics = createTextMetrics()
     for (let i = 0; i < 11_000; i++) metrics.count('holdfast_chunk_failures_total', 1, { code: String(i) })
     expect(metrics.render()).include('holdfast_metrics_dropped_total 1000\n')
@@ -189,7 +189,7 @@ describe('node files', () => {
     expect(code).equal('IO')
   })
 
-  it('knows what is free, also before the directory is there', async () => {
+  it('reports free space, even before the directory exists', async () => {
     const directory = await mkdtemp(join(tmpdir(), 'holdfast-files-'))
     try {
       const { bavail, bsize } = await statfs(directory)

@@ -1,4 +1,4 @@
-/** The SDK against a cluster in memory: what a put promises, what a get refuses, and that both stay within bounds. */
+/** The SDK against an in-memory cluster: the guarantees of put and get, and their memory limits. */
 
 import { randomBytes } from 'node:crypto'
 import { Readable } from 'node:stream'
@@ -61,7 +61,7 @@ describe('store over a fake cluster', () => {
       expect((await (await store.get('photos', 'empty')).bytes()).length).to.equal(0)
     })
 
-    it('stages pages of 512 chunks for an object of more, and commits them once', async () => {
+    it('stages pages of 512 chunks for a larger object, and commits them once', async () => {
       const clusterOfOne = await createFakeCluster(1, 1)
       const small = createClient(clusterOfOne.env, { meta: ['meta:7400'], chunkBytes: limits.blockBytes })
       const result = await small.put('photos', 'large', new Uint8Array(513 * limits.blockBytes + 1), {
@@ -102,8 +102,8 @@ describe('store over a fake cluster', () => {
       expect(cluster.meta.commitRequests).to.have.lengthOf(0)
     })
 
-    it('acknowledges quorum with a straggler, and names it as copying', async () => {
-      // With a fourth node the late copy might have gone there by the time of the commit.
+    it('acknowledges quorum with a straggler, and lists it as copying', async () => {
+      // With a fourth node, the slow replica might have moved there before the commit.
       await useCluster(await createFakeCluster(3))
       cluster.meta.preferred = [1, 2, 3]
       const [first] = cluster.storage
@@ -116,7 +116,7 @@ describe('store over a fake cluster', () => {
       expect(chunk?.replicas).to.have.lengthOf(2)
     })
 
-    it('keeps its bytes in flight within the bound, stragglers included', async () => {
+    it('keeps its bytes in flight within the limit, stragglers included', async () => {
       await useCluster(await createFakeCluster(4, 4)) // much to move: no hurry
       cluster.meta.preferred = [1, 2, 3, 4]
       const [first] = cluster.storage
@@ -141,7 +141,7 @@ describe('store over a fake cluster', () => {
       expect(Math.max(...cluster.storage.map((node) => node.inFlightPeak))).to.be.at.most(48 * MiB)
     })
 
-    it('has twice as many bytes on their way when the caller holds them anyway and no copy can straggle', async () => {
+    it('doubles its bytes in flight when the caller holds them anyway and no replica can straggle', async () => {
       const onTheirWay = async (body: Body, write: 'all' | 'quorum'): Promise<number> => {
         const stop = new AbortController()
         const asked = new Set<number>()
@@ -161,7 +161,7 @@ describe('store over a fake cluster', () => {
       expect(await onTheirWay(bytes, 'quorum')).to.equal(24)
     })
 
-    it('gives everything up when it is aborted: nothing visible, the lease given back', async () => {
+    it('commits nothing and releases the lease when aborted', async () => {
       for (const node of cluster.storage) node.onPut = () => 'hang'
       const controller = new AbortController()
       const putting = codeOf(store.put('photos', 'cat', randomBytes(5 * MiB), { signal: controller.signal }))
@@ -174,7 +174,7 @@ describe('store over a fake cluster', () => {
       expect(cluster.meta.releasedLeases).to.deep.equal([65_536])
     })
 
-    it('repeats a commit whose answer was lost with the same id, and does it once', async () => {
+    it('retries a commit whose reply was lost with the same id, and applies it once', async () => {
       let broken = false
       cluster.meta.before = (request) => {
         if (request.commit === null || request.commit === undefined || broken) return undefined
@@ -251,7 +251,7 @@ describe('store over a fake cluster', () => {
       )
     })
 
-    it('goes on at the same offset from the next replica when bytes are wrong mid-stream, and reports the bad one', async () => {
+    it('continues at the same offset from the next replica after corrupt bytes, and reports the bad replica', async () => {
       const bad = cluster.storage[0]
       if (bad === undefined) throw new Error('no node')
       for (const node of cluster.storage.slice(1)) node.onGetFrame = (_, __, frame) => frame
@@ -259,7 +259,7 @@ describe('store over a fake cluster', () => {
         if (frame === 3) part[1000] = (part[1000] ?? 0) ^ 1
         return part
       }
-      // Whichever replica is chosen first, after enough reads the bad one was met.
+      // Whichever replica is chosen first, enough reads will hit the bad one.
       for (let i = 0; i < 20 && cluster.meta.reports.length === 0; i++) {
         const read = await (await store.get('photos', 'cat')).bytes()
         expect(Buffer.compare(read, bytes)).to.equal(0)
@@ -306,7 +306,7 @@ describe('store over a fake cluster', () => {
       expect(await codeOf(object.bytes())).to.equal('CHANGED')
     })
 
-    it('reads no further ahead than its bound while the reader is slow', async () => {
+    it('limits its read-ahead while the reader is slow', async () => {
       await useCluster(await createFakeCluster(4, 1)) // much to move: no hurry
       const big = new Uint8Array(80 * MiB)
       await store.put('photos', 'big', big, { write: 'all' })
@@ -338,7 +338,7 @@ describe('store over a fake cluster', () => {
       await other.close()
     })
 
-    it('gives up with UNAVAILABLE when nobody answers, and with NO_QUORUM when nobody leads', async () => {
+    it('fails with UNAVAILABLE when no node answers, and with NO_QUORUM when there is no leader', async () => {
       const alone = createClient(cluster.env, { meta: ['nobody:1'], retryMs: 1000 })
       expect(await codeOf(alone.put('photos', 'dog', 'wuff'))).to.equal('UNAVAILABLE')
       await alone.close()
@@ -346,7 +346,7 @@ describe('store over a fake cluster', () => {
       expect(await codeOf(store.stat('photos', 'cat'))).to.equal('NO_QUORUM')
     })
 
-    it('says whom it asked and what the last answer was when the time is over', async () => {
+    it('names the node it asked and the last reply on timeout', async () => {
       const alone = createClient(cluster.env, { meta: ['nobody:1'] })
       const nobody: unknown = await alone.buckets.list({ timeoutMs: 300 }).catch((error: unknown) => error)
       await alone.close()
@@ -359,7 +359,7 @@ describe('store over a fake cluster', () => {
       expect(String(headless)).to.match(/no meta node leads .*last: no leader is known/)
     })
 
-    it('blames no node for what this program lacks', async () => {
+    it('does not blame a node for a local resource shortage', async () => {
       const lacks = new StoreError('UNAVAILABLE', 'too many files are open', { details: { isLocal: true } })
       let opened = 0
       cluster.net.listeners.set('full:7400', (_path, stream) => {
@@ -375,7 +375,7 @@ describe('store over a fake cluster', () => {
       expect(opened).to.be.greaterThan(1)
     })
 
-    it('says so of a put too, whose chunk ids and places others may wait for', async () => {
+    it('does so for a put too, whose chunk ids and placements other puts may wait for', async () => {
       const outcomes = async (puts: number, isRefused: (request: holdfast.v1.MetaRequest) => boolean) => {
         const time = new AbortController()
         let refused = 0
@@ -414,7 +414,7 @@ describe('store over a fake cluster', () => {
       }
       const startMs = performance.now()
       await client.buckets.list()
-      // A connection to a process that hangs is given up after two seconds.
+      // A connection to a hung process is abandoned after two seconds.
       expect(performance.now() - startMs).to.be.below(1800)
       await client.close()
     })

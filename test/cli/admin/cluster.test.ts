@@ -1,4 +1,4 @@
-/** The commands of operators over a fake leader: what they show, what they refuse, and how they end. */
+/** Admin commands against a fake leader: output, refusals and exit codes. */
 
 import { expect } from 'chai'
 import type { LogLine } from '../../../src/cli/context.ts'
@@ -10,7 +10,7 @@ import type { FakeAdmin } from '../../sdk/fakes/admin.ts'
 import { createFakeCluster, type FakeCluster } from '../../sdk/fakes/cluster.ts'
 import { jsonOf, runOnFake, type Said } from '../../support/command-line.ts'
 
-describe('operators’ commands', () => {
+describe('admin commands', () => {
   let cluster: FakeCluster
   let fake: FakeAdmin
   let logs: LogLine[] = []
@@ -29,7 +29,7 @@ describe('operators’ commands', () => {
     expect(cluster.meta.calls).not.to.include('openSession')
   })
 
-  it('have help with examples, and end with 2 when they are used wrongly, in one line', async () => {
+  it('have help with examples, and exit with 2 and a one-line error on misuse', async () => {
     for (const command of [
       'meta add',
       'meta remove',
@@ -58,7 +58,7 @@ describe('operators’ commands', () => {
       ['quota', 'set', 'photos', '--cluster', '--bytes', '1GiB'],
       ['quota', 'set', 'photos', '--bytes', 'much'],
       ['quota', 'set', 'photos', '--objects', '1.5'],
-      // Not "no bound", which is what 0 is to the cluster.
+      // The cluster would read 0 as "no limit".
       ['quota', 'set', 'photos', '--objects', '0'],
       ['quota', 'set', 'photos', '--bytes', '0'],
       ['repair', 'set', '--rate', '0'],
@@ -86,7 +86,7 @@ describe('operators’ commands', () => {
       expect(members.map((member) => member.role)).to.deep.equal(['leader', 'follower', 'follower', 'witness'])
     })
 
-    it('add waits until the node counts and tells on stderr what it waits for', async () => {
+    it('add waits until the node is a voter and prints progress on stderr', async () => {
       fake.catchUps = 2
       const { code, out, err } = await run('meta', 'add', 'm4=10.0.0.4:7400', '--json')
       expect(code, err).to.equal(0)
@@ -94,7 +94,7 @@ describe('operators’ commands', () => {
       expect(err).to.equal('m4 is a learner and is catching up: entry 50 of 100\n'.repeat(2))
     })
 
-    it('add ends with 5 after --timeout and says that the node goes on by itself', async () => {
+    it('add exits with 5 after --timeout and says that the change continues', async () => {
       fake.catchUps = 1
       let asked = 0
       cluster.meta.before = (request) => (request.addMetaMember && ++asked > 1 ? 'hang' : undefined)
@@ -103,7 +103,7 @@ describe('operators’ commands', () => {
       expect(err).to.match(/entry 50 of 100: the change continues in the background, check "holdfast meta ls"\n$/)
     })
 
-    it('add that nobody answered within --timeout says that the node may be a learner already', async () => {
+    it('add warns that the node may already be a learner when the request times out', async () => {
       cluster.meta.before = (request) => (request.addMetaMember ? 'hang' : undefined)
       const { code, err } = await run('meta', 'add', 'm4=10.0.0.4:7400', '--timeout', '300ms')
       expect(code).to.equal(5)
@@ -112,7 +112,7 @@ describe('operators’ commands', () => {
       )
     })
 
-    it('remove shows what is left and does it when one more may fail', async () => {
+    it('remove shows the remaining nodes and proceeds if they tolerate a failure', async () => {
       fake.members.push({ id: 'm4', addresses: ['m4:7400'], role: 'follower', reachable: true })
       const { code, out } = await run('meta', 'remove', 'm4')
       expect(code).to.equal(0)
@@ -121,7 +121,7 @@ describe('operators’ commands', () => {
       )
     })
 
-    it('remove refuses with 4 when none could fail then, and does it with --yes', async () => {
+    it('remove exits with 4 if no failure tolerance would remain, and proceeds with --yes', async () => {
       const refused = await run('meta', 'remove', 'm3', '--json')
       expect([refused.code, refused.out]).to.deep.equal([4, ''])
       expect(refused.err).to.match(
@@ -136,18 +136,18 @@ describe('operators’ commands', () => {
       expect(fake.members).to.have.lengthOf(2)
     })
 
-    it('remove ends with 3 for a node that is none', async () => {
+    it('remove exits with 3 for an unknown node', async () => {
       const { code, err } = await run('meta', 'remove', 'n3', '--yes')
       expect(code).to.equal(3)
       expect(err).to.include('"n3" is not a meta node of this cluster: it has m1, m2, m3')
     })
 
-    it('transfer says who leads and how long nobody did', async () => {
+    it('transfer prints the new leader and the time without a leader', async () => {
       expect((await run('meta', 'transfer', 'm3')).out).to.equal('m3 is the leader; 12 ms without a leader\n')
       expect(await json('meta', 'transfer')).to.deep.equal({ leader: 'm2', tookMs: 12 })
     })
 
-    it('counts what a removal leaves', () => {
+    it('computes the quorum and failure tolerance after a removal', () => {
       const member = (id: string, role: StatusMeta['role'], reachable = true): StatusMeta => ({
         id,
         role,
@@ -171,7 +171,7 @@ describe('operators’ commands', () => {
   })
 
   describe('quota', () => {
-    it('sets one bound, keeps the other, and takes one away', async () => {
+    it('sets one limit, keeps the other, and removes a limit', async () => {
       const photos = { bucket: 'photos', bytes: 10, objects: 1 }
       expect(await json('quota', 'set', 'photos', '--bytes', '10GiB')).to.deep.equal({
         ...photos,
@@ -186,7 +186,7 @@ describe('operators’ commands', () => {
       expect(out).to.match(/photos +10 B +- +1 +1000\n/)
     })
 
-    it('passes on what the cluster refuses', async () => {
+    it('reports an error from the cluster', async () => {
       cluster.meta.before = (request) =>
         request.setQuota ? new StoreError('INCOMPATIBLE_VERSION', 'quotas need version 2') : undefined
       expect((await run('quota', 'set', '--cluster', '--objects', '5')).code).to.equal(1)
@@ -218,7 +218,7 @@ describe('operators’ commands', () => {
       expect((await run('upgrade')).out).to.include('nothing to do')
     })
 
-    it('names the nodes that were not heard of, and ends with 4 when told to go on', async () => {
+    it('names nodes whose version is unknown, and exits with 4 on --yes', async () => {
       fake.versions.push({ id: 's2', kind: 'storage', versionMax: 0 })
       expect((await run('upgrade')).out).to.match(/the supported version of s2 is unknown[^]*s2 +storage +\?\n/)
       const { code, err } = await run('upgrade', '--yes')
@@ -229,7 +229,7 @@ describe('operators’ commands', () => {
   })
 
   describe('deletes', () => {
-    it('are let go with --yes only, and what is lost by it is said', async () => {
+    it('resume only with --yes, after showing what would be deleted', async () => {
       expect((await run('deletes', 'status')).out).to.equal('deletes are running normally\n')
       const awaited = [{ node: 's3', disk: 7, attached: false }]
       Object.assign(fake, { held: true, incarnation: 2, unknownReplicas: 5, awaited })
@@ -247,7 +247,7 @@ describe('operators’ commands', () => {
   })
 
   describe('scrub', () => {
-    it('shows progress, rate, debt and findings, of each disk and in total', async () => {
+    it('shows progress, rate, overdue time and findings, per disk and in total', async () => {
       const report = { state: 'running', pass: 2, totalBytes: 2 ** 30, startedMs: 1_700_000_000_000, findings: 1 }
       fake.scrub = {
         scannedBytes: 2 ** 29,
@@ -287,7 +287,7 @@ describe('operators’ commands', () => {
       expect((status['findings'] as Record<string, unknown>[])[0]).to.deep.include({ source: null, node: 's1' })
     })
 
-    it('begins, pauses and goes on, everywhere or on one node, and fails when a disk does not take it', async () => {
+    it('starts, pauses and resumes on all nodes or one, and fails when a disk refuses', async () => {
       expect((await run('scrub', 'start')).out).to.equal('scrub of 4 disks: started\n')
       expect(await json('scrub', 'pause', '--node', 's1')).to.deep.equal({ disks: 1, refused: [] })
       const { code, out } = await run('scrub', 'resume', '--node', 's4')
@@ -305,7 +305,7 @@ describe('operators’ commands', () => {
     expect(out).to.match(/m4 +learner +yes .*low space/)
   })
 
-  it('direct a storage node, and say what would be left before they hurt', async () => {
+  it('change the mode of a storage node, and show the impact before a harmful change', async () => {
     expect(await json('node', 'maintenance', 's1', '--for', '10m')).to.deep.include({ node: 's1', done: true })
     await json('node', 'drain', 's1')
     expect((await run('node', 'remove', 's1', '--disk', '4')).out).to.equal(
@@ -331,7 +331,7 @@ describe('operators’ commands', () => {
     expect((await run('node', 'remove', 's1', '--disk', 'x')).code).to.equal(2)
   })
 
-  it('say of a drain that cannot end whether nodes are missing or full', async () => {
+  it('say whether a drain is blocked by missing nodes or by full ones', async () => {
     fake.impact = { chunks: 5, belowFloor: 1, stuck: 5 }
     expect((await run('node', 'drain', 's1')).err).to.match(
       /5 chunks would stay, because no other node is available or .*: add a node/,
@@ -343,7 +343,7 @@ describe('operators’ commands', () => {
     )
   })
 
-  it('say of a drain that hurts what it has no room for, and what would be refused after it', async () => {
+  it('report what a harmful drain has no space for, and which puts would be refused after it', async () => {
     const mib = 2 ** 20
     fake.impact = { chunks: 5, belowFloor: 1, moveBytes: 320 * mib, roomBytes: 75 * mib }
     expect((await run('node', 'drain', 's1')).err).to.equal(
@@ -378,7 +378,7 @@ describe('operators’ commands', () => {
       checks: [{ name: 'response-time', before: 5000, after: 9000, verdict: 'failed' }],
     }
 
-    it('lists failures with how available the cluster was', async () => {
+    it('lists failures and the availability of the cluster', async () => {
       const summary = { windowMs: 100_000, opened: 1, outageMs: 100, meanDetectMs: 400, meanRecoverMs: 13_000 }
       fake.incidents = { incidents: [incident], summary }
       const { out } = await run('incident', 'ls')
@@ -389,7 +389,7 @@ describe('operators’ commands', () => {
         expect((await run('incident', 'ls', '--window', window)).code, window).to.equal(0)
     })
 
-    it('shows one as a timeline from the last good sign', async () => {
+    it('shows a timeline that starts when the node was last seen healthy', async () => {
       fake.incidents = { incidents: [incident] }
       const { out } = await run('incident', 'show', '7')
       for (const line of [
@@ -405,7 +405,7 @@ describe('operators’ commands', () => {
       expect((await run('incident', 'show', 'x')).code).to.equal(2)
     })
 
-    it('tells of a meta leader who was elected, and nothing of chunks', async () => {
+    it('shows the election for a meta leader failure, and no chunk statistics', async () => {
       fake.incidents = { incidents: [{ ...incident, kind: 'meta-leader', subject: 'm1', outageMs: 300 }] }
       const { out } = await run('incident', 'show', '7')
       expect(out).to.match(/T2 +\+5\.0s +another meta node was elected/)
@@ -415,7 +415,7 @@ describe('operators’ commands', () => {
   })
 
   describe('doctor', () => {
-    it('goes from what is affected to what to do, and changes nothing', async () => {
+    it('prints scope, logs, impact and advice in order, and changes nothing', async () => {
       fake.status = {
         verdict: 'degraded',
         codes: [

@@ -1,11 +1,11 @@
-/** How `fsck` ends: scripts act on nothing but its exit code. */
+/** The output and exit codes of `fsck`. Scripts rely on the exit code alone. */
 
 import { expect } from 'chai'
 import type { holdfast } from '../../../src/wire/messages.ts'
 import { createFakeCluster } from '../../sdk/fakes/cluster.ts'
 import { runOnFake, type Said } from '../../support/command-line.ts'
 
-/** What it says when the check of all chunks finds this. */
+/** Runs `fsck --deep` against a leader that reports `found`. */
 async function fsck(
   found: holdfast.v1.CheckChunksReply.$Properties,
   uses: holdfast.v1.ChunkUse.$Properties[] = [],
@@ -16,7 +16,7 @@ async function fsck(
 }
 
 describe('fsck --deep', () => {
-  it('is a success only when every copy was read', async () => {
+  it('succeeds only when every replica was read', async () => {
     expect(await fsck({ chunks: 4, copiesRead: 12 })).to.include({ code: 0 })
     const { code, out } = await fsck({ chunks: 4, copiesRead: 8, copiesUnread: 4 })
     expect(code).to.equal(5)
@@ -24,7 +24,7 @@ describe('fsck --deep', () => {
     expect(await fsck({ chunks: 4, copiesRead: 8, copiesUnread: 4, lost: 1 })).to.include({ code: 6 })
   })
 
-  it('names the node, the disk and the objects of a bad copy', async () => {
+  it('names the node, the disk and the objects of a bad replica', async () => {
     const problems = [
       { chunk: 1, node: 's2', disk: 7, kind: 'corrupt' },
       { chunk: 2, node: 's3', disk: 8, kind: 'missing' },
@@ -49,7 +49,7 @@ describe('fsck --deep', () => {
     ])
   })
 
-  it('asks for nodes only where one may have a good copy of what is lost', async () => {
+  it('advises bringing nodes back only if one may hold an intact replica of a lost chunk', async () => {
     const said = async (lost: number, ruined: number) => (await fsck({ chunks: 4, lost, ruined })).out.split('\n')[0]
     expect(await said(2, 0)).to.match(
       /^lost: some data has no available replica: bring nodes back, restart those with a failed disk/,

@@ -47,14 +47,14 @@ describe('node ls', () => {
     expect(row).to.match(/ 9.0 GiB +40 GiB of 180 GiB +shared filesystem$/)
   })
 
-  it('does not say how full a node is that the leader has not heard of', () => {
+  it('shows unknown usage for a node that has not reported to the leader', () => {
     const unheard = disk(5, { heard: false, chunks: 0, freeForNewBytes: 0 })
     const shown = showNodes([{ ...up, health: 'down', disks: [unheard] }])
     expect(shown.split('\n')[1]).to.match(/ - +unknown of 90 GiB$/)
     expect(showNodes([{ ...up, mode: 'draining', disks: [unheard] }])).to.not.include('drained')
   })
 
-  it('counts a disk that was replaced neither as room nor as work, until it is removed', () => {
+  it('leaves a replaced disk out of the capacity and chunk totals', () => {
     const old = disk(3, { state: 'failed', reason: 'its node runs without it', chunks: 66, reconciled: false })
     const node: StatusNode = { ...up, disks: [old, disk(5, {})] }
     expect(showNodes([node]).split('\n')[1]).to.match(/ 12 +3.0 GiB +20 GiB of 90 GiB +disk 3 failed$/)

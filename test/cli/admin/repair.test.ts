@@ -1,4 +1,4 @@
-/** `repair`, and what `status` and `chunk why` say of it, over a fake leader. */
+/** `repair`, and the repair output of `status` and `chunk why`, against a fake leader. */
 
 import { expect } from 'chai'
 import type { FakeAdmin } from '../../sdk/fakes/admin.ts'
@@ -17,7 +17,7 @@ describe('repair commands', () => {
   const run = (...args: string[]): Promise<Said> => runOnFake(cluster, args)
   const json = (...args: string[]): Promise<Record<string, unknown>> => jsonOf(run(...args, '--json'))
 
-  it('shows what is short, what is copied, what waits for what and how fast it may go', async () => {
+  it('shows under-replicated chunks, running and blocked repairs, and the rate limit', async () => {
     fake.repair = {
       preset: 'balanced',
       rateMax: 200 * 2 ** 20,
@@ -47,7 +47,7 @@ describe('repair commands', () => {
     expect(await json('repair', 'status')).to.deep.include({ budget: null, rateMax: 200 * 2 ** 20, short: 11 })
   })
 
-  it('says at least how many bytes are at one copy when not all were measured, like status', async () => {
+  it('shows a lower bound for the bytes with one replica when not all were measured, like status', async () => {
     const size = { lastCopyBytes: 2 ** 30 }
     fake.repair = {
       preset: 'balanced',
@@ -64,14 +64,14 @@ describe('repair commands', () => {
     expect((await run('status')).out).to.include('(9 with one replica, 1.0 GiB), 0 lost')
   })
 
-  it('does not pass the most lost chunks that are counted off as all', async () => {
+  it('marks the number of lost chunks as a lower bound when the counter is at its limit', async () => {
     fake.repair = { preset: 'balanced', repair: {}, lost: 65_536 }
     expect((await run('repair', 'status')).out).to.include('at least 65536 chunks with no available replica')
     fake.status = { verdict: 'data-lost', chunks: { total: 68_000, degraded: 65_536, lost: 65_536 } }
     expect((await run('status')).out).to.include('65536 lost, possibly more')
   })
 
-  it('says what moves when nothing is short, and how long that takes where it can be told', async () => {
+  it('shows moves when nothing is under-replicated, with an estimated time if known', async () => {
     fake.repair = {
       preset: 'balanced',
       repair: { queue: { misplaced: 1491, surplus: 1 }, running: 8, etaSeconds: 80 },
@@ -86,7 +86,7 @@ describe('repair commands', () => {
     expect((await run('repair', 'status')).out).to.match(/^repair: nothing to do\n/)
   })
 
-  it('is paused, resumed and paced', async () => {
+  it('pauses, resumes and sets the rate', async () => {
     expect((await run('repair', 'pause', '--for', '2h')).out).to.include('ends in 2h 00m')
     expect((await json('repair', 'pause', '--all', '--yes'))['holds']).to.have.length(1)
     expect((await json('repair', 'resume'))['holds']).to.deep.equal([])
@@ -95,7 +95,7 @@ describe('repair commands', () => {
     expect(await json('repair', 'set', '--rate', 'none')).to.include({ rateMax: null })
   })
 
-  it('says of each rate that is too low the least that it takes', async () => {
+  it('names the minimum when a rate is too low', async () => {
     for (const rate of ['0', '1', '1023KiB/s']) {
       const { code, err } = await run('repair', 'set', '--rate', rate)
       expect(code, rate).to.equal(2)
@@ -104,7 +104,7 @@ describe('repair commands', () => {
     expect(await json('repair', 'set', '--rate', '1MiB')).to.include({ rateMax: 2 ** 20 })
   })
 
-  it('is paused for last copies, too, only with --yes: without it says what would stay short', async () => {
+  it('needs --yes for pause --all, and otherwise shows what would stay under-replicated', async () => {
     const some = [65_536, 65_537, 65_538, 65_539]
     fake.repair = { preset: 'balanced', repair: {}, belowFloor: 4, belowFloorExamples: some }
     const { code, out, err } = await run('repair', 'pause', '--all')
@@ -117,7 +117,7 @@ describe('repair commands', () => {
     expect(JSON.parse(script.out)).to.include({ done: false, belowFloor: 4 })
   })
 
-  it('is not paused while that keeps chunks below a majority of their copies, but with --yes', async () => {
+  it('needs --yes to pause while chunks are below a majority of their replicas', async () => {
     fake.repair = { preset: 'balanced', repair: {}, belowFloor: 1, belowFloorExamples: [65_536] }
     const { code, err } = await run('repair', 'pause')
     expect(code).to.equal(4)

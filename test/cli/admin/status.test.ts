@@ -14,7 +14,7 @@ describe('status --watch', () => {
     expect(fitScreen(text, 33, 80)).to.equal(text)
   })
 
-  it('keeps the verdict on the screen, counts long lines as the rows they take, and says what it left out', () => {
+  it('keeps the verdict on screen, counts wrapped lines, and says how many lines it omitted', () => {
     const shown = fitScreen(text, 10, 80).split('\n')
     expect(shown[0]).to.equal('healthy')
     expect(shown).to.have.length(9)

@@ -1,4 +1,4 @@
-/** The floors of `holdfast bench`, on the real disk: they end, by themselves and when told to, and leave no file. */
+/** The baseline measurements of `holdfast bench` on a real disk: they finish, can be interrupted, and leave no file. */
 
 import { mkdtempSync, readdirSync, rmSync, watch } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -8,7 +8,7 @@ import type { Surroundings } from '../../../src/cli/context.ts'
 import { createFakeCluster } from '../../sdk/fakes/cluster.ts'
 import { runOnFake } from '../../support/command-line.ts'
 
-describe('the floors of a bench', () => {
+describe('bench baselines', () => {
   const parent = tmpdir()
   const quick = ['--time', '20ms', '--parallel', '1', '--json']
   let directory: string
@@ -23,7 +23,7 @@ describe('the floors of a bench', () => {
     rmSync(directory, { recursive: true })
   })
 
-  it('end for objects of one byte', async () => {
+  it('finish for objects of one byte', async () => {
     const { code, out, err } = await runOnFake(await createFakeCluster(4), ['bench', 'put', '--size', '1', ...quick])
     expect(code, err).to.equal(0)
     expect((JSON.parse(out) as { runs: [{ ofFloor: number }] }).runs[0].ofFloor).to.be.a('number')
@@ -32,7 +32,7 @@ describe('the floors of a bench', () => {
 
   for (const args of [['put', '--size', '4KiB'], ['meta']]) {
     it(`end at Ctrl-C and leave no file: ${args.join(' ')}`, async () => {
-      // Only a floor makes a file there.
+      // Only a baseline measurement creates a file there.
       const onInterrupt: Surroundings['onInterrupt'] = (interrupt) => {
         const watcher = watch(directory, () => interrupt(130))
         return () => watcher.close()

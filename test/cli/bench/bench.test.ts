@@ -1,4 +1,4 @@
-/** `holdfast bench` over a cluster in memory: what it measures, what it leaves behind, and what it says of its figures. */
+/** `holdfast bench` against an in-memory cluster: measurements, clean-up and output. */
 
 import { expect } from 'chai'
 import { type Outcome, perCopies, showFigures } from '../../../src/cli/bench/bench.ts'
@@ -8,13 +8,13 @@ import { createClient } from '../../../src/sdk/client.ts'
 import { createFakeCluster, type FakeCluster } from '../../sdk/fakes/cluster.ts'
 import { runOnFake, type Said } from '../../support/command-line.ts'
 
-describe('figures of a bench', () => {
+describe('bench results', () => {
   const rate = { megabytesPerSecond: 100, seconds: 1, operations: 25, perSecond: 25, cpuSeconds: 1 }
   const loop = { ...rate, p50Ms: 1, p99Ms: 2, maxMs: 3, fromMs: 0, untilMs: 1000, inFlight: 1 }
   const floor = (megabytesPerSecond: number) => ({ megabytesPerSecond, cpuSecondsPerGigabyte: 1 })
   const floors = (disk: number) => ({ disk: floor(disk), copies: perCopies(floor(disk), 3), tcp: floor(1000) })
 
-  it('are compared with what has to be done at least: copies on disk for a put, bytes through a connection for a get', () => {
+  it('are compared with a baseline: disk writes for a put, a TCP connection for a get', () => {
     const figures = { ...loop, size: 4_000_000 }
     const outcomes: Outcome[] = [
       { ...figures, work: 'put', write: 'all' },
@@ -27,7 +27,7 @@ describe('figures of a bench', () => {
       .and.to.match(/\(put baseline\) +200 +3\.00/)
   })
 
-  it('of several sizes are each compared with the floor of their own', () => {
+  it('are compared with the baseline of their own size', () => {
     const outcomes = [4 << 20, 64 << 10].map((size): Outcome => ({ ...loop, size, work: 'put', write: 'all' }))
     const bySize = new Map([
       [4 << 20, floors(600)],
@@ -39,7 +39,7 @@ describe('figures of a bench', () => {
       .and.to.match(/: 64 KiB, one file per replica \(put baseline\) +100 /)
   })
 
-  it('of metadata compare commits with small synced appends, and reads with nothing', () => {
+  it('compare metadata commits with small synced appends, and have no baseline for reads', () => {
     const appends = { perSecond: 50, cpuSeconds: 1, operations: 1000 }
     const shown = showMeta(
       [
@@ -75,13 +75,13 @@ describe('bench', () => {
     const kept = await bench('put', ...quick, '--keep', '--no-baselines')
     expect(kept.code, kept.err).to.equal(0)
     const [put] = (JSON.parse(kept.out) as { runs: { operations: number }[] }).runs
-    // What was under way at the deadline is awaited and not counted.
+    // Operations in flight at the deadline are awaited but not counted.
     expect(cluster.meta.objects.size).to.be.at.least(Math.max(4, put?.operations ?? Number.NaN))
     const got = await bench('get', ...quick, '--chunks', '--no-baselines')
     expect(got.code, got.err).to.equal(0)
     expect([...cluster.meta.buckets]).to.deep.equal(['photos'])
     expect(cluster.meta.objects.size).to.equal(0)
-    // In a bucket that is in use: what has the size for a name stays, and so does the bucket.
+    // An existing bucket stays, and so do its objects under a prefix that looks like a benchmark size.
     await putOfOthers('1024/mine')
     cluster.meta.before = (request) =>
       request.createBucket ? new StoreError('ALREADY_EXISTS', 'there is such a bucket') : undefined
@@ -104,12 +104,12 @@ describe('bench', () => {
     expect(cluster.meta.objects.size).to.equal(0)
   })
 
-  it('refuses an unknown write concern, also one that gets have no use for', async () => {
+  it('refuses an unknown write concern, even for gets', async () => {
     const { err } = await bench('get', '--write', 'all,qourum', '--size', '1KiB', '--time', '20ms', '--no-baselines')
     expect(err).to.include('--write "qourum" is unknown')
   })
 
-  it('refuses what it would tell wrong figures of', async () => {
+  it('refuses options that would give misleading results', async () => {
     expect((await bench('get', '--chunks', '--size', '32MiB', '--no-baselines')).err).to.include('single-chunk objects')
     expect((await bench('put', '--time', '2147483647ms', '--no-baselines')).err).to.include('24h at most')
   })
@@ -123,5 +123,17 @@ describe('bench', () => {
     for (const { operations } of runs) expect(operations).to.be.greaterThan(0)
     expect([...cluster.meta.objects.keys()]).to.deep.equal(['photos/mine'])
     expect([...cluster.meta.buckets]).to.deep.equal(['photos'])
+  })
+
+  it('skips the baselines with --no-baselines and with its old name --no-floors', async () => {
+    for (const flag of ['--no-baselines', '--no-floors']) {
+      for (const work of [['put', '--size', '1KiB'], ['meta']]) {
+        const { code, out, err } = await bench(...work, '--time', '100ms', '--parallel', '4', '--json', flag)
+        expect(code, err).to.equal(0)
+        expect(out, flag)
+          .to.include('"operations"')
+          .and.not.match(/"(floors|ofFloor)"/)
+      }
+    }
   })
 })

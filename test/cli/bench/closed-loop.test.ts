@@ -1,4 +1,4 @@
-/** The loop that benches measure with: what counts, how many at once, how it ends. */
+/** The measurement loop of the benchmarks: counting, concurrency and termination. */
 
 import { expect } from 'chai'
 import { closedLoop } from '../../../src/cli/bench/closed-loop.ts'
@@ -7,7 +7,7 @@ import { turn } from '../../support/turns.ts'
 const plan = { inFlight: 4, seconds: 60, warmSeconds: 0, bytes: 1000 }
 
 describe('closed loop', () => {
-  it('keeps so many operations under way, and ends when there is nothing left', async () => {
+  it('keeps the given number of operations in flight, and ends when no work is left', async () => {
     let running = 0
     let most = 0
     const figures = await closedLoop(plan, async (number) => {
@@ -22,7 +22,7 @@ describe('closed loop', () => {
     expect(figures.megabytesPerSecond).to.be.closeTo((100 * 1000) / 1e6 / figures.seconds, 1e-9)
   })
 
-  it('does not count what ends after the deadline, and awaits it', async () => {
+  it('awaits operations that finish after the deadline, but does not count them', async () => {
     let release: () => void = () => undefined
     const held = new Promise<void>((done) => {
       release = done
@@ -38,7 +38,7 @@ describe('closed loop', () => {
     expect(ended).to.equal(true)
   })
 
-  it('rejects with the first failure when everything under way has ended', async () => {
+  it('rejects with the first failure after all operations in flight have ended', async () => {
     let running = 0
     const failure = new Error('the disk is on fire')
     const loop = closedLoop(plan, async (number) => {

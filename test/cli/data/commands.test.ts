@@ -165,4 +165,22 @@ describe('data commands', () => {
     expect(await kit.json('find photos/deep')).to.have.nested.property('0.key', 'deep/b.jpg')
     await kit.fails('find photos --larger big', 2, '--larger')
   })
+
+  it('says when a transfer was stored in only one zone', async () => {
+    files('docs/a')
+    const lines = ['put docs/a photos/a', 'cp -r ./docs photos/b', 'sync ./docs photos/c']
+    kit.cluster.meta.commitZones = 1
+    for (const line of lines) expect(await kit.ok(`${line}1`), line).to.include('in 1 zone')
+    kit.cluster.meta.commitZones = 2
+    for (const line of lines) expect(await kit.ok(`${line}2`), line).not.to.include('zone')
+  })
+
+  it('suggests the local spelling first when the source is an existing directory', async () => {
+    files('docs/a')
+    await kit.fails(
+      'sync docs photos/x',
+      3,
+      /^holdfast: "docs" is not treated as a local path; .*write \.\/docs; otherwise: .*no bucket docs/,
+    )
+  })
 })

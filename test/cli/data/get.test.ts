@@ -1,4 +1,4 @@
-/** What `get` leaves of the files, links and directories that are in its place already. */
+/** How `get` treats existing files, links and directories at the destination. */
 
 import {
   chmodSync,
@@ -39,13 +39,13 @@ describe('get', () => {
 
   const read = (name: string): string => readFileSync(join(dir, name), 'utf8')
 
-  it('writes through links to the file that they name, also to one that is not there yet', async () => {
+  it('writes through a link to its target, even if the target does not exist yet', async () => {
     await run('put', '-', 'photos/cat')
     for (const name of ['there', 'far/deep', 'far/side']) mkdirSync(join(dir, name), { recursive: true })
     writeFileSync(join(dir, 'there/old'), 'old')
     symlinkSync('there/old', join(dir, 'to-old'))
     symlinkSync('to-old', join(dir, 'to-link'))
-    // ".." of a directory behind a link is not the one that the link is in.
+    // ".." in a linked directory is the parent of the target, not of the link.
     symlinkSync('far/deep', join(dir, 'near'))
     symlinkSync('near/../side/made', join(dir, 'to-none'))
     symlinkSync(join(dir, 'there/made'), join(dir, 'to-absolute'))
@@ -62,7 +62,7 @@ describe('get', () => {
     expect(readdirSync(join(dir, 'there')).sort()).to.deep.equal(['made', 'old'])
   })
 
-  it('says of links that lead to nothing that can be written where they lead, and leaves them', async () => {
+  it('names the target of a link that cannot be written, and keeps the link', async () => {
     await run('put', '-', 'photos/cat')
     const cases = [
       ['round', 'round', 'too many levels of symbolic links'],
@@ -79,14 +79,14 @@ describe('get', () => {
     expect(readdirSync(dir).sort()).to.deep.equal(['lost', 'round', 'up'])
   })
 
-  it('leaves a file its mode, whatever the umask, and its owner and group', async () => {
+  it('preserves the mode, owner and group of a file, whatever the umask', async () => {
     await run('put', '-', 'photos/cat')
     const path = join(dir, 'shared')
     const before = process.umask(0o077)
     try {
       for (const mode of [0o664, 0o775, 0o400, 0o4755]) {
         writeFileSync(path, 'old')
-        // Only root may give files away.
+        // Only root may change the owner of a file.
         if (process.getuid?.() === 0) chownSync(path, 12, 34)
         chmodSync(path, mode)
         const { uid, gid } = statSync(path)
@@ -94,7 +94,7 @@ describe('get', () => {
         const now = statSync(path)
         expect([code, err, read('shared')]).to.deep.equal([0, '', 'new'])
         expect([now.uid, now.gid]).to.deep.equal([uid, gid])
-        // A write of anybody but root takes the right to run as another one.
+        // A write by a non-root user clears the setuid and setgid bits.
         expect(now.mode & 0o7777).to.equal(process.getuid?.() === 0 ? mode : mode & 0o777)
         rmSync(path)
       }
@@ -105,14 +105,14 @@ describe('get', () => {
     }
   })
 
-  it('replaces a link that comes up within a tree: it could lead outside', async () => {
+  it('replaces a link inside a tree, because it could point outside', async () => {
     writeFileSync(join(dir, 'outside'), 'old')
     symlinkSync('outside', join(dir, 'link'))
     await replaceFile(join(dir, 'link'), stdin())
     expect([read('outside'), read('link')]).to.deep.equal(['old', 'new'])
   })
 
-  it('reads the rest of a tree when an object is in the place of a directory, and names both', async () => {
+  it('reads the rest of a tree when an object conflicts with a directory, and names both', async () => {
     for (const key of ['a', 'a-b', 'a.b/c', 'a/b', 'a/b/c', 'ab', 'z/1']) await run('put', '-', `photos/t/${key}`)
     const { code, out, err } = await run('get', '-r', 'photos/t', join(dir, 'to'), '--json')
     expect(code).to.equal(1)
@@ -125,7 +125,7 @@ describe('get', () => {
     expect(lines[2]).to.match(/^holdfast: 2 objects could not be read/)
   })
 
-  it('reads the rest of a tree when one object is lost, and ends as for that one', async () => {
+  it('reads the rest of a tree when one object is lost, and exits with the code of that error', async () => {
     for (const key of ['a', 'b', 'c']) await run('put', '-', `photos/t/${key}`)
     const [chunk] = cluster.meta.objects.get('photos/t/b')?.chunks ?? []
     for (const node of cluster.storage) node.chunks.delete(chunk?.id ?? 0)

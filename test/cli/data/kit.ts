@@ -1,4 +1,4 @@
-/** A cluster in memory and a temporary working directory for each test of the data commands. */
+/** An in-memory cluster and a temporary working directory for each test of the data commands. */
 
 import {
   chmodSync,

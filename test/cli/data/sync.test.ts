@@ -1,4 +1,4 @@
-/** `holdfast sync` over clusters in memory and real directories: what is brought, what is left alone, and what it says of itself. */
+/** `holdfast sync` with in-memory clusters and real directories: what it copies, skips and prints. */
 
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, symlinkSync, utimesSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -18,7 +18,7 @@ describe('sync', () => {
   let onSaid: () => void
 
   beforeEach(async () => {
-    // Clocks at their own pace: what is moved takes its time on a busy machine.
+    // Real-time clocks, because transfers are slow on a busy machine.
     here = await createFakeCluster(3, 1)
     there = await createFakeCluster(3, 1)
     there.meta.clusterId = 'c2'
@@ -62,8 +62,8 @@ describe('sync', () => {
     }
   }
 
-  it('brings a directory to a cluster, leaves alone what is there, and brings it back with its times', async () => {
-    // In the order of bytes "a.txt" lies between "a-b" and "a/b": both ends have to agree on that.
+  it('syncs a directory to a cluster, skips unchanged files, and syncs it back with modification times', async () => {
+    // In byte order "a.txt" sorts between "a-b" and "a/b". Both sides must use that order.
     for (const name of ['a-b', 'a.txt', 'a/b', 'a/ü/c', 'z']) file(`from/${name}`, `content of ${name}`)
     expect(await totals(`${dir}/from`, 'photos/x')).to.include({ copied: 5, same: 0, failed: 0 })
     expect([...here.meta.objects.keys()]).to.have.members(
@@ -77,7 +77,7 @@ describe('sync', () => {
     expect(await totals('photos/x', `${dir}/back`)).to.include({ copied: 0, same: 5 })
   })
 
-  it('brings objects with their type and metadata to another cluster, and copies by reference within one', async () => {
+  it('copies objects with their type and metadata to another cluster, and by reference within one', async () => {
     await using(here, async (store) => {
       const described = { contentType: 'image/png', metadata: { by: 'me' } }
       await store.put('photos', 'p/cat', 'meow', described)
@@ -96,7 +96,7 @@ describe('sync', () => {
     expect(here.storage.reduce((sum, node) => sum + node.chunks.size, 0)).to.equal(stored)
   })
 
-  it('deletes with --delete and --yes alone, shows first what it would do, and never because the source is empty', async () => {
+  it('deletes only with --delete and --yes, offers a preview, and never deletes for an empty source', async () => {
     file('from/kept', '1')
     await using(here, async (store) => {
       await store.put('photos', 'x/kept', '1')
@@ -116,7 +116,7 @@ describe('sync', () => {
     expect([...here.meta.objects.keys()]).to.deep.equal(['photos/x/kept'])
   })
 
-  it('goes on after names that cannot be files, says them, and does not end as if all were well', async () => {
+  it('reports keys that cannot be file names, continues, and exits with an error', async () => {
     const long = 'l'.repeat(300)
     await using(here, async (store) => {
       for (const key of ['x/a', 'x/a/b', `x/${long}`, 'x/fine']) await store.put('photos', key, key)
@@ -130,7 +130,7 @@ describe('sync', () => {
     expect(readFileSync(join(dir, 'to/fine'), 'utf8')).to.equal('x/fine')
   })
 
-  it('goes on after a link to nothing, and keeps what the destination has of it', async () => {
+  it('continues after a dangling link, and keeps that name at the destination', async () => {
     for (const name of ['a', 'z']) file(`from/${name}`, name)
     symlinkSync('nowhere', join(dir, 'from/link'))
     await using(here, (store) => store.put('photos', 'x/link', 'from a better day'))
@@ -141,13 +141,13 @@ describe('sync', () => {
     expect([...here.meta.objects.keys()]).to.have.members(['photos/x/a', 'photos/x/link', 'photos/x/z'])
   })
 
-  it('goes on after a directory that vanishes, and keeps what the destination has below it', async () => {
+  it('continues after a directory vanishes, and keeps its contents at the destination', async () => {
     for (const name of ['b/1', 'b/c/2', 'd']) file(`from/${name}`, name)
     await sync(`${dir}/from`, 'photos/x')
     await using(here, (store) => store.put('photos', 'x/b/c.txt', ''))
     file('from/e', 'new')
     symlinkSync('/', join(dir, 'from/b/a'))
-    // It goes when its parent was read and said to have a link that is skipped.
+    // Remove it after its parent was listed, when the warning about the skipped link is printed.
     onSaid = () => rmSync(join(dir, 'from/b/c'), { recursive: true, force: true })
     const { code, out, err } = await sync(`${dir}/from`, 'photos/x', '--delete', '--yes')
     expect([code, out, err.includes('b/c/: read ')]).to.deep.equal([
@@ -160,7 +160,7 @@ describe('sync', () => {
     )
   })
 
-  it('keeps what the destination has of links to directories, pipes and what else it passes over', async () => {
+  it('keeps destination entries for skipped sources, such as directory links and pipes', async () => {
     for (const name of ['a', 'elsewhere/1']) file(`from/${name}`, name)
     symlinkSync('elsewhere', join(dir, 'from/link'))
     symlinkSync('/dev/null', join(dir, 'from/device'))
@@ -173,7 +173,7 @@ describe('sync', () => {
     expect([...here.meta.objects.keys()]).to.have.members(names)
   })
 
-  it('refuses two directories, places that overlap, and half an address', async () => {
+  it('refuses two directories, overlapping locations and an incomplete address', async () => {
     const cases = [
       [dir, './x'],
       ['photos', 'photos/x'],

@@ -1,10 +1,10 @@
-/** Memory for transfers past the page cache: where the system says that it begins, and all of it there. */
+/** Memory for direct I/O: its alignment and size. */
 
 import { closeSync, openSync, readSync } from 'node:fs'
 import { expect } from 'chai'
 import { addressByLinux, alignedMemory, hugeMemory, hugePageBytes } from '../../../src/drivers/fs/aligned-memory.ts'
 
-/** What lies at an address of this process. */
+/** Reads the memory of this process at an address. */
 function peek(address: number, length: number): string {
   const fd = openSync('/proc/self/mem', 'r')
   try {
@@ -17,7 +17,7 @@ function peek(address: number, length: number): string {
 }
 
 describe('aligned memory', () => {
-  it('begins with a huge page where the system tells addresses, and is none where it does not', () => {
+  it('starts at a huge page boundary if the system exposes addresses, and is unavailable otherwise', () => {
     const memory = hugeMemory(hugePageBytes + 4096)
     const isTold = addressByLinux(new ArrayBuffer(4096)) !== undefined
     expect(memory !== undefined).to.equal(isTold)

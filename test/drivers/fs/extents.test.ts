@@ -1,4 +1,4 @@
-/** Extent files on a real filesystem: what the disk engine's own tests do not ask of them. */
+/** Extent files on a real filesystem: cases that the tests of the disk engine do not cover. */
 
 import { execFile } from 'node:child_process'
 import { copyFile, mkdtemp, rename, rm, statfs, writeFile } from 'node:fs/promises'
@@ -8,7 +8,7 @@ import { promisify } from 'node:util'
 import { expect } from 'chai'
 import { extentPathOf, openExtentFiles } from '../../../src/drivers/fs/extents.ts'
 
-/** Renames and removes an extent with no descriptor left in the process, and tells which there are afterwards. */
+/** Renames and removes an extent with no file descriptor left, and prints the remaining extents. */
 const withoutDescriptors = `
 const { closeSync, openSync } = await import('node:fs')
 const { openExtentFiles } = await import(process.argv[1])
@@ -23,8 +23,8 @@ for (const fd of taken) closeSync(fd)
 console.log(JSON.stringify([ends.map(({ reason }) => reason?.code), await files.list()]))
 `
 
-describe('extent files of node', () => {
-  it('have their names as before when the process has no descriptor left to make new ones durable', async () => {
+describe('extent files on a real filesystem', () => {
+  it('keep their names when no file descriptor is left to make a change durable', async () => {
     const directory = await mkdtemp(join(tmpdir(), 'holdfast-extents-'))
     try {
       const driver = new URL('../../../src/drivers/fs/extents.js', import.meta.url).href
@@ -36,7 +36,7 @@ describe('extent files of node', () => {
     }
   })
 
-  it('are none of ours with a number that no disk comes to: the next one would have no name', async () => {
+  it('exclude files with a number so high that the next extent would have no valid name', async () => {
     const directory = await mkdtemp(join(tmpdir(), 'holdfast-extents-'))
     try {
       const files = await openExtentFiles(directory)
@@ -48,20 +48,20 @@ describe('extent files of node', () => {
     }
   })
 
-  it('counts as used what is used, not what the filesystem keeps back', async () => {
+  it('do not count blocks that the filesystem reserves as used', async () => {
     const directory = await mkdtemp(join(tmpdir(), 'holdfast-extents-'))
     try {
       const files = await openExtentFiles(directory)
       const { free, total } = await files.space()
       const { bsize, blocks, bfree } = await statfs(directory)
-      // Others write here too, at the same time.
+      // Other processes write to this filesystem concurrently.
       expect(total - free).to.be.closeTo(bsize * (blocks - bfree), 1024 ** 3)
     } finally {
       await rm(directory, { recursive: true })
     }
   })
 
-  it('know when another file took their name, or nobody has it any more', async () => {
+  it('detect that their file was replaced or removed', async () => {
     const directory = await mkdtemp(join(tmpdir(), 'holdfast-extents-'))
     try {
       const files = await openExtentFiles(directory)
@@ -78,7 +78,7 @@ describe('extent files of node', () => {
     }
   })
 
-  it('gives parts of a file back, which read as zeros, and keeps the rest', async function () {
+  it('punch holes that read as zeros, and keep the rest', async function () {
     const directory = await mkdtemp(join(tmpdir(), 'holdfast-extents-'))
     try {
       const files = await openExtentFiles(directory)
@@ -91,7 +91,7 @@ describe('extent files of node', () => {
         { offset: 64 * 1024, length: 256 * 1024 },
         { offset: 512 * 1024, length: 128 * 1024 },
       ]
-      // Where the system has no such thing it says so, and nothing has happened.
+      // Without hole punching, the call reports that and changes nothing.
       const done = (await files.punch?.(1, ranges)) ?? false
       const expected = new Uint8Array(size).fill(7)
       if (done) for (const { offset, length } of ranges) expected.fill(0, offset, offset + length)
@@ -106,7 +106,7 @@ describe('extent files of node', () => {
     }
   })
 
-  it('opened as durable says that its writes need no sync, and holds what was written', async () => {
+  it('need no sync when opened as durable, and hold what was written', async () => {
     const directory = await mkdtemp(join(tmpdir(), 'holdfast-extents-'))
     try {
       const files = await openExtentFiles(directory)
@@ -125,7 +125,7 @@ describe('extent files of node', () => {
     }
   })
 
-  it('understands a system that speaks another language', async () => {
+  it('work under a non-English locale', async () => {
     const { PATH } = process.env
     const directory = await mkdtemp(join(tmpdir(), 'holdfast-extents-'))
     const script = `#!/bin/sh

@@ -1,6 +1,6 @@
 /**
- * gRPC streams straight on HTTP/2: that both ends speak the same gRPC as anybody, in pieces of any size, and what happens to
- * those that do not. A bare http2 peer stands for a stranger.
+ * gRPC streams implemented directly on HTTP/2: both ends speak standard gRPC, accept any fragmentation, and handle
+ * protocol violations. A raw http2 peer plays the third party.
  */
 
 import {
@@ -59,7 +59,7 @@ describe('gRPC streams on bare HTTP/2', () => {
       }),
     )
 
-  /** Sends `pieces` one by one to the echo and gives what came back, headers and trailers together. */
+  /** Sends `pieces` one by one to the echo method. Returns the response, with headers and trailers merged. */
   function exchange(address: string, pieces: readonly Buffer[], more: Record<string, string> = {}): Promise<Answer> {
     session = connect(`http://${address}`)
     session.on('error', () => undefined)
@@ -101,7 +101,7 @@ describe('gRPC streams on bare HTTP/2', () => {
     }
   })
 
-  it('refuse what is compressed, too long, or ends in the middle of a message', async () => {
+  it('refuse compressed, oversized and truncated messages', async () => {
     const address = await echo()
     const compressed = Buffer.from([1, 0, 0, 0, 1, 65])
     const tooLong = Buffer.from([0, 0x7f, 0xff, 0xff, 0xff, 65])
@@ -130,7 +130,7 @@ describe('gRPC streams on bare HTTP/2', () => {
     expect(got).deep.equal(['b'])
   })
 
-  it('send what was said in one turn in one piece, whole and in order', async () => {
+  it('send the messages of one event-loop iteration in one write, complete and in order', async () => {
     const address = await kit.start((server) =>
       server.stream(pipe, (stream) => {
         stream.onMessage(() => {
@@ -167,7 +167,7 @@ describe('gRPC streams on bare HTTP/2', () => {
     expect((await answer).headers['grpc-status']).equal('0')
   })
 
-  /** A server that answers every stream with `answer`, and what our client makes of it. */
+  /** Starts a server that answers every stream with `answer`, and returns the result that our client sees. */
   async function strange(answer: (stream: ServerHttp2Stream) => void): Promise<StoreError | undefined> {
     const stranger = createServer()
     strangers.push(stranger)
@@ -180,7 +180,7 @@ describe('gRPC streams on bare HTTP/2', () => {
     return new Promise((resolve) => stream.onClose(resolve))
   }
 
-  it("turn a stranger's status, refusal and nonsense into errors", async () => {
+  it('turn the error status, refusal or garbage of a third-party server into errors', async () => {
     const denied = await strange((stream) =>
       stream.respond(
         { ':status': 200, 'content-type': 'application/grpc', 'grpc-status': '5', 'grpc-message': 'no%20such%20thing' },
@@ -200,14 +200,14 @@ describe('gRPC streams on bare HTTP/2', () => {
     expect(silent?.code).equal('UNAVAILABLE')
   })
 
-  it('say that nothing can have happened when nobody listens', async () => {
+  it('fail with a definite outcome when nobody listens', async () => {
     const stream = kit.client.open('127.0.0.1:1', pipe)
     const error = await new Promise<StoreError | undefined>((resolve) => stream.onClose(resolve))
     expect([error?.code, error?.outcome]).deep.equal(['UNAVAILABLE', 'definite'])
     expect(error?.message).include('connection refused')
   })
 
-  it('say when this program has no room for a connection', () => {
+  it('report when this process has no file descriptor for a connection', () => {
     const status = { code: Status.UNAVAILABLE, details: 'No connection established. Last error: EMFILE' }
     const error = errorOfStatus(status, 'call')
     expect([error.code, error.outcome, error.details.isLocal]).deep.equal(['UNAVAILABLE', 'definite', true])
@@ -226,7 +226,7 @@ describe('gRPC streams on bare HTTP/2', () => {
     expect(await got).equal('y')
   })
 
-  it('fail by their close, and calls by their promise, when an address is none', async () => {
+  it('report an invalid address on close, and calls report it by rejecting', async () => {
     const bulk = bytesMethod('/holdfast.v1.Storage/Put', 'stream')
     const call = bytesMethod('/holdfast.test.One/Call', 'unary')
     for (const address of [

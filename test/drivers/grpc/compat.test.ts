@@ -1,4 +1,4 @@
-/** What clients that others wrote meet at a gRPC port, and those that speak something else: plain HTTP/2 and TCP stand for them. */
+/** Third-party gRPC clients and other protocols at a gRPC port, simulated with plain HTTP/2 and TCP. */
 
 import { connect as connectHttp2, constants, type IncomingHttpHeaders } from 'node:http2'
 import { connect as connectTcp } from 'node:net'
@@ -21,7 +21,7 @@ function framed(message: Uint8Array, compressed = false): Buffer {
   return Buffer.concat([head, message])
 }
 
-describe('a gRPC port and strangers', () => {
+describe('a gRPC port and third-party clients', () => {
   let server: GrpcServer
   let address: string
 
@@ -60,7 +60,7 @@ describe('a gRPC port and strangers', () => {
     return status
   }
 
-  it('serves on when callers reset their streams in the moment that they open them', async () => {
+  it('keeps serving when callers reset their streams right after opening them', async () => {
     const session = connectHttp2(`http://${address}`)
     await new Promise((resolve) => session.once('connect', resolve))
     const call = { ':method': 'POST', ':path': pipe.path, 'content-type': 'application/grpc', te: 'trailers' }
@@ -75,7 +75,7 @@ describe('a gRPC port and strangers', () => {
     expect((await statusOf(pipe.path, framed(new Uint8Array(3))))['grpc-status']).to.equal('0')
   })
 
-  it('serves calls whose deadline is further away than a timer reaches', async () => {
+  it('serves calls whose deadline exceeds the range of a timer', async () => {
     for (const timeout of ['2592000S', '99999999M', '99999999H', '99999999m', '20S']) {
       const status = await statusOf(echo.path, framed(Buffer.from('a')), { 'grpc-timeout': timeout })
       expect(status['grpc-status'], timeout).to.equal('0')
@@ -103,7 +103,7 @@ describe('a gRPC port and strangers', () => {
     },
   ]
   for (const { what, path, body, headers, outcome } of calls) {
-    it(`says of ${what} that is too long what to do, and not to come again`, async () => {
+    it(`rejects ${what} that is too long with advice and a non-retryable error`, async () => {
       const status = await statusOf(path, body, headers)
       expect(status['grpc-status']).to.equal('3')
       const error = errorOfDetail(Buffer.from(String(status['holdfast-error-bin']), 'base64'))
@@ -113,7 +113,7 @@ describe('a gRPC port and strangers', () => {
     })
   }
 
-  it('tells who speaks HTTP/1.1 what the port is, and where HTTP is', async () => {
+  it('tells an HTTP/1.1 client that the port speaks gRPC, and names the HTTP port', async () => {
     for (const method of ['GET', 'POST']) {
       const answer = await new Promise<string>((resolve, reject) => {
         let text = ''

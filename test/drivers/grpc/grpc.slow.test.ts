@@ -70,7 +70,7 @@ describe('grpc drivers', () => {
       }
     })
 
-    it('answer INTERNAL when a handler throws something else, and go on', async () => {
+    it('answer INTERNAL when a handler throws another kind of error, and keep working', async () => {
       const address = await kit.start((server) =>
         server.unary(echo, async (request) => {
           if (request.length === 0) throw new TypeError('boom')
@@ -144,7 +144,7 @@ describe('grpc drivers', () => {
       expect(error.code).equal('INVALID_ARGUMENT')
     })
 
-    it('refuse streams above what a server takes over all connections, until others end', async () => {
+    it('refuse streams over the server-wide limit until others end', async () => {
       const server = createGrpcServer({ log: silentLog, metrics: createTextMetrics(), streamsMax: 4 })
       server.unary(echo, async (request) => request)
       server.stream(bytesMethod('/holdfast.test.One/Silent', 'stream'), () => undefined)
@@ -176,7 +176,7 @@ describe('grpc drivers', () => {
       }
     })
 
-    it('cut off who takes no replies when too many bytes wait, and nobody else', async () => {
+    it('disconnect only the client that reads no replies when too many bytes are queued', async () => {
       const metrics = createTextMetrics()
       const server = createGrpcServer({ log: silentLog, metrics, unreadBytesMax: 4 * 1024 * 1024 })
       const reply = new Uint8Array(1000 * 1024)
@@ -214,7 +214,7 @@ describe('grpc drivers', () => {
       expect(error.message).includes('it may be another kind of node')
     })
 
-    it('refuse a message above the bound', async () => {
+    it('refuse a message over the size limit', async () => {
       const address = await kit.start((server) => server.unary(echo, async (request) => request))
       const huge = new Uint8Array(limits.messageBytesMax + 1)
       const error = await failureOf(kit.client.call(address, echo, huge, { timeoutMs: 5000 }))
@@ -234,7 +234,7 @@ describe('grpc drivers', () => {
         kit = createKit([], lane)
       })
 
-      it('keep order both ways and end in order', async () => {
+      it('keep the order in both directions and close cleanly', async () => {
         let serverClosed: StoreError | undefined | 'open' = 'open'
         const address = await kit.start((server) =>
           server.stream(pipe, (stream) => {
@@ -333,7 +333,7 @@ describe('grpc drivers', () => {
         expect(error?.code).equal('UNAVAILABLE')
       })
 
-      it('are given up when the peer accepts the connection and says nothing', async () => {
+      it('fail when the peer accepts the connection but stays silent', async () => {
         const sockets: Socket[] = []
         const tcp = createTcpServer((socket) => sockets.push(socket))
         await new Promise<void>((resolve) => tcp.listen(0, '127.0.0.1', resolve))
@@ -402,21 +402,21 @@ describe('grpc drivers', () => {
     })
 
   describe('listening', () => {
-    it('says PORT_IN_USE for a taken port', async () => {
+    it('fails with PORT_IN_USE for a port in use', async () => {
       const address = await kit.start((server) => server.unary(echo, async (request) => request))
       const second = createGrpcServer({ log: silentLog, metrics: kit.metrics })
       expect((await failureOf(second.listen(address))).code).equal('PORT_IN_USE')
       await second.close(0)
     })
 
-    it('says USAGE for what is not host:port', async () => {
+    it('fails with USAGE for an address that is not host:port', async () => {
       for (const bad of ['', 'x', ':1', 'a:b', '1.2.3.4:99999', 'http://a:1', '127.0.0.1:1/x']) {
         expect((await failureOf(kit.server.listen(bad))).code, bad).equal('USAGE')
       }
       expect((await failureOf(kit.server.listen('203.0.113.7:45000'))).code).equal('USAGE')
     })
 
-    it('serves on after garbage on the port', async () => {
+    it('keeps serving after garbage on the port', async () => {
       const address = await kit.start((server) => {
         server.unary(echo, async (request) => request)
         server.stream(pipe, (stream) => stream.onEnd(() => stream.end()))

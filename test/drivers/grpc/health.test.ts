@@ -66,7 +66,7 @@ describe('the standard services of a gRPC port', () => {
     expect(unknown.seen).to.deep.equal(['SERVICE_UNKNOWN'])
   })
 
-  it('bound the watchers, and free the place of one that cancels', async () => {
+  it('limit the number of watchers, and free the slot of one that cancels', async () => {
     expect(await watch('x'.repeat(2000)).code).to.equal(Status.INVALID_ARGUMENT)
     const connections = Array.from({ length: 8 }, connect)
     const all = Array.from({ length: watchersMax }, (_, i) => watch('', connections[i % 8]))

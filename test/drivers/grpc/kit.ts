@@ -1,6 +1,4 @@
-/**
- * A server and a client of the real drivers on a free port of the loopback, torn down after each test.
- */
+/** A server and a client of the real drivers on a free loopback port, torn down after each test. */
 
 import { createGrpcClient } from '../../../src/drivers/grpc/client.ts'
 import { createGrpcServer, type GrpcServer } from '../../../src/drivers/grpc/server.ts'

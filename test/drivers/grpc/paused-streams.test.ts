@@ -20,7 +20,7 @@ describe('a paused client of a stream that succeeded', () => {
           let isServed = false
           const address = await kit.start((server) =>
             server.stream(method, (stream) => {
-              // Bulk data over gRPC takes one stream for each direction; only the one that was asked answers.
+              // Bulk data over gRPC uses one stream per direction. Only the stream that got the request answers.
               let replies = 0
               stream.onMessage(() => {
                 replies = 10

@@ -1,4 +1,7 @@
-/** What a server holds for peers that send messages in part, or byte by byte. Frames are laid by hand: no client would send such. */
+/**
+ * Server memory for peers that send partial messages, or one byte at a time. The frames are built by hand, because no
+ * real client sends them.
+ */
 
 import { type ClientHttp2Session, connect as connectHttp2, constants } from 'node:http2'
 import { connect, type Socket } from 'node:net'
@@ -47,7 +50,7 @@ function half(): Buffer {
   return Buffer.concat([...Array.from({ length: crumbs }, () => one), frame(6, 0, 0, Buffer.from('all came'))])
 }
 
-describe('gRPC servers and messages that do not get whole', () => {
+describe('gRPC servers and incomplete messages', () => {
   let server: GrpcServer
   let address: string
   const sockets: Socket[] = []
@@ -70,7 +73,7 @@ describe('gRPC servers and messages that do not get whole', () => {
     await server.close(0)
   })
 
-  /** Sends half a message in `bytes`; resolves when the server has read it, to what it has answered so far. */
+  /** Sends half a message in `bytes`. Resolves to the response so far, once the server has read it. */
   async function say(path: string, bytes: Buffer): Promise<() => Buffer> {
     const socket = connect(Number(address.split(':')[1]), '127.0.0.1')
     sockets.push(socket)
@@ -107,7 +110,7 @@ describe('gRPC servers and messages that do not get whole', () => {
     await until(() => answer().includes(reset), 'the stream is ended')
   })
 
-  describe('when more comes at once than may be held', () => {
+  describe('when more arrives at once than the memory limit allows', () => {
     const bytesMax = 2_000_000
     const messageBytes = 240_000
     let session: ClientHttp2Session
@@ -119,7 +122,7 @@ describe('gRPC servers and messages that do not get whole', () => {
 
     afterEach(() => session.destroy())
 
-    /** Sends so much of a message; `got` is what came back. */
+    /** Sends part of a message. `got` is the response. */
     function open(name: string, sentBytes: number) {
       const headers = { ':method': 'POST', ':path': pipe.path, 'content-type': 'application/grpc', te: 'trailers' }
       const stream = session.request(headers)
@@ -136,16 +139,16 @@ describe('gRPC servers and messages that do not get whole', () => {
     }
     const isEchoed = ({ got }: { got: number }): boolean => got === messageBytes + 5
 
-    it('have them take turns, so that all get whole', async () => {
+    it('receive the messages in turn, so that all complete', async () => {
       await serve(bytesMax)
-      // All of them wait in the memory of this end.
+      // All of them are buffered on the client side.
       session = connectHttp2(`http://${address}`, { maxSessionMemory: 100 })
       const all = Array.from({ length: 60 }, (_, i) => open(`message ${i}`, messageBytes))
       await until(() => all.every(isEchoed), 'all are answered')
       expect(ended).deep.equal([])
     })
 
-    it('end those that have been under way for long while others wait', async () => {
+    it('end messages that stay incomplete for long while others wait', async () => {
       await serve(bytesMax, 100)
       session = connectHttp2(`http://${address}`)
       const stalled = Array.from({ length: 5 }, (_, i) => open(`stalled ${i}`, messageBytes - 1))

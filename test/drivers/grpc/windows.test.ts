@@ -1,6 +1,6 @@
 /**
- * Fails when an upgrade of grpc-js or Node takes the large receive windows away: looks at what the peer is told and at how
- * much one stream really takes while nobody reads.
+ * Fails if an upgrade of grpc-js or Node loses the large receive windows. Checks the advertised window, and how much
+ * one stream really accepts while nobody reads.
  */
 
 import {
@@ -133,8 +133,8 @@ describe('receive windows', () => {
     expect(kit.serverWindows.left).equal(limits.windowBytesMax - 16 * MiB)
   })
 
-  /** When this does not hold the process hangs in Node, and no timeout ends the test: that is what a storage node did. */
-  it('change as streams come and go, and a peer that hears of it late keeps its connection', async () => {
+  /** If this fails, the process hangs inside Node and no timeout ends the test. This happened to a storage node. */
+  it('change as streams come and go, and a peer that learns of it late keeps its connection', async () => {
     const port = await freePort()
     const proxy = await TcpProxy.open(port, Number(address.split(':')[1]), () => 'peer')
     try {
@@ -158,7 +158,7 @@ describe('receive windows', () => {
     }
   })
 
-  it('are given back when the stream closes and when the connection breaks', async () => {
+  it('are released when the stream closes and when the connection breaks', async () => {
     const first = dial()
     const stream = request(first, bulk.path)
     await until(() => kit.serverWindows.left < limits.windowBytesMax, 'granted')
@@ -171,7 +171,7 @@ describe('receive windows', () => {
     await until(() => kit.serverWindows.left === limits.windowBytesMax, 'given back by the connection')
   })
 
-  it('never exceed the bound, however many connections come', async () => {
+  it('never exceed the limit, however many connections there are', async () => {
     for (let i = 0; i < 64; i++) request(dial(), bulk.path)
     await until(() => held.length === 64, 'all are there')
     expect(kit.serverWindows.left).greaterThan(0)
@@ -181,7 +181,7 @@ describe('receive windows', () => {
     expect(kit.serverWindows.left).greaterThanOrEqual(limits.windowBytesMax - told.reduce((a, b) => a + b, 0))
   })
 
-  it('of the client grow for bulk channels only, and go back when it closes', async () => {
+  it('of the client grow for bulk channels only, and are released when it closes', async () => {
     const stream = kit.client.open(address, control)
     stream.onClose(() => undefined)
     expect(kit.clientWindows.left).equal(limits.windowBytesMax)
@@ -193,7 +193,7 @@ describe('receive windows', () => {
     expect(kit.clientWindows.left).equal(limits.windowBytesMax)
   })
 
-  it('of the client are what its peer is told', async () => {
+  it('of the client match what it advertises', async () => {
     const server = createServer()
     const told: ServerHttp2Session[] = []
     server.on('session', (session) => void told.push(session))
@@ -206,7 +206,7 @@ describe('receive windows', () => {
     await new Promise((resolve) => server.close(resolve))
   })
 
-  it('are granted a quarter of the rest at most, and nothing small', () => {
+  it('get at most a quarter of the remaining budget, and no small grants', () => {
     const pool = new WindowPool(8 * MiB)
     expect(pool.take(16 * MiB)).equal(2 * MiB)
     expect(pool.take(1 * MiB)).equal(1 * MiB)

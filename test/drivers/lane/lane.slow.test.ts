@@ -1,6 +1,6 @@
 /**
- * The lane on the wire: connections that begin as one and go wrong, peers that do not have it, and the two habits of Node's
- * that it relies on. That it behaves as any other stream is shown with the others, in grpc.test.ts.
+ * The lane protocol on the wire: malformed connections, peers without lane support, and the two Node behaviours that it
+ * relies on. grpc.slow.test.ts tests its general stream behaviour.
  */
 
 import { randomBytes } from 'node:crypto'
@@ -86,12 +86,12 @@ describe('the lane', () => {
       expect(got.equals(Buffer.concat([Buffer.from('ab'), large])), `pieces of ${size}`).equal(true)
       const answer = received()
       expect(answer.subarray(0, encodeWelcome(true).length).equals(encodeWelcome(true))).equal(true)
-      // Between them the node may say how much has come.
+      // The node may send progress reports in between.
       expect(answer.subarray(-headBytes).equals(framed(kinds.end, Buffer.alloc(0)))).equal(true)
     }
   })
 
-  it('answers what breaks the format, closes what never says hello, and serves on', async () => {
+  it('answers protocol violations, closes connections without a hello, and keeps serving', async () => {
     const address = await serveEcho()
     const absurd = Buffer.alloc(headBytes, 0xff)
     absurd[0] = kinds.data
@@ -147,7 +147,7 @@ describe('the lane', () => {
     }
   })
 
-  it('keeps what a paused stream has got while others go on', async () => {
+  it('keeps the data of a paused stream while others continue', async () => {
     const streams: Duplex<Uint8Array, Uint8Array>[] = []
     const got: Buffer[] = []
     const address = await kit.start((server) =>
@@ -193,7 +193,7 @@ describe('the lane', () => {
     expect(memory.size).equal(1)
   })
 
-  it('sends in one write what several callbacks of one turn have to say', async () => {
+  it('sends the messages of one event-loop iteration in one write', async () => {
     const writes: number[] = []
     const ignored = () => undefined
     const write = (bytes: Uint8Array) => writes.push(bytes.length)
@@ -206,7 +206,7 @@ describe('the lane', () => {
     expect(writes).deep.equal([3 * (headBytes + 100)])
   })
 
-  it('tells it once at a time: what a client does not read is not said again and again', async () => {
+  it('queues at most one progress report for a client that does not read', async () => {
     const frames: number[] = []
     const socket = Object.assign(new EventEmitter(), {
       writableLength: 0,
@@ -224,7 +224,7 @@ describe('the lane', () => {
     expect(frames).deep.equal([headBytes])
   })
 
-  it('tells the client how much of what it sent has come', async () => {
+  it('reports to the client how many bytes have arrived', async () => {
     const address = await kit.start((server) => server.stream(pipe, (stream) => stream.onMessage(() => undefined)))
     const stream = kit.client.open(address, pipe)
     stream.send(Buffer.alloc(300_000))
@@ -235,7 +235,7 @@ describe('the lane', () => {
     expect(stream.traffic().receivedBytes).equal(headBytes)
   })
 
-  /** A peer that answers every connection with `answer`, and what our client makes of it. */
+  /** Starts a peer that answers every connection with `answer`, and returns the result that our client sees. */
   async function strange(answer: (socket: Socket) => void): Promise<StoreError | undefined> {
     const stranger = createServer((socket) => {
       sockets.push(socket)
@@ -248,7 +248,7 @@ describe('the lane', () => {
     return new Promise((resolve) => stream.onClose(resolve))
   }
 
-  it('lets the node stop while there are connections that say nothing, or asked for what it does not serve', async () => {
+  it('lets the node stop despite silent connections and those that asked for an unknown method', async () => {
     const address = await serveEcho()
     const silent = dial(address)
     const refused = connect({ port: Number(address.split(':')[1]), host: '127.0.0.1', allowHalfOpen: true })
@@ -260,7 +260,7 @@ describe('the lane', () => {
     await until(() => silent.closed(), 'the silent one is closed')
   })
 
-  it("turns a stranger's answers into errors", async () => {
+  it('turns the answers of a foreign server into errors', async () => {
     const http = await strange((socket) => socket.end('HTTP/1.1 400 Bad Request\r\n\r\n'))
     expect(http?.code).equal('UNAVAILABLE')
     expect((await strange((socket) => socket.destroy()))?.code).equal('UNAVAILABLE')
@@ -272,7 +272,7 @@ describe('the lane', () => {
     expect(nonsense?.code).equal('INVALID_ARGUMENT')
   })
 
-  it('is not there at an older node: gRPC is used, and the lane not tried again', async () => {
+  it('falls back to gRPC with an older node, and is not tried again', async () => {
     const older = createKit([pipe.path], false)
     const address = await older.start((server) =>
       server.stream(pipe, (stream) => {

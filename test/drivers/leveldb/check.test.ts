@@ -1,4 +1,6 @@
-/** The check of LevelDB's files: sound ones pass however they were left, and every byte that matters is seen to change. */
+/**
+ * The check of LevelDB files: intact stores pass however they were closed, and every relevant changed byte is detected.
+ */
 
 import { expect } from 'chai'
 import { cp, mkdtemp, readdir, readFile, rm, symlink, writeFile } from 'node:fs/promises'
@@ -40,7 +42,7 @@ describe('the check of a closed LevelDB', () => {
     await rm(base, { recursive: true, force: true })
   })
 
-  it('finds nothing wrong with sound ones, with new directories, and with none', async () => {
+  it('passes intact stores, new directories and missing ones', async () => {
     const whole = await checkLevel(store(), all)
     expect(whole.damage).to.equal(undefined)
     expect(whole.tables).to.be.greaterThan(1)
@@ -50,17 +52,17 @@ describe('the check of a closed LevelDB', () => {
     expect((await checkLevel(store(), 0)).unchecked).to.equal(whole.bytes)
   })
 
-  it('calls one damaged of which a file cannot be read', async () => {
+  it('reports a store with an unreadable file as damaged', async () => {
     const directory = join(base, 'unreadable')
     await cp(store(), directory, { recursive: true })
     const manifest = (await readdir(directory)).find((name) => name.startsWith('MANIFEST')) as string
     await rm(join(directory, manifest))
-    // Its first byte gives EIO, as that of a bad sector does.
+    // Reading its first byte gives EIO, like a bad sector.
     await symlink('/proc/self/mem', join(directory, manifest))
     expect((await checkLevel(directory, all)).damage).to.match(/a file cannot be read: .*EIO/)
   })
 
-  it('does not take a lack of memory for damage', async () => {
+  it('does not mistake a lack of memory for damage', async () => {
     const table = (await readdir(store())).find((name) => name.endsWith('.ldb')) as string
     const { alloc } = Buffer
     Buffer.alloc = () => {
@@ -74,7 +76,7 @@ describe('the check of a closed LevelDB', () => {
     }
   })
 
-  it('leaves alone the half of a table that a kill in the middle of a merge left behind', async () => {
+  it('ignores a partial table left by a kill during compaction', async () => {
     const directory = join(base, 'merging')
     await cp(store(), directory, { recursive: true })
     const table = (await readdir(directory)).find((name) => name.endsWith('.ldb')) as string
@@ -85,13 +87,13 @@ describe('the check of a closed LevelDB', () => {
     expect((await checkLevel(directory, all)).damage).to.be.a('string')
   })
 
-  it('sees a flipped byte anywhere in tables, MANIFEST and CURRENT', async () => {
+  it('detects a flipped byte anywhere in tables, MANIFEST and CURRENT', async () => {
     const random = seeded(11)
     for (const name of await readdir(store())) {
       if (!/^(CURRENT|MANIFEST.*|.*\.ldb)$/.test(name)) continue
       const path = join(store(), name)
       const bytes = await readFile(path)
-      // Between the handles and the magic of a table's footer is nothing that is read.
+      // The padding between the handles and the magic number of a table footer is never read.
       const end = name.endsWith('.ldb') ? bytes.length - 48 : bytes.length
       for (let i = 0; i < 60; i++) {
         const at = name.endsWith('.ldb') ? Math.floor(random() * end) : i % end
@@ -104,7 +106,7 @@ describe('the check of a closed LevelDB', () => {
     }
   })
 
-  it('sees that CURRENT is gone, which LevelDB would take for a new store', async () => {
+  it('detects a missing CURRENT, which LevelDB would treat as a new store', async () => {
     const path = join(store(), 'CURRENT')
     const bytes = await readFile(path)
     await rm(path)

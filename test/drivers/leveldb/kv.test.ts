@@ -74,7 +74,7 @@ describe('kv over LevelDB', () => {
     await snapshot.close()
   })
 
-  it('takes another name in place of what had it, with all that it holds', async () => {
+  it('renames a store with all its data, replacing the store of that name', async () => {
     await put({ a: '1' })
     await kv.close()
     await (await factory.open('two')).close()
@@ -93,7 +93,7 @@ describe('kv over LevelDB', () => {
     expect(text(await kv.get(utf8('a')))).equal('1')
   })
 
-  it('says LOCKED in one line when it is open already', async () => {
+  it('fails with a one-line LOCKED error when it is already open', async () => {
     try {
       await createLevelFactory(directory).open('one')
       expect.fail('opened twice')
@@ -115,7 +115,7 @@ describe('kv over LevelDB', () => {
     await again.close()
   })
 
-  it('tells rot in its files from other failures: CORRUPT', async () => {
+  it('reports corrupt files as CORRUPT, unlike other failures', async () => {
     const many = Object.fromEntries(Array.from({ length: 500 }, (_, i) => [`key ${i}`, `value ${i} ${i * 7919}`]))
     await put(many, true)
     // An open moves what its log holds into a table.

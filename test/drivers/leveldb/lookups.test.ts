@@ -1,4 +1,4 @@
-/** Lookups that go together: each gets its own answer. */
+/** Batched lookups: each caller gets its own result. */
 
 import { expect } from 'chai'
 import { type KeyReader, Lookups } from '../../../src/drivers/leveldb/lookups.ts'
@@ -6,7 +6,7 @@ import { turn } from '../../support/turns.ts'
 
 const keyOf = (value: number): Uint8Array => Uint8Array.of(value)
 
-/** A store in which every odd key is there; key 13 is damaged. Jobs wait until they are let go on. */
+/** A store that has every odd key. Key 13 is damaged. Jobs block until the test releases them. */
 class HeldStore implements KeyReader {
   readonly jobs: number[][] = []
   held = false
@@ -31,7 +31,7 @@ class HeldStore implements KeyReader {
 }
 
 describe('lookups in LevelDB', () => {
-  it('go together when they come together, and each gets what it asked for', async () => {
+  it('are batched when they arrive together, and each gets its own result', async () => {
     const store = new HeldStore()
     const lookups = new Lookups(store)
     const found = await Promise.all([1, 2, 3].map((key) => lookups.get(keyOf(key))))
@@ -39,13 +39,13 @@ describe('lookups in LevelDB', () => {
     expect(store.jobs).to.deep.equal([[1, 2, 3]])
   })
 
-  it('do not fail of the damage that another one meets', async () => {
+  it('do not fail because another lookup hits corruption', async () => {
     const lookups = new Lookups(new HeldStore())
     const found = await Promise.allSettled([1, 13, 3].map((key) => lookups.get(keyOf(key))))
     expect(found.map(({ status }) => status)).to.deep.equal(['fulfilled', 'rejected', 'fulfilled'])
   })
 
-  it('are made by few jobs at once; those that come meanwhile wait, and go together then', async () => {
+  it('run in a limited number of jobs; later ones wait and are then batched', async () => {
     const store = new HeldStore()
     store.held = true
     const lookups = new Lookups(store)

@@ -1,4 +1,6 @@
-/** Mending a damaged LevelDB: whatever byte changed, it opens again with all that can be read, and the damaged one is kept. */
+/**
+ * Repairing a damaged LevelDB: whichever byte changed, it opens again with all readable data, and the original is kept.
+ */
 
 import { expect } from 'chai'
 import { cp, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises'
@@ -10,7 +12,7 @@ import { checkLevel } from '../../../src/drivers/leveldb/check.ts'
 
 const keysCount = 400
 
-describe('mending a LevelDB', () => {
+describe('repairing a LevelDB', () => {
   let base = ''
   let table = ''
   const factory = () => createLevelFactory(base)
@@ -58,11 +60,11 @@ describe('mending a LevelDB', () => {
     return bytes
   }
 
-  it('leaves a sound one alone', async () => {
+  it('leaves an intact store alone', async () => {
     expect(await factory().repair?.('store', false)).to.deep.equal({ lost: [], copy: undefined, firstLost: false })
   })
 
-  it('gives up the block that changed and nothing else, and keeps the store as it was', async () => {
+  it('drops only the changed block, and keeps the original store', async () => {
     const damaged = await damage((length) => Math.floor(length / 2))
     const looked = await factory().repair?.('store', true)
     expect(looked?.lost).to.have.length(1)
@@ -80,7 +82,7 @@ describe('mending a LevelDB', () => {
     expect((await keysLeft())[0]).to.not.equal('key 1000')
   })
 
-  it('makes a store that opens of every other damage to a table: filter, index, footer, a lost end, a lost file', async () => {
+  it('yields a store that opens after any other table damage: filter, index, footer, truncation, missing file', async () => {
     const length = (await readFile(tablePath())).length
     for (let back = 1; back < 2000; back += 97) {
       await cp(join(base, 'whole', table), tablePath())

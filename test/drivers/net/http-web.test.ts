@@ -1,4 +1,4 @@
-/** HTTP for browsers: whole requests, feeds that end when they should, and bounds that hold against who does not read. */
+/** HTTP for browsers: complete requests, the lifetime of feeds, and limits for clients that do not read. */
 
 import { once } from 'node:events'
 import { connect, type Socket } from 'node:net'
@@ -57,7 +57,7 @@ describe('http for browsers', () => {
     return socket
   }
 
-  it('gives requests whole to the handler, and its answer back', async () => {
+  it('passes complete requests to the handler, and returns its response', async () => {
     const answer = await fetch(url('/a%20b?x=%3Cb%3E'), { method: 'POST', body: 'body' })
     expect([answer.status, await answer.text()]).to.deep.equal([200, 'hello'])
     expect(asked[0]).to.include({ method: 'POST', path: '/a%20b' })
@@ -72,12 +72,12 @@ describe('http for browsers', () => {
     expect(asked).to.deep.equal([])
   })
 
-  it('drops what a reader does not take, and tells when it is gone', async () => {
+  it('drops events that a reader does not consume, and reports when it disconnects', async () => {
     const socket = await openFeed()
     socket.pause()
     const event = JSON.stringify('x'.repeat(100_000))
     let taken = 0
-    // The system's buffers take some megabytes; nothing of ours may wait behind them.
+    // The kernel buffers hold some megabytes. The server must queue nothing beyond them.
     while (taken < 1000 && reader?.send('state', event) === true) {
       taken++
       await turn()
@@ -89,7 +89,7 @@ describe('http for browsers', () => {
     expect(reader?.send('state', event)).to.equal(false)
   })
 
-  it('opens no feed behind another one, where nobody would see it or its end', async () => {
+  it('opens no feed that is pipelined behind another one', async () => {
     const socket = await openFeed()
     const refused = asked.length
     socket.write('GET /feed HTTP/1.1\r\nhost: localhost\r\n\r\n'.repeat(3))
@@ -99,12 +99,12 @@ describe('http for browsers', () => {
     expect(opened).to.equal(1)
   })
 
-  it('refuses an empty address, which would be every one of the machine', async () => {
+  it('refuses an empty address, which would listen on all interfaces', async () => {
     const refused = await listenWeb('', 0, handler).catch((error: unknown) => error)
     expect(isStoreError(refused) && refused.code).to.equal('USAGE')
   })
 
-  it('ends feeds when it closes, and names a port that is taken', async () => {
+  it('ends feeds when it closes, and names a port that is in use', async () => {
     const socket = await openFeed()
     socket.resume()
     const taken = await listenWeb('127.0.0.1', server?.port ?? 0, handler).catch((error: unknown) => error)

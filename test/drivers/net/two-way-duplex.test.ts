@@ -1,6 +1,6 @@
 /**
- * Chunks over gRPC, both ways at once. Two ends in Node.js that have more for each other on one connection than the system's
- * buffers hold stop for ever, and keep their sockets when they are closed.
+ * Chunks over gRPC in both directions at once. Two Node.js peers deadlock if both send more on one connection than the
+ * kernel buffers hold, and then keep their sockets after close.
  */
 
 import { connect } from 'node:http2'
@@ -14,7 +14,7 @@ import { bulkMethod, createKit, type Kit, until } from '../grpc/kit.ts'
 const MiB = 1024 * 1024
 type Stream = Duplex<Uint8Array, Uint8Array>
 
-/** What a message is by its first byte. */
+/** The first byte of a message gives its kind. */
 const kinds = { put: 1, get: 2, cancel: 3 }
 const chunks = bulkMethod('/holdfast.v1.Storage/Chunks', ([kind]) =>
   kind === kinds.cancel ? undefined : kind === kinds.put,
@@ -49,7 +49,7 @@ describe('chunks over gRPC', () => {
   })
   afterEach(() => kit.stop())
 
-  it('go both ways at once, and end in order', async () => {
+  it('flow in both directions at once, and close cleanly', async () => {
     const stream = kit.client.open(address, chunks)
     let got = 0
     stream.onMessage((bytes) => {
@@ -90,7 +90,7 @@ describe('chunks over gRPC', () => {
     await until(() => ended === 2, 'the server has closed both')
   })
 
-  describe('with a peer that takes nothing', () => {
+  describe('with a peer that reads nothing', () => {
     let proxy: TcpProxy
     let throughProxy: string
 

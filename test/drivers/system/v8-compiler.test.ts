@@ -1,4 +1,4 @@
-/** V8 is told to compile late only while a node copies much and clients hardly call. */
+/** V8 is told to compile late only while a node copies much data and has little client traffic. */
 
 import { expect } from 'chai'
 import { createTextMetrics } from '../../../src/drivers/telemetry/metrics-text.ts'
@@ -6,7 +6,7 @@ import { type CompileMode, followWork } from '../../../src/drivers/system/v8-com
 
 const MiB = 1024 * 1024
 
-/** What is said at each look, when before it so many MiB were written and so many puts answered. */
+/** Returns the setting at each check, given the MiB written and the puts answered before it. */
 function said(...looks: readonly [mebibytes: number, puts: number][]): CompileMode[] {
   const metrics = createTextMetrics('storage')
   const look = followWork((name) => metrics.total(name))
@@ -18,7 +18,7 @@ function said(...looks: readonly [mebibytes: number, puts: number][]): CompileMo
 }
 
 describe('when V8 compiles', () => {
-  it('is early in a node that rests or serves clients, whatever their size', () => {
+  it('is early in a node that is idle or serves clients, at any object size', () => {
     expect(said([0, 0], [1, 200], [40, 10], [4, 0])).to.deep.equal(['early', 'early', 'early', 'early'])
   })
 

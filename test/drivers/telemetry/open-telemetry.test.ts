@@ -1,4 +1,4 @@
-/** The Tracer port with a real SDK: what spans say, what travels, and what is not taken from outside. */
+/** The Tracer port with a real OpenTelemetry SDK: span contents, context propagation and invalid contexts. */
 
 import { trace, context as contexts } from '@opentelemetry/api'
 import {
@@ -47,7 +47,7 @@ describe('drivers/open-telemetry', () => {
     return span
   }
 
-  it('begins below the span that the caller is in, and sends what W3C Trace Context says of itself', () => {
+  it('starts a child of the active span, and sends its W3C Trace Context', () => {
     const id = trace.getTracer('program').startActiveSpan('job', (job) => {
       const put = tracer.begin('put')
       put?.child('read')?.end()
@@ -62,7 +62,7 @@ describe('drivers/open-telemetry', () => {
     expect(put?.instrumentationScope).to.include({ name: 'holdfast', version: '1.2.3' })
   })
 
-  it('serves below the span that a request names', () => {
+  it('starts a server span as a child of the span in the request', () => {
     const span = tracer.serve('holdfast.v1.Meta/Commit', context)
     span?.event('received')
     span?.end({ code: 'TIMEOUT', message: 'too late' })
@@ -79,7 +79,7 @@ describe('drivers/open-telemetry', () => {
     expect(events.map(({ name }) => name)).to.deep.equal(['received'])
   })
 
-  it('ignores what is no context', () => {
+  it('ignores an invalid context', () => {
     const wrong = [
       new Uint8Array(0),
       new Uint8Array(25),

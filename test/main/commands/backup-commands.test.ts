@@ -1,4 +1,4 @@
-/** Which files `holdfast backup` writes over. */
+/** Which files `holdfast backup` overwrites. */
 
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -42,7 +42,7 @@ describe('holdfast backup', () => {
     }
   })
 
-  it('leaves any other file alone unless it is told otherwise', async () => {
+  it('overwrites any other file only with --overwrite', async () => {
     const file = join(dir, 'thesis.txt')
     writeFileSync(file, 'years of work')
     const { code, err } = await run('backup', file)

@@ -1,4 +1,4 @@
-/** Who is still there, before metadata are restored or recovered without them. */
+/** The check for running nodes before metadata is restored or recovered. */
 
 import { expect } from 'chai'
 import { listenAdmin } from '../../../src/drivers/net/http-admin.ts'
@@ -40,7 +40,7 @@ describe('a storage node that has contact with a leader', () => {
     return { told, refused }
   }
 
-  it('is ignored when it serves another cluster by now, which is said', async () => {
+  it('is ignored with a note when it now serves another cluster', async () => {
     const foreign = await serve(other)
     const { told, refused } = await look(foreign)
     expect(refused).to.equal('')
@@ -48,7 +48,7 @@ describe('a storage node that has contact with a leader', () => {
     expect(told[0]).to.include(foreign).and.to.include(other)
   })
 
-  it('refuses what would take it away from its cluster, also when it is too old to say which that is', async () => {
+  it('blocks a recovery that would take it from its cluster, even if it is too old to report its cluster id', async () => {
     for (const cluster of [own, undefined]) {
       const [foreign, address] = [await serve(other), await serve(cluster)]
       const { told, refused } = await look(foreign, address)

@@ -1,4 +1,4 @@
-/** Recovery of a directory as it lies on disk: damage that takes nothing with it costs nothing. */
+/** Recovery of a real data directory: damage that destroys no record loses no data. */
 
 import { expect } from 'chai'
 import { cp, mkdtemp, readdir, rename, rm, truncate, writeFile } from 'node:fs/promises'
@@ -52,7 +52,7 @@ describe('meta recover on real files', () => {
     ['a CURRENT that was cut off', 'CURRENT', (path: string) => truncate(path, 5)],
     ['a lost MANIFEST', 'MANIFEST', (path: string) => rm(path)],
   ] as const) {
-    it(`makes the lock of the log anew: ${name}`, async () => {
+    it(`recreates the lock of the log: ${name}`, async () => {
       for (const path of await filesOf('raft-lock', start)) await damage(path)
       const report = await recoverMeta(metaStores(directory))
       expect(report).to.deep.include({ lastIndex, damaged: [] })
@@ -60,7 +60,7 @@ describe('meta recover on real files', () => {
     })
   }
 
-  it('gives up no record beside a member that the log alone knows of', async () => {
+  it('drops no record while a member is known only from the log', async () => {
     const { files } = metaStores(directory)
     const identity = (await readIdentity(files, 'test')) as Identity
     const founders = { members: identity.config.members.slice(0, 1), outgoing: [] }
@@ -72,7 +72,7 @@ describe('meta recover on real files', () => {
     expect(await filesOf('state', 'CURRENT')).to.deep.equal([])
   })
 
-  it('lets no node start with a mended state before its recovery has finished', async () => {
+  it('lets no node start on a repaired state before recovery has finished', async () => {
     const config = { id: 'm1', witness: false, peers: [], advertise: [], listen: 'm1:1' } as unknown as MetaConfig
     const start = (): Promise<unknown> => new Formation({} as Env, metaStores(directory).files, config, 2).load()
     for (const path of await filesOf('state', 'CURRENT')) await rm(path)
@@ -94,7 +94,7 @@ describe('meta recover on real files', () => {
     })
   }
 
-  it('leaves the lock to the process that has it, however damaged', async () => {
+  it('respects a lock held by another process, however damaged', async () => {
     const place = await openBackend(metaStores(directory), logFormats.segments)
     for (const path of await filesOf('raft-lock', 'CURRENT')) await truncate(path, 5)
     expect(await codeOf(recoverMeta(metaStores(directory)))).to.equal('LOCKED')

@@ -1,4 +1,4 @@
-/** What `holdfast bench repair` asks for room, and what it makes of an incident's times. */
+/** The space check of `holdfast bench repair`, and how it derives results from an incident. */
 
 import { expect } from 'chai'
 import { outcomeOf, parseFill, showRepair } from '../../../src/main/drill/bench-repair-command.ts'
@@ -7,7 +7,7 @@ import type { Incident } from '../../../src/sdk/api/incident-types.ts'
 const GiB = 1024 ** 3
 
 describe('bench repair', () => {
-  it('is refused where the copies, and those that are made again, have no room', () => {
+  it('is refused without space for the replicas and their repair', () => {
     expect(parseFill('1GiB', 8 * GiB, '/tmp')).to.equal(GiB)
     expect(() => parseFill('1GiB', 8 * GiB - 1, '/tmp'))
       .to.throw(/^--fill "1GiB" needs 8\.0 GiB and \/tmp has 8\.0 GiB free/)
@@ -17,7 +17,7 @@ describe('bench repair', () => {
       .with.property('code', 'USAGE')
   })
 
-  it('tells each step apart, and counts bytes only while copies are made', () => {
+  it('times each phase, and computes the rate from the copy phase only', () => {
     const times = { lastGoodMs: 1000, detectedMs: 1100, decidedMs: 2000, wholeMs: 4000, verifiedMs: 5500 }
     const incident = { ...times, subject: 's2', chunksRepaired: 50, bytesRepaired: 200e6 } as Incident
     const floor = { megabytesPerSecond: 200, cpuSecondsPerGigabyte: 1 }

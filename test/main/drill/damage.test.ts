@@ -1,4 +1,4 @@
-/** Drills damage what they have stored, and nothing that took its place meanwhile. */
+/** Drills corrupt only their own data, never data that has replaced it. */
 
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
@@ -16,10 +16,10 @@ describe('damage by drills', () => {
 
   afterEach(() => rm(directory, { recursive: true, force: true }))
 
-  it('flips a bit of a piece where it is found, and leaves a place alone that has other bytes by then', async () => {
+  it('flips a bit where it finds the data, and skips a location whose bytes have changed', async () => {
     const path = extentPathOf(directory, 1)
     await writeFile(path, 'before PIECE after')
-    // Found twice, by two searches: when it comes to the second one the piece is not there any more.
+    // Two searches find the same location. By the second flip, its bytes no longer match.
     const { count } = await flipPieces([directory, directory], [Buffer.from('PIECE')])
     expect(count).to.equal(1)
     expect(await readFile(path, 'utf8')).to.equal('before QIECE after')

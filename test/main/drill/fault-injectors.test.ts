@@ -1,4 +1,4 @@
-/** Hands on docker compose: what they make of the containers of docker-compose.yml, and what they ask docker to do. */
+/** The Docker Compose fault injector: how it finds containers, and which docker commands it runs. */
 
 import { chmod, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
@@ -6,11 +6,11 @@ import { delimiter, join, resolve } from 'node:path'
 import { expect } from 'chai'
 import { composeCluster } from '../../../src/main/drill/fault-injectors.ts'
 
-describe('hands on docker compose', () => {
+describe('faults on Docker Compose', () => {
   const path = process.env['PATH']
   let directory: string
 
-  /** Puts a program in front of all others; it notes what it is asked. */
+  /** Puts a fake program first on the PATH. It records its arguments. */
   async function install(name: string, cases: string): Promise<void> {
     const script = `#!/bin/sh\necho "${name} $*" >> ${directory}/asked\ncase "$*" in\n${cases}\nesac\n`
     await writeFile(join(directory, name), script)
@@ -51,7 +51,7 @@ compose*) [ ! -e ${directory}/docker-compose ] || exit 1 ;;`,
     await rm(directory, { recursive: true, force: true })
   })
 
-  it('find the meta nodes where this machine reaches them, and kill, pause and resume containers by the name of their node', async () => {
+  it('find the published addresses of the meta nodes, and kill, pause and resume containers by node name', async () => {
     const { meta, settings, hands } = await composeCluster('docker-compose.yml')
     expect(settings).to.deep.equal(['HOLDFAST_STOP_GRACE=5s'])
     expect(meta).to.deep.equal(['127.0.0.1:7401', '127.0.0.1:7402', '127.0.0.1:7403'])
@@ -71,7 +71,7 @@ compose*) [ ! -e ${directory}/docker-compose ] || exit 1 ;;`,
     expect(await asked()).to.include(`docker-compose --file ${resolve('docker-compose.yml')} ps --quiet`)
   })
 
-  it('say in a line what is missing: docker, an engine, compose, or a cluster', async () => {
+  it('report in one line what is missing: docker, an engine, compose, or a cluster', async () => {
     await install('docker-compose', '')
     expect(await failureOf(composeCluster('docker-compose.yml'))).to.equal(
       'no container of docker-compose.yml runs "meta" with --id and --advertise: start it with "docker-compose --file docker-compose.yml up --detach"',
@@ -86,7 +86,7 @@ compose*) [ ! -e ${directory}/docker-compose ] || exit 1 ;;`,
     expect(await failureOf(composeCluster('docker-compose.yml'))).to.match(/^docker ps --quiet: it is not installed$/)
   })
 
-  it('say in a line what docker could not do', async () => {
+  it('report a docker failure in one line', async () => {
     const { hands } = await composeCluster('docker-compose.yml')
     expect(await failureOf(hands.act('kill', ['s4']))).to.equal('docker kill c-s4: No such container: c-s4')
   })

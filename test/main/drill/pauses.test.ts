@@ -1,4 +1,4 @@
-/** A node that a drill has paused goes on when the drill is killed, and is left alone once it was resumed. */
+/** A node paused by a drill is resumed when the drill is killed, and is left alone once it was resumed. */
 
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -30,7 +30,7 @@ describe('nodes that a drill has paused', () => {
     await rm(directory, { recursive: true, force: true })
   })
 
-  it('go on when the drill is killed', async () => {
+  it('are resumed when the drill is killed', async () => {
     const script = `const { upCluster } = await import(${JSON.stringify(hands)})
       await upCluster(${JSON.stringify(directory)}).hands.act('pause', ['s1'])
       setInterval(() => undefined, 1000)`

@@ -1,4 +1,4 @@
-/** What `holdfast up` will start, the first time and again, and how it follows the members of its cluster. */
+/** Which nodes `holdfast up` starts on the first and later runs, and how it tracks membership changes. */
 
 import { copyFileSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs'
 import { createServer, type Server } from 'node:net'
@@ -90,7 +90,7 @@ describe('plan of up', () => {
     expect(await refusal({ meta: '3' })).to.match(/^USAGE/)
   })
 
-  it('grows by nodes under names without a past', async () => {
+  it('gives added nodes names that were never used', async () => {
     save(meta('m1', 1), meta('m2', 2), meta('m4', 3))
     mkdirSync(join(dir, 'm3'))
     const grown = await plan({ meta: '5' })
@@ -119,7 +119,7 @@ describe('plan of up', () => {
     expect(await refusal({})).to.match(/^PORT_IN_USE/)
   })
 
-  it('finds the disks where its directory is now, also in a copy of one', async () => {
+  it('finds the disks after its directory was moved or copied', async () => {
     save(meta('m1', 1))
     const copy = join(dir, 'copy')
     for (const one of [join(dir, 's1'), copy, join(copy, 's1')]) mkdirSync(one)
@@ -129,7 +129,7 @@ describe('plan of up', () => {
     expect(notes).to.deep.equal([])
   })
 
-  it('refuses a directory whose name would part in two as a disk', async () => {
+  it('refuses a directory whose name contains the disk separator', async () => {
     expect(await refusal({ dir: join(dir, 'a,b') })).to.match(/^USAGE .*comma/)
   })
 

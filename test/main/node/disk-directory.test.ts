@@ -1,4 +1,4 @@
-/** What may become a disk, and whose the files in it are. */
+/** Which directories may become a disk, and who owns their files. */
 
 import { chown, lstat, mkdir, mkdtemp, readdir, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
@@ -26,7 +26,7 @@ describe('directory of a disk', () => {
     }
   }
 
-  it('is refused without an identity when it holds what is not surely ours, which stays', async () => {
+  it('is refused and left unchanged when it has foreign files and no identity', async () => {
     await fill('index/CURRENT', 'index/thesis.txt', 'probe', 'ballast')
     const refused = await rejectForeignFiles(directory).then(undefined, String)
     expect(refused).to.contain(
@@ -42,7 +42,7 @@ describe('directory of a disk', () => {
     })
   }
 
-  it('may be missing, be empty, be the root of a filesystem, or hold what a first start left that was cut off', async () => {
+  it('may be missing, empty, a filesystem root, or left over from an interrupted first start', async () => {
     await rejectForeignFiles(join(directory, 'missing'))
     await rejectForeignFiles(directory)
     await mkdir(join(directory, 'lost+found'))
@@ -59,7 +59,7 @@ describe('directory of a disk', () => {
     })
   }
 
-  it('has what root made in it given to its owner, and names who owns what when a node may not open it', async function () {
+  it('gives files created by root to its owner, and names the owners when a node cannot open it', async function () {
     if (process.geteuid?.() !== 0) this.skip()
     await fill('identity', 'index/LOCK', 'raft-segments/extent-0000000001.log')
     await mkdir(join(directory, 'lost+found'))

@@ -87,12 +87,12 @@ describe('ports of a node', () => {
     return { status: response.status, text: await response.text() }
   }
 
-  it('are 1000 apart when any will do', () => {
+  it('are 1000 apart when chosen automatically', () => {
     expect(ports.admin.port).equal(ports.port + 1000)
     expect(ports.address).equal(`127.0.0.1:${ports.port}`)
   })
 
-  it('say who is alive and ready, and give metrics', async () => {
+  it('serve liveness, readiness and metrics', async () => {
     env.metrics.count('holdfast_repair_failures_total')
     expect(await get('/livez')).deep.equal({ status: 200, text: 'ok\n' })
     expect(await get('/readyz')).deep.equal({ status: 503, text: 'not ready: no contact with meta\n' })
@@ -103,7 +103,7 @@ describe('ports of a node', () => {
     expect((await fetch(`http://127.0.0.1:${ports.admin.port}/livez`, { method: 'POST', body: 'x' })).status).equal(405)
   })
 
-  it('give text that says what it is', async () => {
+  it('serve text with its content type', async () => {
     const type = async (path: string): Promise<string | null> =>
       (await fetch(`http://127.0.0.1:${ports.admin.port}${path}`)).headers.get('content-type')
     expect(await type('/livez')).equal('text/plain; charset=utf-8')
@@ -117,7 +117,7 @@ describe('ports of a node', () => {
     expect(text).match(/# TYPE process_cpu_seconds_total counter\nprocess_cpu_seconds_total [0-9.]+\n/)
   })
 
-  it('serve on after garbage on the HTTP port', async () => {
+  it('keep serving after garbage on the HTTP port', async () => {
     await new Promise<void>((resolve) => {
       const socket = connect(ports.admin.port, '127.0.0.1', () => socket.end('\0\x01garbage\r\n\r\n\xff'))
       socket.on('error', () => undefined)
@@ -179,7 +179,7 @@ describe('ports of a node', () => {
     }
   })
 
-  it('find the proto files from wherever the program was compiled to', () => {
+  it('find the proto files wherever the build output is', () => {
     expect(protoRoot().endsWith('/proto')).equal(true)
   })
 })

@@ -1,4 +1,4 @@
-/** The commands that run nodes: one word with two uses, and what is refused before anything runs. */
+/** The commands that run nodes: their subcommands, and the checks before anything starts. */
 
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -28,7 +28,7 @@ describe('commands that run nodes', () => {
 
   after(() => rmSync(dir, { recursive: true, force: true }))
 
-  it('meta shows both its uses, also when options stand before --help', async () => {
+  it('meta shows both its uses, even with options before --help', async () => {
     for (const args of [
       ['meta', '--help'],
       ['meta', '--id', 'm1', '--help'],
@@ -41,21 +41,21 @@ describe('commands that run nodes', () => {
     }
   })
 
-  it('meta with a word is a command on the cluster, with options of its own', async () => {
+  it('meta with a subcommand acts on the cluster and has its own options', async () => {
     for (const args of [['ls'], ['add', 'm4=h:1'], ['remove', 'm4'], ['transfer']]) {
       const { code, connected } = await run('meta', ...args, '--meta', 'h:1', '--timeout', '1s')
       expect([code, connected], args.join(' ')).to.deep.equal([5, 1])
     }
   })
 
-  it('restore says how the node is started, also one that is reached elsewhere', () => {
+  it('restore prints the start command, including the advertise address', () => {
     const flags = { data: '/mnt/my disk/meta', listen: '0.0.0.0:7400', advertise: '10.0.0.1:7400' }
     const command =
       "holdfast meta --id m1 --listen 0.0.0.0:7400 --advertise 10.0.0.1:7400 --data '/mnt/my disk/meta' --peers m1=10.0.0.1:7400"
     expect(startCommand('m1', flags, ['10.0.0.1:7400'])).to.equal(command)
   })
 
-  it('drill says before it begins what would make it vain', async () => {
+  it('drill refuses unusable options before it starts', async () => {
     const nowhere = await run('drill', 'power-cut', '--report', join(dir, 'nowhere', 'x.md'))
     expect(nowhere.code).to.equal(2)
     expect(nowhere.err).to.match(/nowhere is not a writable directory/)
@@ -64,12 +64,12 @@ describe('commands that run nodes', () => {
     expect(weekly.err).to.match(/needs --yes/)
   })
 
-  it('drill does not take the local cluster for the one that a profile names', async () => {
+  it('drill does not use the local cluster when a profile is given', async () => {
     const { code, err } = await run('drill', 'power-cut', '--live', '--profile', 'prod')
     expect([code, err.includes('--live with a profile: give --fault-command')]).to.deep.equal([2, true])
   })
 
-  it('meta without one runs a node: what it needs is named', async () => {
+  it('meta without a subcommand runs a node, and names missing options', async () => {
     const { code, err } = await run('meta')
     expect(code).to.equal(2)
     expect(err).to.match(/^holdfast: id, listen, data, peers are missing: give --id M[^\n]*\n$/)
@@ -78,7 +78,7 @@ describe('commands that run nodes', () => {
     expect(bad.err).to.include('is not in the list')
   })
 
-  it('a word that meta does not know is a usage error with a suggestion', async () => {
+  it('an unknown meta subcommand is a usage error with a suggestion', async () => {
     const { code, err } = await run('meta', 'remov', 'm3')
     expect(code).to.equal(2)
     expect(err).to.equal('holdfast: unknown command "meta remov" (did you mean remove?): see "holdfast meta --help"\n')
@@ -102,7 +102,7 @@ describe('commands that run nodes', () => {
     expect((await run('witness', ...given)).err).to.include('is not in the list')
   })
 
-  it('recover has options of the same names as a node of its own', async () => {
+  it('recover has its own options with the same names as those of a node', async () => {
     const { code, err } = await run('meta', 'recover', '--data', join(dir, 'none'), '--id', 'm1', '--yes')
     expect([code, err]).to.deep.equal([
       3,
@@ -111,7 +111,7 @@ describe('commands that run nodes', () => {
     expect((await run('meta', 'recover', '--id', 'm1')).code).to.equal(2)
   })
 
-  it('recover changes nothing and refuses what holds no member of a cluster', async () => {
+  it('recover changes nothing and refuses a directory without a cluster member', async () => {
     const code = async (flags: Parameters<typeof runRecover>[0]): Promise<string> => {
       const error: unknown = await runRecover(flags, () => undefined).catch((reason: unknown) => reason)
       return isStoreError(error) ? error.code : String(error)
@@ -122,5 +122,25 @@ describe('commands that run nodes', () => {
     mkdirSync(join(dir, 'empty'))
     for (const yes of [true, false])
       expect(await code({ data: join(dir, 'empty'), id: 'm1', yes })).to.equal('CONDITION_FAILED')
+  })
+
+  it('drill accepts --fault-command and its old name --hands', async () => {
+    // The invalid address stops the drill right after the check for a fault command.
+    const live = ['drill', 'power-cut', '--live', '--meta', 'no:where']
+    expect((await run(...live)).err).to.include('give --fault-command')
+    for (const flag of ['--fault-command', '--hands']) {
+      const { code, err } = await run(...live, flag, 'true')
+      expect(code, flag).to.equal(2)
+      expect(err, flag).to.include('is not host:port')
+    }
+  })
+
+  it('drill reads a time from --recovery-timeout and from its old name --patience', async () => {
+    // --schedule without --yes stops the drill right after its options are parsed.
+    const weekly = ['drill', 'power-cut', '--live', '--schedule']
+    for (const flag of ['--recovery-timeout', '--patience']) {
+      expect((await run(...weekly, flag, '90s')).err, flag).to.include('needs --yes')
+      expect((await run(...weekly, flag, 'soon')).err).to.include(`${flag} "soon"`)
+    }
   })
 })

@@ -1,4 +1,4 @@
-/** What the composition of a storage node decides by itself. */
+/** Decisions made when a storage node is assembled: disk reserve, I/O threads and opening disks. */
 
 import { cp, mkdir, mkdtemp, rm, symlink } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
@@ -26,7 +26,7 @@ describe('reserve of a disk', () => {
 })
 
 describe('share of the I/O threads of a disk', () => {
-  it('leaves others a thread, whatever one of them keeps; a disk alone has all', () => {
+  it('leaves a thread for other disks when one blocks; a single disk gets all', () => {
     expect(ioShare(4, 1)).to.equal(Number.POSITIVE_INFINITY)
     expect(ioShare(4, 2)).to.equal(3)
     expect(ioShare(16, 2)).to.equal(8)
@@ -41,7 +41,7 @@ describe('disks at the start', () => {
   const never = new Promise<string>(() => undefined)
   const broken = (): Promise<string> => Promise.reject(new Error('broken'))
 
-  it('are waited for until the time of the slow ones is over and another one is open', async () => {
+  it('are awaited until the slow-disk timeout has passed and another disk is open', async () => {
     const clock = new ManualClock()
     const ends = settleWithin(clock, [never, Promise.resolve('open'), broken()], 5000)
     clock.advance(5000)
@@ -60,7 +60,7 @@ describe('disks at the start', () => {
     expect((await ends).map((end) => end?.status)).to.deep.equal(['fulfilled', 'rejected'])
   })
 
-  describe('of which two are the same', () => {
+  describe('with duplicates', () => {
     let directory: string
     let one: string
     let other: string
@@ -86,7 +86,7 @@ describe('disks at the start', () => {
       }
     }
 
-    it('are refused when they are one directory by a link', async () => {
+    it('are refused when a link makes them the same directory', async () => {
       await symlink(one, other)
       expect(await codeOf(openAll(one, other))).to.equal('USAGE')
     })

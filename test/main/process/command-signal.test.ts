@@ -1,4 +1,4 @@
-/** A drill undoes what it did whoever goes away meanwhile: its terminal, or the reader of what it writes. */
+/** A drill undoes its faults even if its terminal or the reader of its output goes away. */
 
 import { EventEmitter } from 'node:events'
 import { expect } from 'chai'
@@ -24,21 +24,21 @@ describe('signals during a drill', () => {
   })
 
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) {
-    it(`${signal} ends it, and so that it can clean up`, () => {
+    it(`${signal} aborts it and lets it clean up`, () => {
       expect(process.emit(signal)).to.equal(true)
       expect(controller.signal.aborted).to.equal(true)
-      // A second Ctrl-C of somebody who waits, or of a shell that closes too.
+      // A second Ctrl-C from an impatient user, or a signal from a closing shell.
       expect(process.emit(signal)).to.equal(true)
       expect(process.exits).to.deep.equal([])
     })
   }
 
-  it('goes on when nobody reads stderr any more', () => {
+  it('continues when stderr is closed', () => {
     expect(() => process.stderr.emit('error', new Error('EPIPE'))).not.to.throw()
     expect(controller.signal.aborted).to.equal(false)
   })
 
-  it('ends at once when it is asked for the third time, having said so', () => {
+  it('exits at once on the third signal, after a warning', () => {
     process.emit('SIGINT')
     process.emit('SIGINT')
     expect(process.written.join('')).to.match(/interrupt once more to exit now/)

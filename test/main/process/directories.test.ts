@@ -1,4 +1,4 @@
-/** Making directories: where it cannot be done it fails at once, with the reason in a sentence. */
+/** Creating directories: a failure is immediate and states its reason. */
 
 import { mkdtempSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -15,7 +15,7 @@ describe('make a directory', () => {
 
   afterEach(() => rmSync(root, { recursive: true, force: true }))
 
-  it('makes what is missing, and is content with what is there', () => {
+  it('creates missing directories and accepts existing ones', () => {
     for (let times = 0; times < 2; times++) makeDirectory(join(root, 'a', 'b', 'c'))
     expect(statSync(join(root, 'a', 'b', 'c')).isDirectory()).to.equal(true)
   })
@@ -25,7 +25,7 @@ describe('make a directory', () => {
     expect(() => makeDirectory(join(root, 'file', 'below', 'it'))).to.throw(/file" is a file: name another one/)
   })
 
-  it('fails at once where the file system takes no directories', () => {
+  it('fails at once on a filesystem that cannot create directories', () => {
     expect(() => makeDirectory('/proc/nope/logs')).to.throw(/cannot create a directory in "\/proc"/)
   })
 })

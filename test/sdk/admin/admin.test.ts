@@ -1,4 +1,4 @@
-/** What operators do from a program, against the fake leader. */
+/** The admin API of the SDK against the fake leader. */
 
 import { expect } from 'chai'
 import { StoreError } from '../../../src/model/errors.ts'
@@ -25,7 +25,7 @@ describe('admin', () => {
   const rolesOf = (members: readonly { id: string; role: string }[]): string[] =>
     members.map(({ id, role }) => `${id} ${role}`)
 
-  it('lists, adds, removes meta nodes and hands leadership over', async () => {
+  it('lists, adds and removes meta nodes, and transfers leadership', async () => {
     const { meta } = store.admin
     expect(rolesOf(await meta.ls())).to.deep.equal(['m1 leader', 'm2 follower', 'm3 follower'])
     const added = await meta.add('m4', '10.0.0.4:7400')
@@ -38,20 +38,20 @@ describe('admin', () => {
     expect(await codeOf(meta.remove('m9', { force: true }))).to.equal('NOT_FOUND')
   })
 
-  it('says when a node is still catching up, and waits on when asked again', async () => {
+  it('reports that a node is still catching up, and keeps waiting when called again', async () => {
     fake.catchUps = 1
     const first = await store.admin.meta.add('m4', '10.0.0.4:7400')
     expect([first.catchingUp, first.members.at(-1)?.role]).to.deep.equal([true, 'learner'])
     expect((await store.admin.meta.add('m4', '10.0.0.4:7400')).catchingUp).to.equal(false)
   })
 
-  it('waits for a node that catches up far longer than for other answers, until the caller gives up', async () => {
+  it('waits for a catching-up node beyond the usual timeout, until the caller cancels', async () => {
     cluster.meta.before = (request) => (request.addMetaMember ? 'hang' : undefined)
     expect(await codeOf(store.admin.meta.add('m4', '10.0.0.4:7400', { timeoutMs: 20_000 }))).to.equal('TIMEOUT')
     expect(cluster.meta.calls.filter((call) => call === 'addMetaMember')).to.have.lengthOf(1)
   })
 
-  it('takes a removal whose answer was lost for done', async () => {
+  it('treats a removal whose reply was lost as done', async () => {
     let lost = false
     cluster.meta.before = (request) => {
       if (!request.removeMetaMember || lost) return undefined
@@ -80,7 +80,7 @@ describe('admin', () => {
     expect((await store.admin.version.raise()).version).to.equal(2)
   })
 
-  it('shows held deletes and lets them go', async () => {
+  it('shows held deletes and resumes them', async () => {
     Object.assign(fake, { held: true, incarnation: 2, unknownReplicas: 5 })
     const disk = { node: 's1', disk: 3, replicas: 5, lowest: '0000000000010001', highest: '0000000000010009' }
     const held = { held: true, incarnation: 2, unknownReplicas: 5, disks: [disk], awaited: [] }
@@ -88,7 +88,7 @@ describe('admin', () => {
     expect(await store.admin.deletes.resume()).to.deep.equal({ ...held, held: false })
   })
 
-  it('says of a cluster of version 1, and of a program that knows no more, that it has to be upgraded', async () => {
+  it('asks for an upgrade when the cluster or the binary is at version 1', async () => {
     const answers = [
       new StoreError('INCOMPATIBLE_VERSION', 'quotas need cluster version 2'),
       new StoreError('INVALID_ARGUMENT', 'a session request without a known call: use proto/holdfast/v1/meta.proto'),
@@ -99,7 +99,7 @@ describe('admin', () => {
     }
   })
 
-  it('asks the leader when an older follower, which was named first, does not know the call', async () => {
+  it('asks the leader when the first address is an older follower that does not know the call', async () => {
     const old = new FakeMeta('old:7400', [], metaMethods.session)
     cluster.net.listeners.set(old.address, old.listen)
     old.before = (request) =>
@@ -111,7 +111,7 @@ describe('admin', () => {
     await behind.close()
   })
 
-  it('refuses what cannot be right before anything is sent', async () => {
+  it('refuses invalid arguments before anything is sent', async () => {
     const { meta, quotas, version } = store.admin
     const wrong = [
       meta.add('M 4', '10.0.0.4:7400'),

@@ -1,4 +1,4 @@
-/** `admin.backup`: from whom it comes, and that what is handed on without an error is whole, whatever the nodes do. */
+/** `admin.backup`: which node serves it, and that a backup that succeeds is complete, whatever the nodes do. */
 
 import { expect } from 'chai'
 import { utf8 } from '../../../src/base/bytes.ts'
@@ -50,7 +50,7 @@ describe('admin.backup', () => {
     ]
   }
 
-  /** A cluster whose meta nodes behave like this, the first one leading. */
+  /** A cluster whose meta nodes have these behaviours. The first is the leader. */
   function use(behaviours: Readonly<Record<string, Behaviour>>): void {
     const clusterId = '11'.repeat(16)
     const ids = Object.keys(behaviours)
@@ -79,7 +79,7 @@ describe('admin.backup', () => {
     }
   }
 
-  /** What a taker keeps: nothing of an attempt that failed. */
+  /** The bytes that the consumer keeps. It discards failed attempts. */
   async function backup(): Promise<{ summary: BackupSummary; attempts: number }> {
     let kept: Uint8Array[] = []
     let attempts = 0
@@ -96,28 +96,28 @@ describe('admin.backup', () => {
     return { summary, attempts }
   }
 
-  it('comes from a node that does not lead', async () => {
+  it('comes from a follower', async () => {
     use({ m1: 'whole', m2: 'whole' })
     expect((await backup()).summary.node).to.equal('m2')
     expect(asked).to.deep.equal(['m2'])
   })
 
   for (const behaviour of ['break', 'cut', 'flip', 'foreign', 'silent'] as const) {
-    it(`begins anew at the next node when one gives a backup that is not whole: ${behaviour}`, async () => {
+    it(`restarts at the next node when a backup is incomplete: ${behaviour}`, async () => {
       use({ m1: 'whole', m2: behaviour })
       const { summary, attempts } = await backup()
       expect([summary.node, attempts, asked]).to.deep.equal(['m1', 2, ['m2', 'm1']])
     })
   }
 
-  it('ends with what each node said when none gives a whole one', async () => {
+  it('fails with the error of each node when none delivers a complete backup', async () => {
     use({ m1: 'cut', m2: 'break' })
     const error = await backup().catch((failure: unknown) => failure as StoreError)
     expect(error).to.be.instanceOf(StoreError)
     expect((error as StoreError).message).to.match(/m2: .*killed.*m1: .*cut off/)
   })
 
-  it('ends at once when the taker fails: a full disk stays full', async () => {
+  it('fails at once when the consumer fails, because a retry cannot fix a full disk', async () => {
     use({ m1: 'silent', m2: 'silent' })
     const full = new StoreError('NO_SPACE', 'the disk is full')
     const error = await store.admin.backup(() => Promise.reject(full)).catch((failure: unknown) => failure)

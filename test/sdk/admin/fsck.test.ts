@@ -1,4 +1,4 @@
-/** What the check of everything keeps after a very large loss. */
+/** `admin.fsck`: cancellation, and its counts during and after data loss. */
 
 import { expect } from 'chai'
 import { fsck } from '../../../src/sdk/admin/fsck.ts'
@@ -7,7 +7,7 @@ import { codeOf } from '../../support/outcomes.ts'
 
 const pageObjects = 500
 
-/** A metadata service where the first `chunks` chunks of each of `objects` objects have no copy. */
+/** A metadata service where the first `chunks` chunks of each of `objects` objects have no replica. */
 function afterLoss(objects: number, chunks: number): MetaCaller {
   const damageOf = (object: number): object[] =>
     Array.from({ length: chunks }, (_, i) => {
@@ -27,7 +27,7 @@ function afterLoss(objects: number, chunks: number): MetaCaller {
 }
 
 describe('fsck', () => {
-  it('is given up when onProgress fails, asynchronous or not', async () => {
+  it('is cancelled when onProgress fails, synchronously or not', async () => {
     const fail = (): never => {
       throw new Error('no terminal')
     }
@@ -39,7 +39,7 @@ describe('fsck', () => {
 })
 
 describe('fsck while chunks are lost', () => {
-  it('counts those that it met as whole before their objects had no copy', async () => {
+  it('counts chunks that were healthy in the chunk scan but lost in the object scan', async () => {
     const call = async (name: string): Promise<unknown> => {
       const whole = { chunks: 3, bytes: 12, short: 0, lost: 0, ruined: 0, copiesRead: 0, copiesUnread: 0 }
       if (name === 'checkChunks') return { ...whole, problems: [], next: 0 }

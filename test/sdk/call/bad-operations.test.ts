@@ -1,4 +1,4 @@
-/** What callers without a compiler hand in: refused as a whole, definite, and before anything is sent. */
+/** Invalid arguments from untyped callers are refused completely, with a definite outcome, before anything is sent. */
 
 import { Readable } from 'node:stream'
 import { expect } from 'chai'
@@ -24,7 +24,7 @@ async function failureOf(work: () => Promise<unknown>): Promise<StoreError> {
   throw new Error('it was accepted')
 }
 
-/** Never called: it compiles or it does not. */
+/** Never called: a compile-time check. */
 export async function entriesHaveTheirTypes(store: Store): Promise<number> {
   let bytes = 0
   for await (const entry of store.list('photos')) bytes += entry.size
@@ -104,7 +104,7 @@ describe('malformed calls', () => {
     }
   })
 
-  it('refuses a commit with more pairs of metadata than a node reads, before a body is stored', async () => {
+  it('refuses a commit with more metadata pairs than a node accepts, before a body is stored', async () => {
     const metadata = Object.fromEntries(Array.from({ length: 171 }, (_, i) => [`n${i}`, '']))
     const puts = Array.from({ length: 128 }, (_, i) => ({
       put: { bucket: 'photos', key: `k${i}`, body: 'x', metadata },
@@ -112,7 +112,7 @@ describe('malformed calls', () => {
     await expectRefused('128 times 171 pairs', () => store.commit(puts))
   })
 
-  it('refuses names that are no strings in every call', async () => {
+  it('refuses non-string names in every call', async () => {
     for (const bad of [undefined, null, 7, {}, ['photos']]) {
       const name = bad as unknown as string
       const calls: Record<string, () => Promise<unknown>> = {
@@ -134,7 +134,7 @@ describe('malformed calls', () => {
     }
   })
 
-  it('refuses limits that are none, names the option, and closes the stream that it was given', async () => {
+  it('refuses invalid limits, names the option, and closes the given stream', async () => {
     for (const bad of [{ signal: {} }, { signal: null }, { signal: new AbortController() }, { timeoutMs: '5s' }]) {
       const limits = bad as unknown as CallLimits
       const [option = ''] = Object.keys(bad)
@@ -155,7 +155,7 @@ describe('malformed calls', () => {
     }
   })
 
-  it('refuses a range that is none, and shows it as it was given', async () => {
+  it('refuses an invalid range and quotes it', async () => {
     await store.put('photos', 'a', 'x')
     for (const bad of ['0-5', [0], 5]) {
       const { code, message } = await failureOf(() => store.get('photos', 'a', { range: bad as unknown as ByteRange }))
@@ -164,7 +164,7 @@ describe('malformed calls', () => {
     }
   })
 
-  it('says of a call after the end that nothing came of it', async () => {
+  it('fails a call after close with a definite outcome', async () => {
     await store.close()
     for (const work of [() => store.get('photos', 'a'), () => store.put('photos', 'a', 'x')]) {
       const { code, outcome } = await failureOf(work)
@@ -172,12 +172,12 @@ describe('malformed calls', () => {
     }
   })
 
-  it('says how many copies are durable only of what was stored anew', async () => {
+  it('reports durable replicas only for newly stored data', async () => {
     expect((await store.put('photos', 'full', 'x')).durable).to.equal(3)
     expect(await store.put('photos', 'empty', '')).not.to.have.property('durable')
   })
 
-  it('are those to what is no address, which a scheme before it makes it', () => {
+  it('refuses an invalid address, such as one with a scheme', () => {
     for (const address of ['', 'meta', 'meta:0', 'meta:99999', 'http://meta:7400', 'meta:7400/']) {
       expect(() => createClient(cluster.env, { meta: [address] }), address).to.throw('is not host:port')
     }

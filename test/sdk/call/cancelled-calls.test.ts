@@ -1,4 +1,4 @@
-/** What the metadata service is told of calls whose answers nobody waits for: it need not go on with them. */
+/** The client tells the metadata service about abandoned calls, so that it can stop working on them. */
 
 import { expect } from 'chai'
 import { isStoreError } from '../../../src/model/errors.ts'
@@ -8,10 +8,10 @@ import type { holdfast } from '../../../src/wire/messages.ts'
 import { createFakeCluster, type FakeCluster } from '../fakes/cluster.ts'
 import { turnsUntil } from '../../support/turns.ts'
 
-describe('a call that is given up', () => {
+describe('an abandoned call', () => {
   let cluster: FakeCluster
   let store: Store
-  /** Opens of objects that the service got and does not answer. */
+  /** Open requests that the service received and leaves unanswered. */
   let opens: holdfast.v1.MetaRequest[]
 
   beforeEach(async () => {
@@ -44,7 +44,7 @@ describe('a call that is given up', () => {
     expect(cluster.meta.cancelled).deep.equal([opens[0]?.call])
   })
 
-  it('has told the node how long its caller waits', async () => {
+  it('has sent its timeout to the node', async () => {
     expect(await codeOf(store.stat('photos', 'cat', { timeoutMs: 150 }))).equal('TIMEOUT')
     expect(opens[0]?.timeoutMs).within(1, 150)
     await turnsUntil(() => cluster.meta.cancelled.length > 0)

@@ -1,4 +1,4 @@
-/** Retries of one client: spread in time, no sooner than asked for, and few when nothing gets through. */
+/** Client retries: jittered, never sooner than the server asks, and rare when nothing succeeds. */
 
 import { expect } from 'chai'
 import { RetryPolicy } from '../../../src/sdk/call/retry.ts'
@@ -20,7 +20,7 @@ describe('retries', () => {
     })
   }
 
-  it('come at any time up to a bound that doubles, so that those that failed together do not come back together', () => {
+  it('use exponential backoff with full jitter', () => {
     expect([1, 2, 3, 20].map((attempt) => range(attempt))).to.deep.equal([
       [0, 40],
       [0, 80],
@@ -29,7 +29,7 @@ describe('retries', () => {
     ])
   })
 
-  it('come no sooner than the other side wants, and not all at that moment', () => {
+  it('come no sooner than the server asks, with jitter', () => {
     expect(range(1, 400)).to.deep.equal([400, 800])
   })
 

@@ -1,10 +1,10 @@
-/** One timer that watches over many. */
+/** One timer for many timeouts. */
 
 import { expect } from 'chai'
 import { TimeoutQueue } from '../../../src/sdk/call/timeout-queue.ts'
 import { ManualClock } from '../../support/fakes/manual-clock.ts'
 
-describe('lapses', () => {
+describe('timeout queue', () => {
   let clock: ManualClock
   let lapsed: string[]
   let lapses: TimeoutQueue<string>
@@ -19,7 +19,7 @@ describe('lapses', () => {
     )
   })
 
-  it('tells each item that waited for the time, once, and no other', () => {
+  it('reports each expired item once, and no other', () => {
     lapses.watch('a')
     clock.advance(30)
     lapses.watch('b')
@@ -35,7 +35,7 @@ describe('lapses', () => {
     expect(lapsed).to.deep.equal(['a', 'b'])
   })
 
-  it('gives an item that is watched again its time anew', () => {
+  it('restarts the timeout of an item that is watched again', () => {
     lapses.watch('a')
     clock.advance(40)
     lapses.watch('a')
@@ -45,7 +45,7 @@ describe('lapses', () => {
     expect(lapsed).to.deep.equal(['a'])
   })
 
-  it('does not take a standstill of this process for silence', () => {
+  it('does not mistake a pause of this process for silence', () => {
     lapses.watch('a')
     clock.advance(10_000)
     expect(lapsed).to.deep.equal([])
@@ -53,7 +53,7 @@ describe('lapses', () => {
     expect(lapsed).to.deep.equal(['a'])
   })
 
-  it('lets what has arrived be handled first', () => {
+  it('lets pending input be handled first', () => {
     const turns: (() => void)[] = []
     const busy = new TimeoutQueue<string>(
       {
@@ -73,7 +73,7 @@ describe('lapses', () => {
     expect(lapsed).to.deep.equal(['silent'])
   })
 
-  it('says nothing after it was closed', () => {
+  it('reports nothing after it was closed', () => {
     lapses.watch('a')
     lapses.close()
     clock.advance(50)

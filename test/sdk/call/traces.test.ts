@@ -1,4 +1,4 @@
-/** What the SDK tells whoever records traces: one span for each operation, and its context with every request that is made for it. */
+/** SDK tracing: one span per operation, whose context is sent with each of its requests. */
 
 import { expect } from 'chai'
 import { emptyBytes } from '../../../src/base/bytes.ts'
@@ -29,7 +29,7 @@ class RecordedSpan implements Span {
   readonly above: string | undefined
   readonly context: Uint8Array
   readonly attributes: Record<string, string | number> = {}
-  /** Undefined while it lasts. */
+  /** Undefined until the span ends. */
   ended: string | undefined
 
   constructor(recorder: Recorder, name: string, above: RecordedSpan | undefined) {
@@ -54,7 +54,7 @@ class RecordedSpan implements Span {
   }
 }
 
-/** What requests said of the operation that they are part of. */
+/** The trace contexts that requests carried. */
 interface Sent {
   readonly body: string
   readonly trace: number
@@ -109,7 +109,7 @@ describe('traces of the SDK', () => {
   const requestsOf = ({ context }: RecordedSpan): string[] =>
     [...new Set(sent.filter((one) => Buffer.compare(one.context, context) === 0).map(({ body }) => body))].sort()
 
-  it('are one span for an operation, above every request of it', async () => {
+  it('have one span per operation, as the parent of all its requests', async () => {
     await store.put('photos', 'cat', new Uint8Array(100_000))
     await (await store.get('photos', 'cat')).bytes()
     await store.delete('photos', 'cat')
@@ -127,7 +127,7 @@ describe('traces of the SDK', () => {
     expect([...numbers].map((number) => number.padStart(13, '0'))).to.deep.equal([put?.attributes['holdfast.trace']])
   })
 
-  it('end with the code of what failed', async () => {
+  it('end with the error code of a failure', async () => {
     expect(await codeOf(store.get('photos', 'nothing'))).to.equal('NOT_FOUND')
     expect(recorder.spans.map(({ name, ended }) => [name, ended])).to.deep.equal([['holdfast get', 'NOT_FOUND']])
   })
@@ -141,7 +141,7 @@ describe('traces of the SDK', () => {
     expect(reads.map(({ ended }) => ended)).to.deep.equal(['done'])
   })
 
-  it('put nothing on the wire where nobody records', async () => {
+  it('send no context when nothing is recorded', async () => {
     const quiet = createClient(cluster.env, { meta: [cluster.meta.address], retryMs: 2000 })
     await quiet.put('photos', 'cat', new Uint8Array(100_000))
     await (await quiet.get('photos', 'cat')).bytes()

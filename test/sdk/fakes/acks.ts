@@ -1,4 +1,4 @@
-/** Which acknowledgements the fake metadata leader counts, and what its status says of the disks. */
+/** Acknowledgement checks and disk status of the fake meta leader. */
 
 import { StoreError } from '../../../src/model/errors.ts'
 import type { holdfast } from '../../../src/wire/messages.ts'
@@ -10,7 +10,7 @@ interface FakeDisk {
   readonly listening: boolean
 }
 
-/** Refuses chunks with too few acknowledgements of nodes that live, in their generation. */
+/** Refuses chunks with too few acknowledgements from live nodes in their current generation. */
 export function checkAcks(
   storage: readonly FakeDisk[],
   chunks: readonly holdfast.v1.ChunkRef[],
@@ -24,7 +24,7 @@ export function checkAcks(
   }
 }
 
-/** A page as it is after it was staged, maybe again: what is named as before keeps its replicas. */
+/** A page after it was staged or staged again. Unchanged entries keep their replicas. */
 export function stagedPage(
   storage: readonly FakeDisk[],
   before: readonly holdfast.v1.ChunkRef[] | undefined,
@@ -36,7 +36,7 @@ export function stagedPage(
   return request.chunks.map((chunk) => before?.find(({ id }) => id === chunk.id) ?? chunk)
 }
 
-/** The chunks of a staged page with what is left of their copies. */
+/** The chunks of a staged page with their remaining replicas. */
 export function locatedNow(
   storage: readonly FakeDisk[],
   chunks: readonly holdfast.v1.ChunkRef[],
@@ -61,7 +61,7 @@ export function fakeStatus(storage: readonly FakeDisk[]): holdfast.v1.StatusRepl
   return { nodes }
 }
 
-/** The room that a commit leaves of the most bytes that one may have; throws when it does not fit, or a bucket is not there. */
+/** The bytes left under the limit after a commit. Throws if the commit does not fit or a bucket is missing. */
 export function checkRoom(
   { operations }: holdfast.v1.CheckCommitRequest,
   { buckets, bytesMax }: { readonly buckets: ReadonlySet<string>; readonly bytesMax: number },

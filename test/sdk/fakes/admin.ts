@@ -1,4 +1,4 @@
-/** What operators ask the fake metadata leader: members, quotas, versions, held deletes. */
+/** The admin calls of the fake meta leader: members, quotas, versions and held deletes. */
 
 import { StoreError } from '../../../src/model/errors.ts'
 import type { holdfast } from '../../../src/wire/messages.ts'
@@ -36,12 +36,12 @@ export class FakeAdmin {
   /** Replaces parts of the status. */
   status: holdfast.v1.StatusReply.$Properties = {}
   incidents: holdfast.v1.IncidentsReply.$Properties = { summary: {} }
-  /** What a change of a storage node would do; without `force` one that hurts is not done. */
+  /** The impact of a storage node change. A harmful change needs `force`. */
   impact: holdfast.v1.NodeImpact.$Properties = { chunks: 5 }
   /** How often a node that is added answers that it is still catching up. */
   catchUps = 0
 
-  /** The answer; undefined for a call that is no operator's. */
+  /** Returns undefined for a call that is not an admin call. */
   answer(request: Request): Reply | undefined {
     if (request.addMetaMember) return { addMetaMember: this.#add(request.addMetaMember) }
     if (request.removeMetaMember) return { removeMetaMember: this.#remove(request.removeMetaMember) }
@@ -144,7 +144,7 @@ export class FakeAdmin {
     return { version: this.version, possible: this.#possible(), nodes: this.versions }
   }
 
-  /** Disks that are to report before deletes may go on. */
+  /** Disks that must report before deletes can resume. */
   awaited: { node: string; disk: number; attached: boolean }[] = []
 
   #deletes(): holdfast.v1.DeletesStatusReply.$Properties {

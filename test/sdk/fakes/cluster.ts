@@ -43,7 +43,7 @@ export class FakeStorage {
     __,
     bytes,
   ) => bytes
-  /** How long the node takes for a frame of a get, by the cluster's clock; infinite while it is stopped. */
+  /** Time per frame of a get, by the cluster's clock. Infinite while the node is stopped. */
   frameMs: (id: number, frame: number) => number = () => 0
   /** Bytes that it sends at once for a get. */
   frameBytes: number = limits.frameBytes
@@ -52,7 +52,7 @@ export class FakeStorage {
   messages = 0
   /** Time until a put is carried out. */
   delayMs: () => number = () => 0
-  /** Puts that were begun, those that wait for an answer, and the most of them at once. */
+  /** Puts started, puts awaiting a reply, and the peak of the latter. */
   puts = 0
   readonly putsOpen = new Set<string>()
   putsOpenPeak = 0
@@ -62,7 +62,7 @@ export class FakeStorage {
   inFlightPeak = 0
   cancels = 0
   listening = true
-  /** Generation of its disk; what was acknowledged in another one does not count at a commit. */
+  /** The disk generation. A commit ignores acknowledgements from other generations. */
   generation = 1
   readonly #clock: Clock
   readonly #sums: (bytes: Uint8Array, out: Uint8Array, at: number) => void
@@ -232,29 +232,30 @@ export class FakeMeta {
   readonly releasedLeases: number[] = []
   readonly reports: { chunk: number; disk: number; code: string }[] = []
   readonly calls: string[] = []
-  /** Numbers of the calls whose answers nobody waits for any more. */
+  /** Numbers of the cancelled calls. */
   readonly cancelled: number[] = []
   readonly placeRequests: holdfast.v1.PlaceRequest[] = []
   commitRequests: holdfast.v1.CommitRequest[] = []
   /** Disks that placements start with, in order. */
   preferred: number[] | undefined
-  /** Nodes that lack nothing but room. */
+  /** Nodes that are eligible but full. */
   full = 0
-  /** The same of nodes that are expected back. */
+  /** Nodes that are eligible but down, and expected back. */
   away = 0
-  /** Disks with odd numbers are in one zone, the others in another. */
-  /** What the answer to Place says about zones. */
+  /** The zone count that a commit reports for each operation. Undefined: an older version that reports none. */
+  commitZones: number | undefined
+  /** The zone fields of a Place reply. */
   zones: Pick<holdfast.v1.PlaceReply.$Properties, 'minZones' | 'zonesUp' | 'zonesAway'> = {}
-  /** True: no disk has a good copy of any chunk. */
+  /** True: no chunk has an intact replica. */
   isRuined = false
   /** Called before a request is answered: an error to answer with, or 'hang' or 'break'. */
   before: (request: Request) => StoreError | 'hang' | 'break' | 'break-after' | undefined = () => undefined
   leases = 0
-  /** Most bytes of one commit. */
+  /** Maximum bytes per commit. */
   bytesMax = Number.MAX_SAFE_INTEGER
-  /** False: an older program, that always answers an open in full. */
+  /** False: an older version that always answers an open in full. */
   knowsVersions = true
-  /** False: an older program, that does not say how long the chunks of an object are. */
+  /** False: an older version that does not report the chunk lengths of an object. */
   knowsLengths = true
   /** Sent with every reply. */
   clusterId = 'c1'
@@ -373,7 +374,8 @@ export class FakeMeta {
       3,
       ...request.operations.flatMap(({ put }) => (put?.chunks ?? []).map((chunk) => chunk.replicas.length)),
     )
-    const reply = { objects, durable }
+    const zones = request.operations.flatMap(() => this.commitZones ?? [])
+    const reply = { objects, durable, zones }
     this.commits.set(request.commitId, reply)
     return { commit: reply }
   }

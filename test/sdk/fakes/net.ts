@@ -4,7 +4,9 @@ import { StoreError } from '../../../src/model/errors.ts'
 import type { Clock } from '../../../src/ports/clock.ts'
 import type { Duplex, Method, NetClient } from '../../../src/ports/net.ts'
 
-/** Of the machine's time between two looks at most so much counts: while this process waits for a processor, time stands still. */
+/**
+ * The most real time that counts between two clock reads, so that time stands still while this process waits for a CPU.
+ */
 const lookMaxMs = 2
 
 interface FastTimer {
@@ -13,8 +15,8 @@ interface FastTimer {
 }
 
 /**
- * A clock that runs `speed` times as fast as the machine's, in the running time of this process: on a busy machine nothing takes
- * longer by it, and no deadline passes because others work.
+ * A clock that runs `speed` times as fast as real time, but only while this process runs. A busy machine therefore
+ * causes no timeouts.
  */
 export function fastClock(speed: number): Clock {
   const timers = new Set<FastTimer>()
@@ -56,7 +58,7 @@ export interface Peer {
 export interface PeerControl {
   reply(bytes: Uint8Array): void
   break(error: StoreError): void
-  /** Ends the stream in order. */
+  /** Closes the stream cleanly. */
   end(): void
 }
 

@@ -1,4 +1,4 @@
-/** Client sessions of the fake metadata leader: each call in one is carried out once, and its answer is kept. */
+/** Client sessions of the fake meta leader. Each call in a session is applied once, and its reply is cached. */
 
 import { StoreError } from '../../../src/model/errors.ts'
 import type { holdfast } from '../../../src/wire/messages.ts'
@@ -12,7 +12,7 @@ interface FakeSession {
 }
 
 export class FakeSessions {
-  /** What the cluster is: of version 2, of version 1, a program that knows no sessions, or full. */
+  /** The simulated cluster: version 2, version 1, a binary without sessions, or at its session limit. */
   mode: 'on' | 'version 1' | 'unknown' | 'full' = 'on'
   ttlMs = 900_000
   callsMax = 64
@@ -24,10 +24,10 @@ export class FakeSessions {
   readonly sent: number[] = []
   /** Kinds of the calls that were carried out. */
   readonly done: string[] = []
-  /** Most answers that were kept at once. */
+  /** Peak number of cached replies. */
   kept = 0
 
-  /** Forgets every session, as the time does. */
+  /** Expires every session. */
   expire(): void {
     this.open.clear()
   }
@@ -67,7 +67,7 @@ export class FakeSessions {
     return session
   }
 
-  /** Carries the call out, or answers what it answered before. */
+  /** Applies the call, or returns its cached reply. */
   once(request: Request, carryOut: () => Reply): Reply {
     this.sent.push(request.sequence)
     const session = this.#find(request.session)

@@ -1,4 +1,4 @@
-/** A fake cluster and a client of it, both new for each test of the block that asks for them. */
+/** A fresh fake cluster and client for each test of a `describe` block. */
 
 import { createClient } from '../../../src/sdk/client.ts'
 import type { Store } from '../../../src/sdk/api/types.ts'
@@ -7,7 +7,7 @@ import { createFakeCluster, type FakeCluster } from './cluster.ts'
 interface PerTest {
   cluster: FakeCluster
   store: Store
-  /** Takes the place of the store. */
+  /** Replaces the store. */
   reopen(): Promise<void>
 }
 

@@ -1,9 +1,9 @@
-/** Work on a clock that moves by hand: it takes as long as it waits for something, and no longer on a busy machine. */
+/** Runs work on a manual clock, so that its duration does not depend on machine load. */
 
 import type { ManualClock } from '../../support/fakes/manual-clock.ts'
 import { turns } from '../../support/turns.ts'
 
-/** Lets everything happen that needs no time. */
+/** Runs all work that is ready without advancing the clock. */
 export async function settle(): Promise<void> {
   await turns(12)
 }

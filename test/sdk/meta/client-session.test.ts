@@ -1,4 +1,4 @@
-/** Calls that change something happen exactly once, whatever is lost on the way (docs/RULES.md, rule 14). */
+/** Mutating calls are applied exactly once, whichever messages are lost (docs/RULES.md, rule 14). */
 
 import { expect } from 'chai'
 import { StoreError } from '../../../src/model/errors.ts'
@@ -21,7 +21,7 @@ describe('client session', () => {
     store = createClient(cluster.env, { meta: ['meta:7400'], retryMs: 5000, ...options })
   }
 
-  /** The first call of `kind` is carried out, or only lost, and never answered. */
+  /** The first call of `kind` is either applied or dropped, and never answered. */
   function loseFirst(kind: string, how: 'break' | 'break-after' | 'hang'): void {
     let lost = false
     cluster.meta.before = (request) => {
@@ -48,7 +48,7 @@ describe('client session', () => {
     expect(sessions.done).to.include('releaseLease')
   })
 
-  it('repeats a call whose answer was lost under its number, and answers what the first one did', async () => {
+  it('retries a call whose reply was lost with the same number, and returns the first result', async () => {
     await store.buckets.create('pets')
     loseFirst('deleteBucket', 'break-after')
     await store.buckets.delete('pets')
@@ -56,21 +56,21 @@ describe('client session', () => {
     expect(sessions.done).to.deep.equal(['createBucket', 'deleteBucket'])
   })
 
-  it('repeats a call that nobody answered in time under its number', async () => {
+  it('retries a call that timed out with the same number', async () => {
     loseFirst('createBucket', 'hang')
     await store.buckets.create('pets')
     expect(sessions.sent).to.deep.equal([1])
     expect(count('createBucket')).to.equal(2)
   })
 
-  it('tells a refusal whose answer was lost as the refusal it was, with a definite outcome', async () => {
+  it('returns the original refusal, with a definite outcome, when its reply was lost', async () => {
     loseFirst('deleteBucket', 'break-after')
     const error = await failureOf(store.buckets.delete('none'))
     expect([error.code, error.outcome]).to.deep.equal(['NOT_FOUND', 'definite'])
     expect(sessions.done).to.deep.equal(['deleteBucket'])
   })
 
-  it('fails with SESSION_EXPIRED and an unknown outcome when the call may have happened, and goes on in a new one', async () => {
+  it('fails with SESSION_EXPIRED and an unknown outcome when the call may have been applied, and continues in a new session', async () => {
     await store.buckets.create('pets')
     let broken = false
     cluster.meta.before = (request) => {
@@ -86,7 +86,7 @@ describe('client session', () => {
     expect(sessions.opened).to.have.lengthOf(2)
   })
 
-  it('that cannot be opened fails all who wait for it at once, not one after the other', async () => {
+  it('fails all waiting calls together when it cannot be opened', async () => {
     cluster.meta.before = (request) => (request.openSession ? 'break' : undefined)
     const { clock } = cluster.env
     const startMs = clock.monotonicMs()
@@ -97,7 +97,7 @@ describe('client session', () => {
     await store.buckets.create('pets')
   })
 
-  it('goes on in a new session by itself when the call cannot have happened in the expired one', async () => {
+  it('retries in a new session when the call cannot have been applied in the expired one', async () => {
     await store.buckets.create('pets')
     sessions.expire()
     await Promise.all([store.buckets.delete('pets'), store.buckets.create('cars')])
@@ -139,7 +139,7 @@ describe('client session', () => {
   })
 
   for (const mode of ['version 1', 'unknown', 'full'] as const) {
-    it(`goes without where there is none to have: ${mode}`, async () => {
+    it(`is omitted when the cluster offers none: ${mode}`, async () => {
       sessions.mode = mode
       await store.buckets.create('pets')
       loseFirst('deleteBucket', 'break-after')
@@ -158,13 +158,13 @@ describe('client session', () => {
     expect(count('openSession')).to.equal(0)
   })
 
-  it('gives a failure to open it as one of a call that was not sent', async () => {
+  it('reports a failure to open as a call that was not sent', async () => {
     cluster.meta.before = () => new StoreError('NOT_LEADER', 'no leader is known')
     const error = await failureOf(store.buckets.create('pets'))
     expect([error.code, error.outcome]).to.deep.equal(['NO_QUORUM', 'definite'])
   })
 
-  it('is opened under one id however often the opening is repeated, also by another call', async () => {
+  it('keeps one id across retries of the open, even by another call', async () => {
     loseFirst('openSession', 'break-after')
     await store.buckets.create('pets')
     expect(sessions.opened).to.have.lengthOf(1)
@@ -182,14 +182,14 @@ describe('client session', () => {
     expect(sessions.done).to.deep.equal(['createBucket'])
   })
 
-  it('has no more calls unanswered than the cluster allows, and says which answers may be forgotten', async () => {
+  it('limits unanswered calls as the cluster requires, and reports which replies may be dropped', async () => {
     sessions.callsMax = 4
     await Promise.all(Array.from({ length: 40 }, (_, at) => store.buckets.create(`bucket-${at}`)))
     expect(sessions.done).to.have.lengthOf(40)
     expect(sessions.kept).to.be.at.most(4)
   })
 
-  it('stays usable while one call waits long: those that wait for room are let go by their signal', async () => {
+  it('stays usable while one call waits long, and queued calls can be aborted', async () => {
     sessions.callsMax = 2
     cluster.meta.before = (request) => (request.createBucket?.name === 'slow' ? 'hang' : undefined)
     const slow = failureOf(store.buckets.create('slow', { timeoutMs: 4000 }))
@@ -203,10 +203,10 @@ describe('client session', () => {
   })
 })
 
-describe('numbers of a session', () => {
+describe('sequence numbers of a session', () => {
   const { signal } = new AbortController()
 
-  it('go up, never twice, and no further than the window', async () => {
+  it('increase, never repeat, and stay within the window', async () => {
     const calls = new CallWindow(2)
     expect([await calls.take(signal), await calls.take(signal)]).to.deep.equal([1, 2])
     let third = 0

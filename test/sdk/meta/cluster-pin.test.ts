@@ -15,7 +15,7 @@ describe('a list of meta nodes', () => {
   let store: Store | undefined
 
   beforeEach(async () => {
-    // The client's clock runs as the machine's: times here are real ones.
+    // The client's clock runs in real time here.
     cluster = await createFakeCluster(3, 1)
     other = new FakeMeta('other:7400', cluster.storage, metaMethods.session)
     other.clusterId = 'c2'
@@ -84,7 +84,7 @@ describe('a list of meta nodes', () => {
     expect([error.code, error.outcome]).to.deep.equal(['WRONG_CLUSTER', 'unknown'])
   })
 
-  it('of one node costs no question, and a leader of another cluster that it names is refused', async () => {
+  it('of one node needs no probe, and a redirect to a leader of another cluster is refused', async () => {
     cluster.meta.before = () => new StoreError('NOT_LEADER', 'ask them', { details: { leader: ['other:7400'] } })
     const error = await failureOf(open('meta:7400').buckets.list())
     expect(error.code).to.equal('WRONG_CLUSTER')

@@ -1,4 +1,4 @@
-/** Reads that may go to any meta node: spread when all answer, and as good as the leader's when some do not. */
+/** Follower reads: spread over all meta nodes, with a fallback to the leader. */
 
 import { expect } from 'chai'
 import { isStoreError, StoreError } from '../../../src/model/errors.ts'
@@ -57,7 +57,7 @@ describe('reads from any meta node', () => {
     for (const address of addresses) expect(reads.get(address) ?? 0, address).to.be.above(5)
   })
 
-  it('go to the leader when a node does not know one or is silent, and leave that node alone for a while', async () => {
+  it('fall back to the leader when a node does not support them or is silent, and avoid that node for a while', async () => {
     refuse('m2:7400', new StoreError('NOT_LEADER', 'no leader is known'))
     refuse('m3:7400', 'hang')
     cluster.net.listeners.get('m2:7400')
@@ -67,12 +67,12 @@ describe('reads from any meta node', () => {
     expect(reads.get('meta:7400') ?? 0).to.be.at.least(40)
   })
 
-  it('go on when a node is gone', async () => {
+  it('continue when a node is down', async () => {
     cluster.net.listeners.delete('m2:7400')
     await readMany(20)
   })
 
-  it('say what the node says when it is not about the node', async () => {
+  it('pass on an error that is not about the node itself', async () => {
     for (let i = 0; i < 10; i++) {
       const error: unknown = await store.stat('photos', 'none').catch((reason: unknown) => reason)
       expect(isStoreError(error) && error.code).to.equal('NOT_FOUND')
@@ -89,7 +89,7 @@ describe('reads from any meta node', () => {
     expect(isStoreError(error) && error.code).to.equal('WRONG_CLUSTER')
   })
 
-  it('are the leader’s by default, and no other word is taken', async () => {
+  it('go to the leader by default, and an unknown setting is refused', async () => {
     const plain = createClient(cluster.env, { meta: addresses })
     reads.clear()
     await plain.get('photos', 'cat')

@@ -1,4 +1,4 @@
-/** A meta node that hangs is told from one that is slow. */
+/** The keepalive distinguishes a hung meta node from a slow one. */
 
 import { expect } from 'chai'
 import { Keepalive } from '../../../src/sdk/meta/keepalive.ts'
@@ -43,8 +43,8 @@ function pass(one: Rig, byMs: number): void {
   for (let passedMs = 0; passedMs < byMs; passedMs += 10) one.clock.advance(10)
 }
 
-describe('pulse of a meta link', () => {
-  it('asks after 200 ms of silence and gives the node up 200 ms later', () => {
+describe('keepalive of a meta link', () => {
+  it('pings after 200 ms of silence and abandons the node 200 ms later', () => {
     const one = rig(5)
     one.clock.advance(199)
     expect(one.asked).equal(0)
@@ -56,7 +56,7 @@ describe('pulse of a meta link', () => {
     expect([one.asked, one.silentMs]).deep.equal([1, 400])
   })
 
-  it('keeps a node that answers the question but not the call', () => {
+  it('keeps a node that answers the ping but not the call', () => {
     const one = rig(5)
     for (let round = 1; round <= 20; round++) {
       one.clock.advance(200)
@@ -66,7 +66,7 @@ describe('pulse of a meta link', () => {
     expect(one.silentMs).equal(undefined)
   })
 
-  it('takes bytes of a message that is not whole for a sign of life', () => {
+  it('treats bytes of a partial message as a sign of life', () => {
     const one = rig(5)
     for (let round = 1; round <= 100; round++) {
       one.clock.advance(50)
@@ -77,7 +77,7 @@ describe('pulse of a meta link', () => {
     expect(one.silentMs).be.within(400, 600)
   })
 
-  it('gives what waits to be sent its time, and an answer its own when it is sent', () => {
+  it('allows time for queued data to be sent, and then time for the reply', () => {
     const one = rig(5)
     one.traffic = { receivedBytes: 0, queuedBytes: 1024 * 1024 }
     pass(one, 5_000)
@@ -87,14 +87,14 @@ describe('pulse of a meta link', () => {
     expect(one.silentMs).equal(undefined)
     pass(one, 400)
     expect(one.silentMs).be.within(400, 800)
-    // A line that takes nothing at all is given up.
+    // A link that accepts no bytes at all is abandoned.
     const stuck = rig(5)
     stuck.traffic = { receivedBytes: 0, queuedBytes: 64 * 1024 }
     pass(stuck, 2_000)
     expect(stuck.silentMs).be.within(900, 1_200)
   })
 
-  it('is patient with a far node, and with one that was never heard', () => {
+  it('waits longer for a distant node, and for one that has never answered', () => {
     const far = rig(300)
     far.clock.advance(599)
     expect(far.asked).equal(0)
@@ -109,7 +109,7 @@ describe('pulse of a meta link', () => {
     expect(fresh.silentMs).equal(2000)
   })
 
-  it('says nothing while no call waits, nor after it was stopped, and counts anew from the next call', () => {
+  it('is silent while no call waits and after it was stopped, and restarts with the next call', () => {
     const idle = rig(5)
     idle.waiting = false
     idle.clock.advance(5_000)
@@ -123,7 +123,7 @@ describe('pulse of a meta link', () => {
     expect([idle.asked, idle.silentMs]).deep.equal([1, undefined])
   })
 
-  it('does not take a standstill of its own process for silence', () => {
+  it('does not mistake a pause of its own process for silence', () => {
     const frozen = rig(5)
     frozen.clock.advance(60_000)
     expect([frozen.asked, frozen.silentMs]).deep.equal([0, undefined])

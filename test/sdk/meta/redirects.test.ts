@@ -1,4 +1,4 @@
-/** Meta nodes that name each other as the leader: a client is not led round for ever, and what it asked happens once. */
+/** Meta nodes that name each other as the leader: the client does not loop forever, and its command is applied once. */
 
 import { expect } from 'chai'
 import { isStoreError, StoreError } from '../../../src/model/errors.ts'
@@ -26,7 +26,7 @@ describe('redirects', () => {
     await store.close()
   })
 
-  it('before a commit that nobody answers in time do not make its outcome definite', async () => {
+  it('before a commit that times out do not make its outcome definite', async () => {
     const cluster = await createFakeCluster(1)
     let commits = 0
     cluster.meta.before = (request) => {
@@ -40,7 +40,7 @@ describe('redirects', () => {
     await store.close()
   })
 
-  it('and broken answers on the way to the leader carry a command out once (scenario 86)', async () => {
+  it('and lost replies on the way to the leader apply a command once (scenario 86)', async () => {
     const cluster = await createFakeCluster(1)
     const other = new FakeMeta('other:7400', [], metaMethods.session)
     cluster.net.listeners.set(other.address, other.listen)
@@ -60,7 +60,7 @@ describe('redirects', () => {
     await store.close()
   })
 
-  it('are not needed to get past an address at which there is no meta node any more', async () => {
+  it('are not needed to skip an address that is no longer a meta node', async () => {
     const cluster = await createFakeCluster(1)
     cluster.net.listeners.set('storage:7400', (_path, stream) => {
       stream.break(new StoreError('INCOMPATIBLE_VERSION', 'the node does not implement this call'))

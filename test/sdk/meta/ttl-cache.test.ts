@@ -1,4 +1,4 @@
-/** What is kept of meta's answers stays within its bound. */
+/** The cache of metadata replies stays within its size limit. */
 
 import { expect } from 'chai'
 import { openedBytes, type OpenedObject } from '../../../src/sdk/read/download.ts'
@@ -15,7 +15,7 @@ function opened(version: number, chunks: number): OpenedObject {
 }
 
 describe('recently opened objects', () => {
-  it('are bounded, and the first to be forgotten is what was unused for longest', () => {
+  it('are bounded, and the least recently used is evicted first', () => {
     const cache = new TtlCache<string, OpenedObject>(new ManualClock(), openedBytes)
     cache.set('used', opened(1, 1))
     for (let i = 0; i < 200; i++) {

@@ -1,6 +1,6 @@
 /**
- * Reads that end early, in each way that there is: what they held of the client's read budget is there for the others at once. Who gets
- * none reads in small parts, so the requests for one chunk show it.
+ * A read that ends early, in any way, releases its share of the client's read budget at once. A read without budget
+ * uses small parts, so the number of requests per chunk shows whether budget is free.
  */
 
 import { Readable } from 'node:stream'
@@ -19,7 +19,7 @@ const chunkBytes: number = 8 * MiB
 /** Each holds two chunks of the budget of 64 MiB when it has given its first piece. */
 const readers = 5
 
-describe('a read that is left', () => {
+describe('an abandoned read', () => {
   let clock: ManualClock
   let cluster: FakeCluster
   let store: Store
@@ -37,7 +37,7 @@ describe('a read that is left', () => {
 
   type Stream = AsyncGenerator<Uint8Array, void, void>
 
-  /** Streams that have given their first piece, and are asked for nothing more. */
+  /** Streams that have delivered their first piece and are not read further. */
   async function begin(options: GetOptions = {}): Promise<Stream[]> {
     const begun: Stream[] = []
     for (let i = 0; i < readers; i++) {
@@ -58,14 +58,14 @@ describe('a read that is left', () => {
     return node.gets - before
   }
 
-  it('gives its budget back when the caller leaves the loop', async () => {
+  it('releases its budget when the caller leaves the loop', async () => {
     const streams = await begin()
     expect(await requests()).to.be.above(1)
     for (const stream of streams) for await (const _ of stream) break
     expect(await requests()).to.equal(1)
   })
 
-  it('gives it back when it is aborted or its time is over, though nobody asks for more', async () => {
+  it('releases it on abort or timeout, even if nobody reads on', async () => {
     const given = new AbortController()
     const aborted = await begin({ signal: given.signal })
     given.abort()
@@ -79,7 +79,7 @@ describe('a read that is left', () => {
     }
   })
 
-  it('gives it back when a stream of Node.js that is made of it is destroyed', async () => {
+  it('releases it when a Node.js stream that wraps it is destroyed', async () => {
     const streams = await Promise.all(
       Array.from({ length: readers }, async () => Readable.from((await store.get('photos', 'big')).stream())),
     )
@@ -89,7 +89,7 @@ describe('a read that is left', () => {
     expect(await requests()).to.equal(1)
   })
 
-  it('gives it back when it is forgotten half read', async () => {
+  it('releases it when it is dropped half read', async () => {
     setFlagsFromString('--expose-gc')
     const collect = runInNewContext('gc') as () => void
     await begin()
@@ -102,7 +102,7 @@ describe('a read that is left', () => {
     expect(needed).to.equal(1)
   })
 
-  it('ends at once while it waits for a node that does not answer, and who waited for it is told the end', async () => {
+  it('ends at once while waiting for a silent node, and the pending read sees the end', async () => {
     node.onGetFrame = () => 'hang'
     const stream = (await store.get('photos', 'big')).stream()
     const waiting = stream.next()

@@ -1,4 +1,4 @@
-/** A range far into an object of many manifest pages: only the pages that it needs are asked for, where meta says which those are. */
+/** A range deep in a large object fetches only the manifest pages that it needs, if meta reports chunk lengths. */
 
 import { expect } from 'chai'
 import { isStoreError } from '../../../src/model/errors.ts'
@@ -34,7 +34,7 @@ describe('a range of a large object', () => {
 
   afterEach(() => store.close())
 
-  /** Manifest pages that were asked for to read bytes [from, to], beside the first, which comes with the object. */
+  /** The manifest pages fetched to read bytes [from, to], besides the first, which comes with the object. */
   async function pagesFor(from: number, to: number): Promise<number> {
     cluster.meta.calls.length = 0
     const object = await store.get('photos', 'big', { range: [from, to] })

@@ -1,4 +1,4 @@
-/** Thousands of reads and metadata calls that begin at once: no more are under way than the nodes take of one client. */
+/** Thousands of concurrent reads and metadata calls stay within the per-client limits of the nodes. */
 
 import { expect } from 'chai'
 import { limits } from '../../../src/model/limits.ts'
@@ -9,7 +9,7 @@ import { createFakeCluster, type FakeCluster } from '../fakes/cluster.ts'
 import { turns } from '../../support/turns.ts'
 
 const body = new Uint8Array(100).fill(7)
-/** Calls that a meta node takes on one session. */
+/** The limit of a meta node on calls per session. */
 const sessionMax = 1024
 
 describe('thousands of reads at once', () => {
@@ -31,7 +31,7 @@ describe('thousands of reads at once', () => {
     await turns(12)
   }
 
-  it('leave a node room for as many puts as may be sent to it', async () => {
+  it('leave a node capacity for the maximum number of puts', async () => {
     const [node] = cluster.storage
     if (node === undefined) throw new Error('no node')
     let open = 0
@@ -59,7 +59,7 @@ describe('thousands of reads at once', () => {
     expect(peak).to.be.within(200, limits.streamOperationsMax - limits.streamPutsMax)
   })
 
-  it('do not wait for those whose copies are all away', async () => {
+  it('do not wait for reads whose replicas are all unavailable', async () => {
     cluster.storage[0]?.kill()
     const given = new AbortController()
     const lost = Array.from({ length: 400 }, async () => {
@@ -84,7 +84,7 @@ describe('thousands of reads at once', () => {
     expect(new Set(await Promise.all(lost))).to.deep.equal(new Set(['given up']))
   })
 
-  it('do not wait for those whose only copy is on a node that hangs', async () => {
+  it('do not wait for reads whose only replica is on a hung node', async () => {
     const [node] = cluster.storage
     if (node === undefined) throw new Error('no node')
     node.onGetFrame = () => 'hang'
@@ -110,13 +110,13 @@ describe('thousands of reads at once', () => {
     await ended
   })
 
-  it('leave a node that falls silent while they wait for their turn there', async () => {
+  it('switch away from a node that goes silent while they are queued for it', async () => {
     cluster = await createFakeCluster(3, clock)
     await store.close()
     store = createClient(cluster.env, { meta: ['meta:7400'], retryMs: 60_000, sessions: false })
     await store.put('photos', 'dog', body, { replicas: 3, write: 'all' })
     for (const node of cluster.storage) node.frameMs = () => 2
-    /** Reads the object so many times at once; the milliseconds until all have it. */
+    /** Reads the object that many times concurrently. Resolves to the total milliseconds. */
     const readAll = async (count: number): Promise<number> => {
       let done = 0
       const reads = Array.from({ length: count }, async () => {
@@ -139,7 +139,7 @@ describe('thousands of reads at once', () => {
     expect(waitedMs).to.be.below(1000)
   })
 
-  it('and commits are no more than a session takes', async () => {
+  it('and commits stay within the limit of a session', async () => {
     cluster.meta.before = (request) => (request.openObject || request.commit ? 'hang' : undefined)
     cluster.meta.calls.length = 0
     const given = new AbortController()

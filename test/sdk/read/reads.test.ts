@@ -1,4 +1,6 @@
-/** Reads beside replicas that hang, crawl, lie or break: what a reader waits for, and what the nodes are asked. */
+/**
+ * Reads with replicas that hang, are slow, are corrupt or fail: how long a reader waits, and which requests it sends.
+ */
 
 import { randomBytes } from 'node:crypto'
 import { expect } from 'chai'
@@ -61,7 +63,7 @@ describe('reads', () => {
       expect(cancels()).to.equal(0)
     })
 
-    it('wait for a node that hangs only a little, once, and not at all while it stays away', async () => {
+    it('wait briefly for a hung node once, and not at all while it stays hung', async () => {
       const [hung] = cluster.storage as [FakeStorage]
       pace(2, hung)
       const times: number[] = []
@@ -69,7 +71,7 @@ describe('reads', () => {
       times.sort((a, b) => a - b)
       expect(times.at(-1), 'the longest').to.be.lessThan(20)
       expect(times.at(-2), 'the second longest').to.equal(2)
-      // Which replica a read begins with is drawn: the second one waits for the node to come back.
+      // The first replica is chosen at random: the second read waits for the node to come back.
       expect(hung.gets, 'the one that was late, and one that waits').to.be.within(1, 2)
     })
 
@@ -83,17 +85,18 @@ describe('reads', () => {
         clock.advance(50)
         await timed(read('cat'))
       }
-      // Whom a read asks is drawn: a third of them on average; a node that stays away is asked once or twice.
+      // The replica is chosen at random, so a node gets a third on average. A node that stays down is asked once or
+      // twice.
       expect(hung.gets).to.be.greaterThan(5)
     })
 
-    it('ask a second node for one in twenty at most, and a few, when the whole cluster has become slow', async () => {
+    it('hedge at most one read in twenty, plus a small burst, when the whole cluster is slow', async () => {
       pace(40)
       for (let i = 0; i < 200; i++) await timed(read('cat'))
       expect(gets() - 200).to.be.within(1, 200 / 20 + 16)
     })
 
-    it('are not asked twice of a cluster that has too much to do', async () => {
+    it('are not hedged in an overloaded cluster', async () => {
       const [busy] = cluster.storage as [FakeStorage]
       busy.onGetFrame = () => new StoreError('OVERLOADED', 'too much to do')
       while (busy.gets === 0) await timed(read('cat'))
@@ -104,7 +107,7 @@ describe('reads', () => {
       expect(gets()).to.equal(10)
     })
 
-    it('come back to nodes that have too much to do when they were told to, not before', async () => {
+    it('retry overloaded nodes no sooner than they ask', async () => {
       const busy = new StoreError('OVERLOADED', 'too much to do', { details: { retryAfterMs: 700 } })
       for (const node of cluster.storage) node.onGetFrame = (_, __, bytes) => (gets() <= 3 ? busy : bytes)
       expect((await timed(read('cat'))).tookMs).to.be.within(700, 1_500)
@@ -122,7 +125,7 @@ describe('reads', () => {
 
     interface End {
       readonly name: string
-      /** What the node that is asked first needs for a frame, and makes of it. */
+      /** The time per frame of the first node asked, and how it alters the frame. */
       readonly frameMs?: (frame: number) => number
       readonly part?: (frame: number, part: Uint8Array) => Uint8Array | 'break'
       /** Bytes that nodes send at once. */
@@ -148,7 +151,7 @@ describe('reads', () => {
       },
     ]
     for (const { name, frameMs, part, frameBytes, code } of ends) {
-      it(`go on at the same offset from another replica when a node ${name}`, async () => {
+      it(`continue at the same offset from another replica when a node ${name}`, async () => {
         let bad: FakeStorage | undefined
         for (const node of cluster.storage) {
           node.frameMs = (_, frame) => {
@@ -171,7 +174,7 @@ describe('reads', () => {
       })
     }
 
-    it('get through when every replica needs longer than a silent one is given', async () => {
+    it('succeed when every replica is slower than the silence timeout', async () => {
       pace(2_500)
       const { value } = await timed(read('cat'), 50)
       expect(Buffer.compare(value, bytes)).to.equal(0)
@@ -228,7 +231,7 @@ describe('reads', () => {
   })
 
   describe('of many open streams', () => {
-    it('hold the budget and a small part each, when nobody takes what came', async () => {
+    it('hold only the budget plus a small part each when nobody consumes them', async () => {
       await timed(store.put('photos', 'big', new Uint8Array(16 * MiB), { write: 'all' }))
       for (const node of cluster.storage) node.sentBytes = 0
       const streams = await Promise.all(
@@ -239,7 +242,7 @@ describe('reads', () => {
       await settle()
       const sent = cluster.storage.reduce((sum, node) => sum + node.sentBytes, 0)
       expect(sent).to.be.at.most(64 * MiB + 60 * 256 * 1024)
-      // One that goes on is served, although the others hold the budget.
+      // A stream that continues is served, although the others hold the budget.
       const last = streams.at(-1) as AsyncGenerator<Uint8Array>
       let got = 0
       for await (const piece of last) got += piece.length
@@ -287,7 +290,7 @@ describe('reads', () => {
       expect(Buffer.from(await read('cat')).toString()).to.equal('meow')
     })
 
-    it('ask for the places of replicas anew after a while', async () => {
+    it('refresh replica locations after a while', async () => {
       const known: number[] = []
       cluster.meta.before = ({ openObject }) => {
         if (openObject) known.push(openObject.knownVersion)
@@ -300,7 +303,7 @@ describe('reads', () => {
       expect(known).to.deep.equal([1, 0])
     })
   })
-  it('of a chunk ask meta where it is once, and again when it is not there any more', async () => {
+  it('of a chunk look up its location once, and again when it has moved', async () => {
     await timed(store.put('photos', 'cat', 'meow', { write: 'all' }))
     const id = (65_536).toString(16)
     cluster.meta.calls.length = 0

@@ -1,4 +1,4 @@
-/** Objects that are asked for as text and are none, or too much of it for one string. */
+/** Objects read as text that are not valid text, or are too long for one string. */
 
 import { expect } from 'chai'
 import { isStoreError } from '../../../src/model/errors.ts'
@@ -15,7 +15,7 @@ function refusalOf(bytes: Uint8Array): string {
 }
 
 describe('the text of an object', () => {
-  it('is not called bad when it is only too long', () => {
+  it('is not reported as invalid when it is only too long', () => {
     expect(refusalOf(new Uint8Array(2 ** 29))).to.match(/^INVALID_ARGUMENT get a\/b: 536870912 bytes .* stream\(\)/)
     expect(refusalOf(new Uint8Array([0xff]))).to.equal('INVALID_ARGUMENT get a/b: the bytes are not UTF-8 text')
   })

@@ -1,4 +1,7 @@
-/** What the SDK does without being asked: few messages, much at once, places fetched ahead, and no more copies waited for than wanted. */
+/**
+ * Default behaviour of the data path: few messages, parallel transfers, prefetched placements, and no waiting for extra
+ * replicas.
+ */
 
 import { expect } from 'chai'
 import { StoreError } from '../../../src/model/errors.ts'
@@ -42,20 +45,20 @@ describe('the data path', () => {
     expect(cluster.meta.calls).to.deep.equal(['commit'])
   })
 
-  it('asks for the places of many chunks at once, and for more before the last one is used', async () => {
+  it('requests placements in batches, and prefetches before the last one is used', async () => {
     const { placeRequests } = cluster.meta
     let puts = 1
     while (placeRequests.length < 2) await put(`cat${puts++}`)
     expect(puts).to.be.within(10, (placeRequests[0]?.chunks ?? 0) - 1)
   })
 
-  it('stores the chunks of an object side by side', async () => {
+  it('stores the chunks of an object in parallel', async () => {
     for (const node of cluster.storage) node.delayMs = () => 40
     const { tookMs } = await timed(clock, store.put('photos', 'cat', large, { write: 'all' }))
     expect(tookMs, 'one after the other it is 320 ms').to.be.within(40, 80)
   })
 
-  it('reads the chunks of an object side by side, also for who takes them one by one', async () => {
+  it('reads the chunks of an object in parallel, even for a sequential consumer', async () => {
     await timed(clock, store.put('photos', 'cat', large, { write: 'all' }))
     for (const node of cluster.storage) node.frameMs = () => 20
     const whole = await timed(
@@ -103,7 +106,7 @@ describe('the data path', () => {
     })
   }
 
-  it('says that there is no room when nodes are up and full, and to bring nodes back when they are not', async () => {
+  it('reports no space when nodes are up and full, and advises bringing nodes back when they are down', async () => {
     const refusal = async () => {
       const { code, message } = (await timed(clock, failureOf(store.put('photos', 'dog', small)), 50)).value
       return `${code}: ${message}`
@@ -116,7 +119,7 @@ describe('the data path', () => {
     expect(await refusal()).to.match(/^NO_SPACE: .* only 1 disk can take a chunk now, the others are full: add disks/)
   })
 
-  describe('when there are no places', () => {
+  describe('when there is no placement', () => {
     const retryMs = 20_000
     let patient: Store
 
@@ -135,7 +138,7 @@ describe('the data path', () => {
     const none = (retryAfterMs?: number): StoreError =>
       new StoreError('NO_PLACEMENT', 'no node is up', { details: retryAfterMs === undefined ? {} : { retryAfterMs } })
 
-    it('waits for nodes that are expected back as long as for a leader, and for no others', async () => {
+    it('waits for nodes that are expected back as long as for a leader, but not for other nodes', async () => {
       cluster.meta.preferred = [1]
       expect(await refusedAfter()).to.deep.equal(['NO_PLACEMENT', 3])
       cluster.meta.away = 1
@@ -146,7 +149,7 @@ describe('the data path', () => {
       expect(await refusedAfter()).to.deep.equal(['NO_PLACEMENT', 20])
     })
 
-    it('stores the copy at the node that was asked first, when that has restarted and there is no other', async () => {
+    it('retries the original node when it has restarted and there is no other', async () => {
       const [restarting] = cluster.storage as [FakeStorage]
       const backMs = clock.monotonicMs() + 2_000
       const leaving = new StoreError('SHUTTING_DOWN', 'the storage node stops')
@@ -156,7 +159,7 @@ describe('the data path', () => {
       expect(tookMs).to.be.within(2_000, 4_000)
     })
 
-    it('stores the object when they are back, and says what was lacking when the time of the put is over before', async () => {
+    it('stores the object when the nodes return, and says what was missing if the put times out first', async () => {
       const backMs = clock.monotonicMs() + 12_000
       cluster.meta.before = ({ place }) => (place && clock.monotonicMs() < backMs ? none(300) : undefined)
       const short = failureOf(patient.put('photos', 'dog', small, { timeoutMs: 5000 }))
@@ -167,7 +170,7 @@ describe('the data path', () => {
     })
   })
 
-  it('stores an object that a majority takes when there is no room to replace the copy that failed', async () => {
+  it('stores an object that a majority accepts when there is no space to replace the failed replica', async () => {
     const [broken, ...others] = cluster.storage as [FakeStorage, ...FakeStorage[]]
     broken.onPut = () => new StoreError('NO_SPACE', 'full')
     for (const node of others) node.delayMs = () => 100
@@ -176,7 +179,7 @@ describe('the data path', () => {
     expect((await put('cat', 'quorum')).value.durable).to.equal(2)
   })
 
-  it('says to put an object again when no disk has a good copy any more, else to bring nodes back', async () => {
+  it('advises uploading again when no intact replica is left, and bringing nodes back otherwise', async () => {
     await put('cat', 'all')
     for (const node of cluster.storage) node.onGetFrame = (_id, _frame, part) => part.fill(1)
     const failure = async () => {
@@ -189,7 +192,7 @@ describe('the data path', () => {
     expect(await failure()).to.match(/^DATA_LOST: .*: no intact replica is left: upload the objects again/)
   })
 
-  it('comes back to a meta node that has too much to do when it was told to, not before', async () => {
+  it('retries an overloaded meta node no sooner than it asks', async () => {
     const busy = new StoreError('OVERLOADED', 'too much to do', { details: { retryAfterMs: 700 } })
     let asked = 0
     cluster.meta.before = () => (asked++ === 0 ? busy : undefined)

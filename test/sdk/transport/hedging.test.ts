@@ -1,10 +1,10 @@
-/** When a read is late, and how often a second replica may be asked. */
+/** When a read counts as slow, and how often it may be hedged. */
 
 import { expect } from 'chai'
 import { HedgeBudget, SlowThreshold } from '../../../src/sdk/transport/hedging.ts'
 
 describe('hedging', () => {
-  it('calls a read late after what 95 of 100 needed, within bounds', () => {
+  it('treats a read as slow after the 95th percentile, within limits', () => {
     const time = new SlowThreshold()
     expect(time.lateMs, 'before anything is known').to.equal(50)
     for (let i = 0; i < 64; i++) time.observe(i % 10 === 0 ? 30 : 3)
@@ -15,7 +15,7 @@ describe('hedging', () => {
     expect(time.lateMs).to.equal(500)
   })
 
-  it('does not call a read late that is hardly slower than all the others', () => {
+  it('does not treat a read as slow that is barely slower than the others', () => {
     const time = new SlowThreshold()
     for (let i = 0; i < 64; i++) time.observe(20 + i / 64)
     expect(time.lateMs).to.be.greaterThan(36)
@@ -40,7 +40,7 @@ describe('hedging', () => {
     expect(hedges(new HedgeBudget(), 2000, false)).to.be.lessThan(50)
   })
 
-  it('allows none for a second after a node had too much to do', () => {
+  it('allows none for a second after a node was overloaded', () => {
     const budget = new HedgeBudget()
     budget.overloaded(1000)
     expect(budget.take(1999)).to.equal(false)

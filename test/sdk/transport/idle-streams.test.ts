@@ -1,4 +1,4 @@
-/** Streams to storage nodes: a node takes a bounded number of them, so that a client that rests must not keep any. */
+/** A storage node accepts a limited number of streams, so an idle client must close its own. */
 
 import { expect } from 'chai'
 import { createClient } from '../../../src/sdk/client.ts'
@@ -24,7 +24,7 @@ describe('streams to storage nodes', () => {
 
   const streams = (): number[] => cluster.storage.map((node) => node.streams)
 
-  it('are closed after a minute without use, and opened anew when they are needed', async () => {
+  it('are closed after a minute without use, and reopened on demand', async () => {
     expect(streams()).to.deep.equal([1, 1])
     clock.advance(60_000)
     expect(streams()).to.deep.equal([0, 0])

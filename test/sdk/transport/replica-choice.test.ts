@@ -1,4 +1,4 @@
-/** The choice between replicas: by what is known of disks, and never all reads to one of them. */
+/** Replica selection: based on what the client knows about each disk, and never all reads to one disk. */
 
 import { expect } from 'chai'
 import { Prng } from '../../../src/base/prng.ts'
@@ -43,7 +43,7 @@ describe('replica choice', () => {
     clock = new ManualClock()
   })
 
-  it('spreads reads that are under way over equal disks, also when one is new', () => {
+  it('spreads concurrent reads over equal disks, even when one is new', () => {
     const choice = create()
     const three = [replica(1), replica(2), replica(3)]
     choose(choice, three.slice(0, 2), 100, () => 4)
@@ -56,7 +56,7 @@ describe('replica choice', () => {
     for (const count of counts) expect(count).to.be.within(20, 40)
   })
 
-  it('sends small reads that begin together to one disk, a few; large ones, and those a moment later, to others too', () => {
+  it('batches a few simultaneous small reads on one disk, and spreads large or later ones', () => {
     const choice = create()
     const three = [replica(1), replica(2), replica(3)]
     const disksOf = (reads: number, weight: number, apartMs = 0): Set<number> =>
@@ -76,7 +76,7 @@ describe('replica choice', () => {
     expect(disksOf(30, 1, 1), 'one after the other').to.have.property('size', 3)
   })
 
-  it('leaves a part of the reads to the second best, or all clients would ask the same disk', () => {
+  it('sends some reads to the second best disk, so that clients do not all pick the same one', () => {
     const choice = create()
     const three = [replica(1), replica(2), replica(3)]
     const tookMs = (disk: number): number => 2 * disk
@@ -100,7 +100,7 @@ describe('replica choice', () => {
     expect(again, 'of 600, once it is quick again').to.be.greaterThan(60)
   })
 
-  it('asks replicas on suspected nodes, away disks, uncertain, corrupt and given up replicas after the others, in that order', () => {
+  it('ranks last, in this order: suspected nodes, unavailable disks, and uncertain, corrupt and abandoned replicas', () => {
     const choice = create()
     const away = replica(3)
     const all = [
@@ -120,14 +120,14 @@ describe('replica choice', () => {
     expect(choice.isUnavailable(away.target)).to.equal(false)
   })
 
-  it('prefers the own zone until its disk has twice the load', () => {
+  it('prefers the local zone until its disk has twice the load', () => {
     const choice = create('z1')
     const three = [replica(1, { zone: 'z1' }), replica(2, { zone: 'z2' }), replica(3, { zone: 'z2' })]
     expect(choose(choice, three, 100, () => 2)[0]).to.equal(100)
     expect(choose(choice, three, 100, (disk) => (disk === 1 ? 20 : 2))[0]).to.be.lessThan(60)
   })
 
-  it('lets one read at a time find out whether a disk is back, less often with every failure', () => {
+  it('probes a failed disk with one read at a time, backing off after each failure', () => {
     const choice = create()
     const { target } = replica(1)
     choice.failed(target)

@@ -1,4 +1,4 @@
-/** The SDK beside nodes that are paused or hang: it leaves them soon and does not come back for every chunk. */
+/** The SDK with paused or hung nodes: it fails over quickly and does not retry them for every chunk. */
 
 import { randomBytes } from 'node:crypto'
 import { expect } from 'chai'
@@ -9,7 +9,7 @@ import type { Store } from '../../../src/sdk/api/types.ts'
 import { createFakeCluster, type FakeCluster, type FakeStorage } from '../fakes/cluster.ts'
 import { turns } from '../../support/turns.ts'
 
-describe('store beside silent nodes', () => {
+describe('store with silent nodes', () => {
   let cluster: FakeCluster
   let store: Store
   let first: FakeStorage
@@ -32,7 +32,7 @@ describe('store beside silent nodes', () => {
     first.gets = 0
     const read = await (await store.get('photos', 'cat')).bytes()
     expect(Buffer.compare(read, bytes)).to.equal(0)
-    // Of the 75 that it has a copy of; how many are asked for at once depends on the machine.
+    // The node holds replicas of 75 chunks. How many are requested at once depends on the machine.
     expect(first.gets).to.be.within(1, 25)
   })
 
@@ -67,7 +67,7 @@ describe('store beside silent nodes', () => {
       while (reads === 1 && !cluster.meta.calls.includes('renewLease')) {
         await new Promise((resolve) => setTimeout(resolve, 5))
       }
-      // Until the client has heard the refusal.
+      // Wait until the client has received the refusal.
       await turns(20)
       yield new Uint8Array(limits.blockBytes)
       yield new Uint8Array(1)

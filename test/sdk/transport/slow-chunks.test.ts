@@ -1,4 +1,4 @@
-/** Chunks on a slow line: a put or a read that takes longer than a node may be silent is not given up while something moves. */
+/** Chunks on a slow link: a put or read may outlast the silence timeout as long as it makes progress. */
 
 import { expect } from 'chai'
 import { createNodeEntropy } from '../../../src/drivers/system/entropy.ts'
@@ -18,7 +18,7 @@ type Sent = holdfast.v1.ChunkRequest.$Properties
 
 const target = { disk: 1, node: 's1', addresses: ['s1:7000'], zone: '', health: 'up' }
 
-describe('chunks on a slow line', () => {
+describe('chunks on a slow link', () => {
   let clock: ManualClock
   let env: Env
   let sent: Sent[]
@@ -75,7 +75,7 @@ describe('chunks on a slow line', () => {
     return out
   }
 
-  it('are stored while the node says that more has come, and it has its time to answer from the last byte on', () => {
+  it('are stored while the node reports progress, and the reply timeout starts at the last byte', () => {
     const out = put()
     let takenBytes = 0
     pass(30_000, () => {
@@ -93,7 +93,7 @@ describe('chunks on a slow line', () => {
     expect(out.failure).include('did not answer a put')
   })
 
-  it('are given up when nothing moves', () => {
+  it('are abandoned when there is no progress', () => {
     traffic = { ...traffic, takenBytes: 0 }
     const out = put()
     pass(2_900)
@@ -102,7 +102,7 @@ describe('chunks on a slow line', () => {
     expect(out.failure).include('is silent')
   })
 
-  it('have the time of a slow line where the node does not say what has come, and not when it must have', () => {
+  it('get extra time if the node does not report progress, unless the data must have arrived', () => {
     const streams = new ChunkStreams(env)
     const fields = { id: 1, lease: 1, blockSums: new Uint8Array(0), root: new Uint8Array(8), trace: noTrace }
     const ends: string[] = []
@@ -133,7 +133,7 @@ describe('chunks on a slow line', () => {
     answer: () => void
   }
 
-  /** Begins to read a chunk that one disk has, and lets time pass while its stream brings so much. */
+  /** Starts reading a chunk with one replica, and advances time while its stream delivers the given bytes. */
   async function read(bytesPerMs: number, forMs: number): Promise<Reading> {
     const content = bytes.subarray(0, 65_536)
     const sumInto = env.hasher.sumInto.bind(env.hasher)
@@ -162,7 +162,7 @@ describe('chunks on a slow line', () => {
 
   const cancels = (): number => sent.filter(({ cancel }) => cancel !== undefined).length
 
-  it('are read from the node that was asked, as long as its bytes come', async () => {
+  it('are read from the same node as long as bytes arrive', async () => {
     const one = await read(20, 20_000)
     expect([sent.length, cancels()]).deep.equal([1, 0])
     one.answer()
@@ -170,7 +170,7 @@ describe('chunks on a slow line', () => {
     expect(one.given).equal(65_536)
   })
 
-  it('are not waited for when the line is quick and only their disk says nothing', async () => {
+  it('are not waited for when the link is fast and only their disk is silent', async () => {
     await read(2000, 1_900)
     expect(cancels()).equal(0)
     pass(600, () => {

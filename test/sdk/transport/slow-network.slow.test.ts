@@ -1,4 +1,4 @@
-/** Answers and calls that take long to pass over a slow line arrive, although nothing whole comes meanwhile. */
+/** Large calls and replies get through a slow link, although no complete message arrives for a long time. */
 
 import { createServer, connect, type Server, type Socket } from 'node:net'
 import type { AddressInfo } from 'node:net'
@@ -37,7 +37,7 @@ function slowly(from: Socket, to: Socket, bytesPerMs: number): void {
   })
 }
 
-describe('a meta link over a slow line', () => {
+describe('a meta link over a slow network', () => {
   let kit: Kit
   let line: Server
   let link: Link
@@ -77,14 +77,14 @@ describe('a meta link over a slow line', () => {
 
   const limits = { signal: new AbortController().signal, timeoutMs: 30_000 }
 
-  it('takes an answer of 250 KB that needs longer than an answer may stay out', async () => {
+  it('receives a reply of 250 KB that takes longer than the reply timeout', async () => {
     await open(200)
     await askLink(link, 'listBuckets', {}, limits)
     const { entries } = await askLink(link, 'listObjects', { bucket: 'b' }, limits)
     expect(entries.length).to.equal(500)
   })
 
-  it('brings a call of 400 KB to the node', async () => {
+  it('delivers a call of 400 KB to the node', async () => {
     await open(300)
     await askLink(link, 'listBuckets', {}, limits)
     const chunks = Array.from({ length: 400 }, (_, i) => ({ id: i + 1, length: 1, root: new Uint8Array(1000) }))

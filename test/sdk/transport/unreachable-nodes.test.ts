@@ -12,17 +12,17 @@ async function failureOf(work: Promise<unknown>): Promise<StoreError> {
   return error ?? expect.fail('the call succeeded')
 }
 
-describe('store beside nodes that it cannot reach', () => {
+describe('store with unreachable nodes', () => {
   const test = storePerTest({ retryMs: 20_000 })
 
-  it('names the address when a put runs out of its time', async () => {
+  it('names the address when a put times out', async () => {
     for (const node of test.cluster.storage.slice(1)) node.kill()
     const error = await failureOf(test.store.put('photos', 'cat', new Uint8Array(10), { timeoutMs: 5000 }))
     expect(error.code).to.equal('TIMEOUT')
     expect(error.message).to.match(/s[23] at storage-[23]:7000/)
   })
 
-  it('does not claim that no meta node leads when none answered', async () => {
+  it('does not claim that there is no leader when no meta node answered', async () => {
     await test.store.buckets.list()
     test.cluster.meta.before = () => 'break'
     const error = await failureOf(test.store.buckets.list())

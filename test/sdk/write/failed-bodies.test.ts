@@ -1,4 +1,6 @@
-/** Bodies that fail, and puts that fail before they read theirs: the caller is told whose failure it was, and nothing stays open. */
+/**
+ * Bodies that fail, and puts that fail before reading their body: the error names the cause, and nothing stays open.
+ */
 
 import { createReadStream } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -30,7 +32,7 @@ describe('a put whose body fails', () => {
     }
   })
 
-  it('says that it was the body, whatever kind it is', async () => {
+  it('blames the body, whatever its kind', async () => {
     const fail = (): never => {
       throw new Error('the lens is broken')
     }
@@ -52,7 +54,7 @@ describe('a put whose body fails', () => {
     }
   })
 
-  it('is given up when onProgress fails, asynchronous or not', async () => {
+  it('is cancelled when onProgress fails, synchronously or not', async () => {
     const fail = (): never => {
       throw new Error('no terminal')
     }
@@ -63,7 +65,7 @@ describe('a put whose body fails', () => {
     }
   })
 
-  it('is stored when onProgress fails after it, and the process goes on', async () => {
+  it('is stored when onProgress fails afterwards, and the process survives', async () => {
     let fail = (): void => undefined
     const told = new Promise<void>((_, reject) => (fail = () => reject(new Error('no terminal'))))
     await fresh.store.put('photos', 'cat', new Uint8Array(10), { onProgress: () => told })
@@ -72,7 +74,7 @@ describe('a put whose body fails', () => {
     expect(fresh.cluster.meta.objects.size).to.equal(1)
   })
 
-  it('is refused when an asynchronous function gives the body, whatever becomes of that', async () => {
+  it('is refused when an async function returns the body, whether it resolves or rejects', async () => {
     const body = (async () => {
       throw new Error('the lens is broken')
     }) as unknown as Body
@@ -80,13 +82,13 @@ describe('a put whose body fails', () => {
     await turn()
   })
 
-  it('refuses a fill that does not say how much it gave', async () => {
+  it('refuses a fill that does not return its byte count', async () => {
     for (const got of [undefined, Number.NaN, -1, 2 ** 30]) {
       expect((await failureOf({ fill: async () => got as number })).code).to.equal('INVALID_ARGUMENT')
     }
   })
 
-  it('does not read on when there is more than was announced', async () => {
+  it('stops reading when the body exceeds its announced size', async () => {
     let left = 3
     const fill = async (into: Uint8Array): Promise<number> => {
       if (left-- === 0) throw new Error('read on')
@@ -99,7 +101,7 @@ describe('a put whose body fails', () => {
 describe('a put that fails before it has read its body', () => {
   const fresh = storePerTest({ retryMs: 100 })
 
-  /** One of each kind that holds something open, and the names of those that were closed. `asked` is called when one is to give bytes. */
+  /** One body of each kind that holds a resource, and the names of those closed. `asked` is called when one is read. */
   function bodies(asked: () => void): { readonly all: readonly Body[]; readonly closed: string[] } {
     const closed: string[] = []
     const node = new Readable({ read: asked })
@@ -137,7 +139,7 @@ describe('a put that fails before it has read its body', () => {
 
   const each = ['iterator', 'node', 'web']
 
-  it('closes it when a name is wrong, no lease is given, or the caller has given up', async () => {
+  it('closes it on an invalid name, a refused lease, or an abort', async () => {
     fresh.cluster.meta.before = ({ grantLease }) => (grantLease ? new StoreError('NO_SPACE', 'full') : undefined)
     expect(await closedBy((body) => fresh.store.put('photos', 'cat', body))).to.deep.equal(each)
     expect(await closedBy((body) => fresh.store.put('photos', 'a//b', body))).to.deep.equal(each)
@@ -145,7 +147,7 @@ describe('a put that fails before it has read its body', () => {
     expect(await closedBy((body) => fresh.store.put('photos', 'cat', body, { signal }))).to.deep.equal(each)
   })
 
-  it('closes those behind the one that failed in a commit', async () => {
+  it('closes the bodies after the failed one in a commit', async () => {
     const closed = await closedBy((body) =>
       fresh.store.commit([
         { put: { bucket: 'photos', key: 'a', body: { fill: () => Promise.reject(new Error('broken')) } } },
@@ -155,7 +157,7 @@ describe('a put that fails before it has read its body', () => {
     expect(closed).to.deep.equal(each)
   })
 
-  it('closes one that is waited for when the caller gives up', async () => {
+  it('closes a pending body when the caller aborts', async () => {
     let given: AbortController
     const put = (body: Body): Promise<unknown> => {
       given = new AbortController()
@@ -165,7 +167,7 @@ describe('a put that fails before it has read its body', () => {
     expect(closed).to.deep.equal(each)
   })
 
-  it('hears the failure of a file that it never came to read: it would end the process', async () => {
+  it('handles the error of a file that it never read, which would otherwise crash the process', async () => {
     const body = createReadStream(join(tmpdir(), 'no-such-file-of-holdfast'))
     const closed = new Promise<void>((resolve) => body.once('close', resolve))
     const failure: unknown = await fresh.store.put('photos', 'a//b', body).catch((error: unknown) => error)

@@ -1,4 +1,4 @@
-/** Leases are given back while the client goes on: only then is what it deleted and overwrote collected. */
+/** A running client releases its leases, because only then can its deleted and overwritten chunks be collected. */
 
 import { expect } from 'chai'
 import type { Env } from '../../../src/ports/env.ts'
@@ -8,7 +8,7 @@ import type { MetaCaller } from '../../../src/sdk/meta/calls.ts'
 import { ManualClock } from '../../support/fakes/manual-clock.ts'
 import { turn } from '../../support/turns.ts'
 
-/** An answer takes so many turns, so that something can happen meanwhile. */
+/** A reply takes this many event-loop iterations, so that other work can interleave. */
 const answerTurns = 10
 
 const { signal } = new AbortController()
@@ -48,7 +48,7 @@ describe('writer leases of a client', () => {
     }
   }
 
-  it('are given back after ten minutes by one that writes all the time', async () => {
+  it('are released after ten minutes by a client that writes continuously', async () => {
     await write(1300)
     expect(released).to.deep.equal([65_536, 2 * 65_536])
   })
@@ -78,7 +78,7 @@ describe('writer leases of a client', () => {
     expect(released).to.deep.equal([65_536])
   })
 
-  it('have the ids that they promised, however many large uploads run at once', async () => {
+  it('have enough ids, however many large uploads run at once', async () => {
     const uses = await Promise.all(Array.from({ length: 300 }, () => leases.open(signal)))
     const ids = new Set<number>()
     for (let page = 0; page < 4; page++) {
@@ -89,7 +89,7 @@ describe('writer leases of a client', () => {
     for (const use of uses) use.close(false)
   })
 
-  it('are one for thousands of small uploads at once', async () => {
+  it('are shared by thousands of concurrent small uploads', async () => {
     const uses = await Promise.all(Array.from({ length: 5000 }, () => leases.open(signal, 1)))
     for (const use of uses) {
       use.take()
@@ -98,10 +98,10 @@ describe('writer leases of a client', () => {
     expect(granted).to.equal(1)
   })
 
-  it('are not given back under an upload that begins when the next one arrives', async () => {
+  it('are not released under an upload that starts as the next lease arrives', async () => {
     for (let turns = 0; turns < 2 * answerTurns; turns++) {
       await write(600)
-      // This one has the next lease fetched; the one after it comes while that is on its way in.
+      // This put triggers the fetch of the next lease. The following put starts while that reply is in flight.
       const before = await leases.open(signal)
       before.close(false)
       for (let turn = 0; turn < turns; turn++) await Promise.resolve()

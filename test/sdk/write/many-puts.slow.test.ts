@@ -1,4 +1,4 @@
-/** Thousands of puts that begin at once: few are worked on, the rest waits and costs little, and each ends in its own way. */
+/** Thousands of concurrent puts: a few are active, the rest wait cheaply, and each has its own outcome. */
 
 import { expect } from 'chai'
 import { isStoreError } from '../../../src/model/errors.ts'
@@ -21,14 +21,14 @@ describe('thousands of puts at once', () => {
 
   afterEach(() => store.close())
 
-  it('are all stored, also those whose turn comes late', async () => {
+  it('are all stored, even those that wait long', async () => {
     const puts = Array.from({ length: 3000 }, (_, i) => store.put('photos', `${i}`, body, { replicas: 1 }))
     const results = await Promise.all(puts)
     expect(results.every(({ durable }) => durable === 1)).to.equal(true)
     expect(cluster.meta.objects.size).to.equal(3000)
   })
 
-  it('can be given up while they wait, and leave their place to others', async () => {
+  it('can be cancelled while queued, and free their slot', async () => {
     const [node] = cluster.storage
     if (node === undefined) throw new Error('no node')
     node.onPut = () => 'hang'
@@ -49,7 +49,7 @@ describe('thousands of puts at once', () => {
     expect((await store.put('photos', 'after', body, { replicas: 1 })).durable).to.equal(1)
   })
 
-  it('have nothing made for them before their turn', async () => {
+  it('allocate nothing while queued', async () => {
     const [node] = cluster.storage
     if (node === undefined) throw new Error('no node')
     node.onPut = () => 'hang'
@@ -71,7 +71,7 @@ describe('thousands of puts at once', () => {
     await client.close()
   })
 
-  it('do not hold up one that reads from a stream, which others may wait for', async () => {
+  it('do not block a put from a stream, which others may depend on', async () => {
     const [node] = cluster.storage
     if (node === undefined) throw new Error('no node')
     let release: () => void = () => undefined
@@ -118,7 +118,7 @@ describe('a commit of several objects', () => {
     expect(cluster.storage[0]?.puts).to.equal(0)
   })
 
-  it('is refused at the first chunk that is too many where sizes are not known', async () => {
+  it('is refused at the first chunk over the limit when sizes are unknown', async () => {
     let given = 0
     async function* endless(): AsyncGenerator<Uint8Array> {
       for (; given < 1000; given++) yield half.subarray(0, chunkBytes)

@@ -1,4 +1,4 @@
-/** Many streams that are put at once: each takes the memory of what came, few are read, and none waits for ever for another. */
+/** Many concurrent stream puts: each uses memory only for received data, few are read at once, and none deadlocks. */
 
 import { randomBytes } from 'node:crypto'
 import { Readable } from 'node:stream'
@@ -12,7 +12,7 @@ import { storePerTest } from '../fakes/store-per-test.ts'
 const chunkBytes = 4 * 1024 * 1024
 
 async function* piecesOf(bytes: Uint8Array, length: number): AsyncGenerator<Uint8Array> {
-  // One buffer for all pieces, as readers have that lend theirs.
+  // One buffer for all pieces, like a reader that reuses its buffer.
   const lent = new Uint8Array(length)
   for (let at = 0; at < bytes.length; at += length) {
     const piece = bytes.subarray(at, at + length)
@@ -21,11 +21,11 @@ async function* piecesOf(bytes: Uint8Array, length: number): AsyncGenerator<Uint
   }
 }
 
-describe('what a stream takes', () => {
+describe('the memory of a stream', () => {
   const open = (body: Body, size?: number): ChunkSource =>
     openBody(body, new BufferPool(chunkBytes, 2), chunkBytes, size)
 
-  it('is memory for what came, whether its size is known or not, and none to see its end', async () => {
+  it('covers only received data, with or without a known size, and none is needed to detect the end', async () => {
     for (const size of [undefined, 5]) {
       const source = open(Readable.from([Buffer.from('hello')]), size)
       const piece = await source.next()
@@ -52,7 +52,7 @@ describe('what a stream takes', () => {
     expect(rooms.length).to.be.lessThan(8)
   })
 
-  it('is given back whole, however it is cut', async () => {
+  it('is fully released, however the stream is split', async () => {
     const bytes = randomBytes(chunkBytes + 100_000)
     for (const length of [999, 65_536, 700_001, bytes.length]) {
       const source = open(piecesOf(bytes, length))
@@ -71,7 +71,7 @@ describe('hundreds of streams that are put at once', () => {
   const fresh = storePerTest()
   const count = 700
 
-  it('are read when it is their turn, and closed unread when they are given up before', async () => {
+  it('are read in turn, and closed unread when cancelled before that', async () => {
     for (const node of fresh.cluster.storage) node.onPut = () => 'hang'
     const given = new AbortController()
     let read = 0

@@ -1,4 +1,4 @@
-/** Puts that meta would refuse at their commit, found out before their bytes travel. */
+/** Puts whose commit would be refused are detected before their data is sent. */
 
 import { Readable } from 'node:stream'
 import { expect } from 'chai'
@@ -46,14 +46,14 @@ describe('a put that its commit would refuse', () => {
     expect(begun()).to.equal(0)
   })
 
-  it('stops when its sum passes what is left', async () => {
+  it('stops when its running total exceeds the remaining quota', async () => {
     expect(await refusal(pipe(50))).to.equal('QUOTA_EXCEEDED/definite')
     expect(begun()).to.equal((3 * room) / chunkBytes)
     expect(cluster.meta.commitRequests).to.deep.equal([])
     expect(await refusal(pipe(4))).to.equal('stored')
   })
 
-  it('is seen as a part of its commit', async () => {
+  it('is checked together with the rest of its commit', async () => {
     const puts = ['a', 'b', 'c'].map((key) => ({ put: { bucket: 'photos', key, body: new Uint8Array(room / 2) } }))
     const error = await store.commit(puts).catch((cause: unknown) => cause as StoreError)
     expect(error).to.be.instanceOf(StoreError).and.include({ code: 'QUOTA_EXCEEDED', outcome: 'definite' })
@@ -61,7 +61,7 @@ describe('a put that its commit would refuse', () => {
     await store.commit(puts.slice(1))
   })
 
-  it('costs small ones a question only after a commit failed, or when little is left', async () => {
+  it('costs small puts a preflight call only after a failed commit, or when little quota is left', async () => {
     const small = new Uint8Array(chunkBytes / 2)
     const asked = async (): Promise<number> => {
       cluster.meta.calls.length = 0
@@ -78,7 +78,7 @@ describe('a put that its commit would refuse', () => {
     expect(await asked()).to.equal(1)
   })
 
-  it('is refused by the commit alone where meta does not know the question', async () => {
+  it('is refused only at the commit if meta does not support the preflight call', async () => {
     const unknown = new StoreError('INVALID_ARGUMENT', 'a session request without a known call')
     cluster.meta.before = ({ body }) => (body === 'checkCommit' ? unknown : undefined)
     expect(await refusal(new Uint8Array(room + 1))).to.equal('stored')

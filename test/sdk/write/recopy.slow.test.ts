@@ -9,7 +9,7 @@ import { createFakeCluster, type FakeCluster, type FakeStorage } from '../fakes/
 import { turns, turnsUntil } from '../../support/turns.ts'
 import { failureOf } from '../../support/outcomes.ts'
 
-describe('sdk: copies lost before the commit', () => {
+describe('sdk: replicas lost before the commit', () => {
   const chunkBytes = limits.blockBytes
   let cluster: FakeCluster
   let store: Store
@@ -51,7 +51,7 @@ describe('sdk: copies lost before the commit', () => {
     expect(Buffer.compare(read, bytes)).to.equal(0)
   })
 
-  it('has a disk that came back as a new generation acknowledge again when there is no other', async () => {
+  it('gets a new acknowledgement from a disk that returned with a new generation, when there is no other', async () => {
     await store.close()
     cluster = await createFakeCluster(3)
     store = createClient(cluster.env, { meta: ['meta:7400'], chunkBytes, retryMs: 5000 })
@@ -103,7 +103,7 @@ describe('sdk: copies lost before the commit', () => {
       yield bytes.subarray(-chunkBytes)
     }
 
-    it('stores their chunks again from the copies that are left, so that write all holds', async () => {
+    it('stores their chunks again from the remaining replicas, so that write all holds', async () => {
       const bytes = randomBytes(chunks * chunkBytes)
       await store.put(
         'photos',
@@ -120,7 +120,7 @@ describe('sdk: copies lost before the commit', () => {
       expect(Buffer.compare(read, bytes)).to.equal(0)
     })
 
-    it('fails definitely, and soon, when a chunk has no copy left', async () => {
+    it('fails definitely, and soon, when a chunk has no replica left', async () => {
       cluster.meta.before = (request) => {
         if (request.commit) for (const node of cluster.storage.slice(0, 2)) node.kill()
         return undefined
@@ -154,7 +154,7 @@ describe('sdk: copies lost before the commit', () => {
     expect(cluster.meta.calls.filter((kind) => kind === 'commitChunks')).to.have.lengthOf(2)
   })
 
-  it('says definite of a body that throws and of an abort before the commit', async () => {
+  it('reports a definite outcome for a body that throws and for an abort before the commit', async () => {
     async function* throwing(): AsyncGenerator<Uint8Array> {
       yield randomBytes(10)
       throw new Error('the disk of the caller broke')
@@ -170,7 +170,7 @@ describe('sdk: copies lost before the commit', () => {
     expect(aborted.outcome).to.equal('definite')
   })
 
-  it('says unknown when the answer to a commit is lost until the time is over', async () => {
+  it('reports an unknown outcome when commit replies are lost until the timeout', async () => {
     cluster.meta.before = (request) => (request.commit ? 'hang' : undefined)
     const failure = await failureOf(store.put('photos', 'cat', randomBytes(10), { timeoutMs: 4000 }))
     expect(failure.outcome).to.equal('unknown')

@@ -1,4 +1,4 @@
-/** Puts that are ready at the same moment share a commit, and each ends as if it had one of its own. */
+/** Puts that are ready at the same time share a commit, and each gets the outcome it would have had alone. */
 
 import { expect } from 'chai'
 import { isStoreError, StoreError } from '../../../src/model/errors.ts'
@@ -12,7 +12,7 @@ import { turns, turnsUntil } from '../../support/turns.ts'
 
 const many = 24
 
-/** What became of a put, in one word. */
+/** The outcome of a put, in one word. */
 function endOf(put: Promise<unknown>): Promise<string> {
   return put.then(
     () => 'stored',
@@ -61,7 +61,7 @@ describe('commits of puts that are ready together', () => {
       turns++
       setImmediate(handler)
     }
-    // Time hardly goes on, so that nothing else looks what has arrived.
+    // Time barely advances, so that no timer picks up the put.
     const alone = await createFakeCluster(3, { ...fastClock(0.001), turn })
     const client = createClient(alone.env, { meta: ['meta:7400'] })
     await client.put('photos', 'alone', 'a')
@@ -82,7 +82,7 @@ describe('commits of puts that are ready together', () => {
     expect([...cluster.meta.objects.keys()]).to.have.length(many - 1)
   })
 
-  it('are repeated with the same id when their answer was lost, and done once', async () => {
+  it('are retried with the same id when their reply was lost, and applied once', async () => {
     let lost = false
     cluster.meta.before = ({ commit }) => {
       if (lost || (commit?.operations.length ?? 0) < 2) return undefined
@@ -94,7 +94,7 @@ describe('commits of puts that are ready together', () => {
     expect(new Set(ids).size).to.equal(ids.length - 1)
   })
 
-  it('are not made again under another id when an earlier attempt may still be carried out', async () => {
+  it('are not retried under another id while an earlier attempt may still be applied', async () => {
     const ids = new Set<string>()
     cluster.meta.before = ({ commit }) => {
       if (commit === null || commit === undefined) return undefined
@@ -107,7 +107,7 @@ describe('commits of puts that are ready together', () => {
     expect(ids.size).to.be.at.most(many / 4)
   })
 
-  it('go on for the others when one caller leaves, who cannot know what became of its put', async () => {
+  it('continue for the others when one caller aborts, whose outcome is unknown', async () => {
     const leaves = new AbortController()
     cluster.meta.before = ({ commit }) => {
       if ((commit?.operations.length ?? 0) > 1) leaves.abort()
@@ -118,7 +118,7 @@ describe('commits of puts that are ready together', () => {
     expect(ends.filter((end) => end === 'stored')).to.have.length(many - 1)
   })
 
-  /** Every attempt at the first shared commit, by its number: one more caller leaves and the answer is lost. */
+  /** On each attempt at the first shared commit, one more caller aborts and the reply is lost. */
   function loseAnswers(leaves: readonly AbortController[], carriedOut: number): void {
     let shared: string | undefined
     let attempt = 0
@@ -132,7 +132,7 @@ describe('commits of puts that are ready together', () => {
     }
   }
 
-  it('are repeated without what was given up meanwhile: it would come back over what was put or deleted since', async () => {
+  it('are retried without puts that were cancelled meanwhile, which could overwrite later changes', async () => {
     const leaves = [new AbortController(), new AbortController()]
     loseAnswers(leaves, Number.POSITIVE_INFINITY)
     const ends = await Promise.all(putMany((i) => ({ ...(leaves[i] && { signal: leaves[i].signal }) })))
@@ -143,7 +143,7 @@ describe('commits of puts that are ready together', () => {
   })
 
   for (const carriedOut of [0, 1, 2]) {
-    it(`give each put its own answer when attempt ${carriedOut + 1} was carried out and callers left since`, async () => {
+    it(`give each put its own answer when attempt ${carriedOut + 1} was applied and callers aborted since`, async () => {
       const leaves = [new AbortController(), new AbortController(), new AbortController()]
       loseAnswers(leaves, carriedOut)
       const puts = Array.from({ length: many }, (_, i) =>
@@ -160,13 +160,13 @@ describe('commits of puts that are ready together', () => {
     })
   }
 
-  it('leave out what was given up before they were sent: it was said that nothing of it is there', async () => {
-    // For the writer lease: the deletes take up the client's session.
+  it('omit puts that were cancelled before sending, whose failure was reported as definite', async () => {
+    // This fetches the writer lease first, because the deletes fill the client's session.
     await store.put('photos', 'first', 'content')
     cluster.meta.objects.clear()
     cluster.meta.before = ({ commit }) => (commit?.operations.some((one) => one.delete) ? 'hang' : undefined)
     const [busy, leaves] = [new AbortController(), new AbortController()]
-    // As many commits as may be on their way at once.
+    // The maximum number of commits in flight.
     const deletes = Array.from({ length: 512 }, (_, i) =>
       endOf(store.delete('photos', `old ${i}`, { signal: busy.signal })),
     )
@@ -184,7 +184,7 @@ describe('commits of puts that are ready together', () => {
   })
 
   for (const count of [1, many]) {
-    it(`do not pass for undone because their callers left for what was, ${count} at once`, async () => {
+    it(`have an unknown outcome when callers abort in flight, whatever the abort reason, ${count} at once`, async () => {
       const leaves = new AbortController()
       cluster.meta.before = ({ commit }) => {
         if (commit === null || commit === undefined) return undefined
@@ -196,7 +196,7 @@ describe('commits of puts that are ready together', () => {
     })
   }
 
-  it('are given up when all callers leave', async () => {
+  it('are cancelled when all callers abort', async () => {
     const leaves = new AbortController()
     cluster.meta.before = ({ commit }) => {
       if (commit === null || commit === undefined) return undefined
@@ -207,7 +207,7 @@ describe('commits of puts that are ready together', () => {
     expect([...new Set(ends)]).to.deep.equal(['CANCELLED/unknown'])
   })
 
-  it('name an object once, and take no put with a condition', async () => {
+  it('contain an object only once, and no conditional put', async () => {
     const same = Array.from({ length: 6 }, (_, i) => endOf(store.put('photos', 'same', utf8(`version ${i}`))))
     const conditional = putMany(() => ({ ifAbsent: true }))
     const ends = await Promise.all([...same, ...conditional])
@@ -219,7 +219,7 @@ describe('commits of puts that are ready together', () => {
   })
 
   for (const answer of ['refused', 'lost'] as const) {
-    it(`make new copies of what a fenced disk had, when their first answer is ${answer}`, async () => {
+    it(`replace the replicas on a fenced disk, when their first answer is ${answer}`, async () => {
       const [node] = cluster.storage
       if (node === undefined) throw new Error('no node')
       let shared: string | undefined
@@ -232,7 +232,7 @@ describe('commits of puts that are ready together', () => {
       }
       const ends = await Promise.all(putMany(() => ({ write: 'all' })))
       expect([...new Set(ends)]).to.deep.equal(['stored'])
-      // What may have been carried out is only ever repeated as it was.
+      // A commit that may have been applied is only ever retried unchanged.
       expect(cluster.meta.commits.has(shared ?? '')).to.equal(answer === 'lost')
       for (const { chunks } of cluster.meta.objects.values()) {
         for (const { replicas } of chunks) {

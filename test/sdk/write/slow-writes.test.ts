@@ -1,4 +1,4 @@
-/** Writes beside disks that hang, fail or have too much to do: they go on elsewhere, and come back gently. */
+/** Writes with disks that hang, fail or are overloaded: they move to other disks and return gradually. */
 
 import { randomBytes } from 'node:crypto'
 import { expect } from 'chai'
@@ -10,10 +10,10 @@ import { createFakeCluster, type FakeCluster, type FakeStorage } from '../fakes/
 import { failureOf } from '../../support/outcomes.ts'
 import { turn, turns } from '../../support/turns.ts'
 
-/** Times as fast as the machine's clock. */
+/** Speed relative to real time. */
 const speed = 10
 
-describe('sdk: writes beside slow and broken disks', () => {
+describe('sdk: writes with slow and broken disks', () => {
   let cluster: FakeCluster
   let store: Store
   let first: FakeStorage
@@ -40,7 +40,7 @@ describe('sdk: writes beside slow and broken disks', () => {
     return (chunk?.replicas ?? []).map(({ disk }) => disk).sort((a, b) => a - b)
   }
 
-  it('replace a disk that hangs long before its node is given up, and take its copy back', async () => {
+  it('replace a hung disk long before its node is marked down, and cancel its replica', async () => {
     await put('warm')
     first.onPut = () => 'hang'
     const startMs = cluster.env.clock.monotonicMs()
@@ -50,7 +50,7 @@ describe('sdk: writes beside slow and broken disks', () => {
     while (first.cancels === 0) await turn()
   })
 
-  it('are not done with the copies of one zone where the floor is two, however many these are', async () => {
+  it('are not complete with replicas in one zone when two zones are required', async () => {
     await use(6)
     cluster.meta.zones = { minZones: 2 }
     cluster.meta.preferred = [1, 3, 2, 5, 4, 6]
@@ -70,7 +70,7 @@ describe('sdk: writes beside slow and broken disks', () => {
     await store.put('photos', 'owl', randomBytes(100), { write: 'one' })
   })
 
-  it('keep away from a disk that hung, try it with one write now and then, and trust it when it is back', async () => {
+  it('avoid a disk that hung, probe it with an occasional write, and use it again when it recovers', async () => {
     let asked = 0
     first.onPut = () => {
       asked++
@@ -87,7 +87,7 @@ describe('sdk: writes beside slow and broken disks', () => {
     while (first.chunks.size < before + 10) await put(`back${puts++}`)
   })
 
-  it('ask a node that has too much to do again, but not before it wants that', async () => {
+  it('retry an overloaded node no sooner than it asks', async () => {
     await use(3)
     let asked = 0
     const busy = new StoreError('OVERLOADED', 'busy', { details: { retryAfterMs: 400 } })
@@ -98,7 +98,7 @@ describe('sdk: writes beside slow and broken disks', () => {
     expect(disksOf('cat')).to.deep.equal([1, 2, 3])
   })
 
-  it('fail with OVERLOADED when every node has too much to do: none is missing, and it says when to come back', async () => {
+  it('fail with OVERLOADED and a retry time when every node is overloaded, and report no missing node', async () => {
     const busy = new StoreError('OVERLOADED', 'busy', { details: { retryAfterMs: 40 } })
     for (const node of cluster.storage) node.onPut = () => busy
     for (const write of ['quorum', 'all'] as const) {
@@ -108,14 +108,14 @@ describe('sdk: writes beside slow and broken disks', () => {
     }
   })
 
-  it('do not keep away from a disk that refuses a late copy, whose bytes the caller may have changed since the answer', async () => {
+  it('do not avoid a disk that refuses a straggling replica, whose bytes the caller may have changed since the reply', async () => {
     await put('warm')
     first.delayMs = () => 400
     first.onPut = () => new StoreError('CORRUPT', 'the received data does not match its checksum')
     await put('cat', 'quorum')
     expect(first.putsOpen.size).to.equal(1)
     while (first.putsOpen.size > 0) await turn()
-    // Until the client has heard the refusal.
+    // Wait until the client has received the refusal.
     await turns(20)
     first.delayMs = () => 0
     first.onPut = () => 'store'
@@ -123,7 +123,7 @@ describe('sdk: writes beside slow and broken disks', () => {
     expect(disksOf('dog')).to.deep.equal([1, 2, 3])
   })
 
-  it('go on with late copies when the caller aborts after the answer', async () => {
+  it('finish straggling replicas when the caller aborts after the reply', async () => {
     await use(3)
     await put('warm')
     first.delayMs = () => 400
@@ -135,7 +135,7 @@ describe('sdk: writes beside slow and broken disks', () => {
     expect([first.chunks.size, first.cancels]).to.deep.equal([2, 0])
   })
 
-  it('make few further copies when every disk is slow', async () => {
+  it('create few extra replicas when every disk is slow', async () => {
     for (const node of cluster.storage) node.delayMs = () => 30 + 300 * Math.random()
     const writing = Array.from({ length: 400 }, (_, i) => put(`cat${i}`))
     await Promise.all(writing)
@@ -143,7 +143,7 @@ describe('sdk: writes beside slow and broken disks', () => {
     expect(stored).to.be.within(1200, 1200 + 16 + 400 * 0.05 + 1)
   })
 
-  it('send no more at once than a node takes, however many wait', async () => {
+  it('stay within the concurrency limit of a node, however many wait', async () => {
     await Promise.all(Array.from({ length: 1_000 }, (_, i) => put(`cat${i}`, 'quorum')))
     expect(cluster.meta.objects.size).to.equal(1_000)
     for (const node of cluster.storage) expect(node.putsOpenPeak).to.be.at.most(limits.streamPutsMax)

@@ -1,4 +1,4 @@
-/** Bodies that stop giving bytes: a put that is given up lets go of them, although they never answer. */
+/** Stalled bodies: a cancelled put releases them although they never respond. */
 
 import { Readable } from 'node:stream'
 import { ReadableStream } from 'node:stream/web'
@@ -8,8 +8,8 @@ import { createClient } from '../../../src/sdk/client.ts'
 import type { Body } from '../../../src/sdk/api/types.ts'
 import { createFakeCluster } from '../fakes/cluster.ts'
 
-describe('a put of a body that gives nothing more', () => {
-  /** Puts `body` until the time is over. */
+describe('a put of a stalled body', () => {
+  /** Puts `body` until the timeout. */
   async function giveUp(body: Body): Promise<void> {
     const cluster = await createFakeCluster(1)
     const store = createClient(cluster.env, { meta: ['meta:7400'] })
@@ -36,7 +36,7 @@ describe('a put of a body that gives nothing more', () => {
     await cancelled
   })
 
-  it('holds up nobody else, and neither does one whose tag is wanted', async () => {
+  it('blocks no other put, and neither does a stalled contentTag', async () => {
     const cluster = await createFakeCluster(1)
     const store = createClient(cluster.env, { meta: ['meta:7400'] })
     const given = new AbortController()

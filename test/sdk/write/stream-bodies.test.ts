@@ -1,4 +1,4 @@
-/** Streams that something happens to before a put comes to read them, and streams that are given twice. */
+/** Streams that fail or are consumed before a put reads them, and streams that are passed twice. */
 
 import { mkdtemp, open, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
@@ -15,7 +15,7 @@ describe('a stream that is given to a put', () => {
 
   const stored = async (): Promise<string> => (await fresh.store.get('photos', 'cat')).text()
 
-  it('may fail before it is read: the put rejects, and the process goes on', async () => {
+  it('may fail before it is read: the put rejects, and the process survives', async () => {
     const body = new Readable({ read: () => undefined })
     fresh.cluster.meta.before = ({ grantLease }) => {
       if (grantLease) body.destroy(new Error('no such file'))
@@ -39,7 +39,7 @@ describe('a stream that is given to a put', () => {
     }
   })
 
-  it('is refused when it was read before: what is stored is not replaced by nothing', async () => {
+  it('is refused when it was already read, so that an object is not replaced by an empty one', async () => {
     async function* pieces(): AsyncGenerator<Uint8Array> {
       yield Buffer.from('meow')
     }

@@ -1,4 +1,7 @@
-/** Text that UTF-8 cannot hold as it is: pieces that cut a character are joined, half characters are refused, in bodies and in names. */
+/**
+ * Text and surrogate pairs: pairs split across pieces are joined, and unpaired surrogates are refused in bodies and
+ * names.
+ */
 
 import { Readable } from 'node:stream'
 import { expect } from 'chai'
@@ -38,7 +41,7 @@ describe('text that is given to a put', () => {
     }
   })
 
-  it('may come of a function, as bytes and blobs may, and is measured against its announced size', async () => {
+  it('may come from a function, like bytes and blobs, and is checked against its announced size', async () => {
     const bodies: readonly Body[] = [() => cat, () => Buffer.from(cat), () => new Blob([cat])]
     for (const body of bodies) {
       const { etag } = await store.put('photos', 'cat', body, { size: 4 })
@@ -49,7 +52,7 @@ describe('text that is given to a put', () => {
     expect(await codeOf(store.put('photos', 'cat', () => high))).to.equal('INVALID_ARGUMENT')
   })
 
-  it('is refused when it has half a character: another one would be read back', async () => {
+  it('is refused when it has an unpaired surrogate, which would be read back as another character', async () => {
     await store.put('photos', 'cat', 'meow')
     const bodies: readonly Body[] = [
       high,

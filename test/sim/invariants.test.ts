@@ -17,7 +17,7 @@ const chunk = 70_000
 
 function diskWith(...ids: number[]): AgentDisk {
   const disk = new AgentDisk(diskId)
-  for (const id of ids) disk.keep(id, { length: 1, root: new Uint8Array(8), rotten: false, quarantined: false })
+  for (const id of ids) disk.keep(id, { length: 1, root: new Uint8Array(8), corrupted: false, quarantined: false })
   return disk
 }
 

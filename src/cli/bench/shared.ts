@@ -31,7 +31,7 @@ export function withBaselineOptions(command: Command): Command {
     .option('--no-floors', 'same as --no-baselines')
 }
 
-export function wantsBaselines({ baselines, floors }: LoopFlags): boolean {
+export function wantsBaselines({ baselines, floors }: Pick<LoopFlags, 'baselines' | 'floors'>): boolean {
   return baselines !== false && floors !== false
 }
 

@@ -2,7 +2,7 @@
 
 import { tmpdir } from 'node:os'
 import type { Command } from 'commander'
-import { short } from '../../cli/bench/shared.ts'
+import { short, wantsBaselines, withBaselineOptions } from '../../cli/bench/shared.ts'
 import type { Surroundings } from '../../cli/context.ts'
 import { appendBaseline, type Rate } from '../../cli/bench/baselines.ts'
 import { examples, plural, showBytes, table } from '../../cli/format.ts'
@@ -24,6 +24,7 @@ const baselineBlock = 4 << 20
 
 interface RepairFlags {
   readonly fill: string
+  readonly baselines?: boolean
   readonly floors?: boolean
   readonly json?: boolean
   readonly timeout?: string
@@ -105,8 +106,9 @@ async function benchRepair(flags: RepairFlags, { stdout, stderr }: Surroundings)
   const signal = signalOfCommand(flags.timeout)
   const { measureRepair } = await import('./bench-repair.ts')
   const incident = await measureRepair(bytes, stderr, signal)
-  const baseline =
-    flags.floors === false ? undefined : await appendBaseline(directory, baselineBytes, 1, baselineBlock, signal)
+  const baseline = wantsBaselines(flags)
+    ? await appendBaseline(directory, baselineBytes, 1, baselineBlock, signal)
+    : undefined
   signal.throwIfAborted()
   const outcome = outcomeOf(incident, baseline)
   const floors = baseline === undefined ? undefined : { disk: baseline }
@@ -115,14 +117,12 @@ async function benchRepair(flags: RepairFlags, { stdout, stderr }: Surroundings)
 
 export function addBenchRepair(program: Command, surroundings: Surroundings): void {
   const group = program.commands.find((command) => command.name() === 'bench') ?? program.command('bench')
-  group
-    .command('repair')
+  withBaselineOptions(group.command('repair'))
     .description('kill a storage node of a temporary cluster and time the repair')
     .option('--fill <size>', 'data to store first, before 3x replication', '1GiB')
-    .option('--no-floors', 'skip the hardware baseline')
     .option('--json', 'print one JSON document on stdout')
     .option('--timeout <time>', 'overall timeout; the cluster is still removed')
-    .option('--verbose', 'show what caused an error')
+    .option('--verbose', 'show the causes of an error')
     .addHelpText('after', examples('holdfast bench repair', 'holdfast bench repair --fill 10GiB'))
     .action((flags: RepairFlags) => benchRepair(flags, surroundings))
 }

@@ -1,8 +1,9 @@
 /** The space check of `holdfast bench repair`, and how it derives results from an incident. */
 
 import { expect } from 'chai'
-import { outcomeOf, parseFill, showRepair } from '../../../src/main/drill/bench-repair-command.ts'
+import { addBenchRepair, outcomeOf, parseFill, showRepair } from '../../../src/main/drill/bench-repair-command.ts'
 import type { Incident } from '../../../src/sdk/api/incident-types.ts'
+import { runHoldfast } from '../../support/command-line.ts'
 
 const GiB = 1024 ** 3
 
@@ -27,5 +28,14 @@ describe('bench repair', () => {
     expect(showRepair(outcome, floor))
       .to.match(/^copying 50 chunks, 191 MiB +2\.00 +100 +0\.50$/m)
       .and.to.match(/^baseline: .* 200$/m)
+  })
+
+  it('accepts --no-baselines and its old name --no-floors', async () => {
+    const connect = () => Promise.reject(new Error('there is no cluster in this test'))
+    for (const flag of ['--no-baselines', '--no-floors']) {
+      // The invalid --fill stops the command before it starts a cluster.
+      const { err } = await runHoldfast(['bench', 'repair', flag, '--fill', 'none'], { connect }, addBenchRepair)
+      expect(err, flag).to.include('too little')
+    }
   })
 })

@@ -1,9 +1,9 @@
 # A whole cluster on one machine: 3 meta nodes, 4 storage nodes in 2 zones and the console, one image.
-# What to type is in docs/operating/docker.md. With `--profile monitoring` Prometheus (127.0.0.1:9090) and Grafana
-# (127.0.0.1:3000, no login) watch it: docs/operating/monitoring.md.
+# Usage: docs/operating/install.md#docker. With `--profile monitoring`, Prometheus (127.0.0.1:9090) and Grafana
+# (127.0.0.1:3000, no login) monitor it: docs/operating/monitoring.md.
 #
-# Every node advertises two addresses, its service name for the others in the network and its published port on
-# 127.0.0.1 for clients on this machine; clients try them in order. The port is the same inside and outside, because a
+# Every node advertises two addresses: its service name for other containers, and its published port on
+# 127.0.0.1 for clients on the host. Clients try them in order. The port is the same inside and outside, because a
 # node serves HTTP on its port + 1000.
 
 x-node: &node
@@ -15,7 +15,7 @@ x-node: &node
     # For storage nodes, for the console, and for `holdfast` in any of these containers.
     HOLDFAST_META: m1:7401,m2:7402,m3:7403
 
-# Repair waits 5 s, as with `holdfast up`: this cluster is for trying things out. Leave these three out where restarts
+# Repair waits 5 s, as with `holdfast up`: this cluster is for evaluation. Remove these three settings if restarts
 # should not move data; the defaults wait up to 5 minutes.
 x-meta: &meta
   <<: *node
@@ -35,7 +35,7 @@ services:
   m1:
     <<: *meta
     command: ["meta", "--id", "m1", "--listen", "0.0.0.0:7401", "--advertise", "m1:7401,127.0.0.1:7401", "--data", "/data", "--peers", "m1=m1:7401,m2=m2:7402,m3=m3:7403"]
-    # The first service builds the image for all: engines refuse several builds of one name at a time.
+    # The first service builds the image for all: container engines refuse concurrent builds of one name.
     build:
       context: .
       dockerfile: deploy/Dockerfile
@@ -118,7 +118,7 @@ services:
     command: ["console", "--listen", "0.0.0.0", "--port", "7490"]
     ports:
       - 127.0.0.1:7490:7490
-    # It keeps nothing.
+    # The service is stateless.
     tmpfs: /data
     healthcheck:
       <<: *health

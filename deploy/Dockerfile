@@ -1,7 +1,7 @@
 # One image for every process of Holdfast. Build from the root of the repository:
 #   docker build -f deploy/Dockerfile -t holdfast .
-# Three stages: compile with all tools, install what runs and nothing else, and an image without either's leftovers.
-# All have the same label, so that what builds leave behind can be removed:
+# Three stages: compile, install the runtime dependencies, and assemble the final image.
+# All have the same label, so that intermediate images can be removed:
 #   docker image prune --filter label=org.opencontainers.image.title=holdfast
 
 FROM node:20-bookworm-slim AS build

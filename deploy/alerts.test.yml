@@ -1,5 +1,5 @@
-# Tests of alerts.yml: "promtool test rules deploy/alerts.test.yml". Each says everything that fires in a situation, so that one
-# failure stays one message.
+# Tests of alerts.yml: "promtool test rules deploy/alerts.test.yml". Each test lists every alert that fires, so that one
+# failure causes one notification.
 
 rule_files:
   - alerts.yml
@@ -56,7 +56,7 @@ tests:
       - expr: ALERTS{alertstate="firing"}
         eval_time: 60m
 
-  - name: 'a node is lost, and what it held is copied again within minutes: one alert, after 5 minutes'
+  - name: 'a node is lost, and its replicas are rebuilt within minutes: one alert, after 5 minutes'
     interval: 1m
     input_series:
       - series: 'holdfast_raft_is_leader{job="holdfast",instance="m1"}'
@@ -85,7 +85,7 @@ tests:
           - labels: 'ALERTS{alertname="HoldfastStorageNodeDown", alertstate="firing", job="holdfast", severity="warning"}'
             value: 1
 
-  - name: 'a node is away for maintenance: nothing fires'
+  - name: 'a node is down for maintenance: nothing fires'
     interval: 1m
     input_series:
       - series: 'holdfast_raft_is_leader{job="holdfast",instance="m1"}'
@@ -100,7 +100,7 @@ tests:
       - expr: ALERTS{alertstate="firing"}
         eval_time: 60m
 
-  - name: 'chunks without a copy, also when the leader changes meanwhile'
+  - name: 'chunks without a replica, across a leader change'
     interval: 1m
     input_series:
       - series: 'holdfast_raft_is_leader{job="holdfast",instance="m1"}'
@@ -118,7 +118,7 @@ tests:
           - labels: 'ALERTS{alertname="HoldfastChunksLost", alertstate="firing", job="holdfast", severity="critical"}'
             value: 1
 
-  - name: 'last copies that stay'
+  - name: 'chunks stay at one replica'
     interval: 1m
     input_series:
       - series: 'holdfast_raft_is_leader{job="holdfast",instance="m1"}'
@@ -157,7 +157,7 @@ tests:
           - labels: 'ALERTS{alertname="HoldfastChunksInOneZone", alertstate="firing", job="holdfast", severity="warning"}'
             value: 1
 
-  - name: 'repair stands still'
+  - name: 'repair makes no progress'
     interval: 1m
     input_series:
       - series: 'holdfast_raft_is_leader{job="holdfast",instance="m1"}'
@@ -186,11 +186,11 @@ tests:
               job: holdfast
               severity: warning
             exp_annotations:
-              summary: 7 chunks are short of copies and nothing is copied
-              description: 'No chunk was copied for 15 minutes or more. It is held: storm. 4 chunks wait: no-target. '
+              summary: 7 chunks are under-replicated and repair makes no progress
+              description: 'No chunk was copied for 15 minutes or more. Hold: storm. 4 chunks are blocked: no-target. '
               runbook: docs/operating/repair.md
 
-  - name: 'a disk gives back other bytes; the alert ends an hour later'
+  - name: 'a disk returns corrupt data; the alert ends an hour later'
     interval: 1m
     input_series:
       - series: 'holdfast_raft_is_leader{job="holdfast",instance="m1"}'
@@ -248,7 +248,7 @@ tests:
           - labels: 'ALERTS{alertname="HoldfastNoLeader", alertstate="firing", severity="critical"}'
             value: 1
 
-  - name: 'a meta node is silent'
+  - name: 'a meta node is unreachable'
     interval: 1m
     input_series:
       - series: 'holdfast_raft_is_leader{job="holdfast",instance="m1"}'
@@ -266,7 +266,7 @@ tests:
           - labels: 'ALERTS{alertname="HoldfastMetaNodeDown", alertstate="firing", job="holdfast", severity="warning"}'
             value: 1
 
-  - name: 'a meta node holds another state, and another has no room'
+  - name: 'a meta node has diverged, and another is low on space'
     interval: 1m
     input_series:
       - series: 'holdfast_raft_is_leader{job="holdfast",instance="m1"}'
@@ -344,7 +344,7 @@ tests:
             exp_annotations:
               summary: 2 disks are failing
               description: '/a of s1 is failed. /a of s2 is read-only. '
-              runbook: docs/operating/replace-a-disk.md
+              runbook: docs/operating/disks.md#disk-failures
 
   - name: 'clients wait 2 seconds for puts and commits'
     interval: 1m
@@ -374,7 +374,7 @@ tests:
           - labels: 'ALERTS{alertname="HoldfastClientsSlow", alertstate="firing", job="holdfast", operation="put", severity="warning"}'
             value: 1
 
-  - name: 'one put in twenty fails; gets of what is not there are no failures'
+  - name: 'one put in twenty fails; gets of missing chunks are not failures'
     interval: 1m
     input_series:
       - series: 'holdfast_raft_is_leader{job="holdfast",instance="m1"}'
@@ -394,7 +394,7 @@ tests:
           - labels: 'ALERTS{alertname="HoldfastClientsFailing", alertstate="firing", job="holdfast", severity="warning"}'
             value: 1
 
-  - name: 'a floor cannot be kept any more'
+  - name: 'the minimum number of replicas cannot be met'
     interval: 1m
     input_series:
       - series: 'holdfast_raft_is_leader{job="holdfast",instance="m1"}'

@@ -1,6 +1,6 @@
-# What a person has to know of a cluster, by symptom: one alert for a cluster however many nodes or disks it is about, so that a
-# rack that fails is a few messages and not hundreds. `critical`: data or service is at stake now; `warning`: look today.
-# Tests of each: alerts.test.yml. Names and labels: docs/operating/metrics.md.
+# Alerts by symptom. Each fires once per cluster, however many nodes or disks are affected, so that a rack failure causes
+# a few notifications and not hundreds. `critical`: data or service is at risk now. `warning`: investigate today.
+# Tests: alerts.test.yml. Metric names and labels: docs/reference/metrics.md.
 
 groups:
   - name: holdfast-data
@@ -11,9 +11,9 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: '{{ $value }} chunks have no copy that can be read'
-          description: 'Reads of their objects fail until a disk that holds them is back. "holdfast fsck" names the objects.'
-          runbook: docs/operating/lose-a-node.md
+          summary: '{{ $value }} chunks have no readable replica'
+          description: 'Reads of their objects fail until a disk with a replica returns. "holdfast fsck" lists the objects.'
+          runbook: docs/operating/nodes.md#node-down
 
       - alert: HoldfastLastCopies
         expr: max by (job) (holdfast_chunks{state="last-copy"}) > 0
@@ -21,9 +21,9 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: '{{ $value }} chunks have had one copy left for 5 minutes'
-          description: 'One more disk may lose them. They are copied first, at once: when they stay, something is in the way of it.'
-          runbook: docs/operating/lose-a-node.md
+          summary: '{{ $value }} chunks have had only one replica for 5 minutes'
+          description: 'One more disk failure can lose them. Repair copies them first, so it is probably blocked.'
+          runbook: docs/operating/nodes.md#node-down
 
       - alert: HoldfastChunksInOneZone
         expr: max by (job) (holdfast_chunks_single_zone) > 0
@@ -33,7 +33,7 @@ groups:
         annotations:
           summary: '{{ $value }} chunks have been in one zone only for 15 minutes'
           description: 'A failure of that zone would lose data. Repair starts when another zone is up and has free space.'
-          runbook: docs/operating/placement.md
+          runbook: docs/operating/nodes.md#placement
 
       - alert: HoldfastRepairStuck
         expr: |
@@ -44,11 +44,11 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: '{{ $value }} chunks are short of copies and nothing is copied'
+          summary: '{{ $value }} chunks are under-replicated and repair makes no progress'
           description: >-
             No chunk was copied for 15 minutes or more.
-            {{ range printf "holdfast_repair_held{job=%q} > 0" .Labels.job | query | sortByLabel "hold" }}It is held: {{ .Labels.hold }}. {{ end -}}
-            {{ range printf "holdfast_repair_parked_chunks{job=%q} > 0" .Labels.job | query | sortByLabel "reason" }}{{ .Value }} chunks wait: {{ .Labels.reason }}. {{ end }}
+            {{ range printf "holdfast_repair_held{job=%q} > 0" .Labels.job | query | sortByLabel "hold" }}Hold: {{ .Labels.hold }}. {{ end -}}
+            {{ range printf "holdfast_repair_parked_chunks{job=%q} > 0" .Labels.job | query | sortByLabel "reason" }}{{ .Value }} chunks are blocked: {{ .Labels.reason }}. {{ end }}
           runbook: docs/operating/repair.md
 
       - alert: HoldfastCorruptionFound
@@ -56,11 +56,11 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: 'Disks gave back other bytes than they were given'
+          summary: 'Corrupt replicas were found'
           description: >-
-            No reader got them, and the copies are replaced from verified ones. Disks:
+            No client received corrupt data. Repair replaces the replicas from verified ones. Disks:
             {{ range printf "increase(holdfast_corrupt_replicas_total{job=%q}[1h]) > 0" .Labels.job | query | sortByLabel "instance" }}{{ .Labels.path }} of {{ .Labels.instance }}. {{ end }}
-          runbook: docs/operating/corruption.md
+          runbook: docs/operating/disks.md#corruption
 
       - alert: HoldfastScrubBehind
         expr: max by (job) (holdfast_scrub_debt_seconds) > 86400
@@ -68,9 +68,9 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: 'Disks are read and verified {{ $value | humanizeDuration }} later than planned'
-          description: 'Damage is found later than it should be. The disks are too busy, or --scrub-rate-max is too low.'
-          runbook: docs/operating/corruption.md
+          summary: 'The scrub is {{ $value | humanizeDuration }} behind schedule'
+          description: 'Corruption is detected late. The disks are too busy, or --scrub-rate-max is too low.'
+          runbook: docs/operating/disks.md#scrub
 
   - name: holdfast-nodes
     rules:
@@ -80,9 +80,9 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: 'No meta node leads: writes and new reads fail'
-          description: 'A majority of the meta nodes must run and reach each other. What was acknowledged is safe.'
-          runbook: docs/operating/lose-meta.md
+          summary: 'There is no meta leader: writes and new reads fail'
+          description: 'A majority of the meta nodes must run and reach each other. Acknowledged data is safe.'
+          runbook: docs/operating/metadata.md#meta-nodes-down
 
       - alert: HoldfastMetaNodeDown
         expr: count by (job) (max by (job, peer) (holdfast_raft_peer_reachable) == 0) > 0
@@ -91,8 +91,8 @@ groups:
           severity: warning
         annotations:
           summary: '{{ $value }} meta nodes do not answer the leader'
-          description: 'Silent: {{ range printf "holdfast_raft_peer_reachable{job=%q} == 0" .Labels.job | query | sortByLabel "peer" }}{{ .Labels.peer }} {{ end }}'
-          runbook: docs/operating/lose-meta.md
+          description: 'Unreachable: {{ range printf "holdfast_raft_peer_reachable{job=%q} == 0" .Labels.job | query | sortByLabel "peer" }}{{ .Labels.peer }} {{ end }}'
+          runbook: docs/operating/metadata.md#meta-nodes-down
 
       - alert: HoldfastMetaDiverged
         expr: max by (job) (holdfast_raft_diverged_peers) > 0
@@ -100,9 +100,9 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: '{{ $value }} meta nodes hold another state than the leader'
-          description: 'One of them is wrong: a bad disk or bad memory. "holdfast status" names it.'
-          runbook: docs/operating/replace-a-meta-node.md
+          summary: '{{ $value }} meta nodes have diverged from the leader'
+          description: 'A bad disk or bad memory has corrupted the state of a node. "holdfast status" names the nodes.'
+          runbook: docs/operating/metadata.md#replacement
 
       - alert: HoldfastMetaSpaceLow
         expr: max by (job) (holdfast_meta_space_low) > 0
@@ -111,8 +111,8 @@ groups:
           severity: critical
         annotations:
           summary: 'The disk of a meta node is almost full'
-          description: 'New objects are refused when that node leads; deletes are taken. Make room on its filesystem.'
-          runbook: docs/operating/full-disk.md
+          description: 'New objects are refused while that node is the leader; deletes still work. Free space on its filesystem.'
+          runbook: docs/operating/disks.md#full-disks
 
       - alert: HoldfastStorageNodeDown
         expr: count by (job) (max by (job, node) (holdfast_node_up{mode=~"active|draining"}) == 0) > 0
@@ -122,7 +122,7 @@ groups:
         annotations:
           summary: '{{ $value }} storage nodes are down'
           description: 'Down: {{ range printf "holdfast_node_up{job=%q} == 0" .Labels.job | query | sortByLabel "node" }}{{ .Labels.node }} ({{ .Labels.zone }}) {{ end }}'
-          runbook: docs/operating/lose-a-node.md
+          runbook: docs/operating/nodes.md#node-down
 
       - alert: HoldfastClockOff
         expr: |
@@ -136,8 +136,8 @@ groups:
           severity: warning
         annotations:
           summary: 'The clock of a node is {{ $value | humanizeDuration }} off'
-          description: 'Data is safe. Leases and sessions may end early or late, and timelines of incidents are wrong.'
-          runbook: docs/operating/clocks.md
+          description: 'Data is safe. Leases and sessions may end early or late, and incident timelines are wrong.'
+          runbook: docs/operating/nodes.md#clocks
 
   - name: holdfast-disks
     rules:
@@ -151,7 +151,7 @@ groups:
           description: >-
             {{ range printf "holdfast_disk_state{state!=\"ok\",job=%q} > 0" .Labels.job | query | sortByLabel "instance" -}}
             {{ .Labels.path }} of {{ .Labels.instance }} is {{ .Labels.state }}. {{ end }}
-          runbook: docs/operating/replace-a-disk.md
+          runbook: docs/operating/disks.md#disk-failures
 
       - alert: HoldfastDisksFull
         expr: count by (job) (holdfast_disk_available_bytes / holdfast_disk_capacity_bytes < 0.1) > 0
@@ -159,9 +159,9 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: '{{ $value }} disks have less than a tenth of their space left'
-          description: 'Full disks take no new chunks; when too few are left, puts are refused with NO_SPACE and repair has no target.'
-          runbook: docs/operating/full-disk.md
+          summary: '{{ $value }} disks have less than 10 % free space'
+          description: 'Full disks accept no new chunks. When too few disks have space, puts fail with NO_SPACE and repair has no target.'
+          runbook: docs/operating/disks.md#full-disks
 
   - name: holdfast-clients
     rules:
@@ -171,9 +171,9 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: '{{ $value }} storage nodes advertise an address that does not lead to them'
+          summary: '{{ $value }} storage nodes advertise a wrong address'
           description: 'Clients cannot write to these nodes or read from them. "holdfast status" names the addresses.'
-          runbook: docs/operating/addresses.md
+          runbook: docs/operating/nodes.md#addresses
 
       - alert: HoldfastPutsRefused
         expr: max by (job) (holdfast_puts_refused) > 0
@@ -181,9 +181,9 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: 'New objects are refused: too few nodes or zones can take them'
-          description: 'What is stored can be read. "holdfast status" says what is missing.'
-          runbook: docs/operating/placement.md
+          summary: 'New objects are refused: too few nodes or zones are writable'
+          description: 'Reads still work. "holdfast status" gives the reason.'
+          runbook: docs/operating/nodes.md#placement
 
       - alert: HoldfastClientsSlow
         expr: |
@@ -196,9 +196,9 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: 'Clients wait {{ $value | humanizeDuration }} for a {{ $labels.operation }} (one in a hundred)'
-          description: 'put and get: storage nodes and their disks; commit: the meta nodes and theirs.'
-          runbook: docs/operating/slow-clients.md
+          summary: 'The p99 latency of {{ $labels.operation }} is {{ $value | humanizeDuration }}'
+          description: 'For put and get, check the storage nodes and their disks. For commit, check the meta nodes and their disks.'
+          runbook: docs/operating/monitoring.md#slow-clients
 
       - alert: HoldfastClientsFailing
         expr: |
@@ -208,8 +208,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: '{{ $value | humanizePercentage }} of what clients ask of storage nodes fails there'
+          summary: '{{ $value | humanizePercentage }} of client requests to storage nodes fail'
           description: >-
-            Clients go on with other copies, so they may not have noticed. Codes:
+            Clients retry on other replicas, so applications may not have noticed. Codes:
             {{ range printf "sum by (code) (rate(holdfast_chunk_failures_total{job=%q}[5m])) > 0" .Labels.job | query | sortByLabel "code" }}{{ .Labels.code }} {{ end }}
-          runbook: docs/operating/slow-clients.md
+          runbook: docs/operating/monitoring.md#slow-clients

@@ -1,5 +1,5 @@
-# Traces of the cluster in docker-compose.yml, in Jaeger at http://127.0.0.1:16686 (docs/operating/traces.md). After `npm ci`, which brings
-# the SDK that is mounted here:
+# Traces of the cluster in docker-compose.yml, in Jaeger at http://127.0.0.1:16686 (docs/operating/monitoring.md#traces). Run `npm ci` first,
+# because the SDK is mounted from node_modules:
 #   docker compose -f docker-compose.yml -f deploy/compose-traces.yml up --build --detach
 
 x-traced: &traced

@@ -1,5 +1,5 @@
 # Prometheus for the cluster of docker-compose.yml (profile `monitoring`). For a cluster of your own, list the HTTP port
-# (gRPC port + 1000) of every meta and storage node; one job for each cluster, alerts and dashboards tell them by it.
+# (gRPC port + 1000) of every meta and storage node. Use one job per cluster: alerts and dashboards identify a cluster by its job.
 
 global:
   scrape_interval: 15s

@@ -1,8 +1,8 @@
 /**
- * An OpenTelemetry SDK for Holdfast's processes and for programs that use it: `node --import ./tracing.mjs`. What to install beside it,
- * and what one sees then, is in docs/operating/traces.md.
+ * An OpenTelemetry SDK for Holdfast's processes and for programs that use it: `node --import ./tracing.mjs`. The required packages
+ * and the spans are described in docs/operating/monitoring.md#traces.
  *
- * The SDK reads the rest from the environment: OTEL_EXPORTER_OTLP_ENDPOINT (where traces go, by default http://localhost:4318),
+ * The SDK reads the rest from the environment: OTEL_EXPORTER_OTLP_ENDPOINT (the collector, by default http://localhost:4318),
  * OTEL_SERVICE_NAME, OTEL_RESOURCE_ATTRIBUTES, OTEL_TRACES_SAMPLER.
  */
 
@@ -16,7 +16,7 @@ const provider = new NodeTracerProvider({
   spanProcessors: [new BatchSpanProcessor(new OTLPTraceExporter())],
 })
 provider.register()
-// For programs that just end. The `holdfast` command sends what is left by itself.
+// Flushes spans when a program ends. The `holdfast` command flushes them itself.
 // Lost traces must not change the program's exit code.
 process.once('beforeExit', () => {
   provider.shutdown().catch((error) => {

@@ -1,6 +1,6 @@
 /**
  * The health codes that `status` reports, with operator advice. `holdfast doctor` and the page
- * docs/operating/health-codes.md are both generated from this table. Commands are in backquotes.
+ * docs/reference/health-codes.md are both generated from this table. Commands are in backquotes.
  */
 
 export interface HealthAdvice {
@@ -9,7 +9,7 @@ export interface HealthAdvice {
   readonly act: string
   readonly verify: string
   readonly undo: string
-  /** Page of docs/operating with the full procedure. */
+  /** Page of docs/operating, optionally with an anchor, that has the full procedure. */
   readonly page: string
 }
 
@@ -21,7 +21,7 @@ export const healthCodes = {
     act: 'Start the missing meta nodes with their original flags and directories. Never start one with an empty directory. If a majority is running, check that they can reach each other and that their disks accept writes.',
     verify: '`holdfast status` names a leader.',
     undo: 'Nothing to undo.',
-    page: 'lose-meta.md',
+    page: 'metadata.md#meta-nodes-down',
   },
   META_OUTDATED: {
     meaning:
@@ -31,7 +31,7 @@ export const healthCodes = {
     act: 'If these are the meta nodes that you recovered or restored last, they may hold the only copy of the metadata. Stop one and repeat `holdfast meta recover` on its directory until the incarnation exceeds the number in the message, or restore again with `--seen` and that number. Otherwise stop these meta nodes and remove their addresses from `--meta`. To reuse such a machine once the cluster works without it, empty its directory, start the node and run `holdfast meta add`.',
     verify: '`holdfast status` against the restored meta node shows the storage nodes as up.',
     undo: 'Nothing to undo: the data on these meta nodes is unchanged.',
-    page: 'backup-and-restore.md',
+    page: 'backup.md#outdated-meta-nodes',
   },
   CHUNKS_LOST: {
     meaning:
@@ -40,7 +40,7 @@ export const healthCodes = {
     act: 'Bring back any node or disk that held a replica. Restart nodes with a failed disk or a damaged index. Reactivate removed nodes with `holdfast node activate ID`. Do not wipe or replace their disks. If no intact replica is left, upload the objects again.',
     verify: '`holdfast status` shows 0 lost chunks.',
     undo: 'Nothing to undo.',
-    page: 'lose-a-node.md',
+    page: 'nodes.md#node-down',
   },
   CHUNKS_LAST_COPY: {
     meaning: 'Some chunks have only one replica left. They are repaired first.',
@@ -57,7 +57,7 @@ export const healthCodes = {
     act: 'Bring the other zone back, or free space in it. Repair then starts automatically. Do not stop or wipe nodes of the remaining zone until this code clears.',
     verify: '`holdfast status` no longer reports chunks in one zone.',
     undo: 'Nothing to undo.',
-    page: 'placement.md',
+    page: 'nodes.md#placement',
   },
   CHUNKS_DEGRADED: {
     meaning: 'Some chunks are under-replicated, but have more than one replica.',
@@ -74,7 +74,7 @@ export const healthCodes = {
     act: 'Bring nodes back or add more. If they are full, add disks or delete objects. Lower `--min-copies` or `--min-zones` on the meta nodes only if you accept lower durability.',
     verify: 'A put succeeds and the code clears.',
     undo: 'If you lowered a minimum, restore it on each meta node and restart them one at a time.',
-    page: 'placement.md',
+    page: 'nodes.md#placement',
   },
   NODE_ADDRESS: {
     meaning:
@@ -84,7 +84,7 @@ export const healthCodes = {
     act: 'Restart each of these nodes with an `--advertise` address of its own that clients, storage nodes and meta nodes can reach.',
     verify: 'The code clears, and the write test of `holdfast doctor` passes.',
     undo: 'Nothing to undo: the data on the node is not touched.',
-    page: 'addresses.md',
+    page: 'nodes.md#addresses',
   },
   WRITE_TEST_FAILED: {
     meaning:
@@ -93,7 +93,7 @@ export const healthCodes = {
     act: 'Open the route or the firewall, or restart the node with an `--advertise` address that clients can reach. For a disk error, read the log of that node.',
     verify: 'The write test of `holdfast doctor` passes.',
     undo: 'Nothing to undo.',
-    page: 'addresses.md',
+    page: 'nodes.md#addresses',
   },
   FILESYSTEM_SHARED: {
     meaning:
@@ -102,7 +102,7 @@ export const healthCodes = {
     act: 'For data that matters, add disks on filesystems of their own, then drain and remove the nodes that share one.',
     verify: 'The notice clears.',
     undo: '`holdfast node activate ID` ends a drain.',
-    page: 'shared-filesystems.md',
+    page: 'disks.md#shared-filesystems',
   },
   REPLICAS_UNMET: {
     meaning:
@@ -111,7 +111,7 @@ export const healthCodes = {
     act: 'Add storage nodes, or put the objects again with a lower `--replicas`.',
     verify: 'The code clears.',
     undo: 'Nothing to undo.',
-    page: 'placement.md',
+    page: 'nodes.md#placement',
   },
   NODE_DOWN: {
     meaning: 'A storage node has crashed, hangs or is unreachable. Clients use the other nodes.',
@@ -120,7 +120,7 @@ export const healthCodes = {
     act: 'Restart it with the same flags. If the machine is permanently lost, run `holdfast node remove ID`.',
     verify: '`holdfast node ls` shows it as up, or no longer shows it.',
     undo: '`holdfast node activate ID` reactivates a removed node.',
-    page: 'lose-a-node.md',
+    page: 'nodes.md#node-down',
   },
   NODE_SUSPECTED: {
     meaning:
@@ -129,7 +129,7 @@ export const healthCodes = {
     act: 'Wait: within seconds the node is marked up or down.',
     verify: '`holdfast status` no longer shows the code.',
     undo: 'Nothing to undo.',
-    page: 'lose-a-node.md',
+    page: 'nodes.md#node-down',
   },
   NODE_SUSPECT: {
     meaning:
@@ -138,7 +138,7 @@ export const healthCodes = {
     act: 'Fix the reported problem, or drain the node: `holdfast node drain ID`.',
     verify: 'The code clears when the command succeeds twice in a row.',
     undo: '`holdfast node activate ID` ends a drain.',
-    page: 'lose-a-node.md',
+    page: 'nodes.md#node-down',
   },
   NODE_MAINTENANCE: {
     meaning:
@@ -147,7 +147,7 @@ export const healthCodes = {
     act: 'Finish the work and start the node.',
     verify: '`holdfast node ls` shows it as up and active.',
     undo: '`holdfast node activate ID` ends the maintenance.',
-    page: 'take-a-node-out.md',
+    page: 'nodes.md#planned-work',
   },
   DISK_FAILED: {
     meaning:
@@ -156,7 +156,7 @@ export const healthCodes = {
     act: 'If the message says that a restart rebuilds the index, restart the node. Otherwise replace the disk: wait until all chunks are healthy, stop the node, create an empty directory on the new device, and start the node.',
     verify: '`holdfast node ls` shows the new disk, and the code clears.',
     undo: 'Reinstall the old disk and start the node. Its contents are reconciled with the metadata before they are used.',
-    page: 'replace-a-disk.md',
+    page: 'disks.md#disk-failures',
   },
   DISK_READ_ONLY: {
     meaning: 'The filesystem of a disk rejects writes. The disk still serves reads.',
@@ -164,7 +164,7 @@ export const healthCodes = {
     act: 'Repair the filesystem, then restart the node. Until then, leave the node running.',
     verify: '`holdfast node ls` shows no note for the disk.',
     undo: 'Nothing to undo.',
-    page: 'replace-a-disk.md',
+    page: 'disks.md#disk-failures',
   },
   DISK_SUSPECT: {
     meaning:
@@ -173,7 +173,7 @@ export const healthCodes = {
     act: 'For read errors, plan to replace the disk. If it stays slow, remove the other load or replace it.',
     verify: 'The code clears automatically after some minutes without an error.',
     undo: 'Nothing to undo.',
-    page: 'replace-a-disk.md',
+    page: 'disks.md#disk-failures',
   },
   CORRUPTION_FOUND: {
     meaning:
@@ -182,7 +182,7 @@ export const healthCodes = {
     act: 'A single finding needs no action. For several on one disk, run `holdfast scrub start --node ID`, then replace the disk.',
     verify: '`holdfast scrub status` shows no open finding.',
     undo: 'Nothing to undo.',
-    page: 'corruption.md',
+    page: 'disks.md#corruption',
   },
   STORM_BRAKE: {
     meaning:
@@ -210,7 +210,7 @@ export const healthCodes = {
     act: 'Add a node or a disk, or delete objects. The drain resumes automatically.',
     verify: '`holdfast node show ID` shows fewer chunks each time.',
     undo: '`holdfast node activate ID` ends the drain.',
-    page: 'take-a-node-out.md',
+    page: 'nodes.md#planned-work',
   },
   META_DOWN: {
     meaning:
@@ -219,7 +219,7 @@ export const healthCodes = {
     act: 'Restart it with the same flags and directory, or replace it.',
     verify: '`holdfast meta ls` shows all as reachable.',
     undo: 'Nothing to undo.',
-    page: 'lose-meta.md',
+    page: 'metadata.md#meta-nodes-down',
   },
   META_ONE_COPY: {
     meaning:
@@ -228,7 +228,7 @@ export const healthCodes = {
     act: 'Bring it back before anything else. If it is permanently lost, replace it and keep the witness.',
     verify: 'The code clears.',
     undo: 'Nothing to undo.',
-    page: 'add-a-witness.md',
+    page: 'metadata.md#witness',
   },
   META_DIVERGED: {
     meaning:
@@ -237,7 +237,7 @@ export const healthCodes = {
     act: 'Replace that meta node: remove it, empty its directory and add it again. Keep a copy of the directory for a bug report.',
     verify: 'The code clears.',
     undo: 'Nothing to undo.',
-    page: 'replace-a-meta-node.md',
+    page: 'metadata.md#replacement',
   },
   META_LOW_SPACE: {
     meaning: 'The filesystem of a meta node is almost full. Operations that add metadata are rejected.',
@@ -245,7 +245,7 @@ export const healthCodes = {
     act: 'Free space on that filesystem. If another meta node has space, `holdfast meta transfer` helps immediately.',
     verify: 'A put succeeds and the code clears.',
     undo: 'Nothing to undo.',
-    page: 'full-disk.md',
+    page: 'disks.md#full-disks',
   },
   META_LEARNER: {
     meaning: 'A new meta node is catching up and does not vote yet.',
@@ -253,7 +253,7 @@ export const healthCodes = {
     act: 'Wait: it is promoted to a voter automatically.',
     verify: '`holdfast meta ls` shows it as a follower.',
     undo: '`holdfast meta remove ID`.',
-    page: 'change-members.md',
+    page: 'metadata.md#membership',
   },
   DELETES_HELD: {
     meaning:
@@ -262,7 +262,7 @@ export const healthCodes = {
     act: 'Start every storage node, check which objects are missing, then run `holdfast deletes resume`.',
     verify: 'The code clears.',
     undo: 'Not possible: chunks that are deleted after the resume cannot be recovered.',
-    page: 'recover-the-metadata.md',
+    page: 'metadata.md#recovery',
   },
   VERSION_BEHIND: {
     meaning:
@@ -271,7 +271,7 @@ export const healthCodes = {
     act: 'Run `holdfast upgrade --yes` once you are sure that you will not roll back to the older binary.',
     verify: 'The code clears.',
     undo: 'Not possible: older binaries no longer start after the upgrade.',
-    page: 'upgrade-and-roll-back.md',
+    page: 'install.md#upgrades',
   },
 } as const satisfies Readonly<Record<string, HealthAdvice>>
 

@@ -65,7 +65,7 @@ export const repairHolds = ['safe-mode', 'storm', 'paused'] as const
 export type RepairHold = (typeof repairHolds)[number]
 
 /**
- * The failed component (docs/operating/incidents.md). `cluster`: most meta nodes stopped at once, as in a power cut.
+ * The failed component (docs/operating/monitoring.md#incidents). `cluster`: most meta nodes stopped at once, as in a power cut.
  * `zone`: all nodes of a zone. `disk`: one disk of a running node. `corruption`: corrupt replicas on one disk.
  */
 export const incidentKinds = ['node', 'disk', 'zone', 'meta-leader', 'corruption', 'cluster'] as const

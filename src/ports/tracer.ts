@@ -1,5 +1,5 @@
 /**
- * Distributed tracing (docs/operating/traces.md). A span is one process's part of an operation.
+ * Distributed tracing (docs/operating/monitoring.md#traces). A span is one process's part of an operation.
  * When tracing is off there is no tracer or no span, and nothing is sent. Recorded spans may be lost before they reach
  * the collector.
  */

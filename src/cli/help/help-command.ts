@@ -57,7 +57,7 @@ export function addHelpCommand(program: Command, surroundings: Surroundings): vo
     .command('help [topic...]')
     .description('show the usage of a command, or a runbook; "help topics" lists the runbooks')
     .allowUnknownOption()
-    .addHelpText('after', examples('holdfast help put', 'holdfast help topics', 'holdfast help replace-a-disk'))
+    .addHelpText('after', examples('holdfast help put', 'holdfast help topics', 'holdfast help nodes/drain'))
     .action((words: string[]) => {
       const names = words.filter((word) => !word.startsWith('-'))
       showHelp(program, names, surroundings)

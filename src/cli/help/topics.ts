@@ -1,37 +1,74 @@
 /**
- * Help topics: the pages of docs/operating, which the package ships beside dist/.
+ * Help topics: the pages of docs/operating and docs/reference, which the package ships beside dist/.
+ *
+ * A topic is a page (`nodes`) or one of its sections (`nodes/drain`). A slash separates them because some shells treat
+ * `#` as a pattern.
  */
 
 import { readdirSync, readFileSync } from 'node:fs'
 import { isMissingFile } from '../../config/small-file.ts'
 import type { Terminal } from '../progress.ts'
 
-const directory = new URL('../../../../docs/operating/', import.meta.url)
-const indexPage = 'README'
-const indexTopic = 'operating'
+const docs = new URL('../../../../docs/', import.meta.url)
+const folders = ['operating', 'reference']
+/** Pages whose file name is not a usable topic. */
+const renamed = new Map([
+  ['operating/README', 'operating'],
+  ['reference/configuration', 'options'],
+])
 
-/** Empty when the pages were not installed. */
-export function topicNames(): string[] {
+/** The paths of a folder's pages, relative to docs/. Empty when the pages were not installed. */
+function pagesIn(folder: string): string[] {
   try {
-    const pages = readdirSync(directory).filter((file) => file.endsWith('.md'))
-    return pages.map((file) => topicOf(file)).sort()
+    const files = readdirSync(new URL(folder, docs)).filter((file) => file.endsWith('.md'))
+    return files.map((file) => `${folder}/${file}`)
   } catch (error) {
     if (isMissingFile(error)) return []
     throw error
   }
 }
 
-/** `repair`, `repair.md` and `docs/operating/repair.md#pace` all name the topic `repair`. */
+/** Converts a path such as `docs/operating/repair.md#rate` to its topic, `repair/rate`. A topic stays unchanged. */
 function topicOf(reference: string): string {
-  const name = reference.replace(/^docs\/operating\//, '').replace(/(\.md)?(#.*)?$/, '')
-  return name === indexPage ? indexTopic : name
+  const [path = '', ...section] = reference.split('#')
+  const page = path.replace(/^docs\//, '').replace(/\.md$/, '')
+  const name = renamed.get(page) ?? (path.endsWith('.md') ? page.replace(/^(operating|reference)\//, '') : page)
+  return [name, ...section].join('/')
 }
 
-/** The Markdown text of a topic; undefined when there is no such topic. */
+export function topicNames(): string[] {
+  return folders.flatMap(pagesIn).map(topicOf).sort()
+}
+
+/** The headings of a Markdown page, with their offsets and the anchors that GitHub gives them. */
+export function headingsOf(page: string): { anchor: string; level: number; offset: number }[] {
+  // Code blocks are matched too, so that their comment lines are skipped.
+  const found = [...page.matchAll(/^```[^]*?^```|^(#+) (.*)/gm)]
+  return found.flatMap(({ 1: marks, 2: title = '', index: offset }) => {
+    const anchor = title
+      .toLowerCase()
+      .replace(/[^\p{L}\p{N}_ -]/gu, '')
+      .replaceAll(' ', '-')
+    return marks === undefined ? [] : [{ anchor, level: marks.length, offset }]
+  })
+}
+
+/** A section with its subsections; undefined when the page has no such heading. */
+function sectionOf(page: string, anchor: string): string | undefined {
+  const headings = headingsOf(page)
+  const start = headings.find((heading) => heading.anchor === anchor)
+  if (start === undefined) return undefined
+  const end = headings.find(({ level, offset }) => offset > start.offset && level <= start.level)
+  return `${page.slice(start.offset, end?.offset).trimEnd()}\n`
+}
+
+/** The Markdown text of a topic; undefined when there is no such topic. An unknown section yields the whole page. */
 export function readTopic(reference: string): string | undefined {
-  const name = topicOf(reference)
-  if (!topicNames().includes(name)) return undefined
-  return readFileSync(new URL(`${name === indexTopic ? indexPage : name}.md`, directory), 'utf8')
+  const [name, anchor] = topicOf(reference).split('/')
+  const path = folders.flatMap(pagesIn).find((one) => topicOf(one) === name)
+  if (path === undefined) return undefined
+  const page = readFileSync(new URL(path, docs), 'utf8')
+  return anchor === undefined ? page : (sectionOf(page, anchor) ?? page)
 }
 
 /**
@@ -40,7 +77,10 @@ export function readTopic(reference: string): string | undefined {
  */
 export function withHelpCommands(terminal: Terminal): Terminal {
   const replace = (text: string): string =>
-    text.replace(/(?<=[ (])docs\/operating\/[\w-]+\.md(#[\w-]+)?/g, (path) => `"holdfast help ${topicOf(path)}"`)
+    text.replace(
+      /(?<=[ (])docs\/(?:operating|reference)\/[\w-]+\.md(#[\w-]+)?/g,
+      (path) => `"holdfast help ${topicOf(path)}"`,
+    )
   return new Proxy(terminal, {
     get: (target, key) => (key === 'write' ? (text: string) => target.write(replace(text)) : Reflect.get(target, key)),
   })

@@ -29,9 +29,11 @@ describe('help', () => {
   it('prints and lists every runbook that the source names', async () => {
     const files = readdirSync('src', { recursive: true, encoding: 'utf8' }).filter((file) => /\.tsx?$/.test(file))
     const source = files.map((file) => readFileSync(join('src', file), 'utf8')).join('\n')
-    const named = source.matchAll(/(?:docs\/operating\/|page: ')([a-z-]+)\.md|"holdfast help (?!topics)([a-z-]+)"/g)
+    const named = source.matchAll(
+      /(?:docs\/operating\/|page: ')([a-z-]+)\.md|"holdfast help (?!topics|options)([a-z-]+)"/g,
+    )
     const topics = new Set([...named].map(([, page, topic]) => page ?? topic))
-    expect(topics.size).to.be.greaterThan(10)
+    expect(topics.size).to.be.greaterThan(5)
     const listed = (await run('help topics')).out
     for (const topic of topics) {
       expect((await run(`help ${topic}`)).out, topic).to.include(readFileSync(`docs/operating/${topic}.md`, 'utf8'))
@@ -46,8 +48,23 @@ describe('help', () => {
     expect((await run('help repair pause')).out).to.equal((await run('repair pause --help')).out)
   })
 
+  it('prints the reference pages', async () => {
+    const pages = { options: 'reference/configuration', metrics: 'reference/metrics', operating: 'operating/README' }
+    for (const [topic, page] of Object.entries(pages)) {
+      expect((await run(`help ${topic}`)).out, topic).to.equal(readFileSync(`docs/${page}.md`, 'utf8'))
+    }
+  })
+
+  it('prints one section with its subsections, or the whole page for an unknown section', async () => {
+    const { out } = await run('help nodes/planned-work')
+    expect(out.match(/^#+ .*/gm)).to.deep.equal(['## Planned work', '### Maintenance', '### Drain', '### Removal'])
+    expect((await run('help docs/operating/nodes.md#planned-work')).out).to.equal(out)
+    expect((await run('help install/the-services')).out).to.include('# /etc/holdfast/s1.yaml')
+    expect((await run('help nodes/none')).out).to.equal((await run('help nodes')).out)
+  })
+
   it('suggests a topic for a misspelt one, and reads no other file', async () => {
-    expect((await run('help replace-a-disc')).err).to.include('did you mean replace-a-disk?')
+    expect((await run('help monitorng')).err).to.include('did you mean monitoring?')
     expect((await run('help ../RULES')).code).to.equal(2)
   })
 
@@ -82,7 +99,7 @@ describe('completion', () => {
       'rm ': '',
       'drill kill-m': 'kill-meta-leader',
       'completion ': 'bash zsh fish',
-      'help replace-a-d': 'replace-a-disk',
+      'help moni': 'monitoring',
       'help repair pa': 'pause',
     }
     for (const [line, words] of Object.entries(expected)) expect(await complete(line), line).to.equal(words)

@@ -17,7 +17,7 @@ import type { DiskView, NodeView } from './views.ts'
 const windowMs = 10_000
 /** Maximum number of disks named in one status line. */
 const namedMax = 3
-const runbook = 'docs/operating/replace-a-disk.md'
+const runbook = 'docs/operating/disks.md'
 const restart = 'restart the node, which rebuilds the index from the log'
 
 /** The state of a disk in the status, and why. */

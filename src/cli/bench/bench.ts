@@ -300,7 +300,7 @@ chunks that it served in an earlier run, come from disk through the page cache.`
 function withReads(command: Command): Command {
   return command
     .option('--chunks', 'read single chunks by id instead of objects by name')
-    .option('--cold', 'drop the page cache of this machine and read each object once (needs root; see below)')
+    .option('--cold', 'drop the page cache of this machine and read each object once (needs root)')
     .addHelpText('after', coldHelp)
 }
 

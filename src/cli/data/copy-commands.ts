@@ -272,7 +272,7 @@ function addPutAndGet(program: Command, surroundings: Surroundings): void {
   withCopyOptions(program.command('get <source> [target...]'), 'read a whole prefix')
     .usage('[options] <source...> [target]')
     .description(
-      'read bucket/name into a file, a directory or - for stdout, verified; -r: bucket/prefix into a directory',
+      'download and verify bucket/name to a file, a directory or - for stdout; -r: bucket/prefix to a directory',
     )
     .option('--range <a-b>', 'bytes a to b, both included; "a-" to the end')
     .addHelpText(
@@ -302,7 +302,12 @@ export function addCopyCommands(program: Command, surroundings: Surroundings): v
     mv: 'move between files and objects; the source is removed when its copy is durable',
   }
   for (const verb of ['cp', 'mv'] as const) {
-    withPutOptions(withCopyOptions(program.command(`${verb} <from> <to> [more...]`), 'a whole directory or prefix'))
+    withPutOptions(
+      withCopyOptions(
+        program.command(`${verb} <from> <to> [more...]`),
+        'include everything under a directory or prefix',
+      ),
+    )
       .usage('[options] <from...> <to>')
       .description(descriptions[verb])
       .addHelpText(

@@ -101,7 +101,7 @@ export function withFilter(command: Command): Command {
   }
   return command
     .option('--include <glob>', 'select matching names; repeatable, the last matching rule wins', add(true))
-    .option('--exclude <glob>', 'leave matching names alone; repeatable', add(false))
+    .option('--exclude <glob>', 'skip matching names; repeatable', add(false))
 }
 
 /** Throws USAGE if rules were given to a command that handles single names: they would be ignored silently. */

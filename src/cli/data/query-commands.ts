@@ -146,7 +146,7 @@ async function find(run: Run, place: RemotePlace, flags: FindFlags): Promise<voi
 
 export function addQueryCommands(program: Command, surroundings: Surroundings): void {
   withCommon(program.command('cat <object...>'))
-    .description('write objects to stdout, verified, one after the other')
+    .description('verify objects and write them to stdout, in order')
     .option('--range <a-b>', 'bytes a to b of each object, both included; "a-" to the end')
     .action(async (words: string[], flags: CommonOptions & { range?: string }) => {
       if (flags.json === true)

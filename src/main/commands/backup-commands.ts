@@ -96,7 +96,7 @@ export function addBackupCommands(program: Command, surroundings: Surroundings):
     .option('--seen <n>', 'cluster incarnation that the storage nodes report, if higher than that of the backup')
     .option('--copy', 'restore as a separate cluster for inspection; no storage node will join it')
     .option('--json', 'print one JSON document on stdout')
-    .option('--verbose', 'show what caused an error')
+    .option('--verbose', 'show the causes of an error')
     .addHelpText(
       'after',
       examples('holdfast restore /backups/meta.hfb --data /var/lib/holdfast/meta --id m1 --listen 10.0.0.1:7400'),

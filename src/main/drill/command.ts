@@ -207,7 +207,7 @@ export function addDrillCommand(program: Command): void {
     .option('--schedule', 'print cron and systemd entries for a weekly run, and exit')
     .option('--json', 'print the report as one JSON document on stdout')
     .option('--timeout <time>', 'overall timeout; injected faults are still undone')
-    .option('--verbose', 'show what caused an error')
+    .option('--verbose', 'show the causes of an error')
     .addHelpText(
       'after',
       examples(

@@ -107,7 +107,7 @@ function addUp(program: Command): void {
     .option('--console <port>', 'port of the web console, or "off" (default: the first port + 90)')
     .option('--timeout <time>', 'startup timeout (default: 60s)')
     .option('--json', 'when ready, print one JSON document on stdout: the content of cluster.json, plus ready: true')
-    .option('--verbose', 'show what caused an error')
+    .option('--verbose', 'show the causes of an error')
     .addHelpText('after', upHelp)
     .action(async (given: Record<string, string | boolean | undefined>) => {
       const { json, verbose: _, ...flags } = given
@@ -149,7 +149,7 @@ function addRecover(meta: Command): void {
     .option('--drop-damaged', 'drop unreadable records; use only if there is no other copy')
     .option('--yes', 'recover (default: only show the state and what would be lost)')
     .option('--json', 'print one JSON document on stdout')
-    .option('--verbose', 'show what caused an error')
+    .option('--verbose', 'show the causes of an error')
     .addHelpText('after', examples('holdfast meta recover --data /var/lib/holdfast/meta --id m2'))
     .action(async (flags: RecoverFlags) => {
       const { runRecover } = await import('../commands/recover.ts')
@@ -180,7 +180,7 @@ function addStorage(program: Command): void {
     .option('--no-payload', 'skip the payloads of large chunks')
     .option('--chunk <id>', 'inspect only this chunk')
     .option('--json', 'print one JSON document on stdout')
-    .option('--verbose', 'show what caused an error')
+    .option('--verbose', 'show the causes of an error')
     .addHelpText(
       'after',
       examples('holdfast storage inspect /var/lib/holdfast/disk1') +
@@ -196,7 +196,7 @@ function addStorage(program: Command): void {
     .description('rebuild the index of a disk from its log; the node must be stopped')
     .option('--yes', 'rebuild even if chunks that exist only in the old index are lost because the log is full')
     .option('--json', 'print one JSON document on stdout')
-    .option('--verbose', 'show what caused an error')
+    .option('--verbose', 'show the causes of an error')
     .addHelpText(
       'after',
       examples('holdfast storage rebuild-index /var/lib/holdfast/disk1') +

@@ -102,7 +102,7 @@ function surroundingsFor(args: readonly string[], surroundings: Surroundings): S
   return { ...surroundings, stdout, stderr: withHelpCommands(surroundings.stderr) }
 }
 
-function createProgram(surroundings: Surroundings, options: CliOptions): Command {
+export function createProgram(surroundings: Surroundings, options: CliOptions): Command {
   const program = new Command('holdfast')
     .description('a replicated object store that verifies every read and repairs itself')
     .version(options.version, '--version', 'print the version')

@@ -1,7 +1,7 @@
 #!/usr/bin/env node
 /**
  * Entry point of the `holdfast` command. Connects src/cli to the drivers and adds the node commands
- * (main/node/node-commands.ts). Commands load their code lazily, so that `--help` is fast.
+ * (main/commands/all.ts). Commands load their code lazily, so that `--help` is fast.
  */
 
 import { endTracing } from '../drivers/telemetry/open-telemetry.ts'
@@ -10,12 +10,9 @@ import { runCli } from '../cli/cli.ts'
 import { reportError, type Surroundings } from '../cli/context.ts'
 import { exactArguments } from '../cli/data/local/names.ts'
 import { asStoreError, StoreError } from '../model/errors.ts'
-import { addBackupCommands } from './commands/backup-commands.ts'
-import { addBenchRepair } from './drill/bench-repair-command.ts'
-import { addConsoleCommand } from './commands/console-command.ts'
+import { addMainCommands } from './commands/all.ts'
 import { clusterDirDefault, readClusterFile } from './local/cluster-file.ts'
 import { readRecentLogs } from './local/logs.ts'
-import { addNodeCommands } from './node/node-commands.ts'
 import { packageVersion } from './process/package-version.ts'
 import { exitAfterOutput, readStdin, watchStdout, writeStdout } from './process/standard-streams.ts'
 
@@ -79,12 +76,7 @@ async function main(): Promise<void> {
   const surroundings = processSurroundings()
   const code = await runCli(exactArguments(process.argv.slice(2)), surroundings, {
     version: packageVersion(),
-    extend: (program) => {
-      addNodeCommands(program)
-      addConsoleCommand(program, surroundings)
-      addBackupCommands(program, surroundings)
-      addBenchRepair(program, surroundings)
-    },
+    extend: (program) => addMainCommands(program, surroundings),
   })
   await endTracing(spansMs)
   exitAfterOutput(code)

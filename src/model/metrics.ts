@@ -1,8 +1,9 @@
 /**
- * The table of all metrics. The code, the reference page (docs/operating/metrics.md), alerts and dashboards use it.
+ * The table of all metrics. The code, the reference page (docs/reference/metrics.md), alerts and dashboards use it.
  *
  * Names follow Prometheus conventions: base units, and `_total` on counters only. Labels have low cardinality. A disk
- * is labelled with its directory, because operators identify it by that.
+ * is labelled with its directory, because operators identify it by that. The comments in the table become the headings of
+ * the reference page.
  */
 
 import { latencyBounds, timelineBounds } from '../base/histogram.ts'

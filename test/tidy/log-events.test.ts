@@ -1,4 +1,4 @@
-/** docs/operating/logs.md explains every warning and error that the code can log, at its level, and no others. */
+/** docs/reference/logs.md explains every warning and error that the code can log, at its level, and no others. */
 
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -8,16 +8,16 @@ import { expect } from 'chai'
 const without = /^(?:cli|console|sim|web|wire[/]gen)[/]/
 
 function eventsOf(source: string): string[] {
-  const calls = source.matchAll(/\b[lL]og\.(warn|error)\(\s*('(?:[^'\\]|\\.)*')?|#say\(\s*'(warn)',\s*('[^']*')/g)
+  const calls = source.matchAll(/\b[lL]og\.(warn|error)\(\s*('(?:[^'\\]|\\.)*')?|#logChange\(\s*'(warn)',\s*('[^']*')/g)
   return [...calls].map(([, level, event, said, what]) => `${level ?? said}: ${event ?? what ?? 'no literal'}`)
 }
 
-describe('docs/operating/logs.md', () => {
+describe('docs/reference/logs.md', () => {
   it('explains every warning and error', () => {
     const files = readdirSync('src', { recursive: true, encoding: 'utf8' })
     const sources = files.filter((file) => file.endsWith('.ts') && !without.test(file))
     const logged = new Set(sources.flatMap((file) => eventsOf(readFileSync(join('src', file), 'utf8'))))
-    const rows = readFileSync('docs/operating/logs.md', 'utf8').matchAll(/^\| `([^`]+)` \| (warn|error) \| .+ \|$/gm)
+    const rows = readFileSync('docs/reference/logs.md', 'utf8').matchAll(/^\| `([^`]+)` \| (warn|error) \| .+ \|$/gm)
     const explained = [...rows].map(([, event, level]) => `${level}: '${event}'`)
     expect([...logged].sort()).to.deep.equal([...new Set(explained)].sort())
   })

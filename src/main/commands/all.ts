@@ -1,0 +1,15 @@
+/** The commands that need drivers or node code, and therefore cannot be in src/cli. */
+
+import type { Command } from 'commander'
+import type { Surroundings } from '../../cli/context.ts'
+import { addBenchRepair } from '../drill/bench-repair-command.ts'
+import { addNodeCommands } from '../node/node-commands.ts'
+import { addBackupCommands } from './backup-commands.ts'
+import { addConsoleCommand } from './console-command.ts'
+
+export function addMainCommands(program: Command, surroundings: Surroundings): void {
+  addNodeCommands(program)
+  addConsoleCommand(program, surroundings)
+  addBackupCommands(program, surroundings)
+  addBenchRepair(program, surroundings)
+}

@@ -1,6 +1,6 @@
 /**
- * The tables of docs/TESTING.md are true: all 92 scenarios are in it, in order, each rule of the disk has a crash scenario and
- * each other rule a test, and every test that it names for these and for the data path exists.
+ * Checks the tables of test/COVERAGE.md: all 92 scenarios are listed in order, each disk rule has a crash scenario, each
+ * other rule has a test, and every quoted test exists.
  */
 
 import { existsSync, readFileSync } from 'node:fs'
@@ -11,8 +11,8 @@ const scenarios = 92
 
 function root(): string {
   for (let at = import.meta.dirname; ; at = dirname(at)) {
-    if (existsSync(join(at, 'docs/TESTING.md'))) return at
-    if (dirname(at) === at) throw new Error('docs/TESTING.md is not above the tests')
+    if (existsSync(join(at, 'test/COVERAGE.md'))) return at
+    if (dirname(at) === at) throw new Error('test/COVERAGE.md is not above the tests')
   }
 }
 
@@ -40,8 +40,8 @@ function rowsOf(markdown: string): Row[] {
   return rows
 }
 
-describe('docs/TESTING.md: the map of the scenarios', () => {
-  const rows = rowsOf(readFileSync(join(root(), 'docs/TESTING.md'), 'utf8'))
+describe('test/COVERAGE.md: the map of the scenarios', () => {
+  const rows = rowsOf(readFileSync(join(root(), 'test/COVERAGE.md'), 'utf8'))
 
   it('has every scenario once, in order, with a text', () => {
     const numbers = rows.map((row) => row.number)
@@ -57,7 +57,7 @@ describe('docs/TESTING.md: the map of the scenarios', () => {
 
   /** The text under a heading, all of whose named tests exist: at least `least`. */
   function sectionOf(heading: string, least: number): string {
-    const markdown = readFileSync(join(root(), 'docs/TESTING.md'), 'utf8')
+    const markdown = readFileSync(join(root(), 'test/COVERAGE.md'), 'utf8')
     const section = new RegExp(`^## ${heading}\\n([\\s\\S]*?)^## `, 'm').exec(markdown)?.[1] ?? ''
     const named = [...section.matchAll(/`(test\/[^`]+\.ts)`: "([^"]+)"/g)]
     expect(named.length).to.be.greaterThanOrEqual(least)

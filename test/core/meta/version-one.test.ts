@@ -1,6 +1,6 @@
 /**
- * Cluster version 1 means the same to this program and to the released one: the same commands give the same answers, the
- * same bytes and the same digest, so that both may be members of one cluster, and a node may be rolled back.
+ * Cluster version 1 behaves the same in this build and in the released one: equal commands give equal replies, bytes
+ * and digests. Both can therefore be members of one cluster, and a node can be rolled back.
  */
 
 import { expect } from 'chai'
@@ -10,6 +10,7 @@ import { pathToFileURL } from 'node:url'
 import type * as Apply from '../../../src/core/meta/apply.ts'
 import { type Command, decodeCommand, encodeCommand, versionOf } from '../../../src/core/meta/schema/commands.ts'
 import type * as Commands from '../../../src/core/meta/schema/commands.ts'
+import type { Reply } from '../../../src/core/meta/schema/commands.ts'
 import type * as View from '../../../src/core/meta/view.ts'
 import { newestVersion } from '../../../src/model/version.ts'
 import { release010 } from '../../support/released.ts'
@@ -30,11 +31,11 @@ async function released(): Promise<Released> {
   return { ...(await load('apply.js')), ...(await load('commands.js')), ...(await load('view.js')) } as Released
 }
 
-/** The released program's state after the entries of a log, and its answers. */
-function replay(old: Released, log: World['log']): { map: Map<string, Uint8Array>; replies: unknown[] } {
+/** The released build's state and replies after applying a log. */
+function replay(old: Released, log: World['log']): { map: Map<string, Uint8Array>; replies: Reply[] } {
   const map = new Map<string, Uint8Array>()
   const reader = { getSync: (key: Uint8Array) => map.get(nameOfKey(key)) }
-  const replies: unknown[] = []
+  const replies: Reply[] = []
   for (const [i, { payload }] of log.entries()) {
     const view = new old.StateView(reader, old.readApplied(reader))
     replies.push(old.applyEntry(view, { index: i + 1, term: 1 }, old.decodeCommand(payload)).reply)
@@ -63,9 +64,23 @@ function rows(map: ReadonlyMap<string, Uint8Array>): [string, Uint8Array][] {
   return [...map].sort(([a], [b]) => (a < b ? -1 : 1)).map(([name, value]) => [name, new Uint8Array(value)])
 }
 
-/** Plain values: etags of one program are views, those of another copies. */
+/** Converts to plain values, because etags are views in one build and copies in the other. */
 function plain(value: unknown): unknown {
   return JSON.parse(JSON.stringify(value, (_name, one: unknown) => (one instanceof Uint8Array ? [...one] : one)))
+}
+
+/** Error messages that were reworded since the release. Version 1 neither stores nor hashes them. */
+const rewordings = [
+  ['acknowledgements in force', 'valid acknowledgements'],
+  ['was collected', 'was garbage-collected'],
+  ['draw a new one', 'generate a new one'],
+  ['nothing is to trim', 'nothing to trim'],
+] as const
+
+/** A reply of the released build, in the current wording. */
+function reworded(reply: Reply): Reply {
+  if (reply.ok) return reply
+  return { ...reply, message: rewordings.reduce((text, [from, to]) => text.replace(from, to), reply.message) }
 }
 
 describe('cluster version 1', () => {
@@ -75,19 +90,19 @@ describe('cluster version 1', () => {
     old = await released()
   })
 
-  it('is the same state, answers and digest in the released program', () => {
+  it('gives the same state, replies and digest in the released build', () => {
     fc.assert(
       fc.property(fc.array(step, { minLength: 20, maxLength: 100, size: 'max' }), (steps) => {
         const world = play(steps)
         const { map, replies } = replay(old, world.log)
-        expect(plain(world.log.map(({ reply }) => reply))).to.deep.equal(plain(replies))
+        expect(plain(world.log.map(({ reply }) => reply))).to.deep.equal(plain(replies.map(reworded)))
         expect(rows(world.map)).to.deep.equal(rows(map))
       }),
       { numRuns: 60 },
     )
   })
 
-  it('knows the commands of version 1 under the tags that the released program reads', () => {
+  it('encodes version 1 commands with the tags that the released build reads', () => {
     const bare: Partial<Record<Command['kind'], true>> = {}
     for (const { payload } of play([]).log) {
       const command = decodeCommand(payload)
@@ -98,7 +113,7 @@ describe('cluster version 1', () => {
     expect(Object.keys(bare)).to.include.members(['found', 'registerNode', 'createBucket', 'grantLease'])
   })
 
-  it('has no command of version 2, but for the raise itself', () => {
+  it('rejects version 2 commands, except the version upgrade itself', () => {
     const world = World.founded(1)
     const two = [
       { kind: 'setQuota', bucket: '', bytesMax: 1, objectsMax: 1 },
@@ -119,7 +134,7 @@ describe('cluster version 1', () => {
     for (const command of two) expect(world.run(command)).not.to.include({ code: 'INCOMPATIBLE_VERSION' })
   })
 
-  it('takes what belongs to a recovery, after which there is no way back to the older program', () => {
+  it('accepts recovery commands, after which a rollback to the older build is impossible', () => {
     const world = World.founded(1)
     const { nextChunk } = world.cluster()
     world.refused({ kind: 'reserveChunkIds', above: nextChunk + 1 }, 'INCOMPATIBLE_VERSION')
@@ -133,7 +148,7 @@ describe('cluster version 1', () => {
     world.refused({ kind: 'openSession', session: id(1), ttlMs: 1 }, 'INCOMPATIBLE_VERSION')
   })
 
-  it('ends with the raise, which never goes back', () => {
+  it('ends with the version upgrade, which is irreversible', () => {
     const world = World.founded(1)
     world.ok({ kind: 'raiseVersion', version: newestVersion })
     expect(world.effects).to.deep.equal([{ kind: 'cluster' }])

@@ -1,4 +1,4 @@
-/** A Map and a Set for what comes and goes, beside their models; and that what has gone is garbage at once. */
+/** ChurnMap and ChurnSet match their models, and deleted entries can be garbage-collected at once. */
 
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
@@ -6,8 +6,8 @@ import { expect } from 'chai'
 import { ChurnMap, ChurnSet } from '../../src/base/churn-map.ts'
 import { Prng } from '../../src/base/prng.ts'
 
-describe('PassingMap', () => {
-  it('is a Map', () => {
+describe('ChurnMap', () => {
+  it('behaves like a Map', () => {
     const random = new Prng(7)
     const model = new Map<number, number>()
     const map = new ChurnMap<number, number>()
@@ -27,8 +27,8 @@ describe('PassingMap', () => {
   })
 })
 
-describe('PassingSet', () => {
-  it('leaves nothing alive that has gone, when its table is in the old generation', () => {
+describe('ChurnSet', () => {
+  it('retains no deleted entry when its table is in the old generation', () => {
     setFlagsFromString('--expose-gc')
     const collect = runInNewContext('gc') as (options?: { type: 'minor' }) => void
     const set = new ChurnSet<object>()

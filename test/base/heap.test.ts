@@ -13,7 +13,7 @@ const operations = fc.array(
 )
 
 describe('IndexedHeap', () => {
-  it('gives entries in order of value, then of age, under any changes', () => {
+  it('returns entries ordered by value, then by age, under any changes', () => {
     fc.assert(
       fc.property(operations, (steps) => {
         const heap = new IndexedHeap<number, number>((a, b) => a - b)

@@ -12,7 +12,7 @@ describe('histogram', () => {
     expect([histogram.count, histogram.sum]).deep.equal([6, 13.5])
   })
 
-  it('gives quantiles that stay in their bucket', () => {
+  it('returns quantiles that stay within their bucket', () => {
     const histogram = new Histogram([10, 20, 30])
     expect(histogram.quantile(0.5)).equal(undefined)
     for (let i = 0; i < 90; i++) histogram.observe(15)
@@ -23,7 +23,7 @@ describe('histogram', () => {
     expect(histogram.quantile(1)).equal(30)
   })
 
-  it('adds the observations of another one', () => {
+  it('merges the observations of another histogram', () => {
     const [one, two, both] = [new Histogram([10, 20]), new Histogram([10, 20]), new Histogram([10, 20])]
     for (const value of [5, 15, 99]) for (const histogram of [one, both]) histogram.observe(value)
     for (const value of [15, 16]) for (const histogram of [two, both]) histogram.observe(value)
@@ -33,7 +33,7 @@ describe('histogram', () => {
     expect(() => one.merge(new Histogram([10]))).throw(AssertionError)
   })
 
-  it('refuses bounds that do not rise', () => {
+  it('rejects bounds that do not increase', () => {
     expect(() => new Histogram([1, 1])).throw(AssertionError)
   })
 })

@@ -1,10 +1,10 @@
-/** A waiting line: order, and leaving from anywhere. */
+/** LinkedQueue: order, and removal from any position. */
 
 import { expect } from 'chai'
 import { LinkedQueue } from '../../src/base/linked-queue.ts'
 
-describe('Line', () => {
-  it('serves in order and lets anybody leave from anywhere, once', () => {
+describe('LinkedQueue', () => {
+  it('is first in, first out, and removes an entry from any position once', () => {
     const line = new LinkedQueue<number>()
     const places = [1, 2, 3, 4, 5].map((item) => line.push(item))
     const leave = (at: number): boolean => line.remove(places[at] as (typeof places)[number])

@@ -1,4 +1,4 @@
-/** CRC32C against its published values; the generator against itself. */
+/** CRC32C against its published values, and the determinism and distribution of the PRNG. */
 
 import { expect } from 'chai'
 import { utf8 } from '../../src/base/bytes.ts'

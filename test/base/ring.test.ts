@@ -4,7 +4,7 @@ import { expect } from 'chai'
 import { Ring } from '../../src/base/ring.ts'
 
 describe('Ring', () => {
-  it('gives items back in order across its wrap and refuses more than its capacity', () => {
+  it('returns items in order across the wraparound, and rejects more than its capacity', () => {
     const ring = new Ring<number>(3)
     let next = 0
     let wanted = 0

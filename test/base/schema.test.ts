@@ -1,4 +1,4 @@
-/** Bytes and codecs where the fast paths meet: lengths around a varint's boundaries, text that is not ASCII, slabs, nesting. */
+/** Bytes and codecs at the edges of their fast paths: varint boundaries, non-ASCII text, slabs and nesting. */
 
 import { expect } from 'chai'
 import { allocateBytes, fromHex, fromUtf8, putHex, toHex, utf8, utf8Length } from '../../src/base/bytes.ts'
@@ -18,7 +18,7 @@ import {
 const plain = new TextEncoder()
 
 describe('bytes', () => {
-  it('new ones are zero and nobody else has them, whatever their size', () => {
+  it('new buffers are zeroed and unshared, whatever their size', () => {
     const sizes = Array.from({ length: 500 }, (_, i) => (i * 37) % 5000)
     const all = sizes.map((size) => allocateBytes(size))
     for (const [i, bytes] of all.entries()) {
@@ -29,14 +29,14 @@ describe('bytes', () => {
     for (const [i, bytes] of all.entries()) expect(bytes.every((byte) => byte === (i % 255) + 1)).equal(true)
   })
 
-  it('of text are those of TextEncoder, long and short', () => {
+  it('text encodes as with TextEncoder, long and short', () => {
     for (const value of ['', 'a', 'é', '€', '😀', '\ud800', 'x'.repeat(5461), 'é'.repeat(3000), '😀'.repeat(9000)]) {
       expect(Buffer.from(utf8(value)).equals(Buffer.from(plain.encode(value)))).equal(true)
       expect(utf8Length(value)).equal(plain.encode(value).length)
     }
   })
 
-  it('of hex digits go there and back, and anything else is refused', () => {
+  it('hex digits round-trip, and other input is rejected', () => {
     const every = Uint8Array.from({ length: 256 }, (_, i) => i)
     expect(toHex(every)).equal(Buffer.from(every).toString('hex'))
     expect(fromHex(toHex(every).toUpperCase())).deep.equal(every)
@@ -46,7 +46,7 @@ describe('bytes', () => {
 })
 
 describe('schemas', () => {
-  it('text keeps its bytes at every length where its count grows, in any alphabet', () => {
+  it('text round-trips at every length where its length prefix grows, in any alphabet', () => {
     for (const unit of ['a', 'é', '€', '😀']) {
       for (const count of [0, 1, 31, 32, 42, 43, 63, 64, 127, 128, 129, 5461, 5462, 8191, 8192, 16383, 16384, 50_000]) {
         const value = unit.repeat(count)
@@ -61,7 +61,7 @@ describe('schemas', () => {
     }
   })
 
-  it('numbers go there and back up to the largest', () => {
+  it('numbers round-trip up to the maximum', () => {
     const most = Number.MAX_SAFE_INTEGER
     for (const value of [0, 1, 127, 128, 16_383, 16_384, 2 ** 31 - 1, 2 ** 31, 2 ** 32, 2 ** 35 + 1, most - 1, most]) {
       expect(decode(uint, encode(uint, value))).equal(value)
@@ -69,13 +69,13 @@ describe('schemas', () => {
     for (const bad of [-1, 0.5, 2 ** 53, Number.NaN]) expect(() => encode(uint, bad)).throw(SchemaError)
   })
 
-  it('hex ids have their length and nothing else', () => {
+  it('hex ids must have the exact length', () => {
     const id = hex(16)
     expect(decode(id, encode(id, 'ab'.repeat(16)))).equal('ab'.repeat(16))
     for (const bad of ['', 'ab', 'ab'.repeat(17), 'xy'.repeat(16)]) expect(() => encode(id, bad)).throw(SchemaError)
   })
 
-  it('a value that encodes another one while it is written keeps both', () => {
+  it('a nested encoding corrupts neither value', () => {
     const inner = struct({ name: text, numbers: list(uint) })
     const wrapped: Schema<{ name: string; numbers: readonly number[] }> = {
       write: (writer, value) => {
@@ -99,7 +99,7 @@ describe('schemas', () => {
     expect(encode(text, 'x')).deep.equal(Uint8Array.from([1, 0x78]))
   })
 
-  it('a record that grew keeps its old bytes while the new fields are unused', () => {
+  it('an extended record keeps its old encoding while the new fields are unused', () => {
     const first = struct({ name: text })
     const grown = extended(first, struct({ size: uint, unit: text }), { size: 0, unit: '' })
     const old = encode(first, { name: 'n' })

@@ -1,9 +1,9 @@
-/** The stream of a storage node to a meta leader, in memory: a test says what the leader says. */
+/** An in-memory stream from a storage node to a meta leader. The test plays the leader. */
 
 import type { holdfast } from '../../src/wire/messages.ts'
 
 export class MetaLine {
-  /** What the node said, oldest first. */
+  /** Messages from the node, oldest first. */
   readonly sent: holdfast.v1.NodeMessage.$Properties[] = []
   say: (order: object) => void = () => undefined
   readonly net = {

@@ -1,6 +1,4 @@
-/**
- * The storage node when disks, clients and orders misbehave: what it gives up, what it tells meta, what it goes on with.
- */
+/** The storage node when disks, clients and orders misbehave: what it aborts, reports to meta, and keeps serving. */
 
 import { open, readdir } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -19,7 +17,7 @@ import { ChunkClient, chunkBytes, clusterId, World } from './kit.ts'
 
 const MiB = 1024 * 1024
 
-/** Flips a bit of what a disk holds of `bytes`, past the page cache's back or not: reads see it. */
+/** Flips a bit in the stored copy of `bytes`. Both buffered and direct reads see it. */
 async function flipStored(engine: DiskEngine | undefined, bytes: Uint8Array): Promise<void> {
   if (engine === undefined) throw new Error('no engine')
   for (const name of await readdir(engine.path)) {
@@ -37,7 +35,7 @@ async function flipStored(engine: DiskEngine | undefined, bytes: Uint8Array): Pr
   throw new Error('the bytes are in no extent')
 }
 
-/** A disk that holds nothing, and fails when told to because an I/O of that kind does not return. */
+/** An empty disk that fails on request, as if an I/O of the given kind had hung. */
 function hangable(number: number): { engine: DiskEngine; hang: (kind: IoKind) => void } {
   const id = String(number).repeat(32)
   const lost = unavailableDisk({ id, path: `/d${number}`, clusterId, clusterIncarnation: 1, reason: '' })
@@ -77,14 +75,14 @@ function changeExtents(world: World, disks: number, change: (file: ExtentFile) =
   }
 }
 
-describe('storage node in trouble', () => {
+describe('storage node faults', () => {
   let world: World
   beforeEach(async () => {
     world = await World.start()
   })
   afterEach(() => world.stop())
 
-  it('ends when a disk that hangs holds up the index of another one, which it does not call failed', async () => {
+  it('exits when a hung disk blocks the index of another disk, without marking that one failed', async () => {
     const disks = [1, 2, 3].map(hangable)
     await world.readyNode('s1', { engines: disks.map(({ engine }) => engine) })
     const failed = (): number[] =>
@@ -98,7 +96,7 @@ describe('storage node in trouble', () => {
     expect(Math.max(...failed())).equal(1)
   })
 
-  it('ends too when the one that hangs never was open', async () => {
+  it('also exits when the hung disk never finished opening', async () => {
     const disk = hangable(1)
     const identity = { id: '2'.repeat(32), path: '/d2', clusterId, clusterIncarnation: 1 }
     const lost = unavailableDisk({ ...identity, reason: 'no answer', hungIn: 'index' })
@@ -109,7 +107,7 @@ describe('storage node in trouble', () => {
     expect(world.fatals[0]?.message).match(/^disks \/d1, \/d2 are not responding/)
   })
 
-  it('gives up a put that gets no bytes, though its stream is used, and takes its memory back', async () => {
+  it('aborts a put that receives no data on an active stream, and frees its memory', async () => {
     world.env = { ...world.env, clock: fastClock(50) }
     const { address } = await world.readyNode('s1', { arenaBytes: 9 * MiB, metaSilenceMs: 200_000 })
     const client = new ChunkClient(world.env, address)
@@ -128,7 +126,7 @@ describe('storage node in trouble', () => {
     expect(other.done.has(1)).equal(true)
   })
 
-  it('keeps an operation apart from a cancelled one that had its number', async () => {
+  it('does not confuse an operation with a cancelled one that had the same request number', async () => {
     const { address } = await world.readyNode()
     const { env } = world
     const big = chunkBytes(8 * MiB)
@@ -152,7 +150,7 @@ describe('storage node in trouble', () => {
     expect(client.failures.size).equal(1)
   })
 
-  it('tells a corrupt replica in every heartbeat until one is answered', async () => {
+  it('reports a corrupt replica in every heartbeat until one is acknowledged', async () => {
     const { address, engines } = await world.readyNode()
     const client = new ChunkClient(world.env, address)
     const bytes = chunkBytes(100_000)
@@ -170,7 +168,7 @@ describe('storage node in trouble', () => {
     await until(() => world.meta.heartbeats().at(-1)?.corrupt.length === 0, 'it is told no more')
   })
 
-  it('tells what it found before it was registered', async () => {
+  it('reports findings from before its registration', async () => {
     world.meta.refusal = new StoreError('NOT_LEADER', 'not here')
     const { node, engines } = await world.node('s1')
     const [engine] = engines
@@ -188,7 +186,7 @@ describe('storage node in trouble', () => {
     await until(told, 'meta hears of it')
   })
 
-  it('serves on with its other disk when one fails, and says so at once', async () => {
+  it('keeps serving from its other disk when one fails, and reports the failure at once', async () => {
     let failing = false
     changeExtents(world, 1, (file) => {
       const sync = file.sync.bind(file)
@@ -218,7 +216,7 @@ describe('storage node in trouble', () => {
     expect(node.ready()).equal(true)
   })
 
-  it('serves on with its other disk, on the same stream, while one hangs; who waits for that one is answered', async () => {
+  it('keeps serving from its other disk on the same stream while one hangs, and answers requests for the hung disk', async () => {
     let hanging = false
     changeExtents(world, 1, (file) => {
       const [sync, read] = [file.sync.bind(file), file.read.bind(file)]
@@ -252,7 +250,7 @@ describe('storage node in trouble', () => {
     expect(world.meta.heartbeats().every((beat) => beat.corrupt.length === 0)).equal(true)
   })
 
-  it('takes back the room of PutChunk calls that clients gave up while their disk hangs', async () => {
+  it('frees the buffers of PutChunk calls that clients cancelled while their disk hangs', async () => {
     let hanging = false
     let letGo: () => void = () => undefined
     const held = new Promise<void>((resolve) => {
@@ -282,7 +280,7 @@ describe('storage node in trouble', () => {
     letGo()
   })
 
-  it('stays up and says so when all its disks have failed', async () => {
+  it('stays up and reports it when all its disks have failed', async () => {
     let failing = false
     changeExtents(world, 2, (file) => {
       const write = file.write.bind(file)
@@ -300,7 +298,7 @@ describe('storage node in trouble', () => {
     expect(states.map(({ labels }) => labels?.['state'])).deep.equal(['failed', 'failed'])
   })
 
-  it('takes chunks on its other disk when one cannot take the incarnation of a recovered cluster', async () => {
+  it('stores chunks on its other disk when one cannot record the incarnation of a recovered cluster', async () => {
     let readOnly = false
     world.wrapFiles = (files) => {
       world.wrapFiles = (others) => others
@@ -372,7 +370,7 @@ describe('storage node in trouble', () => {
     expect((await meta.order({ verify: { disk: 9, ids: [1] } })).code).equal('NOT_FOUND')
   })
 
-  it('tells many findings in few heartbeats', async () => {
+  it('reports many findings in few heartbeats', async () => {
     const open = world.disk.bind(world)
     let tell: (id: number, finding: string) => void = () => undefined
     world.disk = async (arenaBytes) => {
@@ -390,7 +388,7 @@ describe('storage node in trouble', () => {
     await until(() => told().size === chunks, 'all is told')
     await until(() => world.meta.heartbeats().at(-1)?.corrupt.length === 0, 'nothing is left to tell')
     expect(telling().length).lessThan(60)
-    // More at once than are kept: how many are not told one by one is told.
+    // More findings than the node keeps. It reports the number of dropped ones.
     for (let id = 1; id <= 5000; id++) tell(id, 'a sum does not match')
     await until(
       () => (world.meta.heartbeats().at(-1)?.disks[0]?.unnamedLosses ?? 0) === 5000 - 4096,

@@ -35,7 +35,7 @@ export const clusterId = 'c'.repeat(32)
 export type OrderOut = holdfast.v1.MetaOrder.$Properties
 export type NodeMessage = holdfast.v1.NodeMessage
 
-/** A meta leader that registers whoever comes and answers heartbeats while `beats` is true. */
+/** A meta leader that registers every node and answers heartbeats while `beats` is true. */
 export class FakeMeta {
   readonly received: NodeMessage[] = []
   readonly server: GrpcServer
@@ -45,16 +45,16 @@ export class FakeMeta {
   generation = 1
   clusterId = clusterId
   stream: Duplex<OrderOut, NodeMessage> | undefined
-  /** Refuses streams with this. */
+  /** The error with which to reject streams. */
   refusal: StoreError | undefined
   attaches = 0
-  /** Registrations that wait to be answered; undefined: each is at once. */
+  /** Pending registrations. If undefined, each is answered at once. */
   registrations: (() => void)[] | undefined
   /** Streams that are open. */
   open = 0
-  /** Where it says that meta nodes are. */
+  /** The meta node addresses that the leader advertises. */
   members: string[] = []
-  /** No chunk id from here on was given out; 0: it does not say. */
+  /** The first unallocated chunk id, or 0 to report none. */
   idsEnd = 0
 
   constructor() {
@@ -94,7 +94,7 @@ export class FakeMeta {
     this.address = `127.0.0.1:${await this.server.listen('127.0.0.1:0')}`
   }
 
-  /** Sends one order and gives its result. */
+  /** Sends one order and returns its result. */
   async order(body: OrderOut): Promise<holdfast.v1.OrderResult> {
     const order = 1000 + this.received.length + Math.floor(Math.random() * 1e9)
     this.stream?.send({ order, term: this.term, deadlineMs: 10_000, ...body })
@@ -110,7 +110,7 @@ export class FakeMeta {
     return this.received.flatMap((message) => message.heartbeat ?? [])
   }
 
-  /** States of the disks as last told: `ok,failed`. */
+  /** The last reported disk states, such as `ok,failed`. */
   diskStates(): string {
     const disks = this.heartbeats().at(-1)?.disks ?? []
     return disks.map(({ state }) => state).join()
@@ -123,7 +123,7 @@ export interface NodeOptions {
   readonly arenaBytes?: number
   readonly meta?: readonly string[]
   readonly late?: StorageNodeConfig['late']
-  /** Instead of new disks. */
+  /** Disks to use instead of new ones. */
   readonly engines?: readonly DiskEngine[]
 }
 
@@ -138,13 +138,13 @@ export class World {
   readonly meta = new FakeMeta()
   readonly fatals: StoreError[] = []
   readonly #undo: (() => Promise<unknown>)[] = []
-  /** What is started from now on sees of the world. */
+  /** The environment of nodes started from now on. */
   env: Env
-  /** What a disk opened from now on sees of its extent files. */
+  /** Wraps the extent files of disks opened from now on. */
   wrapExtents: (files: ExtentFiles) => ExtentFiles = (files) => files
   /** Options of a disk opened from now on. */
   diskOptions: Partial<DiskOptions> = {}
-  /** The same for its small files. */
+  /** Wraps the small files of disks opened from now on. */
   wrapFiles: (files: Files) => Files = (files) => files
 
   constructor(env: Env) {
@@ -220,7 +220,7 @@ export class World {
     for (const undo of this.#undo) await undo()
   }
 
-  /** Block sums and root of `bytes`, as a client makes them. */
+  /** Block checksums and root of `bytes`, as a client computes them. */
   sums(bytes: Uint8Array): { blockSums: Uint8Array; root: Uint8Array } {
     const { hasher } = this.env
     const blocks = blockCount(bytes.length)
@@ -244,7 +244,7 @@ export function chunkBytes(length: number): Uint8Array {
 type Reply = holdfast.v1.ChunkReply
 type RequestOut = holdfast.v1.ChunkRequest.$Properties
 
-/** A client's end of a Chunks stream that collects what comes for each request. */
+/** A client's end of a Chunks stream. It collects the replies to each request. */
 export class ChunkClient {
   readonly stream: Duplex<RequestOut, Reply>
   readonly done = new Map<number, holdfast.v1.PutDone>()

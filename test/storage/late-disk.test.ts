@@ -1,6 +1,4 @@
-/**
- * A storage node one of whose disks takes long to open.
- */
+/** A storage node with one disk that is slow to open. */
 
 import { expect } from 'chai'
 import { StoreError } from '../../src/model/errors.ts'
@@ -12,7 +10,7 @@ import { put } from '../support/disk/world.ts'
 import { ChunkClient, chunkBytes, World } from './kit.ts'
 import { turn } from '../support/turns.ts'
 
-describe('a storage node with a disk that takes long to open', () => {
+describe('a storage node with a disk that is slow to open', () => {
   let world: World
   beforeEach(async () => {
     world = await World.start()
@@ -30,7 +28,7 @@ describe('a storage node with a disk that takes long to open', () => {
 
   const registered = (): number[] => world.meta.received.flatMap(({ register }) => register?.disks.length ?? [])
 
-  it('serves the others at once, and that one as soon as it is open', async () => {
+  it('serves the other disks at once, and the slow one as soon as it is open', async () => {
     const { end, client } = await ready()
     const bytes = chunkBytes(100)
     client.put(1, { id: 1, disk: 1 }, bytes)
@@ -57,7 +55,7 @@ describe('a storage node with a disk that takes long to open', () => {
     expect(client.done.get(4)).include({ disk: 2, generation: 1 })
   })
 
-  it('tells meta when that one does not open in the end', async () => {
+  it('reports to meta when the slow disk fails to open', async () => {
     const { end, client } = await ready()
     end({ engines: [], faults: [{ path: '/d2', reason: 'broken' }] })
     await until(() => world.meta.heartbeats().at(-1)?.faults.length === 1, 'it is told')
@@ -67,7 +65,7 @@ describe('a storage node with a disk that takes long to open', () => {
     expect(client.failures.get(1)?.code).equal('NOT_FOUND')
   })
 
-  /** A promise and its end. */
+  /** A promise and its resolver. */
   function opening() {
     let end: (engine: DiskEngine) => void = () => undefined
     const late = new Promise<OpenedDisks>((resolve) => {
@@ -76,12 +74,12 @@ describe('a storage node with a disk that takes long to open', () => {
     return { late, end }
   }
 
-  /** Until meta has a registration, and not a turn longer. */
+  /** Waits until meta has a registration, and no event-loop iteration longer. */
   async function attached(): Promise<void> {
     while (world.meta.attaches === 0) await turn()
   }
 
-  it('takes in disks that join while meta registers it under a later incarnation', async () => {
+  it('adds disks that open while meta registers the node under a later incarnation', async () => {
     const disks = await Promise.all([world.disk(), world.disk(), world.disk()])
     for (const disk of disks) await disk.adopt(world.meta.clusterId, 's1', 1)
     world.meta.term = fenceOf(5, 2)
@@ -107,7 +105,7 @@ describe('a storage node with a disk that takes long to open', () => {
     await until(() => world.meta.heartbeats().at(-1)?.disks.length === 2, 'it reports both')
   })
 
-  it('gives no id to an empty one that meta has not taken', async () => {
+  it('writes no cluster id to an empty disk that meta has not accepted', async () => {
     const known = await world.disk()
     await known.adopt(world.meta.clusterId, 's1', 1)
     const empty = await world.disk()

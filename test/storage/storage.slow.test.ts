@@ -34,7 +34,7 @@ describe('storage node', () => {
   afterEach(() => world.stop())
 
   describe('puts and gets', () => {
-    it('stores chunks with and without sums and gives them back', async () => {
+    it('stores chunks with and without checksums and reads them back', async () => {
       const { address } = await world.readyNode()
       const client = new ChunkClient(world.env, address)
       const big = chunkBytes(3 * MiB + 17)
@@ -106,7 +106,7 @@ describe('storage node', () => {
       expect(client.done.has(7)).equal(true)
     })
 
-    it('answers CONFLICT to other bytes under a held id, and acknowledges the same ones', async () => {
+    it('answers CONFLICT to different bytes under an existing id, and acknowledges identical ones', async () => {
       const { address } = await world.readyNode()
       const client = new ChunkClient(world.env, address)
       const bytes = chunkBytes(100_000)
@@ -118,7 +118,7 @@ describe('storage node', () => {
       expect(client.failures.get(2)?.code).equal('CONFLICT')
     })
 
-    it('gives up what was cancelled and forgets what a broken stream left', async () => {
+    it('aborts cancelled puts and cleans up after a broken stream', async () => {
       const { address, engines } = await world.readyNode('s1', { arenaBytes: 20 * MiB })
       const half = chunkBytes(4 * MiB)
       for (let round = 0; round < 4; round++) {
@@ -153,7 +153,7 @@ describe('storage node', () => {
       expect(client.failures.size).equal(0)
     })
 
-    it('takes a small chunk with its announcement', async () => {
+    it('accepts a small chunk inline in the first message of its put', async () => {
       const { address } = await world.readyNode()
       const client = new ChunkClient(world.env, address)
       const body = chunkBytes(limits.inlineBytesMax)
@@ -163,7 +163,7 @@ describe('storage node', () => {
       expect(client.done.get(1)?.id).equal(400)
     })
 
-    it('keeps the bytes that came before there was room for their chunk', async () => {
+    it('keeps bytes that arrive before their chunk has a buffer', async () => {
       const { address } = await world.readyNode('s1', { arenaBytes: 20 * MiB })
       const { stream, ...client } = new ChunkClient(world.env, address)
       const bodies = [1, 2, 3].map(() => chunkBytes(8 * MiB))
@@ -176,7 +176,7 @@ describe('storage node', () => {
       for (const [at, body] of bodies.entries()) {
         stream.send({ request: at + 1, putBegin: { id: 300 + at, length: body.length, ...world.sums(body) } })
       }
-      // Two fit. What the third sends waits while the others go on.
+      // Two chunks fit. The data of the third waits while they proceed.
       send(3, 0, 2 * MiB)
       for (const request of [1, 2]) send(request, 0, 8 * MiB)
       send(3, 2 * MiB, 8 * MiB)
@@ -184,7 +184,7 @@ describe('storage node', () => {
       expect([...client.failures.values()]).deep.equal([])
     })
 
-    it('breaks a stream that names a request twice or says nothing', async () => {
+    it('closes a stream that reuses a request number or sends an empty message', async () => {
       const { address } = await world.readyNode()
       const twice = new ChunkClient(world.env, address)
       twice.stream.send({ request: 1, putBegin: { id: 1, length: 10 } })
@@ -271,7 +271,7 @@ describe('storage node', () => {
   })
 
   describe('metrics', () => {
-    it('say how full each disk is and what was read and found corrupt', async () => {
+    it('report disk usage, bytes read and corruption found', async () => {
       const { address, node, engines } = await world.readyNode()
       const page = (): string => (world.env.metrics as TextMetrics).render()
       const client = new ChunkClient(world.env, address)
@@ -313,7 +313,7 @@ describe('storage node', () => {
       expect(report?.until).equal(100)
       expect((await meta.order({ check: { disk: 1, ids: [1, 4, 10] } })).ids).deep.equal([4])
       expect((await meta.order({ verify: { disk: 1, ids: [1, 4, 10] } })).ids).deep.equal([4])
-      // Held, but not with that content.
+      // The chunk exists, but with different content.
       const [any, other] = [new Uint8Array(0), new Uint8Array(8).fill(1)]
       expect((await meta.order({ check: { disk: 1, ids: [1, 10], roots: [other, any] } })).ids).deep.equal([1])
       expect((await meta.order({ verify: { disk: 1, ids: [1, 10], roots: [any, other] } })).ids).deep.equal([10])
@@ -357,7 +357,7 @@ describe('storage node', () => {
       const copy = async (chunk: number): Promise<string> =>
         (await second.meta.order({ copy: { disk: 1, chunk, length: bytes.length, root, sources } })).code
       for (const id of ids.slice(0, 10)) expect(await copy(id)).equal('')
-      // An answer is an answer: the stream is good for the next one.
+      // A failure reply does not break the stream, so the next copy reuses it.
       expect(await copy(99)).equal('NOT_FOUND')
       expect(await copy(110)).equal('')
       expect(opened).length(1)
@@ -368,7 +368,7 @@ describe('storage node', () => {
       await second.stop()
     })
 
-    it('reads what it has already before that counts as a copy, and fetches it anew when it is not intact', async () => {
+    it('verifies an existing replica before reporting it as copied, and fetches it again if it is corrupt', async () => {
       const { address, engines } = await world.readyNode()
       const bytes = chunkBytes(1000)
       await store(address, [79], bytes)
@@ -380,7 +380,7 @@ describe('storage node', () => {
       expect((await world.meta.order({ copy })).code).equal('UNAVAILABLE')
     })
 
-    it('takes no copy of what is still being deleted, by a leader before this one or for an order that was given up', async () => {
+    it('rejects a copy of a chunk that is still being deleted, for an earlier leader or an abandoned order', async () => {
       const { engines } = await world.readyNode()
       const [engine] = engines
       if (engine === undefined) throw new Error('no disk')
@@ -398,7 +398,7 @@ describe('storage node', () => {
       expect((await meta.order({ copy })).code).equal('UNAVAILABLE')
     })
 
-    it('names the source whose bytes it took, and those that do not have the chunk, for meta counts them as copies', async () => {
+    it('reports the source that it used and the sources that lack the chunk, since meta counts them as replicas', async () => {
       const { address: from } = await world.readyNode()
       const bytes = chunkBytes(1000)
       await store(from, [78], bytes)
@@ -415,7 +415,7 @@ describe('storage node', () => {
       await Promise.all([second.stop(), third.stop()])
     })
 
-    it('does not take a copy whose root is another one', async () => {
+    it('rejects a copy with a different root', async () => {
       const { address: from } = await world.readyNode()
       const bytes = chunkBytes(1000)
       await store(from, [78], bytes)

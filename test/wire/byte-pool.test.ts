@@ -1,6 +1,4 @@
-/**
- * The memory that pieces of chunks travel in: given to one at a time, used again, and never more of it kept than its bound.
- */
+/** The buffer pool for chunk data: buffers are reused and have one owner at a time, and the pool has a limit. */
 
 import { expect } from 'chai'
 import { BytePool } from '../../src/wire/byte-pool.ts'
@@ -9,7 +7,7 @@ const MiB = 1024 * 1024
 const make = (size: number): Uint8Array => new Uint8Array(size + 4096).subarray(4096)
 
 describe('byte pool', () => {
-  it('gives memory again that came back, and never to two at a time', () => {
+  it('reuses returned buffers, and never hands one to two owners at a time', () => {
     const pool = new BytePool(4 * MiB)
     const piece = pool.take(500_000)
     expect(piece.length).equal(500_000)
@@ -20,7 +18,7 @@ describe('byte pool', () => {
     expect(pool.take(400_000).buffer).not.equal(piece.buffer)
   })
 
-  it('keeps no more than its bound, and nothing that is not its own', () => {
+  it('keeps no more than its limit, and no foreign buffers', () => {
     const pool = new BytePool(4 * MiB)
     const many = Array.from({ length: 10 }, () => pool.take(MiB))
     for (const piece of many) pool.giveBack(piece)
@@ -31,7 +29,7 @@ describe('byte pool', () => {
     expect(pool.take(MiB).buffer).not.equal(foreign.buffer)
   })
 
-  it('keeps memory that begins with a page apart from the rest', () => {
+  it('keeps page-aligned buffers separate from the rest', () => {
     const pool = new BytePool(4 * MiB)
     const [plain, aligned] = [pool.take(MiB), pool.takeAligned(MiB, make)]
     pool.giveBack(aligned)
@@ -42,7 +40,7 @@ describe('byte pool', () => {
     expect(pool.takeAligned(4096, make).length).equal(4096)
   })
 
-  it('has room for what is in use now after a burst of another kind', () => {
+  it('makes room for the current buffer size after a burst of another kind', () => {
     const pool = new BytePool(4 * MiB)
     for (const piece of Array.from({ length: 10 }, () => pool.takeAligned(MiB, make))) pool.giveBack(piece)
     const piece = pool.take(100_000)
@@ -50,7 +48,7 @@ describe('byte pool', () => {
     expect(pool.take(100_000).buffer).equal(piece.buffer)
   })
 
-  it('gives any length', () => {
+  it('allocates any length', () => {
     const pool = new BytePool(MiB)
     for (const length of [0, 1, 16_384, 16_385, MiB, MiB + 1]) expect(pool.take(length).length).equal(length)
   })

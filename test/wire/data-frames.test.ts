@@ -1,4 +1,4 @@
-/** Data frames laid by hand are what the generated protobuf code reads and would write. */
+/** Hand-encoded data frames match what the generated protobuf code reads and writes. */
 
 import { expect } from 'chai'
 import { storageMethods } from '../../src/wire/methods.ts'
@@ -9,7 +9,7 @@ const lengths = [0, 1, 127, 128, 65_536, 512 * 1024]
 
 describe('wire/data-frames', () => {
   for (const length of lengths) {
-    it(`gives the bytes of protobufjs for frames of ${length} bytes`, () => {
+    it(`encodes frames of ${length} bytes as protobufjs does`, () => {
       const data = new Uint8Array(length).map((_, index) => index % 251)
       for (const request of requests) {
         const put = storageMethods.chunks.encodeRequest({ request, putData: { data } })

@@ -1,4 +1,4 @@
-/** Session and Raft frames laid by hand are what the generated protobuf code writes and reads. */
+/** Hand-encoded Session and Raft frames match what the generated protobuf code reads and writes. */
 
 import { expect } from 'chai'
 import { StoreError } from '../../src/model/errors.ts'
@@ -51,7 +51,7 @@ function same(a: Uint8Array, b: Uint8Array, what: string): void {
 }
 
 describe('wire/session-frames', () => {
-  it('gives the bytes of protobufjs for every request and reply, on the hot path or not', () => {
+  it('encodes every request and reply as protobufjs does, on the hot path or not', () => {
     for (const call of counters) {
       for (const body of requests) {
         const request = { ...body, call }
@@ -88,7 +88,7 @@ describe('wire/session-frames: reading', () => {
     expect(picked(metaMethods.session.decodeRequest(bytes), requestFields)).deep.equal(wanted)
   }
 
-  it('gives what protobufjs reads, on the hot path or not', () => {
+  it('decodes as protobufjs does, on the hot path or not', () => {
     for (const call of counters) {
       for (const body of requests) sameRequest(v1.MetaRequest.encode({ ...body, call }).finish())
       for (const body of replies) {
@@ -105,7 +105,7 @@ describe('wire/session-frames: reading', () => {
     for (const first of [...parts, ...unknown]) for (const second of parts) sameRequest(Buffer.concat([first, second]))
   })
 
-  it('refuses damaged bytes like protobufjs, and says of which call they are', () => {
+  it('rejects malformed bytes as protobufjs does, and names the call', () => {
     const whole = v1.MetaRequest.encode({
       call: 300,
       commit: { commitId: id, operations: [{ put }] },
@@ -135,7 +135,7 @@ describe('wire/methods', () => {
   const replicas = Array.from({ length: 8 }, (_, i) => ({ disk: i + 1, generation: 2 ** 30 }))
   const chunks = Array.from({ length: 512 }, () => ({ ...chunk, replicas, copying: [1, 2, 3, 4, 5, 6, 7, 8] }))
 
-  it('reads the largest commit there is', () => {
+  it('decodes the largest possible commit', () => {
     const metadata = { one: 'x'.repeat(4000), two: 'y'.repeat(4000) }
     const puts = Array.from({ length: 127 }, (_, i) => ({ put: { ...put, key: `k${i}`, metadata } }))
     const request = { commit: { commitId: id, operations: [{ put: { ...put, chunks } }, ...puts] }, ...ticket }
@@ -144,7 +144,7 @@ describe('wire/methods', () => {
     expect(metaMethods.session.decodeRequest(bytes).commit).deep.equal(v1.MetaRequest.decode(bytes).commit)
   })
 
-  it('reads no request of a million empty fields or numbers to its end', () => {
+  it('stops early on a request with a million empty fields or numbers', () => {
     const operations = Array.from({ length: 100_000 }, () => ({}))
     const commit = v1.MetaRequest.encode({ commit: { operations } }).finish()
     expect(() => metaMethods.session.decodeRequest(commit)).throw(StoreError, 'more than 65536 fields')
@@ -157,7 +157,7 @@ describe('wire/raft-frames', () => {
   const head = { clusterId: id, from: 'm1', incarnation: id, to: 'm2', versionMax: 2, configIndex: 12 }
   const lengths = [[], [0], [1, 0, 127], [128, 16_383, 16_384], [2 ** 21 - 1, 2 ** 21]]
 
-  it('give protobufjs the messages and the head that went in', () => {
+  it('decode with protobufjs to the original messages and header', () => {
     for (const list of lengths) {
       for (const extra of [{}, { lowSpace: true, addresses: ['a:1', 'b:2'], digestIndex: 9, digest: 77 }]) {
         const messages = list.map((length) => new Uint8Array(length).fill(length % 251))

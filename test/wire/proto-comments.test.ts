@@ -1,6 +1,4 @@
-/**
- * The .proto files are the manual for other languages: what has no comment there is explained nowhere.
- */
+/** The .proto files are the only reference for clients in other languages, so every element needs a comment. */
 
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -30,7 +28,7 @@ describe('proto files', () => {
     })
   }
 
-  it('are searched by a check that sees what lacks a comment', () => {
+  it('are checked by a function that detects missing comments', () => {
     const text = [
       'service S {',
       '  rpc Do(A) returns (B);',

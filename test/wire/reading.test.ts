@@ -1,4 +1,4 @@
-/** What stands in for parts of protobufjs reads what these would read. */
+/** The replacements for parts of protobufjs decode the same values as the originals. */
 
 import { expect } from 'chai'
 import protobuf from 'protobufjs/minimal.js'
@@ -32,7 +32,7 @@ describe('wire/disk-addresses', () => {
   }
   const read = (bytes: Uint8Array): readonly unknown[] => v1.ManifestPageReply.decode(bytes).disks
 
-  it('gives an address that came before as it was, and one that changed anew', () => {
+  it('reuses the object for an unchanged address, and creates a new one for a changed address', () => {
     const first = read(pageOf(address(1), address(2)))
     const second = read(pageOf(address(2), address(1, 'no'), address(1 + 1024)))
     expect(second[0]).to.equal(first[1])
@@ -42,13 +42,13 @@ describe('wire/disk-addresses', () => {
     expect(second[2]).to.include({ disk: 1025, node: 's1025' })
   })
 
-  it('belongs to many, so nobody can change it', () => {
+  it('makes shared addresses immutable', () => {
     const [shared] = v1.ManifestPageReply.decode(pageOf(address(3))).disks
     expect(() => shared?.addresses.push('elsewhere:1')).to.throw(TypeError)
     expect(() => Object.assign(shared ?? {}, { health: 'down' })).to.throw(TypeError)
   })
 
-  it('refuses one that is longer than what came', () => {
+  it('rejects an address whose length exceeds the input', () => {
     const whole = pageOf(address(4))
     read(whole)
     expect(() => read(whole.subarray(0, whole.length - 1))).to.throw()

@@ -1,9 +1,9 @@
-/** One run of work serves everybody who asked before it began. */
+/** Coalescer: one run answers all callers that arrived before it started. */
 
 import { expect } from 'chai'
 import { Coalescer } from '../../../src/base/async/coalescer.ts'
 
-describe('work for everybody who asks', () => {
+describe('Coalescer', () => {
   const ends: ((failure?: Error) => void)[] = []
   let begun = 0
   let joint: Coalescer<number>
@@ -18,10 +18,10 @@ describe('work for everybody who asks', () => {
       })
     })
   })
-  /** All that can go on without the work has gone on. */
+  /** Waits until everything that does not depend on the work has run. */
   const settled = () => new Promise((resolve) => setImmediate(resolve))
 
-  it('runs one at a time, and once more for all who asked meanwhile', async () => {
+  it('runs one at a time, and once more for all callers that arrived meanwhile', async () => {
     const first = joint.run()
     await settled()
     const later = [joint.run(), joint.run(), joint.run()]
@@ -39,7 +39,7 @@ describe('work for everybody who asks', () => {
     expect(await last).to.equal(3)
   })
 
-  it('tells those who waited for it of a failure, and nobody else', async () => {
+  it('reports a failure only to the callers of that run', async () => {
     const first = joint.run().catch((error: Error) => error.message)
     await settled()
     const second = joint.run()

@@ -1,11 +1,11 @@
-/** Silence of the other side, told from our own standstill. */
+/** IdleTimer distinguishes a silent peer from a pause of the local process. */
 
 import { expect } from 'chai'
 import { IdleTimer } from '../../../src/base/async/idle-timer.ts'
 import { ManualClock } from '../../support/fakes/manual-clock.ts'
 
 describe('IdleTimer', () => {
-  it('calls once when nothing was heard for the time, and not before', () => {
+  it('fires once after the idle time, and not before', () => {
     const clock = new ManualClock()
     let calls = 0
     const watch = new IdleTimer(clock, { timeoutMs: 2000, pauseMs: 1000, onIdle: () => calls++ })
@@ -20,7 +20,7 @@ describe('IdleTimer', () => {
     expect(calls).to.equal(1)
   })
 
-  it('does not take our own standstill for silence', () => {
+  it('does not count a process pause as idle time', () => {
     const clock = new ManualClock()
     let calls = 0
     const watch = new IdleTimer(clock, { timeoutMs: 2000, pauseMs: 1000, onIdle: () => calls++ })
@@ -31,7 +31,7 @@ describe('IdleTimer', () => {
     expect(calls).to.equal(1)
   })
 
-  it('says nothing after it was stopped', () => {
+  it('does not fire after it was stopped', () => {
     const clock = new ManualClock()
     let calls = 0
     const watch = new IdleTimer(clock, { timeoutMs: 2000, pauseMs: 1000, onIdle: () => calls++ })

@@ -1,4 +1,4 @@
-/** Many handlers under one signal: each is called, and what has stopped listening is garbage while the signal lives on. */
+/** Many handlers on one signal: each is called, and removed ones can be garbage-collected while the signal lives. */
 
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
@@ -8,7 +8,7 @@ import { onAbort } from '../../../src/base/async/on-abort.ts'
 const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
 
 describe('onAbort', () => {
-  it('calls all that listen, and none that has stopped', () => {
+  it('calls all registered handlers, and no removed one', () => {
     const controller = new AbortController()
     const called: string[] = []
     const stops = ['a', 'b', 'c'].map((name) => onAbort(controller.signal, () => called.push(name)))
@@ -17,7 +17,7 @@ describe('onAbort', () => {
     expect(called).deep.equal(['a', 'c'])
   })
 
-  it('keeps nothing of those that have stopped, however long the signal lives', async () => {
+  it('retains no removed handler, however long the signal lives', async () => {
     setFlagsFromString('--expose-gc')
     const collect = runInNewContext('gc') as () => void
     const { signal } = new AbortController()

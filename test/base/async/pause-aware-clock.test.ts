@@ -1,4 +1,4 @@
-/** Time that passes only while this process is there, and what a client makes of it: it blames no node for its own standstill. */
+/** A clock that excludes process pauses, so that a client does not blame a node for its own pause. */
 
 import { expect } from 'chai'
 import { PauseAwareClock } from '../../../src/base/async/pause-aware-clock.ts'
@@ -8,7 +8,7 @@ import { turn, turnsUntil } from '../../support/turns.ts'
 import { createFakeCluster } from '../../sdk/fakes/cluster.ts'
 import { timed } from '../../sdk/fakes/virtual-time.ts'
 
-describe('running clock', () => {
+describe('pause-aware clock', () => {
   let clock: ManualClock
   let fired: string[]
 
@@ -17,12 +17,12 @@ describe('running clock', () => {
     fired = []
   })
 
-  /** Time passes in a process that has little to do. */
+  /** Advances time as in a mostly idle process. */
   const pass = (byMs: number): void => {
     for (let passedMs = 0; passedMs < byMs; passedMs += 10) clock.advance(10)
   }
 
-  it('fires when its time has passed, and not what was cancelled', () => {
+  it('fires timers when they are due, except cancelled ones', () => {
     const running = new PauseAwareClock(clock)
     running.after(4000, () => fired.push('long'))
     running.after(30, () => fired.push('short'))
@@ -35,7 +35,7 @@ describe('running clock', () => {
     expect(fired).deep.equal(['short', 'long'])
   })
 
-  it('does not count a standstill, but goes on where each turn takes long', () => {
+  it('does not count a pause, but advances when every event-loop iteration is slow', () => {
     const running = new PauseAwareClock(clock)
     running.after(4000, () => fired.push('late'))
     pass(100)
@@ -46,7 +46,7 @@ describe('running clock', () => {
     expect(fired).deep.equal(['late'])
   })
 
-  it('lets what has arrived be handled first', () => {
+  it('lets pending input be handled first', () => {
     const waiting: (() => void)[] = []
     const busy = {
       monotonicMs: () => clock.monotonicMs(),
@@ -64,8 +64,8 @@ describe('running clock', () => {
   })
 })
 
-describe('a client that stood still', () => {
-  it('reads the answer that has arrived, and asks again for one that has not', async () => {
+describe('a client that was paused', () => {
+  it('reads a reply that has arrived, and retries a request that has none', async () => {
     const clock = new ManualClock()
     const cluster = await createFakeCluster(1, clock)
     const store = createClient(cluster.env, { meta: ['meta:7400'] })
@@ -84,7 +84,7 @@ describe('a client that stood still', () => {
     await timed(clock, store.close(), 10)
   })
 
-  it('connects though each of its turns takes longer than a node has to answer', async () => {
+  it('connects even if each event-loop iteration takes longer than the node timeout', async () => {
     const clock = new ManualClock()
     const cluster = await createFakeCluster(1, clock)
     const store = createClient(cluster.env, { meta: ['meta:7400'] })

@@ -1,11 +1,11 @@
-/** Permits are counted, given in order, and waiting can be given up. */
+/** Permits are counted and granted in order, and a wait can be cancelled. */
 
 import { expect } from 'chai'
 import { Mutex } from '../../../src/base/async/mutex.ts'
 import { Semaphore } from '../../../src/base/async/semaphore.ts'
 
 describe('semaphore', () => {
-  it('gives permits in the order asked, and small wishes do not overtake large ones', async () => {
+  it('grants permits in request order, and small requests do not overtake large ones', async () => {
     const semaphore = new Semaphore(3)
     const first = await semaphore.acquire(2)
     const order: string[] = []
@@ -24,7 +24,7 @@ describe('semaphore', () => {
     expect(order).to.deep.equal(['large', 'small'])
   })
 
-  it('gives a permit at once only when one is free and nobody waits', async () => {
+  it('grants a permit at once only when one is free and no request waits', async () => {
     const semaphore = new Semaphore(2)
     const first = semaphore.tryAcquire()
     const both = semaphore.acquire(2)
@@ -34,7 +34,7 @@ describe('semaphore', () => {
     expect(semaphore.tryAcquire()).to.be.a('function')
   })
 
-  it('may be overdrawn: what is out beyond its permits comes back before the next one is given', async () => {
+  it('can be overdrawn, and grants the next permit only after the excess is released', async () => {
     const semaphore = new Semaphore(1)
     const first = await semaphore.acquire()
     const beyond = semaphore.overdraw()
@@ -46,7 +46,7 @@ describe('semaphore', () => {
     expect(semaphore.tryAcquire()).to.be.a('function')
   })
 
-  it('lets a waiter give up, and serves the ones behind it', async () => {
+  it('lets a waiter cancel, and serves the ones behind it', async () => {
     const semaphore = new Semaphore(2)
     const first = await semaphore.acquire(1)
     const giving = new AbortController()

@@ -1,4 +1,4 @@
-/** Which extent is compacted next, how fast, and which tombstones have to go on. */
+/** Compaction policy: the choice of extent, the rate, and which tombstones must be carried forward. */
 
 import { expect } from 'chai'
 import { ExtentRanking, liveRatioWanted, pressureOf } from '../../../src/core/chunk/compaction.ts'
@@ -17,7 +17,7 @@ function ranking(live: readonly number[], end: number | undefined = size - 8192)
 }
 
 describe('compaction: which extent', () => {
-  it('takes the emptiest of extents of the same age, and none at or above the ratio', () => {
+  it('picks the emptiest of equally old extents, and none at or above the ratio', () => {
     const extents = ranking([0.9, 0.2, 0.4, 0.55])
     expect(extents.pick(0.5, everything, 1_000_000)).to.equal(2)
     extents.drop(2)
@@ -47,7 +47,7 @@ describe('compaction: which extent', () => {
     expect(extents.pick(0.5, everything, 9)).to.equal(3)
   })
 
-  it('has what is dead beside quarantined bytes given back in place, and moves nothing from there', () => {
+  it('punches holes for dead bytes beside quarantined ones, and moves nothing from that extent', () => {
     const extents = ranking([0.2, 0.4])
     extents.update(1, 0.2 * size, 5)
     expect(extents.fits(1, everything)).to.equal(false)
@@ -62,28 +62,28 @@ describe('compaction: which extent', () => {
     expect(extents.pick(0.95, 0, 1_000_000)).to.equal(1)
   })
 
-  it('takes only what fits into the room there is, however the classes are headed', () => {
+  it('picks only extents that fit the free space, whichever extent heads each class', () => {
     const extents = ranking([0.4, 0.41])
     extents.seal(7, MiB, MiB - 4096, 0.4 * MiB, 0)
     expect(extents.pick(0.5, 50 * MiB, 9)).to.equal(7)
     expect(extents.pick(0.5, 0.1 * MiB, 9)).to.equal(undefined)
   })
 
-  it('does not count room that no chunk fitted into, so that full extents are never compacted for it', () => {
+  it('ignores space that no chunk fitted into, so that full extents are never compacted for it', () => {
     // One chunk of 8 MiB in an extent of 16 MiB: a second one does not fit.
     const extents = new ExtentRanking(payloadMax + 8192)
     extents.seal(1, 16 * MiB, 8 * MiB + 8192, 8 * MiB + 4096, 0)
     expect(extents.deadBytes).to.equal(0)
     expect(extents.pick(0.95, everything, 9)).to.equal(undefined)
-    // An extent that was left early is waste.
+    // The unused rest of an extent that was closed early is waste.
     extents.seal(2, size, 20 * MiB, 20 * MiB - 4096, 0)
     expect(extents.pick(0.95, everything, 9)).to.equal(2)
   })
 
-  it('gets more eager as space gets short, and on an idle disk with more waste than is kept', () => {
+  it('gets more aggressive as space runs low, and on an idle disk with too much waste', () => {
     const room = (free: number) => pressureOf({ writable: 0, free, total: 1000, reserve: 20 })
     expect([room(500), room(200), room(110), room(20), room(0)]).to.deep.equal([0, 0, 0.5, 1, 1])
-    // A filesystem of which the reserve is most.
+    // A filesystem that consists mostly of the reserve.
     expect(pressureOf({ writable: 0, free: 640, total: 1000, reserve: 640 })).to.equal(1)
     expect(liveRatioWanted(0.5, 0, false)).to.equal(0.5)
     expect(liveRatioWanted(0.5, 0.5, false)).to.be.closeTo(0.725, 1e-9)
@@ -95,7 +95,7 @@ describe('compaction: which extent', () => {
 })
 
 describe('compaction: how fast', () => {
-  it('lets no more through than the rate, whatever it is asked', () => {
+  it('never exceeds the rate, whatever is requested', () => {
     const pace = new BackgroundThrottle(1000, -1000)
     let nowMs = 0
     let bytes = 0
@@ -106,7 +106,7 @@ describe('compaction: how fast', () => {
     expect(bytes).to.be.within(9_900, 10_500)
   })
 
-  it('gives way to clients, more so when they are slowed down, and not when space is needed', () => {
+  it('yields to clients, more so when they slow down, but not when space is needed', () => {
     const pace = new BackgroundThrottle(1000, 0)
     expect([pace.part(0, false), pace.part(1000, false)]).to.deep.equal([1 / 4, 1])
     for (let i = 0; i < 100; i++) pace.recordLatency(10)
@@ -121,7 +121,7 @@ describe('compaction: tombstones', () => {
   const gone = { extent: 3, payload: 4096, span: 100, held: true }
   const inUse = (extent: number): boolean => extent === 3
 
-  it('knows which extents hide a place in an extent that is still there', () => {
+  it('knows which extents hold tombstones for an extent that still exists', () => {
     const tombstones = new Tombstones()
     tombstones.note(7, { kind: 'delete', id: 1, frees: [gone] }, 40)
     tombstones.note(8, { kind: 'delete', id: 1, frees: [{ ...gone, extent: 4 }] }, 40)
@@ -131,13 +131,13 @@ describe('compaction: tombstones', () => {
     expect(tombstones.settled(7, inUse)).to.equal(true)
   })
 
-  it('stays bounded: an extent that hides too much is looked through', () => {
+  it('uses bounded memory: an extent with too many tombstones is scanned instead', () => {
     const tombstones = new Tombstones()
     for (let i = 10; i < 200; i++) tombstones.note(7, { kind: 'delete', id: i, frees: [{ ...gone, extent: i }] }, 40)
     expect(tombstones.settled(7, () => false)).to.equal(false)
   })
 
-  it('counts notes as of use until what they are about is gone, also where that is too much to remember', () => {
+  it('counts notes as live until their target is gone, even when there are too many to track', () => {
     const tombstones = new Tombstones()
     tombstones.note(7, { kind: 'delete', id: 1, frees: [gone, { ...gone, extent: 4 }] }, 40)
     tombstones.note(
@@ -166,7 +166,7 @@ describe('compaction: tombstones', () => {
     expect(tombstones.tombstoneBytes(8)).to.equal(0)
   })
 
-  it('carries on only what is still hidden, and frees nothing a second time', () => {
+  it('carries forward only tombstones that are still needed, and frees nothing twice', () => {
     const frees = [gone, { ...gone, extent: 5 }, { ...gone, extent: 7 }]
     expect(shadowsOf(frees, 7, (extent) => extent !== 5)).to.deep.equal([
       { extent: 3, payload: 4096, span: 0, held: false },

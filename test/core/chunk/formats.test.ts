@@ -109,7 +109,7 @@ describe('chunk formats', () => {
     }
   })
 
-  it('believes a group only in its place and its use of the extent', () => {
+  it('accepts a group only at its own offset and in its own use of the extent', () => {
     const group = exampleGroup()
     const found = decodeGroupHeader(group, { extent: 1, offset: 4096 }, nonce, sum)
     expect(found).to.deep.include({ ...exampleHeader })
@@ -123,7 +123,7 @@ describe('chunk formats', () => {
     }
   })
 
-  it('believes a record only in the group it was written for', () => {
+  it('accepts a record only in the group it was written for', () => {
     const group = exampleGroup()
     const found = decodeGroupHeader(group, { extent: 1, offset: 4096 }, nonce, sum) as FoundGroup
     const read = readFrames(group, found, nonce, sum)
@@ -161,7 +161,7 @@ describe('chunk formats', () => {
     expect(firstBadBlock(sum, bytes.subarray(65_536), 1, sums)).to.equal(2)
   })
 
-  it('tells a damaged identity from a newer one', () => {
+  it('distinguishes a damaged identity from a newer one', () => {
     const identity = { diskId: 'a'.repeat(32), clusterId: 'b'.repeat(32), nodeId: 'n1', clusterIncarnation: 1 }
     const bytes = encodeIdentity(identity, sum)
     const recovered = { ...identity, clusterIncarnation: 3 }
@@ -177,7 +177,7 @@ describe('chunk formats', () => {
   })
 })
 
-describe('what of the log is believed', () => {
+describe('log validation', () => {
   const group = (extent: number, offset: number, chain: number, checksum: number): FoundGroup => ({
     ...exampleHeader,
     extent,
@@ -193,7 +193,7 @@ describe('what of the log is believed', () => {
       watermark: { extent, offset },
     })
 
-  it('takes groups below the watermark, checks the ones beyond, and ends at the first that does not follow', () => {
+  it('trusts groups below the watermark, verifies later ones, and stops at the first out of sequence', () => {
     const walk = walkTo(1, 8192)
     expect(walk.judge(group(1, 4096, 1, 2))).to.equal('apply')
     expect(walk.judge(group(1, 8192, 2, 3))).to.equal('check')
@@ -203,7 +203,7 @@ describe('what of the log is believed', () => {
     expect(walk.damage).to.deep.equal([])
   })
 
-  it('calls a hole below the watermark damage and goes on behind it', () => {
+  it('reports a hole below the watermark as damage and continues after it', () => {
     const walk = walkTo(1, 16_384)
     expect(walk.judge(group(1, 8192, 7, 8))).to.equal('apply')
     expect(walk.damage).to.deep.equal([{ from: { extent: 1, offset: 4096 }, to: { extent: 1, offset: 8192 } }])
@@ -212,7 +212,7 @@ describe('what of the log is believed', () => {
     expect(walk.damage).to.have.length(2)
   })
 
-  it('drops what follows a torn group without calling it damage', () => {
+  it('drops everything after a torn group without reporting damage', () => {
     const walk = walkTo(1, 4096)
     expect(walk.judge(group(1, 8192, 7, 8))).to.equal('stop')
     walk.finish()

@@ -1,6 +1,6 @@
 /**
- * Golden bytes: what version 1 of every on-disk format of a storage node looks like, as literal bytes. A disk that was
- * written by any Holdfast of disk format 1 reads like this for ever; a change that breaks a line here needs a new version.
+ * Golden bytes of version 1 of every on-disk format of a storage node. Disks of format 1 must stay readable, so a
+ * change that breaks a test here needs a new format version.
  */
 
 import { expect } from 'chai'
@@ -161,7 +161,7 @@ describe('golden bytes of disk format 1', () => {
     expect(decodeExtentRecord(7, golden, sum)).to.equal(123_456)
   })
 
-  it('place that the index reaches to', () => {
+  it('log position that the index covers', () => {
     const change = indexedChange({ extent: 300, offset: 4096 }, sum)
     expect(toHex(change.key)).to.equal('4e')
     const golden = bytesOf('01 ac02 8020 2612e3148fdf8abc')

@@ -18,7 +18,7 @@ const week = { periodMs: 7 * dayMs, rateMin: 1 << 20, rateMax: 128 << 20 }
 const tib = 1024 ** 4
 
 describe('scrub policy', () => {
-  it('reads what the period needs, and more when the pass is late', () => {
+  it('reads at the rate that the period requires, and faster when the pass is late', () => {
     const needed = (remainingBytes: number, nowMs: number): number =>
       neededRate({ startedMs: 0, remainingBytes }, nowMs, week.periodMs)
     expect(needed(10 * tib, 0)).to.be.within((10 * tib) / (7 * 86_400), (1.2 * 10 * tib) / (7 * 86_400))
@@ -29,7 +29,7 @@ describe('scrub policy', () => {
     expect(needed(tib, -dayMs)).to.equal(needed(tib, 0))
   })
 
-  it('runs ahead on an idle disk, keeps to what is needed on a busy one, never above the cap', () => {
+  it('runs ahead on an idle disk, keeps to the required rate on a busy one, and never exceeds the cap', () => {
     const rate = (needed: number, busy: boolean, hurried = false): number => scrubRate(week, needed, { busy, hurried })
     expect(rate(10 << 20, false)).to.equal(40 << 20)
     expect(rate(10 << 20, true)).to.equal(10 << 20)
@@ -39,30 +39,30 @@ describe('scrub policy', () => {
     expect(rate(0, true, true)).to.equal(week.rateMax)
   })
 
-  it('leaves a disk with clients alone for longer than it used it, whatever the rate', () => {
+  it('pauses longer than it reads on a disk with clients, whatever the rate', () => {
     expect(pauseMs(1 << 20, 10, 1 << 20, false)).to.equal(990)
     expect(pauseMs(1 << 20, 1000, 100 << 20, false)).to.equal(0)
     expect(pauseMs(1 << 20, 1000, 100 << 20, true)).to.equal(3000)
     expect(pauseMs(1 << 20, 10, 1 << 20, true)).to.equal(990)
   })
 
-  it('is in debt by what the pass will be too old, and by nothing on target', () => {
+  it('reports as debt how overdue the pass will be, and none when on schedule', () => {
     const debt = (remainingBytes: number, days: number, rate: number): number =>
       debtMs({ startedMs: 0, remainingBytes }, days * dayMs, rate, week.periodMs)
     expect(debt(tib, 0, tib / 86_400)).to.equal(0)
     expect(debt(tib, 6.5, tib / 86_400)).to.be.closeTo(dayMs / 2, 10)
     expect(debt(0, 9, 1)).to.equal(2 * dayMs)
-    // At the rate that is needed there is none.
+    // There is no debt at the required rate.
     const needed = neededRate({ startedMs: 0, remainingBytes: tib }, 2 * dayMs, week.periodMs)
     expect(debt(tib, 2, needed)).to.equal(0)
   })
 
-  it('rests between the passes of a small disk', () => {
+  it('idles between the passes of a small disk', () => {
     expect(restMs(0, 60_000, week.periodMs)).to.equal(dayMs - 60_000)
     expect(restMs(0, 2 * dayMs, week.periodMs)).to.equal(0)
   })
 
-  it('measures a rate of the last minute', () => {
+  it('measures the rate over the last minute', () => {
     const meter = new RateMeter(60_000)
     expect(meter.rate).to.equal(undefined)
     for (let at = 0; at <= 60_000; at += 1000) meter.add(2000, at)
@@ -73,7 +73,7 @@ describe('scrub policy', () => {
     expect(meter.rate).to.equal(undefined)
   })
 
-  it('keeps its cursor in bytes that check themselves', () => {
+  it('stores its cursor with a checksum', () => {
     const sum = (bytes: Uint8Array, out: Uint8Array, at: number): void => testHasher.sumInto(bytes, out, at)
     const cursor = {
       pass: 3,

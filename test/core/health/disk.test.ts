@@ -1,4 +1,4 @@
-/** Health of one disk: what each error ends as, when it is suspect, and that it does not flap. */
+/** Disk health: the state that each error causes, when a disk is suspect, and that the state does not flap. */
 
 import { expect } from 'chai'
 import fc from 'fast-check'
@@ -22,8 +22,8 @@ function system(code: string): Error {
   return Object.assign(new Error(`${code}: something`), { code })
 }
 
-describe('health of a disk', () => {
-  describe('what one I/O error ends as', () => {
+describe('disk health state', () => {
+  describe('state after one I/O error', () => {
     const table: readonly (readonly [IoKind, IoErrorClass, string])[] = [
       ['read', 'io', 'ok'],
       ['lookup', 'io', 'ok'],
@@ -52,7 +52,7 @@ describe('health of a disk', () => {
     }
   })
 
-  it('reads what the system calls an error through its causes, and by words where there is no code', () => {
+  it('classifies an error by the codes of its causes, or by its message if there is no code', () => {
     expect(ioErrorClass(system('EIO'))).equal('io')
     expect(ioErrorClass(system('ENOSPC'))).equal('full')
     expect(ioErrorClass(system('EDQUOT'))).equal('full')
@@ -65,7 +65,7 @@ describe('health of a disk', () => {
     expect(ioErrorClass('EIO')).equal('io')
   })
 
-  it('is suspect at the third place that cannot be read, and ok when the window holds none of them any more', () => {
+  it('is suspect at the third unreadable location, and ok once all have left the window', () => {
     const health = new DiskHealth()
     for (let i = 0; i < errorsSuspect; i++) {
       expect(health.verdict(i).state).equal('ok')
@@ -75,18 +75,18 @@ describe('health of a disk', () => {
       state: 'suspect',
       reason: '3 locations could not be read within 10 minutes',
     })
-    // One of three is forgotten: below the threshold it came in by, and still not ok.
+    // One of three has expired. The count is below the entry threshold, but the disk is still not ok.
     expect(health.verdict(errorWindowMs).state).equal('suspect')
     expect(health.verdict(errorWindowMs + errorsSuspect).state).equal('ok')
   })
 
-  it('counts a place once, however often it is read', () => {
+  it('counts a location once, however often it is read', () => {
     const health = new DiskHealth()
     for (let i = 0; i < 50; i++) health.error('read', 'io', 'EIO', `1:${i % (errorsSuspect - 1)}`, i)
     expect(health.verdict(50).state).equal('ok')
   })
 
-  it('never fails for what it cannot read: it may hold the last copy of something', () => {
+  it('never fails for read errors, since the disk may hold a last replica', () => {
     const health = new DiskHealth()
     for (let i = 0; i < 10_000; i++) health.error('read', 'io', 'EIO', `1:${i}`, i)
     expect(health.verdict(10_000).state).equal('suspect')
@@ -105,7 +105,7 @@ describe('health of a disk', () => {
     expect(health.verdict(100_000)).deep.equal({ state: 'failed', reason: 'writing: no answer within 30 s' })
   })
 
-  it('comes out of read-only and failed by nothing', () => {
+  it('never leaves the read-only and failed states', () => {
     const health = new DiskHealth()
     health.error('write', 'read-only', 'EROFS', '', 0)
     for (let at = 0; at < 1e9; at += 1e8) expect(health.verdict(at).state).equal('read-only')
@@ -116,7 +116,7 @@ describe('health of a disk', () => {
     expect(health.verdict(2e9)).deep.equal({ state: 'failed', reason: 'writing: EIO' })
   })
 
-  it('shows one slow read of a quiet disk too briefly for it to be called slow', () => {
+  it('reports one slow read on a quiet disk too briefly for the disk to be marked slow', () => {
     const health = new DiskHealth()
     const watch = new SlowWatch()
     health.done('read', 900, 4000)
@@ -127,7 +127,7 @@ describe('health of a disk', () => {
     }
   })
 
-  it('tells nine in ten of the last seconds', () => {
+  it('reports the p90 latency of the last seconds', () => {
     const health = new DiskHealth()
     expect(health.figures(0)).deep.equal({ syncMs: 0, readMs: 0, errors: 0 })
     for (let i = 0; i < 100; i++) health.done('sync', i < 80 ? 1 : 200, i)
@@ -153,14 +153,14 @@ describe('health of a disk', () => {
           const nowMs = i * everyMs
           if (readError) health.error('read', 'io', 'EIO', `1:${i % places}`, nowMs)
           health.done('read', tookMs, nowMs)
-          // Looked at between the inputs too: what a heartbeat does.
+          // Also checks between inputs, as a heartbeat does.
           for (const atMs of [nowMs, nowMs + everyMs / 2]) {
             const { state } = health.verdict(atMs)
             if (state !== before) changes++
             before = state
           }
         }
-        // Slow ones further apart than the calm time are separate events, not one that flaps.
+        // Slow I/Os further apart than the calm period are separate events, not flapping.
         expect(changes).at.most(everyMs / 2 >= calmMs && tookMs > suspectMs ? 400 : 1)
       }),
       { numRuns: 200 },

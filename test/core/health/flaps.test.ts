@@ -1,4 +1,4 @@
-/** Flapping: what a node that comes and goes has to do before it gets new chunks again. */
+/** Flap damping: how long a flapping node must stay up before it receives new chunks. */
 
 import { expect } from 'chai'
 import fc from 'fast-check'
@@ -6,7 +6,7 @@ import { FlapWatch, flapHalfLifeMs, steadyFirstMs, steadyMaxMs } from '../../../
 
 const node = 'a'
 
-/** Time that the node has to stay after each of its absences, which begin `everyMs` apart and take a second. */
+/** How long the node must stay up after each outage. Outages begin `everyMs` apart and last a second. */
 function waits(absences: number, everyMs: number): number[] {
   const watch = new FlapWatch()
   return Array.from({ length: absences }, (_, i) => {
@@ -19,17 +19,17 @@ function waits(absences: number, everyMs: number): number[] {
 }
 
 describe('flapping nodes', () => {
-  it('the first absence costs nothing, each further one twice as long as the one before, up to a limit', () => {
+  it('the first outage has no penalty, and each further one doubles it, up to a limit', () => {
     const found = waits(12, 2000)
     expect(found.slice(0, 4)).to.deep.equal([0, steadyFirstMs, 2 * steadyFirstMs, 4 * steadyFirstMs])
     expect(found.at(-1)).to.equal(steadyMaxMs)
   })
 
-  it('absences that are far apart cost nothing', () => {
+  it('outages that are far apart have no penalty', () => {
     expect(waits(20, 3 * flapHalfLifeMs).every((wait) => wait === 0)).to.equal(true)
   })
 
-  it('is steady when it has stayed, and an absence that is told twice counts once', () => {
+  it('a node is stable after staying up, and an outage reported twice counts once', () => {
     const watch = new FlapWatch()
     for (let i = 0; i < 2; i++) {
       watch.gone(node, i)
@@ -41,7 +41,7 @@ describe('flapping nodes', () => {
     expect(watch.unsteady(node, steadyFirstMs + 1)).to.equal(undefined)
   })
 
-  it('never waits longer than the limit, nor for a node that is away', () => {
+  it('the wait never exceeds the limit, and does not apply to a node that is down', () => {
     fc.assert(
       fc.property(fc.array(fc.tuple(fc.boolean(), fc.nat(100_000))), (events) => {
         const watch = new FlapWatch()

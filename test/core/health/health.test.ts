@@ -1,4 +1,4 @@
-/** Health: what moves a node between up, suspected and down. */
+/** Node health: the transitions between up, suspected and down. */
 
 import { expect } from 'chai'
 import fc from 'fast-check'
@@ -14,7 +14,7 @@ function attached(): HealthWatch {
 }
 
 describe('health', () => {
-  it('suspects a silent node after suspectMs and calls it down after downMs', () => {
+  it('suspects a silent node after suspectMs and marks it down after downMs', () => {
     const watch = attached()
     expect(watch.nextMs()).to.equal(3000)
     expect(watch.feed({ kind: 'time' }, 2999)).to.deep.equal([])
@@ -25,14 +25,14 @@ describe('health', () => {
     expect(watch.nextMs()).to.equal(undefined)
   })
 
-  it('takes nobody for silent while the watch itself did not run', () => {
+  it('does not count a pause of the monitor itself as silence', () => {
     const watch = attached()
     watch.feed({ kind: 'overslept' }, 60_000)
     expect(watch.feed({ kind: 'time' }, 60_000)).to.deep.equal([])
     expect(watch.nextMs()).to.equal(63_000)
   })
 
-  it('waits for as many refusals as it is told to', () => {
+  it('waits for the configured number of refused connections', () => {
     const watch = new HealthWatch({ suspectMs: 3000, downMs: 10_000, refusalsDown: 1 })
     watch.feed({ kind: 'attached', node }, 0)
     watch.feed({ kind: 'lost', node, orderly: false }, 100)
@@ -40,7 +40,7 @@ describe('health', () => {
     expect(watch.health(node)).to.equal('down')
   })
 
-  it('calls a node down within a second when its stream broke and nothing listens', () => {
+  it('marks a node down within a second when its stream breaks and its port is closed', () => {
     const watch = attached()
     expect(watch.feed({ kind: 'lost', node, orderly: false }, 100).map((verdict) => verdict.kind)).to.deep.equal([
       'suspected',
@@ -58,7 +58,7 @@ describe('health', () => {
     expect(nowMs).to.be.below(1100)
   })
 
-  it('calls a node down within a second that died with the leader of before, and leaves one alone that only comes late', () => {
+  it('marks a node that died with the previous leader down within a second, but not one that only reconnects late', () => {
     for (const outcome of ['refused', 'alive', 'silent'] as const) {
       const watch = new HealthWatch(times)
       watch.feed({ kind: 'known', node, health: 'up', dial: true }, 0)
@@ -85,7 +85,7 @@ describe('health', () => {
     expect(watch.health(node)).to.equal('down')
   })
 
-  it('lets time pass when a node is suspected again while an earlier probe is under way', () => {
+  it('waits when a node is suspected again while an earlier probe is in flight', () => {
     const watch = attached()
     watch.feed({ kind: 'lost', node, orderly: false }, 100)
     watch.feed({ kind: 'attached', node }, 200)
@@ -94,7 +94,7 @@ describe('health', () => {
     expect(watch.nextMs()).to.be.above(300)
   })
 
-  it('reaches every deadline it names, whatever fraction of a millisecond a node was heard at', () => {
+  it('acts at every deadline that it returns, even with fractional heartbeat times', () => {
     for (let i = 1; i <= 2000; i++) {
       const watch = new HealthWatch(times)
       watch.feed({ kind: 'attached', node }, i * 1234.567_891)
@@ -113,7 +113,7 @@ describe('health', () => {
     expect(watch.nextMs()).to.equal(10_000)
   })
 
-  it('is up again when heard while suspected, but only by a registration when down', () => {
+  it('marks a suspected node up on a heartbeat, but a down node only on registration', () => {
     const watch = attached()
     watch.feed({ kind: 'time' }, 3000)
     expect(watch.feed({ kind: 'heard', node }, 3100).map((verdict) => verdict.kind)).to.deep.equal(['up'])
@@ -123,7 +123,7 @@ describe('health', () => {
     expect(watch.feed({ kind: 'attached', node }, 13_300).map((verdict) => verdict.kind)).to.deep.equal(['up'])
   })
 
-  it('always has a next time while a node is not down, and never two probes at once', () => {
+  it('always has a next deadline while a node is not down, and never runs two probes at once', () => {
     const event = fc.oneof(
       fc.constantFrom<HealthEvent>(
         { kind: 'attached', node },
@@ -160,7 +160,7 @@ describe('health', () => {
 describe('health of a node that clients cannot reach', () => {
   const kinds = (verdicts: readonly { readonly kind: string }[]): string[] => verdicts.map(({ kind }) => kind)
 
-  /** Answers every probe with `outcome`, heartbeats all the while, until the node is `health`. */
+  /** Answers every probe with `outcome` and keeps sending heartbeats until the node reaches `health`. */
   function until(watch: HealthWatch, fromMs: number, outcome: 'alive' | 'refused', health: string): number {
     let nowMs = fromMs
     for (let probes = 0; watch.health(node) !== health; probes++) {
@@ -173,7 +173,7 @@ describe('health of a node that clients cannot reach', () => {
     return nowMs
   }
 
-  it('is suspected when it does not answer three probes, though it is heard, and never down for it', () => {
+  it('is suspected after three failed probes despite heartbeats, but never marked down for it', () => {
     const watch = attached()
     expect(kinds(watch.feed({ kind: 'accused', node }, 100))).to.deep.equal(['probe'])
     expect(watch.feed({ kind: 'accused', node }, 100)).to.deep.equal([])

@@ -1,4 +1,4 @@
-/** How clients are served, second by second, and what is made of it after a failure. */
+/** Client service level per second, and how it is judged after a failure. */
 
 import { expect } from 'chai'
 import { compareService, lastSlowMs, serviceLevel, tolerancesDefault } from '../../../src/core/health/service.ts'
@@ -25,7 +25,7 @@ describe('service level', () => {
     expect(serviceLevel(meter, 3000, 9000)).to.equal(undefined)
   })
 
-  it('forgets what is older than its ring and never mixes it with what is new', () => {
+  it('drops seconds older than its ring and never mixes them with new ones', () => {
     const meter = new TrafficMeter()
     meter.add(sample(10, 1000), 5000)
     meter.add(sample(10, 10), 5000 + 600_000)
@@ -33,7 +33,7 @@ describe('service level', () => {
     expect(serviceLevel(meter, 0, 700_000)?.waitUs).to.equal(10_000)
   })
 
-  it('is as before when no second since was too slow; short waits are never too long', () => {
+  it('counts as restored when no later second was too slow, and always accepts short latencies', () => {
     const meter = new TrafficMeter()
     const before = { rate: 10_000, waitUs: 8000, failures: 0, cpu: 0 }
     for (const [second, waitMs] of [8, 30, 9, 11, 9.9].entries()) meter.add(sample(10, waitMs), second * 1000)
@@ -45,7 +45,7 @@ describe('service level', () => {
     expect(lastSlowMs(quick, 0, 1000, { ...before, waitUs: 100 }, tolerancesDefault)).to.equal(undefined)
   })
 
-  it('passes or fails each figure by its own tolerance', () => {
+  it('judges each metric by its own tolerance', () => {
     const before = { rate: 100_000, waitUs: 20_000, failures: 0, cpu: 300_000 }
     const verdicts = (after: Partial<typeof before>): string =>
       compareService(before, { ...before, ...after }, tolerancesDefault)

@@ -1,4 +1,6 @@
-/** Slow disks against their peers: how many windows it takes, in and out, and that load is not taken for a slow disk. */
+/**
+ * Slow disk detection by comparison with peers: the windows needed to mark and to clear a disk, and the effect of load.
+ */
 
 import { expect } from 'chai'
 import fc from 'fast-check'
@@ -15,7 +17,7 @@ function figures(...syncMs: readonly number[]): Map<number, SpeedFigures> {
   return new Map(syncMs.map((ms, i) => [i + 1, { syncMs: ms, readMs: 0 }]))
 }
 
-/** What is slow after each window. */
+/** Returns the slow disks after each window. */
 function run(watch: SlowWatch, windows: readonly ReadonlyMap<number, SpeedFigures>[]): string[] {
   return windows.map((one) => [...watch.window(one).keys()].join())
 }
@@ -24,7 +26,7 @@ const slowOne = figures(2, 3, 2, 900, 3)
 const alike = figures(2, 3, 2, 3, 3)
 
 describe('slow disks', () => {
-  it('takes four windows to call a disk slow, and six normal ones to take it back', () => {
+  it('marks a disk slow after four windows, and clears it after six normal ones', () => {
     const watch = new SlowWatch()
     expect(
       run(
@@ -41,7 +43,7 @@ describe('slow disks', () => {
     ).deep.equal(['4', '4', '4', '4', '4', ''])
   })
 
-  it('does not call one slow for a few bad windows', () => {
+  it('does not mark a disk slow for a few bad windows', () => {
     const watch = new SlowWatch()
     const now = [slowOne, slowOne, slowOne, alike, alike, alike]
     expect(run(watch, [...now, ...now, ...now]).join('')).equal('')
@@ -61,7 +63,7 @@ describe('slow disks', () => {
     ).deep.equal(new Set(['4']))
   })
 
-  it('needs four disks with figures', () => {
+  it('needs latency samples from four disks', () => {
     const watch = new SlowWatch()
     expect(
       run(
@@ -83,7 +85,7 @@ describe('slow disks', () => {
     ).equal('3')
   })
 
-  it('looks at reads like at syncs', () => {
+  it('treats reads like syncs', () => {
     const watch = new SlowWatch()
     const reads = new Map([1, 2, 3, 4].map((disk) => [disk, { syncMs: 1, readMs: disk === 2 ? 800 : 5 }]))
     expect(
@@ -94,7 +96,7 @@ describe('slow disks', () => {
     ).equal('2')
   })
 
-  it('takes what all disks suffer for load: never more than a quarter is slow', () => {
+  it('treats a slowdown of all disks as load, and never marks more than a quarter slow', () => {
     const watch = new SlowWatch()
     const half = figures(1, 1, 1, 1, 1, 900, 900, 900)
     const seen = run(
@@ -110,13 +112,13 @@ describe('slow disks', () => {
     ).equal('')
   })
 
-  it('sets a limit that grows with the spread of the others, and a floor under it', () => {
+  it('sets a threshold that grows with the spread of the peers, and has a minimum', () => {
     expect(slowLimit([1, 1, 1, 1])).deep.equal({ median: 1, limit: floorMs })
     expect(slowLimit([100, 110, 90, 105]).limit).within(300, 320)
     expect(slowLimit([50, 200, 400, 600]).limit).above(1500)
   })
 
-  it('does not flap on constant figures, and never calls the median slow', () => {
+  it('does not flap on constant latencies, and never marks the median disk slow', () => {
     fc.assert(
       fc.property(fc.array(fc.integer({ min: 1, max: 5000 }), { minLength: 4, maxLength: 12 }), (syncMs) => {
         const watch = new SlowWatch()

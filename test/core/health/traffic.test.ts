@@ -1,4 +1,4 @@
-/** What clients do now: sums over nodes, steady while heartbeats come at any moment, and gone when they are. */
+/** Current client traffic: summed over nodes, independent of heartbeat timing, and expired when reports stop. */
 
 import { expect } from 'chai'
 import { type TrafficSample, TrafficMeter } from '../../../src/core/health/traffic.ts'
@@ -9,15 +9,15 @@ function sample(more: Partial<TrafficSample>): TrafficSample {
   return { puts: nothing, gets: nothing, failures: 0, cpuMs: 0, elapsedMs: 0, ...more }
 }
 
-describe('health: what clients do now', () => {
-  it('adds up what nodes tell over the last whole seconds', () => {
+describe('health: client traffic', () => {
+  it('sums the reports of nodes over the last whole seconds', () => {
     const meter = new TrafficMeter()
     for (let nowMs = 100_000; nowMs < 105_000; nowMs += 500) {
       const puts = { calls: 10, bytes: 1000, waitMs: 20 }
       meter.add(sample({ puts, cpuMs: 100, elapsedMs: 500 }), nowMs)
       meter.add(sample({ gets: { calls: 5, bytes: 50, waitMs: 50 }, cpuMs: 300, elapsedMs: 500 }), nowMs + 7)
     }
-    // Of the second that goes on nothing counts yet.
+    // The current second is not counted yet.
     meter.add(sample({ failures: 1000 }), 105_001)
     expect(meter.rates(105_900)).to.deep.equal({
       windowMs: 5000,
@@ -29,7 +29,7 @@ describe('health: what clients do now', () => {
     expect(meter.rates(106_000).errorRate).to.be.closeTo(1000 / 1120, 1e-9)
   })
 
-  it('forgets what is over, also after a long silence', () => {
+  it('expires old traffic, also after a long silence', () => {
     const meter = new TrafficMeter()
     meter.add(sample({ puts: { calls: 10, bytes: 1000, waitMs: 20 } }), 1000)
     expect(meter.rates(6_999).puts.perSecond).to.equal(2)

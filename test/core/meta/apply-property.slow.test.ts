@@ -15,7 +15,10 @@ function sortedRows(rows: ReadonlyMap<string, Uint8Array>): [string, Uint8Array]
   return [...rows].sort(([a], [b]) => (a < b ? -1 : 1))
 }
 
-/** No replica leaves `deleting` but by deletion, and a held chunk's replica enters it only with enough sound others. */
+/**
+ * A replica leaves `deleting` only by deletion. A referenced chunk's replica enters it only if enough others are
+ * intact.
+ */
 function checkTransitions(world: World, before: Map<number, ChunkRecord>): void {
   for (const [chunk, after] of chunksOf(world)) {
     for (const replica of before.get(chunk)?.replicas ?? []) {
@@ -29,7 +32,7 @@ function checkTransitions(world: World, before: Map<number, ChunkRecord>): void 
   }
 }
 
-/** The fewest copies that count now of the chunks of a manifest. */
+/** The lowest number of valid replicas among the chunks of a manifest. */
 function leastCopies(world: World, manifest: string): number {
   const pages = Array.from({ length: world.manifest(manifest)?.pages ?? 0 }, (_, page) => keys.page(manifest, page))
   const chunks = pages.flatMap((page) => world.get(page, pageRecord) ?? []).map((one) => world.chunk(one.id))
@@ -42,7 +45,7 @@ function leastCopies(world: World, manifest: string): number {
 
 type Count = Extract<Body, { kind: 'recountUpload' }>
 
-/** What the leader finds when it counts the copies of a staged upload. */
+/** The result of the leader's replica count for a staged upload. */
 function countOf(world: World, manifest: string): Count {
   world.ok({ kind: 'beginRecount', manifest })
   const losses = world.losses
@@ -50,7 +53,7 @@ function countOf(world: World, manifest: string): Count {
   return { kind: 'recountUpload', manifest, losses, counts, durable: leastCopies(world, manifest) }
 }
 
-/** What the leader does before it proposes the commit of a staged upload. */
+/** The leader's steps before it proposes the commit of a staged upload. */
 function recountIfDue(world: World, manifest: string): void {
   const staged = world.manifest(manifest)
   const wanted = { copies: 3, concern: 'quorum' } as const
@@ -63,7 +66,7 @@ function stagingOf(world: World): string[] {
   return [0, 1, 2].map(id).filter((upload) => world.manifest(upload)?.state === 'staging')
 }
 
-/** What a staged upload knows of its copies holds while it knows of all losses. */
+/** A staged upload's replica count is correct as long as the upload has seen all losses. */
 function checkCounted(world: World): void {
   for (const upload of stagingOf(world)) {
     const { losses, durable } = world.manifest(upload) ?? { losses: 0, durable: 0 }
@@ -71,7 +74,7 @@ function checkCounted(world: World): void {
   }
 }
 
-/** A copy of one chunk was lost: no upload but its own has to be counted again. */
+/** After a chunk loses a replica, only that chunk's upload needs a recount. */
 function checkOthers(world: World, before: ReadonlyMap<string, unknown>, changes: readonly { chunk: number }[]): void {
   for (const [upload, known] of before) {
     const own = changes.some(({ chunk }) => world.chunk(chunk).commitId === upload)
@@ -110,7 +113,7 @@ function play(
     if (version === 1) continue
     checkCounted(world)
     if (i % 3 > 0) continue
-    // A count takes its time: what it found is told some steps later.
+    // A count takes time, so its result is proposed some steps later.
     for (const count of counts) world.ok(count)
     checkCounted(world)
     counts = stagingOf(world).map((upload) => countOf(world, upload))
@@ -148,7 +151,7 @@ describe('the metadata state machine', () => {
     }
   })
 
-  it('goes on after a recovery that lost records, and has older values of others', () => {
+  it('keeps working after a recovery that lost some records and left others stale', () => {
     fc.assert(
       fc.property(
         fc.array(step, { minLength: 20, maxLength: 60, size: 'max' }),
@@ -159,7 +162,7 @@ describe('the metadata state machine', () => {
           const older = play(before.slice(10, -10), new Map()).world.map
           const world = new World()
           for (const name of new Set([...whole.map.keys(), ...older.keys()])) {
-            // Without cluster or applied record there is no recovery; nodes and disks register again.
+            // Recovery needs the cluster and applied records. Nodes and disks register again.
             const fate = 'ACnki'.includes(name.charAt(0)) ? 'kept' : fates.next().value
             const value = fate === 'lost' ? undefined : (fate === 'older' ? older : whole.map).get(name)
             if (value !== undefined) world.map.set(name, value)

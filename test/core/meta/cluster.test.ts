@@ -1,11 +1,14 @@
-/** After `meta recover`, or with disks newer than the metadata: nothing old counts, no id comes twice, nothing is deleted. */
+/**
+ * After `meta recover`, or with disks newer than the metadata: old generations are fenced, no id is reused, and nothing
+ * is deleted.
+ */
 
 import { expect } from 'chai'
 import { leaseSpan } from '../../../src/model/ids.ts'
 import { id, World } from './world.ts'
 
 describe('a recovered cluster', () => {
-  it('fences every disk far beyond what lost members can have granted, holds deletes, and leaves ids out', () => {
+  it('fences every disk far beyond any generation that lost members granted, pauses deletes, and skips ids', () => {
     const world = World.founded(3, 2)
     const lease = world.lease()
     const { nextChunk } = world.cluster()
@@ -24,12 +27,12 @@ describe('a recovered cluster', () => {
     ]
     const chunk = { id: lease, length: 10, root: new Uint8Array(8), acks: stale, copying: [] }
     world.refused({ kind: 'commit', commitId: id(9), lease, operations: [world.put('k', [chunk])] }, 'FENCED')
-    // The same process registers again: its disks are compared before they count.
+    // The same process registers again. Its disks must be reconciled before their replicas are valid.
     world.register('n1', [id(0xd1)])
     expect(world.disk(1)).to.include({ live: true, reconciled: false })
   })
 
-  it('is told once, and never of an older incarnation', () => {
+  it('applies a recovery once, and never one of an older incarnation', () => {
     const world = World.founded(1, 2)
     world.ok({ kind: 'recovered', incarnation: 3 })
     const { nextChunk } = world.cluster()
@@ -40,7 +43,7 @@ describe('a recovered cluster', () => {
     expect(world.cluster()).to.include({ incarnation: 3, nextChunk })
   })
 
-  it('deletes again only when it is told to', () => {
+  it('resumes deletes only on request', () => {
     const world = World.founded(1, 2)
     world.ok({ kind: 'recovered', incarnation: 2 })
     world.ok({ kind: 'resumeDeletes' })
@@ -52,7 +55,7 @@ describe('a recovered cluster', () => {
 })
 
 describe('ids that a disk reports', () => {
-  it('are never handed out again, and show that the metadata is old', () => {
+  it('are never allocated again, and show that the metadata is stale', () => {
     const world = World.founded(1, 2)
     const { nextChunk } = world.cluster()
     world.ok({ kind: 'reserveChunkIds', above: nextChunk })
@@ -63,7 +66,7 @@ describe('ids that a disk reports', () => {
     expect(world.lease()).to.be.at.least(above)
   })
 
-  it('are not believed when they would use up all there are', () => {
+  it('are rejected if they would exhaust the id space', () => {
     const world = World.founded(1, 2)
     world.refused({ kind: 'reserveChunkIds', above: Number.MAX_SAFE_INTEGER }, 'INVALID_ARGUMENT')
     world.refused({ kind: 'reserveChunkIds', above: 2 ** 45 }, 'INVALID_ARGUMENT')

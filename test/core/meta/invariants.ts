@@ -1,6 +1,6 @@
 /**
- * The invariants of the metadata state, checked the slow way: everything derived is counted again from the records it
- * derives from. Throws on the first that does not hold.
+ * Checks the invariants of the metadata state by recomputing all derived data from its source records. Throws on the
+ * first violation.
  */
 
 import { expect } from 'chai'

@@ -1,4 +1,4 @@
-/** Client sessions: every call is carried out once, and its answer is the first one, whatever is repeated or forgotten. */
+/** Client sessions: every call is applied once and always gets its first reply, despite retries and expiry. */
 
 import { expect } from 'chai'
 import fc from 'fast-check'
@@ -35,7 +35,7 @@ describe('client sessions', () => {
     expect(old.map.get('A')?.length).to.be.below(40)
   })
 
-  it('carry a call out once and answer it the same ever after', () => {
+  it('apply a call once and always return the same reply', () => {
     const first = world.ok(call(1, 1, grant))
     const { nextChunk } = world.cluster()
     const second = world.ok(call(1, 2, grant))
@@ -45,7 +45,7 @@ describe('client sessions', () => {
     expect(world.cluster().nextChunk).to.equal(nextChunk + 65_536)
   })
 
-  it('keep refusals like any other reply', () => {
+  it('store rejections like any other reply', () => {
     const remove = { kind: 'deleteBucket', name: 'pictures' } as const
     const refused = world.run(call(1, 1, remove))
     expect(refused).to.include({ ok: false, code: 'NOT_FOUND' })
@@ -55,7 +55,7 @@ describe('client sessions', () => {
     expect(world.ok(call(1, 2, remove)).kind).to.equal('done')
   })
 
-  it('keep of a refusal nothing of its words, which another program may choose otherwise', () => {
+  it('do not store the message of a rejection, which may differ between releases', () => {
     const [one, two] = [World.founded(4, 2), World.founded(4, 2)]
     const messages = [one, two].map((each, i) => {
       each.ok({ kind: 'openSession', session: id(1), ttlMs: 60_000 })
@@ -66,7 +66,7 @@ describe('client sessions', () => {
     expect(one.map).to.deep.equal(two.map)
   })
 
-  it('say of a refusal that is repeated what was refused, why, and what to do', () => {
+  it('explain a repeated rejection: what was rejected, why, and what to do', () => {
     const removed = { kind: 'delete', bucket: 'photos', key: 'k', condition: anyCondition } as const
     const one = call(1, 1, { kind: 'commit', commitId: id(8), lease: 0, operations: [removed] })
     const first = world.run(one)
@@ -78,7 +78,7 @@ describe('client sessions', () => {
       message:
         'delete of "photos/k" was refused before (no such bucket, object, chunk or node): check the current state and send a new request',
     })
-    // Which of several it was is not kept.
+    // The stored reply does not say which of several operations failed.
     world.ok({ kind: 'commit', commitId: id(9), lease: 0, operations: [world.put('here', [], { size: 0 })] })
     const several = [{ ...removed, key: 'here' }, removed]
     const both = call(1, 4, { kind: 'commit', commitId: id(10), lease: 0, operations: several })
@@ -95,7 +95,7 @@ describe('client sessions', () => {
     expect((world.run(unpin) as Reply & { ok: false }).message).to.match(/^unpinChunk was refused before/)
   })
 
-  it('know refusals that were kept with their words', () => {
+  it('read rejections that were stored with their message', () => {
     const remove = call(1, 1, { kind: 'deleteBucket', name: 'pictures' })
     world.run(remove)
     const words = ['NOT_FOUND', 'bucket pictures is not here'].flatMap((part) => [part.length, ...utf8(part)])
@@ -103,7 +103,7 @@ describe('client sessions', () => {
     expect(world.run(remove)).to.include({ ok: false, code: 'NOT_FOUND' })
   })
 
-  it('keep no refusal that passes by itself: the call is carried out when it comes again', () => {
+  it('do not store transient rejections, so a retry is applied', () => {
     for (let n = 1; n < bucketsMax; n++) world.run({ kind: 'createBucket', name: `b-${n}`, commitId: id(n) })
     const one = call(1, 1, { kind: 'createBucket', name: 'pictures', commitId: id(1) })
     world.refused(one, 'OVERLOADED')
@@ -116,7 +116,7 @@ describe('client sessions', () => {
     expect(world.has(keys.bucket('pictures'))).to.equal(false)
   })
 
-  it('are not opened anew by an opening that comes after the end, for a while', () => {
+  it('are not reopened by a late open request for a while after they close', () => {
     const granted = world.ok(call(1, 1, grant))
     expect(granted.kind).to.equal('lease')
     world.ok({ kind: 'closeSession', session: id(1) })
@@ -135,7 +135,7 @@ describe('client sessions', () => {
     expect([world.count('e'), world.applied().sessions]).to.deep.equal([0, 0])
   })
 
-  it('make room a minute after they were closed, however long they might have lived', () => {
+  it('free their slot a minute after closing, whatever their lifetime', () => {
     world.ok({ kind: 'openSession', session: id(2), ttlMs: 15 * 60_000 })
     world.ok({ kind: 'closeSession', session: id(2) })
     const before = world.applied().sessions
@@ -144,7 +144,7 @@ describe('client sessions', () => {
     expect(world.applied().sessions).to.equal(before - 1)
   })
 
-  it('answer a repeated commit with its names, and a delete of what is long gone', () => {
+  it('answer a repeated commit with its names, and a repeated delete of an object that is long gone', () => {
     const lease = world.lease()
     const put = {
       kind: 'commit',
@@ -160,11 +160,11 @@ describe('client sessions', () => {
       gone,
     )
     expect(done.kind === 'committed' && done.objects[0]?.key).to.equal('k')
-    // The commit id knows its outcome too, also outside the session.
+    // The outcome is also stored under the commit id, outside the session.
     expect(world.ok(put)).to.deep.equal(done)
   })
 
-  it('refuse one number for two calls', () => {
+  it('reject two calls with the same sequence number', () => {
     world.ok(call(1, 1, grant))
     world.refused(call(1, 1, { kind: 'deleteBucket', name: 'photos' }), 'CONFLICT')
     const lease = world.lease()
@@ -174,7 +174,7 @@ describe('client sessions', () => {
     world.refused(call(1, 2, two), 'CONFLICT')
   })
 
-  it('forget the replies below the lowest outstanding call and never carry those out again', () => {
+  it('drop replies below the lowest outstanding call and never apply those calls again', () => {
     for (const sequence of [1, 2, 3]) world.ok(call(1, sequence, grant))
     expect(world.count('r')).to.equal(3)
     const { nextChunk } = world.cluster()
@@ -183,11 +183,11 @@ describe('client sessions', () => {
     for (const sequence of [1, 2]) world.refused(call(1, sequence, grant), 'SESSION_EXPIRED')
     expect(world.ok(call(1, 3, grant)).kind).to.equal('lease')
     expect(world.cluster().nextChunk).to.equal(nextChunk)
-    // An older idea of what is outstanding brings nothing back.
+    // A stale lowest outstanding number restores nothing.
     world.refused(call(1, 2, grant), 'SESSION_EXPIRED')
   })
 
-  it('bound the calls that are not settled', () => {
+  it('limit the number of outstanding calls', () => {
     for (let sequence = 1; sequence <= sessionCallsMax; sequence++) world.run(call(1, sequence, grant))
     world.refused(call(1, sessionCallsMax + 1, grant), 'OVERLOADED')
     world.ok(call(1, sessionCallsMax, grant))
@@ -195,7 +195,7 @@ describe('client sessions', () => {
     expect(world.count('r')).to.equal(sessionCallsMax)
   })
 
-  it('live until they are closed, or forgotten by the committed time', () => {
+  it('live until they are closed, or expire by the committed time', () => {
     world.refused({ kind: 'keepSession', session: id(2) }, 'SESSION_EXPIRED')
     world.nowMs += 59_999
     world.ok({ kind: 'expireSessions', sessions: [id(1), id(3)] })
@@ -204,7 +204,7 @@ describe('client sessions', () => {
     world.ok({ kind: 'expireSessions', sessions: [id(1)] })
     world.ok({ kind: 'keepSession', session: id(1) })
     world.nowMs += 10_000_000
-    // Nobody has said that it is over: it is not.
+    // The session stays open until its expiry is committed.
     world.ok(call(1, 1, grant))
     world.nowMs += 60_000
     world.ok({ kind: 'expireSessions', sessions: [id(1)] })
@@ -213,7 +213,7 @@ describe('client sessions', () => {
     world.ok({ kind: 'closeSession', session: id(1) })
   })
 
-  it('are opened once by one id, and live on when opened again', () => {
+  it('are opened once per id, and survive a repeated open', () => {
     world.ok(call(1, 1, grant))
     world.nowMs += 50_000
     const again = world.ok({ kind: 'openSession', session: id(1), ttlMs: 5 })
@@ -222,10 +222,10 @@ describe('client sessions', () => {
     expect([world.count('r'), world.applied().sessions]).to.deep.equal([1, 1])
   })
 
-  it('fill a table that drops none of them', () => {
+  it('are never evicted from a full table', () => {
     for (let n = 2; n <= sessionsMax; n++) world.run({ kind: 'openSession', session: id(n), ttlMs: 1_000 })
     expect(world.applied().sessions).to.equal(sessionsMax)
-    // One that is closed makes room at once.
+    // Closing a session frees its slot at once.
     world.ok({ kind: 'closeSession', session: id(9_000) })
     world.ok({ kind: 'openSession', session: id(sessionsMax + 1), ttlMs: 1_000 })
     expect(world.applied().sessions).to.equal(sessionsMax)
@@ -240,7 +240,7 @@ describe('client sessions', () => {
     expect(world.count('e')).to.equal(sessionsMax - sessionsForgottenMax + 1)
   })
 
-  it('carry no calls of sessions, no upkeep, and nothing that is no command', () => {
+  it('reject nested session calls, maintenance commands and invalid commands', () => {
     for (const command of [
       call(1, 9, grant),
       { kind: 'openSession', session: id(5), ttlMs: 1 },
@@ -265,10 +265,10 @@ describe('client sessions', () => {
   })
 })
 
-/** Sessions as they ought to be. */
+/** The reference model of sessions. */
 class Model {
   readonly sessions = new Map<number, { expiresMs: number; lowest: number; replies: Map<number, Reply> }>()
-  /** Closed, and when they are forgotten. */
+  /** Closed sessions, and when each is forgotten. */
   readonly closed = new Map<number, number>()
   readonly ttlMs = 60_000
 }
@@ -293,7 +293,7 @@ const step = fc.oneof(
 )
 type Step = typeof step extends fc.Arbitrary<infer T> ? T : never
 
-/** The command of a step; each carrying out would leave its own trace. */
+/** The command of a step. Applying it twice would be visible in the state. */
 function commandOf(one: Step): Body | undefined {
   switch (one.do) {
     case 'open':
@@ -307,7 +307,7 @@ function commandOf(one: Step): Body | undefined {
     case 'wait':
       return undefined
     default: {
-      // A number is one call's: what it asks for follows from the number.
+      // A sequence number identifies one call, so the request is derived from the number.
       const kind = one.sequence % 3
       const name = `b-${one.session}-${one.sequence % 4}`
       const inner: Body =

@@ -1,4 +1,4 @@
-/** Random commands of cluster version 1 for property tests: steps by what they do, and what they mean in a world. */
+/** Random commands of cluster version 1 for property tests. Abstract steps are resolved against the current state. */
 
 import fc from 'fast-check'
 import { decode } from '../../../src/base/schema.ts'
@@ -10,7 +10,7 @@ import { anyCondition, id, type World } from './world.ts'
 const small = (max: number) => fc.integer({ min: 0, max })
 const disks = fc.uniqueArray(fc.integer({ min: 1, max: 4 }), { maxLength: 4 })
 
-/** A step by what it does; the world it meets decides the rest. */
+/** An abstract step. The current state supplies its arguments. */
 export const step = fc.oneof(
   {
     weight: 6,
@@ -68,7 +68,7 @@ export const step = fc.oneof(
 export type Step = typeof step extends fc.Arbitrary<infer T> ? T : never
 export type Body = Parameters<World['run']>[0]
 
-/** The command a step means now. */
+/** Resolves a step to a command. */
 export class Walker {
   readonly world: World
   lease: number
@@ -87,7 +87,7 @@ export class Walker {
     return this.lease + n
   }
 
-  /** One of the chunks there are, so that upkeep seldom asks for nothing. */
+  /** Picks an existing chunk, so that maintenance commands are seldom no-ops. */
   #known(n: number): number {
     const chunks = [...chunksOf(this.world).keys()]
     return chunks[n % Math.max(chunks.length, 1)] ?? this.#chunk(n)

@@ -1,6 +1,6 @@
 /**
- * A state machine in memory for tests: applies commands one by one as their own groups, and reads records back.
- * Defaults make the common case short; every test says only what it is about.
+ * An in-memory state machine for tests. It applies each command as its own group and reads records back. Defaults cover
+ * the common case, so a test states only what matters to it.
  */
 
 import { expect } from 'chai'
@@ -67,7 +67,7 @@ export class World implements StateReader {
   #index = 0
   readonly #hot = new HotRecords()
 
-  /** A founded cluster with `disks` disks on nodes n1, n2, ... and bucket `photos`. */
+  /** An initialized cluster with `disks` disks on nodes n1, n2, ... and bucket `photos`. */
   static founded(disks = 4, version = 1): World {
     const world = new World()
     world.ok({ kind: 'found', clusterId: id(0xc1), version })

@@ -1,4 +1,4 @@
-/** Chunk sizes, ranges and sums: the pure pieces of objects. */
+/** Chunk sizes, byte ranges and checksums of objects. */
 
 import { expect } from 'chai'
 import fc from 'fast-check'
@@ -12,7 +12,7 @@ import { isStoreError } from '../../../src/model/errors.ts'
 import { limits } from '../../../src/model/limits.ts'
 
 describe('chunker', () => {
-  it('cuts an object into full chunks and one rest, none empty', () => {
+  it('splits an object into full chunks and one remainder, none empty', () => {
     const cuts = (size: number): number[] => {
       const lengths: number[] = []
       for (let at = 0; at < size; at += lengths.at(-1) ?? size) lengths.push(nextChunkBytes(at, size, 100))
@@ -25,7 +25,7 @@ describe('chunker', () => {
     expect(cuts(230)).to.deep.equal([100, 100, 30])
   })
 
-  it('gathers full chunks when the size is not known, and beyond a size that was promised', () => {
+  it('buffers full chunks when the size is unknown or exceeds the declared size', () => {
     expect(nextChunkBytes(0, undefined, 100)).to.equal(100)
     expect(nextChunkBytes(300, undefined, 100)).to.equal(100)
     expect(nextChunkBytes(130, 130, 100)).to.equal(100)
@@ -33,7 +33,7 @@ describe('chunker', () => {
 })
 
 describe('range', () => {
-  it('is inclusive, ends with the object, and is refused when it starts beyond it', () => {
+  it('is inclusive, is clamped to the object, and is rejected if it starts beyond the end', () => {
     expect(spanOfRange(10, undefined)).to.deep.equal({ start: 0, end: 10 })
     expect(spanOfRange(10, [0, 0])).to.deep.equal({ start: 0, end: 1 })
     expect(spanOfRange(10, [5, 100])).to.deep.equal({ start: 5, end: 10 })
@@ -73,7 +73,7 @@ describe('range', () => {
   })
 })
 
-describe('sums', () => {
+describe('checksums', () => {
   let sumInto: Sum
 
   before(async () => {
@@ -81,7 +81,7 @@ describe('sums', () => {
     sumInto = hasher.sumInto.bind(hasher)
   })
 
-  it('has one sum a block, and a root over length and sums', () => {
+  it('has one checksum per block, and a root over the length and checksums', () => {
     const chunk = new Uint8Array(limits.blockBytes + 1).fill(1)
     const sums = blockSumsOf(sumInto, chunk)
     expect(sums.length).to.equal(16)

@@ -1,4 +1,4 @@
-/** The plan that evens out disks: it ends, moves no more than it has to, and leaves alone what is within the tolerance. */
+/** The disk balancing plan terminates, moves no more than necessary, and ignores disks within the tolerance. */
 
 import { expect } from 'chai'
 import fc from 'fast-check'
@@ -14,8 +14,8 @@ const disks = fc.array(
 
 const place = (disk: number, zone = 'a') => ({ disk, node: `s${disk}`, zone, active: true })
 
-describe('balance of disks', () => {
-  it('moves what is above the common share off disks beyond the tolerance, and nothing else', () => {
+describe('disk balancing', () => {
+  it('moves only the excess over the mean utilization, and only off disks beyond the tolerance', () => {
     fc.assert(
       fc.property(disks, fc.integer({ min: 1, max: 50 }), (drawn, percent) => {
         const all: DiskFill[] = drawn.map(({ capacityBytes, part }, i) => ({
@@ -30,7 +30,7 @@ describe('balance of disks', () => {
         for (const { disk, capacityBytes } of all) {
           expect((after.get(disk) ?? 0) / capacityBytes).to.be.at.most(plan.share + percent / 100 + 0.001)
         }
-        // There is room for it: the takers stay at the common share when they take it all.
+        // The targets have enough space: they do not exceed the mean utilization after receiving everything.
         const room = all
           .filter(({ disk }) => plan.takers.includes(disk))
           .reduce((sum, { capacityBytes, usedBytes }) => sum + plan.share * capacityBytes - usedBytes, 0)
@@ -41,7 +41,7 @@ describe('balance of disks', () => {
     )
   })
 
-  it('moves no more off a disk than it has of chunks, and asks nobody to take what cannot be moved', () => {
+  it('moves no more off a disk than its chunk bytes, and assigns no target for unmovable data', () => {
     const disk = (number: number, usedBytes: number, movableBytes: number): DiskFill => {
       return { ...place(number), capacityBytes: 1000, usedBytes, movableBytes }
     }
@@ -50,8 +50,11 @@ describe('balance of disks', () => {
     expect(planBalance([disk(1, 800, 0), disk(2, 200, 200)], 0.05, 1)).to.deep.include({ moves: [], takers: [] })
   })
 
-  it('moves no more out of a zone, or into one, than leaves each chunk in as many zones', () => {
-    /** Small disks in zone b beside large ones: what moves off each, with so many copies, of which each zone has so many. */
+  it('limits moves between zones so that no chunk spans fewer zones', () => {
+    /**
+     * Small disks in zone b beside large ones. Returns the bytes moved off each, given the replicas in total and per
+     * zone.
+     */
     const moves = (copies: number, held: Readonly<Record<string, readonly number[]>>) => {
       const all = Object.entries(held).flatMap(([zone, bytes]) => bytes.map((usedBytes) => ({ zone, usedBytes })))
       const disks = all.map(({ zone, usedBytes }, i) => ({
@@ -64,17 +67,17 @@ describe('balance of disks', () => {
       return { moves: planned.map(({ disk, bytes }) => [disk, bytes]), takers }
     }
     const none = { moves: [], takers: [] }
-    // Each zone has a copy of everything.
+    // Each zone has a replica of every chunk.
     expect(moves(2, { a: [400, 400, 400], b: [600, 600] })).to.deep.equal(none)
-    // So it has with three copies, of which two are in the other one.
+    // The same holds with three replicas, two of them in the other zone.
     expect(moves(3, { a: [800, 800, 800], b: [600, 600] })).to.deep.equal(none)
-    // Zone a has a copy of everything, and would have two of what came there.
+    // Zone a has a replica of every chunk, and would get a second one of any chunk moved there.
     expect(moves(2, { a: [400, 400, 400], b: [300, 300], c: [300, 300] })).to.deep.equal(none)
-    // Within the zone they may.
+    // Moves within the zone are allowed.
     expect(moves(2, { a: [400, 400, 400], b: [900, 300] })).to.deep.equal({ moves: [[4, 300]], takers: [5] })
-    // Not where each of its nodes has a copy.
+    // Unless each node of the zone has a replica.
     expect(moves(4, { a: [400, 400, 400], b: [900, 300] })).to.deep.equal(none)
-    // What is in zone b twice may leave it once.
+    // A chunk with two replicas in zone b may move one out.
     expect(moves(3, { a: [400, 400, 400], b: [900, 900, 600] }).moves).to.not.deep.equal([])
   })
 })

@@ -1,4 +1,7 @@
-/** Limited scatter width: groups keep the constraints, bound the partners of a node, and make losses as rare as is told. */
+/**
+ * Limited scatter width: copysets keep the placement constraints, limit a node's partners, and match the predicted loss
+ * rate.
+ */
 
 import { expect } from 'chai'
 import fc from 'fast-check'
@@ -17,7 +20,7 @@ function partnersOf(all: readonly Member[], width: number): Map<string, Set<stri
 }
 
 describe('copysets', () => {
-  it('give every node partners in enough zones, both ways, and not many more than asked for', () => {
+  it('give every node symmetric partners in enough zones, and not many more than requested', () => {
     fc.assert(
       fc.property(
         fc.integer({ min: 3, max: 60 }),
@@ -31,7 +34,7 @@ describe('copysets', () => {
             const own = [...(partners.get(node) ?? [])]
             for (const other of own) expect(partners.get(other)?.has(node)).to.equal(true)
             expect(own.length).to.be.at.least(2)
-            // A line's last group may have up to five nodes.
+            // The last group of a permutation may have up to five nodes.
             expect(own.length).to.be.at.most(Math.ceil(width / 2) * 4)
             if (count >= 3 * zones && zones >= 3) {
               expect(new Set([node, ...own].map((one) => zoneOf.get(one))).size).to.be.at.least(2)
@@ -42,7 +45,7 @@ describe('copysets', () => {
     )
   })
 
-  it('keep copies among partners, and place them elsewhere only when these take none', () => {
+  it('keep replicas among partners, and place them elsewhere only when no partner is eligible', () => {
     const table = new PlacementTable(4)
     const all = members(30, 3)
     all.forEach(({ node, zone }, i) => table.set({ disk: i + 1, node, zone, weight: 1 }))
@@ -57,7 +60,7 @@ describe('copysets', () => {
       for (const other of nodes.slice(1)) expect(partners.get(nodes[0] ?? '')?.has(other)).to.equal(true)
       sets.add([...nodes].sort().join())
     }
-    // Freely placed, 3,000 choices would stand on about 950 of the 1,000 sets that there are.
+    // With unrestricted placement, 3,000 choices would cover about 950 of the 1,000 possible sets.
     expect(sets.size).to.be.lessThan(150)
     const first = table.choose({ copies: 1, exclude: [], have: [] }, unit)[0] ?? 0
     for (const partner of partners.get(`n${first - 1}`) ?? []) {
@@ -67,7 +70,7 @@ describe('copysets', () => {
     expect(table.choose({ copies: 2, exclude: [], have: [first] }, unit)).to.have.length(2)
   })
 
-  it('lose something as rarely as the formula tells', () => {
+  it('lose data as rarely as the formula predicts', () => {
     const nodes = 60
     const all = members(nodes, 3)
     const table = new PlacementTable(4)

@@ -37,7 +37,7 @@ function tableOf(disks: readonly DiskWeight[]): PlacementTable {
 }
 
 describe('placement', () => {
-  it('keeps every constraint for any cluster, exclusions and copies at hand', () => {
+  it('keeps every constraint for any cluster, exclusions and existing replicas', () => {
     const args = [
       cluster,
       fc.integer({ min: 1, max: 6 }),
@@ -68,7 +68,7 @@ describe('placement', () => {
         for (const disk of chosen) expect(usable).to.include(disk)
         expect(new Set(chosen.map((disk) => disk.node)).size).to.equal(chosen.length)
         expect(chosen.length).to.equal(Math.min(copies, usableNodes.size))
-        // Zones: nobody gets a second copy while a zone with a usable node that was left out has none.
+        // No zone gets a second replica while a zone with a usable, unchosen node has none.
         const copiesIn = new Map<string, number>()
         for (const disk of [...held, ...chosen]) copiesIn.set(disk.zone, (copiesIn.get(disk.zone) ?? 0) + 1)
         const left = usable.filter((disk) => !chosen.some((other) => other.node === disk.node))
@@ -82,7 +82,7 @@ describe('placement', () => {
     )
   })
 
-  it('gives the same answer for the same randomness, however often it was asked before', () => {
+  it('gives the same result for the same random input, regardless of earlier calls', () => {
     fc.assert(
       fc.property(cluster, fc.nat(), (disks, seed) => {
         const table = tableOf(disks)
@@ -118,7 +118,7 @@ describe('placement', () => {
     expect(table.choose({ copies: 2, exclude: [], have: [] }, seeded(1))).to.deep.equal([])
   })
 
-  it('places a chunk among 1,000 nodes without looking at them all', () => {
+  it('places a chunk among 1,000 nodes without scanning them all', () => {
     const table = new PlacementTable()
     for (let i = 1; i <= 1000; i++) table.set({ disk: i, node: `n${i}`, zone: `z${i % 10}`, weight: i })
     let drawn = 0

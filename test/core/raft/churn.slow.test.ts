@@ -1,6 +1,6 @@
 /**
- * Random faults against random changes of the membership: whatever is lost, crashed, added and removed, one leader per
- * term, a committed entry stays what it is, and a read is served at an index that covers everything committed before.
+ * Random faults combined with random membership changes. Invariants: there is one leader per term, a committed entry
+ * never changes, and a read is served at an index that covers all earlier commits.
  */
 
 import { expect } from 'chai'
@@ -16,11 +16,11 @@ class Churn {
   readonly random: Prng
   readonly #seed: number
   readonly #leaders = new Map<number, string>()
-  /** Committed entries by index, as receipts of what they are. */
+  /** Receipts of the committed entries, by index. */
   readonly #history = new Map<number, string>()
   readonly #checked = new Map<TestNode['raft'], number>()
   readonly #leaseReads: boolean
-  /** The highest index that was committed anywhere when each read was asked for. */
+  /** The highest index committed on any node when each read was requested. */
   readonly #floors: number[] = []
   #highest = 0
   #lives = 0
@@ -43,7 +43,7 @@ class Churn {
     return items[this.random.below(items.length)] as T
   }
 
-  /** One leader per term; what one node takes for committed, all do. */
+  /** Checks that each term has one leader and that all nodes agree on committed entries. */
   check(): void {
     for (const node of this.net.nodes.values()) {
       const { role, term, commit } = node.raft.view
@@ -55,7 +55,7 @@ class Churn {
       const { log } = node.raft
       const from = Math.max(this.#checked.get(node.raft) ?? 0, log.baseIndex) + 1
       for (let index = from; index <= commit; index++) {
-        // What is applied and with everybody is on disk only.
+        // Entries that are applied and fully replicated exist only on disk.
         const text = textOf((log.cached(index, index) ?? node.read(index, index))[0])
         if (!this.#history.has(index)) this.#history.set(index, text)
         expect(text, `seed ${this.#seed}: entry ${index} at ${node.id}`).to.equal(this.#history.get(index))
@@ -69,7 +69,7 @@ class Churn {
     }
   }
 
-  /** Somebody, leader or not, wants to read. */
+  /** Requests a read on a node, which need not be the leader. */
   #read(): void {
     const node = this.net.node(this.pick([...this.net.nodes.keys()]))
     if (this.net.down.has(node.id)) return
@@ -77,7 +77,7 @@ class Churn {
     node.raft.readIndex(token)
   }
 
-  /** Something breaks, or mends. */
+  /** Injects or heals a fault. */
   fault(): void {
     const { net, random } = this
     const ids = [...net.nodes.keys()]
@@ -93,7 +93,7 @@ class Churn {
     net.drops = ({ from, to }) => from === cut || to === cut || random.chance(loss)
   }
 
-  /** Asks some leader for something, which it may refuse. */
+  /** Sends a request to a leader, which may reject it. */
   operate(): void {
     const { net, random } = this
     for (let i = random.below(3); i > 0; i--) this.#read()
@@ -131,7 +131,7 @@ class Churn {
     const member = memberOf(id, 'learner', ++this.#lives)
     const change: MemberChange = kind === 'add' ? { kind, member } : { kind, id: this.pick(members).id }
     if (change.kind === 'remove' && members.length < 3) return
-    // A directory is used once: whoever is added begins empty, and its old self takes part nowhere.
+    // A data directory is used once: a new member starts empty, and its previous incarnation never runs again.
     const used = ({ raft }: TestNode): boolean => raft.config.config.members.some((other) => other.id === id)
     if (change.kind === 'add' && [...this.net.nodes.values()].some((node) => node.id !== id && used(node))) return
     if (!leader.raft.change(change).ok) return
@@ -148,7 +148,7 @@ class Churn {
       this.operate()
       this.#steps++
       for (const [id, node] of net.nodes) {
-        // Ticks of some come faster than the clock that leases go by, of others slower.
+        // Some nodes tick faster than the lease clock, others slower.
         node.raft.clock(this.#steps * 0.8)
         if (random.chance(node.id === 'c' ? 1 : 0.7) && !net.down.has(id)) node.raft.tick()
       }
@@ -157,7 +157,7 @@ class Churn {
     }
   }
 
-  /** Everything works again: a leader is elected, and all members come to the same end. */
+  /** Heals all faults. A leader must be elected and all members must converge. */
   heal(): TestNode {
     const { net } = this
     for (const node of net.nodes.values()) {
@@ -188,7 +188,7 @@ function textOf(entry: Entry | undefined): string {
 }
 
 describe('raft churn', () => {
-  it('random changes of the membership under random faults lose no committed entry', () => {
+  it('random membership changes under random faults lose no committed entry', () => {
     let changes = 0
     for (let seed = 1; seed <= 8; seed++) {
       const churn = new Churn(seed, ['a', 'b', 'c'])
@@ -214,7 +214,7 @@ describe('raft churn', () => {
     }
   })
 
-  it('reads from a lease, at followers and learners too, miss nothing that was committed (scenario 45)', () => {
+  it('lease reads, also on followers and learners, see every committed entry (scenario 45)', () => {
     let served = 0
     for (let seed = 201; seed <= 206; seed++) {
       const churn = new Churn(seed, ['a', 'b', 'c'], true)

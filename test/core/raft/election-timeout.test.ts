@@ -1,4 +1,4 @@
-/** Members that get their processor only now and then: they keep their leader, and a dead one is replaced as fast as ever. */
+/** CPU-starved members keep their leader, and still replace a dead leader without extra delay. */
 
 import { expect } from 'chai'
 import type { Message } from '../../../src/core/raft/messages.ts'
@@ -16,7 +16,7 @@ function led(): TestNetwork {
   return net
 }
 
-/** `a` stands still for so many ticks of the others; what they say to it waits. */
+/** Pauses `a` while the others tick. Messages to `a` are queued. */
 function pause(net: TestNetwork, ticks: number): void {
   const waiting: Message[] = []
   net.drops = (message) => message.to === 'a' && waiting.push(message) > 0
@@ -26,7 +26,7 @@ function pause(net: TestNetwork, ticks: number): void {
   net.tick(3)
 }
 
-/** Ticks without a word of the leader, `id`, until another one is elected. */
+/** Counts the ticks from the silence of leader `id` until a new leader is elected. */
 function untilElected(net: TestNetwork, id = 'a'): number {
   const { term } = net.node(id).raft.view
   net.kill(id)
@@ -37,26 +37,26 @@ function untilElected(net: TestNetwork, id = 'a'): number {
   throw new Error('nobody was elected')
 }
 
-describe('raft patience', () => {
-  it('a leader that was silent and spoke again, more than once, is waited for longer the next time', () => {
+describe('raft adaptive election timeout', () => {
+  it('the timeout grows after the leader has repeatedly paused and resumed', () => {
     const net = led()
     for (const ticks of [8, 8, 14, 26, 36]) pause(net, ticks)
     expect(net.node('a').raft.view).to.include({ role: 'leader', term: 2 })
     expect(untilElected(net), 'but not for ever').to.be.within(40, 80)
   })
 
-  it('where nobody was busy, a silent leader is replaced after the election timeout', () => {
+  it('without earlier pauses, a silent leader is replaced after the election timeout', () => {
     expect(untilElected(led())).to.be.within(10, 25)
   })
 
-  it('one silence alone may be an accident: the next silent leader is replaced as fast', () => {
+  it('a single pause does not extend the timeout', () => {
     const net = led()
     pause(net, 30)
     net.tick(40)
     expect(untilElected(net, net.leader?.id)).to.be.within(10, 25)
   })
 
-  it('nobody waits for a leader whose connection was reset, busy or not', () => {
+  it('a leader whose connection was reset is replaced at once, even after pauses', () => {
     const net = led()
     for (const ticks of [8, 8, 14, 26]) pause(net, ticks)
     net.kill('a')
@@ -65,14 +65,14 @@ describe('raft patience', () => {
     expect(net.leader?.id, 'without a tick').to.equal('b')
   })
 
-  it('is forgotten after a while', () => {
+  it('an extended timeout returns to normal after a while', () => {
     const net = led()
     for (const ticks of [8, 8, 14, 26]) pause(net, ticks)
     net.tick(6 * 2400)
     expect(untilElected(net)).to.be.within(10, 25)
   })
 
-  it('who was away, or came back over a new connection, was not busy', () => {
+  it('downtime or a reconnect does not count as a pause', () => {
     const net = led()
     net.isolate('c')
     net.tick(100)
@@ -88,9 +88,9 @@ describe('raft patience', () => {
     expect(net.node('a').raft.view.role, 'a leader that hears nobody').to.equal('follower')
   })
 
-  it('a leader that stepped down is elected again by those who still follow it', () => {
+  it('a leader that stepped down is re-elected by members that still follow it', () => {
     const net = led()
-    // The others stand still, and hear what it had said when they go on.
+    // The others are paused, and receive its queued messages when they resume.
     const waiting: Message[] = []
     net.drops = (message) => waiting.push(message) > 0
     while (net.node('a').raft.view.role === 'leader') net.tick(1, ['a'])
@@ -101,7 +101,7 @@ describe('raft patience', () => {
     expect(net.leader?.id).to.equal('a')
   })
 
-  it('three processes that stand still for 0.3 to 1 s every other second keep their leader', () => {
+  it('three processes that pause for 0.3 to 1 s every other second keep their leader', () => {
     const untilUs = 24_000_000
     const faults = [0, 1, 2].flatMap((node) =>
       Array.from({ length: 11 }, (_, i) => {

@@ -1,4 +1,4 @@
-/** Elections: who may win, pre-vote, check-quorum, transfer, and what a slow or crashed disk must not do. */
+/** Elections: eligibility, pre-vote, check-quorum, leadership transfer, slow disks and crashes. */
 
 import { expect } from 'chai'
 import type { Message } from '../../../src/core/raft/messages.ts'
@@ -37,7 +37,7 @@ describe('raft elections', () => {
     for (const id of three) expect(net.node(id).raft.view).to.include({ leader: 'a', term: 2, commit: 2 })
   })
 
-  /** Ticks until somebody leads when `dead` is gone; `syncs`: how many each of the others needs for a sync. */
+  /** Counts the ticks until a leader is elected after `dead` fails. `syncs`: ticks per sync of each other node. */
   function ticksToLead(ids: readonly string[], dead: string, syncs: Readonly<Record<string, number>>): number {
     const net = TestNetwork.of(ids)
     net.elect(dead)
@@ -72,13 +72,13 @@ describe('raft elections', () => {
     [10, 40],
     [40, 10],
   ] as const) {
-    it(`the next leader comes soon when syncs take ${b / 10} and ${c / 10} election timeouts`, () => {
-      // A timeout, the candidate's own sync and that of the other one, and one election that fails.
+    it(`a new leader is elected promptly when syncs take ${b / 10} and ${c / 10} election timeouts`, () => {
+      // Allows for a timeout, the candidate's sync, the voter's sync, and one failed election.
       expect(ticksToLead(three, 'a', { b, c })).to.be.below(2 * (20 + b + c + 4))
     })
   }
 
-  it('a disk that hangs while the term is saved keeps no more and no more answers', () => {
+  it('replies do not pile up while the disk hangs on saving the term', () => {
     const node = new TestNode(optionsOf('c', three, [1], { term: 1, vote: '' }))
     node.stalled = true
     for (let i = 0; i < 30_000; i++) {
@@ -89,7 +89,7 @@ describe('raft elections', () => {
     expect([...node.finishAppend(), ...node.work()].length).to.be.within(1, 10_001)
   })
 
-  it('a slow disk that saves a vote tells nobody else to stand: the vote would come too late', () => {
+  it('a node that is slow to persist a vote rejects other pre-votes meanwhile, since its vote would arrive too late', () => {
     const node = new TestNode(optionsOf('d', ['a', 'b', 'c', 'd'], [1], { term: 1, vote: '' }))
     const ask = (from: string, term: number, pre: boolean): void =>
       node.raft.step({ kind: 'vote', from, to: 'd', term, pre, forced: false, lastIndex: 1, lastTerm: 1 })
@@ -113,7 +113,7 @@ describe('raft elections', () => {
     })
   }
 
-  it('a late vote elects nobody when another one has led the term: the members may be others by now', () => {
+  it('a late vote elects no one after another node has led the term, since the membership may have changed', () => {
     const net = TestNetwork.of(['a', 'b', 'c', 'd', 'e'])
     const [a, b] = [net.node('a'), net.node('b')]
     const deliver = (message: Message): void => {
@@ -151,11 +151,11 @@ describe('raft elections', () => {
     expect(a.raft.view.role).not.to.equal('leader')
   })
 
-  it('after a hang of both disks the next election does not wait as long again', () => {
+  it('a hang of both disks does not lengthen the next election', () => {
     const net = TestNetwork.of(three)
     const left = [net.node('b'), net.node('c')]
     for (const node of left) node.stalled = true
-    // Both are candidates of one term: a would have either, and goes.
+    // Both are candidates in the same term. a would vote for either, but fails.
     net.cut([
       ['b', 'c'],
       ['c', 'b'],
@@ -177,7 +177,7 @@ describe('raft elections', () => {
     expect(ticks).to.be.below(150)
   })
 
-  it('votes of an earlier life elect nobody: its log may have lost what it wrote as the leader', () => {
+  it('votes from before a restart elect no one, since the log may have lost entries written as leader', () => {
     const net = TestNetwork.of(['a', 'b', 'c', 'd', 'e'])
     const votes: Message[] = []
     net.drops = (message) => {
@@ -192,7 +192,7 @@ describe('raft elections', () => {
     expect(net.node('a').raft.view).to.include({ role: 'follower', term })
   })
 
-  it('nothing of a term leaves a node before its term and vote are on disk (scenario 16)', () => {
+  it('a node sends no message of a term before the term and vote are on disk (scenario 16)', () => {
     const net = TestNetwork.of(three)
     const node = net.node('a')
     node.stalled = true
@@ -201,7 +201,7 @@ describe('raft elections', () => {
       node.raft.tick()
       sent.push(...node.work())
     }
-    // The pre-vote leaves (it changes nothing), the grant raises the term; the request for votes has to wait.
+    // The pre-vote is sent because it changes no state. The grant raises the term, so the vote request must wait.
     node.raft.step({ kind: 'voteReply', from: 'b', to: 'a', term: 2, pre: true, granted: true })
     const early = node.work()
     expect(node.raft.view).to.include({ role: 'candidate', term: 2 })
@@ -215,12 +215,12 @@ describe('raft elections', () => {
     expect(sent.every((message) => message.kind === 'vote' && message.pre)).to.equal(true)
   })
 
-  it('a vote that was not on disk before a crash was never answered (scenario 1)', () => {
+  it('a vote that was not persisted before a crash was never sent (scenario 1)', () => {
     const net = TestNetwork.of(three)
     const voter = net.node('c')
     const ask = (from: string, lastIndex = 1): void =>
       voter.raft.step({ kind: 'vote', from, to: 'c', term: 5, pre: false, forced: false, lastIndex, lastTerm: 1 })
-    // The term is on disk already, so that nothing but the vote holds the answer back.
+    // The term is already on disk, so only the vote delays the reply.
     ask('b', 0)
     expect(voter.work()[0]).to.include({ kind: 'voteReply', to: 'b', granted: false })
     expect(voter.disk.hard).to.deep.equal({ term: 5, vote: '' })
@@ -267,7 +267,7 @@ describe('raft elections', () => {
     })
   }
 
-  it('a node that was cut off does not raise the term of the others when it comes back (scenario 9)', () => {
+  it('a partitioned node does not raise the term of the others when it rejoins (scenario 9)', () => {
     const net = TestNetwork.of(three)
     net.elect('a')
     net.isolate('c')
@@ -279,7 +279,7 @@ describe('raft elections', () => {
     expect(net.node('c').raft.view).to.include({ role: 'follower', leader: 'a' })
   })
 
-  it('a node stuck in a higher term brings the leader to a new election and follows it (scenario 9)', () => {
+  it('a node stuck in a higher term forces a new election and then follows the leader (scenario 9)', () => {
     const net = network({ a: [1], b: [1], c: [1] }, 1)
     net.elect('a')
     net.isolate('c')
@@ -294,7 +294,7 @@ describe('raft elections', () => {
     for (const id of three) expect(net.node(id).raft.view.leader).to.equal(leader?.id)
   })
 
-  it('an answer to a pre-vote that arrives after the election began changes nothing (scenario 11)', () => {
+  it('a pre-vote reply that arrives after the election began is ignored (scenario 11)', () => {
     const net = TestNetwork.of(five)
     const node = net.node('a')
     net.drops = () => true
@@ -318,7 +318,7 @@ describe('raft elections', () => {
     expect(node.raft.view, 'nor does a refusal').to.include({ role: 'candidate', term: 2 })
   })
 
-  it('a node that hears its leader supports no election, except one that the leader asked for', () => {
+  it('a node in contact with its leader grants no vote, except for a leadership transfer', () => {
     const net = TestNetwork.of(three)
     net.elect('a')
     net.tick(2)
@@ -344,7 +344,7 @@ describe('raft elections', () => {
   })
 
   it('with one-way links that keep a quorum, the cluster keeps a leader (scenario 8)', () => {
-    // c sends to everybody and hears nobody, or all but the leader.
+    // c can send to all nodes, and receives from none, or from all but the leader.
     for (const unheard of [['a', 'b'], ['a']]) {
       const net = TestNetwork.of(three)
       net.elect('a')
@@ -357,7 +357,7 @@ describe('raft elections', () => {
     }
   })
 
-  it('a leader that sends and hears nobody gives way, though its heartbeats arrive (scenario 8)', () => {
+  it('a leader that can send but not receive is replaced, although its heartbeats arrive (scenario 8)', () => {
     const net = TestNetwork.of(three)
     net.elect('a')
     net.cut([
@@ -375,7 +375,7 @@ describe('raft elections', () => {
   it('five nodes where only one sees a quorum settle on it as leader (scenario 7)', () => {
     const net = TestNetwork.of(five)
     net.elect('d')
-    // a-b, a-c, a-d, a-e only: everybody hears a, nobody else hears two.
+    // Only the links a-b, a-c, a-d and a-e work: every node reaches a, and no other node.
     const pairs: [string, string][] = []
     for (const from of five) for (const to of five) if (from !== 'a' && to !== 'a') pairs.push([from, to])
     net.cut(pairs)
@@ -386,7 +386,7 @@ describe('raft elections', () => {
     expect(net.node('a').raft.view).to.include({ role: 'leader', term })
   })
 
-  it('leadership is handed to a member that has everything, within the exchange of a few messages', () => {
+  it('leadership is transferred to an up-to-date member within a few messages', () => {
     const net = TestNetwork.of(three)
     net.elect('a')
     net.propose('a', 'x')
@@ -398,7 +398,7 @@ describe('raft elections', () => {
     expect(net.node('a').raft.view.role).to.equal('follower')
   })
 
-  it('a transfer to a member that does not answer is given up after an election timeout (scenario 89)', () => {
+  it('a transfer to an unresponsive member is aborted after an election timeout (scenario 89)', () => {
     const net = TestNetwork.of(three)
     net.elect('a')
     net.isolate('c')
@@ -410,7 +410,7 @@ describe('raft elections', () => {
     expect(net.node('a').raft.view.commit).to.equal(3)
   })
 
-  it('a transfer to a lagging member waits until it has everything (scenario 89)', () => {
+  it('a transfer to a lagging member waits until it has caught up (scenario 89)', () => {
     const net = TestNetwork.of(three)
     net.elect('a')
     net.isolate('c')
@@ -424,7 +424,7 @@ describe('raft elections', () => {
     expect(net.node('c').raft.view.lastIndex).to.equal(8)
   })
 
-  it('a leader whose disk takes nothing while others write hands over; when nobody writes it stays', () => {
+  it('a leader with a stalled disk transfers leadership if others can write, and stays if none can', () => {
     const net = TestNetwork.of(three)
     const { raft } = net.elect('a')
     const { term } = raft.view
@@ -443,7 +443,7 @@ describe('raft elections', () => {
     expect(net.leader?.raft.view.applied).to.equal(4)
   })
 
-  it('scenario 54: a new directory under an old id does not use the vote that its log gives to the earlier one', () => {
+  it('scenario 54: a new directory under an old id does not use the vote that its log assigns to the previous incarnation', () => {
     const earlier = optionsOf('a', ['a'], [1, 1], { term: 1, vote: '' })
     const alone = (options: RaftOptions): Raft => {
       const raft = new Raft(options)

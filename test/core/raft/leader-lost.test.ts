@@ -1,4 +1,7 @@
-/** A reset or refused connection from the leader: an election at once, no split votes, and no harm when it was nothing. */
+/**
+ * A reset or refused connection to the leader starts an election at once, without split votes. A false alarm is
+ * harmless.
+ */
 
 import { expect } from 'chai'
 import { TestNetwork } from './network.ts'
@@ -15,7 +18,7 @@ function led(ids: readonly string[], leader: string): TestNetwork {
 
 describe('raft lost leader', () => {
   for (const dead of three) {
-    it(`when ${dead} dies and both others are told, one is elected at once, in one term`, () => {
+    it(`when ${dead} dies and both others are notified, one is elected at once, in one term`, () => {
       const net = led(three, dead)
       const { term } = net.node(dead).raft.view
       net.kill(dead)
@@ -27,7 +30,7 @@ describe('raft lost leader', () => {
     })
   }
 
-  it('told one tick apart, in any order and with slow disks, the votes are not split', () => {
+  it('votes are not split when notifications come one tick apart, in any order and with slow disks', () => {
     for (const [first, second] of [
       ['b', 'c'],
       ['c', 'b'],
@@ -52,7 +55,7 @@ describe('raft lost leader', () => {
     }
   })
 
-  it('the first in the order whose log is behind does not keep the next one from winning', () => {
+  it('a first-ranked member with a stale log does not keep the next one from winning', () => {
     const net = led(three, 'a')
     net.drops = (message) => message.to === 'b' && message.kind === 'append'
     net.propose('a', 'not at b')
@@ -64,7 +67,7 @@ describe('raft lost leader', () => {
     expect(net.leader?.id).to.equal('c')
   })
 
-  it('five members agree on one, even if one of them is not told', () => {
+  it('five members agree on a leader, even if one is not notified', () => {
     const ids = ['a', 'b', 'c', 'd', 'e']
     const net = led(ids, 'c')
     net.kill('c')
@@ -73,14 +76,14 @@ describe('raft lost leader', () => {
     expect(net.leader?.raft.view.term).to.equal(3)
   })
 
-  it('a spurious reset changes nothing: whoever hears the leader refuses', () => {
+  it('a spurious reset changes nothing: members in contact with the leader refuse to vote', () => {
     const net = led(three, 'a')
     net.node('b').raft.leaderLost('a')
     net.settle()
     net.tick(4)
     expect(net.node('a').raft.view).to.include({ role: 'leader', term: 2 })
     expect(net.node('b').raft.view).to.include({ role: 'follower', leader: 'a', term: 2 })
-    // All at once, and the leader is alive and heard: it stays.
+    // All connections reset at once, but the leader is alive and reachable, so it stays.
     for (const id of ['b', 'c']) net.node(id).raft.leaderLost('a')
     net.node('a').raft.tick()
     net.node('a').raft.tick()
@@ -92,7 +95,7 @@ describe('raft lost leader', () => {
     net.checkAgreement()
   })
 
-  it('one that hears the leader again waits in full', () => {
+  it('a member that hears from the leader again waits the full timeout', () => {
     const net = led(three, 'a')
     const { raft } = net.node('c')
     raft.leaderLost('a')
@@ -112,7 +115,7 @@ describe('raft lost leader', () => {
     expect(net.leader?.raft.view.solo, 'nobody waits for the one that is gone').to.equal(true)
   })
 
-  it('the loss of anybody but the leader starts no election', () => {
+  it('the loss of a non-leader starts no election', () => {
     const net = led(three, 'a')
     net.node('b').raft.leaderLost('c')
     net.node('a').raft.leaderLost('b')

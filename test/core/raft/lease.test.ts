@@ -1,4 +1,4 @@
-/** Reads from the leader's lease: when it holds, and all that must end or shorten it. */
+/** Lease reads: when the leader's lease is valid, and what must end or shorten it. */
 
 import { expect } from 'chai'
 import type { Message } from '../../../src/core/raft/messages.ts'
@@ -6,7 +6,7 @@ import { TestNetwork } from './network.ts'
 
 const three = ['a', 'b', 'c']
 
-/** A cluster with lease reads on, whose clock is that of the ticks. */
+/** A cluster with lease reads enabled, whose clock follows the ticks. */
 class LeaseNetwork {
   readonly net = TestNetwork.of(three, {}, { leaseReads: true })
   now = 0
@@ -38,13 +38,13 @@ class LeaseNetwork {
 }
 
 describe('raft lease', () => {
-  it('while a quorum heard the leader recently, a read needs no message', () => {
+  it('a read needs no message while a quorum has recently acknowledged the leader', () => {
     const lease = new LeaseNetwork()
     expect(lease.readsAlone()).to.equal(true)
     expect(lease.net.node('a').reads).to.deep.equal([{ token: 1, index: 2 }])
   })
 
-  it('is off unless asked for, and without the clock of the host', () => {
+  it('is disabled by default, and without a host clock', () => {
     const plain = TestNetwork.of(three)
     plain.elect('a')
     plain.node('a').raft.clock(1)
@@ -59,7 +59,7 @@ describe('raft lease', () => {
     expect(blind.leader?.work().length).to.be.above(0)
   })
 
-  it('ends half an election timeout after the last heartbeat that a quorum answered was sent (scenario 45)', () => {
+  it('expires half an election timeout after the last quorum-acknowledged heartbeat was sent (scenario 45)', () => {
     const lease = new LeaseNetwork()
     lease.net.isolate('a')
     lease.run(3)
@@ -68,7 +68,7 @@ describe('raft lease', () => {
     expect(lease.readsAlone()).to.equal(false)
   })
 
-  it('a late answer counts from when its heartbeat was sent, not from when it came (scenario 45)', () => {
+  it('a late reply counts from when its heartbeat was sent, not from its arrival (scenario 45)', () => {
     const lease = new LeaseNetwork()
     const late: Message[] = []
     lease.net.drops = (message) => {
@@ -82,13 +82,13 @@ describe('raft lease', () => {
     expect(lease.readsAlone()).to.equal(false)
   })
 
-  it('a pause of the process ends it, though no tick was counted (scenario 45)', () => {
+  it('expires during a process pause, although no tick was counted (scenario 45)', () => {
     const lease = new LeaseNetwork()
     lease.net.node('a').raft.clock(lease.now + 1000)
     expect(lease.readsAlone()).to.equal(false)
   })
 
-  it('once a transfer was tried, it is off for the rest of the term (scenario 44)', () => {
+  it('is disabled for the rest of the term after a transfer attempt (scenario 44)', () => {
     const lease = new LeaseNetwork()
     lease.net.isolate('b')
     lease.net.node('a').raft.transfer('b')
@@ -100,7 +100,7 @@ describe('raft lease', () => {
     expect(lease.readsAlone()).to.equal(false)
   })
 
-  it('a member that heard the leader withholds its vote, also after a restart or a newer term', () => {
+  it('a member that heard from the leader withholds its vote, even after a restart or a newer term', () => {
     const lease = new LeaseNetwork()
     const { raft } = lease.net.node('b')
     const ask = (term: number, pre: boolean): Message => ({
@@ -113,7 +113,7 @@ describe('raft lease', () => {
       lastIndex: 9,
       lastTerm: 9,
     })
-    // A newer term arrives in an answer: the leader is forgotten, but may still read.
+    // A reply carries a newer term. The member forgets the leader, which may still serve reads.
     raft.step({ kind: 'voteReply', from: 'c', to: 'b', term: 9, pre: true, granted: false })
     expect(raft.view).to.include({ term: 9, leader: '' })
     lease.net.node('b').work()
@@ -129,7 +129,7 @@ describe('raft lease', () => {
     expect(lease.net.node('c').work().at(-1)).to.include({ kind: 'voteReply', granted: true })
   })
 
-  it('a reset connection is no reason to give a vote early', () => {
+  it('a connection reset does not release a vote early', () => {
     const lease = new LeaseNetwork()
     const { raft } = lease.net.node('b')
     raft.leaderLost('a')

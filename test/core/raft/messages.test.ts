@@ -1,4 +1,4 @@
-/** The codec of raft messages: round trips, and refusal of what would break the core's assumptions. */
+/** The Raft message codec: round trips, and rejection of messages that would break the core's assumptions. */
 
 import { expect } from 'chai'
 import { SchemaError } from '../../../src/base/schema.ts'
@@ -68,12 +68,12 @@ function appendWith(prevIndex: number, prevTerm: number, term: number, entries: 
 
 describe('raft messages', () => {
   for (const message of messages) {
-    it(`${message.kind} comes back as it was sent`, () => {
+    it(`${message.kind} survives a round trip`, () => {
       expect(decodeMessage(encodeMessage(message), 'a', 'b')).to.deep.equal(message)
     })
   }
 
-  it('payloads of a large message are copies, so that none pins all of it', () => {
+  it('payloads of a large message are copied, so that none pins the whole buffer', () => {
     const append = messages[2] as AppendRequest
     const first = append.entries[0] as Entry
     const large = { ...first, payload: new Uint8Array(100_000).fill(7) }
@@ -85,7 +85,7 @@ describe('raft messages', () => {
     expect(decoded.entries[1]?.payload).deep.equal(Uint8Array.of(1, 2, 3))
   })
 
-  it('an encoder gives every receiver the bytes of the message alone, whatever it encoded before', () => {
+  it('the output of an encoder does not depend on what it encoded before', () => {
     const append = messages[2] as AppendRequest
     const first = append.entries[0] as Entry
     const run = [0, 1, 2].map((i) => ({ ...first, index: first.index + i, payload: Uint8Array.of(i) }))
@@ -101,7 +101,7 @@ describe('raft messages', () => {
     for (const message of messages) expect(encoder.encode(message)).deep.equal(encodeMessage(message))
   })
 
-  it('entries with gaps, falling terms or terms above the message are refused', () => {
+  it('entries with gaps, decreasing terms or terms above that of the message are rejected', () => {
     for (const bad of [
       appendWith(7, 2, 3, [[9, 3]]),
       appendWith(7, 2, 3, [[8, 1]]),
@@ -115,7 +115,7 @@ describe('raft messages', () => {
     }
   })
 
-  it('a configuration of voters alone has the bytes of version 1, any other begins with a zero byte', () => {
+  it('a voters-only configuration keeps the version 1 encoding, and any other begins with a zero byte', () => {
     const plain = encodeConfig(configOf(['a']))
     const incarnation = [...new Uint8Array(15), 0x10]
     expect([...plain]).to.deep.equal([1, 1, 97, ...incarnation.with(14, 0x06), 1, 3, 97, 58, 49])
@@ -132,7 +132,7 @@ describe('raft messages', () => {
     }
   })
 
-  it('a receipt says what was in its place, and nothing else takes its place', () => {
+  it('a receipt matches the entry that it replaces, and no other', () => {
     const whole = { index: 8, term: 3, type: 'command', payload } as const
     const receipt = receiptOf(whole)
     expect(receipt).to.include({ index: 8, term: 3, type: 'receipt' })
@@ -144,7 +144,7 @@ describe('raft messages', () => {
     expect(() => decodeMessage(encodeMessage({ ...bad, entries }), 'a', 'b')).to.throw(SchemaError)
   })
 
-  it('any damage gives a message or a SchemaError, never another failure', () => {
+  it('corrupt bytes decode to a message or throw SchemaError, never another error', () => {
     const random = new Prng(9)
     for (let round = 0; round < 3000; round++) {
       const encoded = encodeMessage(messages[random.below(messages.length)] as Message)
@@ -158,7 +158,7 @@ describe('raft messages', () => {
     }
   })
 
-  it('a term that fences have no room for is refused', () => {
+  it('a term too large for a fence is rejected', () => {
     const fine = encodeMessage({ ...ends, kind: 'heartbeat', term: termMax, commit: 0, context: 0 })
     expect(decodeMessage(fine, 'a', 'b').term).to.equal(termMax)
     for (const term of [termMax + 1, Number.MAX_SAFE_INTEGER]) {

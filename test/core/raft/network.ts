@@ -22,7 +22,7 @@ import {
   type SnapshotMark,
 } from '../../../src/core/raft/types.ts'
 
-/** A member of the tests; `life` tells the directories of one id apart. */
+/** A test member. `life` distinguishes data directories with the same id. */
 export function memberOf(id: string, role: MemberRole = 'voter', life = 0): Member {
   const incarnation = `${id.charCodeAt(0).toString(16)}${life}`.padStart(32, '0')
   return { id, incarnation, addresses: [`${id}:1`], role }
@@ -46,14 +46,14 @@ export interface Program {
 
 const thisBuild: Program = { Raft, encodeMessage, decodeMessage }
 
-/** What a node of a test is started with beyond its log. */
+/** Start options of a test node, apart from its log. */
 export interface NodeExtras {
   readonly limits?: Partial<RaftLimits>
   readonly leaseReads?: boolean
   readonly clusterVersion?: number
 }
 
-/** What survives a crash. */
+/** The state that survives a crash. */
 export interface Disk {
   base: SnapshotMark
   entries: Entry[]
@@ -77,7 +77,7 @@ export function optionsOf(
   return startOptions(id, { base: baseOf(config), entries, hard }, { limits }, 0)
 }
 
-/** `life` counts the starts of a node: each has another seed. */
+/** `life` counts the starts of a node. Each start has its own seed. */
 function startOptions(id: string, disk: Disk, extras: NodeExtras, life: number): RaftOptions {
   const { base, entries, hard } = disk
   const termRuns: { first: number; term: number }[] = []
@@ -115,7 +115,7 @@ export class TestNode {
   applied: Entry[] = []
   reads: { token: number; index: number }[] = []
   droppedReads: number[] = []
-  /** Members that a snapshot was asked for. */
+  /** Members for which a snapshot was requested. */
   snapshots: string[] = []
   /** While stalled, append tasks wait here. */
   stalled = false
@@ -138,7 +138,7 @@ export class TestNode {
     return entries.slice(first - base.index - 1, last - base.index)
   }
 
-  /** Carries out everything that is ready; returns the messages that leave. */
+  /** Processes all ready work and returns the outgoing messages. */
   work(): Message[] {
     const out: Message[] = []
     for (let ready = this.raft.ready(); ready !== undefined; ready = this.raft.ready()) {
@@ -174,7 +174,7 @@ export class TestNode {
     return [...task.sendAfter]
   }
 
-  /** Loses what is not on disk. */
+  /** Discards all state that is not on disk. */
   crash(): void {
     this.pending = undefined
     this.raft = new this.program.Raft(startOptions(this.id, this.disk, this.extras, ++this.#lives))
@@ -192,7 +192,7 @@ export class TestNode {
     return { index, term: this.raft.log.term(index) as number, config: this.raft.log.configAt(index) }
   }
 
-  /** Gives `to` a snapshot of the own state, as the host would. */
+  /** Sends `to` a snapshot of this node's state, as the host would. */
   sendSnapshot(to: TestNode): void {
     const { index, term, config } = this.#markAt(this.raft.view.applied)
     const offer: SnapshotOffer = {
@@ -210,12 +210,12 @@ export class TestNode {
     this.raft.snapshotSent(to.id, to.install(heard, this.applied), index)
   }
 
-  /** The message as `to` understands it. */
+  /** The message as decoded by `to`. */
   say(message: Message, to: TestNode): Message {
     return to.program.decodeMessage(this.program.encodeMessage(message), this.id, to.id)
   }
 
-  /** Puts a snapshot in place; false when it is not wanted. */
+  /** Installs a snapshot. Returns false if it is not needed. */
   install(offer: SnapshotOffer, state: readonly Entry[]): boolean {
     const { index, indexTerm: term, configIndex, config } = offer
     const mark = { index, term, config: { index: configIndex, config } }
@@ -235,16 +235,19 @@ export class TestNode {
 export class TestNetwork {
   readonly nodes = new Map<string, TestNode>()
   queue: Message[] = []
-  /** Messages that this returns true for are lost. */
+  /** Messages for which this returns true are dropped. */
   drops: (message: Message) => boolean = () => false
-  /** Nodes that do not run. */
+  /** Stopped nodes. */
   readonly down = new Set<string>()
 
   constructor(nodes: readonly TestNode[]) {
     for (const node of nodes) this.nodes.set(node.id, node)
   }
 
-  /** Nodes with one committed-looking entry of term 1; members named `id` or `id:role`. `programs`: those of other builds, by id. */
+  /**
+   * Creates nodes named `id` or `id:role`, each with one seemingly committed entry of term 1. `programs`: other builds,
+   * by id.
+   */
   static of(
     ids: readonly string[],
     limits: Partial<RaftLimits> = {},
@@ -260,7 +263,7 @@ export class TestNetwork {
     )
   }
 
-  /** A new, empty node; `config` is what it was told of the cluster. */
+  /** Adds an empty node with the initial configuration `config`. */
   join(id: string, config: ClusterConfig, extras: NodeExtras = {}): TestNode {
     const disk = { base: baseOf(config), entries: [], hard: { term: 0, vote: '' } }
     const node = new TestNode(startOptions(id, disk, extras, 0))
@@ -281,7 +284,7 @@ export class TestNetwork {
     return leaders.toSorted((a, b) => b.raft.view.term - a.raft.view.term)[0]
   }
 
-  /** Delivers until nothing moves. Every message passes its codec. */
+  /** Delivers messages until none is left. Every message passes through the codec. */
   settle(): void {
     for (let round = 0; round < 10_000; round++) {
       for (const node of this.nodes.values()) if (!this.down.has(node.id)) this.queue.push(...node.work())
@@ -310,7 +313,7 @@ export class TestNetwork {
     for (const id of ids) this.down.add(id)
   }
 
-  /** Starts a node again, with what its disk holds. */
+  /** Restarts a node from its disk. */
   restart(...ids: string[]): void {
     for (const id of ids) {
       this.down.delete(id)
@@ -328,7 +331,7 @@ export class TestNetwork {
   /** Ticks `id` until it campaigns and settles; it must win. */
   elect(id: string): TestNode {
     const node = this.node(id)
-    // Others forget their leader first, as they would after its silence.
+    // The others first forget their leader, as they would after a timeout.
     for (const other of this.nodes.values()) {
       if (other.id !== id && other.raft.view.role !== 'leader' && !this.down.has(other.id)) this.quiet(other)
     }

@@ -1,4 +1,4 @@
-/** What configuration a change leads to, and which changes are refused with which words. */
+/** The configuration that each membership change produces, and the reasons for rejected changes. */
 
 import { expect } from 'chai'
 import fc from 'fast-check'
@@ -105,7 +105,7 @@ const bad: { from: string[]; change: MemberChange; facts?: ChangeFacts; why: str
   },
 ]
 
-describe('raft plans of changes', () => {
+describe('raft membership change plans', () => {
   for (const { name, from, change, facts, to } of good) {
     it(name, () => {
       expect(planChange(configOf(from), change, facts ?? well)).to.deep.equal({ config: to })

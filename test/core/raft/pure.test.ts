@@ -1,10 +1,10 @@
-/** The Raft core reads no clock, draws no random numbers and sets no timers: whoever runs it says what time it is. */
+/** The Raft core uses no clock, global randomness or timer. Its host supplies the time. */
 
 import { expect } from 'chai'
 import { TestNetwork } from './network.ts'
 
 describe('raft core', () => {
-  it('needs nothing of the world: it elects, commits and goes on without its leader while all that throws', () => {
+  it('elects, commits and fails over while clocks, randomness and timers all throw', () => {
     const banned = (name: string) => () => {
       throw new Error(`the core called ${name}`)
     }

@@ -1,11 +1,11 @@
-/** Linearizable reads by ReadIndex: batched, confirmed by a quorum that answered after they came. */
+/** Linearizable reads with ReadIndex: batched, and confirmed by a quorum that replied after the reads arrived. */
 
 import { expect } from 'chai'
 import { TestNetwork } from './network.ts'
 
 const three = ['a', 'b', 'c']
 
-/** A follower that asked its leader for a read and gets no answers; `asked` gives the context of its last question. */
+/** A follower whose read request gets no reply from the leader. `asked` returns the context of its last request. */
 function unanswered(): { readonly net: TestNetwork; readonly asked: () => number } {
   const net = TestNetwork.of(three)
   net.elect('a')
@@ -36,7 +36,7 @@ describe('raft read index', () => {
     expect(heartbeats).to.equal(2)
   })
 
-  it('a leader that was replaced, in the minority, confirms no read (scenario 40)', () => {
+  it('a deposed leader in the minority confirms no read (scenario 40)', () => {
     const net = TestNetwork.of(three)
     const old = net.elect('a')
     net.isolate('a')
@@ -95,7 +95,7 @@ describe('raft read index', () => {
     expect(net.node('c').reads, 'nor does a follower read through it').to.deep.equal([])
   })
 
-  it('reads need both majorities during a joint change, and are looked at again when it ends (scenario 43)', () => {
+  it('reads need both majorities during a joint change, and are rechecked when it ends (scenario 43)', () => {
     const net = TestNetwork.of(['a', 'b', 'c', 'd', 'e'])
     const leader = net.elect('a')
     net.tick(2)
@@ -128,7 +128,7 @@ describe('raft read index', () => {
     expect(leader.reads.map(({ token }) => token)).to.deep.equal([1])
   })
 
-  it('reads beyond the bound are refused, not stored', () => {
+  it('reads beyond the limit are rejected, not queued', () => {
     const net = TestNetwork.of(three, { readsWaiting: 3 })
     const leader = net.elect('a')
     net.drops = (message) => message.kind === 'heartbeatReply' || message.kind === 'readIndex'
@@ -140,7 +140,7 @@ describe('raft read index', () => {
 })
 
 describe('raft follower reads', () => {
-  it('a follower asks its leader once for all that wait, and serves at an index it must apply first (scenario 46)', () => {
+  it('a follower sends one request for all pending reads, and applies the read index before serving (scenario 46)', () => {
     const net = TestNetwork.of(three)
     net.elect('a')
     net.tick(2)
@@ -160,7 +160,7 @@ describe('raft follower reads', () => {
     expect(follower.raft.view.applied, 'it has not got there yet').to.be.below(index)
   })
 
-  it('what a follower applies gathers for a tick, unless a read waits for it or it is much', () => {
+  it('a follower batches applies for a tick, unless a read is waiting or the batch is large', () => {
     const net = TestNetwork.of(three)
     net.elect('a')
     net.tick(4)
@@ -186,7 +186,7 @@ describe('raft follower reads', () => {
     expect(raft.view.applied).to.be.above(raft.view.commit - 32)
   })
 
-  it('a learner reads too; without a leader, below version 2 and for strangers there are none', () => {
+  it('a learner can read; reads are rejected without a leader, below version 2 and for non-members', () => {
     const net = TestNetwork.of([...three, 'd:learner'])
     expect(net.node('b').raft.readIndex(1)).to.equal('not-leader')
     net.elect('a')
@@ -208,7 +208,7 @@ describe('raft follower reads', () => {
     expect(old.node('b').raft.readIndex(1)).to.equal('not-leader')
   })
 
-  it('a lost question is asked again under the same context, and answered once (scenario 42)', () => {
+  it('a lost request is retried with the same context, and answered once (scenario 42)', () => {
     const net = TestNetwork.of(three)
     net.elect('a')
     net.tick(2)
@@ -229,7 +229,7 @@ describe('raft follower reads', () => {
     expect(net.node('b').reads).to.have.length(1)
   })
 
-  it('an answer to a read of an earlier life answers nothing', () => {
+  it('a reply to a read from before a restart is ignored', () => {
     const { net, asked } = unanswered()
     const early = asked()
     net.restart('b')
@@ -242,14 +242,14 @@ describe('raft follower reads', () => {
     expect(net.node('b').reads).to.deep.equal([])
   })
 
-  it('only the leader that was asked answers', () => {
+  it('only a reply from the leader that was asked is accepted', () => {
     const { net, asked } = unanswered()
     net.node('b').raft.step({ kind: 'readIndexReply', from: 'c', to: 'b', term: 2, context: asked(), index: 1 })
     net.settle()
     expect(net.node('b').reads).to.deep.equal([])
   })
 
-  it('reads are given up when the leader or the term changes', () => {
+  it('reads are aborted when the leader or the term changes', () => {
     const net = TestNetwork.of(three)
     net.elect('a')
     net.tick(2)

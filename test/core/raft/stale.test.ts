@@ -1,4 +1,4 @@
-/** Messages and completions that come late, twice or for another log: none of them may count. */
+/** Messages and completions that are late, duplicated or meant for another log must have no effect. */
 
 import { expect } from 'chai'
 import type { AppendRequest, Message } from '../../../src/core/raft/messages.ts'
@@ -20,7 +20,7 @@ const refusal = { kind: 'appendReply', session: 0, accepted: false, index: 0, hi
 
 const termsOf = (node: TestNode): number[] => node.disk.entries.map(({ term }) => term)
 
-describe('raft late messages', () => {
+describe('raft stale messages', () => {
   it('an append that completes after stepping down acknowledges nothing to itself (scenario 22)', () => {
     const net = TestNetwork.of(three)
     const node = net.elect('a')
@@ -36,7 +36,7 @@ describe('raft late messages', () => {
     expect(termsOf(node)).to.deep.equal([1, 2, 3])
   })
 
-  it('one append task at a time, and the completion of another is a broken invariant (scenario 23)', () => {
+  it('one append task runs at a time, and completing another violates an invariant (scenario 23)', () => {
     const { raft } = new TestNode(optionsOf('b', three, [1], { term: 1, vote: '' }))
     raft.step(append('a', 'b', 2, [1, 1], [entry(2, 2)]))
     const first = raft.ready()?.append
@@ -48,7 +48,7 @@ describe('raft late messages', () => {
     expect(raft.ready()?.append?.entries).to.deep.equal([entry(3, 2)])
   })
 
-  it('what an old leader still serves does not count after a vote of a newer term (scenario 25)', () => {
+  it('appends from an old leader do not count after a vote in a newer term (scenario 25)', () => {
     const net = TestNetwork.of(three)
     const old = net.elect('a')
     const late: Message[] = []
@@ -76,7 +76,7 @@ describe('raft late messages', () => {
 
   it('a very late append of a deposed leader changes no log (scenario 26)', () => {
     const node = new TestNode(optionsOf('c', three, [1], { term: 1, vote: '' }))
-    // It is catching up: nothing of this is known to be committed.
+    // The node is catching up, and knows none of these entries to be committed.
     node.raft.step(append('b', 'c', 3, [1, 1], [entry(2, 3), entry(3, 3)]))
     node.work()
     node.raft.step(append('a', 'c', 2, [1, 1], [entry(2, 2)]))
@@ -103,14 +103,14 @@ describe('raft late messages', () => {
     net.tick(12)
     for (const { prevIndex, prevTerm } of seen) expect(prevTerm === 0).to.equal(prevIndex === 0)
     expect(leader.snapshots).to.deep.equal(['c'])
-    // A node that has nothing at an index takes nothing after it, whatever term is claimed.
+    // A node without an entry at an index accepts nothing after it, whatever term is claimed.
     const empty = new TestNode(optionsOf('c', three, [], { term: 1, vote: '' }))
     empty.raft.step(append('a', 'c', 2, [5, 0], [entry(6, 2)]))
     empty.work()
     expect(termsOf(empty)).to.deep.equal([])
   })
 
-  it('one-entry batches reach a conflicting leftover behind the part that agrees (scenario 31)', () => {
+  it('one-entry batches reach a conflicting entry after the matching prefix (scenario 31)', () => {
     const logs: Record<string, number[]> = { a: [1, 1, 1, 3], b: [1, 1, 1, 2], c: [1, 1, 1, 3] }
     const limits = { messageBytes: 1, windowMessages: 1 }
     const nodes = three.map((id) => new TestNode(optionsOf(id, three, logs[id] ?? [], { term: 3, vote: '' }, limits)))
@@ -120,7 +120,7 @@ describe('raft late messages', () => {
     expect(termsOf(net.node('b'))).to.deep.equal([1, 1, 1, 3, 4])
   })
 
-  it('a leader whose log is compacted to its end offers a snapshot to one it knows nothing of (scenario 32)', () => {
+  it('a leader with a fully compacted log offers a snapshot to a member of unknown progress (scenario 32)', () => {
     const net = TestNetwork.of(three)
     net.elect('a')
     for (let i = 0; i < 10; i++) net.propose('a', 'x')
@@ -140,7 +140,7 @@ describe('raft late messages', () => {
     expect(net.node('c').raft.view.commit).to.equal(net.node('b').raft.view.commit)
   })
 
-  it('an acknowledgement of an earlier term counts for nothing (scenario 34)', () => {
+  it('an acknowledgement from an earlier term is ignored (scenario 34)', () => {
     const net = TestNetwork.of(three)
     net.elect('a')
     net.node('a').raft.transfer('b')
@@ -152,7 +152,7 @@ describe('raft late messages', () => {
     const { raft } = net.node('b')
     raft.step({ kind: 'appendReply', from: 'c', to: 'b', term: 2, index, ...late })
     expect(raft.view.commit).to.be.below(index)
-    // Nor does one beyond the end of the leader's log.
+    // So is one beyond the end of the leader's log.
     raft.step({ kind: 'appendReply', from: 'c', to: 'b', term: 3, index: index + 50, ...late })
     expect(raft.matchOf('c')).to.be.below(index)
   })
@@ -181,7 +181,7 @@ describe('raft late messages', () => {
     net.checkAgreement()
   })
 
-  it('what is in memory equals the disk after a truncation by more than fits in memory (scenario 37)', () => {
+  it('the in-memory log matches the disk after a truncation larger than the in-memory window (scenario 37)', () => {
     const limits = { cacheBytes: 1000 }
     const node = new TestNode(optionsOf('b', three, [1, 2, 2, 2], { term: 2, vote: '' }, limits))
     const entries = Array.from({ length: 60 }, (_, i): Entry => ({ ...entry(2 + i, 3), payload: new Uint8Array(100) }))
@@ -199,8 +199,8 @@ describe('raft late messages', () => {
     expect(other.raft.log.cached(2, 2)).to.deep.equal([entry(2, 3)])
   })
 
-  it('a write that a step-down cut short is never applied (scenario 39)', () => {
-    // On the own disk when it is cut short, or under way.
+  it('a write interrupted by a step-down is never applied (scenario 39)', () => {
+    // At the step-down, the write is either on the local disk or in flight.
     for (const written of [true, false]) {
       const net = TestNetwork.of(three)
       const node = net.elect('a')
@@ -224,7 +224,7 @@ describe('raft late messages', () => {
     }
   })
 
-  it('somebody unknown carries in a term that is a little ahead, and none that is far', () => {
+  it('a term from an unknown node is adopted if it is slightly ahead, but not if it is far ahead', () => {
     const heartbeat = (from: string, term: number): Message => {
       return { kind: 'heartbeat', from, to: 'b', term, commit: 0, context: 0 }
     }
@@ -248,7 +248,7 @@ describe('raft late messages', () => {
     expect(node.raft.view, 'a member').to.include({ term: 1_000_000, leader: 'a' })
   })
 
-  it('a node in the last term there is does not campaign, and breaks nothing', () => {
+  it('a node in the maximum term neither campaigns nor fails', () => {
     const node = new TestNode(optionsOf('b', ['b'], [1], { term: termMax, vote: '' }))
     for (let i = 0; i < 60; i++) node.raft.tick()
     node.work()

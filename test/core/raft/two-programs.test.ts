@@ -1,6 +1,6 @@
 /**
- * A rolling upgrade as Raft sees it: members of the released program and of this one in a cluster of version 1. Elections end, whoever
- * fails meanwhile, and all that was decided stays.
+ * A rolling upgrade at the Raft level: members of the released build and of this build share a cluster of version 1.
+ * Elections finish whichever member fails, and no committed entry is lost.
  */
 
 import { expect } from 'chai'
@@ -21,7 +21,7 @@ async function released(): Promise<Program> {
   return { ...(await load('raft.js')), ...(await load('messages.js')) } as Program
 }
 
-/** A cluster in which some members run the released program. */
+/** A cluster in which some members run the released build. */
 class Mixed {
   readonly network: TestNetwork
   readonly members: readonly TestNode[]
@@ -53,7 +53,7 @@ class Mixed {
     }
   }
 
-  /** Somebody leads and decides, and everybody who runs hears of it. */
+  /** Checks that a leader commits an entry and that every running member receives it. */
   expectService(): TestNode {
     const text = `write ${++this.#writes}`
     for (let ticks = 0; ticks < 400; ticks++) {
@@ -86,14 +86,14 @@ const step = fc.oneof(
   fc.record({ do: fc.constant('write' as const) }),
 )
 
-describe('raft with members of two programs', () => {
+describe('raft with members of two releases', () => {
   let old: Program
 
   before(async () => {
     old = await released()
   })
 
-  it('follows each leader that is lost by another one, of either program (scenario 13)', () => {
+  it('replaces each lost leader with one of either release (scenario 13)', () => {
     for (const programs of [
       [true, false, false],
       [false, true, false],
@@ -113,7 +113,7 @@ describe('raft with members of two programs', () => {
     }
   })
 
-  it('hands leadership from one program to the other', () => {
+  it('transfers leadership from one release to the other', () => {
     const mixed = new Mixed(old, [true, false, true, false])
     mixed.expectService()
     for (const to of ['a', 'b', 'c', 'd', 'b', 'a']) {
@@ -125,7 +125,7 @@ describe('raft with members of two programs', () => {
     }
   })
 
-  it('serves again after any trouble', () => {
+  it('recovers from any fault', () => {
     fc.assert(
       fc.property(
         fc.array(fc.boolean(), { minLength: 3, maxLength: 5 }),

@@ -1,4 +1,4 @@
-/** The pace of repair: never above what is allowed, down when clients wait, up again when they do not. */
+/** The repair rate stays within its limit, falls when client latency rises, and recovers afterwards. */
 
 import { expect } from 'chai'
 import fc from 'fast-check'
@@ -15,8 +15,8 @@ function sample(putMs: number, copiedBytes: number) {
 
 const quiet = { puts: 0, putMs: 0, gets: 0, getMs: 0, copiedBytes: 50 * MiB, elapsedMs }
 
-describe('budget of repair', () => {
-  it('has no bound without clients', () => {
+describe('repair budget', () => {
+  it('is unlimited without client traffic', () => {
     const budget = new NodeBudget()
     expect(budget.rate).to.equal(Number.POSITIVE_INFINITY)
     budget.sample(sample(10, 50 * MiB), budgetRules.balanced)
@@ -28,7 +28,7 @@ describe('budget of repair', () => {
   for (const preset of repairPresets) {
     const rules = budgetRules[preset]
 
-    it(`${preset}: is at its floor soon when clients wait too long, and rises when they do not`, () => {
+    it(`${preset}: quickly falls to its minimum when client latency is high, and rises when it is normal`, () => {
       const budget = new NodeBudget()
       for (let i = 0; i < 20; i++) budget.sample(sample(10, 0), rules)
       budget.sample(sample(10, 500 * MiB), rules)
@@ -44,7 +44,7 @@ describe('budget of repair', () => {
     })
   }
 
-  it('never falls below its floor nor goes up while clients wait too long', () => {
+  it('never falls below its minimum, and never rises while client latency is high', () => {
     const one = fc.record({
       puts: fc.nat(5),
       putMs: fc.integer({ min: 0, max: 200 }),
@@ -73,7 +73,7 @@ describe('budget of repair', () => {
     )
   })
 
-  it('lets no more through in any stretch of time than its rate and one chunk', () => {
+  it('admits at most its rate plus one chunk in any interval', () => {
     const step = fc.record({ waitMs: fc.nat(300), bytes: fc.integer({ min: 1, max: 8 * MiB }) })
     fc.assert(
       fc.property(fc.array(step, { maxLength: 80, size: 'max' }), fc.integer({ min: 1, max: 100 }), (steps, mib) => {
@@ -90,7 +90,7 @@ describe('budget of repair', () => {
           let sum = 0
           for (const { atMs, bytes } of through.slice(i)) {
             sum += bytes
-            // The last one is the chunk that may be too much.
+            // The last chunk may exceed the rate.
             expect(sum - bytes).to.be.at.most((mib * MiB * (atMs - first.atMs)) / 1000 + 1)
           }
         }

@@ -3,7 +3,7 @@
 import { expect } from 'chai'
 import { classify, type CountedCopy, surplusCopy, waitMs, waitsForReturn } from '../../../src/core/repair/class.ts'
 
-/** `a1 b2? b3-`: disk 1 in zone a, disk 2 in zone b on a node that is not firm, disk 3 on one that is draining. */
+/** `a1 b2? b3-`: disk 1 in zone a, disk 2 in zone b on an unhealthy node, disk 3 on a draining node. */
 function copies(text: string): CountedCopy[] {
   return text
     .split(' ')
@@ -18,11 +18,11 @@ function copies(text: string): CountedCopy[] {
 
 describe('repair class', () => {
   const table: [string, number, string, number, string][] = [
-    ['nothing refers to it', 0, '', 2, 'none'],
-    ['no copy counts', 3, '', 2, 'lost'],
+    ['the chunk is unreferenced', 0, '', 2, 'none'],
+    ['no replica is valid', 3, '', 2, 'lost'],
     ['one of three is left', 3, 'a1', 2, 'last-copy'],
-    ['the only one wanted is there', 1, 'a1', 2, 'none'],
-    ['two are left, both on nodes that may go', 3, 'a1? b2?', 2, 'last-copy'],
+    ['the single required replica exists', 1, 'a1', 2, 'none'],
+    ['two are left, both on unhealthy nodes', 3, 'a1? b2?', 2, 'last-copy'],
     ['two of five are left', 5, 'a1 b2', 2, 'at-risk'],
     ['all that is left is in one zone', 3, 'a1 a2', 2, 'at-risk'],
     ['there is only one zone', 3, 'a1 a2', 1, 'degraded'],
@@ -31,10 +31,10 @@ describe('repair class', () => {
     ['all are there, in two zones of three', 3, 'a1 a2 b3', 3, 'misplaced'],
     ['all are there', 3, 'a1 a2 b3', 2, 'none'],
     ['one too many', 3, 'a1 a2 b3 b4', 2, 'surplus'],
-    ['a copy leaves and has no successor', 3, 'a1 b2 b3-', 2, 'misplaced'],
-    ['a copy leaves and one is missing', 3, 'a1 b2-', 2, 'degraded'],
-    ['a copy leaves and its successor is there', 3, 'a1 b2 b3- b4', 2, 'surplus'],
-    ['the copy that leaves was the only one of its zone', 2, 'a1 a2 b3-', 2, 'misplaced'],
+    ['a replica is draining and has no replacement', 3, 'a1 b2 b3-', 2, 'misplaced'],
+    ['a replica is draining and one is missing', 3, 'a1 b2-', 2, 'degraded'],
+    ['a replica is draining and its replacement exists', 3, 'a1 b2 b3- b4', 2, 'surplus'],
+    ['the draining replica is the only one in its zone', 2, 'a1 a2 b3-', 2, 'misplaced'],
   ]
   for (const [what, wanted, counted, zones, need] of table) {
     it(`is ${need} when ${what}`, () => {
@@ -42,13 +42,13 @@ describe('repair class', () => {
     })
   }
 
-  it('is last-copy while there is one that was to be deleted, however few are wanted, and that counts for nothing beside others', () => {
+  it('is last-copy if only a replica pending deletion is left, at any replication factor, and ignores it beside valid ones', () => {
     for (const wanted of [1, 3]) expect(classify(wanted, [], 2, true)).to.equal('last-copy')
     expect(classify(0, [], 2, true)).to.equal('none')
     expect(classify(3, copies('a1 b2'), 2, true)).to.equal('degraded')
   })
 
-  it('waits only for what a returning node would heal', () => {
+  it('delays only repairs that a returning node would make unnecessary', () => {
     const waits = { waitDegradedMs: 300_000, waitAtRiskMs: 15_000 }
     const two = copies('a1 b2')
     expect(waitMs('last-copy', 3, copies('a1'), 2, waits)).to.equal(0)
@@ -67,7 +67,7 @@ describe('repair class', () => {
     expect(waitsForReturn(5, copies('a1 b2 b3'), 1)).to.equal(false)
   })
 
-  it('gives up the copy whose zone has most, then the one on the fullest disk', () => {
+  it('trims a replica from the zone with the most replicas, then from the fullest disk', () => {
     const full = new Map([
       [1, 0.1],
       [2, 0.9],

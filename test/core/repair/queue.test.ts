@@ -1,4 +1,4 @@
-/** The repair queue against a slow oracle: priority is never inverted, slots are never exceeded, nothing is forgotten. */
+/** The repair queue against a slow oracle: no priority inversion, no exceeded slot limit, no lost item. */
 
 import { readFileSync } from 'node:fs'
 import { expect } from 'chai'
@@ -40,7 +40,7 @@ function plan(item: RepairItem<Facts>, view: SlotView) {
   return { kind: 'start' as const, plan: { source, target } }
 }
 
-/** What a test says of a chunk; chunks with the same facts are alike. */
+/** The test's description of a chunk. Chunks with equal facts are equivalent. */
 function entry(of: RepairClass, facts: Facts, sinceMs = 0, readyMs = 0) {
   return { class: of, sinceMs, readyMs, facts, kind: `${facts.source}/${facts.target}` }
 }
@@ -55,10 +55,10 @@ function before(a: RepairItem<Facts>, b: RepairItem<Facts>): boolean {
   return at >= 0 && (left[at] ?? 0) < (right[at] ?? 0)
 }
 
-/** What is known of the queue without looking into it. */
+/** A black-box model of the queue. */
 class Oracle {
   readonly items = new Map<number, RepairItem<Facts>>()
-  /** Those that hold slots. */
+  /** Items that hold slots. */
   readonly running = new Map<number, CopyPlan>()
   readonly landed = new Set<number>()
 
@@ -84,7 +84,7 @@ class Oracle {
 }
 
 describe('repair queue', () => {
-  it('starts what is most urgent among what can start, within all slots', () => {
+  it('starts the most urgent runnable item, within all slot limits', () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 120, size: 'max' }), (steps) => {
         const queue = new RepairQueue<CopyPlan, Facts>(slots, 10_000)
@@ -149,13 +149,13 @@ describe('repair queue', () => {
       expect(oracle.used('target', started.target)).to.be.at.most(slots.copiesPerNode)
       expect(oracle.running.size).to.be.at.most(slots.copiesMax)
     }
-    // Nothing that can start is left while there is a slot; and what cannot is still known.
+    // No runnable item is left while a slot is free, and blocked items are still queued.
     if (oracle.running.size < slots.copiesMax) expect(oracle.startable(nowMs)).to.deep.equal([])
     expect(queue.size).to.equal(oracle.items.size)
     expect(queue.running).to.equal(oracle.running.size)
   }
 
-  it('goes on while copies wait to count, but not without end', () => {
+  it('keeps starting copies while finished ones await their commit, up to a limit', () => {
     const queue = new RepairQueue<CopyPlan, Facts>({ copiesMax: 1, copiesPerNode: 1 }, 10_000)
     for (let chunk = 1; chunk <= 2 * landedMax; chunk++) queue.put(chunk, entry('degraded', fromAToB))
     let made = 0
@@ -168,7 +168,7 @@ describe('repair queue', () => {
     expect(queue.start(0, plan)).to.have.length(1)
   })
 
-  it('leaves to the next call what there is no time for, but gets past all that cannot start', () => {
+  it('defers work beyond its time budget to the next call, but gets past all blocked items', () => {
     const queue = new RepairQueue<CopyPlan, Facts>({ copiesMax: 4, copiesPerNode: 4 }, 1000)
     for (let chunk = 1; chunk <= 20; chunk++)
       queue.put(chunk, entry('last-copy', { source: `s${chunk}`, target: undefined }))
@@ -179,7 +179,7 @@ describe('repair queue', () => {
     expect([startLate(), queue.nextMs(7)]).to.deep.equal([[22], undefined])
   })
 
-  it('holds a class and everything below it back while it is told to', () => {
+  it('holds back a class and all lower classes on request', () => {
     const queue = new RepairQueue<CopyPlan, Facts>(slots, 100)
     const put = (chunk: number, of: RepairClass): void => queue.put(chunk, entry(of, fromAToB))
     queue.heldFrom = 'at-risk'
@@ -191,7 +191,7 @@ describe('repair queue', () => {
     expect(queue.start(0, plan).map((one) => one.item.chunk)).to.deep.equal([1])
   })
 
-  it('counts a chunk as what it is now while it is copied', () => {
+  it('counts a chunk in its current class while it is being copied', () => {
     const queue = new RepairQueue<CopyPlan, Facts>(slots, 100)
     const counts = () => [queue.count('misplaced'), queue.count('last-copy'), queue.short, queue.size]
     queue.put(1, entry('misplaced', fromAToB))
@@ -207,7 +207,7 @@ describe('repair queue', () => {
     expect(counts()).to.deep.equal([0, 1, 1, 1])
   })
 
-  it('has no time to wait for while slots are busy, and the next wait otherwise', () => {
+  it('has no wake-up time while slots are busy, and otherwise reports the next delay to end', () => {
     const queue = new RepairQueue<CopyPlan, Facts>({ copiesMax: 1, copiesPerNode: 1 }, 100)
     const put = (chunk: number, readyMs: number): void => queue.put(chunk, entry('degraded', fromAToB, 0, readyMs))
     put(1, 0)
@@ -218,7 +218,7 @@ describe('repair queue', () => {
     expect(queue.nextMs(0)).to.equal(700)
   })
 
-  it('copies more small chunks at once, and goes back to few when they are large', () => {
+  it('copies more chunks concurrently when they are small, and fewer again when they are large', () => {
     const queue = new RepairQueue<CopyPlan, Facts>(slots, 100)
     for (let chunk = 1; chunk <= 30; chunk++) queue.put(chunk, entry('degraded', fromAToB))
     const started = (): number[] => queue.start(0, plan).map((one) => one.item.chunk)
@@ -242,7 +242,7 @@ describe('repair queue', () => {
     expect(started()).to.have.length(2)
   })
 
-  it('looks behind any number of items that cannot start, alike or not', () => {
+  it('finds runnable items behind any number of blocked ones, equivalent or not', () => {
     const queue = new RepairQueue<CopyPlan, Facts>(slots, 100_000)
     for (let chunk = 1; chunk <= 1500; chunk++) {
       const facts = chunk <= 1400 ? { source: `n${chunk}`, target: undefined } : fromAToB
@@ -256,7 +256,7 @@ describe('repair queue', () => {
     expect(started).to.deep.equal([1401, 1402])
   })
 
-  it('asks once about a hundred thousand chunks that are alike: to park them, to wake them, to let them go', () => {
+  it('parks, wakes and releases 100,000 equivalent chunks with one check each', () => {
     const queue = new RepairQueue<CopyPlan, Facts>(slots, 200_000)
     const nowhere: Facts = { source: 'a', target: undefined }
     for (let chunk = 1; chunk <= 100_000; chunk++) queue.put(chunk, entry('degraded', nowhere))
@@ -277,12 +277,12 @@ describe('repair queue', () => {
     expect(queue.get(5)).to.equal(undefined)
   })
 
-  it('parks for reasons that operators can look up', () => {
+  it('uses only documented park reasons', () => {
     const page = readFileSync('docs/operating/repair.md', 'utf8')
     for (const reason of parkReasons) expect(page).to.include(`\`${reason}\``)
   })
 
-  it('parks a chunk for a reason of its own without those like it', () => {
+  it('parks a chunk for a chunk-specific reason without parking its group', () => {
     const queue = new RepairQueue<CopyPlan, Facts>(slots, 100)
     for (const chunk of [1, 2]) queue.put(chunk, entry('degraded', fromAToB))
     const started = queue.start(0, (item, view) =>
@@ -294,7 +294,7 @@ describe('repair queue', () => {
     expect(queue.start(0, plan).map((one) => one.item.chunk)).to.deep.equal([1])
   })
 
-  it('tries a chunk that waits for a reason of its own again with the next news of it, when there is no other like it', () => {
+  it('retries an individually parked chunk on its next update, if its group has no other chunk', () => {
     const queue = new RepairQueue<CopyPlan, Facts>(slots, 100)
     queue.put(1, entry('degraded', fromAToB))
     queue.start(0, () => ({ kind: 'park', reason: 'being-deleted', alone: true }))
@@ -303,7 +303,7 @@ describe('repair queue', () => {
     expect(queue.start(0, plan).map((one) => one.item.chunk)).to.deep.equal([1])
   })
 
-  it('gives what waits, is held or is parked the class that it has by now', () => {
+  it('reclassifies delayed, held and parked items', () => {
     const queue = new RepairQueue<CopyPlan, Facts>(slots, 1000)
     const placeless: Facts = { source: 'a', target: undefined }
     queue.put(1, entry('degraded', placeless))
@@ -319,7 +319,7 @@ describe('repair queue', () => {
     expect(queue.get(1)).to.deep.include({ at: 'no-target' })
   })
 
-  it('keeps the backoff of a failed copy when news of the same shortfall come', () => {
+  it('keeps the backoff of a failed copy when the same shortfall is reported again', () => {
     const queue = new RepairQueue<CopyPlan, Facts>(slots, 100)
     queue.put(1, entry('degraded', fromAToB))
     expect(queue.start(0, plan)).to.have.length(1)
@@ -329,7 +329,7 @@ describe('repair queue', () => {
     expect(queue.start(500, plan)).to.have.length(1)
   })
 
-  it('gives up items of lower class when full, and says so', () => {
+  it('evicts items of a lower class when full, and reports it', () => {
     const queue = new RepairQueue<CopyPlan, Facts>(slots, 18)
     const put = (chunk: number, of: RepairClass): void => queue.put(chunk, entry(of, fromAToB))
     put(1, 'degraded')
@@ -343,14 +343,14 @@ describe('repair queue', () => {
     expect(queue.size).to.equal(2)
   })
 
-  it('gives up what came late, not what is copied next', () => {
+  it('evicts the newest items, not those that are copied next', () => {
     const queue = new RepairQueue<CopyPlan, Facts>(slots, 27)
     for (const chunk of [1, 2, 3]) queue.put(chunk, { ...entry('degraded', fromAToB), kind: `${chunk}` })
     queue.put(4, entry('last-copy', fromAToB))
     expect([1, 2, 3].map((chunk) => queue.get(chunk)?.at)).to.deep.equal(['waiting', 'waiting', undefined])
   })
 
-  it('tells what it gave up or refused for lack of room', () => {
+  it('reports items that it evicted or rejected because it was full', () => {
     const leftOut: Facts[] = []
     const queue = new RepairQueue<CopyPlan, Facts>(slots, 18, (facts) => leftOut.push(facts))
     const [one, two, three] = [{ ...fromAToB }, { ...fromAToB }, { ...fromAToB }]

@@ -1,4 +1,4 @@
-/** The storm brake against a slow oracle that looks at every group of nodes that went within the time. */
+/** The storm brake against a slow oracle that checks every group of nodes that went down within the window. */
 
 import { expect } from 'chai'
 import fc from 'fast-check'
@@ -10,7 +10,7 @@ function nodes(count: number, zones: number, down: Readonly<Record<number, numbe
   return Array.from({ length: count }, (_, i) => ({ id: `s${i}`, zone: `z${i % zones}`, downMs: down[i] }))
 }
 
-/** End of the storm by trying every node as the last one that went; 0: there is none. */
+/** Finds the end of the storm by trying every node as the last one to go down. Returns 0 if there is no storm. */
 function slowEnd(all: readonly StormNode[], resumedMs: number): number {
   let endMs = 0
   for (const last of all) {
@@ -27,7 +27,7 @@ function slowEnd(all: readonly StormNode[], resumedMs: number): number {
 }
 
 describe('storm brake', () => {
-  it('is on for a whole zone, and for more than a quarter of the nodes when they are at least three', () => {
+  it('engages for a whole zone, or for at least three nodes that are more than a quarter of all', () => {
     expect(stormOf(nodes(8, 2, { 0: 5000 }), 0, holdMs, 6000)).to.equal(undefined)
     expect(stormOf(nodes(4, 2, { 0: 5000, 2: 5100 }), 0, holdMs, 6000)?.reason).to.contain('zone z0')
     expect(stormOf(nodes(4, 2, { 0: 5000, 1: 5100 }), 0, holdMs, 6000)).to.equal(undefined)
@@ -35,16 +35,16 @@ describe('storm brake', () => {
     expect(stormOf(nodes(12, 2, { 0: 5000, 1: 5100, 2: 5200 }), 0, holdMs, 6000)).to.equal(undefined)
   })
 
-  it('does not take a zone of one node for more than the node', () => {
+  it('treats a single-node zone as one node', () => {
     expect(stormOf(nodes(3, 3, { 0: 5000 }), 0, holdMs, 6000)).to.equal(undefined)
   })
 
-  it('lasts as long as nodes of other zones go with a whole one', () => {
+  it('is extended by nodes of other zones that go down with a whole zone', () => {
     const gone = nodes(12, 6, { 0: 5000, 6: 5000, 1: 5200 })
     expect(stormOf(gone, 0, holdMs, 6000)?.untilMs).to.equal(5200 + holdMs)
   })
 
-  it('ends by itself, when somebody says to go on, and with the return of the nodes', () => {
+  it('ends on timeout, on resume, and when the nodes return', () => {
     const gone = nodes(4, 2, { 0: 5000, 2: 5100 })
     expect(stormOf(gone, 0, holdMs, 5099 + holdMs)?.untilMs).to.equal(5100 + holdMs)
     expect(stormOf(gone, 0, holdMs, 5100 + holdMs)).to.equal(undefined)
@@ -52,7 +52,7 @@ describe('storm brake', () => {
     expect(stormOf(nodes(4, 2, { 0: 5000 }), 0, holdMs, 6000)).to.equal(undefined)
   })
 
-  it('says what the oracle says, whatever went when', () => {
+  it('matches the oracle for any sequence of node failures', () => {
     const time = fc.option(fc.integer({ min: 1, max: 4 * togetherMs }), { nil: undefined })
     const many = fc.array(fc.record({ zone: fc.constantFrom('a', 'b', 'c'), downMs: time }), {
       maxLength: 12,

@@ -1,4 +1,4 @@
-/** A copy out of bad ones: real engines with flipped bytes behind the nodes' own handlers, and no network. */
+/** Block salvage from corrupt replicas: real engines with flipped bytes and real handlers, without a network. */
 
 import { expect } from 'chai'
 import { StoreError } from '../../../src/model/errors.ts'
@@ -21,7 +21,7 @@ const { blockBytes } = limits
 const id = 7
 const bytes = content(id, 5 * blockBytes + 1000)
 
-/** Nodes with one disk each, all with the chunk, and with a flip in each of these blocks. They know each other by the place in the list. */
+/** Nodes with one disk each, addressed by list position. Each holds the chunk, with a flip in the given blocks. */
 class Copies {
   readonly disks: DiskEngine[] = []
   readonly #handlers = new Map<string, GetChunk>()
@@ -42,7 +42,7 @@ class Copies {
     this.#env = { ...world.deps, net, hasher: testHasher, log: silentLog, metrics: silentMetrics } as unknown as Env
   }
 
-  /** What a pull of the whole chunk meets where it is in quarantine. */
+  /** The reply to a pull of a whole quarantined chunk. */
   #refusing(): unknown {
     let answer: (reply: unknown) => void = () => undefined
     const nothing = (): void => undefined
@@ -80,7 +80,7 @@ class Copies {
     this.disks.push(disk)
   }
 
-  /** Orders a copy to the disk of the first one, from all of them. */
+  /** Orders a copy to the first node's disk, with all nodes as sources. */
   async copy(): Promise<void> {
     const sources = this.disks.map((_, i) => ({ disk: i + 1, node: `s${i}`, addresses: [`s${i}`] }))
     const order: CopyOrder = { chunk: id, length: bytes.length, root: this.#root, sources, replace: true }
@@ -95,7 +95,7 @@ class Copies {
   }
 }
 
-describe('a copy of a chunk of which every copy is bad', () => {
+describe('copying a chunk whose replicas are all corrupt', () => {
   let copies: Copies
 
   beforeEach(() => {
@@ -104,7 +104,7 @@ describe('a copy of a chunk of which every copy is bad', () => {
 
   afterEach(() => copies.close())
 
-  it('is made of the blocks that are good in any of them', async () => {
+  it('combines the intact blocks of all replicas', async () => {
     await copies.add(0, 3)
     await copies.add(1, 5)
     await copies.add(0, 5, 4)
@@ -115,7 +115,7 @@ describe('a copy of a chunk of which every copy is bad', () => {
     expect(await first?.verify(id)).to.equal('intact')
   })
 
-  it('is not made when a block is bad in all: what is gone is named, and nothing is stored', async () => {
+  it('stores nothing and reports the lost range when a block is corrupt in all replicas', async () => {
     await copies.add(1, 2, 4)
     await copies.add(1, 2, 3, 5)
     await copies.add(1, 2, 5, 4)
@@ -125,7 +125,7 @@ describe('a copy of a chunk of which every copy is bad', () => {
     for (const disk of copies.disks) expect(await codeOf(get(disk, id))).to.equal('NOT_FOUND')
   })
 
-  it('says of a chunk with one copy which bytes of it are gone', async () => {
+  it('reports the lost ranges of a chunk with one replica', async () => {
     await copies.add(0, 5)
     const { message } = await failureOf(copies.copy())
     expect(message).to.include(`bytes 0 to ${blockBytes - 1}, ${5 * blockBytes} to ${bytes.length - 1} intact`)

@@ -1,4 +1,4 @@
-/** A copy that comes over a slow line. */
+/** Copying a chunk over a slow link. */
 
 import { expect } from 'chai'
 import { StoreError } from '../../../src/model/errors.ts'
@@ -11,7 +11,7 @@ import { turn } from '../../support/turns.ts'
 import { silentLog } from '../../support/fakes/sinks.ts'
 
 describe('a copy of a chunk', () => {
-  it('goes on while bytes come, and is given up when none do', async () => {
+  it('continues while data arrives, and is aborted when it stops', async () => {
     const clock = new ManualClock()
     let receivedBytes = 0
     const nothing = (): void => undefined

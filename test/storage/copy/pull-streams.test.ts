@@ -1,4 +1,4 @@
-/** Streams that are kept for the next pull: bounded in number and in time, and no pull suffers for another one. */
+/** The pool of pull streams: limited in size and idle time, with no interference between pulls. */
 
 import { expect } from 'chai'
 import { StoreError } from '../../../src/model/errors.ts'
@@ -29,7 +29,7 @@ class FakeStream {
   }
 }
 
-describe('streams for pulls', () => {
+describe('pull streams', () => {
   const clock = new ManualClock()
   const opened: FakeStream[] = []
   const net = {
@@ -52,7 +52,7 @@ describe('streams for pulls', () => {
     streams = new PullStreams({ clock, net } as never)
   })
 
-  it('are used again by one pull at a time, which hears of nothing that was asked before', () => {
+  it('are reused by one pull at a time, which sees no replies to earlier requests', () => {
     const one = streams.take('a:1')
     one.get(1, 1, events('first'))
     const two = streams.take('a:1')
@@ -72,7 +72,7 @@ describe('streams for pulls', () => {
     expect(got.slice(2)).deep.equal(['second closed'])
   })
 
-  it('are closed when nobody needs them for a while, when there are many, and at the end', () => {
+  it('are closed when idle, when there are too many, and at shutdown', () => {
     const rest = (address: string): void => streams.giveBack(streams.take(address))
     rest('a:1')
     clock.advance(9000)

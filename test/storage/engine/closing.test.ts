@@ -1,4 +1,4 @@
-/** The end of a disk's work: the mark that closes its log, and a stop that LevelDB does not answer. */
+/** Closing a disk: the mark that closes its log, and a stop while LevelDB hangs. */
 
 import { expect } from 'chai'
 import { StoreError } from '../../../src/model/errors.ts'
@@ -10,7 +10,7 @@ import { codeOf } from '../../support/outcomes.ts'
 const small = content(1, 500)
 
 describe('closing', () => {
-  it('the log, on a full filesystem: the mark is written when there is room again', async () => {
+  it('on a full filesystem, the closing mark is written once there is free space', async () => {
     const world = new DiskWorld()
     let full = false
     let written = 0
@@ -42,7 +42,7 @@ describe('closing', () => {
   })
 
   for (const failed of [false, true]) {
-    it(`a disk that is ${failed ? 'failed' : 'in order'} ends although LevelDB hangs`, async () => {
+    it(`a disk that is ${failed ? 'failed' : 'healthy'} closes although LevelDB hangs`, async () => {
       const world = new DiskWorld()
       const kv = {
         open: async (name: string) => ({ ...(await world.kv.open(name)), close: () => new Promise<void>(() => {}) }),

@@ -1,4 +1,4 @@
-/** A disk whose process has no descriptors left for a while: nothing is lost by it, and nothing has to be restarted. */
+/** A disk whose process temporarily runs out of file descriptors loses no data and needs no restart. */
 
 import { expect } from 'chai'
 import { StoreError } from '../../../src/model/errors.ts'
@@ -9,21 +9,21 @@ import { codeOf } from '../../support/outcomes.ts'
 
 const cluster = 'a'.repeat(32)
 const large = 26_000
-/** Nothing is moved, and nothing is given back where it lies. */
+/** Disables compaction and hole punching. */
 const none = { liveRatio: 0, bytesPerSecond: 1 << 30, idleMs: 1e12 }
 
 function lacking(): Promise<never> {
   return Promise.reject(Object.assign(new Error('EMFILE: too many open files'), { code: 'EMFILE' }))
 }
 
-/** No extent can be opened, renamed or removed, until what it gives is called. */
+/** Makes opening, renaming and removing extents fail until the returned function is called. */
 function lackDescriptors({ extents }: DiskWorld): () => void {
   const { open, rename, remove } = extents
   Object.assign(extents, { open: lacking, rename: lacking, remove: lacking })
   return () => Object.assign(extents, { open, rename, remove })
 }
 
-/** LevelDB cannot begin its next file: it has only words for why. */
+/** LevelDB cannot create its next file. Its error gives the cause only in the message. */
 function lackForIndex({ faults }: DiskWorld): () => void {
   const pass = faults.pass.bind(faults)
   faults.pass = (operation) =>
@@ -48,8 +48,8 @@ async function filled(chunks: number): Promise<{ world: DiskWorld; disk: DiskEng
   return { world, disk }
 }
 
-describe('a disk without descriptors', () => {
-  it('has the space of its empty extents again when there are some', async () => {
+describe('a disk without file descriptors', () => {
+  it('reclaims its empty extents once descriptors are available', async () => {
     const { world, disk } = await filled(20)
     const restore = lackDescriptors(world)
     await disk.delete([1, 2, 3, 4, 5, 6, 7, 8, 9])
@@ -64,7 +64,7 @@ describe('a disk without descriptors', () => {
     await disk.close()
   })
 
-  it('keeps the deletes that an empty extent holds until they were said again', async () => {
+  it('keeps the deletes in an empty extent until they are rewritten', async () => {
     const { world, disk } = await filled(9)
     // The delete of 1 lies in the second extent, its bytes in the first, which stays in use.
     await disk.delete([1])
@@ -85,7 +85,7 @@ describe('a disk without descriptors', () => {
     await rebuilt.close()
   })
 
-  it('is not failed by an identity that could not be written, and takes it the next time', async () => {
+  it('does not fail when its identity cannot be written, and writes it on the next attempt', async () => {
     const world = new DiskWorld()
     const disk = await world.open()
     await disk.adopt(cluster, 'n1')
@@ -99,7 +99,7 @@ describe('a disk without descriptors', () => {
     await disk.close()
   })
 
-  it('waits for them when its index needs one, and is suspect until it has it', async () => {
+  it('waits when its index needs a descriptor, and is suspect until it gets one', async () => {
     const { world, disk } = await filled(2)
     const restore = lackForIndex(world)
     const putting = codeOf(put(disk, 3, content(3, large)))
@@ -129,7 +129,7 @@ describe('a disk without descriptors', () => {
     await disk.close()
   })
 
-  it('serves what it holds when its index gets none for long: it is read-only until it is opened again, not failed', async () => {
+  it('turns read-only until reopened, not failed, when its index gets no descriptor for a long time', async () => {
     const { world, disk } = await filled(2)
     const restore = lackForIndex(world)
     const putting = codeOf(put(disk, 3, content(3, large)))
@@ -146,7 +146,7 @@ describe('a disk without descriptors', () => {
     await again.close()
   })
 
-  it('is scrubbed when there are some: neither a suspect nor an extent passes for checked before', async () => {
+  it('is scrubbed once descriptors are available, and marks no suspect or extent as checked before that', async () => {
     const { world, disk: before } = await filled(20)
     await before.close()
     // No file but the last is open.

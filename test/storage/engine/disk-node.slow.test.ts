@@ -54,13 +54,13 @@ describe('disk engine on the real file system', () => {
     expect(disk.status()).to.include({ chunks: 7, chunkIdMax: 7 })
   })
 
-  it('reads a large chunk past the page cache the first time, and through it when it is asked for again', async () => {
+  it('bypasses the page cache for the first read of a large chunk, and uses it for later reads', async () => {
     const deps = await realDeps(directory)
     let cachedBytes = 0
     const counting = (file: ExtentFile): ExtentFile => {
       const read = file.read.bind(file)
       file.read = (into, offset) => {
-        // The header of the extent that is made ahead is read at any time.
+        // The header of the preallocated extent may be read at any time.
         if (offset > 0) cachedBytes += into.length
         return read(into, offset)
       }
@@ -79,7 +79,7 @@ describe('disk engine on the real file system', () => {
     const large = 2 * MiB + 1234
     await put(disk, 1, content(1, large))
     await put(disk, 2, content(2, 100_000))
-    // What looks after a chunk does not ask for it.
+    // Maintenance reads do not count as requests for the chunk.
     expect([await disk.missing([1]), await disk.verify(1)]).to.deep.equal([[], 'intact'])
     expect(await cachedOf(1, large)).to.equal(deps.extents.mode === 'direct' ? 0 : large)
     expect(await cachedOf(1, large)).to.equal(large)
@@ -93,14 +93,14 @@ describe('disk engine on the real file system', () => {
     const bytes = Buffer.alloc(size, content(1, 100_003))
     mark.copy(bytes, (5 * size) / 8 + 100)
 
-    /** A disk with the chunks 1 to 5. Its reads past the page cache take `device.ms`, and give the mark wrong when it `isBad`. */
+    /** A disk with chunks 1 to 5. Its direct reads take `device.ms`, and corrupt the mark when `isBad` is set. */
     async function watched() {
       const deps = await realDeps(directory)
       const clock = new ManualClock()
       const device = { ms: 0, isBad: false, reads: 0 }
       const open = async (number: number): Promise<ExtentFile> => {
         const file = await deps.extents.open(number)
-        // Where the filesystem cannot, this stands in for it.
+        // Emulates direct I/O where the filesystem lacks it.
         const read = (file.readDirect ?? file.read).bind(file)
         const readDirect = async (into: Uint8Array, offset: number): Promise<number> => {
           device.reads++
@@ -120,7 +120,7 @@ describe('disk engine on the real file system', () => {
       return { disk, device }
     }
 
-    /** Sizes of the pieces, and the code of what ended them. */
+    /** The sizes of the pieces, and the error code that ended the read. */
     async function piecesOf(reader: ChunkReader, room: number, unhurried = false): Promise<(number | string)[]> {
       const pieces: Uint8Array[] = []
       const readAll = async (): Promise<void> => {
@@ -140,7 +140,7 @@ describe('disk engine on the real file system', () => {
       return Promise.all(readers.map((reader) => piecesOf(reader, size)))
     }
 
-    it('comes in frames from an idle disk and from a slow one, and in one piece from one that is busy and quick', async () => {
+    it('arrives in frames from an idle or a slow disk, and in one piece from a busy, fast disk', async () => {
       const { disk, device } = await watched()
       expect(await together(disk, [1])).to.deep.equal([frames])
       device.ms = 500
@@ -148,7 +148,7 @@ describe('disk engine on the real file system', () => {
       expect(await together(disk, [4, 5])).to.deep.equal([frames, frames])
     })
 
-    it('is one piece for a repair, but not from a slow disk, and never more than there is room for', async () => {
+    it('is one piece for a repair unless the disk is slow, and never exceeds the memory budget', async () => {
       const { disk, device } = await watched()
       await together(disk, [5])
       expect(await piecesOf(await disk.openRead(1, 0, 0), size, true)).to.deep.equal([size])
@@ -158,7 +158,7 @@ describe('disk engine on the real file system', () => {
       expect(await piecesOf(await disk.openRead(4, 0, 0), size, true)).to.deep.equal(frames)
     })
 
-    it('is read for a repair no further than it is sent when the disk is slow, so that other copies get their turn', async () => {
+    it('does not read ahead for a repair on a slow disk, so that other copies can proceed', async () => {
       const { disk, device } = await watched()
       device.ms = 500
       await together(disk, [5])
@@ -170,7 +170,7 @@ describe('disk engine on the real file system', () => {
       expect(device.reads).to.equal(2)
     })
 
-    it('gives the good frames before a bad one', async () => {
+    it('returns the intact frames before a corrupt one', async () => {
       const { disk, device } = await watched()
       await together(disk, [5])
       device.isBad = true
@@ -179,7 +179,7 @@ describe('disk engine on the real file system', () => {
     })
   })
 
-  it('rolls over extents, deletes, and uses emptied ones again', async () => {
+  it('rolls over extents, deletes, and reuses emptied extents', async () => {
     const disk = await openHere()
     for (let round = 0; round < 4; round++) {
       const ids = Array.from({ length: 10 }, (_, i) => round * 100 + i + 1)
@@ -190,7 +190,7 @@ describe('disk engine on the real file system', () => {
     expect(disk.status().chunks).to.equal(0)
   })
 
-  it('compacts extents past the page cache, and the moved chunks read back', async () => {
+  it('compacts extents with direct I/O, and the moved chunks read back', async () => {
     const clock = new ManualClock()
     const never = Number.MAX_SAFE_INTEGER
     const compaction = { liveRatio: 0.5, bytesPerSecond: 1 << 30, idleMs: 1000 }
@@ -212,7 +212,7 @@ describe('disk engine on the real file system', () => {
     }
   })
 
-  it('finds a byte flipped in the file, reports it once, and takes the repair', async () => {
+  it('finds a byte flipped in the file, reports it once, and accepts the repair', async () => {
     const disk = await openHere()
     await put(disk, 1, content(1, 4 * MiB))
     const findings: number[] = []
@@ -229,7 +229,7 @@ describe('disk engine on the real file system', () => {
     expect(await disk.verify(1)).to.equal('intact')
   })
 
-  it('reports the chunks of files that were removed or cut off while it was closed, and serves none', async () => {
+  it('reports the chunks of files that were removed or truncated while it was closed, and serves none', async () => {
     let disk = await openHere()
     const ids = Array.from({ length: 20 }, (_, i) => i + 1)
     for (const id of ids) await put(disk, id, content(id, 4 * MiB))

@@ -1,4 +1,4 @@
-/** The disk engine over memory ports: what it stores, refuses, notices and survives. */
+/** The disk engine over in-memory ports: what it stores, rejects, detects and survives. */
 
 import { expect } from 'chai'
 import { indexKeys } from '../../../src/core/chunk/keyspace.ts'
@@ -30,7 +30,7 @@ describe('disk engine', () => {
     await disk.close()
   })
 
-  it('takes the largest chunk also in the smallest extents that may be set', async () => {
+  it('stores the largest chunk with the smallest allowed extent size', async () => {
     const disk = await new DiskWorld(1, { extentBytes: 16 << 20, arenaBytes: 16 << 20 }).open()
     const bytes = content(1, limits.chunkBytesMax)
     await put(disk, 1, bytes)
@@ -38,7 +38,7 @@ describe('disk engine', () => {
     await disk.close()
   })
 
-  it('refuses ranges outside the chunk and ids that are not held', async () => {
+  it('rejects ranges outside the chunk and unknown ids', async () => {
     const disk = await new DiskWorld().open()
     await put(disk, 1, content(1, large))
     expect(await codeOf(disk.openRead(1, large, 0))).to.equal('INVALID_ARGUMENT')
@@ -47,7 +47,7 @@ describe('disk engine', () => {
     expect(await codeOf(put(disk, 0, content(1, 10)))).to.equal('INVALID_ARGUMENT')
   })
 
-  it('takes the same content twice and refuses other content under the same id', async () => {
+  it('accepts the same content twice and rejects different content under the same id', async () => {
     const world = new DiskWorld()
     const disk = await world.open()
     const first = await put(disk, 1, content(1, large))
@@ -59,7 +59,7 @@ describe('disk engine', () => {
     expect(both.sort()).to.deep.equal(['CONFLICT', 'none'])
   })
 
-  it('does not take other content under an id for the chunk that is asked for', async () => {
+  it('does not mistake different content under the same id for the requested chunk', async () => {
     const disk = await new DiskWorld().open()
     const [none, other] = [new Uint8Array(0), new Uint8Array(8).fill(9)]
     const one = await put(disk, 1, content(1, large))
@@ -77,7 +77,7 @@ describe('disk engine', () => {
     await disk.close()
   })
 
-  it('stores nothing when the bytes do not match their sums', async () => {
+  it('stores nothing when the bytes do not match their checksums', async () => {
     const disk = await new DiskWorld().open()
     const sums = await put(disk, 1, content(1, large))
     expect(await codeOf(put(disk, 2, content(2, large), sums))).to.equal('CORRUPT')
@@ -100,7 +100,7 @@ describe('disk engine', () => {
     expect(disk.status().chunks).to.equal(8)
   })
 
-  it('shares one fdatasync among all that wait', async () => {
+  it('shares one fdatasync among all waiters', async () => {
     const world = new DiskWorld()
     const disk = await world.open()
     await put(disk, 1000, content(1, 10))
@@ -110,7 +110,7 @@ describe('disk engine', () => {
     expect(disk.status().chunks).to.equal(101)
   })
 
-  it('writes the watermark when idle and at a clean stop, and says how it was stopped', async () => {
+  it('writes the watermark when idle and at a clean stop, and reports how it was stopped', async () => {
     const world = new DiskWorld()
     let disk = await world.open()
     expect(disk.clean).to.equal(true)
@@ -151,7 +151,7 @@ describe('disk engine', () => {
     }
   })
 
-  it('writes a chunk again of which the record header in the log is damaged, which a read does not need', async () => {
+  it('rewrites a chunk whose record header in the log is damaged, although reads do not need the header', async () => {
     const world = new DiskWorld()
     const disk = await world.open()
     await put(disk, 1, content(1, large))
@@ -163,7 +163,7 @@ describe('disk engine', () => {
     await disk.close()
   })
 
-  it('finds a chunk intact that gets another place while it is verified', async () => {
+  it('finds a chunk intact if it is moved during verification', async () => {
     for (const [length, harm] of [
       [large, (world: DiskWorld) => world.extents.flip(1, 4096 + 110)],
       [1000, (world: DiskWorld) => world.extents.flip(1, 4096 + 300)],
@@ -174,7 +174,7 @@ describe('disk engine', () => {
       disk.onCorrupt((id) => found.push(id))
       await put(disk, 1, content(1, length))
       harm(world)
-      // Each would write it anew, and only the first one does.
+      // Each would rewrite the chunk, but only the first does.
       expect(await Promise.all([disk.verify(1), disk.verify(1)])).to.deep.equal(['intact', 'intact'])
       expect(found).to.deep.equal([])
       expect(await get(disk, 1)).to.deep.equal(content(1, length))
@@ -240,7 +240,7 @@ describe('disk engine', () => {
     await again.close()
   })
 
-  it('counts a chunk once that replaces one whose index record is damaged', async () => {
+  it('counts a chunk once when it replaces one with a damaged index record', async () => {
     const world = new DiskWorld()
     const disk = await world.open()
     await put(disk, 1, content(1, 1000))
@@ -258,7 +258,7 @@ describe('disk engine', () => {
     expect(await get(disk, 1)).to.deep.equal(content(1, large))
   })
 
-  it('fails for good at the first write or sync error, and says so once', async () => {
+  it('fails permanently at the first write or sync error, and reports it once', async () => {
     for (const fault of ['failSync', 'failWrite'] as const) {
       const world = new DiskWorld()
       const disk = await world.open()
@@ -280,7 +280,7 @@ describe('disk engine', () => {
     }
   })
 
-  it('answers NO_SPACE at the reserve, goes on deleting, and comes back by itself', async () => {
+  it('answers NO_SPACE at the reserve, still deletes, and recovers automatically', async () => {
     const world = new DiskWorld(1, { reserveBytes: 1 << 20 }, 8 << 20)
     const disk = await world.open()
     const stored: number[] = []
@@ -299,7 +299,7 @@ describe('disk engine', () => {
     await disk.close()
   })
 
-  it('writes emptied extents again and never believes what they held before', async () => {
+  it('reuses emptied extents and never trusts their old contents', async () => {
     const world = new DiskWorld(1, { extentBytes: 1 << 20 })
     let disk = await world.open()
     for (let round = 0; round < 6; round++) {
@@ -321,7 +321,7 @@ describe('disk engine', () => {
     expect(await get(disk, 5000)).to.deep.equal(content(1, large))
   })
 
-  it('keeps an emptied extent while a reader holds a place in it', async () => {
+  it('keeps an emptied extent while a reader still uses it', async () => {
     const world = new DiskWorld(1, { extentBytes: 1 << 20 })
     const disk = await world.open()
     await put(disk, 1, content(1, 400_000))
@@ -366,7 +366,7 @@ describe('disk engine', () => {
     expect((await world.open()).rebuilt).to.equal(false)
   })
 
-  it('reports rot below the watermark at the next start and keeps the rest', async () => {
+  it('reports corruption below the watermark at the next start and keeps the rest', async () => {
     const world = new DiskWorld()
     let disk = await world.open()
     await put(disk, 1, content(1, 1000))
@@ -383,7 +383,7 @@ describe('disk engine', () => {
     expect(await get(disk, 3)).to.deep.equal(content(3, 1000))
   })
 
-  it('never believes what was left in a dropped tail that the log went around', async () => {
+  it('never trusts leftovers in a dropped tail that the log skipped', async () => {
     const world = new DiskWorld()
     let disk = await world.open()
     for (let id = 1; id <= 8; id++) await put(disk, id, content(id, large))
@@ -435,7 +435,7 @@ describe('disk engine', () => {
     await put(await new DiskWorld().open(), 1, content(1, 10))
   })
 
-  it('bounds the memory of chunks on their way in, and gives it back on abort', async () => {
+  it('limits the memory of incoming chunks, and frees it on abort', async () => {
     const disk = await new DiskWorld(1, { arenaBytes: 256 * 1024, extentBytes: 1 << 20 }).open()
     const { signal } = new AbortController()
     const first = await disk.beginPut({ id: 1, length: 200_000, lease: 0 }, signal)

@@ -1,12 +1,10 @@
-/**
- * The memory that chunks on their way in pass through: who waits for it is not overtaken.
- */
+/** The write buffers for incoming chunks. A waiter is never overtaken. */
 
 import { expect } from 'chai'
 import { Arena } from '../../../src/storage/engine/arena.ts'
 
-describe('memory of a disk', () => {
-  it('is given at once while there is room and nobody waits', async () => {
+describe('write buffers of a disk', () => {
+  it('are granted at once while memory is free and no request waits', async () => {
     const arena = new Arena(new Uint8Array(4 * 4096))
     const { signal } = new AbortController()
     const first = arena.tryTake(5000)
@@ -20,7 +18,7 @@ describe('memory of a disk', () => {
     second.release()
   })
 
-  it('has some for small chunks when slow clients hold the rest with large ones', async () => {
+  it('stay available for small chunks when slow clients hold the rest with large ones', async () => {
     const arena = new Arena(new Uint8Array(8 * 1024 * 1024))
     const { signal } = new AbortController()
     const large = 1024 * 1024

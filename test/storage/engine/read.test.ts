@@ -1,4 +1,4 @@
-/** How the pieces of a chunk are read from an extent: all that there is room for at once, and in an order of their own. */
+/** Reading the pieces of a chunk from an extent: concurrently within the memory budget, in non-sequential order. */
 
 import { expect } from 'chai'
 import type { ExtentFile, ExtentFiles } from '../../../src/ports/extents.ts'
@@ -12,14 +12,14 @@ import { codeOf } from '../../support/outcomes.ts'
 const chunkBytes = limits.chunkBytesDefault
 const piecesOfChunk = chunkBytes / limits.frameBytes
 
-/** A read that the disk was asked for; it goes on when it is let. */
+/** A pending disk read, which continues when the test releases it. */
 interface Asked {
   readonly offset: number
   readonly bytes: number
   readonly answer: () => void
 }
 
-/** Extents whose reads wait, once `holds` is set, and are noted in the order in which they begin. */
+/** Extents that record their reads in start order, and block them once `holds` is set. */
 class SlowReads {
   readonly asked: Asked[] = []
   holds = false
@@ -54,7 +54,7 @@ async function slowDisk() {
   return { disk, reads, clock: world.clock }
 }
 
-/** Resolves when the next extent, which a large chunk has made, is there too: that is read once. */
+/** Resolves when the next extent, preallocated because of a large chunk, exists. That extent is read once. */
 async function stored(disk: DiskEngine, id: number, bytes: Uint8Array): Promise<void> {
   await put(disk, id, bytes)
   await turns(40)
@@ -67,7 +67,7 @@ async function rest(reader: ChunkReader, room: number): Promise<Uint8Array[]> {
 }
 
 describe('reads of a chunk', () => {
-  it('never go on where the one before ended, which would make the system read on behind the chunk', async () => {
+  it('are never sequential, which would trigger kernel readahead past the chunk', async () => {
     const { disk, reads } = await slowDisk()
     const bytes = content(1, chunkBytes + 100_000)
     await stored(disk, 1, bytes)
@@ -88,7 +88,7 @@ describe('reads of a chunk', () => {
     await disk.close()
   })
 
-  it('take no more at once than there is room for', async () => {
+  it('never exceed the memory budget', async () => {
     const { disk, reads } = await slowDisk()
     await stored(disk, 1, content(1, chunkBytes))
     const reader = await disk.openRead(1, 0, 0)
@@ -104,7 +104,7 @@ describe('reads of a chunk', () => {
     await disk.close()
   })
 
-  it('do not keep a short one waiting until long ones are done', async () => {
+  it('do not block a short read behind long ones', async () => {
     const { disk, reads } = await slowDisk()
     for (const id of [1, 2, 3]) await stored(disk, id, content(id, chunkBytes))
     await stored(disk, 4, content(4, 100_000))
@@ -125,7 +125,7 @@ describe('reads of a chunk', () => {
     await disk.close()
   })
 
-  it('that nobody waits for any more are not begun', async () => {
+  it('are not started once the caller has cancelled', async () => {
     const { disk, reads } = await slowDisk()
     for (const id of [1, 2]) await stored(disk, id, content(id, chunkBytes))
     reads.holds = true
@@ -145,7 +145,7 @@ describe('reads of a chunk', () => {
     await disk.close()
   })
 
-  it('that all fail are one damage, which leaves the disk in use', async () => {
+  it('that all fail count as one error, and leave the disk in service', async () => {
     const { disk, reads, clock } = await slowDisk()
     await stored(disk, 1, content(1, chunkBytes))
     const reader = await disk.openRead(1, 0, 0)

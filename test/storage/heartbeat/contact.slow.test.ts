@@ -1,6 +1,4 @@
-/**
- * How a storage node keeps in contact with meta: whom it follows, whom it refuses, and what it refuses to do without any.
- */
+/** A storage node's contact with meta: which leaders it follows or rejects, and what it refuses to do without one. */
 
 import { expect } from 'chai'
 import { StoreError } from '../../../src/model/errors.ts'
@@ -52,7 +50,7 @@ describe('storage node: contact with meta', () => {
     expect(client.failures.get(1)?.code).equal('UNAVAILABLE')
   })
 
-  it('serves reads of its disks by their numbers before it is told them, as after a power cut', async () => {
+  it('serves reads by disk number before it is registered, as after a power cut', async () => {
     world.meta.refusal = new StoreError('NOT_LEADER', 'not here')
     const { address, engines } = await world.node('s1', { disks: 2 })
     const bytes = chunkBytes(100_000)
@@ -65,7 +63,7 @@ describe('storage node: contact with meta', () => {
     expect(client.failures.get(2)?.code).equal('NOT_FOUND')
   })
 
-  it('takes the cluster id from meta, registers with it again, and refuses another one', async () => {
+  it('adopts the cluster id from meta, registers with it again, and rejects another one', async () => {
     const { node, engines } = await world.readyNode()
     expect(engines[0]?.clusterId).equal(clusterId)
     world.meta.clusterId = 'd'.repeat(32)
@@ -78,7 +76,7 @@ describe('storage node: contact with meta', () => {
     expect(node.ready()).equal(false)
   })
 
-  it('ends at once when another process has its name, and once it was attached waits for that one to go', async () => {
+  it('exits at once when another process has its name, but waits for that process to leave if it was attached before', async () => {
     const { node } = await world.readyNode()
     world.meta.refusal = new StoreError('LOCKED', 'node s1 runs elsewhere')
     const before = world.meta.attaches
@@ -114,7 +112,7 @@ describe('storage node: contact with meta', () => {
     await other.stop()
   })
 
-  it('leaves old meta nodes that lead for the restored one, though it was away during the restore', async () => {
+  it('switches from old meta nodes that still lead to the restored one, even if it was down during the restore', async () => {
     const restored = await World.start()
     const incarnation = 7
     restored.meta.term = fenceOf(1, incarnation)
@@ -145,9 +143,9 @@ describe('storage node: contact with meta', () => {
     await until(() => node.ready(), 'a later leader is accepted')
   })
 
-  it('learns nothing from the fence of another cluster', async () => {
+  it('ignores the fence of another cluster', async () => {
     world.meta.term = 5
-    // One wrong answer of many is not the end.
+    // One wrong reply among many is not fatal.
     const { node } = await world.readyNode('s1', { meta: Array.from({ length: 8 }, () => world.meta.address) })
     const registers = (): holdfast.v1.Register[] => world.meta.received.flatMap(({ register }) => register ?? [])
     const own = world.meta.clusterId
@@ -162,7 +160,7 @@ describe('storage node: contact with meta', () => {
     expect(registers().at(-1)?.termSeen).equal(5)
   })
 
-  it('notes a recovery of the metadata on its disks, and refuses leaders from before it in whatever term', async () => {
+  it('records a metadata recovery on its disks, and rejects leaders from before it in any term', async () => {
     world.meta.term = fenceOf(2, 3)
     const { node, engines } = await world.readyNode('s1', { disks: 2 })
     expect(engines.map((engine) => engine.clusterIncarnation)).deep.equal([3, 3])

@@ -1,4 +1,4 @@
-/** What a storage node says it holds, in short: spans of ids with a count and a CRC, as the protocol defines them. */
+/** Inventory digests of a storage node: spans of ids with a count and a CRC, as the protocol defines them. */
 
 import { expect } from 'chai'
 import { crc32c } from '../../../src/base/crc32c.ts'
@@ -16,14 +16,14 @@ function crcOf(ids: readonly number[]): number {
   return crc32c(bytes)
 }
 
-describe('storage node: digests of what it holds', () => {
+describe('storage node: inventory digests', () => {
   let world: World
   beforeEach(async () => {
     world = await World.start()
   })
   afterEach(() => world.stop())
 
-  it('tells one for each span that holds anything, from the one that is asked for on', async () => {
+  it('reports one for each non-empty span, starting at the requested span', async () => {
     const { address } = await world.readyNode()
     const [first, second] = [
       [1, 2, 10],
@@ -43,7 +43,7 @@ describe('storage node: digests of what it holds', () => {
     expect(await told(4 * leaseSpan)).deep.equal([])
   })
 
-  it('tells them in parts that even a slow disk reads in time, each with the span to ask for next', async () => {
+  it('reports them in pages that even a slow disk reads in time, each naming the next span', async () => {
     const held = 5 * leaseSpan + 3
     const list: DiskEngine['list'] = async (from, _to, limit) => {
       const ids = Array.from({ length: Math.max(0, Math.min(limit, held - from)) }, (_, i) => from + i)

@@ -1,4 +1,4 @@
-/** What a storage node tells meta of replicas that it found bad. All in memory. */
+/** How a storage node reports bad replicas to meta. Everything runs in memory. */
 
 import { expect } from 'chai'
 import type { Env } from '../../../src/ports/env.ts'
@@ -14,7 +14,7 @@ import { MetaLine } from '../fake-meta.ts'
 import { silentLog, silentMetrics } from '../../support/fakes/sinks.ts'
 
 describe('storage node: findings', () => {
-  it('have a disk compared whose last copies a leader may have taken with it, however long the next one takes', () => {
+  it('request reconciliation of a disk whose latest copies a failed leader may not have recorded, however late the next leader comes', () => {
     const findings = new Findings()
     const asked = (): number[] => ['a', 'b'].map((disk) => findings.comparisons(disk, 0))
     findings.copied('a', 1, 0)
@@ -27,7 +27,7 @@ describe('storage node: findings', () => {
     expect(asked()).to.deep.equal([0, 0])
   })
 
-  /** A node with one disk, attached to a leader. What it is to copy is there already, as soon as `verify` says so. */
+  /** A node with one disk, attached to a leader. A chunk to copy already exists once `verify` says so. */
   async function attached(verify: DiskEngine['verify']) {
     const clock = new ManualClock()
     const meta = new MetaLine()
@@ -66,7 +66,7 @@ describe('storage node: findings', () => {
     return { clock, meta, found }
   }
 
-  it('have a disk compared on which a copy landed when nobody waited for it any more', async () => {
+  it('request reconciliation of a disk on which a copy completed after its order was abandoned', async () => {
     let land = (): void => undefined
     const { clock, meta } = await attached(() => new Promise((resolve) => (land = () => resolve('intact'))))
     const askedAfter = async (chunk: number, ms: number): Promise<unknown> => {
@@ -82,7 +82,7 @@ describe('storage node: findings', () => {
     expect([await askedAfter(1, 100), await askedAfter(2, 300), await askedAfter(3, 300)]).to.deep.equal([0, 1, 2])
   })
 
-  it('are told no more once a copy took the place of the bad replica', async () => {
+  it('are no longer reported once a copy has replaced the bad replica', async () => {
     const { clock, meta, found } = await attached(async () => 'intact')
     const told = (): number[] | undefined => meta.sent.at(-1)?.heartbeat?.corrupt?.map(({ chunk }) => chunk ?? 0)
     for (const chunk of [82, 83]) found(chunk, 'block 0 does not match its checksum')
@@ -96,7 +96,7 @@ describe('storage node: findings', () => {
     expect(told()).to.deep.equal([83])
   })
 
-  it('are known to meta before it is to compare their disk', () => {
+  it('reach meta before the request to reconcile their disk', () => {
     const findings = new Findings()
     const engine = unavailableDisk({ id: 'a', path: '/disk', clusterId: undefined, clusterIncarnation: 1, reason: '' })
     expect(findings.comparisons('a', 1)).to.equal(1)

@@ -1,4 +1,4 @@
-/** Orders of a meta leader, as a storage node carries them out. */
+/** How a storage node executes the orders of a meta leader. */
 
 import { expect } from 'chai'
 import type { Env } from '../../../src/ports/env.ts'
@@ -10,7 +10,7 @@ import { turn } from '../../support/turns.ts'
 import { silentLog } from '../../support/fakes/sinks.ts'
 
 describe('orders', () => {
-  it('are as many at once as a leader has small chunks to copy, and nobody is warned of a leak', async () => {
+  it('run as many small copies concurrently as a leader sends, without a listener leak warning', async () => {
     const warnings: string[] = []
     const heard = (warning: Error): void => void warnings.push(warning.name)
     process.on('warning', heard)
@@ -35,7 +35,7 @@ describe('orders', () => {
     expect(warnings).to.deep.equal([])
   })
 
-  it('tell chunks that are in quarantine from those that are not there', async () => {
+  it('distinguish quarantined chunks from missing ones', async () => {
     const engine = { missing: async () => [2, 3], quarantined: async (ids: number[]) => ids.filter((id) => id === 3) }
     const disks = { find: () => ({ engine, generation: 1, failed: false }) } as unknown as Disks
     const result = await new Promise<Parameters<OrderReplies['result']>[0]>((done) => {

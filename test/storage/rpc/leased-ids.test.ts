@@ -1,4 +1,4 @@
-/** Chunk ids that clients bring: those of a lease that is newer than what the node was told are taken, invented ones are not. */
+/** Chunk ids from clients: ids of a lease newer than the node knows are accepted, and invented ids are rejected. */
 
 import { expect } from 'chai'
 import { LeasedIds } from '../../../src/storage/rpc/leased-ids.ts'
@@ -6,7 +6,7 @@ import { ManualClock } from '../../support/fakes/manual-clock.ts'
 import { codeOf } from '../../support/outcomes.ts'
 import { turn } from '../../support/turns.ts'
 
-describe('ids that were given out', () => {
+describe('leased chunk ids', () => {
   let clock: ManualClock
   let ids: LeasedIds
   let asked: number
@@ -20,14 +20,14 @@ describe('ids that were given out', () => {
 
   const check = (id: number): Promise<unknown> => codeOf(ids.check(id, caller.signal))
 
-  it('are all, while no leader says otherwise', async () => {
+  it('are all accepted until a leader reports a limit', async () => {
     expect(ids.has(1e15)).to.equal(true)
     ids.update(0, 0)
     expect(await check(1e15)).to.equal('none')
     expect(asked).to.equal(0)
   })
 
-  it('are asked for when one is new, once for all that wait', async () => {
+  it('are refreshed from the leader for a new id, once for all waiters', async () => {
     ids.update(100, clock.monotonicMs())
     expect([ids.has(99), ids.has(100)]).to.deep.equal([true, false])
     const all = [check(100), check(199), check(200)]
@@ -37,7 +37,7 @@ describe('ids that were given out', () => {
     expect(asked).to.equal(1)
   })
 
-  it('are not refused by an answer to what was asked before', async () => {
+  it('are not rejected based on the reply to an earlier request', async () => {
     ids.update(100, clock.monotonicMs())
     const sentMs = clock.monotonicMs()
     clock.advance(1)
@@ -50,7 +50,7 @@ describe('ids that were given out', () => {
     expect(await late).to.equal('none')
   })
 
-  it('are waited for two seconds, or as long as the caller does', async () => {
+  it('are awaited for two seconds, or until the caller cancels', async () => {
     ids.update(100, clock.monotonicMs())
     const leaves = new AbortController()
     const [left, silent] = [codeOf(ids.check(100, leaves.signal)), check(100)]

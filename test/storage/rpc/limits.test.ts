@@ -1,4 +1,4 @@
-/** What a storage node takes on at once, over all its clients. */
+/** Concurrency limits of a storage node, across all its clients. */
 
 import { expect } from 'chai'
 import { Semaphore } from '../../../src/base/async/semaphore.ts'
@@ -18,7 +18,7 @@ const chunkBytes = limits.chunkBytesDefault
 /** Of disks that may be written to, whatever the id. */
 const takesAll = { checkWritable: () => undefined, ids: new LeasedIds(new ManualClock(), () => undefined) }
 
-/** Serves a stream that takes all that is sent; gives how a message of the client arrives. */
+/** Serves a stream without backpressure. Returns a function that delivers a client message. */
 function serve(
   deps: object,
   sends: (message: holdfast.v1.ChunkReply.$Properties, sent?: () => void) => void,
@@ -45,8 +45,8 @@ function serve(
   return receive
 }
 
-describe('bounds of a storage node', () => {
-  it('refuses one operation too many, with a time to come back, and takes the next one when another is over', () => {
+describe('storage node limits', () => {
+  it('rejects an operation over the limit with a retry delay, and accepts the next when one finishes', () => {
     const admission = new Admission()
     let begun = 0
     let refusal: unknown
@@ -65,7 +65,7 @@ describe('bounds of a storage node', () => {
     admission.begin()
   })
 
-  it('refuses what one client asks beyond its share, and has room for others', () => {
+  it('rejects requests beyond the share of one client, and still serves others', () => {
     const admission = new Admission()
     const deps = {
       disks: { openRead: () => new Promise(() => undefined) },
@@ -83,7 +83,7 @@ describe('bounds of a storage node', () => {
     expect(admission.operations.left).to.be.greaterThan(limits.streamOperationsMax)
   })
 
-  it('gives the memory of a disk back when it refuses the put that had taken it', () => {
+  it('frees the disk buffer of a put that it rejects', () => {
     const admission = new Admission()
     while (admission.operations.take(1));
     let taken = 0
@@ -108,7 +108,7 @@ describe('bounds of a storage node', () => {
     expect(taken).to.equal(0)
   })
 
-  it('takes a disk for stuck when nobody gets room and no bytes come for those that have it, not while they come slowly', () => {
+  it('considers a disk stuck when no buffer is granted and the holders receive no data, but not while data arrives slowly', () => {
     const room = new ArenaStallDetector()
     const lackedUntil = (endMs: number, movedBytes: number): boolean => {
       let isStuck = false
@@ -122,7 +122,7 @@ describe('bounds of a storage node', () => {
     expect(lackedUntil(30_000, 0)).to.equal(true)
   })
 
-  it('says of a full disk that it is full, however long it is asked', async () => {
+  it('keeps reporting a full disk as full', async () => {
     const full = new StoreError('NO_SPACE', 'no room above the reserve')
     const engine = { tryBeginPut: () => undefined, beginPut: () => Promise.reject(full) }
     const clock = new ManualClock()
@@ -145,7 +145,7 @@ describe('bounds of a storage node', () => {
     expect(codes).to.deep.equal(Array.from({ length: 10 }, () => 'NO_SPACE'))
   })
 
-  it('takes a cancelled put off its books while the disk still writes it, and says nothing of it later', async () => {
+  it('stops tracking a cancelled put while the disk still writes it, and sends no later reply', async () => {
     const admission = new Admission()
     const written: (() => void)[] = []
     let aborted = 0
@@ -183,7 +183,7 @@ describe('bounds of a storage node', () => {
     expect([admission.operations.left, inflightBytes, aborted]).to.deep.equal([free, 0, 0])
   })
 
-  it('has chunks read whole while there is plenty of room for them, else piece by piece, and gets all room back', async () => {
+  it('reads chunks whole while memory is plentiful, otherwise in pieces, and releases all memory', async () => {
     const admission = new Admission()
     const rooms: number[] = []
     const reader = {
@@ -223,7 +223,7 @@ describe('bounds of a storage node', () => {
     expect(admission.sending.take(128 << 20, false), 'all of it is there again').to.equal(undefined)
   })
 
-  it('gives room for bytes on their way out in the order that it was asked for', async () => {
+  it('grants memory for outgoing bytes in request order', async () => {
     const room = new SendBudget()
     expect(room.take(108 << 20, false)).to.equal(undefined)
     const order: string[] = []
@@ -237,7 +237,7 @@ describe('bounds of a storage node', () => {
     expect(room.take(31 << 20, false), 'what was given out is counted').to.not.equal(undefined)
   })
 
-  it('calls a disk stuck when nobody got room for two seconds, not when it is busy or was asked long ago', () => {
+  it('considers a disk stuck when no buffer was granted for two seconds, but not when it is busy or the request is old', () => {
     const watch = new ArenaStallDetector()
     for (let nowMs = 0; nowMs < 2000; nowMs += 500) expect(watch.recordShortage(nowMs)).to.equal(false)
     expect(watch.recordShortage(2000)).to.equal(true)

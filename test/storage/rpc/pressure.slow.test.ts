@@ -1,6 +1,6 @@
 /**
- * A storage node with more clients than it can serve, and with a disk that answers nobody: its other disks and repair go on, and what it
- * holds stays within its bounds. All in memory, and time moves only by hand.
+ * A storage node with too many clients and with a hung disk. Its other disks and repair keep working, and its memory
+ * stays within limits. Everything runs in memory with a manual clock.
  */
 
 import { expect } from 'chai'
@@ -27,7 +27,7 @@ import { silentLog, silentMetrics } from '../../support/fakes/sinks.ts'
 type ReplyOut = holdfast.v1.ChunkReply.$Properties
 type Request = holdfast.v1.ChunkRequest
 
-/** The node's end of a stream. While it is paused, what the client sends stays with the client. */
+/** The node's end of a stream. While it is paused, the client's messages are not delivered. */
 class Line {
   readonly replies: ReplyOut[] = []
   /** False: the client reads nothing. */
@@ -40,7 +40,7 @@ class Line {
   #receive: (message: Request) => void = () => undefined
   #onClose: () => void = () => undefined
 
-  /** The client sends. */
+  /** Sends a message from the client. */
   say(message: object): void {
     this.#unsent.push(message as Request)
     this.#flow()
@@ -93,7 +93,7 @@ class Line {
 
 type GetChunk = (request: object, context: CallContext) => Promise<{ readonly data: Uint8Array }>
 
-/** A node over disks that know only how to open a chunk, and the ways into it. */
+/** A node over stub disks that can only open a chunk, and its RPC handlers. */
 function nodeOf(...opens: ((id: number) => Promise<unknown>)[]) {
   const engines = opens.map((openRead) => ({ openRead, onFailed: () => undefined, onHealth: () => undefined }))
   const env = { clock: new ManualClock(), log: silentLog, metrics: silentMetrics }
@@ -144,7 +144,7 @@ function wholeReader() {
 }
 
 describe('a storage node under pressure', () => {
-  it('takes thousands of clients, and nodes that pull copies when it takes no more of them', () => {
+  it('accepts thousands of clients, and still accepts replication pulls at its client limit', () => {
     const node = nodeOf(never)
     const connect = (repair: boolean): Line => {
       const line = node.connect()
@@ -162,7 +162,7 @@ describe('a storage node under pressure', () => {
     expect(connect(false).closed, 'there is room for a client again').to.equal(undefined)
   })
 
-  it('gives up a GetChunk with its caller, however many a disk that hangs has been asked for', async () => {
+  it('cancels a GetChunk with its caller, however many are waiting for a hung disk', async () => {
     const node = nodeOf(never, (id) => (id === 2 ? wholeReader() : notHeld()))
     const callers = new AbortController()
     const calls = Array.from({ length: 8192 }, () => codeOf(node.getChunk(1, callers.signal)))
@@ -173,7 +173,7 @@ describe('a storage node under pressure', () => {
     expect(await codeOf(node.getChunk(1)), 'what hangs there has an end too').to.equal('OVERLOADED')
   })
 
-  it('has room for what other disks read while GetChunk waits for one that hangs', async () => {
+  it('has memory for reads from other disks while GetChunk waits for a hung disk', async () => {
     const node = nodeOf(
       (id) => (id === 1 ? Promise.resolve(readerOf(never)) : notHeld()),
       (id) => (id === 2 ? wholeReader() : notHeld()),
@@ -191,7 +191,7 @@ describe('a storage node under pressure', () => {
     expect(gotBytes).to.equal(1 << 20)
   })
 
-  it('has room for what other disks store while PutChunk waits for one that hangs, though its callers set no deadline', async () => {
+  it('has memory for writes to other disks while PutChunk without a deadline waits for a hung disk', async () => {
     const clock = new ManualClock()
     const worlds = [new DiskWorld(1, { extentBytes: 4 << 20 }), new DiskWorld(2, { extentBytes: 4 << 20 })] as const
     const engines = await Promise.all(worlds.map((world) => openDisk({ ...world.deps, clock }, world.options)))
@@ -228,13 +228,13 @@ describe('a storage node under pressure', () => {
     }
     expect(codes.length, 'but those in the memory of the disk').to.be.within(56, 58)
     expect(new Set(codes)).to.deep.equal(new Set(['OVERLOADED']))
-    // As many as may wait, at once.
+    // The maximum number of waiters, all at once.
     expect(new Set(await Promise.all(Array.from({ length: 32 }, (_, i) => put(100 + i, 2))))).to.deep.equal(
       new Set(['none']),
     )
   })
 
-  it('cuts off a client that reads nothing of what it asked for when others wait for the room', async () => {
+  it('disconnects a client that has stopped reading when others wait for its memory', async () => {
     const node = nodeOf(wholeReader)
     const [deaf, other] = [node.connect(), node.connect()]
     deaf.reads = false
@@ -251,7 +251,7 @@ describe('a storage node under pressure', () => {
     expect([deaf.closed, other.closed, dataOf(other)]).to.deep.equal(['TIMEOUT', undefined, 2])
   })
 
-  it('cuts off clients that read nothing when their gets are nearly all operations of the node, though there is room', async () => {
+  it('disconnects clients that have stopped reading when their gets hold nearly all operation slots, even with free memory', async () => {
     const node = nodeOf(wholeReader)
     const deaf = Array.from({ length: 16 }, () => node.connect())
     const get = { id: 1, disk: 0, offset: 0, length: 0 }
@@ -268,7 +268,7 @@ describe('a storage node under pressure', () => {
     expect([deaf[0]?.closed, other.replies[0]?.getBegin?.bytes]).to.deep.equal(['TIMEOUT', 1 << 20])
   })
 
-  it('holds no more answers of a byte for clients that read nothing than of 4 KiB', async () => {
+  it('buffers no more one-byte replies than 4 KiB replies for clients that have stopped reading', async () => {
     const node = nodeOf(async () => ({ bytes: 1, next: async () => new Uint8Array(1), close: () => undefined }))
     const deaf = node.connect()
     deaf.reads = false
@@ -279,7 +279,7 @@ describe('a storage node under pressure', () => {
     expect(deaf.replies.filter(({ getData }) => getData).length).to.equal((136 << 20) / 4096)
   })
 
-  it('answers a short read at once while clients that read nothing have all the room and all turns at the disk', async () => {
+  it('answers a short read at once while stalled clients hold all memory and all disk read slots', async () => {
     const short = { bytes: 4096, next: async () => new Uint8Array(4096), close: () => undefined }
     const node = nodeOf(async (id) => (id === 2 ? short : wholeReader()))
     for (let client = 0; client < 200; client++) {
@@ -296,7 +296,7 @@ describe('a storage node under pressure', () => {
     expect(other.replies.filter(({ getData }) => getData).map(({ request }) => request)).to.deep.equal([5])
   })
 
-  /** What chunk streams on these disks need, with one bound on what they hold. */
+  /** The dependencies of chunk streams on these disks, with one shared memory limit. */
   async function depsOf(worlds: readonly DiskWorld[], clock: ManualClock, inflight: (deltaBytes: number) => void) {
     const engines = await Promise.all(worlds.map((world) => openDisk({ ...world.deps, clock }, world.options)))
     const disks = new Disks(engines, clock, silentLog, 60_000, () => undefined)
@@ -308,7 +308,7 @@ describe('a storage node under pressure', () => {
     return { engines, deps: { disks, clock, admission, inflight, clients, ...others } }
   }
 
-  it('leaves with a client what a slow disk has no room for', async () => {
+  it('applies backpressure to a client when a slow disk has no free buffer', async () => {
     const world = new DiskWorld(1, { extentBytes: 4 << 20 })
     const { deps } = await depsOf([world], new ManualClock(), () => undefined)
     const freeBytes = deps.admission.waitingBytes.left
@@ -326,14 +326,14 @@ describe('a storage node under pressure', () => {
     line.destroy()
   })
 
-  it('refuses a put that waits for room and whose bytes come in frames with nothing in them', async () => {
+  it('rejects a put that waits for a buffer and sends empty frames', async () => {
     const world = new DiskWorld(1, { extentBytes: 4 << 20 })
     const { deps } = await depsOf([world], new ManualClock(), () => undefined)
     const freeBytes = deps.admission.waitingBytes.left
     const line = new Line()
     serveChunkStream(line.end, deps)
     const length = 1 << 20
-    // The last one finds no room, and those before it keep the stream going.
+    // The last put gets no buffer, and the earlier ones keep the stream flowing.
     const last = Math.floor((world.options.arenaBytes ?? 0) / length) + 1
     for (let request = 1; request <= last; request++) {
       const begin = { id: request, length, disk: 1, lease: 1, root: emptyBytes, trace: 0, blockSums: emptyBytes }
@@ -368,7 +368,7 @@ describe('a storage node under pressure', () => {
       for (let request = 1; request <= 10; request++) put(at, request, 1)
       put(at, 11, 2)
     }
-    /** Clients whose chunk the other disk has; the others come back when they were told to. */
+    /** Clients whose chunk the healthy disk has stored. The others retry after the suggested delay. */
     const served = new Set<number>()
     const look = (): void => {
       for (const [at, line] of lines.entries()) {
@@ -378,7 +378,7 @@ describe('a storage node under pressure', () => {
         }
       }
     }
-    // Well before the disk that hangs is given up.
+    // Well before the hung disk is marked failed.
     for (let step = 0; step < 20 && served.size < lines.length; step++) {
       await turns(20)
       look()
@@ -386,7 +386,7 @@ describe('a storage node under pressure', () => {
     }
     expect(served.size).to.equal(lines.length)
     expect(engines[0]?.status().state).not.to.equal('failed')
-    // What is left is what the memory of the disk has room for.
+    // Only the puts that fit in the disk's buffers are left.
     expect(inflightBytes).to.be.within(1, worlds[0].options.arenaBytes ?? 0)
     expect(free.operations - admission.operations.left).to.equal(inflightBytes / data.length)
     for (const line of lines) for (let request = 1; request <= 10; request++) line.say({ request, cancel: {} })

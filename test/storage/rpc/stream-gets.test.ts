@@ -1,4 +1,4 @@
-/** A piece of several frames on its way to a client: its memory and its room are held exactly as long as a frame of it may be read. */
+/** Sending a piece of several frames. Its buffer and budget are held exactly as long as a frame may be read. */
 
 import { expect } from 'chai'
 import { Semaphore } from '../../../src/base/async/semaphore.ts'
@@ -40,7 +40,7 @@ async function served(endsAt?: 'read' | 'announced') {
   }
   const next = (): Promise<Uint8Array> => {
     const read = Promise.resolve(piece)
-    // Between the turn that has the piece and the one that sends it.
+    // Between the event-loop iteration that receives the piece and the one that sends it.
     if (endsAt === 'read') read.then(() => undefined).then(end, end)
     return read
   }
@@ -76,7 +76,7 @@ async function served(endsAt?: 'read' | 'announced') {
 }
 
 describe('a piece of several frames', () => {
-  it('is sent as the stream takes it, and given back with its last frame', async () => {
+  it('is sent as the stream drains, and released with its last frame', async () => {
     const { frames, stream, state } = await served()
     for (const { sent } of frames) sent()
     expect([frames.length, state()]).to.deep.equal([2, { room: bytes, isFree: false }])
@@ -95,13 +95,13 @@ describe('a piece of several frames', () => {
   })
 
   for (const endsAt of ['read', 'announced'] as const) {
-    it(`leaves no room taken when the stream ends just as it is ${endsAt}`, async () => {
+    it(`leaks no memory budget when the stream ends just as it is ${endsAt}`, async () => {
       const { frames, state } = await served(endsAt)
       expect([frames.length, state().room]).to.deep.equal([0, 0])
     })
   }
 
-  it('is sent no further after a cancel, and kept until what was sent is taken', async () => {
+  it('stops being sent after a cancel, and is kept until the sent frames are consumed', async () => {
     const { get, frames, stream, state } = await served()
     get.over = true
     frames[0]?.sent()

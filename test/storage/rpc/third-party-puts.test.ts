@@ -1,4 +1,4 @@
-/** Puts as clients of others may send them: with ids of their own making, and cut off. */
+/** Puts as third-party clients may send them: with invented ids, or truncated. */
 
 import { expect } from 'chai'
 import { chunkIdsEnd, leaseSpan } from '../../../src/model/ids.ts'
@@ -7,14 +7,14 @@ import { until } from '../../drivers/grpc/kit.ts'
 import { ChunkClient, chunkBytes, World } from '../kit.ts'
 import { codeOf } from '../../support/outcomes.ts'
 
-describe('a storage node and puts of strangers', () => {
+describe('puts from third-party clients', () => {
   let world: World
   beforeEach(async () => {
     world = await World.start()
   })
   afterEach(() => world.stop())
 
-  it('takes no id that somebody made up: meta would not let the disk in again', async () => {
+  it('rejects an invented id, which would make meta reject the disk', async () => {
     const { address, engines } = await world.readyNode()
     const client = new ChunkClient(world.env, address)
     const bytes = chunkBytes(1000)
@@ -38,7 +38,7 @@ describe('a storage node and puts of strangers', () => {
     expect(await read(last - 1)).equal('NOT_FOUND')
   })
 
-  it('takes no id of a lease that was never granted, and those of one that was just now', async () => {
+  it('rejects ids of a lease that was never granted, and accepts those of a lease that was just granted', async () => {
     world.meta.idsEnd = leaseSpan
     const { address, engines } = await world.readyNode()
     const client = new ChunkClient(world.env, address)
@@ -59,7 +59,7 @@ describe('a storage node and puts of strangers', () => {
     expect(client.done.has(2)).equal(true)
   })
 
-  it('says of puts that lack bytes when the client ends its stream that they are not stored', async () => {
+  it('reports incomplete puts as not stored when the client ends its stream', async () => {
     const { address } = await world.readyNode()
     const client = new ChunkClient(world.env, address)
     const bytes = chunkBytes(1000)

@@ -7,7 +7,10 @@ import { fingerprintOf } from '../../../../src/core/meta/objects/outcomes.ts'
 import { type ObjectRecord, objectRecord } from '../../../../src/core/meta/schema/records.ts'
 import { anyCondition, id, nameOfKey, World } from '../world.ts'
 
-/** Eight bytes for which `sumOf` gives `wanted`: each bit flips the same bits of a CRC, whatever the others are. */
+/**
+ * Finds eight bytes for which `sumOf` returns `wanted`. A CRC is linear: each input bit always flips the same output
+ * bits.
+ */
 function etagFor(wanted: number, sumOf: (etag: Uint8Array) => number): Uint8Array {
   const bytesOf = (bits: bigint): Uint8Array => new Uint8Array(new BigUint64Array([bits]).buffer)
   const zero = sumOf(bytesOf(0n))
@@ -110,7 +113,7 @@ describe('commit', () => {
     world.refused(commit([world.put('a', chunks), world.put('b', chunks)]), 'INVALID_ARGUMENT')
   })
 
-  it('refuses names that do not fit, whoever proposed them', () => {
+  it('rejects invalid names from any proposer', () => {
     world.refused(commit([world.put('a//b', [])]), 'INVALID_ARGUMENT')
     world.refused(commit([world.put('x', [], { bucket: 'NO' })]), 'INVALID_ARGUMENT')
     world.refused(commit([world.put('x', [], { bucket: 'nowhere' })]), 'NOT_FOUND')
@@ -121,7 +124,7 @@ describe('commit', () => {
     world.refused(commit([world.put('cat', [world.acked(lease, [1, 2])], { size: 11 })]), 'INVALID_ARGUMENT')
   })
 
-  it('holds if-absent and if-match to the version before', () => {
+  it('checks if-absent and if-match against the previous version', () => {
     const ifAbsent = { condition: { ifAbsent: true, ifMatch: '' } }
     const ifMatch = (text: string) => ({ condition: { ifAbsent: false, ifMatch: text } })
     world.refused(commit([world.put('cat', [], ifMatch('0102030405060708'))]), 'CONDITION_FAILED')
@@ -161,7 +164,7 @@ describe('commit', () => {
     world.refused(commit([world.put('dog', [])], commitId), 'CONFLICT')
   })
 
-  it('carries out one of a commit and a part of it under the same id, whichever comes first', () => {
+  it('applies only the first of a commit and a subset of it that share an id', () => {
     const whole = [world.put('cat', []), world.put('dog', []), world.put('cow', [])]
     const part = whole.slice(1)
     for (const [commitId, first, second] of [
@@ -192,7 +195,7 @@ describe('commit', () => {
     expect(world.bucket()).to.include({ objects: 1, bytes: 0 })
   })
 
-  it('refuses what would make more bytes than can be counted, instead of an entry that no member can apply', () => {
+  it('rejects a commit that would overflow the byte totals, instead of failing on every member', () => {
     world.ok(commit([world.put('cat', [])]))
     const at = keys.object(world.bucket()?.number ?? 0, 'cat')
     const largest = { ...world.get(at, objectRecord), size: 2 ** 52 } as ObjectRecord
@@ -248,7 +251,7 @@ describe('commit', () => {
     expect(world.object('a')?.manifest).to.not.equal(world.object('b')?.manifest)
   })
 
-  it('makes buckets once and removes them only when empty', () => {
+  it('creates a bucket once and removes it only when empty', () => {
     const make = { kind: 'createBucket', name: 'music', commitId: id(3) } as const
     const made = world.ok(make)
     expect(world.ok(make)).to.deep.equal(made)

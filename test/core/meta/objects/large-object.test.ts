@@ -8,7 +8,7 @@ import { limits } from '../../../../src/model/limits.ts'
 import { anyCondition, id, World } from '../world.ts'
 
 const pages = 24
-/** For which the first lease has ids left. */
+/** The part of the object for which the first lease has ids left. */
 const firstPages = 10
 const chunks = (pages - 1) * limits.pageChunksMax + 7
 const chunkBytes: number = 8 * 1024 * 1024
@@ -16,7 +16,7 @@ const chunkBytes: number = 8 * 1024 * 1024
 const recordsMax = 4_200
 
 describe('a large object', () => {
-  it('is staged from two leases, becomes visible by one record, and goes page by page', () => {
+  it('is staged from two leases, becomes visible through one record, and is deleted page by page', () => {
     const world = World.founded(4, 2)
     const upload = id(7)
     let lease = world.lease()

@@ -1,11 +1,14 @@
-/** Writer leases (docs/RULES.md, rule 1): ranges handed out once, expiry for good, commits by the stored state alone. */
+/**
+ * Writer leases (docs/RULES.md, rule 1): ranges are allocated once, expiry is permanent, and commits depend only on
+ * stored state.
+ */
 
 import { expect } from 'chai'
 import { leaseSpan } from '../../../../src/model/ids.ts'
 import { id, World } from '../world.ts'
 
 describe('writer leases', () => {
-  it('hands out ranges that never meet', () => {
+  it('allocates ranges that never overlap', () => {
     const world = World.founded()
     const ids = [world.lease(), world.lease()]
     world.ok({ kind: 'expireLease', id: ids[0] as number })
@@ -24,7 +27,7 @@ describe('writer leases', () => {
     expect(world.leaseRecord(lease)?.expiresMs).to.equal(1_101_000)
   })
 
-  it('keeps the life of a lease between 1 s and 10 min', () => {
+  it('keeps the lease duration between 1 s and 10 min', () => {
     const world = World.founded()
     const short = world.ok({ kind: 'grantLease', ttlMs: 0 })
     const long = world.ok({ kind: 'grantLease', ttlMs: 1e12 })
@@ -41,7 +44,7 @@ describe('writer leases', () => {
     world.refused({ kind: 'commit', commitId: id(5), lease, operations }, 'FENCED')
   })
 
-  it('lapses when its time is over, and not when a renewal came first', () => {
+  it('expires when its time is over, unless it was renewed first', () => {
     const world = World.founded(4, 2)
     const lease = world.lease()
     world.ok({ kind: 'renewLease', id: lease, ttlMs: 120_000 })
@@ -53,7 +56,7 @@ describe('writer leases', () => {
     expect(world.leaseRecord(lease)?.open).to.equal(false)
   })
 
-  it('takes a commit after expiresMs as long as no expiry is committed', () => {
+  it('accepts a commit after expiresMs as long as no expiry is committed', () => {
     const world = World.founded()
     const lease = world.lease()
     world.nowMs += 3_600_000

@@ -1,11 +1,11 @@
-/** A staged upload is committed only with copies that count at that moment (docs/RULES.md, rules 3, 10 and 11). */
+/** A staged upload commits only with replicas that are valid at that moment (docs/RULES.md, rules 3, 10 and 11). */
 
 import { expect } from 'chai'
 import type { WriteConcern } from '../../../../src/model/states.ts'
 import { checkInvariants } from '../invariants.ts'
 import { id, World } from '../world.ts'
 
-describe('losses of copies', () => {
+describe('replica losses', () => {
   let world: World
   let lease: number
   const upload = id(7)
@@ -31,7 +31,7 @@ describe('losses of copies', () => {
     world.ok(page([1, 2, 3], concern))
     world.ok(page([1, 2, 3], concern, 1))
   }
-  /** A count that finds `durable` copies; `meanwhile` happens after all was read. */
+  /** Runs a count that finds `durable` replicas. `meanwhile` runs after the count has read everything. */
   const recount = (durable: number, meanwhile: () => void = () => undefined): void => {
     world.ok({ kind: 'beginRecount', manifest: upload })
     const losses = world.losses
@@ -52,12 +52,12 @@ describe('losses of copies', () => {
 
   afterEach(() => checkInvariants(world))
 
-  it('cost nothing where there were none', () => {
+  it('add no cost when there are none', () => {
     stage()
     expect(world.ok(finish())).to.include({ durable: 3 })
   })
 
-  it('refuse the commit of what was staged before, until its copies were counted again', () => {
+  it('block the commit of an upload staged earlier until its replicas are recounted', () => {
     stage('quorum')
     down('n1')
     world.refused(finish('quorum'), 'FENCED')
@@ -66,17 +66,17 @@ describe('losses of copies', () => {
     expect(world.manifest(upload)).to.include({ losses: 0, counts: 0, durable: 2 })
   })
 
-  it('refuse it when too few copies are left', () => {
+  it('block the commit when too few replicas are left', () => {
     stage()
     down('n1')
     recount(2)
     expect(world.refused(finish(), 'FENCED')).to.include('has 2 copies left, all needs 3')
-    // One that came back, or that repair made.
+    // A replica that returned, or that repair created.
     recount(3)
     expect(world.ok(finish())).to.include({ durable: 3 })
   })
 
-  it('are counted in the cluster when a whole disk ceases to count', () => {
+  it('are counted cluster-wide when a whole disk becomes invalid', () => {
     const lossesOf = (event: () => void): number => {
       const before = world.losses
       event()
@@ -103,7 +103,7 @@ describe('losses of copies', () => {
     expect(lossesOf(() => world.ok({ kind: 'diskState', disk: 4, generation, state: 'failed' }))).to.equal(1)
   })
 
-  it('are told to the upload that the chunk came with', () => {
+  it('are recorded on the upload that staged the chunk', () => {
     stage('quorum')
     const known = (): number | undefined => world.manifest(upload)?.durable
     change(lease, 1, 'corrupt')
@@ -119,7 +119,7 @@ describe('losses of copies', () => {
     expect(known(), 'after the commit').to.equal(2)
   })
 
-  it('are no matter of other uploads, however many there are', () => {
+  it('do not affect other uploads, however many there are', () => {
     stage()
     const other = world.lease()
     const chunks = [world.acked(other, [1, 2, 3]), world.acked(other + 1, [1, 2, 3])]
@@ -129,7 +129,7 @@ describe('losses of copies', () => {
     expect(world.ok(finish())).to.include({ durable: 3 })
   })
 
-  it('during a count are known beside it, and those before it are not held against what is there', () => {
+  it('are tracked if they happen during a count, and earlier ones are not subtracted from its result', () => {
     stage('quorum')
     change(lease, 1, 'corrupt')
     change(lease, 2, 'corrupt')
@@ -141,7 +141,7 @@ describe('losses of copies', () => {
     expect(world.ok(finish('quorum'))).to.include({ durable: 2 })
   })
 
-  it('are not known to a count that another one has taken the place of', () => {
+  it('are not tracked for a count that a newer one has replaced', () => {
     stage('quorum')
     down('n5')
     recount(3, () => {
@@ -152,20 +152,20 @@ describe('losses of copies', () => {
     world.refused(finish('quorum'), 'FENCED')
   })
 
-  it('are told to one upload alone: a chunk that came with another commit is not staged', () => {
+  it('are recorded on one upload only: a chunk of another commit cannot be staged', () => {
     const { chunks } = page([1, 2, 3])
     const pin = { kind: 'commitChunks', commitId: id(8), lease, copies: 3, concern: 'all' } as const
     world.ok({ ...pin, chunks: chunks.slice(7, 8) })
     expect(world.refused(page([1, 2, 3]), 'CONFLICT')).to.include('belongs to another commit: use a fresh id')
   })
 
-  it('are not made good by a count from before them', () => {
+  it('are not cleared by a count that predates them', () => {
     stage()
     recount(3, () => down('n1'))
     world.refused(finish(), 'FENCED')
   })
 
-  it('are made good by new chunks with the same content, under any open lease', () => {
+  it('are cleared by new chunks with the same content, under any open lease', () => {
     stage()
     down('n1')
     const other = world.lease()
@@ -185,7 +185,7 @@ describe('losses of copies', () => {
     world.refused({ ...again, chunks: kept.chunks }, 'CONFLICT')
   })
 
-  it('are not made good by new chunks with too few copies, or with other content', () => {
+  it('are not cleared by new chunks with too few replicas or different content', () => {
     stage()
     const kept = page([], 'all')
     const { root } = kept.chunks[0] ?? { root: new Uint8Array(8) }
@@ -198,7 +198,7 @@ describe('losses of copies', () => {
     world.refused(withFirst([2, 3, 4], { length: 9 }), 'CONFLICT')
   })
 
-  it('are not known of what was staged at version 1: it is counted once', () => {
+  it('are unknown for an upload staged at version 1, which is counted once', () => {
     world = World.founded(5, 1)
     lease = world.lease()
     stage('quorum')
@@ -210,7 +210,7 @@ describe('losses of copies', () => {
     expect(world.ok(finish('quorum'))).to.include({ durable: 2 })
   })
 
-  it('refuse nothing at version 1, as the program of then', () => {
+  it('block nothing at version 1, as in that release', () => {
     world = World.founded(5, 1)
     lease = world.lease()
     stage()

@@ -1,4 +1,4 @@
-/** Staged uploads, copies by reference, and the slow way out through the trash (docs/RULES.md, rule 11). */
+/** Staged uploads, copies by reference, and gradual deletion through the trash (docs/RULES.md, rule 11). */
 
 import { expect } from 'chai'
 import { keys } from '../../../../src/core/meta/schema/keys.ts'
@@ -59,7 +59,7 @@ describe('manifests', () => {
     expect(world.count('u')).to.equal(0)
   })
 
-  it('answers a page that is staged again, and refuses it with other chunks', () => {
+  it('accepts a page that is staged again, but not with different chunks', () => {
     world.ok(page(0, 3))
     world.ok(page(0, 3))
     expect(world.chunk(lease).references).to.equal(1)
@@ -76,7 +76,7 @@ describe('manifests', () => {
     world.refused(page(1, 0), 'INVALID_ARGUMENT')
   })
 
-  it('refuses a commit that does not fit what was staged', () => {
+  it('rejects a commit that does not match what was staged', () => {
     world.ok(page(0, 3))
     world.refused(finish(2, 30), 'INVALID_ARGUMENT')
     world.refused(finish(1, 31), 'INVALID_ARGUMENT')
@@ -89,7 +89,7 @@ describe('manifests', () => {
     world.refused(finish(1, 30), 'FENCED')
   })
 
-  it('say how long their chunks are when that is one length, since version 2', () => {
+  it('record the chunk length when it is uniform, since version 2', () => {
     const lengthOf = (...pages: readonly (readonly number[])[]): number | undefined => {
       lease = world.lease()
       for (const [number, lengths] of pages.entries()) {
@@ -139,7 +139,7 @@ describe('manifests', () => {
     expect([world.count('m'), world.object('same')?.manifest]).to.deep.equal([1, '0'.repeat(32)])
     world.ok({ kind: 'commit', commitId: id(5), lease: 0, operations: ['old', 'new', 'both', 'same'].map(gone) })
     expect([world.count('m'), world.count('t'), world.bucket()?.objects]).to.deep.equal([0, 0, 0])
-    // An id of zeros is a manifest's like any other where there are chunks.
+    // For an object with chunks, an all-zero id is an ordinary manifest id.
     const operations = [world.put('zero', [world.acked(lease, [1, 2])])]
     world.ok({ kind: 'commit', commitId: id(0), lease, operations })
     world.ok({ kind: 'commit', commitId: id(6), lease: 0, operations: [gone('zero')] })
@@ -157,7 +157,7 @@ describe('manifests', () => {
       world.refused(second(1, world.lease()), 'CONFLICT')
     })
 
-    it('live by the lease of the latest page', () => {
+    it('are kept alive by the lease of the latest page', () => {
       world = World.founded(4, 2)
       lease = world.lease()
       world.ok(page(0, 512))
@@ -192,7 +192,7 @@ describe('manifests', () => {
     })
   })
 
-  it('gives up an upload only after its lease has expired', () => {
+  it('abandons an upload only after its lease has expired', () => {
     world.ok(page(0, 3))
     world.refused({ kind: 'abortUpload', manifest: upload }, 'CONDITION_FAILED')
     world.ok({ kind: 'expireLease', id: lease })

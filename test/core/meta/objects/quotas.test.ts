@@ -1,4 +1,4 @@
-/** Quotas: no commit leaves a bucket or the cluster above one, and what only removes is always allowed. */
+/** Quotas: no commit takes a bucket or the cluster above its quota, and removals are always allowed. */
 
 import { expect } from 'chai'
 import fc from 'fast-check'
@@ -39,7 +39,7 @@ class Store {
     return { kind: 'commit', commitId: id(this.#commits++), lease: this.lease, operations } as const
   }
 
-  /** What is said of a commit beforehand: how many bytes more it could bring, or why it would be refused. */
+  /** The pre-check of a commit: how many more bytes it could add, or why it would be rejected. */
   foreseen(operations: readonly Operation[]): number | string {
     const applied = this.world.applied()
     const tx = new Transaction(new StateView(this.world, applied), applied.index, applied.term, applied.timeMs)
@@ -64,7 +64,7 @@ class Store {
 }
 
 describe('quotas', () => {
-  it('refuse what would go beyond, and count an overwrite by the difference', () => {
+  it('reject a commit that would exceed them, and count an overwrite by its size difference', () => {
     const store = new Store()
     store.quota('photos', 100, 2)
     store.world.ok(store.commit(store.put('photos', 'a', 60)))
@@ -77,7 +77,7 @@ describe('quotas', () => {
     store.world.ok(store.commit(store.delete('photos', 'b'), store.put('photos', 'c', 0)))
   })
 
-  it('bound the cluster over all buckets', () => {
+  it('limit the cluster across all buckets', () => {
     const store = new Store()
     store.quota('', 100, 0)
     store.world.ok(store.commit(store.put('photos', 'a', 60), store.put('music', 'a', 40)))
@@ -87,7 +87,7 @@ describe('quotas', () => {
     store.world.ok(store.commit(store.copy('photos', 'a', 'music', 'b')))
   })
 
-  it('let what is above go down', () => {
+  it('allow usage above the quota to shrink', () => {
     const store = new Store()
     store.world.ok(store.commit(store.put('photos', 'a', 60), store.put('photos', 'b', 60)))
     store.quota('photos', 50, 1)
@@ -110,7 +110,7 @@ describe('quotas', () => {
     world.ok({ kind: 'commit', commitId: id(7), lease, operations })
   })
 
-  it('need a bucket that is there, and survive its refilling', () => {
+  it('require an existing bucket, and survive its refilling', () => {
     const store = new Store()
     const quota = { kind: 'setQuota', bucket: 'none', bytesMax: 1, objectsMax: 1 } as const
     store.world.refused(quota, 'NOT_FOUND')
@@ -153,7 +153,7 @@ const quotaStep = fc.oneof(
 )
 
 describe('quotas against a model', () => {
-  it('accept and refuse alike, beforehand too, and total alike', () => {
+  it('match the model in commits, pre-checks and totals', () => {
     fc.assert(
       fc.property(fc.array(quotaStep, { maxLength: 40, size: 'max' }), (steps) => {
         const store = new Store()

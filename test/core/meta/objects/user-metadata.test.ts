@@ -1,4 +1,4 @@
-/** User metadata passes through the state as it is encoded: the same bytes as ever, and nothing that does not fit gets in. */
+/** User metadata is stored in its encoded form. The encoding is stable, and invalid metadata is rejected. */
 
 import { expect } from 'chai'
 import { decode, encode, list, SchemaError, struct, text } from '../../../../src/base/schema.ts'
@@ -18,7 +18,7 @@ const examples = [
 ]
 
 describe('user metadata', () => {
-  it('has the bytes of its pairs and gives them back', () => {
+  it('encodes and decodes its pairs', () => {
     for (const pairs of examples) {
       const packed = userMetadataOf(pairs)
       const bytes = encode(asEver, pairs)
@@ -29,7 +29,7 @@ describe('user metadata', () => {
     }
   })
 
-  it('ends where its bytes end, whatever its lengths say', () => {
+  it('is never read past its end, whatever its length fields say', () => {
     const bytes = encode(asEver, examples[2] ?? [])
     for (let end = 0; end < bytes.length; end++) {
       expect(() => decode(userMetadata, bytes.subarray(0, end)), `${end} bytes`).to.throw(SchemaError)
@@ -38,7 +38,7 @@ describe('user metadata', () => {
     expect(() => decode(userMetadata, count)).to.throw(SchemaError)
   })
 
-  it('comes out of the object as it went into the command, and is bounded by its bytes', () => {
+  it('is returned as it was committed, and is limited by its size in bytes', () => {
     const world = World.founded()
     const lease = world.lease()
     const metadata = userMetadataOf(examples[2] ?? [])

@@ -1,4 +1,7 @@
-/** Incidents in the state: told twice they are one, closed they stay as they are, and none is over before its copies were read. */
+/**
+ * Incidents in the replicated state: duplicates merge, closed ones are immutable, and none ends before its replicas are
+ * verified.
+ */
 
 import { expect } from 'chai'
 import { decode } from '../../../../src/base/schema.ts'
@@ -40,7 +43,7 @@ function open(world: World): readonly number[] {
 }
 
 describe('incidents in the state', () => {
-  it('are opened once for what is told twice, and again after they were closed', () => {
+  it('are opened once for a duplicate report, and again after they were closed', () => {
     const world = World.founded(3, 2)
     world.ok(opening('s1'))
     world.ok(opening('s1'))
@@ -52,7 +55,7 @@ describe('incidents in the state', () => {
     expect(open(world)).to.deep.equal([2, 3])
   })
 
-  it('keep the first decision, and change no more once they are closed', () => {
+  it('keep the first decision, and are immutable once closed', () => {
     const world = World.founded(3, 2)
     world.ok(opening('s1'))
     world.ok(note(1, { decidedMs: 5000, decisions: ['repair began'] }))
@@ -65,7 +68,7 @@ describe('incidents in the state', () => {
     expect(incident(world, 1)).to.deep.equal(closed)
   })
 
-  it('wait for every repaired copy to be read again, whoever tells it and however often', () => {
+  it('wait until every repaired replica is verified, regardless of who reports it and how often', () => {
     const world = World.founded(4, 2)
     const lease = world.lease()
     world.ok({
@@ -91,7 +94,7 @@ describe('incidents in the state', () => {
     expect(incident(world, 1)).to.include({ unverified: 0, chunksVerified: 1 })
   })
 
-  it('are bounded, open and closed ones alike', () => {
+  it('are limited in number, both open and closed', () => {
     const world = World.founded(3, 2)
     for (let i = 0; i < openMax; i++) world.ok(opening(`s${i}`))
     world.refused(opening('one-more'), 'OVERLOADED')
@@ -103,7 +106,7 @@ describe('incidents in the state', () => {
     expect([...world.map.keys()].filter((key) => key.startsWith('I'))).to.have.length(1000)
   })
 
-  it('are forgotten in their turn also while an older one stays open, and after it was closed', () => {
+  it('are evicted in order while an older one stays open, and after it closes', () => {
     const world = World.founded(3, 2)
     const kept = (): number => [...world.map.keys()].filter((key) => key.startsWith('I')).length
     const openAndClose = (first: number, last: number): void => {
@@ -123,7 +126,7 @@ describe('incidents in the state', () => {
     expect(kept()).to.equal(1000)
   })
 
-  it('are refused while a program of version 1 may apply them', () => {
+  it('are rejected at cluster version 1', () => {
     World.founded(3, 1).refused(opening('s1'), 'INCOMPATIBLE_VERSION')
   })
 })

@@ -48,14 +48,14 @@ describe('nodes', () => {
     expect(node('n1')?.health).to.equal('up')
   })
 
-  it('ignores a verdict on an earlier process', () => {
+  it('ignores a health verdict about an earlier process', () => {
     world.register('n1', [id(0xd1)], id(2))
     world.ok({ kind: 'nodeDown', node: 'n1', incarnation: id(1) })
     expect(node('n1')?.health).to.equal('up')
     expect(world.disk(1)).to.include({ generation: 2, live: true })
   })
 
-  it('fences a disk that its node no longer names', () => {
+  it('fences a disk that its node no longer reports', () => {
     world.register('n1', [id(0xe5)])
     expect(world.disk(1)).to.include({ live: false, generation: 2 })
     expect(node('n1')?.disks).to.deep.equal([3, 1])
@@ -70,7 +70,7 @@ describe('nodes', () => {
     expect(world.disk(1)).to.include({ node: 'n2', live: true, generation: 2 })
   })
 
-  it('no longer lists a disk with its former node, which would never be forgotten', () => {
+  it('removes a moved disk from its former node, which could otherwise never be forgotten', () => {
     world.register('n2', [id(0xd2), id(0xd1)])
     expect(node('n1')?.disks, 'as members of version 1 do').to.deep.equal([1])
     world.ok({ kind: 'raiseVersion', version: 2 })
@@ -80,7 +80,7 @@ describe('nodes', () => {
     expect([node('n2')?.disks, node('n3')?.disks]).to.deep.equal([[2], [1]])
   })
 
-  it('fences a failed disk until its node starts anew', () => {
+  it('fences a failed disk until its node restarts', () => {
     world.ok({ kind: 'diskState', disk: 1, generation: 1, state: 'read-only' })
     expect(world.disk(1)).to.include({ state: 'read-only', live: true, generation: 1 })
     world.ok({ kind: 'diskState', disk: 1, generation: 1, state: 'failed' })
@@ -89,27 +89,27 @@ describe('nodes', () => {
     expect(world.disk(1)).to.include({ state: 'failed', live: false })
   })
 
-  it('never lets a failed disk be live by a registration', () => {
+  it('never makes a failed disk live through a registration', () => {
     const disks = [{ id: id(0xd1), state: 'failed' as const, capacityBytes: 0, usedBytes: 0 }]
     world.ok({ kind: 'registerNode', node: 'n1', addresses: [], zone: 'z1', incarnation: id(1), disks })
     expect(world.disk(1)).to.include({ live: false, reconciled: false, generation: 2 })
   })
 
-  it('refuses a node id that does not fit and a disk named twice', () => {
+  it('rejects an invalid node id and a duplicate disk', () => {
     const body = { kind: 'registerNode', addresses: [], zone: 'z1', incarnation: id(1) } as const
     const disk = { id: id(0xe1), state: 'ok' as const, capacityBytes: 0, usedBytes: 0 }
     world.refused({ ...body, node: 'No!', disks: [disk] }, 'INVALID_ARGUMENT')
     world.refused({ ...body, node: 'n9', disks: [disk, disk] }, 'INVALID_ARGUMENT')
   })
 
-  it('keeps the mode that people set', () => {
+  it('keeps the mode that an operator set', () => {
     world.ok({ kind: 'setMode', node: 'n1', mode: 'draining' })
     world.register('n1', [id(0xd1)], id(2))
     expect(node('n1')?.mode).to.equal('draining')
     world.refused({ kind: 'setMode', node: 'nobody', mode: 'active' }, 'NOT_FOUND')
   })
 
-  it('drains on after a maintenance, unless somebody activates the node', () => {
+  it('resumes draining after maintenance, unless the node is activated', () => {
     world = World.founded(2, 2)
     const maintain = (untilMs: number) => world.ok({ kind: 'maintain', node: 'n1', untilMs, stopped: false })
     world.ok({ kind: 'setMode', node: 'n1', mode: 'draining' })
@@ -126,7 +126,7 @@ describe('nodes', () => {
     expect(node('n1')?.mode).to.equal('active')
   })
 
-  it('refuses everything before the cluster is founded, and founds it once', () => {
+  it('rejects everything before the cluster is initialized, and initializes it once', () => {
     const fresh = new World()
     fresh.refused({ kind: 'grantLease', ttlMs: 1 }, 'UNAVAILABLE')
     fresh.ok({ kind: 'found', clusterId: id(1), version: 1 })

@@ -1,4 +1,7 @@
-/** What operators say of repair, in the state: bounded, kept beside each other, and only since cluster version 2. */
+/**
+ * Operator settings for repair in the replicated state: limited, independent of each other, and new in cluster version
+ * 2.
+ */
 
 import { expect } from 'chai'
 import { decode } from '../../../../src/base/schema.ts'
@@ -13,8 +16,8 @@ function settings(world: World): RepairRecord | undefined {
   return value === undefined ? undefined : decode(repairRecord, value)
 }
 
-describe('settings of repair', () => {
-  it('change what is named and keep the rest', () => {
+describe('repair settings', () => {
+  it('change the given fields and keep the rest', () => {
     const world = World.founded(3, 2)
     expect(settings(world)).to.equal(undefined)
     world.ok({ kind: 'setRepair', preset: ['fast'], rateMax: [] })
@@ -26,7 +29,7 @@ describe('settings of repair', () => {
     world.refused({ kind: 'setRepair', preset: [], rateMax: [limits.repairRateMin - 1] }, 'INVALID_ARGUMENT')
   })
 
-  it('hold a pause that ends by itself within a day, and forget it when somebody says to go on', () => {
+  it('store a pause that expires within a day, and clear it on resume', () => {
     const world = World.founded(3, 2)
     world.ok({ kind: 'pauseRepair', forMs: 5000, all: true })
     expect(settings(world)).to.include({ pausedUntilMs: world.nowMs + 5000, pausedAll: true })
@@ -36,7 +39,7 @@ describe('settings of repair', () => {
     expect(settings(world)).to.include({ pausedUntilMs: 0, pausedAll: false, resumedMs: world.nowMs })
   })
 
-  it('are refused while a program of version 1 may apply them', () => {
+  it('are rejected at cluster version 1', () => {
     const world = World.founded(3, 1)
     world.refused({ kind: 'resumeRepair' }, 'INCOMPATIBLE_VERSION')
   })

@@ -42,13 +42,13 @@ describe('replicas', () => {
     chunk = lease + 5
   })
 
-  it('says where a copy on a removed disk was until as many others are known to be there', () => {
+  it('remembers a replica on a removed disk until enough others are confirmed', () => {
     world.ok({ kind: 'raiseVersion', version: 2 })
     pin([1, 2], [], 2)
     for (const node of ['n1', 'n2']) world.ok({ kind: 'nodeDown', node, incarnation: id(1) })
     world.ok({ kind: 'remove', node: 'n1', disk: 0 })
     const listed = () => world.chunk(chunk).replicas.map(({ disk }) => disk)
-    // It has yet to say what it still holds.
+    // The disk has not yet reported what it still holds.
     world.register('n2', [id(0xd2)], id(2))
     world.ok(change(3, 'copied'))
     expect(listed()).to.deep.equal([1, 2, 3])
@@ -90,7 +90,7 @@ describe('replicas', () => {
     })
   }
 
-  it('repeats the replicas of a chunk under each of its disks', () => {
+  it('indexes the replicas of a chunk under each of its disks', () => {
     pin([1, 2], [3])
     for (const disk of [1, 2, 3]) {
       const record = world.get(keys.diskChunk(disk, chunk), diskChunkRecord)
@@ -100,7 +100,7 @@ describe('replicas', () => {
     expect(world.get(keys.diskChunk(1, chunk), diskChunkRecord)?.replicas).to.have.length(4)
   })
 
-  it('moves the shortfall entry with the copies and keeps since when', () => {
+  it('moves the shortfall entry when the replica count changes, and keeps its start time', () => {
     pin([1, 2])
     const since = world.nowMs
     expect(shortNames()).to.deep.equal(['degraded'])
@@ -125,7 +125,7 @@ describe('replicas', () => {
     expect(world.states(chunk)).to.equal('1:current 2:current 3:current')
   })
 
-  it('believes nothing of an old generation or a fenced disk', () => {
+  it('ignores reports from an old generation or a fenced disk', () => {
     pin([1, 2])
     const before = world.states(chunk)
     world.ok(change(3, 'copied', world.disk(3).generation + 1))
@@ -136,7 +136,7 @@ describe('replicas', () => {
     expect(world.states(chunk)).to.equal(before)
   })
 
-  it('shows missing replicas until enough copies are there', () => {
+  it('shows missing replicas until the chunk has enough replicas', () => {
     pin([1, 2, 3])
     world.ok(change(1, 'missing'))
     expect(world.states(chunk)).to.equal('1:missing 2:current 3:current')
@@ -215,7 +215,7 @@ describe('replicas', () => {
     expect(world.states(chunk)).to.equal('1:current 2:current 3:current')
   })
 
-  it('gives a chunk that is known no copy back by an old acknowledgement', () => {
+  it('does not restore a replica of a known chunk from a stale acknowledgement', () => {
     pin([1, 2, 3, 4])
     const late = [world.acked(chunk, [4])]
     world.ok(trim(4, [1, 2, 3]))
@@ -230,7 +230,7 @@ describe('replicas', () => {
     world.refused({ kind: 'commitChunks', commitId: id(99), lease, chunks, copies: 3, concern: 'one' }, 'CONFLICT')
   })
 
-  it('unpins a chunk that no object names', () => {
+  it('unpins a chunk that no object references', () => {
     pin([1, 2, 3])
     const operations = [world.put('cat', [world.acked(chunk, [1, 2])])]
     world.ok({ kind: 'commit', commitId: id(44), lease, operations })
@@ -250,7 +250,7 @@ describe('replicas', () => {
       world.ok({ kind: 'unpinChunk', chunk })
     })
 
-    it('are not repaired and wait out the grace', () => {
+    it('are not repaired, and are kept for the grace period', () => {
       expect(shortNames()).to.deep.equal([])
       world.ok({ kind: 'expireLease', id: lease })
       world.nowMs += grace - 1
@@ -263,7 +263,7 @@ describe('replicas', () => {
       expect(world.count('g')).to.equal(0)
     })
 
-    it('stay while their writer may still commit them, behind those that can go', () => {
+    it('are kept while their writer may still commit them, queued behind reclaimable ones', () => {
       world.nowMs += grace
       world.ok(reclaim())
       expect(world.states(chunk)).to.equal('1:current 2:current 3:copying')
@@ -271,7 +271,7 @@ describe('replicas', () => {
       expect(world.count('g')).to.equal(1)
     })
 
-    it('come back when a commit names them again', () => {
+    it('are revived when a commit references them again', () => {
       const operations = [world.put('cat', [world.acked(chunk, [1, 2])])]
       world.ok({ kind: 'commit', commitId: id(45), lease, operations })
       expect(world.count('g')).to.equal(0)
@@ -291,7 +291,7 @@ describe('replicas', () => {
       expect([world.count('c'), world.count('d'), world.applied().chunks]).to.deep.equal([0, 0, 0])
     })
 
-    it('order away a copy that completes after the decision', () => {
+    it('are deleted when their copy completes after the decision to reclaim', () => {
       world.ok({ kind: 'expireLease', id: lease })
       world.nowMs += grace
       world.ok(reclaim())

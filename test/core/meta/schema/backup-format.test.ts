@@ -1,4 +1,4 @@
-/** The bytes of a backup: what version 1 looks like for ever, and that nothing less than a whole one passes. */
+/** The backup format: the fixed bytes of version 1, and rejection of incomplete or damaged backups. */
 
 import { expect } from 'chai'
 import { fromHex, toHex, utf8 } from '../../../../src/base/bytes.ts'
@@ -28,7 +28,7 @@ const head: BackupHead = {
   members: [{ id: 'm1', addresses: ['a:1', 'b:2'] }],
 }
 
-/** Magic; then for each frame a line each for kind and length, body, sum. */
+/** The magic, then three lines per frame: kind and length, body, checksum. */
 const golden = `
   48464241434b5550
   0000000030
@@ -68,7 +68,7 @@ function codeOf(bytes: Uint8Array, step?: number): string {
 }
 
 describe('backup format', () => {
-  it('has the bytes that version 1 always had', () => {
+  it('keeps the bytes of version 1', () => {
     expect(toHex(small([utf8('abc')]))).to.equal(compact(golden))
     const parts = read(fromHex(compact(golden)) as Uint8Array)
     expect(parts[0]).to.deep.equal({ kind: 'head', head })
@@ -83,7 +83,7 @@ describe('backup format', () => {
     for (const step of [1, 7, 64, 299]) expect(read(bytes, step)).to.deep.equal(read(bytes))
   })
 
-  it('notices every byte that is missing at the end, and every one too many', () => {
+  it('detects any truncation and any trailing byte', () => {
     const bytes = small()
     for (let length = 0; length < bytes.length; length++) {
       expect(codeOf(bytes.subarray(0, length)), `cut to ${length}`).to.equal('CORRUPT')
@@ -105,7 +105,7 @@ describe('backup format', () => {
     }
   })
 
-  it('notices pieces that are left out, doubled, or of another backup', () => {
+  it('detects frames that are missing, duplicated, or from another backup', () => {
     const writer = new BackupWriter(sum)
     const [first, one, two, end] = [writer.head(head), writer.piece(utf8('1')), writer.piece(utf8('2')), writer.end()]
     expect(codeOf(Buffer.concat([first, one, two, end]))).to.equal('whole')
@@ -122,7 +122,7 @@ describe('backup format', () => {
     expect(codeOf(Buffer.concat([...foreign, two, end]))).to.equal('CORRUPT')
   })
 
-  it('tells a later format from damage', () => {
+  it('distinguishes a newer format from corruption', () => {
     const bytes = small([])
     const bodyAt = 13
     const length = Buffer.from(bytes).readUInt32BE(9)

@@ -1,4 +1,7 @@
-/** Terms and roles over restarts, late messages and odd networks: what must not bring a wrong leader, or none. */
+/**
+ * Terms and roles under restarts, late messages and partial partitions: none may cause a wrong leader or prevent an
+ * election.
+ */
 
 import { expect } from 'chai'
 import type { Message } from '../../../../src/core/raft/messages.ts'
@@ -8,7 +11,7 @@ const three = ['a', 'b', 'c']
 const five = ['a', 'b', 'c', 'd', 'e']
 
 describe('raft terms', () => {
-  it('when all nodes restart together, terms do not fall and committed entries stay (scenario 2)', () => {
+  it('when all nodes restart together, terms do not decrease and committed entries survive (scenario 2)', () => {
     const net = TestNetwork.of(three)
     net.elect('a')
     for (let i = 0; i < 10; i++) net.propose('a', `x${i}`)
@@ -42,7 +45,7 @@ describe('raft terms', () => {
     expect(raft.log.lastTerm).to.equal(2)
   })
 
-  it('after stepping down, time brings no heartbeat of the new term (scenario 6)', () => {
+  it('a leader that stepped down sends no heartbeat in the new term (scenario 6)', () => {
     const net = TestNetwork.of(three)
     const node = net.elect('a')
     node.raft.step({ kind: 'heartbeat', from: 'b', to: 'a', term: 7, commit: 0, context: 0 })
@@ -87,7 +90,7 @@ describe('raft terms', () => {
     expect(net.node('a').raft.view).to.include({ role: 'leader', term: 2 })
   })
 
-  it('a pre-vote that is refused for its old term teaches the term, once (scenario 10)', () => {
+  it('a pre-vote rejected for its old term updates the term of the sender, once (scenario 10)', () => {
     const net = TestNetwork.of(three)
     net.elect('a')
     net.isolate('c')
@@ -108,14 +111,14 @@ describe('raft terms', () => {
       if (message.kind === 'vote' && message.from === 'c' && message.term < 5) asked++
       return false
     }
-    // b asks for nothing itself, so that only its refusal can tell.
+    // b sends no requests of its own, so only its rejection can carry the term.
     net.tick(60, ['c'])
     expect(asked, 'no request of an old term after the first refusal').to.be.at.most(2)
     expect(net.node('c').raft.view.term).to.equal(4)
   })
 
-  it('the own vote that reaches the disk after the election was lost counts for nothing (scenario 12)', () => {
-    // The second one knows of no other voter yet: its own vote would be all it needs.
+  it('a self-vote that is persisted after the election was lost is ignored (scenario 12)', () => {
+    // The second node knows no other voter yet, so its own vote would be enough.
     for (const members of [three, ['a']]) {
       const node = new TestNode(optionsOf('a', members, [1], { term: 1, vote: '' }))
       node.stalled = true
@@ -129,7 +132,7 @@ describe('raft terms', () => {
     }
   })
 
-  it('after a long pause the messages that waited are heard before any timeout: no new term (scenario 14)', () => {
+  it('after a long pause, queued messages are handled before any timeout, so no new term starts (scenario 14)', () => {
     const net = TestNetwork.of(three)
     net.elect('a')
     net.tick(2)
@@ -139,10 +142,10 @@ describe('raft terms', () => {
       return message.to === 'c'
     }
     const { raft } = net.node('c')
-    // It runs for half an election timeout between the pauses: together that is more than any.
+    // The node runs for half an election timeout between pauses. The total exceeds any timeout.
     for (let round = 0; round < 8; round++) {
       net.tick(50, ['a', 'b'])
-      // The host gives one tick for a pause of any length, after what arrived.
+      // The host delivers queued messages, then one tick for a pause of any length.
       for (const message of waiting.splice(0)) raft.step(message)
       for (let i = 0; i < 5; i++) raft.tick()
       expect(raft.view).to.include({ role: 'follower', leader: 'a', term: 2 })
@@ -158,7 +161,7 @@ describe('raft terms', () => {
     expect(net.node('b').raft.view).to.include({ role: 'leader', term: 3 })
   })
 
-  it('a candidate that crashed before its vote was on disk has asked nobody (scenario 16)', () => {
+  it('a candidate that crashed before persisting its vote has sent no vote request (scenario 16)', () => {
     const node = new TestNode(optionsOf('a', three, [1], { term: 1, vote: '' }))
     node.stalled = true
     for (let i = 0; i < 25 && node.raft.view.role === 'follower'; i++) node.raft.tick()
@@ -166,13 +169,13 @@ describe('raft terms', () => {
     expect(node.work().filter((message) => message.kind === 'vote' && !message.pre)).to.deep.equal([])
     node.crash()
     expect(node.raft.view).to.include({ term: 1, role: 'follower' })
-    // A grant of the term it never was in elects nobody.
+    // A grant for a term that the node never entered elects no one.
     node.raft.step({ kind: 'voteReply', from: 'b', to: 'a', term: 2, pre: false, granted: true })
     node.raft.step({ kind: 'voteReply', from: 'c', to: 'a', term: 2, pre: false, granted: true })
     expect(node.raft.view.role).to.equal('follower')
   })
 
-  it('a transfer to a learner, a stranger or itself is refused (scenario 89)', () => {
+  it('a transfer to a learner, a non-member or the leader itself is rejected (scenario 89)', () => {
     const net = TestNetwork.of([...three, 'l:learner'])
     const { raft } = net.elect('a')
     for (const to of ['l', 'z', 'a']) expect(raft.transfer(to), to).to.equal(false)
@@ -190,7 +193,7 @@ describe('raft terms', () => {
     expect(net.node('b').raft.view).to.include({ role: 'leader', term: 3 })
   })
 
-  it('a transfer that ends in stepping down leaves nothing behind: the next term takes writes (scenario 90)', () => {
+  it('a transfer that ends in a step-down leaves no state: the next term accepts writes (scenario 90)', () => {
     const net = TestNetwork.of(three)
     net.elect('a')
     net.isolate('b')
@@ -203,7 +206,7 @@ describe('raft terms', () => {
     expect(net.node('a').raft.propose(new Uint8Array(1))).to.include({ ok: true })
   })
 
-  it('a write of before the election that completes does not count as the own vote', () => {
+  it('the completion of a write from before the election does not count as the self-vote', () => {
     const node = new TestNode(optionsOf('a', ['a'], [1], { term: 1, vote: '' }))
     node.stalled = true
     const vote = { lastIndex: 9, lastTerm: 9, pre: false, forced: false }
@@ -218,7 +221,7 @@ describe('raft terms', () => {
     expect(node.raft.view.role).to.equal('leader')
   })
 
-  it('a pre-vote granted for an earlier round counts for nothing (scenario 11)', () => {
+  it('a pre-vote granted for an earlier round is ignored (scenario 11)', () => {
     const node = new TestNode(optionsOf('a', three, [1], { term: 1, vote: '' }))
     const wait = (): void => {
       for (let i = 0; i < 25 && node.raft.view.role !== 'pre-candidate'; i++) {
@@ -236,7 +239,7 @@ describe('raft terms', () => {
     expect(node.raft.view).to.include({ role: 'candidate', term: 3 })
   })
 
-  it('nobody is asked to take over before it has everything, and nobody does who has not (scenario 89)', () => {
+  it('a member that has not caught up is not asked to take over, and does not take over (scenario 89)', () => {
     const net = TestNetwork.of(three)
     net.elect('a')
     let asked = 0
@@ -259,7 +262,7 @@ describe('raft terms', () => {
     expect(node.work().at(-1)).to.include({ kind: 'voteReply', to: 'new', granted: true, term: 4 })
   })
 
-  it('a disk slower than the election timeout delays an election and does not repeat it for ever', () => {
+  it('a disk slower than the election timeout delays an election but does not cause endless elections', () => {
     const node = new TestNode(optionsOf('a', ['a'], [1], { term: 1, vote: '' }))
     node.stalled = true
     let ticks = 0

@@ -1,4 +1,4 @@
-/** Changes of the membership: joint configurations, learners, removal, and what a member that lags must still do. */
+/** Membership changes: joint configurations, learners, removal, and the duties of lagging members. */
 
 import { expect } from 'chai'
 import type { MemberChange } from '../../../../src/core/raft/types.ts'
@@ -14,7 +14,7 @@ function shape(node: TestNode): string {
 
 const learner = (id: string): MemberChange => ({ kind: 'add', member: memberOf(id, 'learner') })
 
-/** A cluster of three with a leader, and d as a learner that has everything. */
+/** A cluster of three with a leader, and d as an up-to-date learner. */
 function withLearner(): TestNetwork {
   const net = TestNetwork.of(three)
   net.elect('a')
@@ -25,7 +25,7 @@ function withLearner(): TestNetwork {
 }
 
 describe('raft membership', () => {
-  it('a learner gets the whole log, counts for nothing and never campaigns', () => {
+  it('a learner receives the whole log, counts towards no quorum and never campaigns', () => {
     const net = withLearner()
     const leader = net.node('a')
     expect(shape(leader)).to.equal('a:voter b:voter c:voter d:learner')
@@ -164,7 +164,7 @@ describe('raft membership', () => {
     expect(leader.raft.matchOf('d')).to.be.above(0)
   })
 
-  it('a new leader keeps an uncommitted configuration of its log, after a restart too, and ends it (scenario 48)', () => {
+  it('a new leader keeps and completes an uncommitted configuration in its log, even after a restart (scenario 48)', () => {
     const net = withLearner()
     net.drops = (message) => message.kind === 'append' && message.to !== 'b'
     net.change({ kind: 'promote', id: 'd' })
@@ -179,7 +179,7 @@ describe('raft membership', () => {
     expect(leader.raft.config.index).to.be.at.most(leader.raft.view.commit)
   })
 
-  it('a configuration that is truncated gives back the one before it, also one only in the snapshot (scenario 55)', () => {
+  it('truncating a configuration restores the previous one, even if that is only in the snapshot (scenario 55)', () => {
     const net = withLearner()
     const old = net.node('a')
     net.isolate('a')
@@ -217,7 +217,7 @@ describe('raft membership', () => {
     expect(raft.view.applied).to.equal(leader.raft.view.applied)
   })
 
-  it('a change asked of an isolated old leader is lost with its term, and nothing else is (scenario 57)', () => {
+  it('a change proposed to an isolated old leader is lost with its term, and nothing else is (scenario 57)', () => {
     const net = TestNetwork.of(three)
     const old = net.elect('a')
     net.isolate('a')
@@ -246,9 +246,10 @@ describe('raft membership', () => {
     }
   })
 
-  it('a learner that has more than the only candidate leads until its promotion can go on', () => {
+  it('a learner that is ahead of the only candidate leads until its promotion can continue', () => {
     const net = withLearner()
-    // a alone has the joint configuration, and dies; c leads without it, tells the learner alone, and is gone for good.
+    // Only a has the joint configuration, and dies. c leads without it, replicates only to the learner, and fails
+    // permanently.
     net.drops = ({ kind }) => kind === 'append'
     net.change({ kind: 'promote', id: 'd' })
     net.settle()
@@ -269,7 +270,7 @@ describe('raft membership', () => {
     net.checkAgreement()
   })
 
-  it('an address that is none is not taken into the configuration', () => {
+  it('an invalid address is rejected', () => {
     const net = withLearner()
     for (const addresses of [['not an address'], ['h:99999'], ['h:1', '']]) {
       const refused = net.node('a').raft.change({ kind: 'move', id: 'b', addresses })

@@ -17,7 +17,7 @@ const configs: fc.Arbitrary<ClusterConfig> = fc
   .map(({ roles, outgoing }) => ({ members: roles.map((role, i) => memberOf(ids[i] as string, role)), outgoing }))
   .filter(({ members }) => members.some(({ role }) => role === 'voter' || role === 'witness'))
 
-/** True when those that `holds` names are more than half of each side. */
+/** True if the members selected by `holds` are a majority of each side. */
 function decides(config: ClusterConfig, holds: (id: string) => boolean): boolean {
   const incoming = config.members.filter(({ role }) => role === 'voter' || role === 'witness').map(({ id }) => id)
   const sides = config.outgoing.length === 0 ? [incoming] : [incoming, config.outgoing]
@@ -52,7 +52,7 @@ describe('raft quorum', () => {
     )
   })
 
-  it('two majorities of one configuration share a member; nobody decides without voters', () => {
+  it('two majorities of one configuration overlap, and no decision is possible without voters', () => {
     for (let count = 1; count <= 9; count++) expect(majorityOf(count) * 2).to.be.above(count)
     expect(quorumIndex([], () => 5)).to.equal(0)
     expect(quorumIndex([['a'], []], () => 5)).to.equal(0)

@@ -1,4 +1,4 @@
-/** Members that leave: followers, the leader itself, those that come back, and those that never hear of it. */
+/** Member removal: followers, the leader itself, members that return, and members that never learn of their removal. */
 
 import { expect } from 'chai'
 import { configOf, memberOf, TestNetwork } from '../network.ts'
@@ -29,7 +29,7 @@ describe('raft removal', () => {
     expect(raft.view).to.include({ role: 'follower', term: 2, leader: '' })
   })
 
-  it('a member that leaves unheard is told for a bounded time', () => {
+  it('an unreachable removed member is notified for a limited time', () => {
     const net = TestNetwork.of(three)
     net.elect('a')
     let sent = 0
@@ -55,7 +55,7 @@ describe('raft removal', () => {
     net.settle()
     // Both b and c are needed by the new majority.
     expect(net.node('a').raft.view).to.include({ role: 'leader', commit: 2 })
-    // Now they have agreed to go on to the configuration without a, and not yet on that.
+    // They have now committed the joint configuration, but not yet the one without a.
     net.drops = (message) => message.kind === 'append' && message.entries.some((entry) => entry.index > 4)
     net.tick(6, ['a'])
     expect(voters(net, 'a')).to.equal('bc')
@@ -63,7 +63,7 @@ describe('raft removal', () => {
     net.heal()
     net.tick(2, ['a'])
     const leader = net.leader
-    // The successor does not know a as a member; a hears of it at its next heartbeat.
+    // The successor does not list a as a member. a learns this at its next heartbeat.
     net.tick(2, ['a'])
     expect(net.node('a').raft.view.role).to.equal('follower')
     expect(leader?.id).to.be.oneOf(['b', 'c'])
@@ -74,7 +74,7 @@ describe('raft removal', () => {
     net.checkAgreement()
   })
 
-  it('a removed leader that finds nobody to hand over to steps down after the attempt (scenario 51)', () => {
+  it('a removed leader that finds no successor steps down after the attempt (scenario 51)', () => {
     const net = TestNetwork.of(three)
     net.elect('a')
     net.drops = (message) => message.kind === 'timeoutNow'
@@ -105,7 +105,7 @@ describe('raft removal', () => {
     expect(net.node('a').raft.view.role).to.equal('follower')
   })
 
-  it('of two members one dies while it is removed: nothing is lost, and it goes on when it returns (scenario 58)', () => {
+  it('if one of two members dies during its removal, nothing is lost and the removal resumes when it returns (scenario 58)', () => {
     const net = TestNetwork.of(['a', 'b'])
     net.elect('a')
     net.kill('b')
@@ -125,7 +125,7 @@ describe('raft removal', () => {
     net.drops = (message) => message.kind === 'append' && !['b', 'c'].includes(message.to)
     net.change({ kind: 'remove', id: 'a' })
     net.settle()
-    // Of the old five and of the new four, one each is gone; a is on its way out, c knows of it.
+    // One node of the old five and one of the new four are down. a is being removed, and c knows it.
     net.kill('a', 'b')
     net.heal()
     net.tick(60)
@@ -135,7 +135,7 @@ describe('raft removal', () => {
     expect(voters(net, net.leader?.id ?? '')).to.equal('bcde')
   })
 
-  it('a removed or never added node that campaigns for ever disturbs nobody (scenario 53)', () => {
+  it('a removed or never added node that keeps campaigning does not disrupt the cluster (scenario 53)', () => {
     const net = TestNetwork.of(three)
     net.elect('a')
     net.isolate('c')
@@ -143,7 +143,7 @@ describe('raft removal', () => {
     net.settle()
     net.tick(60)
     const { term } = net.node('a').raft.view
-    // c never heard of it; e was never in. Both ask for votes of a high term, again and again.
+    // c never learned of its removal, and e was never a member. Both keep requesting votes for a high term.
     net.heal()
     for (let round = 0; round < 50; round++) {
       for (const from of ['c', 'e']) {
@@ -161,7 +161,7 @@ describe('raft removal', () => {
     expect(net.node('b').raft.view).to.include({ leader: 'a', term })
   })
 
-  it('a member removed and added again in one term is not vouched for by late answers (scenario 33)', () => {
+  it('late replies do not count for a member that was removed and re-added in one term (scenario 33)', () => {
     const net = TestNetwork.of(three)
     const leader = net.elect('a')
     for (let i = 0; i < 5; i++) net.propose('a', 'x')
@@ -182,7 +182,7 @@ describe('raft removal', () => {
     expect(fresh.raft.membership(memberOf('c', 'learner', 1).incarnation)).to.equal('member')
   })
 
-  it('a new member that has not reached the entry that added it takes itself neither for removed nor for a member', () => {
+  it('a new member considers itself neither removed nor a member until it reaches the entry that added it', () => {
     const net = TestNetwork.of(three)
     net.elect('a')
     for (let i = 0; i < 20; i++) net.propose('a', 'x')

@@ -1,4 +1,7 @@
-/** Two full members and a witness: what it holds, when it counts, and that losing either full member loses nothing. */
+/**
+ * Two full members and a witness: what the witness stores, when it counts, and that losing either full member loses no
+ * data. A leader is in solo mode when it commits with the witness alone.
+ */
 
 import { expect } from 'chai'
 import { crc32c } from '../../../../src/base/crc32c.ts'
@@ -21,7 +24,7 @@ function cluster(limits: Partial<RaftLimits> = {}): TestNetwork {
 const last = (node: TestNode): number => node.raft.view.lastIndex
 
 describe('raft witness', () => {
-  it('a witness holds receipts of commands and everything else whole', () => {
+  it('a witness stores receipts for commands, and all other entries in full', () => {
     const net = cluster()
     net.propose('a', 'payload')
     net.tick(2)
@@ -47,7 +50,7 @@ describe('raft witness', () => {
     expect(last(net.node('w'))).to.equal(before + 1)
   })
 
-  it('a leader that hears neither of them does not go on with the witness', () => {
+  it('a leader that reaches neither member does not enter solo mode', () => {
     const net = cluster()
     net.drops = (message) => message.to === 'a'
     net.propose('a', 'x')
@@ -56,7 +59,7 @@ describe('raft witness', () => {
     expect(net.node('b').raft.view.role, 'the two that hear each other go on').to.equal('leader')
   })
 
-  it('a new leader sends a witness nothing before the other full member answered or was waited for', () => {
+  it('a new leader sends the witness nothing until the other full member replies or times out', () => {
     const net = TestNetwork.of(pair)
     net.drops = (message) => message.kind === 'append' && message.to === 'b'
     const leader = net.elect('a')
@@ -68,7 +71,7 @@ describe('raft witness', () => {
     expect(last(net.node('w'))).to.equal(last(leader))
   })
 
-  it('a leader that is alone sends a witness only what is on its own disk, so that it can be elected again', () => {
+  it('a solo leader sends the witness only entries on its own disk, so that it can be re-elected', () => {
     const net = cluster()
     net.kill('b')
     net.tick(14)
@@ -97,7 +100,7 @@ describe('raft witness', () => {
     expect(node.raft.view.role).to.equal('follower')
   })
 
-  it('when the other full member is silent for an election timeout, the leader goes on alone and says so', () => {
+  it('the leader enters solo mode and reports it when the other full member is silent for an election timeout', () => {
     const net = cluster()
     net.kill('b')
     const index = net.propose('a', 'x')
@@ -110,7 +113,7 @@ describe('raft witness', () => {
     expect(net.node('w').disk.entries.at(-1)?.type).to.equal('solo')
   })
 
-  it('a full member whose disk stands still is waited for no longer than an election timeout', () => {
+  it('the leader waits at most an election timeout for a full member with a stalled disk', () => {
     const net = cluster()
     net.node('b').stalled = true
     const index = net.propose('a', 'x')
@@ -119,7 +122,7 @@ describe('raft witness', () => {
     expect(net.node('a').raft.view.commit).to.be.at.least(index)
   })
 
-  it('being alone ends when the other one has everything that the witness has', () => {
+  it('solo mode ends when the other full member has caught up with the witness', () => {
     const net = cluster()
     net.kill('b')
     for (let i = 0; i < 20; i++) net.propose('a', 'x')
@@ -139,7 +142,7 @@ describe('raft witness', () => {
     expect(last(net.node('w'))).to.equal(before)
   })
 
-  it('it does not end while something sent to the witness is still under way', () => {
+  it('solo mode does not end while an append to the witness is in flight', () => {
     const net = cluster({ messageBytes: 1 })
     net.kill('b')
     net.tick(14)
@@ -151,7 +154,7 @@ describe('raft witness', () => {
     }
     for (let i = 0; i < 5; i++) net.propose('a', 'x')
     net.settle()
-    // The connection to the witness breaks: where to go on is not known, but what was sent may arrive.
+    // The connection to the witness breaks. Its next index is unknown, but earlier appends may still arrive.
     leader.raft.unreachable('w')
     net.restart('b')
     net.drops = (message) =>
@@ -166,7 +169,7 @@ describe('raft witness', () => {
     expect(leader.raft.view.solo).to.equal(false)
   })
 
-  it('it ends under load too: the witness does not run ahead of a member that is near', () => {
+  it('solo mode ends under load too: the witness does not run ahead of a member that has nearly caught up', () => {
     const net = cluster()
     net.kill('b')
     for (let i = 0; i < 300; i++) net.propose('a', 'x')
@@ -181,7 +184,7 @@ describe('raft witness', () => {
     net.checkAgreement()
   })
 
-  it('losing the leader: the other member is elected by the witness and goes on alone', () => {
+  it('losing the leader: the witness elects the other member, which enters solo mode', () => {
     const net = cluster()
     for (let i = 0; i < 10; i++) net.propose('a', `x${i}`)
     net.settle()
@@ -200,7 +203,7 @@ describe('raft witness', () => {
     net.checkAgreement()
   })
 
-  it('losing the witness: the pair goes on and is never alone', () => {
+  it('losing the witness: the pair continues and never enters solo mode', () => {
     const net = cluster()
     net.kill('w')
     const index = net.propose('a', 'x')
@@ -212,7 +215,7 @@ describe('raft witness', () => {
     expect(last(net.node('w'))).to.equal(last(net.node('a')))
   })
 
-  it('what was acknowledged alone is not replaced: the witness does not elect the member that lacks it', () => {
+  it('entries committed in solo mode survive: the witness does not elect the member that lacks them', () => {
     const net = cluster()
     net.kill('b')
     net.tick(14)
@@ -262,7 +265,7 @@ describe('raft witness', () => {
     expect(last(net.node('w'))).to.equal(last(leader))
   })
 
-  it('a witness is added beside exactly two voters, and removed before a third', () => {
+  it('a witness can be added only to exactly two voters, and must be removed before a third', () => {
     const net = TestNetwork.of(['a', 'b'])
     const { raft } = net.elect('a')
     net.join('w', configOf(['a', 'b', 'w:witness']))
@@ -331,7 +334,7 @@ describe('raft witness', () => {
     expect(net.leader?.id).to.equal('c')
   })
 
-  it('entries that were read for a witness while the leader was alone are not sent when it is not any more', () => {
+  it('entries read for the witness in solo mode are not sent after solo mode ends', () => {
     const limits = { cacheBytes: 300, windowMessages: 2 }
     const terms: number[] = Array.from({ length: 10 }, () => 1)
     const { raft } = new TestNode(optionsOf('a', configOf(pair), terms, { term: 1, vote: '' }, limits))
@@ -383,7 +386,7 @@ describe('raft witness', () => {
     if (asked === undefined) throw new Error('nothing was asked for')
     const soloAt = 62
     expect([asked.first, asked.last]).to.deep.equal([12, raft.view.lastIndex])
-    // The disk has not answered when b is back, with everything that the pair had decided.
+    // The disk read is still pending when b returns with all entries that the pair had committed.
     alive('b')
     acknowledge('b', soloAt)
     raft.tick()
@@ -400,7 +403,7 @@ describe('raft witness', () => {
     expect(sent.at(-1)?.index, 'no more than b has').to.equal(soloAt)
   })
 
-  it('a member that is slow again and again costs one entry of this kind, not one for each time', () => {
+  it('a repeatedly slow member causes one solo entry, not one each time', () => {
     const terms: number[] = Array.from({ length: 100 }, () => 1)
     const node = new TestNode(optionsOf('a', configOf(pair), terms, { term: 1, vote: '' }))
     const { raft } = node
@@ -417,7 +420,7 @@ describe('raft witness', () => {
       node.work()
     }
     acknowledge()
-    // Nothing commits: the leader's own disk stands still, and w stores nothing. b takes longer than it is waited for.
+    // Nothing commits: the leader's disk is stalled, and w stores nothing. b replies only after the timeout.
     node.stalled = true
     const { commit } = raft.view
     for (let round = 0; round < 6; round++) {

@@ -1,4 +1,4 @@
-/** Bounds of what a node takes and keeps, and the times between elections. */
+/** Limits on what a node accepts and keeps in memory, and the range of election timeouts. */
 
 import { expect } from 'chai'
 import fc from 'fast-check'
@@ -17,7 +17,7 @@ const entryAt = (index: number, size = 1): Entry => ({
 })
 
 describe('raft limits', () => {
-  it('a proposal above the bound of one entry is refused, one at the bound is taken', () => {
+  it('a proposal above the entry size limit is rejected, and one at the limit is accepted', () => {
     const net = TestNetwork.of(three, { entryBytes: 100, uncommittedBytes: 50 })
     const { raft } = net.elect('a')
     expect(raft.propose(new Uint8Array(101))).to.deep.equal({ ok: false, reason: 'too-large' })
@@ -25,7 +25,7 @@ describe('raft limits', () => {
     expect(raft.propose(new Uint8Array(1))).to.deep.equal({ ok: false, reason: 'overloaded' })
   })
 
-  it('what a new leader finds uncommitted in its log counts for its bound', () => {
+  it('uncommitted entries that a new leader inherits count towards its limit', () => {
     const ids = ['a', 'b', 'c']
     const logs: Record<string, number[]> = { a: [1, ...Array.from({ length: 20 }, () => 2)], b: [1], c: [1] }
     const limits = { uncommittedBytes: 1000 }
@@ -54,7 +54,7 @@ describe('raft limits', () => {
     expect([...seen].toSorted((a, b) => a - b)).to.deep.equal([10, 11, 12, 13, 14, 15, 16])
   })
 
-  it('the bytes under way to a member are zero again after every change of state (scenario 28)', () => {
+  it('the bytes in flight to a member reset to zero on every state change (scenario 28)', () => {
     const progress = new Progress(5, 1, 8, 10_000)
     progress.acknowledged(4)
     for (const leave of [() => progress.becomeProbe(5), () => progress.becomeSnapshot(), () => progress.restart()]) {
@@ -75,7 +75,7 @@ describe('raft limits', () => {
     expect(progress.inFlightBytes).to.equal(0)
   })
 
-  it('a refusal never takes a member back below what it is known to have', () => {
+  it('a rejection never moves a member back below its match index', () => {
     const progress = new Progress(10, 1, 8, 10_000)
     progress.acknowledged(4)
     expect(progress.refused(9, 2)).to.equal(true)
@@ -84,9 +84,9 @@ describe('raft limits', () => {
     expect(progress.refused(9, 2), 'a late one').to.equal(false)
   })
 
-  it('a member that loses entries again and again has a new session each time, which no other configuration has', () => {
+  it('a member that repeatedly loses entries gets a new session each time, unique across configurations', () => {
     const sessions: number[] = []
-    // A recovery of the metadata takes the indexes that far.
+    // Metadata recovery can raise indexes this far.
     for (const configured of [5, 2 ** 43 + 5, 2 ** 47 + 5]) {
       const progress = new Progress(configured + 10, configured, 8, 10_000)
       sessions.push(configured)
@@ -101,7 +101,7 @@ describe('raft limits', () => {
     expect(new Set(sessions).size).to.equal(3 * 32)
   })
 
-  it('the window of entries in memory equals a plain list, whatever is pushed, cut and dropped (scenario 37)', () => {
+  it('the in-memory window matches a plain list under any pushes, truncations and drops (scenario 37)', () => {
     const step = fc.record({ kind: fc.constantFrom('push', 'truncate', 'drop', 'evict', 'pass'), by: fc.nat(40) })
     fc.assert(
       fc.property(fc.array(step, { maxLength: 40, size: 'max' }), (steps) => {
@@ -116,7 +116,7 @@ describe('raft limits', () => {
               model.push(entryAt(last + i, i))
             }
           } else if (kind === 'pass') {
-            // Enough for the empty front to be cut off.
+            // Enough entries for the empty front to be trimmed.
             const end = last + 1100
             for (let index = last + 1; index <= end; index++) window.push(entryAt(index))
             window.dropTo(end - by)

@@ -1,4 +1,4 @@
-/** Replication and commit: what counts, what is truncated, how logs meet, how much is under way. */
+/** Replication and commit: the commit rule, truncation, log matching and flow control. */
 
 import { expect } from 'chai'
 import { Prng } from '../../../../src/base/prng.ts'
@@ -28,7 +28,7 @@ describe('raft replication', () => {
     net.checkAgreement()
   })
 
-  it('entries of an older term are not committed by counting, only below an entry of the own term (scenario 17)', () => {
+  it('entries of an older term commit only through an entry of the current term, not by counting replicas (scenario 17)', () => {
     // a led in term 2 and replicated index 2 to b; e wrote another index 2 in term 3; a leads again in term 4.
     const net = network({ a: [1, 2], b: [1, 2], c: [1], d: [1], e: [1, 3] }, 3)
     net.drops = (message) => message.kind === 'append' && message.entries.some((entry) => entry.term === 4)
@@ -98,7 +98,7 @@ describe('raft replication', () => {
     net.checkAgreement()
   })
 
-  /** Probes that b refuses until it has the log of a, who has led in term 7. */
+  /** Counts the probes that b rejects until it has the log of a, the leader of term 7. */
   function refusalsUntilAlike(theirs: number[], own: number[]): number {
     const net = network({ a: theirs, b: own, c: theirs }, 7, false)
     let refusals = 0
@@ -118,7 +118,7 @@ describe('raft replication', () => {
     expect(refusalsUntilAlike(theirs, own)).to.be.below(8)
   })
 
-  it('so does one where the leader has the many terms: it skips those that the follower cannot have (scenario 30)', () => {
+  it('the same holds when the leader has the many terms: it skips those that the follower cannot have (scenario 30)', () => {
     const own = [1, ...Array.from({ length: 1000 }, () => 2)]
     const theirs = [1, ...Array.from({ length: 1250 }, (_, i) => 3 + Math.floor(i / 250))]
     expect(refusalsUntilAlike(theirs, own)).to.be.below(3)
@@ -154,7 +154,7 @@ describe('raft replication', () => {
     expect(node.work().at(-1), 'nor is it vouched for').to.include({ accepted: true, index: 1 })
   })
 
-  it('an append that begins before commit is compared to its end, and acknowledged up to there', () => {
+  it('an append that begins below the commit index is compared and acknowledged up to its end', () => {
     const options = optionsOf('b', three, [1, 1, 2, 2], { term: 3, vote: '' })
     const node = new TestNode({ ...options, commit: 2, applied: 2 })
     const entries = [1, 1, 3, 3].map((term, i) => {
@@ -167,9 +167,9 @@ describe('raft replication', () => {
     expect(termsOf(node)).to.deep.equal([1, 1, 3, 3])
   })
 
-  it('a leader that has another entry than a committed one stops the node, wherever the difference shows', () => {
+  it('a node stops if an entry of the leader conflicts with a committed one, wherever the conflict appears', () => {
     const request = { kind: 'append', from: 'a', to: 'b', term: 4, session: 0, commit: 0 } as const
-    /** What b says when the leader's log is `terms`, and it is sent the entries after `prevIndex`. */
+    /** The reply of b to the entries after `prevIndex`, when the leader's log is `terms`. */
     const answer = (terms: readonly number[], prevIndex: number, compacted: number): unknown => {
       const node = new TestNode({
         ...optionsOf('b', three, [1, 2, 2, 2], { term: 4, vote: '' }),
@@ -204,7 +204,7 @@ describe('raft replication', () => {
     }
   })
 
-  it('a member that is started with an old copy of its directory: who has more than it and the others do stops', () => {
+  it('after a member starts from an old copy of its directory, a node with committed entries that the rest lack stops', () => {
     const net = TestNetwork.of(three)
     net.elect('a')
     net.propose('a', 'x')
@@ -241,7 +241,7 @@ describe('raft replication', () => {
     for (const id of three) expect(net.node(id).disk.entries).to.have.length(22)
   })
 
-  it('the window bounds what is under way in messages and bytes, and empties again (scenario 28)', () => {
+  it('the window limits messages and bytes in flight, and drains again (scenario 28)', () => {
     const net = TestNetwork.of(three, { windowMessages: 3, messageBytes: 2000, windowBytes: 10_000 })
     net.elect('a')
     const { raft } = net.node('a')
@@ -257,7 +257,7 @@ describe('raft replication', () => {
     expect(raft.matchOf('b')).to.equal(42)
   })
 
-  it('who is far behind is sent a window of messages for one read of the log', () => {
+  it('a member that is far behind gets a full window of messages from one log read', () => {
     const limits = { cacheBytes: 300, messageBytes: 3000, windowBytes: 20_000 }
     const terms = Array.from({ length: 60 }, () => 1)
     const { raft } = new TestNode(optionsOf('a', three, terms, { term: 1, vote: '' }, limits))
@@ -303,7 +303,7 @@ describe('raft replication', () => {
     }
   })
 
-  it('without a quorum, what is uncommitted stays under its bound, and drains later (scenario 38)', () => {
+  it('without a quorum, uncommitted entries stay within their limit, and drain later (scenario 38)', () => {
     const net = TestNetwork.of(three, { uncommittedBytes: 10_000 })
     net.elect('a')
     net.drops = (message) => message.kind === 'append'
@@ -316,7 +316,7 @@ describe('raft replication', () => {
     expect(net.node('a').raft.propose(new Uint8Array(1000)).ok).to.equal(true)
   })
 
-  it('a late completion of an older append does not vouch for newer content (terms 2, 3, 4 at one index; scenario 21)', () => {
+  it('a late completion of an older append does not mark newer entries durable (terms 2, 3, 4 at one index; scenario 21)', () => {
     const node = new TestNode(optionsOf('b', three, [1], { term: 1, vote: '' }))
     node.stalled = true
     const append = (from: string, term: number, entryTerm: number): void =>
@@ -383,7 +383,7 @@ describe('raft replication', () => {
     expect(leader.raft.view.commit).to.equal(3)
   })
 
-  it('a member that comes back without entries that it had acknowledged gets them again, and what it said before counts no more', () => {
+  it('a member that lost acknowledged entries receives them again, and its earlier acknowledgements are discarded', () => {
     const net = TestNetwork.of(three)
     const leader = net.elect('a')
     for (let i = 0; i < 5; i++) net.propose('a', `x${i}`)

@@ -1,4 +1,4 @@
-/** Snapshots as the core sees them: who wants one, what stays of the log, and how the leader goes on after it. */
+/** Snapshots in the Raft core: who needs one, which log entries survive, and how replication resumes. */
 
 import { expect } from 'chai'
 import type { SnapshotOffer } from '../../../../src/core/raft/messages.ts'
@@ -34,7 +34,7 @@ function lagging(): TestNetwork {
 }
 
 describe('raft snapshots', () => {
-  it('where the log conflicts with the snapshot all of it goes, and nothing more is asked for (scenario 59)', () => {
+  it('a log that conflicts with the snapshot is discarded entirely, and nothing more is requested (scenario 59)', () => {
     const node = new TestNode(optionsOf('b', three, [1, 2, 2, 2], { term: 2, vote: '' }))
     const state = [1, 1, 1].map(
       (term, i) => ({ index: i + 1, term, type: 'command', payload: new Uint8Array(1) }) as const,
@@ -65,7 +65,7 @@ describe('raft snapshots', () => {
     expect(node.disk.entries.map(({ index }) => index)).to.deep.equal([3, 4])
   })
 
-  it('a snapshot behind commit is not wanted, and is answered with what is there (scenario 60)', () => {
+  it('a snapshot behind the commit index is declined, and the reply gives the current position (scenario 60)', () => {
     const net = TestNetwork.of(three)
     net.elect('a')
     net.tick(3)
@@ -87,7 +87,7 @@ describe('raft snapshots', () => {
     expect(node.raft.view).to.include({ role: 'follower', leader: 'a' })
   })
 
-  it('the leader goes on when the report of a snapshot is lost and the member itself acknowledges (scenario 67)', () => {
+  it('the leader resumes when the snapshot report is lost but the member acknowledges (scenario 67)', () => {
     const net = lagging()
     const leader = net.node('a')
     const { index, config } = leader.disk.base
@@ -100,7 +100,7 @@ describe('raft snapshots', () => {
     expect(leader.snapshots).to.deep.equal(['c'])
   })
 
-  it('a member that has caught up by other means makes a snapshot under way pointless (scenario 67)', () => {
+  it('a snapshot in flight becomes obsolete when the member catches up by other means (scenario 67)', () => {
     const net = lagging()
     const leader = net.node('a')
     leader.raft.snapshotSent('c', true, 5)
@@ -111,7 +111,7 @@ describe('raft snapshots', () => {
     expect(net.node('c').raft.view.commit).to.equal(leader.raft.view.commit)
   })
 
-  it('while a snapshot is under way there is no second one, and a failed one waits for a sign of life (scenario 68)', () => {
+  it('only one snapshot is in flight, and a failed one is retried only after the member responds (scenario 68)', () => {
     const net = lagging()
     const leader = net.node('a')
     net.tick(20)
@@ -125,7 +125,7 @@ describe('raft snapshots', () => {
     expect(leader.snapshots).to.deep.equal(['c', 'c'])
   })
 
-  it('while a snapshot is put in place, entries are not taken and nothing is written', () => {
+  it('no entries are accepted or written while a snapshot is being installed', () => {
     const node = new TestNode(optionsOf('b', three, [1], { term: 5, vote: '' }))
     expect(node.raft.offerSnapshot(offerTo('b', 9, 4))).to.equal(true)
     node.work()
@@ -146,7 +146,7 @@ describe('raft snapshots', () => {
     node.raft.hold(false)
   })
 
-  it('commit stands still while a snapshot is put in place, though the log already holds more', () => {
+  it('the commit index does not advance while a snapshot is being installed, even if the log holds more', () => {
     const node = new TestNode(optionsOf('b', three, [1, 2, 2, 2], { term: 5, vote: '' }))
     expect(node.raft.offerSnapshot(offerTo('b', 2, 2))).to.equal(true)
     node.work()

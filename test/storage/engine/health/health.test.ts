@@ -1,6 +1,4 @@
-/**
- * A disk in trouble: what EIO, ENOSPC, EROFS and an I/O that never returns end as, for whoever waits and for the disk.
- */
+/** The effect of EIO, ENOSPC, EROFS and hung I/O on the disk and on waiting callers. */
 
 import { expect } from 'chai'
 import { StoreError } from '../../../../src/model/errors.ts'
@@ -39,7 +37,7 @@ async function start(options: Partial<DiskOptions> = {}, world = new DiskWorld(1
   return { world, device, disk }
 }
 
-/** How `work` ends, seen from outside: empty while it has not. */
+/** Tracks the outcome of `work`, which is empty while it is pending. */
 function ending(work: Promise<unknown>): { code: string } {
   const end = { code: '' }
   codeOf(work)
@@ -50,7 +48,7 @@ function ending(work: Promise<unknown>): { code: string } {
   return end
 }
 
-/** Lets so much time pass as a process sees it that runs all the while. */
+/** Advances time as a continuously running process would see it. */
 async function pass(clock: ManualClock, ms: number): Promise<void> {
   for (let at = 0; at < ms; at += 500) {
     clock.advance(500)
@@ -64,7 +62,7 @@ const large = content(2, 200_000)
 describe('disk health', () => {
   describe('EIO', () => {
     for (const operation of ['write', 'sync', 'index'] as const) {
-      it(`of a ${operation}: the disk is failed at once and for good, and who waits is told`, async () => {
+      it(`of a ${operation}: the disk fails at once and permanently, and waiters get the error`, async () => {
         const { device, disk } = await start()
         await put(disk, 1, large)
         const told: string[] = []
@@ -90,7 +88,7 @@ describe('disk health', () => {
       })
     }
 
-    it('of reads: each chunk is quarantined and told, the third place makes the disk suspect, and it serves on', async () => {
+    it('of reads: each chunk is quarantined and reported, and the third location makes the disk suspect, but it keeps serving', async () => {
       const { device, disk, world } = await start()
       for (let id = 1; id <= 4; id++) await put(disk, id, large)
       const told: number[] = []
@@ -117,7 +115,7 @@ describe('disk health', () => {
     })
   })
 
-  it('ENOMEM of reads: no chunk is called corrupt, and all are served when there is memory again', async () => {
+  it('ENOMEM of reads: no chunk is marked corrupt, and all are served when memory is available again', async () => {
     const { device, disk } = await start()
     await put(disk, 1, large)
     const told: number[] = []
@@ -136,7 +134,7 @@ describe('disk health', () => {
   })
 
   describe('ENOSPC', () => {
-    it('in the middle of a batch: it is taken back whole, the rest goes on, and puts are taken again when there is room', async () => {
+    it('in the middle of a batch: the whole batch is rolled back, other work continues, and puts resume when there is space', async () => {
       const { device, disk, world } = await start()
       await put(disk, 1, large)
       device.fail('write', full)
@@ -155,7 +153,7 @@ describe('disk health', () => {
       await again.close()
     })
 
-    it('after some groups of a batch were written: what they held is not believed after a crash, and not lost by a retry', async () => {
+    it('after some groups of a batch were written: they are ignored after a crash, and a retry loses nothing', async () => {
       for (const keep of [0, 0.99]) {
         const world = new DiskWorld(7)
         const { device, disk } = await start({}, world)
@@ -176,7 +174,7 @@ describe('disk health', () => {
     })
 
     for (const operation of ['sync', 'index'] as const) {
-      it(`of a ${operation}: the disk is read-only until it is opened again, and what it holds is served`, async () => {
+      it(`of a ${operation}: the disk is read-only until it is reopened, and still serves reads`, async () => {
         const { device, disk, world } = await start()
         await put(disk, 1, large)
         device.fail(operation, full)
@@ -196,7 +194,7 @@ describe('disk health', () => {
     }
   })
 
-  it('EROFS: read-only; puts and deletes are refused, reads and verifications go on, a corrupt chunk is still told', async () => {
+  it('EROFS: read-only; puts and deletes are rejected, reads and verifications continue, corruption is still reported', async () => {
     const { device, disk, world } = await start()
     await put(disk, 1, large)
     await put(disk, 2, large)
@@ -223,7 +221,7 @@ describe('disk health', () => {
 
   describe('an I/O that never returns', () => {
     for (const operation of ['sync', 'write', 'index'] as const) {
-      it(`a ${operation}: suspect after 5 s, failed after 30 s, all who wait are answered, a late return is not believed`, async () => {
+      it(`a ${operation}: suspect after 5 s, failed after 30 s, all waiters are answered, a late completion is ignored`, async () => {
         const { device, disk, world } = await start()
         await put(disk, 1, large)
         device.hang(operation)
@@ -249,7 +247,7 @@ describe('disk health', () => {
       })
     }
 
-    it('a read: its caller is answered, the chunk is not called corrupt', async () => {
+    it('a read: its caller is answered, and the chunk is not marked corrupt', async () => {
       const { device, disk, world } = await start()
       await put(disk, 1, large)
       const told: number[] = []
@@ -264,7 +262,7 @@ describe('disk health', () => {
       await disk.close()
     })
 
-    it('is not what a process sees that was stopped for an hour', async () => {
+    it('is not assumed when the process was paused for an hour', async () => {
       const { device, disk, world } = await start()
       device.hang('sync')
       const end = ending(put(disk, 1, small))
@@ -281,7 +279,7 @@ describe('disk health', () => {
       await disk.close()
     })
 
-    it('leaves other disks their threads: few I/Os of a disk are under way at once, and reads leave room for writes', async () => {
+    it('does not starve other disks of threads: I/Os in flight are limited per disk, and reads leave slots for writes', async () => {
       const clock = new ManualClock()
       const gate = new DiskGate('/disk', { clock, metrics: silentMetrics })
       const watch = new IoMonitor(gate, clock, 30_000, 4)
@@ -303,7 +301,7 @@ describe('disk health', () => {
       expect(device.hung).equal(4)
     })
 
-    it('is not begun on a failed disk, nor goes on waiting for its turn there', async () => {
+    it('is neither started nor left queued on a failed disk', async () => {
       const clock = new ManualClock()
       const gate = new DiskGate('/disk', { clock, metrics: silentMetrics })
       const watch = new IoMonitor(gate, clock, 30_000, 3)
@@ -320,7 +318,7 @@ describe('disk health', () => {
       expect(device.done).deep.equal(before)
     })
 
-    it('keeps the descriptor of its file: it is closed when the I/O is back, not before', async () => {
+    it('keeps its file descriptor open until the I/O returns', async () => {
       const clock = new ManualClock()
       const gate = new DiskGate('/disk', { clock, metrics: silentMetrics })
       const watch = new IoMonitor(gate, clock, 30_000)
@@ -348,7 +346,7 @@ describe('disk health', () => {
   })
 
   describe('the probe', () => {
-    it('finds a broken disk that nobody uses', async () => {
+    it('detects a broken idle disk', async () => {
       const { device, disk, world } = await start()
       device.fail('sync', system('EIO'))
       expect(disk.status().state).equal('ok')
@@ -358,7 +356,7 @@ describe('disk health', () => {
       await disk.close()
     })
 
-    it('finds a disk that gives back something else than it was given', async () => {
+    it('detects a disk that reads back different data than was written', async () => {
       const world = new DiskWorld()
       const { deps } = world
       const lying = (file: ExtentFile): ExtentFile => ({
@@ -385,7 +383,7 @@ describe('disk health', () => {
       await disk.close()
     })
 
-    it('finds that the directory is not the disk any more', async () => {
+    it('detects that the directory no longer holds the disk', async () => {
       const { disk, world } = await start()
       await put(disk, 1, large)
       world.files.contents.delete('identity')
@@ -395,7 +393,7 @@ describe('disk health', () => {
       await disk.close()
     })
 
-    it('finds that the file which the log goes into was removed: no more is acknowledged into it', async () => {
+    it('detects that the active extent file was removed, and acknowledges no more writes to it', async () => {
       const { disk, world } = await start()
       await put(disk, 1, large)
       const [extent = 0] = await world.extents.list()
@@ -408,7 +406,7 @@ describe('disk health', () => {
       await disk.close()
     })
 
-    it('finds that an older copy was put in the place of that file', async () => {
+    it('detects that the active extent file was replaced by an older copy', async () => {
       const { disk, world } = await start()
       await put(disk, 1, large)
       const [extent = 0] = await world.extents.list()
@@ -424,7 +422,7 @@ describe('disk health', () => {
       await disk.close()
     })
 
-    it('goes on when the filesystem is full, and measures the disk', async () => {
+    it('keeps running and measuring the disk when the filesystem is full', async () => {
       const { device, disk, world } = await start()
       device.fail('write', full)
       await pass(world.clock, 25_000)

@@ -1,4 +1,4 @@
-/** A disk that has turned read-only is watched on: it is often a dying one, and what it holds counts as copies. */
+/** A read-only disk is still monitored, because it is often dying and its replicas still count as valid. */
 
 import { expect } from 'chai'
 import { indexKeys } from '../../../../src/core/chunk/keyspace.ts'
@@ -8,7 +8,7 @@ import { codeOf } from '../../../support/outcomes.ts'
 
 const large = 200_000
 
-/** Chunks 1 to 3 are small, 4 to 6 large; then the filesystem takes no changes any more. */
+/** Stores small chunks 1 to 3 and large chunks 4 to 6, then makes the filesystem read-only. */
 async function readOnlyDisk(world: DiskWorld): Promise<DiskEngine> {
   const disk = await world.open()
   for (let id = 1; id <= 6; id++) await put(disk, id, content(id, id <= 3 ? 2000 : large))
@@ -19,7 +19,7 @@ async function readOnlyDisk(world: DiskWorld): Promise<DiskEngine> {
 }
 
 describe('a read-only disk', () => {
-  it('is scrubbed to the end: what is corrupt is told, what is served stays, nothing is written', async () => {
+  it('is fully scrubbed: corruption is reported, readable chunks stay, and nothing is written', async () => {
     const world = new DiskWorld(1, { compaction: { liveRatio: 0, bytesPerSecond: 1, idleMs: 1e12 } })
     const disk = await readOnlyDisk(world)
     const told = new Set<number>()
@@ -33,7 +33,7 @@ describe('a read-only disk', () => {
         value[at] = (value[at] ?? 0) ^ 1
       })
     }
-    // The extent that was being made ahead.
+    // The extent that was being preallocated.
     await world.pass(1000)
     const changes = [...world.faults.counts]
     disk.startScrub()
@@ -46,7 +46,7 @@ describe('a read-only disk', () => {
     await disk.close()
   })
 
-  it('is failed when its directory is not the disk any more', async () => {
+  it('fails when its directory no longer holds the disk', async () => {
     const world = new DiskWorld()
     const disk = await readOnlyDisk(world)
     await world.pass(25_000)

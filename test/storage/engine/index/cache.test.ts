@@ -1,6 +1,6 @@
 /**
- * What a disk remembers of its index is what the index has, however reads and changes overlap: driven against a store
- * whose calls take effect and return in any order that the port allows.
+ * The index cache always agrees with the index, however reads and changes overlap. The test store applies and completes
+ * calls in any order that the port allows.
  */
 
 import { expect } from 'chai'
@@ -16,7 +16,7 @@ import { turn } from '../../../support/turns.ts'
 const sum: Sum = (bytes, out, at) => testHasher.sumInto(bytes, out, at)
 const hex = (key: Uint8Array): string => Buffer.from(key).toString('hex')
 
-/** A store whose calls wait, take effect at a drawn moment, and return at a later one. */
+/** A store whose calls take effect at a random moment and return at a later one. */
 class SlowKv implements Kv {
   readonly content = new Map<string, KvEntry>()
   gets = 0
@@ -80,7 +80,7 @@ class SlowKv implements Kv {
   }
 }
 
-/** A record that says in its length which version of the id it is. */
+/** A record whose length encodes its version. */
 function putOf(id: number, version: number): IndexChange {
   const location = { extent: 1, group: 0, record: 0, payload: 4096 * version, span: 4096 }
   const record = {
@@ -94,8 +94,8 @@ function putOf(id: number, version: number): IndexChange {
   return { type: 'put', key: indexKeys.chunk(id), value: encodeChunkRecord(id, record, sum) }
 }
 
-describe('what a disk remembers of its index', () => {
-  it('is what the index has, in 300 random interleavings', async () => {
+describe('index cache', () => {
+  it('agrees with the index in 300 random interleavings', async () => {
     let remembered = 0
     for (let seed = 1; seed <= 300; seed++) {
       const chance = seeded(seed)

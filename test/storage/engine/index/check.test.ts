@@ -1,4 +1,4 @@
-/** The index at the start, as the health of the disk sees it. */
+/** The index check at startup, and its effect on disk health. */
 
 import { expect } from 'chai'
 import { StoreError } from '../../../../src/model/errors.ts'
@@ -9,8 +9,8 @@ import { content, DiskWorld, get, put } from '../../../support/disk/world.ts'
 import { turn } from '../../../support/turns.ts'
 import { codeOf } from '../../../support/outcomes.ts'
 
-describe('the index at the start', () => {
-  it('is checked, which is no hang while one file after the other is read, however many there are', async () => {
+describe('the index at startup', () => {
+  it('is not considered hung while its check keeps reading files, however many there are', async () => {
     const world = new DiskWorld()
     const { deps } = world
     const read = async (): Promise<void> => {
@@ -29,7 +29,7 @@ describe('the index at the start', () => {
     await disk.close()
   })
 
-  it('is not looked at, nor the extents, while the process that had the disk is still closing it', async () => {
+  it('is not read, nor are the extents, while the previous process is still closing the disk', async () => {
     const world = new DiskWorld()
     const { deps } = world
     let before: DiskEngine | undefined = await world.open()
@@ -38,7 +38,7 @@ describe('the index at the start', () => {
       open: (name) => deps.kv.open(name),
       destroy: (name) => deps.kv.destroy(name),
       probeLock: () => (before === undefined ? Promise.resolve() : Promise.reject(locked)),
-      // It takes a while, in which that one writes on, into extents that are new, and ends.
+      // Meanwhile the previous process keeps writing to new extents, and then exits.
       check: async () => {
         for (let id = 1; id <= 20 && before !== undefined; id++) await put(before, id, content(id, 100_000))
         await before?.close()
@@ -54,7 +54,7 @@ describe('the index at the start', () => {
     await before?.close()
   })
 
-  it('ends when the index hangs, with an error that says so', async () => {
+  it('fails the start with a clear error when it hangs', async () => {
     const world = new DiskWorld()
     const { deps } = world
     const kv: KvFactory = {

@@ -1,4 +1,4 @@
-/** The books of a disk: what is of use in an extent, and what keeps it whatever the figures say. */
+/** Space accounting: the live bytes of an extent, and what keeps an extent regardless of its counters. */
 
 import { expect } from 'chai'
 import { ExtentRanking } from '../../../../src/core/chunk/compaction.ts'
@@ -14,8 +14,8 @@ const at = (extent: number, payload: number, span: number): Location => ({
   span,
 })
 
-describe('ledger', () => {
-  it('does not free quarantined bytes when the books of their extent are put right', () => {
+describe('space accounting', () => {
+  it('does not free quarantined bytes when the counters of their extent are corrected', () => {
     const ledger = new SpaceAccounting(0, new Map(), new ExtentRanking(100_000))
     const put = (id: number, location: Location): void => {
       ledger.apply({ kind: 'put', id, length: 1, lease: 1, root, blockSums: root, frees: [] }, location)
@@ -29,14 +29,14 @@ describe('ledger', () => {
     ledger.apply({ kind: 'delete', id: 0, frees: [right] }, at(2, 16_384, 100))
     expect(ledger.pinnedBytes(1)).to.equal(8192)
     expect(ledger.liveBytes(1)).to.equal(8192)
-    // Twice by mistake: the figure is nothing, and the extent is kept all the same.
+    // Freed twice by mistake. The counter is zero, but the extent is still kept.
     expect(ledger.apply({ kind: 'delete', id: 0, frees: [right] }, at(2, 20_480, 100))).to.deep.equal([])
     expect(ledger.isEmpty(1)).to.equal(false)
     const gone = { extent: 1, payload: 8192, span: 8192, held: false }
     expect(ledger.apply({ kind: 'delete', id: 1, frees: [gone] }, at(2, 24_576, 100))).to.deep.equal([1])
   })
 
-  it('has an extent looked through that says which bytes elsewhere are quarantined, and counts it once however often it is said', () => {
+  it('requires a scan of an extent with quarantine notes for other extents, and counts a repeated note once', () => {
     const ledger = new SpaceAccounting(0, new Map(), new ExtentRanking(100_000))
     const rotten = at(1, 8192, 8192)
     ledger.apply({ kind: 'put', id: 1, length: 1, lease: 1, root, blockSums: root, frees: [] }, rotten)

@@ -1,11 +1,11 @@
-/** What an inspection says of the space of a disk. */
+/** The space usage that a disk inspection reports. */
 
 import { expect } from 'chai'
 import { inspectDisk } from '../../../../src/storage/engine/inspect/inspect.ts'
 import { content, DiskWorld, put, testHasher } from '../../../support/disk/world.ts'
 
 describe('inspection of a disk', () => {
-  it('calls dead what was deleted, and not what was never used', async () => {
+  it('counts deleted bytes as dead, but not space that was never used', async () => {
     const world = new DiskWorld(1, { extentBytes: 2 << 20 })
     const disk = await world.open()
     for (const id of [1, 2]) await put(disk, id, content(id, 300_000))

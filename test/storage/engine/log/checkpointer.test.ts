@@ -1,4 +1,4 @@
-/** When an emptied extent is given back: at the latest a moment after, also on a disk that nobody writes to any more. */
+/** An emptied extent is released promptly, even on a disk that receives no more writes. */
 
 import { expect } from 'chai'
 import { ExtentRanking } from '../../../../src/core/chunk/compaction.ts'
@@ -10,7 +10,7 @@ import { DiskGate } from '../../../../src/storage/engine/types.ts'
 import { ManualClock } from '../../../support/fakes/manual-clock.ts'
 import { turns } from '../../../support/turns.ts'
 
-/** A checkpointer, and the checkpoints that it began: each is durable when it is called. */
+/** A checkpointer and the checkpoints that it started. Calling one makes it durable. */
 function slowly() {
   const clock = new ManualClock()
   const saves: (() => void)[] = []
@@ -32,7 +32,7 @@ function slowly() {
 }
 
 describe('checkpointer', () => {
-  it('begins none beside the first one of a start, which alone has the figures of what was replayed', async () => {
+  it('starts no checkpoint during the first one after a start, which alone has the counters from the replay', async () => {
     const { clock, saves, retired, checkpointer } = slowly()
     checkpointer.emptied(1)
     const saving = checkpointer.save(false)
@@ -45,7 +45,7 @@ describe('checkpointer', () => {
     checkpointer.stop()
   })
 
-  it('gives an extent back that was emptied while a slow checkpoint ran, though nothing is written after it', async () => {
+  it('releases an extent that was emptied during a slow checkpoint, even without further writes', async () => {
     const { clock, saves, retired, checkpointer } = slowly()
     checkpointer.emptied(1)
     clock.advance(1000)

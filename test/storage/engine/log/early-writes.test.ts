@@ -1,4 +1,4 @@
-/** Large chunks that are written while they come in: nobody is given anything else for it, and nothing is lost by it. */
+/** Large chunks that are written while they arrive. Early writes never corrupt a read or lose data. */
 
 import { expect } from 'chai'
 import type { ExtentFile, ExtentFiles } from '../../../../src/ports/extents.ts'
@@ -12,7 +12,7 @@ import { turns, turnsUntil } from '../../../support/turns.ts'
 const large = 300_000
 const half = 131_072
 
-/** Extents whose next write waits until it is let go. */
+/** Extents whose next write blocks until it is released. */
 class HeldWrites {
   #held: { readonly released: Promise<void>; readonly release: () => void } | undefined
   #waiting = 0
@@ -74,8 +74,8 @@ function roomFor(disk: DiskEngine): number {
 
 const never = new AbortController().signal
 
-describe('disk engine, a large chunk on its way in', () => {
-  it('is on the disk in part before it is all there, when nothing else is', async () => {
+describe('disk engine, early writes of a large chunk', () => {
+  it('writes part of the chunk before all of it has arrived, if nothing else is being written', async () => {
     const world = new DiskWorld(1, { earlyBytes: 8192 })
     const disk = await world.open()
     await put(disk, 1, content(1, 100))
@@ -91,7 +91,7 @@ describe('disk engine, a large chunk on its way in', () => {
     await again.close()
   })
 
-  it('is written by one call when no client waits for it', async () => {
+  it('writes the chunk in one call when no client waits for it', async () => {
     const world = new DiskWorld(1, { earlyBytes: 8192 })
     const disk = await world.open()
     await put(disk, 1, content(1, 100))
@@ -103,7 +103,7 @@ describe('disk engine, a large chunk on its way in', () => {
     await disk.close()
   })
 
-  it('gives its place to what is stored before it, and is stored whole behind that', async () => {
+  it('yields its location to a chunk that is stored first, and is stored whole after that one', async () => {
     const world = new DiskWorld(1, { earlyBytes: 8192 })
     const disk = await world.open()
     await put(disk, 1, content(1, 100))
@@ -132,7 +132,7 @@ describe('disk engine, a large chunk on its way in', () => {
     await use(disk, held, world)
   }
 
-  it('never lands on what took its place, however late the disk is with it', () =>
+  it('never overwrites the chunk that took its location, however slow the disk is', () =>
     withHeldWrite(async (disk, held, world) => {
       const writer = await disk.beginPut({ id: 2, length: large, lease: 0 }, never)
       held.holdNext()
@@ -152,7 +152,7 @@ describe('disk engine, a large chunk on its way in', () => {
       await again.close()
     }))
 
-  it('keeps its memory while the disk still takes from it', () =>
+  it('keeps its buffer while the disk still reads from it', () =>
     withHeldWrite(async (disk, held) => {
       const writer = await disk.beginPut({ id: 2, length: large, lease: 0 }, never)
       held.holdNext()
@@ -167,7 +167,7 @@ describe('disk engine, a large chunk on its way in', () => {
       await disk.close()
     }))
 
-  it('is all in one extent, whenever the log is told to leave the one that it was begun in', async () => {
+  it('keeps the chunk in one extent, whenever the log is told to roll over', async () => {
     const { append } = LogWriter.prototype
     for (let steps = 0; steps < 8; steps++) {
       const world = new DiskWorld(1, { earlyBytes: 8192 })
@@ -193,7 +193,7 @@ describe('disk engine, a large chunk on its way in', () => {
     }
   })
 
-  it('that cannot be written is refused, and the disk takes nothing more', async () => {
+  it('rejects a chunk that cannot be written, and the disk accepts no more', async () => {
     const world = new DiskWorld(1, { earlyBytes: 8192 })
     const disk = await world.open()
     await put(disk, 1, content(1, 100))

@@ -1,4 +1,4 @@
-/** Extent files in use and free: what must not happen to their descriptors and to a full filesystem. */
+/** Used and free extent files: descriptor handling, and behaviour on a full filesystem. */
 
 import { expect } from 'chai'
 import { StoreError } from '../../../../src/model/errors.ts'
@@ -56,7 +56,7 @@ describe('extent table', () => {
     expect(closes.get(1)).to.equal(1)
   })
 
-  it('passes over files that somebody removed: one that was made ahead, and free ones', async () => {
+  it('skips preallocated and free files that were removed externally', async () => {
     const memory = new MemoryExtents()
     const table = tableOver(memory)
     table.prepareAhead()
@@ -71,7 +71,7 @@ describe('extent table', () => {
     await table.close()
   })
 
-  it('gives out the extent that was made ahead once, also when a larger one was wanted and there was no room for it', async () => {
+  it('hands out the preallocated extent once, even after a larger one was requested and did not fit', async () => {
     const memory = new MemoryExtents(3 * size)
     const table = tableOver(memory)
     table.prepareAhead()
@@ -85,7 +85,7 @@ describe('extent table', () => {
     await table.close()
   })
 
-  it('makes another extent when the one that was made ahead was cut off since', async () => {
+  it('creates another extent when the preallocated one was truncated', async () => {
     for (const left of [0, 100]) {
       const memory = new MemoryExtents()
       const table = tableOver(memory)
@@ -100,7 +100,7 @@ describe('extent table', () => {
     }
   })
 
-  it('keeps 256 files open, those that were used last and those in use', async () => {
+  it('keeps 256 files open: the most recently used and those in use', async () => {
     const memory = new MemoryExtents()
     const open = new Set<number>()
     const files = memory.under(memory.faults)
@@ -123,7 +123,7 @@ describe('extent table', () => {
     held?.release()
   })
 
-  it('leaves no file behind for each try on a filesystem that is full only when written to', async () => {
+  it('leaks no file per attempt on a filesystem that reports ENOSPC only on write', async () => {
     const memory = new MemoryExtents()
     let full = true
     const wrap = (file: ExtentFile): ExtentFile => {
@@ -190,7 +190,7 @@ describe('extent table', () => {
     })
   }
 
-  it('takes no file for free that was removed, although the process had no descriptor left to make sure of it', async () => {
+  it('does not list a removed file as free, even if no descriptor was left to confirm the removal', async () => {
     const memory = new MemoryExtents()
     const files = memory.under(memory.faults)
     const remove = async (number: number): Promise<void> => {

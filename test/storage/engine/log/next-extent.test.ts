@@ -1,4 +1,4 @@
-/** The extent that the log goes on in is there before it is needed: while one is made, nothing is written. */
+/** The log's next extent is preallocated, because no writes proceed while they wait for an extent. */
 
 import { expect } from 'chai'
 import { openDisk } from '../../../../src/storage/engine/open.ts'
@@ -7,7 +7,7 @@ import { turns } from '../../../support/turns.ts'
 
 const MiB = 1 << 20
 
-/** Files of a disk with extents of 32 MiB after so many chunks, one after another. */
+/** The files of a disk with 32 MiB extents after the given number of sequential puts. */
 async function filesAfter(chunks: number, bytes: number): Promise<number> {
   const world = new DiskWorld(1, { extentBytes: 32 * MiB, arenaBytes: 16 * MiB })
   const disk = await openDisk(world.deps, world.options)
@@ -19,11 +19,11 @@ async function filesAfter(chunks: number, bytes: number): Promise<number> {
 }
 
 describe('the next extent', () => {
-  it('is made when half of the present one is written', async () => {
+  it('is created when half of the current one is written', async () => {
     expect([await filesAfter(8, MiB), await filesAfter(17, MiB)]).to.deep.equal([1, 2])
   })
 
-  it('is made earlier when large batches would fill the rest before it is there', async () => {
+  it('is created earlier when large batches would fill the rest before it is ready', async () => {
     expect(await filesAfter(2, 4 * MiB)).to.equal(2)
   })
 })

@@ -1,18 +1,18 @@
-/** What a rebuild of the index needs of the log is still there when extents were recycled after a restart or a crash. */
+/** The log keeps all that an index rebuild needs when extents are recycled after a restart or a crash. */
 
 import { expect } from 'chai'
 import type { DiskEngine } from '../../../../src/storage/types.ts'
 import { content, DiskWorld, get, put } from '../../../support/disk/world.ts'
 
 const large = 40_000
-/** Does not fit behind four large chunks: the log goes on in another extent. */
+/** Too large to fit after four large chunks, so the log rolls over to another extent. */
 const larger = 100_000
 
 async function idsOf(disk: DiskEngine): Promise<number[]> {
   return (await disk.list(0, 1000, 1000)).ids
 }
 
-/** Opens the disk with an index made from the log. */
+/** Opens the disk with an index rebuilt from the log. */
 async function rebuilt(world: DiskWorld): Promise<DiskEngine> {
   world.kv.corrupt = true
   const disk = await world.open()
@@ -28,7 +28,7 @@ describe('a rebuild of the index after extents were recycled', () => {
       let disk = await world.open()
       for (const id of [1, 2, 3, 4, 5]) await put(disk, id, content(id, large))
       for (const id of [6, 7]) await put(disk, id, content(id, larger))
-      // Noted in the extent that they lie in, so that nothing has to be said again.
+      // The notes are in the same extent as the chunks, so none has to be rewritten.
       await disk.delete([6, 7])
       await put(disk, 8, content(8, larger))
       expect([...world.extents.files.keys()].slice(0, 3)).to.deep.equal([1, 2, 3])
@@ -47,10 +47,10 @@ describe('a rebuild of the index after extents were recycled', () => {
     })
   }
 
-  it('tells rot from a torn write in what was acknowledged last before a crash: what lies behind it stays', async () => {
+  it('distinguishes corruption from a torn write in the last acknowledged data before a crash, and keeps what follows', async () => {
     const world = new DiskWorld(1, { extentBytes: 256 * 1024 })
     let disk = await world.open()
-    // Written at once, so that no group says of another one that it was synced.
+    // Written together, so that no group records another as synced.
     await Promise.all([1, 2, 3].map((id) => put(disk, id, content(id, large))))
     world.crash(() => 0)
 
@@ -65,7 +65,7 @@ describe('a rebuild of the index after extents were recycled', () => {
   })
 
   for (const how of ['deleted', 'quarantined'] as const) {
-    it(`has a chunk still ${how} that was so in the extent that the log was in at a restart`, async () => {
+    it(`keeps a chunk ${how} if that was recorded in the extent that was active at a restart`, async () => {
       const world = new DiskWorld(1, { extentBytes: 256 * 1024 })
       let disk = await world.open()
       for (const id of [1, 2, 3, 4, 5]) await put(disk, id, content(id, large))

@@ -1,4 +1,4 @@
-/** What was cut off from the end of the log stays cut off, also when nothing is left that says where the log went on. */
+/** A dropped log tail stays dropped, even when no record is left of where the log continued. */
 
 import { expect } from 'chai'
 import { StoreError } from '../../../../src/model/errors.ts'
@@ -12,8 +12,8 @@ import { codeOf } from '../../../support/outcomes.ts'
 const large = 40_000
 const groupSectors = 11
 
-describe('a tail of the log that was dropped', () => {
-  it('at a crash does not come back when the index is made anew after the next extent is gone', async () => {
+describe('a dropped log tail', () => {
+  it('from a crash does not return when the index is rebuilt after the next extent is gone', async () => {
     const world = new DiskWorld(1, { extentBytes: 256 * 1024 })
     let disk = await world.open()
     for (let id = 1; id <= 3; id++) await put(disk, id, content(id, large))
@@ -33,7 +33,7 @@ describe('a tail of the log that was dropped', () => {
 
   for (const restarts of [false, true]) {
     const when = restarts ? 'and the disk is opened again' : 'in the same life'
-    it(`does not come back either when a full filesystem had it taken back, ${when}`, async () => {
+    it(`does not return either if it was rolled back on a full filesystem, ${when}`, async () => {
       const world = new DiskWorld(1, { extentBytes: 256 * 1024 })
       const filesystem = { full: false }
       let disk = await openOn(world, filesystem)
@@ -50,7 +50,7 @@ describe('a tail of the log that was dropped', () => {
     })
   }
 
-  it('is not taken, after a crash, for what follows the write that took its place: an extent would never be free again', async () => {
+  it('is not mistaken after a crash for the successor of the write that replaced it, which would leak an extent', async () => {
     const world = new DiskWorld(1, { extentBytes: 256 * 1024 })
     const filesystem = { full: false }
     let disk = await openOn(world, filesystem)
@@ -59,7 +59,7 @@ describe('a tail of the log that was dropped', () => {
     filesystem.full = true
     const codes = [3, 2].map((id) => codeOf(put(disk, id, content(id, large), { replace: true })))
     expect(await Promise.all(codes)).to.deep.equal(['NO_SPACE', 'NO_SPACE'])
-    // The same again: its group has the size of the one that was refused, and behind it lies the one that was written.
+    // The same put again. Its group has the size of the rejected one, and is followed by the group that was written.
     await put(disk, 2, content(2, large), { replace: true })
     world.crash(() => 0)
     disk = await world.open()
@@ -69,7 +69,7 @@ describe('a tail of the log that was dropped', () => {
   })
 })
 
-/** The disk of the world on a filesystem whose next write is refused when it is `full`. */
+/** The test disk, on a filesystem that rejects the next write when `full` is set. */
 function openOn(world: DiskWorld, filesystem: { full: boolean }): Promise<DiskEngine> {
   const { deps } = world
   const filling = (file: ExtentFile): ExtentFile => ({
@@ -84,9 +84,9 @@ function openOn(world: DiskWorld, filesystem: { full: boolean }): Promise<DiskEn
   return openDisk({ ...deps, extents }, world.options)
 }
 
-/** The log leaves its extent and the next one, which is recycled; then the index is lost. Chunks 1 to 3 are what they were. */
+/** Moves the log past this extent and the next, recycles the next, and loses the index. Chunks 1 to 3 must survive. */
 async function goOnAndRebuild(world: DiskWorld, disk: DiskEngine): Promise<void> {
-  // Too large for what is left: the log goes on in another extent, which is emptied and recycled.
+  // Too large for the remaining space, so the log rolls over to another extent, which is emptied and recycled.
   for (const id of [6, 7, 8]) await put(disk, id, content(id, 100_000))
   const next = [...world.extents.files.keys()][1] ?? 0
   await disk.delete([6, 7])

@@ -1,4 +1,4 @@
-/** A new incarnation of the cluster that a disk cannot write down: what that costs. */
+/** What happens when a disk cannot persist a new cluster incarnation. */
 
 import { expect } from 'chai'
 import { StoreError } from '../../../../src/model/errors.ts'
@@ -8,14 +8,14 @@ import { codeOf } from '../../../support/outcomes.ts'
 const cluster = 'a'.repeat(32)
 
 describe('the identity of a disk', () => {
-  it('is not made in the directory of a meta node', async () => {
+  it('is not created in the directory of a meta node', async () => {
     const world = new DiskWorld()
     world.files.contents.set('raft-identity', new Uint8Array(1))
     expect(await codeOf(world.open())).to.equal('WRONG_CLUSTER')
     expect([...world.files.contents.keys()]).to.deep.equal(['raft-identity'])
   })
 
-  it('on a full filesystem, after a recovery of the metadata: the disk serves what it holds until it is opened again', async () => {
+  it('cannot be written on a full filesystem after a metadata recovery: the disk only serves reads until reopened', async () => {
     const world = new DiskWorld()
     const disk = await world.open()
     await disk.adopt(cluster, 'n1')
@@ -37,7 +37,7 @@ describe('the identity of a disk', () => {
     await again.close()
   })
 
-  it('where it cannot be written for another reason, the disk is failed', async () => {
+  it('cannot be written for another reason: the disk fails', async () => {
     const world = new DiskWorld()
     const disk = await world.open()
     await disk.adopt(cluster, 'n1')

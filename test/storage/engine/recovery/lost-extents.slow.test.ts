@@ -1,4 +1,4 @@
-/** Extent files that vanish or are cut off: every chunk in them is reported and none is served. */
+/** Missing or truncated extent files: every chunk in them is reported and none is served. */
 
 import { expect } from 'chai'
 import type { DiskEngine } from '../../../../src/storage/types.ts'
@@ -18,8 +18,8 @@ async function filled(world: DiskWorld): Promise<DiskEngine> {
 const all = Array.from({ length: count }, (_, i) => i + 1)
 
 /**
- * Asserts that each chunk is either read back or was reported and is refused; gives those. After a crash the index may
- * have forgotten a chunk whose record in the log is gone: the disk does not claim to hold it, and says it was not clean.
+ * Asserts that each chunk is either readable, or reported and rejected. Returns the reported ones. After a crash the
+ * index may lack a chunk whose log record is gone. The disk then does not list it, and reports an unclean stop.
  */
 async function lostOf(disk: DiskEngine): Promise<number[]> {
   const found: number[] = []
@@ -33,7 +33,7 @@ async function lostOf(disk: DiskEngine): Promise<number[]> {
   return found
 }
 
-describe('extents that are missing or cut off', () => {
+describe('missing or truncated extents', () => {
   for (const stop of ['clean', 'crash'] as const) {
     it(`reports every chunk of an extent that is gone at the start (${stop})`, async () => {
       const world = new DiskWorld()
@@ -61,7 +61,7 @@ describe('extents that are missing or cut off', () => {
     ['the newest', -2],
   ] as const) {
     for (const index of ['as the process left it', 'without most of what was not synced'] as const) {
-      it(`reports what was begun after the last checkpoint, and puts nothing in its place: ${what} gone, the index ${index}`, async () => {
+      it(`reports what was begun after the last checkpoint, and does not reuse its location: ${what} gone, the index ${index}`, async () => {
         const world = new DiskWorld()
         await filled(world)
         let kept = 0
@@ -73,7 +73,7 @@ describe('extents that are missing or cut off', () => {
         expect(found.length).to.be.greaterThan(left < 0 ? 0 : 5)
         const added = Array.from({ length: 60 }, (_, i) => 101 + i)
         for (const id of added) await put(disk, id, content(id, large))
-        // What the index still says of the old ones must free nothing of the new ones.
+        // Stale index records of the old chunks must not free bytes of the new ones.
         await disk.delete(all)
         for (let i = 0; i < 200; i++) {
           world.clock.advance(100)
@@ -88,7 +88,7 @@ describe('extents that are missing or cut off', () => {
     }
   }
 
-  it('writes nothing over the last chunk whose head is damaged after a kill, and serves it', async () => {
+  it('does not overwrite the last chunk if its header is damaged after a kill, and serves it', async () => {
     const world = new DiskWorld()
     let disk = await world.open()
     for (const id of [1, 2]) await put(disk, id, content(id, large))
@@ -105,7 +105,7 @@ describe('extents that are missing or cut off', () => {
     for (const id of added) await put(disk, id, content(id, large))
     const { liveBytes } = disk.status()
     await disk.delete([3])
-    // Its own bytes are free by that, and nobody else's.
+    // That frees its own bytes, and no others.
     expect(disk.status().liveBytes).to.equal(liveBytes * (1 - 1 / (added.length + 3)))
     await disk.delete([1, 2])
     for (let i = 0; i < 200; i++) {
@@ -116,7 +116,7 @@ describe('extents that are missing or cut off', () => {
     await disk.close()
   })
 
-  it('believes nothing in a file that another disk made, and leaves it alone', async () => {
+  it('ignores a file that another disk created, and leaves it untouched', async () => {
     for (const index of ['whole', 'lost'] as const) {
       const world = new DiskWorld()
       await (await filled(world)).close()
@@ -152,7 +152,7 @@ describe('extents that are missing or cut off', () => {
     }
   })
 
-  it('reports the chunks beyond the end of an extent that was cut off, and serves those before it', async () => {
+  it('reports the chunks beyond the end of a truncated extent, and serves those before it', async () => {
     const world = new DiskWorld()
     await (await filled(world)).close()
     world.extents.truncate(1, 4096 * 100)
@@ -161,7 +161,7 @@ describe('extents that are missing or cut off', () => {
     expect(found).not.to.include(1)
   })
 
-  it('takes new chunks when the extent that the log goes on in is gone or cut off', async () => {
+  it('accepts new chunks when the active extent is missing or truncated', async () => {
     for (const harm of ['remove', 'truncate'] as const) {
       const world = new DiskWorld()
       let disk = await world.open()
@@ -180,7 +180,7 @@ describe('extents that are missing or cut off', () => {
     }
   })
 
-  it('reports all chunks of an extent once the first read meets its loss', async () => {
+  it('reports all chunks of an extent as soon as one read finds it missing', async () => {
     const world = new DiskWorld()
     await (await filled(world)).close()
     const disk = await world.open()
@@ -193,7 +193,7 @@ describe('extents that are missing or cut off', () => {
     await disk.close()
     expect(found[0]).to.equal(met)
     const again = await world.open()
-    // Meta may not have heard it the first time.
+    // Meta may have missed the first report.
     const told: number[] = []
     again.onCorrupt((id) => told.push(id))
     for (const id of told) if (!found.includes(id)) found.push(id)
@@ -233,7 +233,7 @@ describe('extents that are missing or cut off', () => {
   })
 
   for (const use of ['used', 'free'] as const) {
-    it(`goes on when an extent that is cut off inside a sector would be written again (${use} when it was cut)`, async () => {
+    it(`keeps working when an extent truncated inside a sector would be reused (${use} when it was cut)`, async () => {
       const world = new DiskWorld()
       let disk = await filled(world)
       if (use === 'free') await disk.delete(all)
@@ -250,7 +250,7 @@ describe('extents that are missing or cut off', () => {
     })
   }
 
-  it('counts right after a crash behind an extent that was cut off under it, whatever the log lacks', async () => {
+  it('keeps correct counters after a crash that follows the truncation of an open extent, whatever the log lacks', async () => {
     for (const draw of [0, 0.99]) {
       const world = new DiskWorld()
       let disk = await filled(world)

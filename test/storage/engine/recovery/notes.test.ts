@@ -1,6 +1,6 @@
 /**
- * Notes are records that only hide something elsewhere: deletes and quarantines. Compaction writes them again for as long as that is there,
- * which must come to an end on a disk that nobody writes to.
+ * Notes are log records that only hide data elsewhere: deletes and quarantines. Compaction rewrites a note as long as
+ * its target exists. The rewriting must stop on a disk that receives no writes.
  */
 
 import { expect } from 'chai'
@@ -12,12 +12,12 @@ const extentBytes = 128 * 1024
 const large = 20_000
 const larger = 60_000
 const tiny = 10
-/** So many with their records fill an extent beside a large chunk. */
+/** This many chunks, with their records, fill an extent beside a large chunk. */
 const tinyMany = 1200
 const compaction = { liveRatio: 0.5, bytesPerSecond: 1 << 30, idleMs: 60_000 }
 const finding = 'does not match its checksum'
 
-/** Damages a large chunk, which is found. */
+/** Corrupts a large chunk and lets the disk detect it. */
 async function rot(world: DiskWorld, disk: DiskEngine, id: number): Promise<void> {
   const start = content(id, large).subarray(0, 64)
   for (const [number, { current }] of world.extents.files) {
@@ -29,7 +29,7 @@ async function rot(world: DiskWorld, disk: DiskEngine, id: number): Promise<void
 
 const range = (from: number, count: number): number[] => Array.from({ length: count }, (_, i) => from + i)
 
-/** Extents with a quarantined chunk each, and beside it small ones that were deleted. Gives the ids of the quarantined ones. */
+/** Creates extents that each hold a quarantined chunk and deleted small ones. Returns the quarantined ids. */
 async function pinned(world: DiskWorld, disk: DiskEngine, extents: number): Promise<number[]> {
   const corrupt: number[] = []
   const gone: number[] = []
@@ -46,12 +46,12 @@ async function pinned(world: DiskWorld, disk: DiskEngine, extents: number): Prom
   return corrupt
 }
 
-/** All extent files as they are. */
+/** A snapshot of all extent files. */
 function logOf(world: DiskWorld): Buffer {
   return Buffer.concat([...world.extents.files.values()].map(({ current }) => current))
 }
 
-/** How often the extents in use say that something is in quarantine. */
+/** Counts the quarantine notes in the extents in use. */
 function quarantineNotes(world: DiskWorld): number {
   let notes = 0
   for (const [number, { current }] of world.extents.files) {
@@ -63,7 +63,7 @@ function quarantineNotes(world: DiskWorld): number {
 }
 
 describe('notes in the log', () => {
-  it('are not written again and again on a disk at rest, and go with what they are about', async () => {
+  it('are not rewritten endlessly on an idle disk, and disappear with their target', async () => {
     const world = new DiskWorld(1, { extentBytes, compaction })
     const disk = await world.open()
     const corrupt = await pinned(world, disk, 6)
@@ -80,14 +80,14 @@ describe('notes in the log', () => {
     await disk.close()
   })
 
-  it('are one for each place in quarantine, however often a crash has doubled them', async () => {
+  it('are reduced to one per quarantined location, however often crashes duplicated them', async () => {
     const world = new DiskWorld(1, { extentBytes, compaction })
     let disk = await world.open()
     await put(disk, 1, content(1, large))
     for (const id of [2, 3, 4]) await put(disk, id, content(id, larger))
     await rot(world, disk, 1)
     await put(disk, 5, content(5, larger))
-    // The extent with the note is empty: it is written again, and the power fails before the extent goes.
+    // The extent with the note is empty. The note is rewritten, and power fails before the extent is released.
     await disk.delete([3, 4])
     for (let notes = 2; notes <= 4; notes++) {
       await world.until(() => quarantineNotes(world) === notes)

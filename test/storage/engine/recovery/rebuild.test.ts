@@ -1,4 +1,4 @@
-/** The index made anew from the log: by itself, when asked for, cut off anywhere, and when damage shows late. */
+/** Rebuilding the index from the log: automatically, on request, when interrupted, and when damage shows late. */
 
 import { expect } from 'chai'
 import { StoreError } from '../../../../src/model/errors.ts'
@@ -34,7 +34,7 @@ async function expectWhole(disk: DiskEngine): Promise<void> {
 }
 
 describe('rebuilding the index', () => {
-  it('is finished by the next start, wherever it was cut off, and told until meta has registered the disk', async () => {
+  it('is finished by the next start wherever it was interrupted, and is reported until meta registers the disk', async () => {
     for (let stopAt = 1, cut = true; cut; stopAt++) {
       const world = await filled(stopAt)
       world.kv.corrupt = true
@@ -61,7 +61,7 @@ describe('rebuilding the index', () => {
     }
   })
 
-  it('is not missed by a disk whose process ends again and again: after the second time all of the index is checked', async () => {
+  it('is not missed in a crash loop: the whole index is checked after the second crash', async () => {
     const world = await filled()
     const checked: boolean[] = []
     const kv: KvFactory = {
@@ -77,7 +77,7 @@ describe('rebuilding the index', () => {
     expect(checked).to.deep.equal([false, false, true, false, true, false, false])
   })
 
-  it('when asked for, says what it found and quarantines what does not match', async () => {
+  it('on request, reports what it found and quarantines mismatches', async () => {
     const world = await filled()
     const { deps, options } = world
     expect(await rebuildIndex(deps, options)).to.deep.include({ chunks: 2, damage: [], corrupt: [] })
@@ -89,7 +89,7 @@ describe('rebuilding the index', () => {
     expect(await codeOf(rebuildIndex(new DiskWorld().deps, options))).to.equal('NOT_FOUND')
   })
 
-  it('when asked for, keeps what only the old index tells of, where headers in the log are damaged', async () => {
+  it('on request, keeps chunks that only the old index knows because their log headers are damaged', async () => {
     const log = Buffer.from((await filled()).extents.files.get(1)?.current ?? [])
     const small = log.indexOf(content(1, 500))
     const large = log.indexOf(content(2, 40_000))
@@ -112,9 +112,9 @@ describe('rebuilding the index', () => {
     }
   })
 
-  it('loses no more than the record that is damaged, of many that were written together; none when asked for', async () => {
+  it('loses only the damaged record of a group, and none on request', async () => {
     for (const asked of [false, true]) {
-      // In the length of the record, and in what it says.
+      // In the length of the record, and in its contents.
       for (const back of [37, 20]) {
         const world = new DiskWorld()
         const filling = await world.open()
@@ -132,7 +132,7 @@ describe('rebuilding the index', () => {
     }
   })
 
-  it('when asked for, reads nothing of an index that is damaged anywhere: that may end the process', async () => {
+  it('on request, reads nothing from a damaged index, since that may crash the process', async () => {
     const world = await filled()
     let damaged = true
     let opened = false
@@ -152,7 +152,7 @@ describe('rebuilding the index', () => {
     expect(opened).to.equal(false)
   })
 
-  it('when asked for, leaves the old index alone when an extent cannot be opened', async () => {
+  it('on request, leaves the old index untouched when an extent cannot be opened', async () => {
     const world = await filled()
     const { deps, options } = world
     const open = () => Promise.reject(new StoreError('IO', 'EACCES: permission denied'))
@@ -163,7 +163,7 @@ describe('rebuilding the index', () => {
     await disk.close()
   })
 
-  it('when asked for, leaves the old index alone when it cannot be looked at for a moment: it may know more than the log', async () => {
+  it('on request, leaves a temporarily unreadable old index untouched, since it may know more than the log', async () => {
     const log = Buffer.from((await filled()).extents.files.get(1)?.current ?? [])
     const lacks = new StoreError('IO', 'open store index: IO error: Too many open files')
     const bad = new StoreError('IO', 'read store index: IO error: Input/output error')
@@ -192,7 +192,7 @@ describe('rebuilding the index', () => {
     }
   })
 
-  it('when asked for, keeps the old index until the new one stands: on a full filesystem the disk opens as before', async () => {
+  it('on request, keeps the old index until the new one is complete, so the disk still opens on a full filesystem', async () => {
     const world = await filled()
     const { deps, options } = world
     const full = new StoreError('NO_SPACE', 'write store index: IO error: No space left on device')
@@ -219,7 +219,7 @@ describe('rebuilding the index', () => {
     expect(world.kv.names).to.deep.equal(['index'])
   })
 
-  it('when asked for, and not ended, leaves a disk that goes on with the old index, which is what can be looked at', async () => {
+  it('on request, if unfinished, leaves the old index in use, also for inspection', async () => {
     const world = await filled()
     const next = (): Promise<string> => nextIndexName(world.deps.files, (name) => world.kv.names.includes(name))
     expect(await next()).to.equal('index')
@@ -229,7 +229,7 @@ describe('rebuilding the index', () => {
     expect(await next()).to.equal('index')
   })
 
-  it('when asked for again after it was cut off anywhere, knows what there was before', async () => {
+  it('on request after an interruption at any point, still finds all earlier chunks', async () => {
     for (let stopAt = 1, cut = true; cut; stopAt++) {
       const world = await filled(stopAt)
       const log = Buffer.from(world.extents.files.get(1)?.current ?? [])
@@ -250,7 +250,7 @@ describe('rebuilding the index', () => {
     }
   })
 
-  it('when asked for, discards small chunks that only the index has only where there is no room for them, and when told to', async () => {
+  it('on request, discards small chunks that only the index has only if there is no space for them and it is confirmed', async () => {
     const world = await filled()
     world.extents.files.clear()
     const { deps, options } = world
@@ -269,7 +269,7 @@ describe('rebuilding the index', () => {
     expect((await rebuildIndex({ ...deps, extents: full }, options, true)).chunks).to.equal(0)
   })
 
-  it('follows at the next start when a read of the index turns out damaged; until then the disk is failed', async () => {
+  it('happens at the next start when an index read finds damage; until then the disk is failed', async () => {
     const world = await filled()
     const cause = new Error('Corruption: bad block')
     const bad = new StoreError('CORRUPT', 'read store index: Corruption: bad block; restore the directory', { cause })
@@ -292,7 +292,7 @@ describe('rebuilding the index', () => {
     await disk.close()
   })
 
-  it('follows also when the damage shows while the mark of an earlier rebuild is taken away', async () => {
+  it('also happens when the damage appears while the mark of an earlier rebuild is being cleared', async () => {
     const world = await filled()
     world.kv.corrupt = true
     await (await world.open()).close()
@@ -374,7 +374,7 @@ describe('rebuilding the index', () => {
   }
 
   for (const operation of ['flush', 'iterate'] as const) {
-    it(`follows at once when ${operation} finds the index damaged at the end of a start, and is not disturbed by that one`, async () => {
+    it(`happens at once when ${operation} finds the index damaged at the end of a start, undisturbed by the failed start`, async () => {
       const world = new DiskWorld(1, { extentBytes: 1 << 18 })
       const filling = await world.open()
       await put(filling, 1, content(1, 500))
@@ -391,7 +391,7 @@ describe('rebuilding the index', () => {
           let closed = false
           const open = <T>(work: () => Promise<T>): Promise<T> =>
             closed ? Promise.reject(new Error('Database is not open')) : work()
-          // The new one is filled for longer than an emptied extent has to wait.
+          // Filling the new index takes longer than the release delay of an emptied extent.
           if (++opened === 3) world.clock.advance(2000)
           const first = opened === 1
           return {
@@ -417,7 +417,7 @@ describe('rebuilding the index', () => {
     })
   }
 
-  it('does not believe an earlier checkpoint that the index fell back to, although it was of a stop in order', async () => {
+  it('does not trust an earlier checkpoint that the index fell back to, even one from a clean stop', async () => {
     const world = await filled()
     let kv = await world.kv.open('index')
     const before: KvOperation[] = []

@@ -1,4 +1,4 @@
-/** An extent file that was missing when the index was made, and was put back: what is in it is held again. */
+/** An extent file that was missing during an index rebuild is put back. Its chunks are restored. */
 
 import { expect } from 'chai'
 import type { DiskEngine } from '../../../../src/storage/types.ts'
@@ -6,7 +6,7 @@ import { content, DiskWorld, get, put } from '../../../support/disk/world.ts'
 
 const large = 40_000
 const ids = Array.from({ length: 20 }, (_, i) => i + 1)
-/** Put while an extent is away. */
+/** Stored while an extent is missing. */
 const added = [100, 101, 102, 103]
 
 function contentOf(id: number): Uint8Array {
@@ -21,7 +21,7 @@ async function filled(): Promise<DiskWorld> {
   return world
 }
 
-/** Takes the files away. Gives what puts them back where they were, if nothing has their names. */
+/** Removes the files. Returns a function that restores them, unless their names are taken. */
 function takeAway(world: DiskWorld, numbers: readonly number[]): () => void {
   const { files } = world.extents
   const taken = numbers.map((number) => [number, files.get(number)] as const)
@@ -53,7 +53,7 @@ async function spares(world: DiskWorld): Promise<number[]> {
   return (await world.extents.list()).filter((number) => !log.includes(number))
 }
 
-describe('an extent that comes back after the index was made without it', () => {
+describe('an extent that returns after the index was rebuilt without it', () => {
   for (const [what, from, to] of [
     ['the first', 0, 1],
     ['one in the middle', 1, 2],
@@ -62,7 +62,7 @@ describe('an extent that comes back after the index was made without it', () => 
     ['all but the last', 0, -1],
   ] as const) {
     for (const ends of ['closes', 'crashes'] as const) {
-      it(`gives its chunks back: ${what}, and the disk ${ends} before`, async () => {
+      it(`restores its chunks: ${what}, and the disk ${ends} before`, async () => {
         const world = await filled()
         const taken = (await extentsOf(world)).slice(from, to)
         // Nothing may be left that has a higher number.
@@ -79,14 +79,14 @@ describe('an extent that comes back after the index was made without it', () => 
           disk = await world.open()
           await expectHeld(disk, [...ids, ...added])
           await disk.close()
-          // The log alone says the same.
+          // A rebuild from the log alone gives the same result.
           if (start === 1) world.kv.corrupt = true
         }
       })
     }
   }
 
-  it('gives its chunks back though nothing was written between the rebuild and the next start', async () => {
+  it('restores its chunks even if nothing was written between the rebuild and the next start', async () => {
     const world = await filled()
     const taken = (await extentsOf(world)).slice(-1)
     const putBack = takeAway(world, [...taken, ...(await spares(world))])
@@ -101,7 +101,7 @@ describe('an extent that comes back after the index was made without it', () => 
     await disk.close()
   })
 
-  it('is not seen in a file with no part of the log in it: that one is free', async () => {
+  it('is not confused with a free file that holds no part of the log', async () => {
     const world = await filled()
     const [first = 0] = await extentsOf(world)
     const header = world.extents.files.get(first)?.current.slice(0, 4096)
@@ -116,7 +116,7 @@ describe('an extent that comes back after the index was made without it', () => 
     await disk.close()
   })
 
-  it('is not seen in a file whose last reader kept it from being recycled', async () => {
+  it('is not confused with a file whose last reader kept it from being recycled', async () => {
     const world = await filled()
     let disk = await world.open()
     const [first = 0, second = 0] = await extentsOf(world)

@@ -1,4 +1,4 @@
-/** A disk with sectors that cannot be read starts all the same, and has whatever is not in them. */
+/** A disk with unreadable sectors still starts, and keeps all data outside them. */
 
 import { expect } from 'chai'
 import { equalBytes } from '../../../../src/base/bytes.ts'
@@ -11,10 +11,10 @@ import { turn } from '../../../support/turns.ts'
 import { codeOf } from '../../../support/outcomes.ts'
 
 const largeBytes = 300_000
-/** Of a large chunk in the log: its head and its payload, in whole sectors. */
+/** The log size of a large chunk: header and payload, in whole sectors. */
 const groupBytes = 75 * 4096
 
-/** Lets time pass until `work` is done: a read that failed is tried again a moment later. */
+/** Advances time until `work` is done, because failed reads are retried after a delay. */
 async function through<T>(world: DiskWorld, work: Promise<T>): Promise<T> {
   let over = false
   const done = work.finally(() => (over = true))
@@ -40,9 +40,9 @@ function spoil(world: DiskWorld, ...sectors: readonly number[]): void {
   world.faults.failRead = (_, offset, length) => sectors.some((at) => offset <= at && at < offset + length)
 }
 
-describe('sectors that cannot be read, at a start', () => {
+describe('unreadable sectors at startup', () => {
   for (const rebuilt of [false, true]) {
-    it(`loses the chunks that are in them ${rebuilt ? 'when the index is made anew' : 'after a crash'}`, async () => {
+    it(`lose only the chunks in them ${rebuilt ? 'when the index is rebuilt' : 'after a crash'}`, async () => {
       const world = await filled('crash')
       world.kv.corrupt = rebuilt
       const payloadOf2 = 4096 + groupBytes + 4096
@@ -58,9 +58,9 @@ describe('sectors that cannot be read, at a start', () => {
     })
   }
 
-  it('loses nothing after a stop in order when it is the place where the log goes on', async () => {
+  it('lose nothing after a clean stop if they are where the log continues', async () => {
     const world = await filled('stop')
-    // Behind the small chunk and the mark that closes the log.
+    // After the small chunk and the mark that closes the log.
     spoil(world, 4096 + 4 * groupBytes + 2 * 4096)
     const disk = await through(world, world.open())
     for (let id = 1; id <= 4; id++) expect(await get(disk, id)).to.deep.equal(content(id, largeBytes))
@@ -68,7 +68,7 @@ describe('sectors that cannot be read, at a start', () => {
     await through(world, disk.close())
   })
 
-  it('does not end an inspection, which names them', async () => {
+  it('do not abort an inspection, which lists them', async () => {
     const world = await filled('stop')
     spoil(world, 0, 4096 + groupBytes + 4096)
     const kv = await world.kv.open('index')
@@ -80,18 +80,18 @@ describe('sectors that cannot be read, at a start', () => {
     expect(found?.chunks.verified).to.equal(4)
   })
 
-  it('is given up when there is no end to them', async () => {
+  it('abort the start when there are too many', async () => {
     const world = await filled('crash')
     world.faults.failRead = (_, offset) => offset >= 4096 + groupBytes
     expect(await through(world, codeOf(world.open()))).to.match(/EIO/)
   })
 })
 
-describe('reads that fail for a moment, at a start', () => {
+describe('transient read errors at startup', () => {
   const ids = [1, 2, 3, 4, 5, 6]
   const log = 1
 
-  /** Killed after chunk 6. The index is that of the stop before, or gone. */
+  /** Kills the process after chunk 6. The index is from the previous stop, or missing. */
   async function killed(index: 'old' | 'gone'): Promise<DiskWorld> {
     const world = await filled('stop')
     const before = await entriesOf(world)
@@ -118,7 +118,7 @@ describe('reads that fail for a moment, at a start', () => {
     expect(disk.status().chunks).to.equal(ids.length)
   }
 
-  /** Reads of the extent that `isBad` names fail for so long. */
+  /** Reads of the extent that `isBad` selects fail for the given time. */
   function failing(world: DiskWorld, ms: number, isBad: (offset: number, end: number) => boolean): void {
     const untilMs = world.clock.monotonicMs() + ms
     world.faults.failRead = (extent, offset, length) =>
@@ -127,7 +127,7 @@ describe('reads that fail for a moment, at a start', () => {
 
   const isHeader = (offset: number): boolean => offset === 0 || offset === (2 << 20) - 4096
   for (const index of ['old', 'gone'] as const) {
-    it(`cost nothing when they were of the headers of an extent, and the index is ${index}`, async () => {
+    it(`lose nothing if they hit the headers of an extent, and the index is ${index}`, async () => {
       const world = await killed(index)
       failing(world, 2000, isHeader)
       const disk = await through(world, world.open())
@@ -135,7 +135,7 @@ describe('reads that fail for a moment, at a start', () => {
       await disk.close()
     })
 
-    it(`keep the disk closed and all as it is while no header can be read, and the index is ${index}`, async () => {
+    it(`keep the disk closed and unchanged while no header can be read, and the index is ${index}`, async () => {
       const world = await killed(index)
       failing(world, Number.POSITIVE_INFINITY, isHeader)
       const opening = through(world, world.open())
@@ -147,8 +147,8 @@ describe('reads that fail for a moment, at a start', () => {
       await disk.close()
     })
 
-    it(`cost nothing when they were of what was written last, and the index is ${index}`, async () => {
-      // Behind the small chunk and the mark that closes the log: a head and a payload.
+    it(`lose nothing if they hit the last written data, and the index is ${index}`, async () => {
+      // After the small chunk and the mark that closes the log: a header and a payload.
       const last = 4096 + 4 * groupBytes + 2 * 4096
       for (const place of [last, last + 3 * 4096]) {
         for (const ms of [500, 2500]) {
@@ -164,7 +164,7 @@ describe('reads that fail for a moment, at a start', () => {
 })
 
 describe('a part of the index that cannot be read', () => {
-  it('keeps the scrub from nothing but the chunks that are in it', async () => {
+  it('makes the scrub skip only the chunks in that part', async () => {
     const world = new DiskWorld(1, {
       extentBytes: 1 << 20,
       compaction: { liveRatio: 0, bytesPerSecond: 1, idleMs: 1e12 },
@@ -199,7 +199,7 @@ describe('an extent that does not open', () => {
     return { world, disk: await through(world, world.open()) }
   }
 
-  it('is found by the scrub: its chunks do not count until it opens again, and then all do', async () => {
+  it('is found by the scrub: its chunks are unavailable until it opens again, and then all are restored', async () => {
     const { world, disk } = await closedWorld()
     const told = new Map<number, string>()
     disk.onCorrupt((id, finding) => told.set(id, finding))
@@ -216,14 +216,14 @@ describe('an extent that does not open', () => {
     await disk.close()
   })
 
-  it('is found soon after the start when this process may not open it', async () => {
+  it('is found soon after startup when the process lacks permission to open it', async () => {
     const { world, disk } = await closedWorld(true)
     await world.pass(60_000)
     expect(await disk.missing([1, 2, 3, 4, 5, 6, 7, 8])).to.deep.equal([1, 2, 3, 4, 5, 6])
     await disk.close()
   })
 
-  it('has no chunks that count either when a later version of this program made it', async () => {
+  it('also has no available chunks when a later release created it', async () => {
     const { world, disk } = await closedWorld()
     world.extents.denied.clear()
     const header = world.extents.files.get(1)?.current.subarray(0, 72) ?? new Uint8Array(72)
@@ -235,7 +235,7 @@ describe('an extent that does not open', () => {
     await disk.close()
   })
 
-  it('sends a reader to another copy, and is not written again when all that it held is deleted', async () => {
+  it('sends a reader to another replica, and is not reused when all its chunks are deleted', async () => {
     const { world, disk } = await closedWorld()
     expect(await through(world, codeOf(get(disk, 1)))).to.equal('CORRUPT')
     expect(await through(world, disk.verify(2))).to.equal('corrupt')
@@ -248,7 +248,7 @@ describe('an extent that does not open', () => {
 })
 
 describe('a delete of many chunks', () => {
-  it('deletes the others where the index cannot be read for some, and names those', async () => {
+  it('deletes the rest when the index is unreadable for some chunks, and reports those', async () => {
     const world = new DiskWorld()
     const disk = await world.open()
     for (let id = 1; id <= 5; id++) await put(disk, id, content(id, 40_000))

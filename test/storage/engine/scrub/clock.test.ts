@@ -1,4 +1,4 @@
-/** When passes of the scrub are due: by the wall clock, which people set, and when somebody asks, whatever becomes of the process. */
+/** When scrub passes are due: by the wall clock, which operators can change, and on request, even across a crash. */
 
 import { expect } from 'chai'
 import { content, DiskWorld, put } from '../../../support/disk/world.ts'
@@ -14,7 +14,7 @@ async function run(world: DiskWorld, ms: number, stepMs: number): Promise<void> 
   }
 }
 
-describe('a pass of the scrub that was asked for', () => {
+describe('a requested scrub pass', () => {
   it('is not forgotten when the process is killed before the first extent is read', async () => {
     const world = new DiskWorld(1)
     const disk = await world.open()
@@ -22,7 +22,7 @@ describe('a pass of the scrub that was asked for', () => {
     disk.startScrub()
     await turns(4)
     expect(disk.scrub()).to.include({ state: 'running', scannedBytes: 0 })
-    // What LevelDB was given outlives the process.
+    // Writes handed to LevelDB survive the process.
     world.crash(() => 0)
     const after = await world.open()
     expect(after.scrub()).to.include({ state: 'running', pass: 1 })

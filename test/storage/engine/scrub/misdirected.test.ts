@@ -1,6 +1,6 @@
 /**
- * A write that the disk puts in another place and acknowledges: what was to be written is missing, and what lay there is gone. Both look
- * sound for themselves. No reader may get a wrong byte of either.
+ * A misdirected write: the disk acknowledges a write but puts it at the wrong offset. The new data is missing and the
+ * old data there is overwritten, yet each looks valid by itself. No reader may get a wrong byte of either.
  */
 
 import { expect } from 'chai'
@@ -11,7 +11,7 @@ const sector = 4096
 
 const bytesOf = (id: number): Uint8Array => content(id, id % 3 === 0 ? 1000 : 30_000 + 4096 * id)
 
-/** Moves some sectors of the log over others, in the page cache and on the disk; zeros are where they should be. */
+/** Moves some log sectors over others, in the page cache and on disk, and zeroes their original location. */
 function misdirect(world: DiskWorld, random: () => number): void {
   const extent = world.extents.files.get(1)
   if (extent === undefined) throw new Error('the disk has an extent')
@@ -26,7 +26,7 @@ function misdirect(world: DiskWorld, random: () => number): void {
   }
 }
 
-describe('a write in the wrong place of a disk', () => {
+describe('a misdirected write', () => {
   for (const restarts of [false, true]) {
     it(`gives no reader a wrong byte ${restarts ? 'after a start' : 'while the disk is open'}`, async () => {
       let refused = 0

@@ -1,18 +1,18 @@
-/** More chunks go into quarantine in one burst of read errors than are remembered: all of them come back. */
+/** One burst of read errors quarantines more chunks than the recheck list holds. All of them are restored. */
 
 import { expect } from 'chai'
 import { content, DiskWorld, get, put } from '../../../support/disk/world.ts'
 import { turn } from '../../../support/turns.ts'
 import { codeOf } from '../../../support/outcomes.ts'
 
-/** A few more than are remembered. */
+/** A few more than the recheck list holds. */
 const chunks = 4200
 const together = 100
 /** Not kept in the index. */
 const bytes = 17_000
 
-describe('second looks at thousands of chunks', () => {
-  it('forget none', async () => {
+describe('quarantine recheck of thousands of chunks', () => {
+  it('misses none', async () => {
     const world = new DiskWorld(1, { extentBytes: 16 << 20 })
     const disk = await world.open()
     const ids = Array.from({ length: chunks }, (_, i) => i + 1)

@@ -1,4 +1,4 @@
-/** What went into quarantine because it could not be read, or was missing, comes back once it can be; nothing else does. */
+/** Chunks quarantined as unreadable or missing are restored once they can be read. No other chunk is restored. */
 
 import { expect } from 'chai'
 import type { DiskEngine } from '../../../../src/storage/types.ts'
@@ -31,8 +31,8 @@ async function unreadable(): Promise<{ world: DiskWorld; disk: DiskEngine }> {
   return { world, disk }
 }
 
-describe('a second look at what is in quarantine', () => {
-  it('gives a chunk back once it can be read, says that the disk is to be compared, and frees the old place', async () => {
+describe('quarantine recheck', () => {
+  it('restores a chunk once it is readable, requests reconciliation of the disk, and frees the old location', async () => {
     const { world, disk } = await unreadable()
     await world.pass(minuteMs)
     expect(await codeOf(get(disk, 1))).to.equal('NOT_FOUND')
@@ -47,13 +47,13 @@ describe('a second look at what is in quarantine', () => {
     await disk.close()
   })
 
-  it('reads a place that stays bad less and less often, unless readers ask for it', async () => {
+  it('backs off on a location that stays bad, unless readers request it', async () => {
     const { world, disk } = await unreadable()
     let reads = 0
     // Extent 0 is the probe.
     world.faults.failRead = (extent) => extent > 0 && reads++ >= 0
     await world.pass(60 * minuteMs)
-    // Each look reads twice.
+    // Each recheck reads twice.
     expect(reads).to.be.within(10, 30)
     reads = 0
     await world.pass(10 * minuteMs)
@@ -66,7 +66,7 @@ describe('a second look at what is in quarantine', () => {
   })
 
   for (const rebuildIndex of [false, true]) {
-    it(`keeps it after a crash${rebuildIndex ? ' and a rebuild of the index' : ''}`, async () => {
+    it(`keeps a restored chunk after a crash${rebuildIndex ? ' and a rebuild of the index' : ''}`, async () => {
       const { world, disk } = await unreadable()
       world.faults.failRead = undefined
       await world.until(() => isHeld(disk, 1))
@@ -82,7 +82,7 @@ describe('a second look at what is in quarantine', () => {
     })
   }
 
-  it('gives back the chunks of an extent that was missing for one start, at the next one', async () => {
+  it('restores the chunks of an extent that was missing at one start, at the next start', async () => {
     const world = new DiskWorld()
     let disk = await world.open()
     for (let id = 1; id <= 12; id++) await put(disk, id, content(id, largeBytes))
@@ -110,7 +110,7 @@ describe('a second look at what is in quarantine', () => {
     await disk.close()
   })
 
-  it('leaves what is corrupt where it is, and looks again with the next pass of the scrub', async () => {
+  it('leaves corrupt chunks in quarantine, and rechecks them in the next scrub pass', async () => {
     const world = new DiskWorld()
     const disk = await world.open()
     await put(disk, 1, content(1, largeBytes))

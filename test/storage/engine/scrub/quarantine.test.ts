@@ -1,4 +1,4 @@
-/** One read error is looked at twice before anything is given up for it. */
+/** A failed read is retried once before its chunk is quarantined. */
 
 import { expect } from 'chai'
 import type { ExtentFile } from '../../../../src/ports/extents.ts'
@@ -11,7 +11,7 @@ import { codeOf } from '../../../support/outcomes.ts'
 const large = 200_000
 
 describe('a read that fails with EIO', () => {
-  /** Reads of extents fail `times` times from the moment that it is set. */
+  /** Once `times` is set, that many extent reads fail. */
   let times = 0
 
   async function open(): Promise<{ world: DiskWorld; disk: DiskEngine; told: number[] }> {
@@ -38,7 +38,7 @@ describe('a read that fails with EIO', () => {
     return { world, disk, told }
   }
 
-  /** What `work` comes to while time goes on. */
+  /** Advances time until `work` settles, and returns its result. */
   async function during<T>(world: DiskWorld, work: Promise<T>): Promise<T> {
     let over = false
     const end = (): void => void (over = true)
@@ -50,7 +50,7 @@ describe('a read that fails with EIO', () => {
     return work
   }
 
-  it('and works a moment later costs no replica, for a reader and for a verification', async () => {
+  it('and succeeds on retry loses no replica, in a read or a verification', async () => {
     const { world, disk, told } = await open()
     times = 1
     expect(await during(world, get(disk, 1))).to.deep.equal(content(1, large))
@@ -61,7 +61,7 @@ describe('a read that fails with EIO', () => {
     await disk.close()
   })
 
-  it('and goes on failing takes the chunk out of service', async () => {
+  it('and keeps failing quarantines the chunk', async () => {
     const { world, disk, told } = await open()
     times = 100
     expect(await during(world, codeOf(get(disk, 1)))).to.equal('CORRUPT')

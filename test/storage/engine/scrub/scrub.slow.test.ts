@@ -1,4 +1,4 @@
-/** The scrub of a disk over memory ports: what it finds, what it leaves alone, how fast it goes and where it goes on. */
+/** The disk scrub over in-memory ports: what it detects, what it ignores, its rate, and where it resumes. */
 
 import { expect } from 'chai'
 import { decodeChunkRecord, encodeChunkRecord } from '../../../../src/core/chunk/index-record.ts'
@@ -22,7 +22,7 @@ async function run(world: DiskWorld, ms: number, stepMs = 20): Promise<void> {
   }
 }
 
-/** A whole pass, as fast as is allowed. */
+/** Runs a whole pass at the maximum rate. */
 async function pass(world: DiskWorld, disk: DiskEngine): Promise<void> {
   const before = disk.scrub().pass
   disk.startScrub()
@@ -52,7 +52,7 @@ async function filled(seed = 1): Promise<Filled> {
 }
 
 describe('scrub', () => {
-  it('reads everything of use, finds nothing on an intact disk, and says how far it is', async () => {
+  it('reads all live data, finds nothing on an intact disk, and reports its progress', async () => {
     const { world, disk, findings } = await filled()
     expect(disk.scrub()).to.include({ state: 'off', pass: 0, finishedMs: 0, direct: false })
     await disk.delete([1, 3, 30])
@@ -67,7 +67,7 @@ describe('scrub', () => {
     await disk.close()
   })
 
-  it('finds a flipped bit in the payload of a large chunk, in closed extents and in the one that is written', async () => {
+  it('finds a flipped bit in the payload of a large chunk, in closed extents and in the active one', async () => {
     for (const id of [6, 60]) {
       const { world, disk, findings } = await filled()
       const place = await placeOf(disk, world, id)
@@ -82,7 +82,7 @@ describe('scrub', () => {
     }
   })
 
-  it('writes a large chunk again of which only the head in the log is damaged: it may be the last copy', async () => {
+  it('rewrites a large chunk if only its header in the log is damaged, since it may be the last replica', async () => {
     const heads: [number, string][] = [
       [110, 'its record in the log is damaged'],
       [20, 'the header of its group is damaged'],
@@ -107,7 +107,7 @@ describe('scrub', () => {
     }
   })
 
-  it('sees the disk below the page cache, where readers still get the right bytes', async () => {
+  it('bypasses the page cache, from which readers still get the right bytes', async () => {
     const { world, disk, findings } = await filled()
     const place = await placeOf(disk, world, 6)
     world.extents.cacheAll()
@@ -118,7 +118,7 @@ describe('scrub', () => {
     await disk.close()
   })
 
-  it('finds what is missing at the end of a closed extent by the books alone', async () => {
+  it('detects missing data at the end of a closed extent from the space accounting alone', async () => {
     const { world, disk, findings } = await filled()
     let last: Place & { id: number } = { id: 0, extent: 1, group: 0, at: 0 }
     for (let id = 1; id <= 30; id++) {
@@ -132,7 +132,7 @@ describe('scrub', () => {
     await disk.close()
   })
 
-  it('tells a damaged copy of the header of an extent, and looks at each chunk when both are gone', async () => {
+  it('reports a damaged copy of an extent header, and checks each chunk when both copies are gone', async () => {
     const { world, disk, findings } = await filled()
     const last = (world.extents.files.get(1)?.current.length ?? 0) - 4096
     world.extents.flip(1, 20)
@@ -148,7 +148,7 @@ describe('scrub', () => {
     const told: string[] = []
     again.onCorrupt((id, finding) => told.push(`${id}: ${finding}`))
     await pass(world, again)
-    // Their bytes match their sums: all are written again.
+    // Their bytes match their checksums, so all are rewritten.
     expect(told).to.deep.equal([])
     expect(again.scrub().healed).to.be.greaterThan(5)
     expect(again.scrub().notes.join()).to.include('both headers of its extent are damaged')
@@ -167,7 +167,7 @@ describe('scrub', () => {
     const place = await placeOf(disk, world, 5)
     world.extents.flip(place.extent, place.at)
     const other = await placeOf(disk, world, 8)
-    // The head of its frame: what is in the group behind it cannot be found any more.
+    // The header of its frame. Later records of the group can no longer be found.
     world.extents.flip(other.extent, other.at - 20)
     await pass(world, disk)
     expect(findings).to.deep.equal([])
@@ -182,7 +182,7 @@ describe('scrub', () => {
     await rebuilt.close()
   })
 
-  it('finds an index record that is damaged, and one that says other than the log', async () => {
+  it('finds an index record that is damaged, and one that disagrees with the log', async () => {
     const { world, disk, findings } = await filled()
     const sum = (bytes: Uint8Array, out: Uint8Array, at: number): void => testHasher.sumInto(bytes, out, at)
     world.kv.tamper('index', indexKeys.chunk(12), (value) => {
@@ -194,7 +194,7 @@ describe('scrub', () => {
     await disk.close()
   })
 
-  it('notices that the index lost a record, and has it made again at the next start', async () => {
+  it('detects that the index lost a record, and schedules a rebuild for the next start', async () => {
     const { world, disk: first } = await filled()
     await first.close()
     world.kv.lose('index', indexKeys.chunk(3))
@@ -203,7 +203,7 @@ describe('scrub', () => {
     expect(await codeOf(get(disk, 3))).to.equal('NOT_FOUND')
     expect(disk.status().unnamedLosses).to.equal(0)
     await pass(world, disk)
-    // Until then meta finds out which by comparing the disk.
+    // Until then, meta finds the missing chunk by reconciling the disk.
     expect(disk.status().unnamedLosses).to.equal(1)
     await disk.close()
     const again = await world.open()
@@ -224,9 +224,9 @@ describe('scrub', () => {
       world.kv.tamper('index', indexKeys.chunk(id), (value) => {
         value[20] = (value[20] ?? 0) ^ 1
       })
-    // Small and large, in a closed extent and in the one that is written.
+    // Small and large, in a closed extent and in the active one.
     for (const id of [8, 9, 59, 60]) tamper(id)
-    // One is met by somebody else first.
+    // Another operation hits one of them before the scrub does.
     expect(await disk.verify(9)).to.equal('corrupt')
     expect(findings.splice(0)).to.deep.equal(['9: its record in the index is damaged'])
     await pass(world, disk)
@@ -250,7 +250,7 @@ describe('scrub', () => {
     await rebuilt.close()
   })
 
-  it('does not take an older content of the same chunk for the one that a damaged index record had', async () => {
+  it('does not restore a damaged index record from an older version of the same chunk', async () => {
     const { world, disk, findings } = await filled()
     await put(disk, 9, content(900, large), { replace: true })
     const newest = await placeOf(disk, world, 9)
@@ -264,7 +264,7 @@ describe('scrub', () => {
     await disk.close()
   })
 
-  it('takes a sector that cannot be read for the loss of the bytes in it, and goes on', async () => {
+  it('treats an unreadable sector as the loss of its bytes, and continues', async () => {
     const { world, disk, findings } = await filled()
     const payload = await placeOf(disk, world, 6)
     const head = await placeOf(disk, world, 33)
@@ -281,7 +281,7 @@ describe('scrub', () => {
     await disk.close()
   })
 
-  it('finds what is rotten on a full disk too, behind small chunks that it finds no room to write again', async () => {
+  it('finds corruption on a full disk too, after small chunks that it has no space to rewrite', async () => {
     const { world, disk, findings } = await filled()
     const [small, damaged, rotten] = [await placeOf(disk, world, 4), indexKeys.chunk(5), await placeOf(disk, world, 6)]
     world.extents.othersBytes = world.extents.capacityBytes
@@ -301,7 +301,7 @@ describe('scrub', () => {
     await disk.close()
   })
 
-  it('says nothing of what is written, replaced, deleted, moved or cut off while it reads', async () => {
+  it('reports nothing for chunks that are written, replaced, deleted, moved or truncated while it reads', async () => {
     for (const seed of [1, 2]) {
       const compaction = { liveRatio: 0.5, bytesPerSecond: 1 << 30, idleMs: 100 }
       const world = new DiskWorld(seed, { extentBytes: 1 << 20, compaction })
@@ -335,7 +335,7 @@ describe('scrub', () => {
     }
   })
 
-  it('goes on where it was after a crash, and after a stop in order', async () => {
+  it('resumes at its cursor after a crash and after a clean stop', async () => {
     const scrub = { ...week, rateMin: 200_000, rateMax: 200_000, on: true }
     const world = new DiskWorld(1, { extentBytes: 1 << 20, scrub, compaction: none })
     let disk = await world.open()
@@ -348,7 +348,7 @@ describe('scrub', () => {
       expect(before.scannedBytes).to.be.within(500_000, before.totalBytes - 1)
       if (end === 'close') await disk.close()
       else {
-        // What LevelDB was given outlives the process.
+        // Writes handed to LevelDB survive the process.
         world.crash(() => 0)
       }
       disk = await world.open()
@@ -367,7 +367,7 @@ describe('scrub', () => {
     await disk.close()
   })
 
-  it('takes the time that its period gives it on a busy disk, less on an idle one', async () => {
+  it('takes its whole period on a busy disk, and less on an idle one', async () => {
     const periodMs = 100_000
     const scrub = { periodMs, rateMin: 0, rateMax: 1 << 30, on: true }
     const took: number[] = []
@@ -380,7 +380,7 @@ describe('scrub', () => {
       for (let at = 0; disk.scrub().state === 'running' && at < 2 * periodMs; at += 100) {
         if (busy) await get(disk, 1)
         await run(world, 100, 100)
-        // Seven windows are the whole pass: what is left can be told roughly only.
+        // The whole pass is only seven windows, so the remainder is a rough estimate.
         expect(disk.scrub().debtSeconds).to.be.lessThan(5)
       }
       took.push(disk.scrub().finishedMs - startedMs)
@@ -390,7 +390,7 @@ describe('scrub', () => {
     expect(took[1]).to.be.lessThan(0.6 * periodMs)
   })
 
-  it('owes what a pass will be too old, when the disk was off for long', async () => {
+  it('reports how overdue the pass will be after the disk was off for a long time', async () => {
     const scrub = { ...week, rateMin: 0, rateMax: 100_000, on: true }
     const world = new DiskWorld(1, { extentBytes: 1 << 20, scrub, compaction: none })
     let disk = await world.open()
@@ -406,7 +406,7 @@ describe('scrub', () => {
     await disk.close()
   })
 
-  it('looks at suspects first, keeps few of them, and rests when it is told to', async () => {
+  it('checks suspects first, keeps few of them, and pauses on request', async () => {
     const scrub = { ...week, rateMin: 1000, rateMax: 1 << 30, on: true }
     const world = new DiskWorld(1, { extentBytes: 1 << 20, scrub, compaction: none })
     const disk = await world.open()
@@ -418,7 +418,7 @@ describe('scrub', () => {
     expect(near.extent).to.equal(named.extent)
     for (const { extent, at } of [named, near]) world.extents.flip(extent, at)
     disk.suspect(50)
-    // What is beside a finding comes next, long before the pass gets there.
+    // The data next to a finding is checked next, long before the pass gets there.
     await run(world, 1000)
     expect(findings).to.deep.equal(['50', '51'])
     expect(disk.scrub().scannedBytes).to.be.lessThan(3_000_000)
@@ -433,7 +433,7 @@ describe('scrub', () => {
     await disk.close()
   })
 
-  it('looks at what is near a finding while it rests too, not with the pass of next week', async () => {
+  it('checks the data near a finding even between passes', async () => {
     const scrub = { ...week, rateMin: 1 << 20, on: true }
     const world = new DiskWorld(1, { extentBytes: 1 << 20, scrub, compaction: none })
     const disk = await world.open()
@@ -451,7 +451,7 @@ describe('scrub', () => {
     await disk.close()
   })
 
-  it('tells again at the next start what is still out of service, not what has come back', async () => {
+  it('reports chunks that are still quarantined again at the next start, but not restored ones', async () => {
     const { world, disk } = await filled()
     for (const id of [6, 9]) {
       const place = await placeOf(disk, world, id)
@@ -466,7 +466,7 @@ describe('scrub', () => {
     expect(told).to.deep.equal(['6: block 0 does not match its checksum'])
     await pass(world, again)
     expect(told).to.have.length(1)
-    // The bytes are kept until an order of meta's deletes them.
+    // The bytes are kept until meta orders their deletion.
     const { liveBytes } = again.status()
     await again.delete([6, 9])
     expect(liveBytes - again.status().liveBytes).to.be.within(3 * large, 3.4 * large)
@@ -481,11 +481,11 @@ describe('scrub', () => {
 interface Place {
   readonly extent: number
   readonly group: number
-  /** Of the first byte of the chunk. */
+  /** The offset of the chunk's first byte. */
   readonly at: number
 }
 
-/** Where the group of a chunk is: found by its bytes on the disk, so that the test knows nothing of the index. */
+/** Locates a chunk's group by searching the disk for its bytes, so that the test does not depend on the index. */
 async function placeOf(disk: DiskEngine, world: DiskWorld, id: number): Promise<Place> {
   const bytes = await get(disk, id)
   for (const [extent, blocks] of world.extents.files) {

@@ -1,4 +1,4 @@
-/** A disk on a filesystem that others filled to the last byte, over new starts. */
+/** Restarts of a disk on a filesystem that other programs have filled completely. */
 
 import { expect } from 'chai'
 import type { IndexChange } from '../../../../src/core/chunk/index-record.ts'
@@ -18,7 +18,7 @@ function newWorld(reserveBytes = 6 * MiB, extentBytes = MiB): DiskWorld {
   return world
 }
 
-/** Chunks 1 to 3 on a disk that is closed; what is free belongs to others since. */
+/** A closed disk with chunks 1 to 3. Other programs have since taken all free space. */
 async function filledWorld(): Promise<DiskWorld> {
   const world = newWorld()
   const disk = await world.open()
@@ -39,7 +39,7 @@ async function removeSpares({ extents }: DiskWorld): Promise<void> {
 }
 
 describe('a disk without a free byte', () => {
-  it('opens, also when others take what it gave up: reads and deletes go on, puts are refused', async () => {
+  it('opens even if others take the space that it released: reads and deletes work, puts are rejected', async () => {
     const world = await filledWorld()
     for (let start = 1; start <= 3; start++) {
       const disk = await world.open()
@@ -53,7 +53,7 @@ describe('a disk without a free byte', () => {
     }
   })
 
-  it('takes puts again when there is room, and has its ballast back for the next time', async () => {
+  it('accepts puts again when there is space, and restores its ballast', async () => {
     const world = await filledWorld()
     const disk = await world.open()
     expect(world.extents.ballastBytes).to.be.within(1, MiB / 2)
@@ -64,7 +64,7 @@ describe('a disk without a free byte', () => {
     await disk.close()
   })
 
-  it('gives its index room while it is in use, and keeps a part for the next start', async () => {
+  it('releases ballast for its index while running, and keeps some for the next start', async () => {
     const world = newWorld()
     const disk = await world.open()
     for (const left of [MiB / 2, MiB / 4]) {
@@ -78,10 +78,10 @@ describe('a disk without a free byte', () => {
     await disk.close()
   })
 
-  it('opens without ballast when an extent holds nothing, else says how much to free', async () => {
+  it('opens without ballast if an extent is empty, and otherwise says how much to free', async () => {
     const world = newWorld()
     const disk = await world.open()
-    // More than half an extent: the next one is made ahead.
+    // More than half an extent, so the next one is preallocated.
     for (const id of [1, 2, 3, 4]) await put(disk, id, content(id, bytes))
     await disk.close()
     world.extents.ballastBytes = 0
@@ -100,7 +100,7 @@ describe('a disk without a free byte', () => {
     expect(await world.extents.list()).to.have.length(1)
   })
 
-  it('writes nothing to its index at a start that is there already', async () => {
+  it('does not rewrite unchanged index records at startup', async () => {
     const kv = await new MemoryKvFactory().open('index')
     const written: string[] = []
     const batch: Kv['batch'] = (operations, options) => {
@@ -120,13 +120,13 @@ describe('a disk without a free byte', () => {
     expect(written.splice(2)).to.deep.equal(['del 2', 'put 3', 'put 1'])
   })
 
-  it('has its index made anew, with all that it holds', async () => {
+  it('can rebuild its index with all its chunks', async () => {
     const world = await filledWorld()
     const report = await rebuildIndex(world.deps, world.options)
     expect(report).to.include({ chunks: 3, chunksBefore: 3 })
   })
 
-  it('keeps its index when that cannot be opened before it is made anew', async () => {
+  it('keeps its old index if that cannot be opened before a rebuild', async () => {
     const world = await filledWorld()
     world.extents.ballastBytes = 0
     await removeSpares(world)
@@ -135,7 +135,7 @@ describe('a disk without a free byte', () => {
     expect(world.files.contents.has('index-rebuild')).to.equal(false)
   })
 
-  it('refuses puts whatever room its extents have, until what was deleted has given its space back', async () => {
+  it('rejects puts despite space in its extents, until the space of deleted chunks is reclaimed', async () => {
     const world = newWorld(2 * MiB, 4 * MiB)
     const disk = await world.open()
     // Two extents and a part of a third one.
@@ -150,7 +150,7 @@ describe('a disk without a free byte', () => {
     await disk.close()
   })
 
-  it('has no less room for chunks for its ballast', async () => {
+  it('loses no chunk capacity to its ballast', async () => {
     const world = newWorld()
     const disk = await world.open()
     const { freeForNewBytes } = disk.status()

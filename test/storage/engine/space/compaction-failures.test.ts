@@ -1,4 +1,4 @@
-/** Compaction where something is wrong: an index that lost a record, a system that does not give parts of files back. */
+/** Compaction under faults: an index that lost a record, and hole punching that fails. */
 
 import { expect } from 'chai'
 import { equalBytes } from '../../../../src/base/bytes.ts'
@@ -25,8 +25,8 @@ async function idle(world: DiskWorld): Promise<void> {
   }
 }
 
-describe('compaction in trouble', () => {
-  it('keeps what the index lost until that is made anew, and has meta compare the disk', async () => {
+describe('compaction faults', () => {
+  it('keeps a chunk that the index lost until the index is rebuilt, and asks meta to reconcile the disk', async () => {
     const { world, disk } = await filled()
     world.kv.lose('index', indexKeys.chunk(3))
     await disk.delete([1, 2, 4, 5, 6])
@@ -40,14 +40,14 @@ describe('compaction in trouble', () => {
     await again.close()
   })
 
-  it('gives back what was deleted beside bytes in quarantine, and keeps those', async () => {
+  it('reclaims deleted chunks next to quarantined bytes, and keeps the quarantined bytes', async () => {
     const { world, disk } = await filled()
     const blocks = world.extents.files.get(1)
     const at = Buffer.from(blocks?.current ?? []).indexOf(content(3, 64))
     world.extents.flip(1, at + 100)
     expect(await disk.verify(3)).to.equal('corrupt')
     const rotten = blocks?.current.slice(at, at + large)
-    // Repaired on the same disk: the bad bytes stay for as long as the chunk.
+    // Repaired on the same disk. The corrupt bytes are kept as long as the chunk exists.
     await put(disk, 3, content(3, large))
     await disk.delete([1, 2, 4, 5, 6, 7])
     await idle(world)
@@ -66,11 +66,11 @@ describe('compaction in trouble', () => {
     await rebuilt.close()
   })
 
-  it('gives back what was deleted under a reader when he is done, although nothing else changes', async () => {
+  it('reclaims a chunk deleted during a read when the reader finishes, even if nothing else changes', async () => {
     const { world, disk } = await filled()
     const reader = await disk.openRead(1, 0, 0)
     await disk.delete([1, 2, 4])
-    // Long enough for it to give up waiting for him.
+    // Long enough for compaction to stop waiting for the reader.
     await idle(world)
     await idle(world)
     expect(await world.extents.holesOf(1)).to.equal(0)
@@ -81,7 +81,7 @@ describe('compaction in trouble', () => {
     await disk.close()
   })
 
-  it('frees nothing twice when deletes of the same chunks end early, because the process lacks something', async () => {
+  it('frees nothing twice when deletes of the same chunks abort for lack of process resources', async () => {
     const world = new DiskWorld(1, { extentBytes: 256 * 1024, compaction })
     const disk = await world.open()
     for (let id = 1; id <= 16; id++) await put(disk, id, content(id, large))
@@ -92,7 +92,7 @@ describe('compaction in trouble', () => {
       if (!equalBytes(key, indexKeys.chunk(200))) return false
       throw Object.assign(new Error('EMFILE: too many open files'), { code: 'EMFILE' })
     }
-    // So many that the bad one is looked up when the record of the first is on its way.
+    // Enough chunks that the bad one is looked up while the first one's record is in flight.
     const ids = [1, ...Array.from({ length: 64 }, (_, i) => 101 + i), 200]
     const ends = await Promise.allSettled([disk.delete(ids), disk.delete(ids)])
     expect(ends.map(({ status }) => status)).to.deep.equal(['rejected', 'rejected'])
@@ -102,7 +102,7 @@ describe('compaction in trouble', () => {
     await disk.close()
   })
 
-  it('moves chunks when giving parts of files back fails', async () => {
+  it('moves chunks when hole punching fails', async () => {
     const { world, disk } = await filled()
     world.extents.punch = () => Promise.reject(new StoreError('IO', 'give a part back: operation not permitted'))
     await disk.delete([3, 5, 12, 14])

@@ -1,4 +1,4 @@
-/** Compaction: space of deleted chunks comes back, and nothing that is of use is lost on the way. */
+/** Compaction reclaims the space of deleted chunks and loses no live data. */
 
 import { expect } from 'chai'
 import type { DiskEngine } from '../../../../src/storage/types.ts'
@@ -19,7 +19,7 @@ function newPunchingWorld(): DiskWorld {
   return new DiskWorld(1, { extentBytes, reserveBytes: 0, compaction: { ...compaction, punchBytes: 16_384 } })
 }
 
-/** Lets compaction do all that it wants, and the checkpoints that follow. */
+/** Runs compaction and the following checkpoints to completion. */
 async function idle(world: DiskWorld, disk: DiskEngine): Promise<void> {
   world.clock.advance(compaction.idleMs + 5000)
   let before = -1
@@ -47,7 +47,7 @@ async function intact(disk: DiskEngine, id: number, size: number): Promise<void>
 }
 
 describe('compaction', () => {
-  it('gives the space of deleted chunks back and keeps the others, small and large', async () => {
+  it('reclaims the space of deleted chunks and keeps the others, small and large', async () => {
     const world = newWorld()
     const disk = await world.open()
     const sizeOf = (id: number): number => (id % 4 === 0 ? 3000 : large)
@@ -58,7 +58,7 @@ describe('compaction', () => {
     await idle(world, disk)
     const { liveBytes, reclaimableBytes } = disk.status()
     expect(reclaimableBytes).to.be.lessThan(liveBytes / 10)
-    // One that is written, one made ahead, two kept to be written again.
+    // One active extent, one preallocated, and two kept for reuse.
     expect(world.extents.files.size).to.be.at.most(Math.ceil(liveBytes / extentBytes) + 4)
     for (let id = 1; id <= 120; id++) {
       if (id % 5 < 3) expect(await codeOf(get(disk, id))).to.equal('NOT_FOUND')
@@ -73,7 +73,7 @@ describe('compaction', () => {
     await again.close()
   })
 
-  it('gives back what was deleted here and there without moving the rest', async () => {
+  it('punches holes for scattered deletes without moving the rest', async () => {
     const world = newPunchingWorld()
     const disk = await world.open()
     await fill(disk, 1, 120, large)
@@ -84,7 +84,7 @@ describe('compaction', () => {
     const { liveBytes, reclaimableBytes } = disk.status()
     expect(reclaimableBytes).to.be.lessThan(liveBytes / 10)
     expect((await world.extents.space()).free - before.free).to.be.greaterThan(gone.length * large * 0.8)
-    // Its group is where it was put: nothing of it was written again.
+    // Its group has not moved, so none of it was rewritten.
     expect(world.extents.files.has(1)).to.equal(true)
     for (let id = 1; id <= 120; id++) if (id % 5 !== 0) await intact(disk, id, large)
     disk.startScrub()
@@ -94,7 +94,7 @@ describe('compaction', () => {
   })
 
   for (const restart of [false, true]) {
-    it(`never keeps a file with holes to be written again${restart ? ', after a restart neither' : ''}`, async () => {
+    it(`never keeps a file with holes for reuse${restart ? ', even after a restart' : ''}`, async () => {
       const world = newPunchingWorld()
       let disk = await world.open()
       // Two extents: as many free files as are kept in any case.
@@ -114,12 +114,12 @@ describe('compaction', () => {
     })
   }
 
-  it('gives no chunk back to readers whose bytes were given back, although the index is lost and its delete is gone', async () => {
+  it('never serves a hole-punched chunk, even if the index is lost and its delete record is gone', async () => {
     const world = newPunchingWorld()
     const disk = await world.open()
     await fill(disk, 1, 10, large)
     await disk.delete([2, 4])
-    // Chunk 2 comes back to the disk: from here on its new record hides the old one, and the delete is not said again.
+    // Chunk 2 is stored again. Its new record now hides the old one, so the delete is not rewritten.
     await fill(disk, 101, 112, large)
     await put(disk, 2, content(2, large))
     await fill(disk, 113, 124, large)
@@ -143,7 +143,7 @@ describe('compaction', () => {
     await rebuilt.close()
   })
 
-  it('gives nothing back under a reader', async () => {
+  it('punches no holes under a reader', async () => {
     const world = newPunchingWorld()
     const disk = await world.open()
     await fill(disk, 1, 40, large)
@@ -160,7 +160,7 @@ describe('compaction', () => {
     await disk.close()
   })
 
-  it('moves chunks where the filesystem takes no parts of files back', async () => {
+  it('moves chunks when the filesystem does not support hole punching', async () => {
     const world = newPunchingWorld()
     world.extents.punches = false
     const disk = await world.open()
@@ -172,7 +172,7 @@ describe('compaction', () => {
     await disk.close()
   })
 
-  it('leaves extents alone that are more than half of use while clients are at work', async () => {
+  it('skips extents that are more than half live while clients are active', async () => {
     const world = newWorld()
     const disk = await world.open()
     await fill(disk, 1, 60, large)
@@ -187,7 +187,7 @@ describe('compaction', () => {
     expect(reclaimableBytes).to.be.greaterThan(200_000)
   })
 
-  it('lets deletes, replacements and reads go on meanwhile, and each of them wins', async () => {
+  it('lets concurrent deletes, replacements and reads proceed, and each of them wins', async () => {
     for (let seed = 1; seed <= 4; seed++) await meanwhile(seed)
   })
 
@@ -206,7 +206,7 @@ describe('compaction', () => {
     }
   })
 
-  it('quarantines a large chunk that has rotted, keeps its extent, and takes a small one from the index', async () => {
+  it('quarantines a corrupt large chunk, keeps its extent, and restores a small one from the index', async () => {
     const world = newWorld()
     const disk = await world.open()
     const found: number[] = []
@@ -215,7 +215,7 @@ describe('compaction', () => {
     for (const id of [13, 16]) await rot(world, id, id % 4 === 0 ? 5000 : large)
     await disk.delete(Array.from({ length: 40 }, (_, i) => i + 1).filter((id) => id % 4 === 2 || id % 4 === 3))
     await idle(world, disk)
-    // Of the small one only the copy in the log has rotted: the one in the index may be the last of all replicas.
+    // Only the log copy of the small chunk is corrupt. The copy in the index may be the last one in the cluster.
     expect(found).to.deep.equal([13])
     for (const id of [1, 4, 5, 9, 16, 17, 20]) await intact(disk, id, id % 4 === 0 ? 5000 : large)
     expect(await codeOf(get(disk, 13))).to.equal('NOT_FOUND')
@@ -226,7 +226,7 @@ describe('compaction', () => {
     expect(disk.status().reclaimableBytes).to.be.lessThan(disk.status().liveBytes / 10)
   })
 
-  it('finds what a damaged group header hides by the index', async () => {
+  it('uses the index to find chunks hidden by a damaged group header', async () => {
     const world = newWorld()
     const disk = await world.open()
     await fill(disk, 1, 24, large)
@@ -240,7 +240,7 @@ describe('compaction', () => {
     for (let id = 1; id <= 24; id++) if (id % 3 !== 0) await intact(disk, id, large)
   })
 
-  it('appends chunks again whose index record is damaged, and keeps an extent that may have one unseen', async () => {
+  it('re-appends chunks with a damaged index record, and keeps an extent that may hide such a chunk', async () => {
     const world = newWorld()
     const disk = await world.open()
     const found: number[] = []
@@ -249,7 +249,7 @@ describe('compaction', () => {
     await fill(disk, 1, 40, sizeOf)
     const kept = [4, 5, 12, 13, 20, 21, 28, 29, 36, 37]
     for (const id of [4, 13, 20, 37]) damage(world, id)
-    // The log has no more to say of this one, so that its bytes are found by the index alone.
+    // The log no longer describes this chunk, so only the index can locate its bytes.
     hideGroup(world, 21)
     damage(world, 21)
     await disk.delete(Array.from({ length: 40 }, (_, i) => i + 1).filter((id) => !kept.includes(id)))
@@ -267,7 +267,7 @@ describe('compaction', () => {
     await rebuilt.close()
   })
 
-  it('goes on with other extents when one cannot be read any more, and loses none that can', async () => {
+  it('continues with other extents when one becomes unreadable, and loses no readable chunk', async () => {
     const world = newWorld()
     const disk = await world.open()
     const found: number[] = []
@@ -282,7 +282,7 @@ describe('compaction', () => {
     expect(disk.status().reclaimableBytes).to.be.lessThan(2 * extentBytes)
   })
 
-  it('frees a full disk by itself, out of the reserve', async () => {
+  it('frees space on a full disk automatically, using the reserve', async () => {
     const world = newWorld(1, 4 << 20, 512 << 10)
     const disk = await world.open()
     let last = 0
@@ -331,7 +331,7 @@ describe('compaction', () => {
     const disk = await world.open()
     await fill(disk, 1, 7, large)
     await fill(disk, 11, 13, large)
-    // The deletes lie in the second extent, behind which the log goes on.
+    // The deletes are in the second extent, and the log continues after it.
     await disk.delete([1, 2, 3, 4, 5, 6, 7])
     await fill(disk, 14, 24, large)
     await idle(world, disk)
@@ -351,11 +351,12 @@ describe('compaction', () => {
     await rebuilt.close()
   })
 
-  it('keeps bytes in quarantine through a rebuild of the index, although the extent that says so was recycled', async () => {
+  it('keeps bytes quarantined across an index rebuild, although the extent with the quarantine note was recycled', async () => {
     const world = newWorld()
     const disk = await world.open()
     await fill(disk, 1, 30, large)
-    // Quarantined: 13 has no other place, 17 gets one at once, 21 gets one that compaction moves after its quarantine did.
+    // Quarantined: 13 has no other location, 17 gets one at once, and 21 gets one that compaction moves after its
+    // quarantine note.
     for (const id of [13, 17, 21]) {
       await rot(world, id, large)
       expect(await disk.verify(id)).to.equal('corrupt')
@@ -373,7 +374,7 @@ describe('compaction', () => {
       await disk.delete(Array.from({ length: 41 }, (_, i) => 200 * round + i))
       await idle(world, disk)
     }
-    // All that was written after the first chunks has been written again, or moved.
+    // Everything written after the first chunks has been overwritten or moved.
     for (let extent = 5; extent <= said; extent++) expect(world.extents.files.has(extent), `${extent}`).to.equal(false)
     const { liveBytes, chunks } = disk.status()
     expect(chunks).to.equal(29)
@@ -389,7 +390,7 @@ describe('compaction', () => {
     expect(rebuilt.status()).to.include({ liveBytes, chunks })
     await rebuilt.delete(Array.from({ length: 30 }, (_, i) => i + 1).filter((id) => ![13, 17, 21].includes(id)))
     await idle(world, rebuilt)
-    // Whatever is free is written again.
+    // All free extents are reused.
     const fresh = Array.from({ length: 80 }, (_, i) => 1001 + i)
     await fill(rebuilt, 1001, 1080, large)
     for (const id of [13, 17, 21]) expect(rotten(world, id), `the quarantined bytes of ${id}`).to.equal(true)
@@ -409,7 +410,7 @@ describe('compaction', () => {
     await disk.delete(Array.from({ length: 40 }, (_, i) => i + 1).filter((id) => id % 4 !== 1))
     world.clock.advance(10_000)
     await turns(50)
-    // It waits for its rate now, for days.
+    // Compaction is now throttled for days.
     await disk.close()
   })
 })
@@ -430,7 +431,7 @@ function holder(world: DiskWorld, id: number, size: number): { extent: number; a
   return undefined
 }
 
-/** True while the bytes of a chunk that `rot` has changed are there. */
+/** True while the bytes of a chunk that `rot` corrupted still exist. */
 function rotten(world: DiskWorld, id: number): boolean {
   const bytes = Buffer.from(content(id, large).buffer)
   return [...world.extents.files.values()].some(({ current }) => {
@@ -462,7 +463,7 @@ function damage(world: DiskWorld, id: number): void {
   })
 }
 
-/** Clients at work while extents are moved: what they end with is what is there. */
+/** Runs clients while extents are compacted, and checks that the disk ends with their final state. */
 async function meanwhile(seed: number): Promise<void> {
   const chance = seeded(seed)
   const world = newWorld(seed)

@@ -1,4 +1,4 @@
-/** A disk without room for another chunk gets it back by itself, whatever it was that lacked. */
+/** A full disk recovers its free space automatically, whichever resource ran out. */
 
 import { expect } from 'chai'
 import { StoreError } from '../../../../src/model/errors.ts'
@@ -15,7 +15,7 @@ function isFull(disk: DiskEngine): boolean {
   return disk.status().freeForNewBytes < limits.chunkBytesMax
 }
 
-/** Chunks until the disk is full; gives their number. */
+/** Puts chunks until the disk is full, and returns their number. */
 async function fill(disk: DiskEngine, from = 1): Promise<number> {
   let id = from
   for (; !isFull(disk); id++) await put(disk, id, content(id, chunkBytes))
@@ -24,7 +24,7 @@ async function fill(disk: DiskEngine, from = 1): Promise<number> {
 
 describe('a full disk', () => {
   for (const punches of [true, false]) {
-    it(`has room again when what was written last is deleted${punches ? '' : ', where no parts of files can be given back'}`, async () => {
+    it(`has space again when the last written chunks are deleted${punches ? '' : ', without hole punching'}`, async () => {
       const options = { extentBytes: 12 * mib, reserveBytes: 16 * mib, compaction }
       const world = new DiskWorld(1, options, 40 * mib)
       world.extents.punches = punches
@@ -43,7 +43,7 @@ describe('a full disk', () => {
     })
   }
 
-  it('takes as much as before once it is empty, time and again, also after a restart', async () => {
+  it('regains its full capacity each time it is emptied, also after a restart', async () => {
     const options = { extentBytes: 12 * mib, reserveBytes: 16 * mib, compaction }
     const world = new DiskWorld(1, options, 32 * mib)
     let disk = await world.open()
@@ -62,8 +62,8 @@ describe('a full disk', () => {
   })
 })
 
-describe('a disk whose filesystem takes no further file although it has bytes free', () => {
-  it('has only the room that its files have, says why, and is as before when files can be made', async () => {
+describe('a disk whose filesystem refuses new files despite free space', () => {
+  it('counts only the space in its existing files, reports why, and recovers when files can be created', async () => {
     const world = new DiskWorld(1, { extentBytes: 24 * mib, reserveBytes: mib, compaction }, 200 * mib)
     const disk = await world.open()
     await put(disk, 1, content(1, 1000))

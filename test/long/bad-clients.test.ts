@@ -11,7 +11,7 @@ import { headBytes, kinds, encodeHello, messageBytesMax, putHead } from '../../s
 import { connect } from '../../src/main/index.ts'
 import type { Store } from '../../src/sdk/api/types.ts'
 import { TestCluster } from '../support/cluster.ts'
-import { DeafClient } from '../support/clients/non-reading-client.ts'
+import { NonReadingClient } from '../support/clients/non-reading-client.ts'
 import { residentMiB, until } from '../support/processes.ts'
 import { RawSession } from '../support/clients/raw-session.ts'
 
@@ -77,7 +77,7 @@ describe('real processes: clients that ask too much', () => {
     leader = await cluster.leader()
     await store.put('clients', 'warm', '')
     const before = memory()
-    const deaf = new DeafClient(cluster.node(leader).address, 4)
+    const deaf = new NonReadingClient(cluster.node(leader).address, 4)
     let slowestMs = 0
     const put = async (i: number): Promise<void> => {
       const startMs = performance.now()

@@ -15,7 +15,7 @@ import {
   fillUntil,
   flipByte,
   replaceBy,
-  rotLog,
+  corruptLog,
   type SmallFilesystem,
   smallFilesystem,
 } from '../support/disk/damage.ts'
@@ -100,7 +100,7 @@ describe('real processes: damage to the files of a meta node', () => {
 
   it('refuses a log with corruption at the start of an entry', async () => {
     await put(30, 'begin')
-    await refusedWith(await stopFollower(), rotLog)
+    await refusedWith(await stopFollower(), corruptLog)
   })
 
   it('replays the log onto a state that is behind it', async () => {

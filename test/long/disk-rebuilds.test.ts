@@ -6,7 +6,7 @@
 
 import { devicePace, explained } from '../support/disk/crash-driver.ts'
 import { DiskJournal, Image, kept, lost } from '../support/disk/journal.ts'
-import { Life } from '../support/disk/lifecycle.ts'
+import { DiskRun } from '../support/disk/lifecycle.ts'
 import { seeded } from '../support/disk/world.ts'
 import { recycleExtents } from '../support/disk/extent-turnover.ts'
 
@@ -21,7 +21,7 @@ const largest = 60_000
 
 class Disk {
   readonly #random: () => number
-  #life: Life
+  #life: DiskRun
   /** An id is not put again after it was deleted, nor replaced twice: its first copy may come back then (docs/formats/extent-log.md). */
   #nextId = 1
   readonly #replaced = new Set<number>()
@@ -31,8 +31,8 @@ class Disk {
     this.#life = this.#lifeOn(new DiskJournal(new Image(), devicePace(this.#random)), new Map())
   }
 
-  #lifeOn(journal: DiskJournal, books: ReadonlyMap<string, ReadonlySet<string>>): Life {
-    return new Life(journal, books, this.#below(2 ** 31), options)
+  #lifeOn(journal: DiskJournal, books: ReadonlyMap<string, ReadonlySet<string>>): DiskRun {
+    return new DiskRun(journal, books, this.#below(2 ** 31), options)
   }
 
   #below(count: number): number {

@@ -13,7 +13,7 @@ import { findScenario } from '../../src/main/drill/runner.ts'
 import { connect } from '../../src/main/index.ts'
 import type { ClusterStatus } from '../../src/sdk/api/admin-types.ts'
 import type { Store } from '../../src/sdk/api/types.ts'
-import { Onlooker, type Span } from '../support/clients/observer.ts'
+import { Observer, type Span } from '../support/clients/observer.ts'
 import { runCli, until } from '../support/processes.ts'
 
 const metaFlags = ['--repair-wait-degraded', '500ms', '--repair-wait-at-risk', '500ms']
@@ -37,12 +37,12 @@ describe('long: times of drills', () => {
   })
 
   /** Runs a scenario with an observer. A `disposable` cluster is not restored afterwards. */
-  async function drill(name: string, disposable = false): Promise<{ report: DrillReport; onlooker: Onlooker }> {
+  async function drill(name: string, disposable = false): Promise<{ report: DrillReport; onlooker: Observer }> {
     await until('nothing is open', async () => {
       const status = await store.admin.status()
       return status.canLose > 0 && firstProblem(status) === undefined && status.incidents.every(({ open }) => !open)
     })
-    const onlooker = await Onlooker.start(cluster.meta)
+    const onlooker = await Observer.start(cluster.meta)
     try {
       const world = {
         clock: createNodeClock(),

@@ -8,16 +8,16 @@
 import { Prng } from '../../src/base/prng.ts'
 import { ownersAreKnown } from '../../src/drivers/net/connection-owner.ts'
 import { runHistory } from '../support/history/run.ts'
-import { clockTroubles, faketimeLibrary, type Trouble, troubles } from '../support/history/nemesis.ts'
+import { clockFaults, faketimeLibrary, type ClusterFault, troubles } from '../support/history/nemesis.ts'
 
 const seed = Number(process.env['HISTORY_SEED'] ?? 1)
 
 /** All of `list`, `rounds` times, shuffled. */
-function shuffled(list: readonly Trouble[], rounds: number, random: Prng): Trouble[] {
+function shuffled(list: readonly ClusterFault[], rounds: number, random: Prng): ClusterFault[] {
   const all = Array.from({ length: rounds }, () => list).flat()
   for (let i = all.length - 1; i > 0; i--) {
     const j = random.below(i + 1)
-    ;[all[i], all[j]] = [all[j] as Trouble, all[i] as Trouble]
+    ;[all[i], all[j]] = [all[j] as ClusterFault, all[i] as ClusterFault]
   }
   return all
 }
@@ -39,7 +39,7 @@ describe('long: histories are linearizable', () => {
 
   for (const meta of sizes) {
     it(`of ${meta} meta nodes whose clocks jump`, async () => {
-      const list = [...clockTroubles, ...troubles.slice(0, 3)]
+      const list = [...clockFaults, ...troubles.slice(0, 3)]
       const order = shuffled(list, 2, new Prng(seed).fork(`clocks ${meta}`))
       await runHistory({ meta, seed, troubles: order, lastMs: [500, 2000], clients: 8, faketime: faketimeLibrary })
     })

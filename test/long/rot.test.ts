@@ -17,13 +17,13 @@ import { content, testHasher } from '../support/disk/world.ts'
 import { realDeps } from '../support/disk/real-engine.ts'
 import {
   flip,
-  flipAndLive,
+  flipAndRun,
   kept,
   makeStore,
   type Outcome,
   outcomeOf,
-  rotAll,
-  rotPlace,
+  flipAll,
+  corruptionDirectory,
   type Spot,
   spotsOf,
 } from '../support/metadata/corruption.ts'
@@ -42,7 +42,7 @@ for (const stop of ['clean', 'crash'] as const) {
     let spots: readonly Spot[] = []
 
     before(async () => {
-      base = await mkdtemp(join(rotPlace, 'holdfast-rot-'))
+      base = await mkdtemp(join(corruptionDirectory, 'holdfast-rot-'))
       store = join(base, 'store')
       await makeStore(store, stop)
       spots = await spotsOf(store)
@@ -53,12 +53,12 @@ for (const stop of ['clean', 'crash'] as const) {
     })
 
     async function live(chosen: readonly Spot[], flipOne: (spot: Spot) => Promise<Outcome>): Promise<void> {
-      const { counts, broken } = await rotAll(chosen, flipOne)
+      const { counts, broken } = await flipAll(chosen, flipOne)
       console.log(`      ${[...counts].map(([end, count]) => `${end}: ${count}`).join(', ')}`)
       expect(broken, broken.slice(0, 20).join('\n')).to.deep.equal([])
     }
 
-    const onFiles = (spot: Spot): Promise<Outcome> => flipAndLive(store, join(base, 'work'), spot)
+    const onFiles = (spot: Spot): Promise<Outcome> => flipAndRun(store, join(base, 'work'), spot)
 
     it('the identity, and the log of the index', async () => {
       const chosen = spots.filter(

@@ -207,7 +207,7 @@ export class Host {
   }
 
   /** Flips a bit of a log entry that is synced; the host must not run. */
-  rot(index: number): void {
+  corrupt(index: number): void {
     const place = syncedEntries(this.extents).get(index)
     if (place === undefined) throw new Error(`no entry ${index}`)
     this.extents.flip(place.segment, place.offset + 12)

@@ -6,7 +6,7 @@
 
 import { ownersAreKnown } from '../../src/drivers/net/connection-owner.ts'
 import { runHistory } from '../support/history/run.ts'
-import { shortTroubles } from '../support/history/nemesis.ts'
+import { shortFaults } from '../support/history/nemesis.ts'
 
 if (!ownersAreKnown) {
   process.stdout.write(
@@ -17,7 +17,7 @@ if (!ownersAreKnown) {
 describe('real processes: histories are linearizable', () => {
   if (ownersAreKnown) {
     it('of 3 meta nodes under kill -9, SIGSTOP and partitions', async () => {
-      await runHistory({ meta: 3, seed: 3, troubles: shortTroubles, lastMs: [600, 1200], clients: 6 })
+      await runHistory({ meta: 3, seed: 3, troubles: shortFaults, lastMs: [600, 1200], clients: 6 })
     })
   }
 })

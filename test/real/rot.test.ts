@@ -8,10 +8,10 @@ import { mkdtemp, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { seeded } from '../support/disk/world.ts'
 import {
-  flipAndLive,
+  flipAndRun,
   makeStore,
-  rotAll,
-  rotPlace,
+  flipAll,
+  corruptionDirectory,
   type Spot,
   type SpotKind,
   spotsOf,
@@ -35,7 +35,7 @@ describe('real files: corruption', () => {
   let base = ''
 
   before(async () => {
-    base = await mkdtemp(join(rotPlace, 'holdfast-rot-'))
+    base = await mkdtemp(join(corruptionDirectory, 'holdfast-rot-'))
   })
 
   after(async () => {
@@ -46,8 +46,8 @@ describe('real files: corruption', () => {
     it(`no reader gets a wrong byte, and no loss goes unreported (${stop})`, async () => {
       const store = join(base, stop)
       await makeStore(store, stop)
-      const { counts, broken } = await rotAll(choose(await spotsOf(store)), (spot) =>
-        flipAndLive(store, join(base, 'work'), spot),
+      const { counts, broken } = await flipAll(choose(await spotsOf(store)), (spot) =>
+        flipAndRun(store, join(base, 'work'), spot),
       )
       expect(broken, broken.join('\n')).to.deep.equal([])
       expect(counts.get('index repaired')).to.be.greaterThan(10)

@@ -87,7 +87,7 @@ describe('sim: failing disks', () => {
     device.failWrites = true
     expect(await put('a', false)).to.equal('IO')
     expect(device.faulted).to.equal(true)
-    device.mend()
+    device.heal()
     expect(await put('b', true)).to.equal('none')
     device.failSyncs = 1
     expect(await put('c', true)).to.equal('IO')

@@ -46,11 +46,11 @@ export class MetaCaller {
   async ask<QIn, RIn, QOut, ROut>(
     method: Method<QIn, RIn, QOut, ROut>,
     request: QOut,
-    patienceMs = 6000,
+    timeoutMs = 6000,
     attemptMs = 1500,
   ): Promise<Answer<RIn>> {
     const { clock, random, meta, net } = this.#options
-    const endMs = clock.monotonicMs() + patienceMs
+    const endMs = clock.monotonicMs() + timeoutMs
     let unsure = false
     for (;;) {
       try {

@@ -37,17 +37,17 @@ export interface DiskFaultOptions {
   readonly everOn: (chunk: number) => number
 }
 
-type Later = (lowMs: number, highMs: number, mend: () => void) => void
+type ScheduleHeal = (lowMs: number, highMs: number, heal: () => void) => void
 
 export class DiskFaults {
   readonly #options: DiskFaultOptions
-  readonly #later: Later
+  readonly #later: ScheduleHeal
   /** Meta nodes whose log was damaged or wiped. */
   readonly #lost = new Set<Victim>()
   /** A minority of the founding members. Nodes that the operator adds may or may not be members. */
   readonly #lostMax: number
 
-  constructor(options: DiskFaultOptions, later: Later) {
+  constructor(options: DiskFaultOptions, later: ScheduleHeal) {
     this.#options = options
     this.#lostMax = Math.floor((options.metas.length - 1) / 2)
     this.#later = later
@@ -55,7 +55,7 @@ export class DiskFaults {
 
   /** Heals all devices and restarts the processes whose disks failed, as an operator would. */
   stop(): void {
-    for (const victim of this.#servers()) this.#mend(victim)
+    for (const victim of this.#servers()) this.#heal(victim)
   }
 
   strike(kind: DiskFaultKind): void {
@@ -95,13 +95,13 @@ export class DiskFaults {
     if (victims.length === 0) return
     const victim = random.pick(victims)
     fault(random.pick(victim.devices))
-    this.#later(100, 4000, () => this.#mend(victim))
+    this.#later(100, 4000, () => this.#heal(victim))
   }
 
   /** Heals the device and restarts the process if it failed with it. */
-  #mend(victim: Victim): void {
+  #heal(victim: Victim): void {
     const faulted = victim.devices.some((device) => device.faulted)
-    for (const device of victim.devices) device.mend()
+    for (const device of victim.devices) device.heal()
     if (faulted && victim.host.alive) victim.crash()
     if (!victim.host.alive && !victim.gone) victim.start()
   }

@@ -66,7 +66,7 @@ export class Nemesis {
     const drawn = random.shuffle(drawnKinds).slice(0, 1 + random.below(10))
     this.#kinds = options.kinds ?? drawn
     this.#meanMs = random.between(200, 1500)
-    this.#disks = new DiskFaults(options, (lowMs, highMs, mend) => this.#later(lowMs, highMs, mend))
+    this.#disks = new DiskFaults(options, (lowMs, highMs, heal) => this.#later(lowMs, highMs, heal))
   }
 
   /** All processes; meta nodes come and go. */
@@ -115,9 +115,9 @@ export class Nemesis {
     })
   }
 
-  #later(lowMs: number, highMs: number, mend: () => void): void {
+  #later(lowMs: number, highMs: number, heal: () => void): void {
     this.#options.world.after(this.#options.random.between(lowMs, highMs), 'mend', undefined, () => {
-      if (this.#active) mend()
+      if (this.#active) heal()
     })
   }
 
@@ -163,7 +163,7 @@ export class Nemesis {
       case 'split':
         return this.#split()
       case 'lonely-leader':
-        return this.#lonely(this.#leader())
+        return this.#isolateLeader(this.#leader())
       case 'one-way':
         for (const other of random.chance(0.5) ? victims : [random.pick(victims)]) net.cut(one.host, other.host)
         return this.#later(100, 4000, () => net.heal())
@@ -211,7 +211,7 @@ export class Nemesis {
   }
 
   /** Isolates the leader from its peers but not its clients, and slows its clock so that its lease seems valid. */
-  #lonely(leader: Victim | undefined): void {
+  #isolateLeader(leader: Victim | undefined): void {
     if (leader === undefined) return
     const { net, random, world, metas } = this.#options
     for (const other of metas) if (other !== leader) this.#cutBoth(leader, other)

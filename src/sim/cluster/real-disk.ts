@@ -44,7 +44,7 @@ const deletedKept = 512
 /** More chunks than a run stores. */
 const idsMax = 100_000
 
-interface Promised {
+interface AckedChunk {
   /** Corrupted on disk, possibly not yet detected. */
   corrupted: boolean
   /** The engine found it corrupt and does not serve it. */
@@ -62,9 +62,9 @@ export class RealDisk implements ReplicaDisk {
   readonly #kv: SimKvDisk
   readonly #files: SimFilesDisk
   readonly #extents: SimExtentDisk
-  readonly #promised = new Map<ChunkId, Promised>()
+  readonly #promised = new Map<ChunkId, AckedChunk>()
   /** Corrupted chunks whose delete has started. After a crash they may reappear, still corrupted. */
-  readonly #leaving = new Map<ChunkId, Promised>()
+  readonly #leaving = new Map<ChunkId, AckedChunk>()
   readonly #deleted = new Set<ChunkId>()
   readonly #ever = new Set<ChunkId>()
   /** The engine of the process that runs; undefined until it is open. */

@@ -8,14 +8,14 @@ import { Prng } from '../../base/prng.ts'
 import type { NodeId } from '../../model/ids.ts'
 import type { Operation, RegisterOp } from '../check/register.ts'
 import { Seeded } from '../world/seed.ts'
-import type { Answers, Request, Told } from './node/waiters.ts'
+import type { Answers, Request, ClientReply } from './node/waiters.ts'
 import { type Command, encodeCommand } from './node/command.ts'
 import type { Loop } from './loop.ts'
 import type { Answer } from './node/machine.ts'
 import type { Oracles } from './oracles.ts'
 import type { RaftPlan } from './plan.ts'
 
-export interface ClientGround {
+export interface ClientContext {
   readonly loop: Loop
   readonly plan: RaftPlan
   readonly oracles: Oracles
@@ -29,7 +29,7 @@ export interface ClientGround {
 const triesMax = 40
 
 /** One client operation in progress. */
-interface Doing {
+interface PendingOperation {
   readonly op: RegisterOp
   readonly key: number
   readonly call: number
@@ -39,23 +39,23 @@ interface Doing {
 }
 
 export class Clients implements Answers {
-  readonly #ground: ClientGround
+  readonly #context: ClientContext
   readonly history: Operation[] = []
   readonly #clients: Client[]
   /** Routes each response to the client that waits for it. */
-  readonly #requests = new Map<number, (node: NodeId, told: Told) => void>()
+  readonly #requests = new Map<number, (node: NodeId, told: ClientReply) => void>()
   #ids = 0
   #sessions = 0
   #values = 0
   stopped = false
 
-  constructor(ground: ClientGround) {
-    this.#ground = ground
-    const seed = new Prng(ground.plan.seed).fork('clients')
-    const { clients, workload } = ground.plan
+  constructor(context: ClientContext) {
+    this.#context = context
+    const seed = new Prng(context.plan.seed).fork('clients')
+    const { clients, workload } = context.plan
     this.#clients = clients.map((name, i) => {
       const reads = i < workload.readers ? 1 : workload.reads
-      return new Client(this, ground, `c${name}`, seed.fork(`c${name}`), reads)
+      return new Client(this, context, `c${name}`, seed.fork(`c${name}`), reads)
     })
   }
 
@@ -71,12 +71,12 @@ export class Clients implements Answers {
     return ++this.#values
   }
 
-  newRequest(hear: (node: NodeId, told: Told) => void): number {
+  newRequest(hear: (node: NodeId, told: ClientReply) => void): number {
     this.#requests.set(++this.#ids, hear)
     return this.#ids
   }
 
-  told(node: NodeId, request: number, told: Told): void {
+  told(node: NodeId, request: number, told: ClientReply): void {
     const hear = this.#requests.get(request)
     this.#requests.delete(request)
     hear?.(node, told)
@@ -84,9 +84,9 @@ export class Clients implements Answers {
 
   /** Adds a client that retries until it succeeds, for the checks after healing. */
   probe(done: () => void): void {
-    const seed = new Prng(this.#ground.plan.seed).fork('probe')
-    const client = new Client(this, this.#ground, 'probe', seed, 0)
-    client.survey(this.#ground.plan.workload.keys, done)
+    const seed = new Prng(this.#context.plan.seed).fork('probe')
+    const client = new Client(this, this.#context, 'probe', seed, 0)
+    client.probeKeys(this.#context.plan.workload.keys, done)
   }
 
   /** Operations that were called and not answered count as unknown. */
@@ -97,7 +97,7 @@ export class Clients implements Answers {
 
 export class Client {
   readonly #clients: Clients
-  readonly #ground: ClientGround
+  readonly #context: ClientContext
   readonly #name: string
   readonly #random: Seeded
   /** Probability that an operation is a read. */
@@ -105,17 +105,17 @@ export class Client {
   #session: number
   #sequence = 0
   #target: NodeId | undefined
-  #doing: Doing | undefined
+  #pending: PendingOperation | undefined
   #request = 0
   #count = 0
   /** Versions that this client has seen, by key. Its conditional writes use them. */
   readonly #versions = new Map<number, number>()
-  #survey: { left: RegisterOp[]; readonly keys: number[]; readonly done: () => void } | undefined
+  #keyProbe: { left: RegisterOp[]; readonly keys: number[]; readonly done: () => void } | undefined
 
-  constructor(clients: Clients, ground: ClientGround, name: string, seed: Prng, reads: number) {
+  constructor(clients: Clients, context: ClientContext, name: string, seed: Prng, reads: number) {
     this.#clients = clients
     this.#reads = reads
-    this.#ground = ground
+    this.#context = context
     this.#name = name
     this.#random = new Seeded(seed)
     this.#session = clients.newSession()
@@ -123,38 +123,38 @@ export class Client {
 
   /** Waits for the think time, then starts the next operation. */
   next(): void {
-    const { workload } = this.#ground.plan
-    if (this.#survey === undefined && (this.#clients.stopped || this.#count++ >= workload.operations)) return
-    const thinkUs = this.#survey === undefined ? workload.thinkUs * 2 * this.#random.unit() : 0
-    this.#ground.loop.after(thinkUs, 'client', undefined, () => this.#begin())
+    const { workload } = this.#context.plan
+    if (this.#keyProbe === undefined && (this.#clients.stopped || this.#count++ >= workload.operations)) return
+    const thinkUs = this.#keyProbe === undefined ? workload.thinkUs * 2 * this.#random.unit() : 0
+    this.#context.loop.after(thinkUs, 'client', undefined, () => this.#begin())
   }
 
   /** Writes and reads every key once, retrying as needed, then calls `done`. */
-  survey(keys: number, done: () => void): void {
+  probeKeys(keys: number, done: () => void): void {
     const left: RegisterOp[] = []
     const of: number[] = []
     for (let key = 0; key < keys; key++) {
       left.push({ kind: 'get' }, { kind: 'put', value: '' }, { kind: 'get' })
       of.push(key, key, key)
     }
-    this.#survey = { left, keys: of, done }
+    this.#keyProbe = { left, keys: of, done }
     this.next()
   }
 
   #begin(): void {
-    const survey = this.#survey
-    if (survey === undefined && this.#clients.stopped) return
-    const planned = survey?.left.shift()
-    if (survey !== undefined && planned === undefined) {
-      survey.done()
+    const keyProbe = this.#keyProbe
+    if (keyProbe === undefined && this.#clients.stopped) return
+    const planned = keyProbe?.left.shift()
+    if (keyProbe !== undefined && planned === undefined) {
+      keyProbe.done()
       return
     }
-    const key = survey?.keys.shift() ?? this.#random.below(this.#ground.plan.workload.keys)
+    const key = keyProbe?.keys.shift() ?? this.#random.below(this.#context.plan.workload.keys)
     const op = this.#opOf(planned?.kind ?? this.#drawKind(), key)
     const writes = op.kind !== 'get'
     if (writes) this.#sequence++
     const payload = writes ? this.#encode(op, key) : undefined
-    this.#doing = { op, key, call: this.#ground.loop.nowUs, payload, sequence: this.#sequence, tries: 0 }
+    this.#pending = { op, key, call: this.#context.loop.nowUs, payload, sequence: this.#sequence, tries: 0 }
     this.#try()
   }
 
@@ -180,72 +180,72 @@ export class Client {
       value: op.kind === 'delete' ? 0 : Number(op.value),
       onVersion: op.kind === 'cas' ? (op.onVersion ?? 0) : 0,
     }
-    const { paddingMax } = this.#ground.plan.workload
+    const { paddingMax } = this.#context.plan.workload
     return encodeCommand(command, paddingMax === 0 ? 0 : this.#random.below(paddingMax))
   }
 
   #try(): void {
-    const doing = this.#doing
-    if (doing === undefined) return
-    const { loop, plan } = this.#ground
-    if (doing.tries++ >= triesMax && this.#survey === undefined) {
+    const pending = this.#pending
+    if (pending === undefined) return
+    const { loop, plan } = this.#context
+    if (pending.tries++ >= triesMax && this.#keyProbe === undefined) {
       this.giveUp()
       this.next()
       return
     }
-    const id = this.#clients.newRequest((node, told) => this.#hear(doing, node, id, told))
+    const id = this.#clients.newRequest((node, told) => this.#onReply(pending, node, id, told))
     this.#request = id
-    const { op, payload, key } = doing
+    const { op, payload, key } = pending
     const elsewhere = op.kind === 'get' && plan.workload.anywhere
-    const target = (elsewhere ? undefined : this.#target) ?? this.#random.pick(this.#ground.nodes())
+    const target = (elsewhere ? undefined : this.#target) ?? this.#random.pick(this.#context.nodes())
     const request: Request = payload === undefined ? { kind: 'read', id, key } : { kind: 'write', id, payload }
-    loop.after(this.#travelUs(), 'request', undefined, () => this.#ground.ask(target, request), target)
-    const timeoutUs = this.#survey === undefined ? plan.workload.timeoutUs : plan.tickUs * plan.electionTicks
+    loop.after(this.#travelUs(), 'request', undefined, () => this.#context.ask(target, request), target)
+    const timeoutUs = this.#keyProbe === undefined ? plan.workload.timeoutUs : plan.tickUs * plan.electionTicks
     loop.after(timeoutUs, 'client', undefined, () => {
-      if (this.#request !== id || this.#doing !== doing) return
+      if (this.#request !== id || this.#pending !== pending) return
       this.#target = undefined
       this.#try()
     })
   }
 
   #travelUs(): number {
-    const { minUs, meanUs } = this.#ground.plan.net
+    const { minUs, meanUs } = this.#context.plan.net
     return minUs - Math.log(1 - this.#random.unit()) * Math.min(meanUs, 1000)
   }
 
   /** Handles a response. A late response to an earlier attempt is valid too. */
-  #hear(doing: Doing, node: NodeId, request: number, told: Told): void {
-    const { loop } = this.#ground
+  #onReply(pending: PendingOperation, node: NodeId, request: number, told: ClientReply): void {
+    const { loop } = this.#context
     const arrived = (): void => {
-      if (this.#doing !== doing) return
+      if (this.#pending !== pending) return
       if (told.kind === 'answer') {
         this.#target = node
-        this.#finish(doing, told.answer)
+        this.#finish(pending, told.answer)
       } else if (this.#request === request) {
         const hint = told.kind === 'refused' && told.leader !== '' && told.leader !== node ? told.leader : undefined
         this.#target = hint
         // There is no leader, or it is overloaded: back off.
-        if (hint !== undefined) this.#again(doing, request)
-        else loop.after(this.#pauseUs(), 'client', undefined, () => this.#again(doing, request))
+        if (hint !== undefined) this.#retry(pending, request)
+        else loop.after(this.#pauseUs(), 'client', undefined, () => this.#retry(pending, request))
       }
     }
     loop.after(this.#travelUs(), 'reply', undefined, arrived, node)
   }
 
   #pauseUs(): number {
-    return this.#ground.plan.tickUs * (0.5 + this.#random.unit())
+    return this.#context.plan.tickUs * (0.5 + this.#random.unit())
   }
 
-  #again(doing: Doing, request: number): void {
-    if (this.#doing === doing && this.#request === request) this.#try()
+  #retry(pending: PendingOperation, request: number): void {
+    if (this.#pending === pending && this.#request === request) this.#try()
   }
 
-  #finish(doing: Doing, answer: Answer): void {
-    this.#doing = undefined
-    const { op, key, call, sequence } = doing
+  #finish(pending: PendingOperation, answer: Answer): void {
+    this.#pending = undefined
+    const { op, key, call, sequence } = pending
     const { ok, value, version } = answer
     this.#versions.set(key, value === 0 ? 0 : version)
-    if (op.kind !== 'get') this.#ground.oracles.acknowledged(this.#session, sequence)
+    if (op.kind !== 'get') this.#context.oracles.acknowledged(this.#session, sequence)
     const seen = value === 0 ? undefined : String(value)
     const result = op.kind === 'get' ? { ok, value: seen, version } : { ok, version: ok ? version : undefined }
     this.#record({ op, key, call, result })
@@ -253,16 +253,16 @@ export class Client {
   }
 
   #record({ op, key, call, result }: Pick<Operation, 'op' | 'call' | 'result'> & { key: number }): void {
-    const end = result === undefined ? undefined : this.#ground.loop.nowUs
+    const end = result === undefined ? undefined : this.#context.loop.nowUs
     this.#clients.history.push({ client: this.#name, key: `k${key}`, op, call, return: end, result })
   }
 
   /** Records the current operation's outcome as unknown. */
   giveUp(): void {
-    const doing = this.#doing
-    this.#doing = undefined
-    if (doing === undefined || doing.op.kind === 'get') return
-    this.#record({ op: doing.op, key: doing.key, call: doing.call, result: undefined })
+    const pending = this.#pending
+    this.#pending = undefined
+    if (pending === undefined || pending.op.kind === 'get') return
+    this.#record({ op: pending.op, key: pending.key, call: pending.call, result: undefined })
     this.#session = this.#clients.newSession()
     this.#sequence = 0
   }

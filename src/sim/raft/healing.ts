@@ -11,12 +11,12 @@ import type { SimNode } from './node/node.ts'
 import type { RaftWorld } from './world.ts'
 
 /** Election timeouts allowed for recovery. */
-const backWithin = 40
+const recoveryElections = 40
 /** Extra virtual time allowed for each entry that a member lacks. */
 const perEntryUs = 4000
 /** Election timeouts of idleness at the end, and the messages that a member may send per tick meanwhile. */
-const restFor = 6
-const restingMessages = 4
+const idleElections = 6
+const idleMessagesPerTick = 4
 
 /** Ends the faults and checks that the cluster comes back. Throws when it does not. */
 export function checkHealing(world: RaftWorld, seen: (event: SimEvent) => void): void {
@@ -24,7 +24,7 @@ export function checkHealing(world: RaftWorld, seen: (event: SimEvent) => void):
   const members = heal(world)
   const election = plan.tickUs * (plan.electionTicks + plan.electionSpreadTicks)
   const last = Math.max(...members.map((node) => node.core?.log.lastIndex ?? 0))
-  const until = loop.nowUs + backWithin * election + last * perEntryUs
+  const until = loop.nowUs + recoveryElections * election + last * perEntryUs
   let probed = false
   clients.probe(() => {
     probed = true
@@ -32,7 +32,7 @@ export function checkHealing(world: RaftWorld, seen: (event: SimEvent) => void):
   loop.run(until, seen, () => probed && converged(members))
   if (!probed) oracles.fail(`no new write was acknowledged after healing: ${describe(members)}`)
   if (!converged(members)) oracles.fail(`the members did not converge after healing: ${describe(members)}`)
-  checkRest(world, members, seen)
+  checkIdle(world, members, seen)
 }
 
 /** Chooses the nodes to heal, and heals them. */
@@ -116,18 +116,18 @@ function leaderOf(members: readonly SimNode[]): SimNode | undefined {
 }
 
 /** Checks that an idle cluster sends only heartbeats and holds no election. */
-function checkRest(world: RaftWorld, members: readonly SimNode[], seen: (event: SimEvent) => void): void {
+function checkIdle(world: RaftWorld, members: readonly SimNode[], seen: (event: SimEvent) => void): void {
   const { plan, loop, net, oracles } = world
   const leader = leaderOf(members)
   const term = leader?.core?.view.term
   const before = net.messages
-  const ticks = restFor * plan.electionTicks
+  const ticks = idleElections * plan.electionTicks
   loop.run(loop.nowUs + ticks * plan.tickUs, seen)
   if (leaderOf(members) !== leader || leader?.core?.view.term !== term) {
     oracles.fail(`the leadership does not rest after healing: ${describe(members)}`)
   }
   const sent = net.messages - before
-  const allowed = ticks * restingMessages * (members.length + 2)
+  const allowed = ticks * idleMessagesPerTick * (members.length + 2)
   if (sent > allowed) oracles.fail(`${sent} messages in ${ticks} ticks of rest: a message storm`)
 }
 

@@ -15,7 +15,7 @@ import type { SimNode } from './node/node.ts'
 import type { Operator } from './operator.ts'
 import type { Fault, RaftPlan, Target } from './plan.ts'
 
-export interface NemesisGround {
+export interface NemesisContext {
   readonly loop: Loop
   readonly plan: RaftPlan
   readonly net: RaftNet
@@ -28,18 +28,18 @@ export interface NemesisGround {
   reset(a: NodeId, b: NodeId): void
 }
 
-type Of<K extends Fault['kind']> = Extract<Fault, { readonly kind: K }>
+type FaultOf<K extends Fault['kind']> = Extract<Fault, { readonly kind: K }>
 
 export class Nemesis {
-  readonly #ground: NemesisGround
+  readonly #context: NemesisContext
   readonly #random: Seeded
   #over = false
 
-  constructor(ground: NemesisGround) {
-    this.#ground = ground
-    this.#random = new Seeded(new Prng(ground.plan.seed).fork('nemesis'))
-    for (const fault of ground.plan.faults) {
-      ground.loop.after(
+  constructor(context: NemesisContext) {
+    this.#context = context
+    this.#random = new Seeded(new Prng(context.plan.seed).fork('nemesis'))
+    for (const fault of context.plan.faults) {
+      context.loop.after(
         fault.atUs,
         'fault',
         undefined,
@@ -56,14 +56,14 @@ export class Nemesis {
     this.#over = true
   }
 
-  #mend(forUs: number, run: () => void): void {
-    this.#ground.loop.after(forUs, 'mend', undefined, () => {
+  #healAfter(forUs: number, run: () => void): void {
+    this.#context.loop.after(forUs, 'mend', undefined, () => {
       if (!this.#over) run()
     })
   }
 
   #pick(target: Target): SimNode {
-    const { nodes, operator } = this.#ground
+    const { nodes, operator } = this.#context
     const members = nodes.filter((node) => node.state !== 'spare')
     const { leader } = operator
     const fallback = members[0] ?? (nodes[0] as SimNode)
@@ -74,12 +74,12 @@ export class Nemesis {
   }
 
   #strike(fault: Fault): void {
-    const { operator, net } = this.#ground
+    const { operator, net } = this.#context
     switch (fault.kind) {
       case 'crash':
         return this.#crash(this.#pick(fault.node), fault.power, fault.forUs)
       case 'power-loss':
-        for (const node of this.#ground.nodes) this.#crash(node, true, fault.forUs * this.#random.unit())
+        for (const node of this.#context.nodes) this.#crash(node, true, fault.forUs * this.#random.unit())
         return
       case 'pause':
         return this.#pause(this.#pick(fault.node), fault.forUs)
@@ -121,9 +121,9 @@ export class Nemesis {
 
   #crash(node: SimNode, power: boolean, forUs: number): void {
     if (node.state !== 'up') return
-    this.#ground.crash(node, power)
+    this.#context.crash(node, power)
     const { life } = node
-    this.#mend(forUs, () => {
+    this.#healAfter(forUs, () => {
       if (node.life === life) node.start()
     })
   }
@@ -132,48 +132,48 @@ export class Nemesis {
     if (!node.active) return
     node.paused = true
     const { life } = node
-    this.#mend(forUs, () => {
-      if (node.life === life && node.paused) this.#ground.loop.resume(node)
+    this.#healAfter(forUs, () => {
+      if (node.life === life && node.paused) this.#context.loop.resume(node)
     })
   }
 
-  #clock(node: SimNode, { rate, forUs }: Of<'rate'>): void {
+  #clock(node: SimNode, { rate, forUs }: FaultOf<'rate'>): void {
     node.setRate(rate)
-    this.#mend(forUs, () => node.setRate(1))
+    this.#healAfter(forUs, () => node.setRate(1))
   }
 
   #jump(node: SimNode, ticks: number): void {
     if (node.active) node.jump(ticks)
   }
 
-  #cut(fault: Of<'cut'>): void {
-    const { nodes, net } = this.#ground
+  #cut(fault: FaultOf<'cut'>): void {
+    const { nodes, net } = this.#context
     const pairs = cutPairs(fault, this.#pick(fault.node), nodes)
     for (const [from, to] of pairs) net.cut(from, to, fault.clog)
-    this.#mend(fault.forUs, () => {
-      for (const [from, to] of pairs) net.mend(from, to, fault.clog)
+    this.#healAfter(fault.forUs, () => {
+      for (const [from, to] of pairs) net.healLink(from, to, fault.clog)
     })
   }
 
-  #reset({ node, mask }: Of<'reset'>): void {
+  #reset({ node, mask }: FaultOf<'reset'>): void {
     const one = this.#pick(node)
-    for (const other of this.#ground.nodes) {
-      if (other !== one && (mask >>> other.slot) % 2 === 1) this.#ground.reset(one.id, other.id)
+    for (const other of this.#context.nodes) {
+      if (other !== one && (mask >>> other.slot) % 2 === 1) this.#context.reset(one.id, other.id)
     }
   }
 
-  #disk(node: SimNode, fault: Of<'slow-disk' | 'stall-disk' | 'fail-disk'>): void {
+  #disk(node: SimNode, fault: FaultOf<'slow-disk' | 'stall-disk' | 'fail-disk'>): void {
     const { disk } = node
-    const { nowUs } = this.#ground.loop
+    const { nowUs } = this.#context.loop
     if (fault.kind === 'stall-disk') disk.stalledUntilUs = nowUs + fault.forUs
     else if (fault.kind === 'slow-disk') {
       disk.slowness = fault.factor
-      this.#mend(fault.forUs, () => {
+      this.#healAfter(fault.forUs, () => {
         disk.slowness = 1
       })
     } else if (node.state === 'up') {
       disk.fault = fault.how
-      this.#mend(fault.forUs, () => {
+      this.#healAfter(fault.forUs, () => {
         disk.fault = undefined
         node.start()
       })
@@ -181,32 +181,32 @@ export class Nemesis {
   }
 
   /** Damages acknowledged data, and checks that the node detects it at its next start. */
-  #rot(node: SimNode, { how, forUs }: Of<'rot'>): void {
-    const { operator } = this.#ground
+  #rot(node: SimNode, { how, forUs }: FaultOf<'rot'>): void {
+    const { operator } = this.#context
     if (node.state !== 'up' || !operator.canLose(node)) return
-    this.#ground.crash(node, true)
+    this.#context.crash(node, true)
     const damage = damageOf(node, how, this.#random)
     if (damage !== undefined) {
-      this.#ground.lose(node)
+      this.#context.lose(node)
       damage()
     }
     node.start()
     if (damage === undefined) return
     if (node.core !== undefined) throw new Error(`${node.id} started from a damaged disk: ${how}`)
-    this.#mend(forUs, () => operator.replace(node))
+    this.#healAfter(forUs, () => operator.replace(node))
   }
 
   #impostor(node: SimNode, forUs: number): void {
-    const { operator } = this.#ground
+    const { operator } = this.#context
     if (node.state !== 'up' || !operator.canLose(node)) return
     const config = node.core?.config.config
-    this.#ground.lose(node)
+    this.#context.lose(node)
     if (config === undefined) return
     const incarnation = operator.newIncarnation()
     node.form(incarnation, config, true)
     node.deaf = true
     node.start()
-    this.#mend(forUs, () => {
+    this.#healAfter(forUs, () => {
       // The operator may have replaced the node since.
       if (node.incarnation !== incarnation) return
       node.retire()
@@ -216,23 +216,23 @@ export class Nemesis {
   }
 
   #replace(node: SimNode): void {
-    const { operator } = this.#ground
+    const { operator } = this.#context
     if (node.state !== 'up' || !operator.canLose(node)) return
-    this.#ground.lose(node)
+    this.#context.lose(node)
     node.state = 'lost'
     operator.replace(node)
   }
 
-  #flood({ count, bytes }: Of<'flood'>): void {
+  #flood({ count, bytes }: FaultOf<'flood'>): void {
     const filler = { kind: 'filler', session: 0, sequence: 0, key: 0, onVersion: 0 } as const
-    this.#ground.operator.leader?.use((core) => {
+    this.#context.operator.leader?.use((core) => {
       for (let i = 0; i < count; i++) core.propose(encodeCommand({ ...filler, value: i }, bytes))
     })
   }
 }
 
 /** The directed pairs of a cut. */
-function cutPairs(fault: Of<'cut'>, one: SimNode, nodes: readonly SimNode[]): [NodeId, NodeId][] {
+function cutPairs(fault: FaultOf<'cut'>, one: SimNode, nodes: readonly SimNode[]): [NodeId, NodeId][] {
   const pairs: [NodeId, NodeId][] = []
   const side = (node: SimNode): boolean => (fault.mask >>> node.slot) % 2 === 1
   const near = (a: SimNode, b: SimNode): boolean => {
@@ -262,7 +262,7 @@ function cutPairs(fault: Of<'cut'>, one: SimNode, nodes: readonly SimNode[]): [N
 }
 
 /** Returns a way to damage acknowledged data, or undefined if there is none yet. */
-function damageOf(node: SimNode, how: Of<'rot'>['how'], random: Seeded): (() => void) | undefined {
+function damageOf(node: SimNode, how: FaultOf<'rot'>['how'], random: Seeded): (() => void) | undefined {
   const { disk } = node
   const { base, hard } = disk.image
   if (how === 'slots') {

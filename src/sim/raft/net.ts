@@ -170,7 +170,7 @@ export class RaftNet {
     else link.cuts++
   }
 
-  mend(from: NodeId, to: NodeId, clog: boolean): void {
+  healLink(from: NodeId, to: NodeId, clog: boolean): void {
     const link = this.#link(from, to)
     if (clog) link.clogs--
     else link.cuts--

@@ -26,7 +26,7 @@ type Task = Started &
 
 const votersMax = 5
 /** Election timeouts after which a task is abandoned. */
-const patience = 40
+const taskTimeoutElections = 40
 
 export class Operator {
   readonly #loop: Loop
@@ -85,7 +85,7 @@ export class Operator {
     for (const task of this.#tasks.slice(0, 2)) {
       if (this.#tasks.find((other) => other.node === task.node) !== task) continue
       task.sinceUs ??= this.#loop.nowUs
-      const late = this.#loop.nowUs - task.sinceUs > patience * tickUs * electionTicks
+      const late = this.#loop.nowUs - task.sinceUs > taskTimeoutElections * tickUs * electionTicks
       const done = late || (task.kind === 'add' ? this.#adds(task) : this.#removes(task))
       if (done) this.#tasks.splice(this.#tasks.indexOf(task), 1)
     }

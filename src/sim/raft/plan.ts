@@ -16,7 +16,7 @@ interface Timed {
   readonly atUs: number
 }
 
-interface Lasting extends Timed {
+interface WithDuration extends Timed {
   readonly forUs: number
 }
 
@@ -26,14 +26,14 @@ export type CutShape = (typeof cutShapes)[number]
 
 export type Fault =
   /** `power`: what was not synced is lost as well. */
-  | (Lasting & { readonly kind: 'crash'; readonly node: Target; readonly power: boolean })
-  | (Lasting & { readonly kind: 'power-loss' })
-  | (Lasting & { readonly kind: 'pause'; readonly node: Target })
-  | (Lasting & { readonly kind: 'rate'; readonly node: Target; readonly rate: number })
+  | (WithDuration & { readonly kind: 'crash'; readonly node: Target; readonly power: boolean })
+  | (WithDuration & { readonly kind: 'power-loss' })
+  | (WithDuration & { readonly kind: 'pause'; readonly node: Target })
+  | (WithDuration & { readonly kind: 'rate'; readonly node: Target; readonly rate: number })
   /** The clock jumps ahead by so many ticks. */
   | (Timed & { readonly kind: 'jump'; readonly node: Target; readonly ticks: number })
   /** `clog`: frames are delayed until the cut ends, instead of dropped. */
-  | (Lasting & {
+  | (WithDuration & {
       readonly kind: 'cut'
       readonly shape: CutShape
       readonly node: Target
@@ -43,14 +43,14 @@ export type Fault =
   | (Timed & { readonly kind: 'reset'; readonly node: Target; readonly mask: number })
   /** Old messages of any term and session arrive once more. */
   | (Timed & { readonly kind: 'replay'; readonly count: number })
-  | (Lasting & { readonly kind: 'slow-disk'; readonly node: Target; readonly factor: number })
-  | (Lasting & { readonly kind: 'stall-disk'; readonly node: Target })
+  | (WithDuration & { readonly kind: 'slow-disk'; readonly node: Target; readonly factor: number })
+  | (WithDuration & { readonly kind: 'stall-disk'; readonly node: Target })
   /** The next write fails; the node is started again after `forUs`. */
-  | (Lasting & { readonly kind: 'fail-disk'; readonly node: Target; readonly how: DiskFault })
+  | (WithDuration & { readonly kind: 'fail-disk'; readonly node: Target; readonly how: DiskFault })
   /** Part of what was acknowledged is damaged: the node must not start; it is replaced after `forUs`. */
-  | (Lasting & { readonly kind: 'rot'; readonly node: Target; readonly how: 'bit' | 'tail' | 'stale' | 'slots' })
+  | (WithDuration & { readonly kind: 'rot'; readonly node: Target; readonly how: 'bit' | 'tail' | 'stale' | 'slots' })
   /** The disk is replaced with an empty one, and the node restarts under its old id without being re-added. */
-  | (Lasting & { readonly kind: 'impostor'; readonly node: Target })
+  | (WithDuration & { readonly kind: 'impostor'; readonly node: Target })
   | (Timed & { readonly kind: 'compact'; readonly node: Target })
   | (Timed & { readonly kind: 'transfer'; readonly to: Target })
   /** Commands that nobody waits for, proposed at once. */

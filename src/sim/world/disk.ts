@@ -51,7 +51,7 @@ export class SimDevice {
   }
 
   /** Clears all faults. */
-  mend(): void {
+  heal(): void {
     this.failWrites = false
     this.failSyncs = 0
     this.othersBytes = 0

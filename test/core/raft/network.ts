@@ -38,13 +38,13 @@ export const configOf = (ids: readonly string[], outgoing: readonly string[] = [
 })
 
 /** The Raft core and the codec of one build. */
-export interface Program {
+export interface RaftBuild {
   readonly Raft: typeof Raft
   readonly encodeMessage: typeof encodeMessage
   readonly decodeMessage: typeof decodeMessage
 }
 
-const thisBuild: Program = { Raft, encodeMessage, decodeMessage }
+const thisBuild: RaftBuild = { Raft, encodeMessage, decodeMessage }
 
 /** Start options of a test node, apart from its log. */
 export interface NodeExtras {
@@ -121,9 +121,9 @@ export class TestNode {
   stalled = false
   pending: AppendTask | undefined
   #lives = 0
-  readonly program: Program
+  readonly program: RaftBuild
 
-  constructor(options: RaftOptions, program: Program = thisBuild) {
+  constructor(options: RaftOptions, program: RaftBuild = thisBuild) {
     this.id = options.id
     this.program = program
     const { limits, leaseReads, clusterVersion } = options
@@ -252,7 +252,7 @@ export class TestNetwork {
     ids: readonly string[],
     limits: Partial<RaftLimits> = {},
     extras: NodeExtras = {},
-    programs: ReadonlyMap<string, Program> = new Map(),
+    programs: ReadonlyMap<string, RaftBuild> = new Map(),
   ): TestNetwork {
     const config = configOf(ids)
     const entry: Entry = { index: 1, term: 1, type: 'command', payload: new Uint8Array(1) }

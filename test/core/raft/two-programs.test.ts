@@ -10,15 +10,15 @@ import { pathToFileURL } from 'node:url'
 import { fromUtf8, utf8 } from '../../../src/base/bytes.ts'
 import type { Entry } from '../../../src/core/raft/types.ts'
 import { release010 } from '../../support/released.ts'
-import { type Program, TestNetwork, type TestNode } from './network.ts'
+import { type RaftBuild, TestNetwork, type TestNode } from './network.ts'
 
 const ids = ['a', 'b', 'c', 'd', 'e'] as const
 
-async function released(): Promise<Program> {
+async function released(): Promise<RaftBuild> {
   const { cli } = await release010()
   const load = async (file: string): Promise<object> =>
     (await import(pathToFileURL(join(dirname(cli), '../core/raft', file)).href)) as object
-  return { ...(await load('raft.js')), ...(await load('messages.js')) } as Program
+  return { ...(await load('raft.js')), ...(await load('messages.js')) } as RaftBuild
 }
 
 /** A cluster in which some members run the released build. */
@@ -28,7 +28,7 @@ class Mixed {
   readonly #leaders = new Map<number, string>()
   #writes = 0
 
-  constructor(released: Program, old: readonly boolean[]) {
+  constructor(released: RaftBuild, old: readonly boolean[]) {
     const names = ids.slice(0, old.length)
     const programs = new Map(names.flatMap((id, i) => (old[i] === true ? [[id, released] as const] : [])))
     this.network = TestNetwork.of(names, {}, { clusterVersion: 1 }, programs)
@@ -87,7 +87,7 @@ const step = fc.oneof(
 )
 
 describe('raft with members of two releases', () => {
-  let old: Program
+  let old: RaftBuild
 
   before(async () => {
     old = await released()

@@ -10,7 +10,7 @@ import { utf8 } from '../../../src/base/bytes.ts'
 import { createLevelFactory } from '../../../src/drivers/leveldb/kv.ts'
 import { isStoreError } from '../../../src/model/errors.ts'
 import type { Kv, KvEntry, KvFactory, KvRange } from '../../../src/ports/kv.ts'
-import { rotTable } from '../../support/disk/damage.ts'
+import { corruptTable } from '../../support/disk/damage.ts'
 
 const text = (bytes: Uint8Array | undefined): string | undefined => bytes && Buffer.from(bytes).toString()
 
@@ -121,7 +121,7 @@ describe('kv over LevelDB', () => {
     // An open moves what its log holds into a table.
     for (let i = 0; i < 2; i++) {
       await kv.close()
-      if (i === 1) await rotTable(join(directory, 'one'))
+      if (i === 1) await corruptTable(join(directory, 'one'))
       kv = await factory.open('one')
     }
     const failure = await keysOf(kv, {}).then(

@@ -88,7 +88,7 @@ class ServerEnd {
 }
 
 /** The part of the test world that a node uses. */
-interface Surroundings {
+interface NodeEnvironment {
   readonly clock: ManualClock
   readonly nodes: readonly FakeNode[]
   /** Chunks in the order in which they were copied. */
@@ -124,7 +124,7 @@ export class FakeNode {
   state = 'ok'
   reason = ''
   /** Its index is damaged. */
-  restartMends = false
+  restartRepairs = false
   syncUs = 1000
   faults: { path: string; reason: string }[] = []
   /** False while some of its directories are still being opened. */
@@ -136,7 +136,7 @@ export class FakeNode {
   /** The result of its health command, if it has one. */
   check: holdfast.v1.NodeCheck.$Properties | undefined
   /** The node is unreachable, although it can reach the leader. */
-  deaf = false
+  unreachable = false
   /** What it advertises; by default the address at which it listens. */
   addresses: string[] | undefined
   /** Empty, as from an older node, unless a test sets them. */
@@ -166,26 +166,26 @@ export class FakeNode {
   /** Error code for report commands. Empty means success. */
   indexCode = ''
   /** False simulates an older version, which does not report the source of a copy. */
-  tellsSource = true
+  reportsSource = true
   /** If true, it salvages a chunk from quarantined replicas that are corrupt in different blocks. */
-  mends = false
+  salvages = false
   /** How long it takes to copy. */
   copyMs = 0
   /** Delay before it answers a finished copy. */
   copyAnswerMs = 0
   /** Delay before it answers a check or verify. */
-  lookAnswerMs = 0
+  checkAnswerMs = 0
   /** How long it takes to delete. */
   deleteMs = 0
   disk = 0
   generation = 0
   ended: StoreError | undefined
   corrupt: { chunk: number; disk: number; finding: string }[] = []
-  readonly #around: Surroundings
+  readonly #around: NodeEnvironment
   #end: ServerEnd | undefined
   #sequence = 0
 
-  constructor(around: Surroundings, number: number, zone: string) {
+  constructor(around: NodeEnvironment, number, zone: string) {
     this.#around = around
     this.id = `s${number}`
     this.zone = zone
@@ -274,7 +274,7 @@ export class FakeNode {
       id: this.diskId,
       state: this.state,
       reason: this.reason,
-      restartMends: this.restartMends,
+      restartMends: this.restartRepairs,
       syncUs: this.syncUs,
       capacityBytes: this.capacityBytes,
       usedBytes: this.usedBytes,
@@ -351,10 +351,10 @@ export class FakeNode {
   #answer(order: Order, end: ServerEnd): void {
     const { code, ids, source = 0 } = this.#carryOut(order)
     const quarantined = order.check ? ids.filter((id) => this.chunks.get(id) === 'quarantined') : []
-    const told = this.tellsSource ? { source } : {}
+    const told = this.reportsSource ? { source } : {}
     const { generation } = this
     const result = { order: order.order, code, message: code, generation, ids, quarantined, bytes: 0, ...told }
-    const delayMs = order.copy ? this.copyAnswerMs : (order.verify ?? order.check) ? this.lookAnswerMs : 0
+    const delayMs = order.copy ? this.copyAnswerMs : (order.verify ?? order.check) ? this.checkAnswerMs : 0
     if (delayMs > 0) this.#around.clock.after(delayMs, () => end.receive({ result }))
     else end.receive({ result })
   }
@@ -399,7 +399,7 @@ export class FakeNode {
     const good = alive.findIndex(
       ({ node }) => this.#around.nodes.find(({ id }) => id === node)?.chunks.get(chunk) === 'good',
     )
-    if (good < 0 && this.mends && alive.length > 1) {
+    if (good < 0 && this.salvages && alive.length > 1) {
       this.chunks.set(chunk, 'good')
       return { code: '', ids: alive.map(({ disk }) => disk) }
     }

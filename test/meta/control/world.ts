@@ -335,7 +335,7 @@ export class ControlWorld {
       log: log({}),
       net: {
         call: async (address, method) => {
-          const alive = this.nodes.find((node) => address.startsWith(`${node.id}:`) && node.alive && !node.deaf)
+          const alive = this.nodes.find((node) => address.startsWith(`${node.id}:`) && node.alive && !node.unreachable)
           if (alive !== undefined && method.path.endsWith('/Identify')) {
             return method.decodeReply(storageMethods.identify.encodeReply({ node: alive.id, clusterId: hex(1) }))
           }

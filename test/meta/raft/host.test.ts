@@ -185,7 +185,7 @@ describe('raft host', () => {
     if (host === undefined) throw new Error('no follower')
     await cluster.run(2000)
     cluster.crash(host)
-    host.rot(10)
+    host.corrupt(10)
     await cluster.start(host)
     await cluster.until('a refusal', () => host.startError !== undefined)
     expect(isStoreError(host.startError) && host.startError.code).to.equal('DATA_LOST')

@@ -13,7 +13,7 @@ function slowDown({ device }: Host, ms: number): () => void {
   }
   return () => {
     device.work = work
-    device.mend()
+    device.heal()
   }
 }
 

@@ -7,7 +7,7 @@ import { connect, type ClientHttp2Session } from 'node:http2'
 import { metaMethods } from '../../../src/wire/methods.ts'
 
 /** Opens `streams` Session streams and pushes requests into each as fast as the node takes them, until `close`. */
-export class DeafClient {
+export class NonReadingClient {
   readonly #session: ClientHttp2Session
   /** Requests that were handed to the transport. */
   sent = 0

@@ -25,7 +25,7 @@ interface Look extends Span {
   readonly status: ClusterStatus | undefined
 }
 
-export class Onlooker {
+export class Observer {
   readonly #store: Store
   readonly #looks: Look[] = []
   readonly #puts: Span[] = []
@@ -36,8 +36,8 @@ export class Onlooker {
     this.#store = store
   }
 
-  static async start(meta: readonly string[]): Promise<Onlooker> {
-    const onlooker = new Onlooker(await connect({ meta: [...meta], retryMs: 60_000 }))
+  static async start(meta: readonly string[]): Promise<Observer> {
+    const onlooker = new Observer(await connect({ meta: [...meta], retryMs: 60_000 }))
     await onlooker.#store.buckets.create(bucket).catch(() => undefined)
     const lanes = Array.from({ length: putters }, (_, lane) => onlooker.#put(lane))
     onlooker.#work = Promise.all([onlooker.#look(), ...lanes])

@@ -6,7 +6,7 @@
  */
 
 import { type Choice, type CrashPoint, DiskJournal, Image, kept, lost, torn } from './journal.ts'
-import { type Books, Life } from './lifecycle.ts'
+import { type DiskModel, DiskRun } from './lifecycle.ts'
 import { seeded } from './world.ts'
 import { emptyExtent, recycleExtents } from './extent-turnover.ts'
 import type { DiskOptions } from '../../../src/storage/engine/types.ts'
@@ -16,11 +16,11 @@ export interface Procedure {
   readonly name: string
   readonly options?: Partial<DiskOptions>
   /** Brings the open disk into the procedure's initial state. No crash happens here. */
-  prepare?(life: Life): Promise<void>
+  prepare?(life: DiskRun): Promise<void>
   /** The work during which the power fails. Without `prepare`, the disk is not open yet. */
-  run(life: Life): Promise<void>
+  run(life: DiskRun): Promise<void>
   /** Further checks of the reopened disk after the crash. */
-  after?(life: Life): Promise<void>
+  after?(life: DiskRun): Promise<void>
 }
 
 export interface Depth {
@@ -117,9 +117,9 @@ class Driver {
     this.#random = seeded(depth.seed)
   }
 
-  #life(journal: DiskJournal, books: Books): Life {
+  #life(journal: DiskJournal, books: DiskModel): DiskRun {
     const seed = Math.floor(this.#random() * 2 ** 31)
-    return new Life(journal, books, seed, this.#procedure.options)
+    return new DiskRun(journal, books, seed, this.#procedure.options)
   }
 
   async run(): Promise<void> {
@@ -142,7 +142,7 @@ class Driver {
     }
   }
 
-  async #crashAt(point: CrashPoint, books: Books, where: string): Promise<void> {
+  async #crashAt(point: CrashPoint, books: DiskModel, where: string): Promise<void> {
     for (const choices of choicesOf(point.open, this.#depth, this.#random)) {
       this.tally.states++
       const text = `${where}, ${describeCrash(point, choices)}`
@@ -161,7 +161,7 @@ class Driver {
   }
 
   /** Opens and checks the disk. With `again`, also crashes during that recovery and after further work. */
-  async #recover(journal: DiskJournal, books: Books, again: boolean): Promise<void> {
+  async #recover(journal: DiskJournal, books: DiskModel, again: boolean): Promise<void> {
     const life = this.#life(journal, books)
     await life.open()
     const opened = life.journal.now
@@ -190,7 +190,7 @@ class Driver {
   }
 
   /** Recycles empty extents, half the time after emptying one more, and then rebuilds the index. */
-  async #rebuild(life: Life): Promise<void> {
+  async #rebuild(life: DiskRun): Promise<void> {
     this.tally.rebuilds++
     if (this.#random() < 0.5) await emptyExtent(life, this.#random)
     await recycleExtents(life)
@@ -199,7 +199,7 @@ class Driver {
   }
 
   /** Works on the recovered disk. New writes must neither hide old chunks nor revive dropped ones. */
-  async #goOn(life: Life): Promise<void> {
+  async #goOn(life: DiskRun): Promise<void> {
     await life.put(900_001, 700)
     await life.put(900_002, 18_000)
     await life.delete([900_001])

@@ -59,7 +59,7 @@ export async function cutTail(directory: string, part: number): Promise<void> {
 }
 
 /** Overwrites bytes in the middle of a log in segment files. */
-export async function rotLog(directory: string): Promise<void> {
+export async function corruptLog(directory: string): Promise<void> {
   const { path, end } = await lastWritten(directory)
   await overwrite(path, Buffer.alloc(16, 0x5a), Math.floor(end / 3 / sectorBytes) * sectorBytes)
 }
@@ -78,7 +78,7 @@ async function largest(directory: string, extension: string): Promise<{ path: st
 }
 
 /** Overwrites bytes in the middle of the largest table file of LevelDB in `directory`. */
-export async function rotTable(directory: string): Promise<void> {
+export async function corruptTable(directory: string): Promise<void> {
   const { path, size } = await largest(directory, '.ldb')
   const file = await open(path, 'r+')
   await file.write(Buffer.alloc(16, 0x5a), 0, 16, Math.floor(size / 3))

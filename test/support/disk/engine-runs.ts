@@ -16,7 +16,7 @@ const childPath = resolve(import.meta.dirname, 'engine-child.js')
 const absent = 'absent'
 
 /** How one run ended. */
-export interface LifeEnd {
+export interface RunEnd {
   readonly code: number | undefined
   readonly signal: string | undefined
   readonly lines: readonly string[]
@@ -25,7 +25,7 @@ export interface LifeEnd {
   readonly refused: readonly string[]
 }
 
-export interface LifeOptions {
+export interface EngineRunOptions {
   /** SIGKILL when so many puts and deletes were acknowledged. */
   readonly killAfter?: number
   /** A command to run the process under, before its own. */
@@ -59,8 +59,8 @@ export class EngineRuns {
   /** One run. Throws if the disk contradicts the earlier runs, or if the process ends with an unexpected error. */
   async live(
     task: Pick<ChildTask, 'seed' | 'steps'> & Partial<ChildTask>,
-    options: LifeOptions = {},
-  ): Promise<LifeEnd> {
+    options: EngineRunOptions = {},
+  ): Promise<RunEnd> {
     const argument = JSON.stringify({ ...this.task, ...task })
     const [program, ...before] = [...(options.under ?? []), process.execPath]
     const child = spawn(program as string, [...before, childPath, argument], {

@@ -40,7 +40,7 @@ const spareExtents = 4
 const sum: Sum = (bytes, out, at) => testHasher.sumInto(bytes, out, at)
 
 /** Values that a fact may have; a fact that is not there is not known yet. */
-export type Books = ReadonlyMap<string, ReadonlySet<string>>
+export type DiskModel = ReadonlyMap<string, ReadonlySet<string>>
 
 interface Note {
   readonly at: number
@@ -75,7 +75,7 @@ function nameOf(bytes: Uint8Array, allowed: ReadonlySet<string>): string {
   return `${bytes.length} bytes that were never put`
 }
 
-export const lifeOptions: DiskOptions = {
+export const diskRunOptions: DiskOptions = {
   path: '/disk',
   nodeId: 'n1',
   extentBytes: 128 * 1024,
@@ -85,11 +85,11 @@ export const lifeOptions: DiskOptions = {
   earlyBytes: 8192,
 }
 
-export class Life {
+export class DiskRun {
   readonly journal: DiskJournal
   readonly clock = new ManualClock()
   readonly options: DiskOptions
-  readonly #start: Books
+  readonly #start: DiskModel
   readonly #books: Map<string, ReadonlySet<string>>
   readonly #notes: Note[] = []
   readonly #deps: DiskDeps
@@ -100,12 +100,12 @@ export class Life {
   /** What the open disk may report about its last shutdown. */
   #mayBeClean: ReadonlySet<string> | undefined
 
-  constructor(journal: DiskJournal, books: Books, seed: number, options: Partial<DiskOptions> = {}) {
+  constructor(journal: DiskJournal, books: DiskModel, seed: number, options: Partial<DiskOptions> = {}) {
     this.journal = journal
     this.#start = books
     this.#books = new Map(books)
     this.options = {
-      ...lifeOptions,
+      ...diskRunOptions,
       ...options,
       onReplayed: ({ damage }) => {
         for (const { from, to } of damage) {
@@ -132,7 +132,7 @@ export class Life {
   }
 
   /** The model of a disk that lost power at `time`. */
-  booksAt(time: number): Books {
+  booksAt(time: number): DiskModel {
     const books = new Map(this.#start)
     for (const note of this.#notes) {
       if (note.at > time) break

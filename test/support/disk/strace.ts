@@ -4,7 +4,7 @@ import { execFileSync, spawn } from 'node:child_process'
 import { readFile, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { type EngineRuns, type LifeEnd } from './engine-runs.ts'
+import { type EngineRuns, type RunEnd } from './engine-runs.ts'
 
 /** One kind of fault: what happens to the n-th of a kind of system call. */
 export interface SystemFault {
@@ -41,7 +41,7 @@ export async function faultyLife(
   { call, fault, paths = [], lanes = runs.task.lanes }: SystemFault,
   nth: number,
   steps: number,
-): Promise<LifeEnd & { readonly fired: boolean }> {
+): Promise<RunEnd & { readonly fired: boolean }> {
   const log = join(tmpdir(), `holdfast-strace-${process.pid}-${call}-${fault}-${nth}`)
   const what = fault === 'KILL' ? 'signal=KILL' : `error=${fault}`
   const under = ['strace', '-f', '-qq', '-o', log, '-e', `trace=${call}`, '-e', `inject=${call}:${what}:when=${nth}`]

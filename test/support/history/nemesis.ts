@@ -10,7 +10,7 @@ import type { TestCluster } from '../cluster.ts'
 import { until } from '../processes.ts'
 
 /** One kind of fault. `run` resolves when it is healed. */
-export interface Trouble {
+export interface ClusterFault {
   readonly name: string
   /** Always ends with another leader, so with a higher term. */
   readonly elects?: true
@@ -129,13 +129,16 @@ export class World {
   }
 }
 
-const killLeader: Trouble = {
+const killLeader: ClusterFault = {
   name: 'kill -9 of the leader',
   elects: true,
   run: async (w) => await w.kill([await w.leader()]),
 }
-const killFollower: Trouble = { name: 'kill -9 of a follower', run: async (w) => await w.kill([await w.follower()]) }
-const pauseLeader: Trouble = {
+const killFollower: ClusterFault = {
+  name: 'kill -9 of a follower',
+  run: async (w) => await w.kill([await w.follower()]),
+}
+const pauseLeader: ClusterFault = {
   name: 'SIGSTOP of the leader',
   elects: true,
   run: async (w) => {
@@ -143,7 +146,7 @@ const pauseLeader: Trouble = {
     await w.pause([leader], leader)
   },
 }
-const isolateLeader: Trouble = {
+const isolateLeader: ClusterFault = {
   name: 'the leader cut off from the others',
   elects: true,
   run: async (w) => {
@@ -151,7 +154,7 @@ const isolateLeader: Trouble = {
     await w.partition(() => w.cluster.links.isolate(leader), leader)
   },
 }
-const deafLeader: Trouble = {
+const deafLeader: ClusterFault = {
   name: 'the leader sends and hears nothing',
   elects: true,
   run: async (w) => {
@@ -159,7 +162,7 @@ const deafLeader: Trouble = {
     await w.partition(() => w.cluster.links.deafen(leader), leader)
   },
 }
-const muteFollower: Trouble = {
+const muteFollower: ClusterFault = {
   name: 'a follower hears and nobody hears it',
   run: async (w) => {
     const follower = await w.follower()
@@ -168,7 +171,7 @@ const muteFollower: Trouble = {
 }
 
 /** The most important faults, for a short run. */
-export const shortTroubles: readonly Trouble[] = [
+export const shortFaults: readonly ClusterFault[] = [
   isolateLeader,
   killLeader,
   pauseLeader,
@@ -178,8 +181,8 @@ export const shortTroubles: readonly Trouble[] = [
 ]
 
 /** All kinds but those that need libfaketime. */
-export const troubles: readonly Trouble[] = [
-  ...shortTroubles,
+export const troubles: readonly ClusterFault[] = [
+  ...shortFaults,
   { name: 'kill -9 of a minority', run: async (w) => await w.kill(await w.minority()) },
   { name: 'kill -9 of all', elects: true, run: async (w) => await w.kill(w.ids) },
   { name: 'SIGSTOP of a follower', run: async (w) => await w.pause([await w.follower()]) },
@@ -223,7 +226,7 @@ export const troubles: readonly Trouble[] = [
 ]
 
 /** For clusters under libfaketime. */
-export const clockTroubles: readonly Trouble[] = [
+export const clockFaults: readonly ClusterFault[] = [
   { name: "the leader's clock an hour ahead", run: async (w) => await w.jump(await w.leader(), 3600) },
   { name: "the leader's clock an hour behind", run: async (w) => await w.jump(await w.leader(), -3600) },
   {

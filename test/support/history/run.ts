@@ -8,7 +8,7 @@ import { Prng } from '../../../src/base/prng.ts'
 import { checkLinearizable } from '../../../src/sim/check/linearizable.ts'
 import { TestCluster } from '../cluster.ts'
 import { HistoryClients } from './clients.ts'
-import { faketimeEnv, type Trouble, World } from './nemesis.ts'
+import { faketimeEnv, type ClusterFault, World } from './nemesis.ts'
 import { until } from '../processes.ts'
 
 export interface HistoryRun {
@@ -16,7 +16,7 @@ export interface HistoryRun {
   /** Seeds the fault targets and the workload, as far as real processes are repeatable. */
   readonly seed: number
   /** Each runs once, in this order. */
-  readonly troubles: readonly Trouble[]
+  readonly troubles: readonly ClusterFault[]
   /** Minimum and maximum duration of each fault. */
   readonly lastMs: readonly [number, number]
   readonly clients: number

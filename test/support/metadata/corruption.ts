@@ -19,7 +19,7 @@ import { realDeps } from '../disk/real-engine.ts'
 
 const KiB = 1024
 /** The directory for the stores: an in-memory filesystem if there is one, because fsync is not under test. */
-export const rotPlace: string = existsSync('/dev/shm') ? '/dev/shm' : tmpdir()
+export const corruptionDirectory: string = existsSync('/dev/shm') ? '/dev/shm' : tmpdir()
 
 /** The smallest extents that take the chunks of the store. */
 const extentBytes = 160 * KiB
@@ -231,7 +231,7 @@ export async function outcomeOf(world: World, mayRefuse = false): Promise<Outcom
 }
 
 /** Copies the store to `work`, flips one byte there and runs the engine. */
-export async function flipAndLive(store: string, work: string, spot: Spot): Promise<Outcome> {
+export async function flipAndRun(store: string, work: string, spot: Spot): Promise<Outcome> {
   await rm(work, { recursive: true, force: true })
   await cp(store, work, { recursive: true })
   await flip(join(work, spot.file), spot.offset, spot.mask)
@@ -239,7 +239,7 @@ export async function flipAndLive(store: string, work: string, spot: Spot): Prom
 }
 
 /** Flips each of `spots` in turn. Returns the counts by kind and outcome, and the broken guarantees. */
-export async function rotAll(
+export async function flipAll(
   spots: readonly Spot[],
   flipOne: (spot: Spot) => Promise<Outcome>,
 ): Promise<{ readonly counts: ReadonlyMap<string, number>; readonly broken: readonly string[] }> {

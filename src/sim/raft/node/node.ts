@@ -11,10 +11,10 @@ import { Raft } from '../../../core/raft/raft.ts'
 import type { ClusterConfig, Entry, RaftOptions } from '../../../core/raft/types.ts'
 import type { NodeId } from '../../../model/ids.ts'
 import type { Seeded } from '../../world/seed.ts'
-import { type Answers, Asked, type Request } from './waiters.ts'
+import { type Answers, Waiters, type Request } from './waiters.ts'
 import { RaftDisk } from './disk.ts'
 import { Installs, type Transfer } from './installs.ts'
-import { Lanes } from './pipelines.ts'
+import { Pipelines } from './pipelines.ts'
 import type { Loop, Process, SimEvent } from '../loop.ts'
 import { type Answer, Machine, markImage } from './machine.ts'
 import type { Frame, FrameHead } from '../net.ts'
@@ -22,7 +22,7 @@ import type { Oracles } from '../oracles.ts'
 import type { RaftPlan } from '../plan.ts'
 import { bootStore, chainAfter, SimStore } from './store.ts'
 
-export interface NodeGround {
+export interface NodeContext {
   readonly loop: Loop
   readonly plan: RaftPlan
   readonly oracles: Oracles
@@ -42,9 +42,9 @@ const thoroughEvery = 16
 interface Running {
   readonly core: Raft
   readonly store: SimStore
-  readonly lanes: Lanes
+  readonly pipelines: Pipelines
   readonly installs: Installs
-  readonly asked: Asked
+  readonly waiters: Waiters
 }
 
 /** `spare`: no member yet, or removed. `lost`: its disk must not be started from. */
@@ -54,7 +54,7 @@ export class SimNode implements Process {
   readonly slot: number
   readonly id: NodeId
   readonly witness: boolean
-  readonly #ground: NodeGround
+  readonly #context: NodeContext
   readonly #random: Seeded
   life = 0
   paused = false
@@ -73,13 +73,13 @@ export class SimNode implements Process {
   #clockTicks = 0
   #clockUs = 0
 
-  constructor(slot: number, id: NodeId, witness: boolean, random: Seeded, ground: NodeGround) {
+  constructor(slot: number, id: NodeId, witness: boolean, random: Seeded, context: NodeContext) {
     this.slot = slot
     this.id = id
     this.witness = witness
     this.#random = random
-    this.#ground = ground
-    this.machine = new Machine((command, index) => ground.oracles.effect(command, index))
+    this.#context = context
+    this.machine = new Machine((command, index) => context.oracles.effect(command, index))
     this.disk = this.#emptyDisk({ members: [], outgoing: [] }, 0)
   }
 
@@ -101,7 +101,7 @@ export class SimNode implements Process {
     const base = { index: 0, term: 0, chain: 0, config: { index: 0, config } }
     const hard = { term, vote: '', commit: term, watermark: 0 }
     const image = { entries: new Map(), base, hard, install: undefined }
-    const { loop, plan } = this.#ground
+    const { loop, plan } = this.#context
     const disk = new RaftDisk(loop, this, this.#random.fork('disk'), plan.disk, image, { term, vote: '' })
     if (term === 0) return disk
     const entry: Entry = { index: 1, term, type: 'config', payload: encodeConfig(config) }
@@ -116,12 +116,12 @@ export class SimNode implements Process {
     this.machine.wipe()
     this.state = 'down'
     this.deaf = false
-    if (!joins) this.#ground.oracles.founded(config)
+    if (!joins) this.#context.oracles.founded(config)
   }
 
   /** Starts from the disk's contents, unless they are invalid. */
   start(): void {
-    const { plan, oracles, loop } = this.#ground
+    const { plan, oracles, loop } = this.#context
     if (this.state !== 'down') return
     const durable = this.witness ? undefined : this.machine.durableIndex
     const boot = bootStore(this.disk, durable, plan.limits.cacheBytes)
@@ -146,18 +146,18 @@ export class SimNode implements Process {
     'id' | 'seed' | 'hardState' | 'base' | 'termRuns' | 'lastIndex' | 'configs' | 'tail' | 'commit' | 'applied'
   > {
     const { electionTicks, electionSpreadTicks, heartbeatTicks, leaseReads, clusterVersion, limits, seed } =
-      this.#ground.plan
+      this.#context.plan
     const times = { electionTicks, electionSpreadTicks, heartbeatTicks }
     return { ...times, leaseReads, clusterVersion, limits, paranoid: seed % thoroughEvery === 0 }
   }
 
   #run(core: Raft, store: SimStore): Running {
-    const { loop, plan, answers, oracles } = this.#ground
-    const asked = new Asked(this, core, this.machine, answers, oracles)
+    const { loop, plan, answers, oracles } = this.#context
+    const asked = new Waiters(this, core, this.machine, answers, oracles)
     const shared = { loop, owner: this, plan, core, store, machine: this.machine, limits: plan.limits }
     const pump = (): void => this.pump()
-    const fatal = (reason: string): void => this.#ground.died(this, reason)
-    const lanes: Lanes = new Lanes({
+    const fatal = (reason: string): void => this.#context.died(this, reason)
+    const lanes: Pipelines = new Pipelines({
       ...shared,
       witness: this.witness,
       installing: () => installs.installing,
@@ -171,15 +171,15 @@ export class SimNode implements Process {
       ...shared,
       node: this,
       onMachine: (use) => lanes.onMachine(use),
-      carry: (transfer) => this.#ground.carry(transfer),
-      answered: (transfer, installed) => this.#ground.answered(transfer, installed),
+      carry: (transfer) => this.#context.carry(transfer),
+      answered: (transfer, installed) => this.#context.answered(transfer, installed),
       installed: (mark) => {
         if (!this.witness) oracles.stateIs(this, mark.index, this.machine.hash)
       },
       pump,
       fatal,
     })
-    return { core, store, lanes, installs, asked }
+    return { core, store, pipelines: lanes, installs, waiters: asked }
   }
 
   #appending(store: SimStore, truncateFrom: number | undefined, entries: readonly Entry[]): void {
@@ -188,20 +188,20 @@ export class SimNode implements Process {
     const previous = first.index - 1
     const { image } = this.disk
     const prevTerm = previous === image.base.index ? image.base.term : image.entries.get(previous)?.entry.term
-    const { oracles } = this.#ground
+    const { oracles } = this.#context
     if (prevTerm === undefined || (truncateFrom === undefined && previous !== store.lastIndex)) {
       return oracles.fail(`${this.id} appends entry ${first.index} behind ${store.lastIndex}`)
     }
     oracles.appended(this, entries, prevTerm)
   }
 
-  #applied(asked: Asked, entry: Entry, answer: Answer | undefined): void {
-    this.#ground.oracles.applied(this, entry, this.witness ? undefined : this.machine.hash)
+  #applied(asked: Waiters, entry: Entry, answer: Answer | undefined): void {
+    this.#context.oracles.applied(this, entry, this.witness ? undefined : this.machine.hash)
     asked.applied(entry, answer)
   }
 
   #tick(): void {
-    const { loop, plan } = this.#ground
+    const { loop, plan } = this.#context
     loop.after(plan.tickUs / this.rate, 'tick', this, () => this.#tick())
     this.jump(1)
   }
@@ -211,7 +211,7 @@ export class SimNode implements Process {
     const running = this.#running
     if (running === undefined) return
     for (let i = 0; i < ticks; i++) running.core.tick()
-    running.lanes.tick()
+    running.pipelines.tick()
     this.pump()
   }
 
@@ -222,7 +222,7 @@ export class SimNode implements Process {
   }
 
   #syncClock(): void {
-    const { loop, plan } = this.#ground
+    const { loop, plan } = this.#context
     this.#clockTicks += ((loop.nowUs - this.#clockUs) / plan.tickUs) * this.rate
     this.#clockUs = loop.nowUs
   }
@@ -231,7 +231,7 @@ export class SimNode implements Process {
   use(step: (core: Raft) => void): void {
     const core = this.#running?.core
     if (core === undefined) return
-    if (this.#ground.plan.leaseReads) {
+    if (this.#context.plan.leaseReads) {
       this.#syncClock()
       core.clock(this.#clockTicks)
     }
@@ -244,7 +244,7 @@ export class SimNode implements Process {
     const { core } = this
     if (core === undefined || this.deaf) return
     const heard = this.#listensTo(core, frame)
-    if (!heard && !this.#ground.plan.oldAnswers) return
+    if (!heard && !this.#context.plan.oldAnswers) return
     this.use((raft) => {
       for (const message of frame.messages) if (heard || message.kind === 'appendReply') raft.step(message)
     })
@@ -267,20 +267,20 @@ export class SimNode implements Process {
   ask(request: Request): void {
     const { core } = this
     if (core !== undefined && this.witness) {
-      this.#ground.answers.told(this.id, request.id, { kind: 'refused', leader: core.view.leader })
+      this.#context.answers.told(this.id, request.id, { kind: 'refused', leader: core.view.leader })
       return
     }
-    this.#running?.asked.ask(request, (step) => this.use(step))
+    this.#running?.waiters.ask(request, (step) => this.use(step))
   }
 
   compactNow(): void {
-    this.#running?.lanes.compact(true)
+    this.#running?.pipelines.compact(true)
   }
 
   pump(): void {
     const running = this.#running
     if (running === undefined) return
-    const { core, lanes, installs, asked } = running
+    const { core, pipelines: lanes, installs, waiters: asked } = running
     for (let ready = core.ready(); ready !== undefined; ready = core.ready()) {
       this.#queue(ready.send)
       asked.carryOut(ready)
@@ -290,12 +290,12 @@ export class SimNode implements Process {
     }
     asked.noticeRole()
     this.#flush(core)
-    this.#ground.looked(this, core)
+    this.#context.looked(this, core)
   }
 
   #queue(messages: readonly Message[]): void {
     for (const message of messages) {
-      this.#ground.oracles.sends(this, message)
+      this.#context.oracles.sends(this, message)
       const queued = this.#outbox.get(message.to)
       if (queued === undefined) this.#outbox.set(message.to, [message])
       else queued.push(message)
@@ -308,7 +308,7 @@ export class SimNode implements Process {
     this.#outbox = new Map()
     const { index } = core.config
     for (const [to, messages] of outbox) {
-      this.#ground.send({ from: this.id, incarnation: this.incarnation, configIndex: index, to }, messages)
+      this.#context.send({ from: this.id, incarnation: this.incarnation, configIndex: index, to }, messages)
     }
   }
 
@@ -325,7 +325,7 @@ export class SimNode implements Process {
     this.life++
     this.held = []
     this.paused = false
-    this.#running?.asked.end()
+    this.#running?.waiters.end()
     this.#running = undefined
     this.#outbox.clear()
   }

@@ -18,7 +18,7 @@ import type { SimStore } from './store.ts'
 /** Ticks without an append after which the closing watermark is written. */
 const idleTicks = 10
 
-export interface LaneHost {
+export interface PipelineHost {
   readonly loop: Loop
   readonly owner: Process
   readonly plan: RaftPlan
@@ -38,15 +38,15 @@ export interface LaneHost {
   fatal(reason: string): void
 }
 
-export class Lanes {
-  readonly #host: LaneHost
+export class Pipelines {
+  readonly #host: PipelineHost
   readonly #users: ((release: () => void) => void)[] = []
   #used = false
   #compacting = false
   #idleTicks = 0
   #flushing = false
 
-  constructor(host: LaneHost) {
+  constructor(host: PipelineHost) {
     this.#host = host
   }
 

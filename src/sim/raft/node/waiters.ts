@@ -14,7 +14,7 @@ export type Request =
   | { readonly kind: 'write'; readonly id: number; readonly payload: Uint8Array }
   | { readonly kind: 'read'; readonly id: number; readonly key: number }
 
-export type Told =
+export type ClientReply =
   | { readonly kind: 'answer'; readonly answer: Answer }
   /** The request had no effect. `leader` is a redirect hint. */
   | { readonly kind: 'refused'; readonly leader: NodeId }
@@ -22,7 +22,7 @@ export type Told =
 
 export interface Answers {
   /** The node at `node` answers the request. */
-  told(node: NodeId, request: number, told: Told): void
+  told(node: NodeId, request: number, told: ClientReply): void
 }
 
 interface Read {
@@ -35,7 +35,7 @@ interface Read {
 /** Proposals and reads that may wait at once; limits of the core keep it far below. */
 const waitingMax = 20_000
 
-export class Asked {
+export class Waiters {
   readonly #node: Watched
   readonly #core: Raft
   readonly #machine: Machine
@@ -82,7 +82,7 @@ export class Asked {
     return false
   }
 
-  #tell(request: number, told: Told): void {
+  #tell(request: number, told: ClientReply): void {
     this.#answers.told(this.#node.id, request, told)
   }
 

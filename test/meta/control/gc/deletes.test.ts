@@ -18,7 +18,7 @@ const pendingMax = 262_144
 type State = ReplicaRecord['state']
 
 /** Deletes for one disk over a state that tests write. Records the ids of every command sent. */
-class Desk {
+class Fixture {
   readonly states = new Map<number, State>()
   readonly orphans = new Set<number>()
   /** Chunks whose replica is still needed. */
@@ -97,128 +97,128 @@ async function settle(): Promise<void> {
 
 describe('controllers: deletes', () => {
   it('deletes replicas in state deleting, but not those that were copied to the disk again', async () => {
-    const desk = new Desk()
-    desk.held = true
+    const fixture = new Fixture()
+    fixture.held = true
     for (const [id, state] of [
       [1, 'deleting'],
       [2, 'deleting'],
       [3, 'deleting'],
     ] as const) {
-      desk.states.set(id, state)
-      desk.deletes.add(disk, id)
+      fixture.states.set(id, state)
+      fixture.deletes.add(disk, id)
     }
     await settle()
-    desk.states.set(2, 'current')
-    desk.states.delete(3)
-    desk.held = false
-    desk.deletes.resume()
+    fixture.states.set(2, 'current')
+    fixture.states.delete(3)
+    fixture.held = false
+    fixture.deletes.resume()
     await settle()
-    expect(desk.given).to.deep.equal([1])
-    expect(desk.pendingAtLook).to.equal(true)
-    for (const id of [1, 2, 3]) expect(desk.deletes.pending(disk, id)).to.equal(false)
+    expect(fixture.given).to.deep.equal([1])
+    expect(fixture.pendingAtLook).to.equal(true)
+    for (const id of [1, 2, 3]) expect(fixture.deletes.pending(disk, id)).to.equal(false)
   })
 
   it('rechecks orphans, and blocks copies of them meanwhile', async () => {
-    const desk = new Desk()
-    desk.orphans.add(11)
-    desk.deletes.addOrphans(disk, [11, 12])
+    const fixture = new Fixture()
+    fixture.orphans.add(11)
+    fixture.deletes.addOrphans(disk, [11, 12])
     await settle()
-    expect(desk.given).to.deep.equal([11])
-    expect(desk.pendingAtLook).to.equal(true)
-    expect(desk.deletes.pending(disk, 12)).to.equal(false)
-    expect(desk.ended).to.deep.equal([11, 12])
+    expect(fixture.given).to.deep.equal([11])
+    expect(fixture.pendingAtLook).to.equal(true)
+    expect(fixture.deletes.pending(disk, 12)).to.equal(false)
+    expect(fixture.ended).to.deep.equal([11, 12])
   })
 
   it('wait while the replica is still needed, without blocking others', async () => {
-    const desk = new Desk()
-    desk.needed.add(1)
+    const fixture = new Fixture()
+    fixture.needed.add(1)
     for (const id of [1, 2]) {
-      desk.states.set(id, 'deleting')
-      desk.deletes.add(disk, id)
+      fixture.states.set(id, 'deleting')
+      fixture.deletes.add(disk, id)
     }
     await settle()
-    expect(desk.given).to.deep.equal([2])
-    for (const ring of desk.timers.splice(0)) ring()
+    expect(fixture.given).to.deep.equal([2])
+    for (const ring of fixture.timers.splice(0)) ring()
     await settle()
-    expect(desk.given).to.deep.equal([2])
-    desk.needed.clear()
-    for (const ring of desk.timers.splice(0)) ring()
+    expect(fixture.given).to.deep.equal([2])
+    fixture.needed.clear()
+    for (const ring of fixture.timers.splice(0)) ring()
     await settle()
-    expect(desk.given).to.deep.equal([2, 1])
+    expect(fixture.given).to.deep.equal([2, 1])
   })
 
   it('are retried when the node was too busy, for orphans too', async () => {
-    const desk = new Desk()
-    desk.refusals.push(new StoreError('OVERLOADED', 'busy'), new StoreError('TIMEOUT', 'slow'))
-    desk.states.set(1, 'deleting')
-    desk.orphans.add(11)
-    desk.deletes.add(disk, 1)
+    const fixture = new Fixture()
+    fixture.refusals.push(new StoreError('OVERLOADED', 'busy'), new StoreError('TIMEOUT', 'slow'))
+    fixture.states.set(1, 'deleting')
+    fixture.orphans.add(11)
+    fixture.deletes.add(disk, 1)
     await settle()
-    desk.deletes.addOrphans(disk, [11])
+    fixture.deletes.addOrphans(disk, [11])
     for (let rings = 0; rings < 3; rings++) {
-      for (const ring of desk.timers.splice(0)) ring()
+      for (const ring of fixture.timers.splice(0)) ring()
       await settle()
     }
-    expect(desk.given.sort((a, b) => a - b)).to.deep.equal([1, 11])
+    expect(fixture.given.sort((a, b) => a - b)).to.deep.equal([1, 11])
   })
 
   it('of orphans are retried after the stream broke, because the node does not report them again', async () => {
-    const desk = new Desk()
-    desk.refusals.push(new StoreError('UNAVAILABLE', 'the stream broke'))
-    desk.orphans.add(11)
-    desk.deletes.addOrphans(disk, [11])
+    const fixture = new Fixture()
+    fixture.refusals.push(new StoreError('UNAVAILABLE', 'the stream broke'))
+    fixture.orphans.add(11)
+    fixture.deletes.addOrphans(disk, [11])
     await settle()
-    for (const ring of desk.timers.splice(0)) ring()
+    for (const ring of fixture.timers.splice(0)) ring()
     await settle()
-    expect(desk.given).to.deep.equal([11])
+    expect(fixture.given).to.deep.equal([11])
   })
 
   it('are committed in entries that touch at most 4,096 records, however many replicas there are', async () => {
-    const desk = new Desk()
-    desk.held = true
+    const fixture = new Fixture()
+    fixture.held = true
     for (let id = 1; id <= 1500; id++) {
-      desk.states.set(id, 'deleting')
-      desk.deletes.add(disk, id)
+      fixture.states.set(id, 'deleting')
+      fixture.deletes.add(disk, id)
     }
-    desk.held = false
-    desk.deletes.resume()
-    while (desk.deletes.pending(disk, 1500)) await settle()
-    expect(desk.noted.reduce((sum, count) => sum + count, 0)).to.equal(1500)
+    fixture.held = false
+    fixture.deletes.resume()
+    while (fixture.deletes.pending(disk, 1500)) await settle()
+    expect(fixture.noted.reduce((sum, count) => sum + count, 0)).to.equal(1500)
     // The chunk record, one record per disk, and the entry in the under-replicated index.
-    expect(Math.max(...desk.noted) * (limits.replicasMax + 2)).to.be.at.most(4096)
+    expect(Math.max(...fixture.noted) * (limits.replicasMax + 2)).to.be.at.most(4096)
   })
 
   it('for a down node take no queue space from the others', async () => {
-    const desk = new Desk()
-    for (let id = 1; id <= pendingMax; id++) desk.deletes.add(disk + 1, id)
+    const fixture = new Fixture()
+    for (let id = 1; id <= pendingMax; id++) fixture.deletes.add(disk + 1, id)
     await settle()
-    desk.states.set(1, 'deleting')
-    desk.deletes.add(disk, 1)
+    fixture.states.set(1, 'deleting')
+    fixture.deletes.add(disk, 1)
     await settle()
-    expect(desk.given).to.deep.equal([1])
+    expect(fixture.given).to.deep.equal([1])
   })
 
   it('of orphans wait for a down node until it is fenced', async () => {
-    const desk = new Desk()
+    const fixture = new Fixture()
     const ids = Array.from({ length: pendingMax }, (_, i) => i + 1)
-    desk.deletes.addOrphans(disk + 1, ids)
+    fixture.deletes.addOrphans(disk + 1, ids)
     await settle()
-    expect(desk.deletes.pending(disk + 1, 1)).to.equal(true)
-    desk.fenced.add(disk + 1)
-    desk.deletes.wake(disk + 1)
+    expect(fixture.deletes.pending(disk + 1, 1)).to.equal(true)
+    fixture.fenced.add(disk + 1)
+    fixture.deletes.wake(disk + 1)
     await settle()
-    desk.states.set(1, 'deleting')
-    desk.deletes.add(disk, 1)
+    fixture.states.set(1, 'deleting')
+    fixture.deletes.add(disk, 1)
     await settle()
-    expect(desk.given).to.deep.equal([1])
+    expect(fixture.given).to.deep.equal([1])
   })
 
   it('rescans a disk that did not fit in the queue once there is room', async () => {
-    const desk = new Desk()
-    for (let id = 1; id <= pendingMax + 10; id++) desk.deletes.add(disk, id)
-    expect(desk.deletes.pending(disk, pendingMax + 10)).to.equal(false)
-    expect(desk.walks).to.deep.equal([])
-    while (desk.deletes.pending(disk, pendingMax)) await settle()
-    expect(desk.walks).to.deep.equal([disk])
+    const fixture = new Fixture()
+    for (let id = 1; id <= pendingMax + 10; id++) fixture.deletes.add(disk, id)
+    expect(fixture.deletes.pending(disk, pendingMax + 10)).to.equal(false)
+    expect(fixture.walks).to.deep.equal([])
+    while (fixture.deletes.pending(disk, pendingMax)) await settle()
+    expect(fixture.walks).to.deep.equal([disk])
   })
 })

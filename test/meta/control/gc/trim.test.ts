@@ -15,7 +15,7 @@ function nothing(): void {
 }
 
 /** Trim over a state in which every chunk has replicas on disks 1 to 3 but needs only two. */
-class Desk {
+class Fixture {
   readonly trimmed: number[] = []
   /** Chunks that the state lists as surplus. */
   readonly surplus = new Set<number>()
@@ -67,18 +67,18 @@ class Desk {
 
 describe('controllers: trims', () => {
   it('also trims chunks that did not fit in its queue', async () => {
-    const desk = new Desk()
+    const fixture = new Fixture()
     // All but the last are no longer surplus by the time they are checked.
-    for (let chunk = 1; chunk <= waitingMax; chunk++) desk.trim.add(chunk)
+    for (let chunk = 1; chunk <= waitingMax; chunk++) fixture.trim.add(chunk)
     const late = Array.from({ length: 700 }, (_, i) => waitingMax + 1 + i)
     for (const chunk of late) {
-      desk.surplus.add(chunk)
-      desk.trim.add(chunk)
+      fixture.surplus.add(chunk)
+      fixture.trim.add(chunk)
     }
-    desk.held = false
-    desk.trim.resume()
-    while (desk.trim.size > 0) await turn()
-    expect(desk.trimmed.sort((a, b) => a - b)).to.deep.equal(late)
+    fixture.held = false
+    fixture.trim.resume()
+    while (fixture.trim.size > 0) await turn()
+    expect(fixture.trimmed.sort((a, b) => a - b)).to.deep.equal(late)
   })
 
   it('leaves the disks equally full, though their space comes back much later', async () => {
@@ -96,25 +96,25 @@ describe('controllers: trims', () => {
   })
 
   it('rarely polls many chunks that wait for the same disk, and trims them when it returns', async () => {
-    const desk = new Desk()
+    const fixture = new Fixture()
     const count = 10_000
     for (let chunk = 1; chunk <= count; chunk++) {
-      desk.surplus.add(chunk)
-      desk.trim.add(chunk)
+      fixture.surplus.add(chunk)
+      fixture.trim.add(chunk)
     }
-    desk.attached = false
-    desk.held = false
-    desk.trim.resume()
+    fixture.attached = false
+    fixture.held = false
+    fixture.trim.resume()
     const minute = async (): Promise<void> => {
       for (let second = 0; second < 60; second++) {
-        desk.clock.advance(1000)
+        fixture.clock.advance(1000)
         await turns(20)
       }
     }
     await minute()
-    expect(desk.looks).to.be.within(2 * count, 5 * count)
-    desk.attached = true
+    expect(fixture.looks).to.be.within(2 * count, 5 * count)
+    fixture.attached = true
     await minute()
-    expect(desk.trimmed).to.have.length(count)
+    expect(fixture.trimmed).to.have.length(count)
   })
 })

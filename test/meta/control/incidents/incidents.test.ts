@@ -71,7 +71,7 @@ describe('controllers: incidents', () => {
     const target = world.node(4)
     target.copyAnswerMs = 130
     // No other event reports the copies meanwhile.
-    target.lookAnswerMs = 900
+    target.checkAnswerMs = 900
     world.node(1).kill()
     await world.until('closed', closed(1))
     const [incident] = await incidents()
@@ -128,7 +128,7 @@ describe('controllers: incidents', () => {
       bad.corrupt = [{ chunk, disk: bad.disk, finding: 'block 7 differs' }]
     }
     const reads = (): number => bad.orders.filter((order) => order === `verify ${chunk}`).length
-    bad.lookAnswerMs = 3000
+    bad.checkAnswerMs = 3000
     rot()
     await world.until('looked up again', () => bad.orders.at(-1) === `check ${chunk}`)
     bad.chunks.set(chunk, 'bad')
@@ -226,7 +226,7 @@ describe('controllers: incidents', () => {
     await make(['a', 'b', 'a', 'b'])
     const [chunk = 0] = await store(1, [1, 2, 3])
     const node = world.node(1)
-    node.deaf = true
+    node.unreachable = true
     await world.control.reportReplica({ chunk, disk: node.disk, code: 'UNAVAILABLE' })
     await world.until('suspected', () => world.events('node suspected').length === 1, 10_000)
     await world.advance(60_000)

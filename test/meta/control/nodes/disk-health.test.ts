@@ -119,7 +119,7 @@ describe('controllers: disk health', () => {
     world = await ControlWorld.make(['a', 'b', 'c'])
     const chunk = await world.chunk(await world.lease(), 0, 1, [1])
     const node = world.node(1)
-    node.restartMends = true
+    node.restartRepairs = true
     node.chunks.set(chunk, 'bad')
     node.corrupt = [{ chunk, disk: node.disk, finding: 'its record in the index is damaged' }]
     await world.until('lost', async () => (await codes())['CHUNKS_LOST'] !== undefined)
@@ -137,7 +137,7 @@ describe('controllers: disk health', () => {
     )
     // The node was restarted, and the replica is still corrupt.
     node.kill()
-    node.restartMends = false
+    node.restartRepairs = false
     node.state = 'ok'
     node.reason = ''
     node.restart()

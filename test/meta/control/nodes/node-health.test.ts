@@ -104,7 +104,7 @@ describe('controllers: node health', () => {
     await report()
     await world.advance(5000)
     expect(await shown('s1')).to.deep.equal({ health: 'up', reason: '' })
-    node.deaf = true
+    node.unreachable = true
     await report()
     await world.until('it is suspected', async () => (await shown('s1')).health === 'suspected', 5000)
     expect(await shown('s1')).to.include({ reason: 'sends heartbeats, but is unreachable at its address' })
@@ -112,7 +112,7 @@ describe('controllers: node health', () => {
     await world.advance(30_000)
     expect((await shown('s1')).health).to.equal('suspected')
     expect(world.copied).to.deep.equal([])
-    node.deaf = false
+    node.unreachable = false
     await world.until('it is up', async () => (await shown('s1')).health === 'up', 5000)
   })
 

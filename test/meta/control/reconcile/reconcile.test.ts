@@ -135,7 +135,7 @@ describe('controllers: nodes, leases and deletes', () => {
     first.kill()
     for (const chunk of gone) first.chunks.delete(chunk)
     first.reportDelayMs = 8000
-    first.lookAnswerMs = 5000
+    first.checkAnswerMs = 5000
     first.restart()
     await world.advance(7500)
     second.kill()

@@ -12,7 +12,7 @@ function nothing(): void {
 }
 
 /** A leader context in which each disk lists chunks 1 to `chunks`. `read` is called for each entry that is read. */
-function termWith(clock: ManualClock, chunks: number, read: (disk: number) => void): LeaderContext {
+function contextWith(clock: ManualClock, chunks: number, read: (disk: number) => void): LeaderContext {
   const log = { debug: nothing, info: nothing, warn: nothing, error: nothing, with: () => log }
   async function* scanDisk(disk: number, from: number, limit: number): AsyncGenerator<{ chunk: number }> {
     for (let chunk = Math.max(1, from); chunk <= chunks && chunk < Math.max(1, from) + limit; chunk++) {
@@ -44,7 +44,7 @@ describe('controllers: disk scans', () => {
       let read = 0
       let kept = 0
       const scan = new DiskScan(
-        termWith(clock, chunks, () => read++),
+        contextWith(clock, chunks, () => read++),
         {
           ...idle,
           visit: (_disk, chunk) => {
@@ -71,7 +71,7 @@ describe('controllers: disk scans', () => {
       const failOnce = (): void => {
         if (++read === 700) throw new StoreError('IO', 'too many open files')
       }
-      const scan = new DiskScan(termWith(clock, 1000, failOnce), {
+      const scan = new DiskScan(contextWith(clock, 1000, failOnce), {
         ...idle,
         visit: (_disk, chunk) => void seen.add(chunk),
       })
@@ -84,7 +84,7 @@ describe('controllers: disk scans', () => {
   it('rescan one disk for chunks that were dropped from a full queue, once it has room', async () => {
     const clock = new ManualClock()
     const walked: number[] = []
-    const term = termWith(clock, 1, (disk) => walked.push(disk))
+    const term = contextWith(clock, 1, (disk) => walked.push(disk))
     let hasRoom = false
     const scan = new DiskScan(term, { ...idle, room: () => hasRoom })
     const pass = async (): Promise<void> => {

@@ -37,7 +37,7 @@ describe('controllers: a chunk whose replicas are all corrupt', () => {
   it('is rebuilt from their intact blocks and re-replicated, and its incidents end', async () => {
     world = await ControlWorld.make(['a', 'b', 'c'], {}, 2)
     await spoil(3)
-    for (const node of world.nodes) node.mends = true
+    for (const node of world.nodes) node.salvages = true
     await world.until('whole', async () => (await world.copiesOf(chunk)).length === 3, 10_000)
     for (const node of world.nodes) expect(node.chunks.get(chunk)).to.equal('good')
     expect((await world.control.status()).chunks).to.include({ lost: 0, full: 1 })
@@ -50,7 +50,7 @@ describe('controllers: a chunk whose replicas are all corrupt', () => {
 
   it('is salvaged on another disk when no disk with a corrupt replica accepts writes', async () => {
     world = await ControlWorld.make(['a', 'b', 'c'])
-    for (const node of world.nodes) node.mends = true
+    for (const node of world.nodes) node.salvages = true
     for (const node of world.nodes.slice(0, 2)) node.freeForNewBytes = 0
     await world.advance(1000)
     await spoil(2)
@@ -59,7 +59,7 @@ describe('controllers: a chunk whose replicas are all corrupt', () => {
 
   it('reports that a pause holds it, and is salvaged as soon as the pause ends', async () => {
     world = await ControlWorld.make(['a', 'b', 'c'], {}, 2)
-    for (const node of world.nodes) node.mends = true
+    for (const node of world.nodes) node.salvages = true
     await world.propose({ kind: 'pauseRepair', forMs: 3_600_000, all: true })
     await spoil(3)
     await world.advance(120_000)
@@ -76,7 +76,7 @@ describe('controllers: a chunk whose replicas are all corrupt', () => {
     await world.advance(120_000)
     expect(copies()).to.equal(before + 3)
     expect(await why()).to.include({ need: 'lost', attempts: before + 3 })
-    for (const node of world.nodes) node.mends = true
+    for (const node of world.nodes) node.salvages = true
     await world.advance(60_000)
     expect(copies()).to.equal(before + 3)
     world.node(3).restart()

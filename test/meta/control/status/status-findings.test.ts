@@ -46,7 +46,7 @@ describe('controllers: findings of the status', () => {
   it('notices an address that stops working and works again while the node stays attached', async () => {
     await reattach(1, {})
     for (const deaf of [true, false]) {
-      world.node(1).deaf = deaf
+      world.node(1).unreachable = deaf
       await world.until('the finding follows', async () => ((await summaryOf('NODE_ADDRESS')) !== undefined) === deaf)
     }
   })

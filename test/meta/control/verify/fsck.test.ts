@@ -187,7 +187,7 @@ describe('controllers: fsck', () => {
     const chunk = await world.chunk(lease, 0, 3, [1, 2, 3])
     const bad = world.node(2)
     bad.chunks.set(chunk, 'bad')
-    bad.lookAnswerMs = 3000
+    bad.checkAnswerMs = 3000
     const checked = world.control.checkChunks(0, true)
     await world.until('it is being read', () => bad.orders.includes(`verify ${chunk}`))
     bad.corrupt = [{ chunk, disk: bad.disk, finding: 'block 7 differs' }]
@@ -202,10 +202,10 @@ describe('controllers: fsck', () => {
   it('does not report a replica as corrupt that was trimmed during its verification', async () => {
     const late = new FakeNode(world, 4, 'b')
     world.nodes.push(late)
-    Object.assign(late, { usedBytes: late.capacityBytes / 2, lookAnswerMs: 5000 })
+    Object.assign(late, { usedBytes: late.capacityBytes / 2, checkAnswerMs: 5000 })
     late.attach()
     await world.advance(1000)
-    for (const number of [1, 2, 3]) world.node(number).lookAnswerMs = 500
+    for (const number of [1, 2, 3]) world.node(number).checkAnswerMs = 500
     const lease = await world.lease()
     const chunk = await world.chunk(lease, 0, 3, [1, 2, 3, 4])
     const checked = world.control.checkChunks(0, true)

@@ -113,7 +113,7 @@ describe('controllers: the scrub', () => {
     const sources = await repaired(3)
     expect(sources.slice(0, 2)).to.deep.equal(['s1 from s3', 's1 from s3'])
     expect(sources[2]).to.be.oneOf(['s2 from s1', 's2 from s3'])
-    world.node(3).tellsSource = false
+    world.node(3).reportsSource = false
     world.node(3).chunks.set(chunks[0] ?? 0, 'bad')
     find(3, chunks.slice(0, 1))
     expect(await repaired(4)).to.deep.equal([...sources, 's3 from '])
@@ -127,7 +127,7 @@ describe('controllers: the scrub', () => {
     const finding = 'block 7 differs'
     // A reader was told that the replica is missing.
     for (const { disk } of [early, late]) await world.control.reportReplica({ chunk, disk, code: 'NOT_FOUND' })
-    late.lookAnswerMs = 1000
+    late.checkAnswerMs = 1000
     late.corrupt = [{ chunk, disk: late.disk, finding }]
     await world.advance(3000)
     early.corrupt = [{ chunk, disk: early.disk, finding }]

@@ -6,7 +6,7 @@ import { type Finder, type Mutant, mutant } from './mutant.ts'
 
 const raft: Finder = { by: 'raft' }
 const scenario = (name: string): Finder => ({ by: 'raft', scenario: `test/sim/raft/seeds/${name}.json` })
-const lanes: Finder = { by: 'test', file: 'test/sim/raft/lanes.test.js' }
+const lanes: Finder = { by: 'test', file: 'test/sim/raft/pipelines.test.js' }
 const electionTest: Finder = { by: 'test', file: 'test/core/raft/election.test.js' }
 const replicationTest: Finder = { by: 'test', file: 'test/core/raft/replication/replication.test.js' }
 const storage: Finder = { by: 'test', file: 'test/sim/raft/crash-points.test.js' }

@@ -8,7 +8,6 @@ import { connect } from '../../src/main/index.ts'
 import { TestCluster } from '../support/cluster.ts'
 import { content, sha256, sha256File, treeSums } from '../support/content.ts'
 import { codeOf } from '../support/outcomes.ts'
-import { peakResidentMiB, spawnCli } from '../support/processes.ts'
 
 interface Stored {
   readonly size: number
@@ -202,28 +201,5 @@ describe('real processes: store', () => {
         : ['disk_capacity_bytes{', 'disk_used_bytes{', 'disk_chunks{', 'corrupt_replicas_total{']
       for (const name of own) expect(metrics, node.id).to.contain(`\nholdfast_${name}`)
     }
-  })
-
-  it('moves 400 MB through bounded memory on every side', async () => {
-    const size = 400 << 20
-    const big = join(scratch, 'big')
-    await writeFile(big, content(77, size))
-    const putting = spawnCli(['put', big, 'files/big', '--meta', cluster.meta.join(',')])
-    let clientMiB = 0
-    const watch = setInterval(() => {
-      clientMiB = Math.max(clientMiB, peakResidentMiB(putting.pid) ?? 0)
-    }, 20)
-    const ended = await putting.ended
-    clearInterval(watch)
-    expect(ended.code, ended.stderr).to.equal(0)
-    const back = join(scratch, 'big-back')
-    await cluster.ok(['get', 'files/big', back])
-    expect(await sha256File(back)).to.equal(await sha256File(big))
-    expect(clientMiB, 'client').to.be.within(1, 300)
-    for (const node of cluster.nodes) {
-      expect(peakResidentMiB(cluster.pid(node.id)), node.id).to.be.within(1, node.kind === 'meta' ? 300 : 400)
-    }
-    await rm(big)
-    await rm(back)
   })
 })

@@ -1,5 +1,5 @@
 /**
- * Flips a sample of the bytes of a small store, one at a time, on the real drivers. test/long flips all of them. The
+ * Flips a sample of the bytes of a small store, one at a time, on the real drivers. rot.test.ts flips all of them. The
  * sample is seeded (ROT_SEED), and a failure names the byte.
  */
 

@@ -4,10 +4,10 @@
  */
 
 import { expect } from 'chai'
-import type { DiskEngine } from '../../../src/storage/types.ts'
-import { content, DiskWorld, get, put, seeded } from '../../support/disk/world.ts'
-import { equalBytes } from '../../../src/base/bytes.ts'
-import { codeOf } from '../../support/outcomes.ts'
+import type { DiskEngine } from '../../src/storage/types.ts'
+import { content, DiskWorld, get, put, seeded } from '../support/disk/world.ts'
+import { equalBytes } from '../../src/base/bytes.ts'
+import { codeOf } from '../support/outcomes.ts'
 
 const cases = 60
 

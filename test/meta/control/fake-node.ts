@@ -185,7 +185,7 @@ export class FakeNode {
   #end: ServerEnd | undefined
   #sequence = 0
 
-  constructor(around: NodeEnvironment, number, zone: string) {
+  constructor(around: NodeEnvironment, number: number, zone: string) {
     this.#around = around
     this.id = `s${number}`
     this.zone = zone

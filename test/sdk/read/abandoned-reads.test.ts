@@ -12,7 +12,8 @@ import { createClient } from '../../../src/sdk/client.ts'
 import type { GetOptions, Store } from '../../../src/sdk/api/types.ts'
 import { ManualClock } from '../../support/fakes/manual-clock.ts'
 import { turn, turns } from '../../support/turns.ts'
-import { createFakeCluster, type FakeCluster, type FakeStorage } from '../fakes/cluster.ts'
+import { createFakeCluster, type FakeCluster } from '../fakes/cluster.ts'
+import type { FakeStorage } from '../fakes/storage.ts'
 
 const MiB = 1024 * 1024
 const chunkBytes: number = 8 * MiB

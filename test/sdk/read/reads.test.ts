@@ -9,7 +9,8 @@ import { limits } from '../../../src/model/limits.ts'
 import { createClient } from '../../../src/sdk/client.ts'
 import type { Store } from '../../../src/sdk/api/types.ts'
 import { ManualClock } from '../../support/fakes/manual-clock.ts'
-import { createFakeCluster, type FakeCluster, type FakeStorage } from '../fakes/cluster.ts'
+import { createFakeCluster, type FakeCluster } from '../fakes/cluster.ts'
+import type { FakeStorage } from '../fakes/storage.ts'
 import { settle, timed as timedBy } from '../fakes/virtual-time.ts'
 
 const MiB = 1024 * 1024

@@ -11,7 +11,8 @@ import { createClient } from '../../../src/sdk/client.ts'
 import type { PutResult, Store } from '../../../src/sdk/api/types.ts'
 import { ManualClock } from '../../support/fakes/manual-clock.ts'
 import { failureOf } from '../../support/outcomes.ts'
-import { createFakeCluster, type FakeCluster, type FakeStorage } from '../fakes/cluster.ts'
+import { createFakeCluster, type FakeCluster } from '../fakes/cluster.ts'
+import type { FakeStorage } from '../fakes/storage.ts'
 import { timed } from '../fakes/virtual-time.ts'
 
 const small = new Uint8Array(limits.inlineBytesMax).fill(7)

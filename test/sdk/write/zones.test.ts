@@ -6,7 +6,8 @@ import { StoreError } from '../../../src/model/errors.ts'
 import { createClient } from '../../../src/sdk/client.ts'
 import type { Store } from '../../../src/sdk/api/types.ts'
 import { turn } from '../../support/turns.ts'
-import { createFakeCluster, type FakeCluster, type FakeStorage } from '../fakes/cluster.ts'
+import { createFakeCluster, type FakeCluster } from '../fakes/cluster.ts'
+import type { FakeStorage } from '../fakes/storage.ts'
 
 describe('sdk: puts in a cluster of two zones', () => {
   let cluster: FakeCluster

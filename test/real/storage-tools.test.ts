@@ -309,7 +309,7 @@ describe('storage inspect and rebuild-index', () => {
     for (const other of [base, process.execPath]) {
       const none = await runCli(['storage', 'inspect', other])
       expect(none.code, none.stderr).to.equal(3)
-      expect(none.stderr).to.match(/holds no disk of a storage node: give the directory of one disk/)
+      expect(none.stderr).to.match(/is not a storage node disk: give the directory of one disk/)
     }
   })
 })

@@ -87,7 +87,7 @@ function isHot(key: Uint8Array): boolean {
   return hotPrefixes[key[0] as number] === true
 }
 
-/** The state as seen by one apply group. Create one per group, which limits its size. */
+/** The state as seen by one apply group. Create a new view for each group, so that its buffered writes stay bounded. */
 export class StateView {
   readonly #reader: StateReader
   readonly #hot: HotRecords

@@ -104,10 +104,10 @@ export function hardStateSaved(state: RaftState): void {
 /** True if a vote request must be ignored because the leader is alive. Leadership transfers are exempt. */
 export function supportsLeader(state: RaftState, message: Message): boolean {
   if (message.kind !== 'vote' || message.forced) return false
-  const { leader, electionElapsed, electionTicks, adaptiveTimeout: patience } = state
+  const { leader, electionElapsed, electionTicks, adaptiveTimeout } = state
   // A leader that requests votes has stepped down.
   const follows = leader !== '' && leader !== message.from
-  return (follows && electionElapsed < electionTicks + patience.extra) || withholdsVotes(state)
+  return (follows && electionElapsed < electionTicks + adaptiveTimeout.extra) || withholdsVotes(state)
 }
 
 /** A leader's lease may depend on this node, even after a restart or a newer term made it forget that leader. */

@@ -227,7 +227,7 @@ export async function repairLevel(directory: string, dry: boolean): Promise<KvRe
     await checkLogs(directory, names, files.firstLog)
   } catch (error) {
     if (!(error instanceof Damage)) throw error
-    lost.push(`${error.message}: what was written there`)
+    lost.push(`${error.message}: the writes in that log`)
   }
   for (const [number, size] of files.tables) {
     const name =

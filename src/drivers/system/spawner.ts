@@ -91,7 +91,7 @@ export function transferBegan(): void {
   transfers++
 }
 
-/** Call when that read or write has returned. */
+/** Call when a read or write announced by `transferBegan` has returned. */
 export function transferEnded(): void {
   if (--transfers === 0 && spawner === undefined && pending.size > 0) startSpawner()
 }

@@ -61,7 +61,7 @@ async function diskDirectory(dir: string): Promise<string> {
 }
 
 function noDisk(path: string): StoreError {
-  return new StoreError('NOT_FOUND', `${quote(path)} holds no disk of a storage node: give the directory of one disk`)
+  return new StoreError('NOT_FOUND', `${quote(path)} is not a storage node disk: give the directory of one disk`)
 }
 
 function showChunk({ id, state, record, finding }: ChunkInspection): string {

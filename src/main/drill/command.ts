@@ -152,7 +152,7 @@ function printSchedule(scenario: string): void {
 }
 
 async function run(name: string, flags: DrillFlags): Promise<void> {
-  const { drillOnLiveCluster, drillOnTemporaryCluster: drillOnOwnCluster, findScenario } = await import('./runner.ts')
+  const { drillOnLiveCluster, drillOnTemporaryCluster, findScenario } = await import('./runner.ts')
   const request = requestOf(name, flags)
   findScenario(name)
   if (flags.schedule === true) {
@@ -175,7 +175,7 @@ async function run(name: string, flags: DrillFlags): Promise<void> {
   }
   const report = isLive
     ? await drillOnLiveCluster(request, flags, narrate, signal)
-    : await drillOnOwnCluster(request, narrate, signal)
+    : await drillOnTemporaryCluster(request, narrate, signal)
   finish(report, flags)
 }
 
@@ -228,8 +228,8 @@ export function addDrillCommand(program: Command): void {
     .description('list the drill scenarios')
     .option('--json', 'print one JSON document on stdout')
     .action(async (flags: { json?: boolean }) => {
-      const { temporaryClusterRunner: ownClusterRunner } = await import('./runner.ts')
-      const { scenarios } = ownClusterRunner
+      const { temporaryClusterRunner } = await import('./runner.ts')
+      const { scenarios } = temporaryClusterRunner
       const rows = scenarios.map(({ name, about }) => [name, about])
       process.stdout.write(
         `${flags.json === true ? JSON.stringify(scenarios) : table(['DRILL', 'WHAT HAPPENS'], rows)}\n`,

@@ -31,7 +31,7 @@ import { rejectForeignFiles, withOwner } from './disk-directory.ts'
 
 /** Nothing on the disks shows which one is the copy. */
 const sameDisk =
-  'are the same disk: keep the one that was in use last, and leave out the other, or empty it to make a new disk of it'
+  'are the same disk: keep the most recently used one, and either remove the other from the configuration or empty it to reuse it as a new disk'
 /** With a smaller reserve, the index could not record deletes on a full disk. */
 const reserveBytesMin = 64 * 1024 * 1024
 /** libuv's default. */

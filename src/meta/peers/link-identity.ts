@@ -28,6 +28,10 @@ export interface LinkHead {
   readonly configIndex: number
 }
 
+/**
+ * `stranger`: its id is not in this node's configuration. `newcomer`: its id is, with another incarnation, but the
+ * sender has a newer configuration.
+ */
 export type SenderKind = 'member' | 'stranger' | 'newcomer'
 
 /** The first cluster incarnation is sent as 0, which protobuf omits, to match version 1. */

@@ -88,7 +88,7 @@ export class Members {
   #mustHave(id: NodeId, doing: string): Member {
     const member = this.#member(id)
     if (member !== undefined) return member
-    throw new StoreError('NOT_FOUND', `${doing}: ${id} is no member: "holdfast meta ls" lists them`)
+    throw new StoreError('NOT_FOUND', `${doing}: ${id} is not a member: "holdfast meta ls" lists them`)
   }
 
   /** True if the active configuration is committed and not joint. */
@@ -155,7 +155,7 @@ export class Members {
     }
     const known = this.#member(id)
     if (known !== undefined && known.incarnation !== hello.incarnation) {
-      throw refuse(`the cluster knows ${id} with another directory: run "holdfast meta remove ${id}" first`)
+      throw refuse(`${id} is already a member with a different data directory: run "holdfast meta remove ${id}" first`)
     }
     const ours = hello.clusterId === self.clusterId && (hello.clusterIncarnation || 1) === self.clusterIncarnation
     if (hello.clusterId !== '' && !ours) {
@@ -284,7 +284,7 @@ export class Members {
     const refuse = (why: string): StoreError => new StoreError('CONDITION_FAILED', `hand leadership over: ${why}`)
     if (target === undefined) throw refuse('no other voter is reachable')
     if (this.#mustHave(target, 'hand leadership over').role !== 'voter')
-      throw refuse(`${target} is no voting member: "holdfast meta ls" lists them`)
+      throw refuse(`${target} is not a voting member: "holdfast meta ls" lists them`)
     if (!this.#host.reachable(target)) throw refuse(`${target} does not answer`)
     const behind = core.view.commit - core.matchOf(target)
     if (behind > transferLagMax) throw refuse(`${target} is ${behind} entries behind: wait until it has caught up`)
@@ -293,9 +293,9 @@ export class Members {
     this.#host.use((raft) => {
       started = raft.transfer(target)
     })
-    if (!started) throw refuse(`${target} cannot take it now: try again`)
+    if (!started) throw refuse(`${target} cannot take over now: try again`)
     const onTimeout = (): never => {
-      throw new StoreError('TIMEOUT', `hand leadership over: ${target} did not take it in time: try again`, {
+      throw new StoreError('TIMEOUT', `hand leadership over: ${target} did not take over in time: try again`, {
         outcome: 'definite',
       })
     }

@@ -173,7 +173,7 @@ export class Snapshots {
       if (witness) image = { index, term: core.log.term(index) ?? 0, pieces: noPieces() }
       else image = await machine.snapshot()
     })
-    if (image === undefined) throw new StoreError('INTERNAL', 'take a snapshot: the state machine gave none')
+    if (image === undefined) throw new StoreError('INTERNAL', 'take a snapshot: the state machine produced no snapshot')
     return image
   }
 

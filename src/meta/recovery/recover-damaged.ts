@@ -77,10 +77,7 @@ export async function openSurvivorLog(
 
 function keptOf(applied: number, kept: number, last: number): string {
   const intact = kept > applied ? `, and those up to ${kept} are intact` : ''
-  const lost =
-    last > kept
-      ? `entries ${kept + 1} to ${last} are lost`
-      : `whatever came after entry ${kept} is lost, if anything did`
+  const lost = last > kept ? `entries ${kept + 1} to ${last} are lost` : `any entries after ${kept} are lost`
   return `the state has all entries up to ${applied}${intact}; ${lost}`
 }
 

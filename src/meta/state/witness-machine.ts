@@ -42,7 +42,11 @@ export class WitnessMachine implements StateMachine {
     ready?: () => Promise<void>,
   ): Promise<void> {
     for await (const piece of pieces) {
-      if (piece.length > 0) throw new StoreError('CORRUPT', 'install a snapshot: a witness takes the mark alone')
+      if (piece.length > 0)
+        throw new StoreError(
+          'CORRUPT',
+          'install a snapshot: a witness accepts only the snapshot position, without data',
+        )
     }
     await ready?.()
     this.#index = index

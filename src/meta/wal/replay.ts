@@ -117,7 +117,7 @@ export class Replay {
       at += length
     }
     const whole = at === end && frame.last === frame.first + frame.count - 1
-    return whole && (chain ?? frame.sum) === frame.sum ? out : 'its entries are not what was written'
+    return whole && (chain ?? frame.sum) === frame.sum ? out : 'its entries are corrupt'
   }
 }
 

@@ -37,7 +37,7 @@ export class Scope {
             this.#controller.abort(
               new StoreError(
                 'TIMEOUT',
-                `${doing}: not done within ${timeoutMs} ms: allow more time or look at the status`,
+                `${doing}: not done within ${timeoutMs} ms: raise the timeout or check the cluster status`,
               ),
             )
           })

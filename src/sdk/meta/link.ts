@@ -199,7 +199,7 @@ function silent(address: string, silentMs: number): StoreError {
 function timedOut(address: string, timeoutMs: number): StoreError {
   return new StoreError(
     'TIMEOUT',
-    `ask meta node ${address}: not done within ${timeoutMs} ms: allow more time or look at the status`,
+    `ask meta node ${address}: not done within ${timeoutMs} ms: raise the timeout or check the cluster status`,
   )
 }
 

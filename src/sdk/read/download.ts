@@ -84,7 +84,7 @@ async function fetchPage(
   } catch (error) {
     const failure = asStoreError(error, 'read the manifest')
     if (failure.code !== 'NOT_FOUND') throw failure
-    throw new StoreError('CHANGED', 'the version that was being read is gone: open the object again', {
+    throw new StoreError('CHANGED', 'the version being read no longer exists: open the object again', {
       cause: failure,
     })
   }

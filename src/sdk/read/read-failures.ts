@@ -71,7 +71,7 @@ export function abortError(chunk: KnownChunk, reasons: ReadonlyMap<string, strin
   const why = [...reasons].map(([node, text]) => node + reasonSuffix(text)).join(', ')
   return new StoreError(
     'UNAVAILABLE',
-    `chunk ${formatChunkId(chunk.id)}: no node that holds a copy answers in time (${why}): allow more time or bring the nodes back`,
+    `chunk ${formatChunkId(chunk.id)}: no node with a replica responds in time (${why}): raise the timeout or bring the nodes back`,
     { cause: reason, outcome: 'definite' },
   )
 }
@@ -93,7 +93,7 @@ export function lostError(
   return new StoreError(
     away ? 'UNAVAILABLE' : 'DATA_LOST',
     away
-      ? `chunk ${id}: no node that holds a copy answers (${known}): try again when the nodes are back`
+      ? `chunk ${id}: no node with a replica responds (${known}): try again when the nodes are back`
       : `chunk ${id}: no intact copy can be reached (${known}): ${isRuined === true ? lostAdvice(1, 1) : 'bring a node that held it back'}`,
     last === undefined ? {} : { cause: last },
   )
@@ -112,7 +112,7 @@ export async function fetchLocations(
   } catch (error) {
     const failure = asStoreError(error, 'find a chunk')
     if (failure.code !== 'NOT_FOUND') throw failure
-    throw new StoreError('CHANGED', 'the version that was being read is gone: open the object again', {
+    throw new StoreError('CHANGED', 'the version being read no longer exists: open the object again', {
       cause: failure,
     })
   }

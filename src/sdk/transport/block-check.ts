@@ -50,13 +50,13 @@ export class BlockCheck {
     const { length, root } = this.#chunk
     if (this.#sums !== undefined) throw this.#refuse('the node began its answer twice')
     if (begin.length !== length || !equalBytes(begin.root, root))
-      throw this.#refuse('the node holds another length or root')
+      throw this.#refuse('the replica has a different length or root checksum')
     if (!sumsMatchRoot(this.#sumInto, length, begin.blockSums, root))
       throw this.#refuse('the block sums do not match the root')
     const firstBlock = Math.floor(this.#wanted / limits.blockBytes) * limits.blockBytes
     const lastEnd = Math.min(Math.ceil(this.#to / limits.blockBytes) * limits.blockBytes, length)
     if (begin.offset !== firstBlock || begin.offset + begin.bytes < lastEnd || begin.offset + begin.bytes > length) {
-      throw this.#refuse('the node offers other bytes than were asked for')
+      throw this.#refuse('the node returned a different byte range than requested')
     }
     this.#sums = new Uint8Array(begin.blockSums)
     this.#at = begin.offset
@@ -65,7 +65,7 @@ export class BlockCheck {
 
   /** Verifies the next frame. Throws CORRUPT. True when all announced bytes have arrived. */
   frame(bytes: Uint8Array): boolean {
-    if (this.#sums === undefined) throw this.#refuse('bytes came before the announcement')
+    if (this.#sums === undefined) throw this.#refuse('data arrived before the reply header')
     let rest = bytes
     if (this.#carry !== undefined) {
       const joined = new Uint8Array(this.#carry.length + rest.length)
@@ -74,7 +74,7 @@ export class BlockCheck {
       rest = joined
       this.#carry = undefined
     }
-    if (this.#at + rest.length > this.#end) throw this.#refuse('more bytes came than announced')
+    if (this.#at + rest.length > this.#end) throw this.#refuse('more data arrived than the reply header announced')
     let checked = 0
     while (checked < rest.length) {
       const want = Math.min(limits.blockBytes, this.#chunk.length - this.#at - checked, this.#end - this.#at - checked)

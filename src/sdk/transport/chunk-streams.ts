@@ -172,7 +172,7 @@ class NodeLink {
   #silent(): void {
     const error = new StoreError(
       'TIMEOUT',
-      `storage node at ${this.address} is silent for ${stallMs} ms: another one is used`,
+      `storage node at ${this.address} is silent for ${stallMs} ms: trying another node`,
     )
     this.#fail(error)
     this.#stream.destroy(error)
@@ -192,7 +192,7 @@ class NodeLink {
   /** Times out an unanswered put. The node may still be answering others, for example if one disk hangs. */
   #late(request: number): void {
     const operation = this.#operations.get(request)
-    const late = `storage node at ${this.address} did not answer a put for ${answerMs} ms: another one is used`
+    const late = `storage node at ${this.address} did not answer a put for ${answerMs} ms: trying another node`
     this.#stream.send({ request, cancel: {} })
     operation?.fail(new StoreError('TIMEOUT', late))
   }

@@ -75,6 +75,8 @@ const rewordings = [
   ['was collected', 'was garbage-collected'],
   ['draw a new one', 'generate a new one'],
   ['nothing is to trim', 'nothing to trim'],
+  ['if-absent does not hold', 'the if-absent condition failed'],
+  ['if-match does not hold', 'the if-match condition failed'],
 ] as const
 
 /** A reply of the released build, in the current wording. */

@@ -284,7 +284,7 @@ describe('raft members', () => {
     await remove(cluster, a.process.id)
     expect(Object.keys(roles(leader))).to.have.length(2)
     const unknown = await refusal(cluster, leader.running.removeMember('m9'))
-    expect(unknown.message).to.contain('no member')
+    expect(unknown.message).to.contain('not a member')
     await remove(cluster, b.process.id)
     const last = await refusal(cluster, leader.running.removeMember(leader.process.id))
     expect(last.message).to.contain('there is no other voting meta node')

@@ -183,7 +183,7 @@ describe('sdk: replicas lost before the commit', () => {
     const reading = (await store.get('photos', 'cat', { timeoutMs: 1500 })).bytes()
     const failure = await failureOf(reading)
     expect(failure.code).to.equal('UNAVAILABLE')
-    expect(failure.message).to.match(/no node that holds a copy answers/)
+    expect(failure.message).to.match(/no node with a replica responds/)
     expect(failure.message).to.match(/s1.*: .*refused/)
     expect(failure.message).to.match(/s2.*: .*refused/)
   })

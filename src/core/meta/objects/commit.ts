@@ -173,7 +173,7 @@ function checkCondition(operation: Change, before: ObjectRecord | undefined): vo
   if (!ifAbsent && ifMatch === '') return
   const name = quote(`${operation.bucket}/${operation.key}`)
   if (ifAbsent && before !== undefined) {
-    refuse('CONDITION_FAILED', `object ${name} exists at version ${before.version}: if-absent does not hold`)
+    refuse('CONDITION_FAILED', `object ${name} exists at version ${before.version}: the if-absent condition failed`)
   }
   if (ifMatch === '') return
   const version = /^v([0-9]{1,16})$/.exec(ifMatch)?.[1]
@@ -182,12 +182,12 @@ function checkCondition(operation: Change, before: ObjectRecord | undefined): vo
     version !== undefined || etag?.length === 8,
     `condition if-match ${quote(ifMatch)} is not an etag: use 16 hex digits, or "v" and a version`,
   )
-  if (before === undefined) refuse('CONDITION_FAILED', `object ${name} does not exist: if-match does not hold`)
+  if (before === undefined) refuse('CONDITION_FAILED', `object ${name} does not exist: the if-match condition failed`)
   const holds =
     version === undefined ? toHex(before.etag) === ifMatch.toLowerCase() : before.version === Number(version)
   if (!holds) {
     const now = `version ${before.version} with etag ${toHex(before.etag)}`
-    refuse('CONDITION_FAILED', `object ${name} is ${now}: if-match does not hold`)
+    refuse('CONDITION_FAILED', `object ${name} is ${now}: the if-match condition failed`)
   }
 }
 

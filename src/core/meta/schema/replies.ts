@@ -67,7 +67,11 @@ export function decodeReply(stored: Uint8Array, asked: SessionCommand): Reply {
   const same =
     known.asked === asked.kind &&
     (reply.kind !== 'committed' || asked.kind !== 'commit' || reply.objects.length === operations.length)
-  if (!same) refuse('CONFLICT', `this call of the session was a ${known.asked} before: give every call its own number`)
+  if (!same)
+    refuse(
+      'CONFLICT',
+      `this sequence number was already used for a ${known.asked} call: use a new number for each call`,
+    )
   if (reply.kind === 'refused' || reply.kind === 'refusedInWords') return refusedBefore(asked, codeOf(reply.code))
   if (reply.kind !== 'committed') return { ok: true, ...reply }
   const objects = reply.objects.map((object, i) => {

@@ -32,12 +32,14 @@ export function redundancyOf(topology: Topology, { wanted, replicas, moving }: C
  * too.
  */
 function pendingDeletionOn(
-  { disks, nodes, disksWithCorruption: rotten }: Topology,
+  { disks, nodes, disksWithCorruption }: Topology,
   replicas: readonly ReplicaRecord[],
 ): DiskNumber[] {
   return replicas.flatMap(({ disk, state }) => {
     const record = state === 'deleting' ? disks.get(disk)?.record : undefined
-    return record?.reconciled === true && !rotten.has(disk) && !isUnavailable(record, nodes.get(record.node))
+    return record?.reconciled === true &&
+      !disksWithCorruption.has(disk) &&
+      !isUnavailable(record, nodes.get(record.node))
       ? [disk]
       : []
   })

@@ -31,7 +31,7 @@ export interface IoTask {
   /** Offset within `place`; formatted only on failure. */
   readonly offset?: number
   /** Multiplies the slow and hung thresholds. */
-  readonly patience?: number
+  readonly thresholdFactor?: number
   /** Its errors and latency do not affect disk health. */
   readonly quiet?: boolean
   /** Called when the I/O returns, even if it was abandoned. */
@@ -145,7 +145,7 @@ export class IoMonitor {
       (value) => {
         this.#landed(flight)
         if (!this.#flights.delete(flight)) return
-        if (task.quiet !== true) this.#gate.ioDone(task.kind, this.#took(flight), task.patience)
+        if (task.quiet !== true) this.#gate.ioDone(task.kind, this.#took(flight), task.thresholdFactor)
         resolve(value)
       },
       (error: unknown) => {
@@ -184,7 +184,7 @@ export class IoMonitor {
     const nowMs = this.#clock.monotonicMs()
     this.#runMs += Math.min(nowMs - this.#seenMs, 2 * this.#tickMs)
     for (const { task, startRunMs } of this.#flights) {
-      const ageMs = (this.#runMs - startRunMs) / (task.patience ?? 1)
+      const ageMs = (this.#runMs - startRunMs) / (task.thresholdFactor ?? 1)
       if (ageMs > 0 && this.#gate.ioWaiting(task.kind, ageMs)) this.#abandonAll()
     }
     if (this.#flights.size > 0) this.#arm()
@@ -296,8 +296,8 @@ class MonitoredFile implements ExtentFile {
 }
 
 export function monitorExtents(files: ExtentFiles, watch: IoMonitor): ExtentFiles {
-  const run = <T>(kind: IoKind, place: string, io: () => Promise<T>, patience = 1): Promise<T> =>
-    watch.run({ kind, place, patience }, io)
+  const run = <T>(kind: IoKind, place: string, io: () => Promise<T>, thresholdFactor = 1): Promise<T> =>
+    watch.run({ kind, place, thresholdFactor }, io)
   const look = <T>(place: string, io: () => Promise<T>): Promise<T> =>
     watch.run({ kind: 'lookup', place, quiet: true }, io)
   const wrap = (file: ExtentFile): ExtentFile => new MonitoredFile(file, watch)
@@ -328,7 +328,7 @@ export function monitorExtents(files: ExtentFiles, watch: IoMonitor): ExtentFile
       ? {}
       : {
           punch: (number, ranges) =>
-            watch.run({ kind: 'write', place: `${number}`, patience: slowIoFactor, quiet: true }, () =>
+            watch.run({ kind: 'write', place: `${number}`, thresholdFactor: slowIoFactor, quiet: true }, () =>
               punch(number, ranges),
             ),
         }),
@@ -338,7 +338,9 @@ export function monitorExtents(files: ExtentFiles, watch: IoMonitor): ExtentFile
       ? {}
       : {
           ballast: (bytes) =>
-            watch.run({ kind: 'write', place: 'ballast', patience: slowIoFactor, quiet: true }, () => ballast(bytes)),
+            watch.run({ kind: 'write', place: 'ballast', thresholdFactor: slowIoFactor, quiet: true }, () =>
+              ballast(bytes),
+            ),
         }),
     ...(scratch === undefined ? {} : { scratch }),
     ...(directScratch === undefined ? {} : { directScratch }),
@@ -371,7 +373,7 @@ export function monitorFiles(files: Files, watch: IoMonitor): Files {
 }
 
 export function monitorKv(factory: KvFactory, watch: IoMonitor): KvFactory {
-  const quiet = { kind: 'lookup', quiet: true, patience: slowIoFactor } as const
+  const quiet = { kind: 'lookup', quiet: true, thresholdFactor: slowIoFactor } as const
   const check = factory.check?.bind(factory)
   const probeLock = factory.probeLock?.bind(factory)
   const rename = factory.rename?.bind(factory)
@@ -409,7 +411,7 @@ function monitoredKv(kv: Kv, watch: IoMonitor): Kv {
     iterate: (range) => monitoredIterate(kv, range, watch),
     snapshot: () => kv.snapshot(),
     flush: () =>
-      watch.run({ kind: 'index', place: 'index', patience: slowIoFactor }, () =>
+      watch.run({ kind: 'index', place: 'index', thresholdFactor: slowIoFactor }, () =>
         watch.retryOnShortage(() => kv.flush()),
       ),
     close: async () => {
@@ -417,7 +419,7 @@ function monitoredKv(kv: Kv, watch: IoMonitor): Kv {
       const closing = kv.close()
       closing.catch(() => undefined)
       if (watch.hung) return
-      const task = { kind: 'lookup', place: 'index', quiet: true, patience: slowIoFactor } as const
+      const task = { kind: 'lookup', place: 'index', quiet: true, thresholdFactor: slowIoFactor } as const
       await watch.outlast(task, closing).catch((error: unknown) => {
         if (!watch.hung) throw error
       })

@@ -11,10 +11,11 @@ import type { Terminal } from '../progress.ts'
 
 const docs = new URL('../../../../docs/', import.meta.url)
 const folders = ['operating', 'reference']
-/** Pages whose file name is not a usable topic. */
+/** Pages whose file name is not a usable topic, and a former page that 0.2.0 nodes name in their messages. */
 const renamed = new Map([
   ['operating/README', 'operating'],
   ['reference/configuration', 'options'],
+  ['operating/replace-a-disk', 'disks'],
 ])
 
 /** The paths of a folder's pages, relative to docs/. Empty when the pages were not installed. */

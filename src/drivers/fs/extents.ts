@@ -271,9 +271,12 @@ async function createFile(directory: string, path: string, size: number): Promis
   }
 }
 
-/** Creates `directory` if it is missing. */
-export async function openExtentFiles(directory: string): Promise<ExtentFiles> {
-  useSpawner()
+/**
+ * Creates `directory` if it is missing. A caller with one transfer at a time passes `isSequential`. It can fork between
+ * two transfers, so it saves the memory of a spawner until it needs one.
+ */
+export async function openExtentFiles(directory: string, { isSequential = false } = {}): Promise<ExtentFiles> {
+  if (!isSequential) useSpawner()
   await makeDirectory(directory).catch((error: unknown) => {
     throw fileError(error, `make ${directory}`)
   })

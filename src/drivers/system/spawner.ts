@@ -5,7 +5,7 @@
  * with fork. So a process starts one small helper, the spawner, before its first direct I/O, and the spawner starts all later
  * children. Disk I/O never waits for a child.
  *
- * Invariant: after `useSpawner`, this process forks only to start a spawner, and only while no transfer is in flight.
+ * Invariant: this process forks only while no transfer is in flight. After `useSpawner`, it forks only to start a spawner.
  */
 
 import { type ChildProcess, spawn } from 'node:child_process'
@@ -13,7 +13,7 @@ import { fileURLToPath } from 'node:url'
 import { type Child, type ChildEnd, type ChildRequest, runChild } from './child-run.ts'
 import type { SpawnerOrder, SpawnerReply } from './spawner-program.ts'
 
-/** A request waits this long for a moment without transfers in which a dead spawner can be replaced. */
+/** A request waits this long for a moment without transfers in which a spawner can be started. */
 const replaceMs = 5000
 
 interface Pending {
@@ -99,7 +99,7 @@ export function transferEnded(): void {
 /** Runs a program in its own process group. */
 export function startChild(command: string, args: readonly string[], env: NodeJS.ProcessEnv = process.env): Child {
   const request = { command, args, env: { ...env } }
-  if (!isUsed) return runChild(request)
+  if (!isUsed && transfers === 0) return runChild(request)
   const id = ++lastId
   const giveUp = (output: string): void => finish(id, { exitCode: undefined, output })
   const ended = new Promise<ChildEnd>((resolve) => {
@@ -107,11 +107,7 @@ export function startChild(command: string, args: readonly string[], env: NodeJS
     pending.set(id, entry)
     if (spawner !== undefined) send({ id, request })
     else {
-      entry.timer = setTimeout(
-        giveUp,
-        replaceMs,
-        'the spawner process ended, and disk I/O left no moment to replace it',
-      )
+      entry.timer = setTimeout(giveUp, replaceMs, 'disk I/O left no moment to start the spawner process')
       useSpawner()
     }
   })

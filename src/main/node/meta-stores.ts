@@ -14,7 +14,7 @@ export function metaStores(directory: string): NodeStores {
   return {
     files: createFiles(directory),
     kv: createLevelFactory(directory, { writeBufferBytes: stateWriteBufferBytes }),
-    segments: () => openExtentFiles(join(directory, segmentsName)),
+    segments: () => openExtentFiles(join(directory, segmentsName), { isSequential: true }),
     entropy: createNodeEntropy(),
     setAside: (name) => setAside(directory, name),
   }

@@ -29,6 +29,22 @@ const check = await createCommand('echo fine').run(60000)
 console.log(JSON.stringify({ forks, check }))
 `
 
+/** Opens files like a meta node. Prints its forks after the open, during a transfer, and after that transfer. */
+const sequential = `
+import { subscribe } from 'node:diagnostics_channel'
+const [drivers, directory] = process.argv.slice(1)
+const { startChild, transferBegan, transferEnded } = await import(drivers + 'system/spawner.js')
+let forks = 0
+subscribe('child_process', () => forks++)
+await (await import(drivers + 'fs/extents.js')).openExtentFiles(directory, { isSequential: true })
+const counts = [forks]
+transferBegan()
+const child = startChild('true', [])
+counts.push(forks)
+transferEnded()
+console.log(JSON.stringify([...counts, forks, (await child.ended).exitCode]))
+`
+
 /** Exits while a child runs. The child writes its own and the spawner's pid to a file. */
 const exitEarly = `
 import { existsSync } from 'node:fs'
@@ -94,5 +110,9 @@ describe('children of a process with extent files', () => {
     transferEnded()
     expect(during).to.equal(before)
     expect(await next.ended).to.deep.equal({ exitCode: 0, output: 'again\n' })
+  })
+
+  it('need no spawner with sequential I/O until one is requested during a transfer', async () => {
+    expect(JSON.parse((await run(sequential, directory)).stdout)).to.deep.equal([0, 0, 1, 0])
   })
 })

@@ -13,6 +13,7 @@ import { createNodeEnv } from './compose.ts'
 import { type ClusterChoice, findCluster } from './find-cluster.ts'
 
 export { type ErrorCode, type ErrorDetails, isStoreError, type Outcome, StoreError } from '../model/errors.ts'
+export type * from '../sdk/api/access-types.ts'
 export type * from '../sdk/api/admin-types.ts'
 export type * from '../sdk/api/types.ts'
 export type * from '../sdk/api/maintenance-types.ts'

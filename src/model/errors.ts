@@ -54,6 +54,10 @@ export const errorTable = {
   INCOMPATIBLE_VERSION: row('no', 'definite', 9, 1, 'a format or protocol is newer than this binary'),
   PORT_IN_USE: row('no', 'definite', 9, 1, 'the address is already in use'),
   SHUTTING_DOWN: row('now-elsewhere', 'definite', 14, 5, 'the node is stopping'),
+  UNAUTHENTICATED: row('no', 'definite', 16, 7, 'a credential or certificate is missing, wrong, expired or revoked'),
+  PERMISSION_DENIED: row('no', 'definite', 7, 7, "the caller's policies or role do not allow the call"),
+  TLS_FAILED: row('no', 'definite', 16, 7, "the node's certificate is not trusted, or the node does not speak TLS"),
+  CAPABILITY_EXPIRED: row('after-refresh', 'definite', 16, 7, 'the capability for a chunk must be renewed'),
   IO: row('no', 'unknown', 13, 1, 'a local file or the upload source could not be read or written'),
   INTERNAL: row('no', 'unknown', 13, 70, 'a bug in Holdfast'),
 } as const satisfies Record<string, ErrorRow>

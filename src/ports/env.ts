@@ -6,6 +6,7 @@ import type { Hasher } from './hasher.ts'
 import type { Log } from './log.ts'
 import type { Metrics } from './metrics.ts'
 import type { NetClient } from './net.ts'
+import type { NodeSecurity } from './security.ts'
 import type { Tracer } from './tracer.ts'
 
 export interface Env {
@@ -15,6 +16,8 @@ export interface Env {
   readonly net: NetClient
   readonly log: Log
   readonly metrics: Metrics
+  /** Present in every node process. A client has none, and a simulated node without it is in mode `off`. */
+  readonly security?: NodeSecurity | undefined
   /** Present only when traces are recorded. */
   readonly tracer?: Tracer | undefined
 }

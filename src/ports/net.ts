@@ -8,6 +8,7 @@
  */
 
 import type { StoreError } from '../model/errors.ts'
+import type { Credentials, NodeIdentity } from '../model/security.ts'
 
 /** Bytes of one operation on a stream. */
 export interface BulkData {
@@ -107,11 +108,26 @@ export interface NetClient {
   close(): Promise<void>
 }
 
+/** A TLS connection that a server accepted. */
+export interface SecureConnection {
+  /** From the caller's verified certificate, if that names a node of this cluster. */
+  readonly node: NodeIdentity | undefined
+  /**
+   * Reports that the caller has shown a valid key or capability. Until then a connection without a node certificate is
+   * limited in time and bytes.
+   */
+  authenticated(): void
+}
+
 export interface CallContext {
   /** Aborts when the caller went away or the deadline passed. */
   readonly signal: AbortSignal
-  /** The caller's address, for logs. */
+  /** The caller's address, `host:port`. */
   readonly peer: string
+  /** Undefined for a call in plain text. */
+  readonly tls?: SecureConnection | undefined
+  /** The access key in the call's metadata. It is not checked yet. */
+  readonly credentials?: Credentials | undefined
 }
 
 /** What a service offers. The driver binds it to a port. */

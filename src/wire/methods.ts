@@ -1,6 +1,7 @@
 /** A typed descriptor for every RPC. test/wire/methods.test.ts compares them with the .proto files. */
 
 import protobuf from 'protobufjs/minimal.js'
+import type { Permission } from '../model/actions.ts'
 import { asStoreError, type Outcome, StoreError } from '../model/errors.ts'
 import { limits } from '../model/limits.ts'
 import type { Method } from '../ports/net.ts'
@@ -63,15 +64,22 @@ function written(write: (writer: protobuf.Writer) => protobuf.Writer): Uint8Arra
   return bytes
 }
 
+/** Every RPC names who may call it. */
+interface Guarded {
+  readonly permission: Permission
+}
+
 function method<QIn, QOut, RIn, ROut>(
   path: string,
   kind: 'unary' | 'stream',
+  permission: Permission,
   request: Codec<QIn, QOut, Uint8Array | protobuf.Reader>,
   reply: Codec<RIn, ROut>,
-): Method<QIn, RIn, QOut, ROut> {
+): Method<QIn, RIn, QOut, ROut> & Guarded {
   return {
     path,
     kind,
+    permission,
     encodeRequest: (value) => written((writer) => request.encode(value, writer)),
     decodeRequest: (bytes) => decodeWith(request, path, requestSource(bytes)),
     encodeReply: (value) => written((writer) => reply.encode(value, writer)),
@@ -86,6 +94,8 @@ const raft = '/holdfast.v1.Raft/'
 const session = method(
   `${meta}Session`,
   'stream',
+  // Each request on the stream also needs the permission of its own row.
+  'authenticated',
   {
     encode: (message: holdfast.v1.MetaRequest.$Properties, writer) =>
       writeRequest(message, writer) ?? v1.MetaRequest.encode(message, writer),
@@ -130,16 +140,13 @@ function refusedReply(call: number, { message }: StoreError): holdfast.v1.MetaRe
   return v1.MetaReply.decode(v1.MetaReply.encode({ call, error }).finish())
 }
 
-/** `data`: applications need the call to work with buckets, objects and chunks. `admin`: only operators need it. */
-export type CallRole = 'data' | 'admin'
-
 function metaCall<QIn, QOut, RIn, ROut>(
-  role: CallRole,
   name: string,
+  permission: Permission,
   request: Codec<QIn, QOut, Uint8Array | protobuf.Reader>,
   reply: Codec<RIn, ROut>,
-): Method<QIn, RIn, QOut, ROut> & { readonly role: CallRole } {
-  return { ...method(`${meta}${name}`, 'unary', request, reply), role }
+): Method<QIn, RIn, QOut, ROut> & Guarded {
+  return method(`${meta}${name}`, 'unary', permission, request, reply)
 }
 
 /**
@@ -147,50 +154,82 @@ function metaCall<QIn, QOut, RIn, ROut>(
  * handler's type. The key is the call's field name in `MetaRequest` and `MetaReply`.
  */
 export const metaCalls = {
-  createBucket: metaCall('data', 'CreateBucket', v1.CreateBucketRequest, v1.CreateBucketReply),
-  deleteBucket: metaCall('data', 'DeleteBucket', v1.DeleteBucketRequest, v1.Empty),
-  listBuckets: metaCall('data', 'ListBuckets', v1.Empty, v1.ListBucketsReply),
-  grantLease: metaCall('data', 'GrantLease', v1.GrantLeaseRequest, v1.Lease),
-  renewLease: metaCall('data', 'RenewLease', v1.RenewLeaseRequest, v1.Lease),
-  releaseLease: metaCall('data', 'ReleaseLease', v1.ReleaseLeaseRequest, v1.Empty),
-  place: metaCall('data', 'Place', v1.PlaceRequest, v1.PlaceReply),
-  stagePage: metaCall('data', 'StagePage', v1.StagePageRequest, v1.Empty),
-  commit: metaCall('data', 'Commit', v1.CommitRequest, v1.CommitReply),
-  checkCommit: metaCall('data', 'CheckCommit', v1.CheckCommitRequest, v1.CheckCommitReply),
-  openObject: metaCall('data', 'OpenObject', v1.OpenObjectRequest, v1.OpenObjectReply),
-  manifestPage: metaCall('data', 'ManifestPage', v1.ManifestPageRequest, v1.ManifestPageReply),
-  listObjects: metaCall('data', 'ListObjects', v1.ListObjectsRequest, v1.ListObjectsReply),
-  commitChunks: metaCall('data', 'CommitChunks', v1.CommitChunksRequest, v1.CommitChunksReply),
-  statChunk: metaCall('data', 'StatChunk', v1.ChunkIdRequest, v1.StatChunkReply),
-  unpinChunk: metaCall('data', 'UnpinChunk', v1.ChunkIdRequest, v1.Empty),
-  reportReplica: metaCall('data', 'ReportReplica', v1.ReportReplicaRequest, v1.Empty),
-  // A put reads the disk generations from the status when it replaces lost copies (sdk/write/recopy.ts).
-  status: metaCall('data', 'Status', v1.Empty, v1.StatusReply),
-  openSession: metaCall('data', 'OpenSession', v1.OpenSessionRequest, v1.OpenSessionReply),
-  keepSession: metaCall('data', 'KeepSession', v1.SessionIdRequest, v1.Empty),
-  closeSession: metaCall('data', 'CloseSession', v1.SessionIdRequest, v1.Empty),
+  createBucket: metaCall('CreateBucket', 's3:CreateBucket', v1.CreateBucketRequest, v1.CreateBucketReply),
+  deleteBucket: metaCall('DeleteBucket', 's3:DeleteBucket', v1.DeleteBucketRequest, v1.Empty),
+  listBuckets: metaCall('ListBuckets', 'authenticated', v1.Empty, v1.ListBucketsReply),
+  grantLease: metaCall('GrantLease', 'writer', v1.GrantLeaseRequest, v1.Lease),
+  renewLease: metaCall('RenewLease', 'writer', v1.RenewLeaseRequest, v1.Lease),
+  releaseLease: metaCall('ReleaseLease', 'writer', v1.ReleaseLeaseRequest, v1.Empty),
+  place: metaCall('Place', 'writer', v1.PlaceRequest, v1.PlaceReply),
+  stagePage: metaCall('StagePage', 'writer', v1.StagePageRequest, v1.Empty),
+  commit: metaCall('Commit', 'per-object', v1.CommitRequest, v1.CommitReply),
+  checkCommit: metaCall('CheckCommit', 'per-object', v1.CheckCommitRequest, v1.CheckCommitReply),
+  openObject: metaCall('OpenObject', 's3:GetObject', v1.OpenObjectRequest, v1.OpenObjectReply),
+  manifestPage: metaCall('ManifestPage', 'per-object', v1.ManifestPageRequest, v1.ManifestPageReply),
+  listObjects: metaCall('ListObjects', 's3:ListBucket', v1.ListObjectsRequest, v1.ListObjectsReply),
+  commitChunks: metaCall('CommitChunks', 'holdfast:Chunks', v1.CommitChunksRequest, v1.CommitChunksReply),
+  statChunk: metaCall('StatChunk', 'holdfast:Chunks', v1.ChunkIdRequest, v1.StatChunkReply),
+  unpinChunk: metaCall('UnpinChunk', 'holdfast:Chunks', v1.ChunkIdRequest, v1.Empty),
+  reportReplica: metaCall('ReportReplica', 'authenticated', v1.ReportReplicaRequest, v1.Empty),
+  status: metaCall('Status', 'holdfast:Monitor', v1.Empty, v1.StatusReply),
+  openSession: metaCall('OpenSession', 'authenticated', v1.OpenSessionRequest, v1.OpenSessionReply),
+  keepSession: metaCall('KeepSession', 'authenticated', v1.SessionIdRequest, v1.Empty),
+  closeSession: metaCall('CloseSession', 'authenticated', v1.SessionIdRequest, v1.Empty),
 
-  setQuota: metaCall('admin', 'SetQuota', v1.SetQuotaRequest, v1.Empty),
-  listQuotas: metaCall('admin', 'ListQuotas', v1.Empty, v1.ListQuotasReply),
-  addMetaMember: metaCall('admin', 'AddMetaMember', v1.AddMetaMemberRequest, v1.MetaMembersReply),
-  removeMetaMember: metaCall('admin', 'RemoveMetaMember', v1.RemoveMetaMemberRequest, v1.MetaMembersReply),
-  transferLeadership: metaCall('admin', 'TransferLeadership', v1.TransferLeadershipRequest, v1.TransferLeadershipReply),
-  versionStatus: metaCall('admin', 'VersionStatus', v1.Empty, v1.VersionStatusReply),
-  raiseVersion: metaCall('admin', 'RaiseVersion', v1.RaiseVersionRequest, v1.VersionStatusReply),
-  deletesStatus: metaCall('admin', 'DeletesStatus', v1.Empty, v1.DeletesStatusReply),
-  resumeDeletes: metaCall('admin', 'ResumeDeletes', v1.ResumeDeletesRequest, v1.DeletesStatusReply),
-  scrubStatus: metaCall('admin', 'ScrubStatus', v1.Empty, v1.ScrubStatusReply),
-  directScrub: metaCall('admin', 'DirectScrub', v1.DirectScrubRequest, v1.DirectScrubReply),
-  repairStatus: metaCall('admin', 'RepairStatus', v1.Empty, v1.RepairStatusReply),
-  pauseRepair: metaCall('admin', 'PauseRepair', v1.PauseRepairRequest, v1.RepairStatusReply),
-  resumeRepair: metaCall('admin', 'ResumeRepair', v1.Empty, v1.RepairStatusReply),
-  setRepair: metaCall('admin', 'SetRepair', v1.SetRepairRequest, v1.RepairStatusReply),
-  whyChunk: metaCall('admin', 'WhyChunk', v1.ChunkIdRequest, v1.WhyChunkReply),
-  directNode: metaCall('admin', 'DirectNode', v1.DirectNodeRequest, v1.DirectNodeReply),
-  balance: metaCall('admin', 'Balance', v1.BalanceRequest, v1.BalanceReply),
-  checkChunks: metaCall('admin', 'CheckChunks', v1.CheckChunksRequest, v1.CheckChunksReply),
-  checkObjects: metaCall('admin', 'CheckObjects', v1.FsckPlace, v1.CheckObjectsReply),
-  incidents: metaCall('admin', 'Incidents', v1.IncidentsRequest, v1.IncidentsReply),
+  setQuota: metaCall('SetQuota', 'holdfast:Quotas', v1.SetQuotaRequest, v1.Empty),
+  listQuotas: metaCall('ListQuotas', 'holdfast:Quotas', v1.Empty, v1.ListQuotasReply),
+  addMetaMember: metaCall('AddMetaMember', 'holdfast:Membership', v1.AddMetaMemberRequest, v1.MetaMembersReply),
+  removeMetaMember: metaCall(
+    'RemoveMetaMember',
+    'holdfast:Membership',
+    v1.RemoveMetaMemberRequest,
+    v1.MetaMembersReply,
+  ),
+  transferLeadership: metaCall(
+    'TransferLeadership',
+    'holdfast:Operate',
+    v1.TransferLeadershipRequest,
+    v1.TransferLeadershipReply,
+  ),
+  versionStatus: metaCall('VersionStatus', 'holdfast:Monitor', v1.Empty, v1.VersionStatusReply),
+  raiseVersion: metaCall('RaiseVersion', 'holdfast:Membership', v1.RaiseVersionRequest, v1.VersionStatusReply),
+  deletesStatus: metaCall('DeletesStatus', 'holdfast:Monitor', v1.Empty, v1.DeletesStatusReply),
+  resumeDeletes: metaCall('ResumeDeletes', 'holdfast:Membership', v1.ResumeDeletesRequest, v1.DeletesStatusReply),
+  scrubStatus: metaCall('ScrubStatus', 'holdfast:Monitor', v1.Empty, v1.ScrubStatusReply),
+  directScrub: metaCall('DirectScrub', 'holdfast:Operate', v1.DirectScrubRequest, v1.DirectScrubReply),
+  repairStatus: metaCall('RepairStatus', 'holdfast:Monitor', v1.Empty, v1.RepairStatusReply),
+  pauseRepair: metaCall('PauseRepair', 'holdfast:Operate', v1.PauseRepairRequest, v1.RepairStatusReply),
+  resumeRepair: metaCall('ResumeRepair', 'holdfast:Operate', v1.Empty, v1.RepairStatusReply),
+  setRepair: metaCall('SetRepair', 'holdfast:Operate', v1.SetRepairRequest, v1.RepairStatusReply),
+  whyChunk: metaCall('WhyChunk', 'holdfast:Monitor', v1.ChunkIdRequest, v1.WhyChunkReply),
+  directNode: metaCall('DirectNode', 'holdfast:Operate', v1.DirectNodeRequest, v1.DirectNodeReply),
+  balance: metaCall('Balance', 'holdfast:Operate', v1.BalanceRequest, v1.BalanceReply),
+  checkChunks: metaCall('CheckChunks', 'holdfast:Operate', v1.CheckChunksRequest, v1.CheckChunksReply),
+  checkObjects: metaCall('CheckObjects', 'holdfast:CheckObjects', v1.FsckPlace, v1.CheckObjectsReply),
+  incidents: metaCall('Incidents', 'holdfast:Monitor', v1.IncidentsRequest, v1.IncidentsReply),
+
+  diskGenerations: metaCall('DiskGenerations', 'authenticated', v1.Empty, v1.DiskGenerationsReply),
+  whoAmI: metaCall('WhoAmI', 'authenticated', v1.Empty, v1.WhoAmIReply),
+  createUser: metaCall('CreateUser', 'holdfast:ManageAccess', v1.CreateUserRequest, v1.AccessKey),
+  deleteUser: metaCall('DeleteUser', 'holdfast:ManageAccess', v1.NameRequest, v1.Empty),
+  listUsers: metaCall('ListUsers', 'holdfast:ReadAccess', v1.ListUsersRequest, v1.ListUsersReply),
+  createKey: metaCall('CreateKey', 'holdfast:ManageAccess', v1.CreateKeyRequest, v1.AccessKey),
+  revokeKey: metaCall('RevokeKey', 'holdfast:ManageAccess', v1.RevokeKeyRequest, v1.Empty),
+  putPolicy: metaCall('PutPolicy', 'holdfast:ManageAccess', v1.Policy, v1.Empty),
+  getPolicy: metaCall('GetPolicy', 'holdfast:ReadAccess', v1.NameRequest, v1.Policy),
+  deletePolicy: metaCall('DeletePolicy', 'holdfast:ManageAccess', v1.NameRequest, v1.Empty),
+  listPolicies: metaCall('ListPolicies', 'holdfast:ReadAccess', v1.Empty, v1.ListPoliciesReply),
+  attachPolicy: metaCall('AttachPolicy', 'holdfast:ManageAccess', v1.AttachPolicyRequest, v1.Empty),
+  setGrant: metaCall('SetGrant', 'holdfast:ManageAccess', v1.SetGrantRequest, v1.Empty),
+  checkPolicy: metaCall('CheckPolicy', 'holdfast:ReadAccess', v1.CheckPolicyRequest, v1.CheckPolicyReply),
+  securityStatus: metaCall('SecurityStatus', 'holdfast:Monitor', v1.Empty, v1.SecurityStatusReply),
+  setSecurityMode: metaCall(
+    'SetSecurityMode',
+    'holdfast:ManageAccess',
+    v1.SetSecurityModeRequest,
+    v1.SecurityStatusReply,
+  ),
+  revokeCertificate: metaCall('RevokeCertificate', 'holdfast:ManageAccess', v1.RevokedCertificate, v1.Empty),
 } satisfies Record<SessionCall, unknown>
 
 export const metaMethods = {
@@ -213,11 +252,11 @@ export const metaMethods = {
     holdfast.v1.MetaReply.$Properties
   >,
   /** Streams a copy of all metadata. The Session stream does not carry it. */
-  backup: { ...method(`${meta}Backup`, 'stream', v1.Empty, v1.BackupPiece), role: 'admin' as const },
+  backup: method(`${meta}Backup`, 'stream', 'holdfast:Backup', v1.Empty, v1.BackupPiece),
   ...metaCalls,
 }
 
-const chunks = method(`${storage}Chunks`, 'stream', v1.ChunkRequest, v1.ChunkReply)
+const chunks = method(`${storage}Chunks`, 'stream', 'capability', v1.ChunkRequest, v1.ChunkReply)
 
 export const storageMethods = {
   chunks: {
@@ -226,22 +265,22 @@ export const storageMethods = {
     encodeReply: (message) => encodeGetData(message) ?? chunks.encodeReply(message),
     bulk: { request: bulkRequest, reply: bulkReply, brings: isOfPut },
   } satisfies typeof chunks,
-  putChunk: method(`${storage}PutChunk`, 'unary', v1.PutChunkRequest, v1.PutDone),
-  getChunk: method(`${storage}GetChunk`, 'unary', v1.Get, v1.GetChunkReply),
-  identify: method(`${storage}Identify`, 'unary', v1.IdentifyRequest, v1.IdentifyReply),
+  putChunk: method(`${storage}PutChunk`, 'unary', 'capability', v1.PutChunkRequest, v1.PutDone),
+  getChunk: method(`${storage}GetChunk`, 'unary', 'capability', v1.Get, v1.GetChunkReply),
+  identify: method(`${storage}Identify`, 'unary', 'open', v1.IdentifyRequest, v1.IdentifyReply),
 }
 
 export const nodeMethods = {
-  attach: method('/holdfast.v1.NodeControl/Attach', 'stream', v1.NodeMessage, v1.MetaOrder),
+  attach: method('/holdfast.v1.NodeControl/Attach', 'stream', 'storage-node', v1.NodeMessage, v1.MetaOrder),
 }
 
-const raftMessages = method(`${raft}Messages`, 'stream', v1.RaftFrame, v1.RaftWelcome)
+const raftMessages = method(`${raft}Messages`, 'stream', 'meta-node', v1.RaftFrame, v1.RaftWelcome)
 
 export const raftMethods = {
   messages: { ...raftMessages, encodeRequest: encodeRaftFrame } satisfies typeof raftMessages,
-  snapshot: method(`${raft}Snapshot`, 'stream', v1.SnapshotPiece, v1.SnapshotDone),
-  hello: method(`${raft}Hello`, 'unary', v1.HelloRequest, v1.HelloReply),
-  form: method(`${raft}Form`, 'unary', v1.FormRequest, v1.FormReply),
+  snapshot: method(`${raft}Snapshot`, 'stream', 'meta-node', v1.SnapshotPiece, v1.SnapshotDone),
+  hello: method(`${raft}Hello`, 'unary', 'meta-node', v1.HelloRequest, v1.HelloReply),
+  form: method(`${raft}Form`, 'unary', 'meta-node', v1.FormRequest, v1.FormReply),
 }
 
 /** Bodies of the Session stream, by the name of their `oneof` field: equal in request and reply. */

@@ -44,6 +44,8 @@ export const layers: Readonly<Record<string, Layer>> = {
       'xxhash-wasm',
       '@node-rs/xxhash',
       'protobufjs',
+      '@peculiar/x509',
+      '@abraham/reflection',
     ],
   },
   sim: { folders: [...ground, 'config/types.ts', 'meta', 'storage', 'sdk'], packages: [] },

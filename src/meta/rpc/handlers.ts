@@ -45,6 +45,9 @@ import {
 } from './requests.ts'
 import { composeStatus } from './admin/status.ts'
 import { createMaintenanceCalls } from './admin/maintenance-calls.ts'
+import { createAccessCalls } from './admin/access-calls.ts'
+import { createSecurityCalls } from './admin/security-calls.ts'
+import { createCallerCalls } from './data/caller-calls.ts'
 import { createWriteCalls } from './data/write-calls.ts'
 
 /** Reads are answered by every node from this cluster version on. */
@@ -67,6 +70,9 @@ export function createCalls(deps: HandlerDeps): MetaCalls {
   return {
     ...createAdminCalls(deps),
     ...createMaintenanceCalls(deps),
+    ...createAccessCalls(deps),
+    ...createSecurityCalls(deps),
+    ...createCallerCalls(deps),
     ...readCalls(deps),
     ...createWriteCalls(deps),
     createBucket: async (request, ticket, caller) => {

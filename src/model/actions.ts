@@ -1,0 +1,44 @@
+/** The actions that policies allow or deny. Data actions have the names that S3 uses, so that one policy serves both. */
+
+/** Their resource is `arn:aws:s3:::BUCKET` or `arn:aws:s3:::BUCKET/KEY`. */
+export const dataActions = [
+  's3:ListAllMyBuckets',
+  's3:CreateBucket',
+  's3:DeleteBucket',
+  's3:ListBucket',
+  's3:GetObject',
+  's3:PutObject',
+  's3:DeleteObject',
+] as const
+
+/** Their resource is the cluster, which a policy names as `*`. The texts appear in the manual. */
+export const clusterActions = {
+  'holdfast:Monitor': 'Read the status of the cluster, its nodes, repair, scrub and incidents',
+  'holdfast:Operate': 'Maintain, drain and remove storage nodes; control repair, scrub, balancing and leadership',
+  'holdfast:Quotas': 'List and set quotas, which shows bucket names',
+  'holdfast:CheckObjects': 'List damaged objects, which shows their names',
+  'holdfast:Membership': 'Add and remove meta nodes, raise the cluster version and resume deletes',
+  'holdfast:Backup': 'Download the metadata, which holds every name and the encrypted secrets',
+  'holdfast:Chunks': 'Put, read and remove chunks by id, which can read the bytes of any object',
+  'holdfast:ReadAccess': 'List users, keys and policies, and check a policy',
+  'holdfast:ManageAccess': 'Change users, keys, policies and the security mode, which can grant any other right',
+} as const
+
+export type DataAction = (typeof dataActions)[number]
+export type ClusterAction = keyof typeof clusterActions
+
+/**
+ * Who may make a call. An action needs that action. `per-object`: the request names what it needs, such as each
+ * operation of a commit. `writer`: any caller who may put an object somewhere. `authenticated`: any valid credential.
+ * `capability`: the request carries one. `meta-node`, `storage-node`: a certificate of that role. `open`: anyone.
+ */
+export type Permission =
+  | DataAction
+  | ClusterAction
+  | 'per-object'
+  | 'writer'
+  | 'authenticated'
+  | 'capability'
+  | 'meta-node'
+  | 'storage-node'
+  | 'open'

@@ -1,0 +1,37 @@
+/** The security modes, and the identities of nodes and users (docs/SECURITY.md). */
+
+import type { NodeId } from './ids.ts'
+
+/**
+ * `off`: plain text, and every caller may do everything. `permissive`: TLS and plain text on one port, and credentials
+ * are checked when they are given. `required`: TLS only, and every call is authenticated and authorized.
+ */
+export const securityModes = ['off', 'permissive', 'required'] as const
+export type SecurityMode = (typeof securityModes)[number]
+
+/** The cluster version that adds users, keys, policies and the recorded security mode. */
+export const securityVersion = 3
+
+export const nodeRoles = ['meta', 'storage', 'gateway'] as const
+export type NodeRole = (typeof nodeRoles)[number]
+
+/** What a verified certificate says about a node. Its URI SAN is `spiffe://CLUSTER/ROLE/NODE`. */
+export interface NodeIdentity {
+  /** The name that `cert init` gave the cluster. It is not the cluster id, which does not exist yet at that time. */
+  readonly cluster: string
+  readonly role: NodeRole
+  readonly node: NodeId
+  /** The certificate's validity period, in milliseconds since 1970 UTC. */
+  readonly notBeforeMs: number
+  readonly notAfterMs: number
+}
+
+/** An access key. One key works for the SDK, the command line, the console and S3. */
+export interface Credentials {
+  readonly accessKeyId: string
+  readonly secretAccessKey: string
+}
+
+/** The gRPC metadata that carries an access key. A client sends it only over TLS, and only to meta nodes. */
+export const accessKeyHeader = 'holdfast-access-key'
+export const secretKeyHeader = 'holdfast-secret-key'

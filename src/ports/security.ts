@@ -1,0 +1,49 @@
+/** What a meta or storage node needs to authenticate callers. src/main builds it from the node's options and files. */
+
+import type { NodeIdentity, SecurityMode } from '../model/security.ts'
+import type { Crypto } from './crypto.ts'
+
+/** One line of the audit log. No field ever holds a secret. */
+export interface AuditEntry {
+  /** `user:NAME`, `ROLE:NODE`, `anonymous`, or `unknown` for a credential that was rejected. */
+  readonly who: string
+  /** The id of the access key that was presented. */
+  readonly key?: string | undefined
+  /** The RPC or route. */
+  readonly call: string
+  /** The policy action. */
+  readonly action?: string | undefined
+  readonly resource?: string | undefined
+  /** The caller's address. */
+  readonly from: string
+  /** `ok` or an error code. */
+  readonly result: string
+  readonly trace?: string | undefined
+}
+
+export interface AuditLog {
+  /** True if successful data calls are recorded too. Admin calls and denials always are. */
+  readonly recordsData: boolean
+  /** Never blocks or throws. With `coalesce`, repeats of the entry may be written as one line with a count. */
+  record(entry: AuditEntry, coalesce: boolean): void
+}
+
+export interface NodeSecurity {
+  readonly crypto: Crypto
+  readonly audit: AuditLog
+  /** The mode that the node's options ask for. */
+  readonly configured: SecurityMode
+  /** The active mode: `required` while the cluster has recorded it, and otherwise the configured one. */
+  mode(): SecurityMode
+  /**
+   * Applies the cluster's recorded mode at once, and stores it in the node's directories so that it survives a restart.
+   * Rejects with USAGE if `required` is set and this node has no certificate. The node must then stop.
+   */
+  setRecorded(required: boolean): Promise<void>
+  /** This node's current certificate. Undefined in mode `off`. */
+  identity(): NodeIdentity | undefined
+  /** The earliest expiry of this node's certificate and the CA that signed it. Undefined in mode `off`. */
+  expiresMs(): number | undefined
+  /** 32 bytes. Only on meta nodes, and there always present unless the configured mode is `off`. */
+  readonly masterKey: Uint8Array | undefined
+}

@@ -1,0 +1,158 @@
+/** The public types of `store.access`: users, access keys, policies and the security mode (docs/SECURITY.md). */
+
+import type { Credentials, NodeRole, SecurityMode } from '../../model/security.ts'
+import type { CallLimits } from './call-limits.ts'
+
+export type { Credentials, NodeRole, SecurityMode }
+
+/** `read`: list and get. `write`: list, get, put and delete. `full`: also create, delete and configure the bucket. */
+export type GrantLevel = 'read' | 'write' | 'full'
+
+/** Rights on one bucket, or on its keys that start with `prefix`. */
+export interface Grant {
+  readonly level: GrantLevel
+  readonly bucket: string
+  readonly prefix: string
+}
+
+export interface KeyEntry {
+  readonly accessKeyId: string
+  readonly user: string
+  readonly createdMs: number
+  /** Null if the key does not expire. */
+  readonly expiresMs: number | null
+  /** False if the cluster had no master key when the key was added. Such a key cannot sign S3 requests. */
+  readonly canSign: boolean
+}
+
+export interface UserEntry {
+  readonly name: string
+  readonly createdMs: number
+  /** Names of the attached policies. */
+  readonly policies: readonly string[]
+  readonly grants: readonly Grant[]
+  readonly keys: readonly KeyEntry[]
+}
+
+/** A new key. The cluster never shows its secret again. */
+export interface NewKey extends Credentials {
+  /** The user's name. */
+  readonly name: string
+}
+
+export interface KeyOptions extends CallLimits {
+  /** When the key stops working, in milliseconds since 1970 UTC. Default: never. */
+  readonly expiresMs?: number | undefined
+  /** Registers this key instead of a random one. Repeating the call with the same key succeeds. */
+  readonly credentials?: Credentials | undefined
+}
+
+export interface Users {
+  /** Adds a user with one access key. Without policies or grants, the user has no rights. */
+  add(name: string, options?: KeyOptions & { readonly policies?: readonly string[] | undefined }): Promise<NewKey>
+  list(options?: CallLimits): Promise<UserEntry[]>
+  /** Removes the user and revokes its keys. Its objects stay. */
+  remove(name: string, options?: CallLimits): Promise<void>
+}
+
+export interface Keys {
+  add(user: string, options?: KeyOptions): Promise<NewKey>
+  /** The keys of `user`, or of all users. */
+  list(user?: string, options?: CallLimits): Promise<KeyEntry[]>
+  revoke(accessKeyId: string, options?: CallLimits): Promise<void>
+}
+
+export interface PolicyEntry {
+  readonly name: string
+  readonly builtIn: boolean
+}
+
+export interface PolicyDecision {
+  readonly allowed: boolean
+  readonly reason: 'allowed' | 'explicit-deny' | 'no-match'
+  /** The policy or grant that decided; null for `no-match`. */
+  readonly policy: string | null
+  /** The statement that decided, as JSON text; null for `no-match`. */
+  readonly statement: string | null
+}
+
+export interface Policies {
+  /** Creates or replaces a policy. The document uses the JSON grammar of AWS IAM. */
+  put(name: string, document: string | object, options?: CallLimits): Promise<void>
+  /** The document as JSON text. */
+  get(name: string, options?: CallLimits): Promise<string>
+  list(options?: CallLimits): Promise<PolicyEntry[]>
+  /** CONDITION_FAILED while the policy is attached to a user. */
+  remove(name: string, options?: CallLimits): Promise<void>
+  attach(policy: string, user: string, options?: CallLimits): Promise<void>
+  detach(policy: string, user: string, options?: CallLimits): Promise<void>
+  /** Evaluates a request without making it. `resource` is an ARN or `BUCKET[/KEY]`; `context` holds condition keys. */
+  check(
+    user: string,
+    action: string,
+    resource: string,
+    options?: CallLimits & { readonly context?: Readonly<Record<string, string>> | undefined },
+  ): Promise<PolicyDecision>
+}
+
+/** The caller, as the cluster sees it. */
+export interface CallerIdentity {
+  readonly kind: 'user' | 'node' | 'anonymous'
+  /** The user's name, or `ROLE/NODE`. Empty for an anonymous caller. */
+  readonly name: string
+  readonly mode: SecurityMode
+  /** The `holdfast:` actions that the caller may use on the cluster, so that a front end can hide the others. */
+  readonly actions: readonly string[]
+}
+
+export interface NodeSecurityStatus {
+  readonly role: NodeRole
+  readonly node: string
+  /** Null if the leader has not heard from the node. */
+  readonly mode: SecurityMode | null
+  /** When its certificate or the CA that signed it expires; null without a certificate. */
+  readonly certificateExpiresMs: number | null
+}
+
+/** A host whose calls came without credentials. These calls would fail in mode `required`. */
+export interface AnonymousCaller {
+  readonly host: string
+  readonly calls: number
+  readonly lastMs: number
+}
+
+export interface RevokedCertificate {
+  readonly role: NodeRole
+  readonly node: string
+  /** Certificates of the node that were issued up to this time are rejected. */
+  readonly revokedMs: number
+}
+
+export interface SecurityStatus {
+  /** The leader's active mode. */
+  readonly mode: SecurityMode
+  /** True if the replicated state records `required`. */
+  readonly recorded: boolean
+  readonly nodes: readonly NodeSecurityStatus[]
+  readonly anonymous: readonly AnonymousCaller[]
+  readonly revoked: readonly RevokedCertificate[]
+}
+
+export interface Security {
+  status(options?: CallLimits): Promise<SecurityStatus>
+  /** `required` is refused while a node or a recent caller would be locked out, unless `force` is set. */
+  setMode(mode: 'permissive' | 'required', options?: CallLimits & { readonly force?: boolean }): Promise<SecurityStatus>
+  /** Rejects every certificate of the node that has been issued so far. */
+  revokeCertificate(role: NodeRole, node: string, options?: CallLimits): Promise<void>
+}
+
+/** Changes need cluster version 3. */
+export interface Access {
+  readonly users: Users
+  readonly keys: Keys
+  readonly policies: Policies
+  readonly security: Security
+  /** Gives `user` rights on `BUCKET[/PREFIX]`, replacing an earlier grant there. `none` removes that grant. */
+  grant(user: string, level: GrantLevel | 'none', place: string, options?: CallLimits): Promise<void>
+  whoAmI(options?: CallLimits): Promise<CallerIdentity>
+}

@@ -12,6 +12,7 @@ import { ChurnMap } from '../../base/churn-map.ts'
 import { StoreError } from '../../model/errors.ts'
 import type { Clock } from '../../ports/clock.ts'
 import type { CallContext } from '../../ports/net.ts'
+import { anonymous, type Principal } from '../access/principal.ts'
 
 function gone(why: string): StoreError {
   return new StoreError('CANCELLED', `the request was abandoned: ${why}`, { outcome: 'definite' })
@@ -25,6 +26,8 @@ function late(): StoreError {
 export class Caller {
   /** The monotonic deadline. Infinite if the caller set none. */
   readonly dueMs: number
+  /** Set by the guard before the handler runs. */
+  principal: Principal = anonymous
   #left: StoreError | undefined
   #letGo: ((reason: StoreError) => void) | undefined
 

@@ -15,6 +15,7 @@ import { findTracer } from '../drivers/telemetry/open-telemetry.ts'
 import { createTextMetrics, type NodeRole, type TextMetrics } from '../drivers/telemetry/metrics-text.ts'
 import { processSamples, watchEventLoop } from '../drivers/telemetry/process-metrics.ts'
 import { adaptCompileMode } from '../drivers/system/v8-compiler.ts'
+import type { ClientSecurity } from '../drivers/tls/types.ts'
 import { packageVersion } from './process/package-version.ts'
 
 /** False if `HOLDFAST_LANE=off`: this process then transfers chunks over gRPC instead of the TCP lane. */
@@ -27,6 +28,8 @@ export interface NodeEnvOptions {
   readonly fields?: LogFields
   /** Set for nodes, which then also export process metrics. */
   readonly role?: NodeRole
+  /** Without it, outgoing connections use plain text. */
+  readonly clientSecurity?: ClientSecurity | undefined
 }
 
 /** The real drivers. `env.net.close()` closes the connections. */
@@ -43,12 +46,13 @@ export async function createNodeEnv(options: NodeEnvOptions = {}): Promise<NodeE
     adaptCompileMode((name) => metrics.total(name))
   }
   const log = createJsonLog({ level: options.level ?? 'info', ...(options.fields ? { fields: options.fields } : {}) })
+  const dialing = { log, lane, security: options.clientSecurity }
   const by = options.fields?.['by']
   return {
     clock: createNodeClock(),
     entropy: createNodeEntropy(),
     hasher: await createXxHasher(),
-    net: createGrpcClient({ log, lane }),
+    net: createGrpcClient(dialing),
     log,
     metrics,
     tracer: await findTracer(packageVersion, by === undefined ? undefined : String(by)),

@@ -1,0 +1,133 @@
+/**
+ * Creates a cluster's CA and issues node certificates, with P-256 keys.
+ *
+ * Invariant: a node certificate is not backdated. A revocation rejects the certificates that start before it.
+ */
+
+import { createPrivateKey, KeyObject, randomBytes, webcrypto, X509Certificate } from 'node:crypto'
+import { isIP } from 'node:net'
+import { domainToASCII } from 'node:url'
+import type * as X509 from '@peculiar/x509'
+import { StoreError } from '../../model/errors.ts'
+import { isNodeId } from '../../model/ids.ts'
+import { quote } from '../../model/names.ts'
+import type { NodeRole } from '../../model/security.ts'
+import { identityUri, isClusterName, urisOf, type Validity, validityOf } from './identity.ts'
+
+/** PEM texts. */
+export interface CertificateAndKey {
+  readonly cert: string
+  readonly key: string
+}
+
+export interface CertificateRequest extends Partial<Validity> {
+  readonly role: NodeRole
+  readonly node: string
+  /** The DNS names and IP addresses at which others reach the node. */
+  readonly hosts: readonly string[]
+  /** Default: the cluster that the CA names. */
+  readonly cluster?: string | undefined
+}
+
+export const dayMs = 86_400_000
+export const authorityDaysDefault = 3650
+export const certificateDaysDefault = 365
+const algorithm = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' } as const
+
+/** The library takes longer to load than most commands take to run. It needs the Reflect polyfill first. */
+async function loadLibrary(): Promise<typeof X509> {
+  await import('@abraham/reflection')
+  return import('@peculiar/x509')
+}
+
+async function generateKeys(): Promise<webcrypto.CryptoKeyPair & { readonly pem: string }> {
+  const keys = await webcrypto.subtle.generateKey(algorithm, true, ['sign', 'verify'])
+  return { ...keys, pem: KeyObject.from(keys.privateKey).export({ type: 'pkcs8', format: 'pem' }).toString() }
+}
+
+function checkName(kind: string, name: string, isValid: boolean): void {
+  if (isValid) return
+  throw new StoreError('USAGE', `${quote(name)} is not a ${kind} name: use at most 63 of a-z, 0-9, ".", "_" and "-"`)
+}
+
+function alternativeName(host: string): X509.JsonGeneralName {
+  const address = host.replace(/^\[(.*)\]$/, '$1')
+  if (isIP(address) === 4) return { type: 'ip', value: address }
+  // The URL parser rewrites an embedded IPv4 address, which the library would encode wrongly.
+  if (isIP(address) === 6 && !address.includes('%')) {
+    return { type: 'ip', value: new URL(`http://[${address}]`).hostname.slice(1, -1) }
+  }
+  const name = /^[\p{L}\p{M}\p{N}*._-]+$/u.test(host) ? domainToASCII(host) : ''
+  if (name.length <= 253 && isIP(name) === 0 && /^(\*\.)?[\w-]{1,63}(\.[\w-]{1,63})*$/.test(name)) {
+    return { type: 'dns', value: name }
+  }
+  throw new StoreError('USAGE', `${quote(host)} is not a host name or an IP address: give it without a port`)
+}
+
+/** The cluster that a CA of `createAuthority` names. */
+export function clusterOfAuthority(authority: X509Certificate): string | undefined {
+  return urisOf(authority)
+    .map((uri) => /^spiffe:\/\/([^/]+)$/.exec(uri)?.[1] ?? '')
+    .find(isClusterName)
+}
+
+/** A self-signed CA that names `cluster`. Throws USAGE. */
+export async function createAuthority(cluster: string, validity: Partial<Validity> = {}): Promise<CertificateAndKey> {
+  checkName('cluster', cluster, isNodeId(cluster))
+  const x509 = await loadLibrary()
+  const keys = await generateKeys()
+  const { notBeforeMs = Date.now() - dayMs, notAfterMs = Date.now() + authorityDaysDefault * dayMs } = validity
+  const certificate = await x509.X509CertificateGenerator.createSelfSigned({
+    // The suffix tells the two CAs of a rotation apart.
+    name: [{ O: [cluster] }, { CN: [`Holdfast CA ${randomBytes(4).toString('hex')}`] }],
+    notBefore: new Date(notBeforeMs),
+    notAfter: new Date(notAfterMs),
+    signingAlgorithm: algorithm,
+    keys,
+    extensions: [
+      new x509.BasicConstraintsExtension(true, 0, true),
+      new x509.KeyUsagesExtension(x509.KeyUsageFlags.keyCertSign | x509.KeyUsageFlags.cRLSign, true),
+      new x509.SubjectAlternativeNameExtension([{ type: 'url', value: `spiffe://${cluster}` }]),
+      await x509.SubjectKeyIdentifierExtension.create(keys.publicKey),
+    ],
+  })
+  return { cert: `${certificate.toString('pem')}\n`, key: keys.pem }
+}
+
+/** A certificate for servers and clients, with a new key. It ends no later than its CA. Throws USAGE. */
+export async function issueCertificate(
+  authority: CertificateAndKey,
+  request: CertificateRequest,
+): Promise<CertificateAndKey> {
+  const issuer = new X509Certificate(authority.cert)
+  const { role, node, cluster = clusterOfAuthority(issuer) } = request
+  const { notBeforeMs = Date.now(), notAfterMs = notBeforeMs + certificateDaysDefault * dayMs } = request
+  const issuerKey = createPrivateKey(authority.key)
+  if (cluster === undefined || issuerKey.asymmetricKeyDetails?.namedCurve !== 'prime256v1') {
+    throw new StoreError('USAGE', 'this CA was not made by "holdfast cert init": issue with the tools of that CA')
+  }
+  checkName('node', node, isNodeId(node))
+  const names = [...new Set(request.hosts)].map(alternativeName)
+  const x509 = await loadLibrary()
+  const keys = await generateKeys()
+  const parent = new x509.X509Certificate(authority.cert)
+  const encodedKey = issuerKey.export({ type: 'pkcs8', format: 'der' })
+  const certificate = await x509.X509CertificateGenerator.create({
+    subject: [{ O: [cluster] }, { OU: [role] }, { CN: [`${role}:${node}`.slice(0, 64)] }],
+    issuer: parent.subjectName,
+    notBefore: new Date(notBeforeMs),
+    notAfter: new Date(Math.min(notAfterMs, validityOf(issuer).notAfterMs)),
+    signingAlgorithm: algorithm,
+    publicKey: keys.publicKey,
+    signingKey: await webcrypto.subtle.importKey('pkcs8', encodedKey, algorithm, false, ['sign']),
+    extensions: [
+      new x509.BasicConstraintsExtension(false, undefined, true),
+      new x509.KeyUsagesExtension(x509.KeyUsageFlags.digitalSignature, true),
+      new x509.ExtendedKeyUsageExtension([x509.ExtendedKeyUsage.serverAuth, x509.ExtendedKeyUsage.clientAuth]),
+      new x509.SubjectAlternativeNameExtension([{ type: 'url', value: identityUri(cluster, role, node) }, ...names]),
+      await x509.SubjectKeyIdentifierExtension.create(keys.publicKey),
+      await x509.AuthorityKeyIdentifierExtension.create(parent.publicKey),
+    ],
+  })
+  return { cert: `${certificate.toString('pem')}\n`, key: keys.pem }
+}

@@ -13,7 +13,7 @@ import { type CommonOptions, parseTime, type Run, runWithStore, type Surrounding
 import { examples, plural, showBytes, showSeconds, table } from '../format.ts'
 
 /** The longest maintenance period that the cluster accepts. */
-const maintenanceMaxMs = 168 * 3_600_000
+export const maintenanceMaxMs = 168 * 3_600_000
 const maintenanceDefaultMs = 30 * 60_000
 
 /** A short note on an unhealthy disk, or undefined. The health code carries the full reason. */
@@ -221,7 +221,7 @@ function refusal(action: NodeAction, id: string, impact: NodeImpact, nodes: Clus
 }
 
 /** Explains why a drain would be incomplete or harmful. */
-function whyNotDrained(id: string, impact: NodeImpact, nodes: ClusterStatus['nodes']): string {
+export function whyNotDrained(id: string, impact: NodeImpact, nodes: ClusterStatus['nodes']): string {
   const { stuck, moveBytes, roomBytes, fewerZones, putsRefused } = impact
   const reasons = [
     stuck > 0 ? `${plural(stuck, 'chunk')} would stay, ${whyStuck(id, nodes)}` : '',

@@ -1,6 +1,6 @@
 /** Shared HTTP server setup. Limits connections and request time, and drops connections that do not speak HTTP. */
 
-import { createServer, type RequestListener } from 'node:http'
+import { createServer, type RequestListener, type Server, type ServerOptions } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { StoreError } from '../../model/errors.ts'
 
@@ -14,6 +14,8 @@ export interface HttpUse {
   readonly connectionsMax: number
   /** Time in which a request must arrive completely. */
   readonly requestMs?: number
+  /** Creates the server, for a caller that needs TLS or other options. */
+  readonly create?: (options: ServerOptions, onRequest: RequestListener) => Server
 }
 
 export interface HttpServer {
@@ -26,15 +28,12 @@ export interface HttpServer {
 export async function listenHttp(
   host: string,
   port: number,
-  { purpose, whenTaken, connectionsMax, requestMs = requestMsDefault }: HttpUse,
+  { purpose, whenTaken, connectionsMax, requestMs = requestMsDefault, create = createServer }: HttpUse,
   onRequest: RequestListener,
 ): Promise<HttpServer> {
   // Node enforces both timeouts only when it checks its connections, by default every 30 s.
   const connectionsCheckingInterval = Math.ceil(requestMs / 10)
-  const server = createServer(
-    { requestTimeout: requestMs, headersTimeout: requestMs, connectionsCheckingInterval },
-    onRequest,
-  )
+  const server = create({ requestTimeout: requestMs, headersTimeout: requestMs, connectionsCheckingInterval }, onRequest)
   server.maxConnections = connectionsMax
   server.on('clientError', (_error, socket) => socket.destroy())
   await new Promise<void>((resolve, reject) => {

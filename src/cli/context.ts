@@ -7,6 +7,7 @@
 
 import type { Command } from 'commander'
 import { closest } from '../base/suggest.ts'
+import { type SecurityFlags, securityOfFlags, type SecuritySettings } from '../config/client-security.ts'
 import type { Environment } from '../config/environment.ts'
 import { parseBareNumber, parseDuration } from '../config/units.ts'
 import { asStoreError, errorTable, isStoreError, StoreError } from '../model/errors.ts'
@@ -19,19 +20,24 @@ import { Progress, type Terminal } from './progress.ts'
 /** The command line's I/O dependencies. Tests substitute their own. */
 export interface Surroundings {
   /** Opens the store that --meta, --profile, the environment or --dir name. */
-  connect(options: {
-    meta?: string | undefined
-    dir?: string | undefined
-    profile?: string | undefined
-    onWarning?: ((message: string) => void) | undefined
-    retryMs?: number | undefined
-    sessions?: boolean | undefined
-  }): Promise<Store>
+  connect(
+    options: SecuritySettings & {
+      meta?: string | undefined
+      dir?: string | undefined
+      profile?: string | undefined
+      securityFromEnvironment?: boolean | undefined
+      onWarning?: ((message: string) => void) | undefined
+      retryMs?: number | undefined
+      sessions?: boolean | undefined
+    },
+  ): Promise<Store>
   /** Default: the environment of this process. */
   readonly environment?: Environment
   readonly stdout: Terminal
   readonly stderr: Terminal
   readonly stdin: AsyncIterable<Uint8Array | string>
+  /** Reads a line from the terminal without showing it. Undefined if stdin is not a terminal. */
+  readonly promptSecret?: ((prompt: string) => Promise<string>) | undefined
   /** Resolves when stdout has accepted all the bytes. */
   writeOut(bytes: Uint8Array): Promise<void>
   /** Recent warnings and errors of the nodes whose logs are on this machine, oldest first. */
@@ -47,7 +53,7 @@ export interface LogLine {
   readonly text: string
 }
 
-export interface CommonOptions {
+export interface CommonOptions extends SecurityFlags {
   readonly json?: boolean
   readonly timeout?: string
   readonly meta?: string
@@ -87,14 +93,21 @@ export function warn({ stderr }: Pick<Surroundings, 'stderr'>, message: string):
   stderr.write(`holdfast: warning: ${message}\n`)
 }
 
-export function withCommon(command: Command): Command {
+export function withSecurity(command: Command): Command {
   return command
+    .option('--ca <file>', "CA of the cluster's certificates (default: HOLDFAST_CA, then the profile or --dir)")
+    .option('--cert <file>', "a node's certificate, in place of an access key")
+    .option('--cert-key <file>', 'private key of --cert')
+}
+
+export function withCommon(command: Command): Command {
+  command
     .option('--json', 'print one JSON document on stdout')
     .option('--timeout <time>', 'overall timeout, for example 500ms, 30s or 5m')
     .option('--meta <host:port,...>', 'meta nodes (default: HOLDFAST_META, then cluster.json under --dir)')
     .option('--profile <name>', 'cluster saved with "holdfast profile add" (default: HOLDFAST_PROFILE)')
     .option('--dir <dir>', 'directory of a cluster that "holdfast up" runs (default: ./.holdfast)')
-    .option('--verbose', 'show the causes of an error')
+  return withSecurity(command).option('--verbose', 'show the causes of an error')
 }
 
 /** Longest time that a timer can wait. */
@@ -171,7 +184,15 @@ export async function runWithStore(
   let store: Store | undefined
   try {
     const onWarning = (message: string): void => warn(surroundings, message)
-    store = await surroundings.connect({ meta, dir, profile, onWarning, retryMs: timeoutMs, sessions })
+    store = await surroundings.connect({
+      meta,
+      dir,
+      profile,
+      ...securityOfFlags(options),
+      onWarning,
+      retryMs: timeoutMs,
+      sessions,
+    })
     const run = createRun(withoutOtherLogs(surroundings, options), store, options.json === true, controller.signal)
     await warnOfTooFewNodes(run, store, options.replicas)
     await body(run)

@@ -2,13 +2,14 @@
 
 import { closest } from '../base/suggest.ts'
 import { quote } from '../model/names.ts'
+import { accessKeyVariable, caVariable, secretKeyVariable } from './client-security.ts'
 import { metaOptions, storageOptions } from './options.ts'
 
 export type Environment = Readonly<Record<string, string | undefined>>
 
 const prefix = 'HOLDFAST_'
 /** Variables that are not node options. */
-const otherVariables = ['HOLDFAST_LANE', 'HOLDFAST_PROFILE']
+const otherVariables = ['HOLDFAST_LANE', 'HOLDFAST_PROFILE', caVariable, accessKeyVariable, secretKeyVariable]
 /** The tests and benchmarks read these, and the processes that they start inherit them. */
 const developerVariables = ['HOLDFAST_SEED', 'HOLDFAST_BENCH_DIR']
 

@@ -5,16 +5,18 @@
  * Invariant: a file appears atomically and only its owner can read it.
  */
 
-import { existsSync, linkSync, mkdirSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs'
-import { dirname, isAbsolute, join } from 'node:path'
+import { existsSync, linkSync, readdirSync, renameSync, rmSync } from 'node:fs'
+import { isAbsolute, join } from 'node:path'
 import { closest } from '../base/suggest.ts'
 import { isAddress, metaAddresses } from '../model/address.ts'
 import { StoreError } from '../model/errors.ts'
 import { quote } from '../model/names.ts'
+import { checkedSecurity, type SecuritySettings } from './client-security.ts'
 import type { Environment } from './environment.ts'
+import { ioError, writePrivate } from './private-file.ts'
 import { isMissingFile, readSmallFile } from './small-file.ts'
 
-export interface Profile {
+export interface Profile extends SecuritySettings {
   /** Addresses of the meta nodes. */
   readonly meta: readonly string[]
 }
@@ -22,34 +24,12 @@ export interface Profile {
 const namePattern = /^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$/
 const extension = '.json'
 
-function ioError(action: string, path: string, error: unknown): StoreError {
-  const message = `cannot ${action} ${path}: ${(error as Error).message}`
-  return new StoreError('IO', message, { cause: error, outcome: 'definite' })
-}
-
 function readIfPresent(path: string): string | undefined {
   try {
     return readSmallFile(path)
   } catch (error) {
     if (isMissingFile(error)) return undefined
     throw ioError('read', path, error)
-  }
-}
-
-/** `publish` gives the finished file its name: renameSync replaces an existing file, and linkSync fails on one. */
-function writePrivate(path: string, text: string, publish: typeof renameSync): void {
-  const temporary = `${path}.part-${process.pid}`
-  try {
-    mkdirSync(dirname(path), { recursive: true, mode: 0o700 })
-    try {
-      rmSync(temporary, { force: true })
-      writeFileSync(temporary, text, { mode: 0o600, flag: 'wx', flush: true })
-      publish(temporary, path)
-    } finally {
-      rmSync(temporary, { force: true })
-    }
-  } catch (error) {
-    throw ioError('write', path, error)
   }
 }
 
@@ -64,10 +44,10 @@ function remove(path: string): void {
 /** Unknown keys are refused: a newer version may have stored a security setting, which must not be ignored. */
 function parseProfile(text: string): Profile | undefined {
   try {
-    const { meta, ...unknown } = JSON.parse(text) as { meta: string | string[] }
+    const { meta, ca, credentials, certificate, ...unknown } = JSON.parse(text) as Profile
     const addresses = metaAddresses(meta)
     const isValid = addresses.length > 0 && addresses.every(isAddress) && Object.keys(unknown).length === 0
-    return isValid ? { meta: addresses } : undefined
+    return isValid ? { meta: addresses, ...checkedSecurity({ ca, credentials, certificate }) } : undefined
   } catch {
     return undefined
   }
@@ -103,7 +83,8 @@ export class Profiles {
     if (text === undefined) throw this.#unknown(name)
     const profile = parseProfile(text)
     if (profile !== undefined) return profile
-    throw new StoreError('USAGE', `${path} is not a valid profile: it must hold only {"meta": ["host:port", ...]}`)
+    const form = '{"meta": ["host:port", ...]}, and optionally "ca", "credentials" and "certificate"'
+    throw new StoreError('USAGE', `${path} is not a valid profile: it must hold only ${form}`)
   }
 
   /** Throws CONDITION_FAILED when the profile exists, unless `replace` is set. */

@@ -4,6 +4,7 @@
  * (main/commands/all.ts). Commands load their code lazily, so that `--help` is fast.
  */
 
+import { isatty } from 'node:tty'
 import { endTracing } from '../drivers/telemetry/open-telemetry.ts'
 import { tuneV8 } from '../drivers/system/v8-compiler.ts'
 import { runCli } from '../cli/cli.ts'
@@ -44,6 +45,7 @@ function processSurroundings(): Surroundings {
     stdout: process.stdout,
     stderr: process.stderr,
     stdin: readStdin(),
+    promptSecret: isatty(0) ? async (prompt) => (await import('./process/prompt.ts')).promptSecret(prompt) : undefined,
     writeOut: writeStdout,
     recentLogs: (dir) =>
       // HOLDFAST_META names a cluster that need not be the one of the directory.

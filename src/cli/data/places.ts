@@ -7,6 +7,7 @@
 
 import { existsSync } from 'node:fs'
 import { dirname } from 'node:path'
+import { securityOfFlags } from '../../config/client-security.ts'
 import { isStoreError, StoreError } from '../../model/errors.ts'
 import { checkKey } from '../../model/names.ts'
 import type { Store } from '../../sdk/api/types.ts'
@@ -132,8 +133,8 @@ export async function checkBucket(run: Run, store: Store, place: RemotePlace): P
 
 async function isOneCluster(run: Run, a: Store, b: Store): Promise<boolean> {
   if (a === b) return true
-  const [first, second] = await Promise.all([a.admin.status(run.limits), b.admin.status(run.limits)])
-  return first.clusterId === second.clusterId
+  const [first, second] = await Promise.all([a.admin.clusterId(run.limits), b.admin.clusterId(run.limits)])
+  return first === second
 }
 
 /** Connects to the clusters of `source` and `target`, of which at least one is remote. */
@@ -147,8 +148,14 @@ export async function runWithPlaces(
   const remote = [source, target].filter((place) => place.kind === 'remote')
   const meta = remote.some((place) => place.meta === undefined) ? undefined : remote[0]?.meta
   const other = remote.find((place) => place.meta !== meta)
+  const connect: Surroundings['connect'] = (options) => {
+    // Flags and variables cannot fit two clusters, so a profile then uses only its own security settings.
+    const isProfile = other !== undefined && options.meta?.startsWith('@') === true
+    const own = { ca: undefined, certificate: undefined, securityFromEnvironment: false }
+    return surroundings.connect({ ...options, ...(isProfile ? own : securityOfFlags(flags)) })
+  }
   const withBoth = async (run: Run): Promise<void> => {
-    const second = other === undefined ? undefined : await surroundings.connect({ meta: other.meta, sessions })
+    const second = other === undefined ? undefined : await connect({ meta: other.meta, sessions })
     try {
       const storeOf = (place: Place): Store => (second !== undefined && place === other ? second : run.store)
       const [from, to] = [storeOf(source), storeOf(target)]
@@ -158,7 +165,9 @@ export async function runWithPlaces(
       await second?.close()
     }
   }
-  await runWithStore(surroundings, meta === undefined ? flags : { ...flags, meta }, withBoth, { sessions })
+  await runWithStore({ ...surroundings, connect }, meta === undefined ? flags : { ...flags, meta }, withBoth, {
+    sessions,
+  })
 }
 
 /** Connects to the cluster of one place. */

@@ -3,14 +3,16 @@
  */
 
 import type { Command } from 'commander'
+import type { SecuritySettings } from '../../config/client-security.ts'
 import { Profiles } from '../../config/profiles.ts'
 import { isAddress, metaAddresses } from '../../model/address.ts'
 import { asStoreError, StoreError } from '../../model/errors.ts'
 import { quote } from '../../model/names.ts'
 import { environmentOf, type Surroundings, warn } from '../context.ts'
 import { examples, table } from '../format.ts'
+import { type ProfileSecurityFlags, securityToStore } from './profile-security.ts'
 
-interface ProfileFlags {
+interface ProfileFlags extends ProfileSecurityFlags {
   readonly json?: boolean
   readonly meta?: string
   readonly replace?: boolean
@@ -22,28 +24,58 @@ interface Result {
   readonly text: string
 }
 
-function add(profiles: Profiles, name: string, flags: ProfileFlags): Result {
+/** What may be shown of a profile's settings: never the secret. */
+function shown({ ca, credentials, certificate }: SecuritySettings): {
+  ca?: string
+  accessKeyId?: string
+  cert?: string
+} {
+  const source = (text: string): string => (text.includes('-----BEGIN') ? '(in the profile)' : text)
+  return {
+    ...(ca === undefined ? {} : { ca: source(ca) }),
+    ...(credentials === undefined ? {} : { accessKeyId: credentials.accessKeyId }),
+    ...(certificate === undefined ? {} : { cert: source(certificate.cert) }),
+  }
+}
+
+async function add(profiles: Profiles, name: string, flags: ProfileFlags, surroundings: Surroundings): Promise<Result> {
   const meta = metaAddresses(flags.meta ?? '')
   if (meta.length === 0) throw new StoreError('USAGE', 'a profile needs meta nodes: give --meta host:port,...')
   const invalid = meta.find((address) => !isAddress(address))
   if (invalid !== undefined) throw new StoreError('USAGE', `--meta ${quote(invalid)} is not host:port`)
-  profiles.add(name, { meta }, flags.replace === true)
-  return { value: { name, meta }, text: `saved profile ${name}: ${meta.join(',')}` }
+  const security = await securityToStore(flags, surroundings)
+  profiles.add(name, { meta, ...security }, flags.replace === true)
+  const { ca, accessKeyId, cert } = shown(security)
+  const parts = [
+    meta.join(','),
+    ca && `CA ${ca}`,
+    accessKeyId && `access key ${accessKeyId}`,
+    cert && `certificate ${cert}`,
+  ]
+  return {
+    value: { name, meta, ...shown(security) },
+    text: `saved profile ${name}: ${parts.filter(Boolean).join(', ')}`,
+  }
 }
 
 function list(profiles: Profiles, surroundings: Surroundings): Result {
   const defaultName = profiles.defaultName()
   const entries = profiles.names().flatMap((name) => {
     try {
-      return [{ name, meta: profiles.get(name).meta, default: name === defaultName }]
+      const profile = profiles.get(name)
+      return [{ name, meta: profile.meta, default: name === defaultName, ...shown(profile) }]
     } catch (error) {
       warn(surroundings, asStoreError(error, 'read a profile').message)
       return []
     }
   })
-  const rows = entries.map((entry) => [entry.name, entry.default ? 'yes' : '', entry.meta.join(',')])
+  const hasSecurity = entries.some(({ ca, accessKeyId, cert }) => (ca ?? accessKeyId ?? cert) !== undefined)
+  const header = ['PROFILE', 'DEFAULT', 'META', ...(hasSecurity ? ['IDENTITY', 'CA'] : [])]
+  const rows = entries.map(({ name, default: isDefault, meta, ca = '', accessKeyId, cert = '' }) =>
+    [name, isDefault ? 'yes' : '', meta.join(','), accessKeyId ?? cert, ca].slice(0, header.length),
+  )
   const none = 'no profiles: add one with "holdfast profile add NAME --meta host:port"'
-  return { value: { profiles: entries }, text: rows.length === 0 ? none : table(['PROFILE', 'DEFAULT', 'META'], rows) }
+  return { value: { profiles: entries }, text: rows.length === 0 ? none : table(header, rows) }
 }
 
 function use(profiles: Profiles, name: string | undefined, flags: ProfileFlags): Result {
@@ -65,6 +97,7 @@ export function addProfileCommands(program: Command, surroundings: Surroundings)
       'after',
       examples(
         'holdfast profile add prod --meta m1.example,m2.example,m3.example',
+        'holdfast profile add secure --meta m1.example --ca ca.crt --access-key ID < secret.txt',
         'holdfast status --profile prod',
         'holdfast sync photos holdfast://@prod/photos',
       ),
@@ -75,10 +108,17 @@ export function addProfileCommands(program: Command, surroundings: Surroundings)
       .description(description)
       .option('--json', 'print one JSON document on stdout')
       .option('--verbose', 'show the causes of an error')
-  subcommand('add <name>', 'save the addresses of a cluster under a name')
+  subcommand('add <name>', 'save the addresses, CA and access key of a cluster under a name')
     .option('--meta <host:port,...>', 'meta nodes of the cluster; the port defaults to 7400')
+    .option('--ca <file>', "CA of the cluster's certificates (default: HOLDFAST_CA)")
+    .option(
+      '--access-key <id>',
+      'access key (default: HOLDFAST_ACCESS_KEY); the secret comes from HOLDFAST_SECRET_KEY, stdin or a prompt',
+    )
+    .option('--cert <file>', "a node's certificate, in place of an access key")
+    .option('--cert-key <file>', 'private key of --cert')
     .option('--replace', 'overwrite an existing profile')
-    .action((name: string, flags: ProfileFlags) => print(flags, add(profiles, name, flags)))
+    .action(async (name: string, flags: ProfileFlags) => print(flags, await add(profiles, name, flags, surroundings)))
   subcommand('ls', 'list the profiles').action((flags: ProfileFlags) => print(flags, list(profiles, surroundings)))
   subcommand('rm <profile>', 'remove a profile; its cluster is not touched').action(
     (name: string, flags: ProfileFlags) => {

@@ -38,6 +38,14 @@ export interface ClusterFile {
   readonly storage: readonly ClusterStorage[]
   /** URL of the console, while it runs. */
   readonly console?: string | undefined
+  /** Present if the cluster is secure. */
+  readonly security?: ClusterSecurity | undefined
+}
+
+/** Absolute paths. */
+export interface ClusterSecurity {
+  readonly ca: string
+  readonly adminKey?: string | undefined
 }
 
 export const clusterDirDefault = './.holdfast'
@@ -58,6 +66,10 @@ function isStorage(value: unknown): value is ClusterStorage {
   return typeof zone === 'string' && Array.isArray(disks) && disks.every((disk) => typeof disk === 'string')
 }
 
+function isSecurity(value: unknown): value is ClusterSecurity {
+  return typeof value === 'object' && value !== null && typeof (value as Record<string, unknown>)['ca'] === 'string'
+}
+
 /** The file's content; undefined when there is none. Throws IO or USAGE when it cannot be used. */
 export function readClusterFile(dir: string): ClusterFile | undefined {
   const path = clusterFilePath(dir)
@@ -68,18 +80,17 @@ export function readClusterFile(dir: string): ClusterFile | undefined {
     if (isMissingFile(error)) return undefined
     throw new StoreError('IO', `read ${path}: ${(error as Error).message}`, { cause: error, outcome: 'definite' })
   }
-  const { clusterId, pid, meta, storage } = (typeof parsed === 'object' && parsed !== null ? parsed : {}) as Record<
-    string,
-    unknown
-  >
+  const fields = (typeof parsed === 'object' && parsed !== null ? parsed : {}) as Record<string, unknown>
+  const { clusterId, pid, meta, storage, security } = fields
   if (
     typeof clusterId === 'string' &&
     Array.isArray(meta) &&
     meta.every(isNode) &&
     Array.isArray(storage) &&
-    storage.every(isStorage)
+    storage.every(isStorage) &&
+    (security === undefined || isSecurity(security))
   ) {
-    return { clusterId, ...(typeof pid === 'number' ? { pid } : {}), meta, storage }
+    return { clusterId, ...(typeof pid === 'number' ? { pid } : {}), meta, storage, ...(security && { security }) }
   }
   throw new StoreError('USAGE', `${path} is not a cluster file: remove it, "holdfast up" writes it again`)
 }
@@ -87,6 +98,6 @@ export function readClusterFile(dir: string): ClusterFile | undefined {
 export function writeClusterFile(dir: string, content: ClusterFile): void {
   const path = clusterFilePath(dir)
   const temporary = `${path}.part-${process.pid}`
-  writeFileSync(temporary, `${JSON.stringify(content, null, 2)}\n`)
+  writeFileSync(temporary, `${JSON.stringify(content, null, 2)}\n`, { mode: content.security ? 0o600 : 0o666 })
   renameSync(temporary, path)
 }

@@ -17,7 +17,7 @@ import { createIncidents } from './incidents.ts'
 import type { MetaCaller } from '../meta/calls.ts'
 import { checkAddress, checkWholeNumber, checkBucket, checkText } from '../call/validate.ts'
 import { within } from '../call/scope.ts'
-import { probeMembers } from './probe-members.ts'
+import { probeClusterId, probeMembers } from './probe-members.ts'
 import type { Admin, MetaAdmin, QuotaAdmin, RepairAdmin, ScrubAdmin } from '../api/admin-types.ts'
 
 /** The cluster answers a membership change within this time, even if the node has not caught up. */
@@ -79,6 +79,17 @@ export function createAdmin(env: Env, caller: MetaCaller, addresses: readonly st
   return {
     status: (options = {}) =>
       within(clock, options, 'status', async (signal) => statusOf(await meta.call('status', {}, { signal }))),
+    clusterId: (options = {}) =>
+      within(clock, options, 'identify the cluster', async (signal) => {
+        try {
+          return (await meta.call('status', {}, { signal })).clusterId
+        } catch (error) {
+          const isDenied = asStoreError(error, 'status').code === 'PERMISSION_DENIED'
+          const id = isDenied ? await probeClusterId(env, addresses, signal) : undefined
+          if (id === undefined) throw error
+          return id
+        }
+      }),
     survey: (options = {}) => probeMembers(env, addresses, options),
     meta: createMetaAdmin(env, meta),
     quotas: createQuotas(env, meta),

@@ -5,7 +5,7 @@
  * session follows the leader and may hang on one node. Invariant: the call never exceeds its timeout.
  */
 
-import { asStoreError } from '../../model/errors.ts'
+import { asStoreError, type StoreError } from '../../model/errors.ts'
 import type { Env } from '../../ports/env.ts'
 import { statusOf } from '../entries.ts'
 import { Link } from '../meta/link.ts'
@@ -20,42 +20,66 @@ interface Answer {
   readonly meta: StatusMeta
   readonly status?: ClusterStatus
   readonly namedLeader?: string | undefined
+  /** From a reply that was an error. */
+  readonly clusterId?: string
+  readonly error?: StoreError
 }
 
 async function ask(env: Env, address: string, signal: AbortSignal): Promise<Answer> {
   // Only the leader knows ids, terms and versions.
   const unknown = { term: 0, applied: 0, versionMax: 0, lowSpace: false }
   const meta = { id: address, address, role: 'follower', ...unknown } as const
-  const link = new Link(env, address)
+  let clusterId = ''
+  const link = new Link(env, address, undefined, (id) => (clusterId = id))
   try {
     const { status } = await link.call({ status: {} }, signal)
     if (status === null || status === undefined) return { meta: { ...meta, reachable: true } }
     return { meta: { ...meta, role: 'leader', reachable: true }, status: statusOf(status) }
   } catch (error) {
-    const { code, details } = asStoreError(error, 'survey')
+    const failure = asStoreError(error, 'survey')
+    const { code, details } = failure
     const reachable = link.answered || code === 'NOT_LEADER' || code === 'NO_QUORUM'
-    return { meta: { ...meta, reachable }, namedLeader: details.leader?.[0] }
+    return { meta: { ...meta, reachable }, namedLeader: details.leader?.[0], clusterId, error: failure }
   } finally {
     link.destroy()
   }
 }
 
-/** Reports which of `addresses` answer, in their order. */
+async function askAll(env: Env, addresses: readonly string[], { signal, timeoutMs }: CallLimits): Promise<Answer[]> {
+  const scope = new Scope(env.clock, { signal, timeoutMs: timeoutMs ?? probeTimeoutMs }, 'survey')
+  try {
+    return await Promise.all([...new Set(addresses)].map((address) => ask(env, address, scope.signal)))
+  } finally {
+    scope.close()
+  }
+}
+
+/** The cluster id, which even a refusal carries. Undefined if no node replies. */
+export async function probeClusterId(
+  env: Env,
+  addresses: readonly string[],
+  signal: AbortSignal,
+): Promise<string | undefined> {
+  const answers = await askAll(env, addresses, { signal })
+  return answers.map(({ status, clusterId }) => status?.clusterId ?? clusterId).find(Boolean)
+}
+
+/** Reports which of `addresses` answer, in their order. Rejects if the caller is refused or trusts no node. */
 export async function probeMembers(
   env: Env,
   addresses: readonly string[],
   callLimits: CallLimits,
 ): Promise<MetaSurvey> {
-  const { signal, timeoutMs } = callLimits
-  const scope = new Scope(env.clock, { signal, timeoutMs: timeoutMs ?? probeTimeoutMs }, 'survey')
-  try {
-    const answers = await Promise.all([...new Set(addresses)].map((address) => ask(env, address, scope.signal)))
-    const status = answers.find((answer) => answer.status !== undefined)?.status
-    const meta = answers.map((answer) => answer.meta)
-    if (status !== undefined) return { meta, status }
-    const namedLeader = answers.find((answer) => answer.namedLeader !== undefined)?.namedLeader
-    return namedLeader === undefined ? { meta } : { meta, namedLeader }
-  } finally {
-    scope.close()
-  }
+  const answers = await askAll(env, addresses, callLimits)
+  const status = answers.find((answer) => answer.status !== undefined)?.status
+  const meta = answers.map((answer) => answer.meta)
+  if (status !== undefined) return { meta, status }
+  const isBlocking = ({ code }: StoreError): boolean =>
+    code === 'UNAUTHENTICATED' ||
+    code === 'PERMISSION_DENIED' ||
+    (code === 'TLS_FAILED' && !meta.some((node) => node.reachable))
+  const blocking = answers.flatMap(({ error }) => error ?? []).find(isBlocking)
+  if (blocking !== undefined) throw blocking
+  const namedLeader = answers.find((answer) => answer.namedLeader !== undefined)?.namedLeader
+  return namedLeader === undefined ? { meta } : { meta, namedLeader }
 }

@@ -418,6 +418,8 @@ export interface DiskWriteTest {
 export interface Admin {
   /** Asks the leader. NO_QUORUM or UNAVAILABLE when there is none. */
   status(options?: CallLimits): Promise<ClusterStatus>
+  /** The cluster's id. Unlike `status`, it needs no permission. */
+  clusterId(options?: CallLimits): Promise<string>
   /** Probes each meta node directly, so it works without a leader. Default timeout: 1.5 s. */
   survey(options?: CallLimits): Promise<MetaSurvey>
   /**

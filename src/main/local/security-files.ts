@@ -1,0 +1,63 @@
+/**
+ * The certificates and keys in the directory of `holdfast up`. Clients load this file, so the code that creates them is
+ * in secure.ts.
+ */
+
+import { existsSync } from 'node:fs'
+import { basename, join, resolve } from 'node:path'
+import { checkedCredentials, type StoredSecurity } from '../../config/client-security.ts'
+import { isMissingFile, readSmallFile } from '../../config/small-file.ts'
+import { StoreError } from '../../model/errors.ts'
+import type { Credentials } from '../../model/security.ts'
+import type { ClusterSecurity } from './cluster-file.ts'
+
+export interface SecurityFiles {
+  /** The directory of the CA and the nodes' certificates, in the layout of `holdfast cert`. */
+  readonly certificates: string
+  readonly masterKey: string
+  readonly adminKey: string
+}
+
+export interface AdminKey extends Credentials {
+  /** The id of the cluster that has accepted the key. Undefined until then. */
+  readonly clusterId?: string | undefined
+}
+
+export function securityFiles(dir: string): SecurityFiles {
+  const directory = resolve(dir, 'security')
+  return {
+    certificates: join(directory, 'certs'),
+    masterKey: join(directory, 'master.key'),
+    adminKey: join(directory, 'admin-key.json'),
+  }
+}
+
+/** Undefined if there is no such file. Throws UNAUTHENTICATED. */
+export function readAdminKey(path: string): AdminKey | undefined {
+  try {
+    const { accessKeyId, secretAccessKey, clusterId } = JSON.parse(readSmallFile(path)) as Record<string, unknown>
+    const credentials = checkedCredentials(accessKeyId, secretAccessKey, 'accessKeyId', 'secretAccessKey')
+    return typeof clusterId === 'string' ? { ...credentials, clusterId } : credentials
+  } catch (error) {
+    if (isMissingFile(error)) return undefined
+    // The message of a syntax error quotes the file.
+    const why = error instanceof SyntaxError ? 'it is not JSON' : (error as Error).message
+    const advice = 'use another key, or delete the file and restart "holdfast up"'
+    throw new StoreError('UNAUTHENTICATED', `cannot read the admin key ${path} (${why}): ${advice}`)
+  }
+}
+
+/** The settings for clients of the secure cluster in `dir`. */
+export function directorySecurity(dir: string, security: ClusterSecurity): StoredSecurity {
+  const files = securityFiles(dir)
+  const ca = join(files.certificates, basename(security.ca))
+  return {
+    // The path in cluster.json is out of date if the directory was moved.
+    ca: existsSync(ca) ? ca : security.ca,
+    identity: () => {
+      const key = readAdminKey(files.adminKey)
+      if (key === undefined) return {}
+      return { credentials: { accessKeyId: key.accessKeyId, secretAccessKey: key.secretAccessKey } }
+    },
+  }
+}

@@ -1,0 +1,38 @@
+/** Creates an SDK client with the real drivers, for addresses and security settings that are already chosen. */
+
+import { type SecuritySettings, usesTls } from '../config/client-security.ts'
+import type { ClientSecurity } from '../drivers/tls/types.ts'
+import type { Store } from '../sdk/api/types.ts'
+import { createClient } from '../sdk/client.ts'
+import { createNodeEnv } from './compose.ts'
+import type { Connection } from './find-cluster.ts'
+
+export interface StoreOptions {
+  /** How long failed calls are retried, in milliseconds. Default 20,000. */
+  readonly retryMs?: number | undefined
+  /** Use a client session for exactly-once calls (see ClientOptions). Default true. */
+  readonly sessions?: boolean | undefined
+  /** Reads of metadata go to the leader (default), or to any of the nodes that `meta` names. Both are linearizable. */
+  readonly reads?: 'leader' | 'any' | undefined
+  /** The client's zone. Reads prefer replicas in this zone. */
+  readonly zone?: string | undefined
+  /** Lowest level that is logged to stderr. Default error. */
+  readonly logLevel?: 'debug' | 'info' | 'warn' | 'error' | undefined
+}
+
+/** Reads and checks the files that the settings name. Undefined: the client uses plain text. */
+export async function loadClientSecurity(settings: SecuritySettings): Promise<ClientSecurity | undefined> {
+  if (!usesTls(settings)) return undefined
+  const { ca, certificate, credentials } = settings
+  const { loadMaterial } = await import('../drivers/tls/material.ts')
+  const material = await loadMaterial({ ca, ...certificate })
+  return { material: () => material, allowsPlainText: () => false, credentials }
+}
+
+/** Uses exactly the settings of `connection`: no variable, profile or directory adds to them. */
+export async function openStore(connection: Connection, options: StoreOptions = {}): Promise<Store> {
+  const clientSecurity = await loadClientSecurity(connection)
+  const env = await createNodeEnv({ level: options.logLevel ?? 'error', clientSecurity })
+  const { retryMs, sessions, reads, zone } = options
+  return createClient(env, { meta: connection.meta, retryMs, sessions, reads, zone })
+}

@@ -28,6 +28,13 @@ const triesMax = 3
 /** Errors from a cluster whose version or binary does not support sessions. */
 const withoutSessions: ReadonlySet<ErrorCode> = new Set<ErrorCode>(['INCOMPATIBLE_VERSION', 'INVALID_ARGUMENT'])
 
+/** Errors of a keepalive that another keepalive would get too. */
+const endsSession: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
+  'SESSION_EXPIRED',
+  'UNAUTHENTICATED',
+  'PERMISSION_DENIED',
+])
+
 /** The sliding window of a session's sequence numbers. */
 export class CallWindow {
   readonly #max: number
@@ -223,7 +230,7 @@ export class ClientSession implements MetaCaller {
     } catch (error) {
       const failure = asStoreError(error, 'keep the client session')
       if (failure.code === 'CANCELLED') return
-      if (failure.code === 'SESSION_EXPIRED') return this.#drop(held, failure)
+      if (endsSession.has(failure.code)) return this.#drop(held, failure)
       delayMs = held.ttlMs / 20
     }
     if (this.#state === held) this.#keepLater(held, delayMs)

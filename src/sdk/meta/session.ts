@@ -4,7 +4,7 @@
  * NOT_LEADER redirects to the leader, and a broken or silent stream moves on to the next address. The error table
  * decides whether and when to retry. Retrying a write with an unknown outcome is safe because it has a commit id or a
  * session ticket, or is idempotent. Without a session, `afterUnknown` interprets a rejection that follows such an
- * attempt.
+ * attempt. A refused credential is never retried, and a failed TLS handshake only on other nodes (tls-failures.ts).
  *
  * Invariant: every call settles, by its reply, its signal or the retry timeout.
  */
@@ -17,6 +17,7 @@ import { hostOf, preferHosts } from '../transport/addresses.ts'
 import { ClusterPin } from './cluster-pin.ts'
 import type { MetaCaller, MetaCallOptions, MetaReplyOf, MetaRequestOf } from './calls.ts'
 import { askLink, Link } from './link.ts'
+import { TlsFailures } from './tls-failures.ts'
 import { RetryPolicy } from '../call/retry.ts'
 import { abortReason, sleep, withSignal } from '../call/scope.ts'
 
@@ -53,9 +54,10 @@ const answeredOnce: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'QUOTA_EXCEEDED',
 ])
 
-/** True for retryable failures. */
+/** True for failures that another attempt, or another meta node, may not have. */
 export function isRetryable(code: ErrorCode): boolean {
   if (code === 'NO_SPACE' || code === 'NO_PLACEMENT' || code === 'CORRUPT' || code === 'DISK_FAILED') return false
+  if (code === 'TLS_FAILED') return true
   const { retry } = errorTable[code]
   return retry === 'now-elsewhere' || retry === 'after-delay'
 }
@@ -131,6 +133,7 @@ export class MetaClient implements MetaCaller {
     let redirects = 0
     /** The last failure other than cancellation. A local resource error takes precedence over later remote errors. */
     let last: StoreError | undefined
+    let tls: TlsFailures | undefined
     const abortError = (): StoreError =>
       this.#abortError(kind, options.signal, last, unknown, clock.monotonicMs() - startMs)
     await this.checked(options.signal)
@@ -157,7 +160,12 @@ export class MetaClient implements MetaCaller {
       if (last?.details.isLocal !== true) last = error
       if (!isRetryable(error.code) || options.final?.(error) === true) return settle(error, unknown, options)
       if (error.outcome === 'unknown') unknown = true
+      tls ??= new TlsFailures()
+      const isNewTlsFailure = tls.record(link.address, link.answered, error)
       const hinted = this.#moveOn(link, error)
+      const blocking = tls.blocking(this.#order) ?? tls.blocking(error.details.leader ?? [])
+      if (blocking !== undefined) throw unknown ? asUnknown(blocking) : blocking
+      if (isNewTlsFailure) continue
       const limitMs = this.#everAnswered ? this.#times.retryMs : this.#times.connectMs
       const spentMs = this.#running.monotonicMs() - triedSinceMs
       if (spentMs >= limitMs) throw this.#exhausted(kind, last, unknown, spentMs)
@@ -257,7 +265,7 @@ export class MetaClient implements MetaCaller {
   #exhausted(kind: string, error: StoreError, unknown: boolean, spentMs: number): StoreError {
     const outcome = unknown ? 'unknown' : 'definite'
     const asked = this.#seeds.join(', ')
-    if (error.details.isLocal === true) return withOutcome(error, outcome)
+    if (error.details.isLocal === true || error.code === 'TLS_FAILED') return withOutcome(error, outcome)
     if (!this.#everAnswered) {
       return new StoreError(
         'UNAVAILABLE',

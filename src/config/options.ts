@@ -55,6 +55,38 @@ function count(name: string, fallback: string, min: number, max: number, doc: st
 
 const heartbeatOption = duration('heartbeat', '500ms', 50, 60 * secondMs, 'heartbeat interval of storage nodes')
 
+function file(name: string, doc: string): ConfigOption {
+  return { name, type: 'text', fallback: undefined, value: 'FILE', doc }
+}
+
+const securityOptions: readonly ConfigOption[] = [
+  {
+    name: 'security',
+    type: 'text',
+    fallback: undefined,
+    value: 'MODE',
+    doc: 'off (plain text, no checks), permissive (TLS and plain text, for a migration) or required (TLS and credentials); default: required with a certificate, else off',
+  },
+  file('tls-ca', 'CA certificates to trust, in PEM format'),
+  file(
+    'tls-cert',
+    'certificate of this node, followed by any intermediate CAs; the three files are reloaded when they change',
+  ),
+  file('tls-key', 'private key of the certificate'),
+  file('metrics-token-file', 'file with a bearer token that /metrics then requires, over HTTPS'),
+  file(
+    'audit-log',
+    'file for the audit log, or - for the log of the node; default: audit.log in the data directory of a meta node, - for a storage node, none in security mode off',
+  ),
+  {
+    name: 'audit-data',
+    type: 'switch',
+    fallback: 'off',
+    value: 'on|off',
+    doc: 'record successful data calls in the audit log too, besides admin calls and denials',
+  },
+]
+
 const leaderOptions: readonly ConfigOption[] = [
   duration(
     'repair-wait-degraded',
@@ -155,6 +187,14 @@ export const metaOptions: readonly ConfigOption[] = [
     max: TiB,
     value: 'SIZE',
     doc: 'reject operations that add metadata when free space falls below this',
+  },
+  ...securityOptions,
+  {
+    ...file(
+      'master-key-file',
+      'file with the key that encrypts stored secrets, the same on all meta nodes (or set HOLDFAST_MASTER_KEY to the key); needed unless the security mode is off',
+    ),
+    leader: true,
   },
   ...leaderOptions.map((option) => ({ ...option, leader: true })),
 ]
@@ -261,4 +301,5 @@ export const storageOptions: readonly ConfigOption[] = [
   duration('disk-probe', '10s', 100, dayMs, 'interval between disk probes (a small write, sync and read)'),
   duration('disk-suspect-after', '5s', 50, dayMs, 'I/O latency that marks a disk suspect, so it gets no new chunks'),
   duration('disk-fail-after', '30s', 100, dayMs, 'I/O timeout that marks a disk failed'),
+  ...securityOptions,
 ]

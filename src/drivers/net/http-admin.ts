@@ -1,9 +1,17 @@
 /**
  * A node's read-only HTTP endpoints on its port + 1000: /livez, /readyz and /metrics. /livez answers while the event
- * loop runs. /readyz returns 503 with a reason while the node should get no traffic.
+ * loop runs. /readyz returns 503 while the node should get no traffic.
+ *
+ * Invariant: a node with a certificate tells a caller without the token only whether it is alive and ready, and its
+ * metrics if no token is set. No metric holds a bucket or object name.
  */
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
+import { TLSSocket } from 'node:tls'
+import { utf8 } from '../../base/bytes.ts'
+import type { AuditLog } from '../../ports/security.ts'
+import { nodeCrypto } from '../system/crypto.ts'
+import type { ServerSecurity } from '../tls/types.ts'
 import { type HttpServer, listenHttp } from './http-listen.ts'
 
 const connectionsMax = 256
@@ -14,42 +22,85 @@ export interface AdminPage {
   readonly metrics: () => string
   /** The node's cluster id for the `clusterHeader` response header; undefined before it has joined one. */
   readonly cluster: () => string | undefined
+  /** Undefined in mode `off`. */
+  readonly security?: AdminSecurity | undefined
 }
 
+export interface AdminSecurity {
+  readonly server: Pick<ServerSecurity, 'material'>
+  readonly metricsToken: string | undefined
+  readonly audit: AuditLog | undefined
+}
+
+/** Sent only in mode `off`. A node with a certificate does not tell its cluster id to an unknown caller. */
 export const clusterHeader = 'holdfast-cluster'
 
-const plainText = 'text/plain; charset=utf-8'
-/** Prometheus detects the format from the version. */
-const metricsText = 'text/plain; version=0.0.4; charset=utf-8'
-
-function answer(response: ServerResponse, status: number, body: string, type = plainText): void {
-  response.writeHead(status, { 'content-type': type, connection: 'close' })
-  response.end(body)
+interface Reply {
+  readonly status: number
+  readonly body: string
+  readonly headers?: Readonly<Record<string, string>>
 }
 
-function route(page: AdminPage, request: IncomingMessage, response: ServerResponse): void {
-  if (request.method !== 'GET' && request.method !== 'HEAD') {
-    answer(response, 405, 'only GET and HEAD\n')
-    return
-  }
-  const cluster = page.cluster()
+export interface AdminRoute {
+  /** `metrics-token`: the caller must send that token over TLS, if the node has one. */
+  readonly permission: 'anyone' | 'metrics-token'
+  readonly reply: (page: AdminPage) => Reply
+}
+
+/** Prometheus detects the format from the version. */
+const metricsHeaders = { 'content-type': 'text/plain; version=0.0.4; charset=utf-8' }
+
+function readiness({ notReady, security }: AdminPage): Reply {
+  const reason = notReady()
+  if (reason === undefined) return { status: 200, body: 'ready\n' }
+  return { status: 503, body: security === undefined ? `not ready: ${reason}\n` : 'not ready\n' }
+}
+
+export const adminRoutes: ReadonlyMap<string, AdminRoute> = new Map<string, AdminRoute>([
+  ['/livez', { permission: 'anyone', reply: () => ({ status: 200, body: 'ok\n' }) }],
+  ['/readyz', { permission: 'anyone', reply: readiness }],
+  [
+    '/metrics',
+    { permission: 'metrics-token', reply: (page) => ({ status: 200, body: page.metrics(), headers: metricsHeaders }) },
+  ],
+])
+
+/** Why the request does not prove that its sender has `token`; undefined if it does. */
+function tokenProblem(request: IncomingMessage, token: string): string | undefined {
+  if (!(request.socket instanceof TLSSocket)) return 'this page needs a token, which is accepted only over HTTPS'
+  const given = /^Bearer +(\S+)$/i.exec(request.headers.authorization ?? '')?.[1]
+  if (given === undefined) return 'this page needs the header "Authorization: Bearer TOKEN"'
+  // Comparing hashes hides the token's length too.
+  const isRight = nodeCrypto.equal(nodeCrypto.sha256(utf8(given)), nodeCrypto.sha256(utf8(token)))
+  return isRight ? undefined : 'the token is wrong'
+}
+
+function replyTo(page: AdminPage, request: IncomingMessage): Reply {
+  if (request.method !== 'GET' && request.method !== 'HEAD') return { status: 405, body: 'only GET and HEAD\n' }
+  const [path = ''] = (request.url ?? '').split('?')
+  const route = adminRoutes.get(path)
+  if (route === undefined) return { status: 404, body: 'try /livez, /readyz or /metrics\n' }
+  const token = route.permission === 'anyone' ? undefined : page.security?.metricsToken
+  const problem = token === undefined ? undefined : tokenProblem(request, token)
+  if (problem === undefined) return route.reply(page)
+  const who = request.headers.authorization === undefined ? 'anonymous' : 'unknown'
+  const from = request.socket.remoteAddress ?? ''
+  page.security?.audit?.record({ who, call: `GET ${path}`, from, result: 'UNAUTHENTICATED' }, true)
+  return { status: 401, body: `${problem}\n`, headers: { 'www-authenticate': 'Bearer' } }
+}
+
+function serve(page: AdminPage, request: IncomingMessage, response: ServerResponse): void {
+  request.on('error', () => response.destroy())
+  request.resume()
+  const cluster = page.security === undefined ? page.cluster() : undefined
   if (cluster !== undefined) response.setHeader(clusterHeader, cluster)
-  const path = (request.url ?? '').split('?')[0]
-  if (path === '/livez') answer(response, 200, 'ok\n')
-  else if (path === '/readyz') {
-    const reason = page.notReady()
-    if (reason === undefined) answer(response, 200, 'ready\n')
-    else answer(response, 503, `not ready: ${reason}\n`)
-  } else if (path === '/metrics') answer(response, 200, page.metrics(), metricsText)
-  else answer(response, 404, 'try /livez, /readyz or /metrics\n')
+  const { status, body, headers } = replyTo(page, request)
+  response.writeHead(status, { 'content-type': 'text/plain; charset=utf-8', connection: 'close', ...headers })
+  response.end(body)
 }
 
 /** Listens on `host`:`port` (port 0: any free one). PORT_IN_USE when it is taken, USAGE when it cannot be used. */
 export function listenAdmin(host: string, port: number, page: AdminPage): Promise<HttpServer> {
-  const whenTaken = '; a node also needs its port + 1000'
-  return listenHttp(host, port, { purpose: 'HTTP', whenTaken, connectionsMax }, (request, response) => {
-    request.on('error', () => response.destroy())
-    request.resume()
-    route(page, request, response)
-  })
+  const use = { purpose: 'HTTP', whenTaken: '; a node also needs its port + 1000', connectionsMax }
+  return listenHttp(host, port, use, (request, response) => serve(page, request, response))
 }

@@ -21,6 +21,8 @@ const firstFiles: readonly Rule[] = [
   [/^direct-trial\.tmp$/, /^\0*$/],
   [/^index-open(\.tmp)?$/, /^(\d+\n)?$/],
   [/^index-rebuild(\.tmp)?$/, /^((wanted|done) .*\n)?$/],
+  // An operator who empties a disk may leave this one.
+  [/^security-required(\.tmp)?$/, /^(The cluster .*\n)?$/],
   [/^identity\.tmp$/, /^(\{"format":.*\n?)?$/],
 ]
 const indexNames = /^index(\.probe|\.removed|\.kept)?$/

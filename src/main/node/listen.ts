@@ -4,7 +4,8 @@ import { asStoreError, StoreError } from '../../model/errors.ts'
 import { checkAddress, createGrpcServer, type GrpcServer } from '../../drivers/grpc/server.ts'
 import { listenAdmin } from '../../drivers/net/http-admin.ts'
 import type { HttpServer } from '../../drivers/net/http-listen.ts'
-import { lane, type NodeEnv } from '../compose.ts'
+import { lane } from '../compose.ts'
+import type { SecuredEnv } from './node-env.ts'
 
 /** A node's HTTP port is its gRPC port plus this. */
 export const adminPortOffset = 1000
@@ -20,17 +21,28 @@ export interface NodePorts {
   readonly admin: HttpServer
 }
 
+function isLoopback(host: string): boolean {
+  return /^(localhost|(::ffff:)?127(\.\d+){3}|::1)$/i.test(host)
+}
+
 async function bindPair(
   host: string,
   port: number,
-  env: NodeEnv,
+  env: SecuredEnv,
   bind: (server: GrpcServer) => void,
   notReady: () => string | undefined,
   cluster: () => string | undefined,
 ): Promise<NodePorts> {
   const adminPort = port === 0 ? 0 : port + adminPortOffset
-  const admin = await listenAdmin(host, adminPort, { notReady, metrics: () => env.metrics.render(), cluster })
+  const { server: security, metricsToken } = env.transport ?? {}
+  const admin = await listenAdmin(host, adminPort, {
+    notReady,
+    metrics: () => env.metrics.render(),
+    cluster,
+    security: security && { server: security, metricsToken, audit: env.security?.audit },
+  })
   const server = createGrpcServer({
+    ...(security && { security }),
     log: env.log,
     metrics: env.metrics,
     ready: () => notReady() === undefined,
@@ -58,7 +70,7 @@ async function bindPair(
  */
 export async function listenNode(
   listen: string,
-  env: NodeEnv,
+  env: SecuredEnv,
   bind: (server: GrpcServer) => void,
   notReady: () => string | undefined,
   cluster: () => string | undefined = () => undefined,
@@ -69,6 +81,10 @@ export async function listenNode(
       'USAGE',
       `listen on ${listen}: HTTP is served on port + ${adminPortOffset}, so use a port up to 64535`,
     )
+  }
+  if (env.transport?.server === undefined && !isLoopback(host)) {
+    const advice = 'anyone who reaches the port can read and delete everything; see docs/SECURITY.md'
+    env.log.warn('the node listens beyond loopback without security', { listen, advice })
   }
   if (port !== 0) return bindPair(host, port, env, bind, notReady, cluster)
   for (let attempt = 1; ; attempt++) {
@@ -87,16 +103,18 @@ const stopMs = 8_000
 const serverGraceMs = 1_000
 
 /** Stops a node and then closes its ports and connections, within ten seconds whatever happens. */
-export async function stopNode(env: NodeEnv, ports: NodePorts, stop: () => Promise<void>): Promise<void> {
+export async function stopNode(env: SecuredEnv, ports: NodePorts, stop: () => Promise<void>): Promise<void> {
   const stopAll = async (): Promise<void> => {
     await stop()
     await ports.server.close(serverGraceMs)
     await ports.admin.close()
     await env.net.close()
   }
-  const stopped = stopAll().catch((error: unknown) => {
-    env.log.warn('the stop was not clean', { reason: asStoreError(error, 'stop').message })
-  })
+  const stopped = stopAll()
+    .catch((error: unknown) => {
+      env.log.warn('the stop was not clean', { reason: asStoreError(error, 'stop').message })
+    })
+    .then(() => env.transport?.close())
   await new Promise<void>((resolve) => {
     const timer = env.clock.after(stopMs, resolve)
     const finish = (): void => {

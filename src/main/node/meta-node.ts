@@ -9,8 +9,9 @@ import { asStoreError, type StoreError } from '../../model/errors.ts'
 import { LastAliveMarker, readLastAlive } from '../../meta/common/last-alive.ts'
 import { createMetaNode, type MetaNode } from '../../meta/meta.ts'
 import { metaStores } from './meta-stores.ts'
-import { createNodeEnv, type NodeEnv } from '../compose.ts'
+import type { NodeEnv } from '../compose.ts'
 import { listenNode, stopNode } from './listen.ts'
+import { createSecuredEnv, type SecurityOptions } from './node-env.ts'
 
 type End =
   | { readonly why: 'signal'; readonly signal: string }
@@ -18,10 +19,15 @@ type End =
 
 /**
  * Runs one meta node; resolves when it was `stopped` by a signal. Rejects with PORT_IN_USE, LOCKED, WRONG_CLUSTER,
- * INCOMPATIBLE_VERSION, CORRUPT or IO when it cannot start or go on.
+ * INCOMPATIBLE_VERSION, CORRUPT, IO, USAGE or UNAUTHENTICATED when it cannot start or go on.
  */
-export async function runMetaNode(config: MetaConfig, stopped: Promise<NodeJS.Signals>): Promise<void> {
-  const env = await createNodeEnv({ role: 'meta', fields: { by: config.id } })
+export async function runMetaNode(
+  config: MetaConfig,
+  security: SecurityOptions,
+  stopped: Promise<NodeJS.Signals>,
+): Promise<void> {
+  const kind = config.witness ? 'witness' : 'meta'
+  const env = await createSecuredEnv({ kind, id: config.id, directories: [config.dataDir], ...security })
   const stores = metaStores(config.dataDir)
   const node = createMetaNode(env, stores, config)
   const diedMs = await readLastAlive(stores.files)

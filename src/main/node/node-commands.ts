@@ -8,7 +8,9 @@ import { closest } from '../../base/suggest.ts'
 import { unknownVariableWarnings } from '../../config/environment.ts'
 import { loadConfig } from '../../config/load.ts'
 import { metaConfig, storageConfig } from '../../config/node-config.ts'
+import { securityConfig } from '../../config/node-security.ts'
 import { type ConfigOption, metaOptions, storageOptions } from '../../config/options.ts'
+import { masterKeyVariable } from '../../config/secrets.ts'
 import { parseBoolean } from '../../config/units.ts'
 import { createJsonLog } from '../../drivers/telemetry/log-json.ts'
 import { warn } from '../../cli/context.ts'
@@ -19,6 +21,7 @@ import { addDrillCommand } from '../drill/command.ts'
 import type { RecoverFlags } from '../commands/recover.ts'
 import { stopSignal } from '../process/stop-signal.ts'
 import type { InspectFlags, RebuildFlags } from '../commands/storage-tools.ts'
+import type { SecurityOptions } from './node-env.ts'
 
 /** Hidden flag of node commands: the node stops when its stdin closes, so that it never outlives `holdfast up`. */
 const endWithStdin = 'end-with-stdin'
@@ -36,6 +39,7 @@ interface NodeCommand {
   readonly hidden?: (option: ConfigOption) => boolean
   readonly run: (
     values: ReturnType<typeof loadConfig>,
+    security: SecurityOptions,
     stopped: Promise<NodeJS.Signals>,
     given: Readonly<Record<string, unknown>>,
   ) => Promise<void>
@@ -51,14 +55,18 @@ function makeNodeCommand(command: Command, { options, hidden, run }: NodeCommand
   command.addOption(command.createOption(`--${endWithStdin}`).hideHelp())
   command.action(async (given: Record<string, unknown>) => {
     checkWords(command)
+    // The commands that a node runs inherit its environment.
+    const environment = { [masterKeyVariable]: process.env[masterKeyVariable] }
+    delete process.env[masterKeyVariable]
     logWarnings(unknownVariableWarnings(process.env))
     const flags: Record<string, unknown> = {}
     for (const option of options) flags[option.name] = given[camelCase(option.name)]
     const file = typeof given['config'] === 'string' ? given['config'] : undefined
     const values = loadConfig(options, { flags, environment: process.env, file })
     logWarnings(values.warnings, String(values.byName['id']))
+    const security = { config: securityConfig(values), environment }
     if (given[camelCase(endWithStdin)] === true) stopWithStdin()
-    await run(values, stopSignal(), given)
+    await run(values, security, stopSignal(), given)
   })
 }
 
@@ -131,9 +139,9 @@ function addMeta(program: Command): void {
     .allowExcessArguments()
   makeNodeCommand(meta, {
     options: metaOptions,
-    run: async (values, stopped) => {
+    run: async (values, security, stopped) => {
       const { runMetaNode } = await import('./meta-node.ts')
-      await runMetaNode(metaConfig(values), stopped)
+      await runMetaNode(metaConfig(values), security, stopped)
     },
   })
   addRecover(meta)
@@ -165,10 +173,10 @@ function addStorage(program: Command): void {
     .allowExcessArguments()
   makeNodeCommand(storage, {
     options: storageOptions,
-    run: async (values, stopped, given) => {
+    run: async (values, security, stopped, given) => {
       const { runStorageNode } = await import('./storage-node.ts')
       const faults = given[camelCase(drillFaults)]
-      await runStorageNode(storageConfig(values), stopped, typeof faults === 'string' ? faults : undefined)
+      await runStorageNode(storageConfig(values), security, stopped, typeof faults === 'string' ? faults : undefined)
     },
   })
   storage.addOption(storage.createOption(`--${drillFaults} <file>`).hideHelp())
@@ -217,9 +225,9 @@ export function addNodeCommands(program: Command): void {
   makeNodeCommand(witness, {
     options: metaOptions,
     hidden: (option) => option.leader === true,
-    run: async (values, stopped) => {
+    run: async (values, security, stopped) => {
       const { runMetaNode } = await import('./meta-node.ts')
-      await runMetaNode(metaConfig(values, true), stopped)
+      await runMetaNode(metaConfig(values, true), security, stopped)
     },
   })
   addStorage(program)

@@ -9,8 +9,8 @@ import type { StorageConfig } from '../../config/types.ts'
 import { createCommand } from '../../drivers/system/command.ts'
 import { asStoreError, type StoreError } from '../../model/errors.ts'
 import { createStorageNode } from '../../storage/storage.ts'
-import { createNodeEnv } from '../compose.ts'
 import { listenNode, type NodePorts, stopNode } from './listen.ts'
+import { createSecuredEnv, type SecurityOptions } from './node-env.ts'
 import { type DisksEnv, openDisks } from './storage-disks.ts'
 
 /** Deadline for the exit, even if a disk hangs. A clean shutdown times out before this. */
@@ -40,15 +40,16 @@ async function killIfHung({ clock, log, underWay }: DisksEnv, sinceMs: number, w
 
 /**
  * Runs one storage node; resolves when it was `stopped` by a signal. Rejects with PORT_IN_USE, LOCKED, WRONG_CLUSTER,
- * INCOMPATIBLE_VERSION, CORRUPT, IO or USAGE when it cannot start or go on.
+ * INCOMPATIBLE_VERSION, CORRUPT, IO, USAGE or UNAUTHENTICATED when it cannot start or go on.
  */
 export async function runStorageNode(
   config: StorageConfig,
+  security: SecurityOptions,
   stopped: Promise<NodeJS.Signals>,
   drillFaults?: string,
 ): Promise<void> {
   const env = {
-    ...(await createNodeEnv({ role: 'storage', fields: { by: config.id } })),
+    ...(await createSecuredEnv({ kind: 'storage', id: config.id, directories: config.disks, ...security })),
     underWay: new ChurnSet<object>(),
   }
   const opening = openDisks(env, config, drillFaults)

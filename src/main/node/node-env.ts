@@ -1,0 +1,27 @@
+/** Creates the drivers and the security of a node's process. */
+
+import { createNodeClock } from '../../drivers/system/clock.ts'
+import { createJsonLog } from '../../drivers/telemetry/log-json.ts'
+import { createNodeEnv, type NodeEnv } from '../compose.ts'
+import { type OpenSecurity, openSecurity, type SecuritySetup } from './node-security.ts'
+
+/** What a node command knows about security before it has read any file. */
+export type SecurityOptions = Pick<SecuritySetup, 'config' | 'environment'>
+
+export interface SecuredEnv extends NodeEnv {
+  /** What the node's ports need, beyond the `security` of its services. */
+  readonly transport?: Pick<OpenSecurity, 'server' | 'metricsToken' | 'close'>
+}
+
+/** Rejects as `openSecurity` does. */
+export async function createSecuredEnv(setup: SecuritySetup): Promise<SecuredEnv> {
+  const fields = { by: setup.id }
+  const log = createJsonLog({ level: 'info', fields })
+  for (const warning of setup.config.warnings) log.warn('configuration warning', { warning })
+  const security = await openSecurity({ clock: createNodeClock(), log }, setup)
+  // Without a certificate there is nothing to reload, and SIGHUP ends the process.
+  if (security.server !== undefined) process.on('SIGHUP', () => void security.reload())
+  const role = setup.kind === 'storage' ? 'storage' : 'meta'
+  const env = await createNodeEnv({ role, fields, clientSecurity: security.client })
+  return { ...env, security: security.node, transport: security }
+}

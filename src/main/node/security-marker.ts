@@ -1,0 +1,54 @@
+/**
+ * The marker file that says the cluster has recorded the mode `required`. A node finds it before it opens a port, so a
+ * restart with old options never serves plain text.
+ *
+ * Invariants: the marker is written only beside an identity file, never into an empty mount point. A failed or hung
+ * disk does not stop the node.
+ */
+
+import { join } from 'node:path'
+import { utf8 } from '../../base/bytes.ts'
+import { createFiles, isThere } from '../../drivers/fs/files.ts'
+import { asStoreError } from '../../model/errors.ts'
+import { diskIdentityName, metaIdentityName } from '../../model/identity-names.ts'
+import type { Env } from '../../ports/env.ts'
+
+export const securityMarkerName = 'security-required'
+const content = utf8('The cluster of this directory requires TLS. A node does not start here without a certificate.\n')
+const diskTimeoutMs = 5000
+
+type MarkerEnv = Pick<Env, 'clock' | 'log'>
+
+function within<T>({ clock }: MarkerEnv, work: Promise<T>): Promise<T> {
+  return new Promise((resolve, reject) => {
+    const timer = clock.after(diskTimeoutMs, () => reject(new Error(`no answer within ${diskTimeoutMs} ms`)))
+    void work.then(resolve, reject).finally(() => timer.cancel())
+  })
+}
+
+/** The path of a marker in one of the directories, or undefined. */
+export async function findMarker(env: MarkerEnv, directories: readonly string[]): Promise<string | undefined> {
+  const paths = directories.map((directory) => join(directory, securityMarkerName))
+  const found = await Promise.all(paths.map((path) => within(env, isThere(path)).catch(() => false)))
+  return paths[found.indexOf(true)]
+}
+
+async function storeIn(directory: string, required: boolean): Promise<void> {
+  const has = (name: string): Promise<boolean> => isThere(join(directory, name))
+  if ((await has(securityMarkerName)) === required) return
+  const files = createFiles(directory)
+  if (!required) await files.remove(securityMarkerName)
+  else if ((await has(metaIdentityName)) || (await has(diskIdentityName)))
+    await files.write(securityMarkerName, content)
+}
+
+/** Writes or removes the marker in every directory. Never rejects. */
+export async function storeMarker(env: MarkerEnv, directories: readonly string[], required: boolean): Promise<void> {
+  await Promise.all(
+    directories.map((path) =>
+      within(env, storeIn(path, required)).catch((error: unknown) => {
+        env.log.warn('the security mode was not stored', { path, reason: asStoreError(error, 'store it').message })
+      }),
+    ),
+  )
+}

@@ -1,5 +1,5 @@
 /**
- * The client side of gRPC streams on plain HTTP/2 (see bare.ts), with one connection per address and flow.
+ * The client side of gRPC streams on plain HTTP/2 (see bare.ts), with one connection per address, flow and role.
  *
  * Bulk data flows only one way on a connection. Node.js stops reading an HTTP/2 connection while its writes are
  * blocked, so two processes that send each other megabytes on one connection would deadlock.
@@ -13,13 +13,17 @@ import {
   connect,
   constants,
   type IncomingHttpHeaders,
+  sensitiveHeaders,
 } from 'node:http2'
 import type { Socket } from 'node:net'
 import { Metadata, status as Status } from '@grpc/grpc-js'
-import type { StoreError } from '../../model/errors.ts'
+import { StoreError } from '../../model/errors.ts'
+import { secretKeyHeader } from '../../model/security.ts'
 import type { DuplexEnd } from '../net/duplex.ts'
+import { type Dialer, type DialOutcome, roleFor } from '../tls/dialer.ts'
+import { alpn } from '../tls/peer.ts'
 import { MessageStream } from './bare.ts'
-import { errorOfStatus } from './status.ts'
+import { errorOfDial, errorOfStatus } from './status.ts'
 import { clientBulkBytes, lingerMs, type WindowPool } from './windows.ts'
 
 const idleMs = 60_000
@@ -27,13 +31,26 @@ const keepaliveMs = 10_000
 const keepaliveTimeoutMs = 5_000
 const sessionMebibytesMax = 64
 
+const requestHeaders = {
+  ':method': 'POST',
+  'content-type': 'application/grpc',
+  te: 'trailers',
+  'grpc-accept-encoding': 'identity',
+}
+/** Keeps the secret out of the header compression tables. */
+const secretHeaders = { [sensitiveHeaders]: [secretKeyHeader] }
+
 /** A connection's traffic: small messages both ways, bulk to the peer, or bulk from the peer. */
 export type Flow = 'small' | 'up' | 'down'
 
 interface Connection {
   readonly key: string
-  readonly session: ClientHttp2Session
-  /** Receive window that it was granted. */
+  /** Undefined while the dialer connects. */
+  session: ClientHttp2Session | undefined
+  /** Calls that wait for the dialer. */
+  readonly waiting: Set<(result: ClientHttp2Session | Error) => void>
+  cancelDial: (() => void) | undefined
+  /** Receive window that it was granted; 0 for HTTP/2's own. */
   readonly windowBytes: number
   socket: Socket | undefined
   uses: number
@@ -59,44 +76,74 @@ interface BareStream extends DuplexEnd {
 
 export class BareConnections {
   readonly #windows: WindowPool
+  readonly #dialer: Dialer | undefined
   /** Connections that accept new streams, by flow and address. */
   readonly #connections = new Map<string, Connection>()
   readonly #open = new Set<Connection>()
 
-  constructor(windows: WindowPool) {
+  /** Without `dialer`, connections are plain text. */
+  constructor(windows: WindowPool, dialer: Dialer | undefined) {
     this.#windows = windows
+    this.#dialer = dialer
   }
 
-  #acquire(address: string, flow: Flow): Connection {
-    const key = `${flow} ${address}`
+  #acquire(address: string, path: string, flow: Flow): Connection {
+    const role = this.#dialer && roleFor(path)
+    const key = `${flow} ${role} ${address}`
     const known = this.#connections.get(key)
-    if (known !== undefined && !known.session.closed && !known.session.destroyed) {
+    if (known !== undefined && known.session?.closed !== true && known.session?.destroyed !== true) {
       known.uses++
       clearTimeout(known.idleTimer)
       return known
     }
-    const connection = this.#connect(address, key, flow === 'down' ? this.#windows.take(clientBulkBytes) : 0)
-    this.#connections.set(key, connection)
-    this.#open.add(connection)
-    return connection
-  }
-
-  /** `windowBytes`: 0 for HTTP/2's own window. */
-  #connect(address: string, key: string, windowBytes: number): Connection {
-    const session = connect(`http://${address}`, {
-      settings: { enablePush: false, ...(windowBytes > 0 && { initialWindowSize: windowBytes }) },
-      maxSessionMemory: sessionMebibytesMax,
-    })
     const connection: Connection = {
       key,
-      session,
-      windowBytes,
+      session: undefined,
+      waiting: new Set(),
+      cancelDial: undefined,
+      windowBytes: flow === 'down' ? this.#windows.take(clientBulkBytes) : 0,
       socket: undefined,
       uses: 1,
       idleTimer: undefined,
       failure: undefined,
       connected: false,
     }
+    if (this.#dialer === undefined) this.#startSession(connection, `http://${address}`)
+    else
+      connection.cancelDial = this.#dialer.dial(
+        { address, role, protocols: [alpn.http2] },
+        this.#dialed(connection, address),
+      )
+    this.#connections.set(key, connection)
+    this.#open.add(connection)
+    return connection
+  }
+
+  #dialed(connection: Connection, address: string): DialOutcome {
+    const failed = (error: Error): void => this.#discard(connection, error)
+    return {
+      failed,
+      connected: ({ socket, tcp }) => {
+        connection.socket = socket
+        try {
+          const session = this.#startSession(connection, `${socket === tcp ? 'http' : 'https'}://${address}`, socket)
+          for (const start of connection.waiting) start(session)
+        } catch (error) {
+          failed(error as Error)
+        }
+      },
+    }
+  }
+
+  /** Without `connected`, HTTP/2 opens the connection itself. */
+  #startSession(connection: Connection, url: string, connected?: Socket): ClientHttp2Session {
+    const { windowBytes } = connection
+    const session = connect(url, {
+      settings: { enablePush: false, ...(windowBytes > 0 && { initialWindowSize: windowBytes }) },
+      maxSessionMemory: sessionMebibytesMax,
+      ...(connected && { createConnection: () => connected }),
+    })
+    connection.session = session
     session.on('connect', (_session, socket) => {
       connection.connected = true
       connection.socket = socket
@@ -107,13 +154,12 @@ export class BareConnections {
       connection.failure ??= connection.connected ? reason : `No connection established. Last error: ${reason}`
     })
     session.on('goaway', () => this.#forget(connection))
-    this.#ping(connection)
-    return connection
+    this.#ping(connection, session)
+    return session
   }
 
   /** Sends keepalive pings until the connection closes. */
-  #ping(connection: Connection): void {
-    const { session } = connection
+  #ping(connection: Connection, session: ClientHttp2Session): void {
     let unanswered: NodeJS.Timeout | undefined
     const pings = setInterval(() => {
       if (session.destroyed || session.connecting) return
@@ -140,58 +186,79 @@ export class BareConnections {
 
   #release(connection: Connection): void {
     connection.uses--
-    if (connection.uses > 0 || connection.session.destroyed) return
+    if (connection.uses > 0 || !this.#open.has(connection)) return
     const wanted = this.#connections.get(connection.key) === connection
     connection.idleTimer = setTimeout(() => this.#discard(connection), wanted ? idleMs : 0)
     connection.idleTimer.unref()
   }
 
-  #discard(connection: Connection): void {
+  /** `error` goes to the calls that wait for the dialer. */
+  #discard(connection: Connection, error?: Error): void {
     if (!this.#open.delete(connection)) return
     this.#forget(connection)
     clearTimeout(connection.idleTimer)
     this.#windows.giveBack(connection.windowBytes)
     const { session, socket } = connection
-    session.destroy()
+    connection.cancelDial?.()
+    for (const start of connection.waiting) start(error ?? new Error('ETIMEDOUT'))
+    session?.destroy()
     // Node.js keeps a destroyed session's socket open until the peer has read the pending writes.
     if (socket !== undefined) setTimeout(() => socket.destroy(), lingerMs).unref()
   }
 
   /**
-   * Opens a stream to `path` at `address`. Throws only if HTTP/2 throws synchronously. All other failures go to
+   * Opens a stream to `path` at `address`. Throws only if the key is malformed or HTTP/2 throws. All other failures go to
    * `events.closed`, after this returns.
    */
   open(address: string, path: string, flow: Flow, doing: string, events: BareStreamEvents): BareStream {
-    const connection = this.#acquire(address, flow)
-    const stream = this.#request(connection, path)
-    const call = new ClientCall(stream, connection, doing, events)
-    stream.once('close', () => this.#release(connection))
+    const key = this.#dialer?.keyHeaders(path)
+    const connection = this.#acquire(address, path, flow)
+    const call = new ClientCall(doing, events)
+    const start = (session: ClientHttp2Session): void => {
+      const stream = session.request({ ...requestHeaders, ':path': path, ...(key && { ...key, ...secretHeaders }) })
+      call.attach(stream, connection)
+      stream.once('close', () => this.#release(connection))
+    }
+    const stopWaiting = (): void => {
+      if (connection.waiting.delete(dialed)) this.#release(connection)
+    }
+    const dialed = (result: ClientHttp2Session | Error): void => {
+      const failed = (cause: Error): void => {
+        stopWaiting()
+        events.closed(errorOfDial(cause, doing))
+      }
+      if (result instanceof Error) return failed(result)
+      try {
+        start(result)
+        connection.waiting.delete(dialed)
+      } catch (error) {
+        failed(error as Error)
+      }
+    }
+    const cancel = (): void => {
+      if (connection.waiting.has(dialed))
+        queueMicrotask(() => events.closed(new StoreError('CANCELLED', `${doing}: cancelled`)))
+      stopWaiting()
+      call.cancel()
+    }
+    try {
+      if (connection.session === undefined) connection.waiting.add(dialed)
+      else start(connection.session)
+    } catch (error) {
+      this.#release(connection)
+      throw error
+    }
     return {
       messages: call.messages,
-      abort: () => call.cancel(),
+      abort: cancel,
       receivedBytes: () => call.messages.arrivedBytes,
       drained: () => call.drained(),
       abandon: () => {
         // On a bulk connection the answer may only be queued behind other streams' data.
         if (flow === 'small') this.#discard(connection)
         else this.#forget(connection)
-        call.cancel()
+        cancel()
       },
-    }
-  }
-
-  #request(connection: Connection, path: string): ClientHttp2Stream {
-    try {
-      return connection.session.request({
-        ':method': 'POST',
-        ':path': path,
-        'content-type': 'application/grpc',
-        te: 'trailers',
-        'grpc-accept-encoding': 'identity',
-      })
-    } catch (error) {
-      this.#release(connection)
-      throw error
     }
   }
 
@@ -202,23 +269,29 @@ export class BareConnections {
 
 class ClientCall {
   readonly messages: MessageStream
-  readonly #stream: ClientHttp2Stream
+  #stream: ClientHttp2Stream | undefined
   readonly #doing: string
   readonly #events: BareStreamEvents
   #succeeded = false
   #drained = false
 
-  constructor(stream: ClientHttp2Stream, connection: Connection, doing: string, events: BareStreamEvents) {
-    this.#stream = stream
+  constructor(doing: string, events: BareStreamEvents) {
     this.#doing = doing
     this.#events = events
-    this.messages = new MessageStream(stream, (error) => {
+    this.messages = new MessageStream(undefined, (error) => {
       events.closed(error)
       this.cancel()
     })
+  }
+
+  attach(stream: ClientHttp2Stream, connection: Connection): void {
+    this.#stream = stream
+    this.messages.attach(stream)
     stream.on('response', (headers) => {
-      events.accepted()
-      if (headers['grpc-status'] !== undefined) this.#ended(headers)
+      const status = headers['grpc-status']
+      // A refused connection says nothing about what the peer supports.
+      if (Number(status) !== Status.UNAUTHENTICATED) this.#events.accepted()
+      if (status !== undefined) this.#ended(headers)
       else if (headers[':status'] !== 200) this.#failed(Status.UNAVAILABLE, `HTTP status ${headers[':status']}`)
     })
     stream.on('trailers', (headers: IncomingHttpHeaders) => this.#ended(headers))
@@ -231,7 +304,7 @@ class ClientCall {
       if (this.#succeeded) return
       if (!connection.connected) connection.failure ??= `No connection established. Last error: ${cause}`
       const refused = stream.rstCode === constants.NGHTTP2_REFUSED_STREAM ? 'the peer refused the stream' : undefined
-      const cancelled = stream.rstCode === constants.NGHTTP2_CANCEL && !connection.session.destroyed
+      const cancelled = stream.rstCode === constants.NGHTTP2_CANCEL && connection.session?.destroyed === false
       const reason = connection.failure ?? refused ?? `the connection broke (RST_STREAM code ${stream.rstCode})`
       this.#failed(cancelled ? Status.CANCELLED : Status.UNAVAILABLE, reason)
     })
@@ -244,14 +317,14 @@ class ClientCall {
 
   cancel(): void {
     this.messages.drop()
-    this.#stream.close(constants.NGHTTP2_CANCEL)
+    this.#stream?.close(constants.NGHTTP2_CANCEL)
   }
 
   #settle(): void {
     if (!this.#succeeded || !this.#drained) return
     this.#events.closed(undefined)
     // The call is over, even if this side has not finished sending.
-    if (!this.#stream.writableEnded) this.#stream.close(constants.NGHTTP2_NO_ERROR)
+    if (this.#stream?.writableEnded === false) this.#stream.close(constants.NGHTTP2_NO_ERROR)
   }
 
   #ended(headers: IncomingHttpHeaders): void {

@@ -37,9 +37,21 @@ function putHead(out: Buffer, at: number, length: number): void {
   out.writeUInt32BE(length, at + 1)
 }
 
+function writeEach(stream: Http2Stream, queue: readonly Queued[]): void {
+  stream.cork()
+  for (const { bytes, callback } of queue) {
+    const head = Buffer.allocUnsafe(headBytes)
+    putHead(head, 0, bytes.length)
+    stream.write(head)
+    stream.write(bytes, callback)
+  }
+  stream.uncork()
+}
+
 /** Messages over one HTTP/2 stream. */
 export class MessageStream implements FrameStream {
-  readonly #stream: Http2Stream
+  /** Undefined until `attach`. Messages queue meanwhile. */
+  #stream: Http2Stream | undefined
   readonly #onBroken: (error: StoreError) => void
   readonly #holds: (bytes: number) => void
   #queue: Queued[] = []
@@ -60,18 +72,26 @@ export class MessageStream implements FrameStream {
 
   /** `onBroken` gets framing errors and must end the stream. `holds` gets the buffered bytes of a partial message. */
   constructor(
-    stream: Http2Stream,
+    stream: Http2Stream | undefined,
     onBroken: (error: StoreError) => void,
     holds: (bytes: number) => void = () => undefined,
   ) {
-    this.#stream = stream
     this.#onBroken = onBroken
     this.#holds = holds
+    if (stream !== undefined) this.attach(stream)
+  }
+
+  /** Supplies the stream, if the constructor got none. */
+  attach(stream: Http2Stream): void {
+    this.#stream = stream
     stream.on('data', (chunk: Buffer) => this.#arrived(chunk))
     stream.on('end', () => {
       this.#ended = true
       this.#deliver()
     })
+    if (this.#paused) stream.pause()
+    if (this.#queue.length > 0) this.#flush()
+    else if (this.#ending) stream.end()
   }
 
   on(event: 'data' | 'end', listener: ((bytes: Buffer) => void) & (() => void)): void {
@@ -92,12 +112,13 @@ export class MessageStream implements FrameStream {
   }
 
   #flush(): void {
-    if (this.#dropped || this.#queue.length === 0) return
+    const stream = this.#stream
+    if (this.#dropped || this.#queue.length === 0 || stream === undefined) return
     const queue = this.#queue
     const total = this.#queuedBytes
     this.#queue = []
     this.#queuedBytes = 0
-    if (total > joinBytesMax) this.#writeEach(queue)
+    if (total > joinBytesMax) writeEach(stream, queue)
     else {
       const joined = Buffer.allocUnsafe(total)
       let at = 0
@@ -106,27 +127,16 @@ export class MessageStream implements FrameStream {
         joined.set(bytes, at + headBytes)
         at += headBytes + bytes.length
       }
-      this.#stream.write(joined, (error) => {
+      stream.write(joined, (error) => {
         for (const { callback } of queue) callback(error)
       })
     }
-    if (this.#ending) this.#stream.end()
-  }
-
-  #writeEach(queue: readonly Queued[]): void {
-    this.#stream.cork()
-    for (const { bytes, callback } of queue) {
-      const head = Buffer.allocUnsafe(headBytes)
-      putHead(head, 0, bytes.length)
-      this.#stream.write(head)
-      this.#stream.write(bytes, callback)
-    }
-    this.#stream.uncork()
+    if (this.#ending) stream.end()
   }
 
   end(): void {
     this.#ending = true
-    if (this.#queue.length === 0 && !this.#dropped) this.#stream.end()
+    if (this.#queue.length === 0 && !this.#dropped) this.#stream?.end()
   }
 
   /** Discards unsent messages and stops delivery. */
@@ -135,18 +145,18 @@ export class MessageStream implements FrameStream {
     this.#queue = []
     this.#received = undefined
     this.#gathered.take()
-    this.#stream.resume() // what still arrives is thrown away
+    this.#stream?.resume() // what still arrives is thrown away
   }
 
   pause(): void {
     this.#paused = true
-    if (!this.#dropped) this.#stream.pause()
+    if (!this.#dropped) this.#stream?.pause()
   }
 
   resume(): void {
     this.#paused = false
     if (!this.#delivering) this.#deliver()
-    if (!this.#paused) this.#stream.resume()
+    if (!this.#paused) this.#stream?.resume()
   }
 
   /**
@@ -154,7 +164,7 @@ export class MessageStream implements FrameStream {
    * it even if the connection closes first.
    */
   complete(): void {
-    while (this.#stream.read() !== null) {
+    while ((this.#stream?.read() ?? null) !== null) {
       // Each read emits 'data'.
     }
     this.#ended = true

@@ -8,34 +8,35 @@
  * Invariants: every call settles once, within its timeout. Every stream's `onClose` is called once.
  */
 
-import { Client, connectivityState, credentials, Metadata, type ServiceError, status as Status } from '@grpc/grpc-js'
+import { connectivityState, Metadata, type ServiceError, status as Status } from '@grpc/grpc-js'
 import { AssertionError } from '../../base/assert.ts'
 import { onAbort } from '../../base/async/on-abort.ts'
 import { isAddress } from '../../model/address.ts'
 import { StoreError } from '../../model/errors.ts'
-import { limits } from '../../model/limits.ts'
 import { quote } from '../../model/names.ts'
 import type { Log } from '../../ports/log.ts'
 import type { CallOptions, Duplex, Method, NetClient } from '../../ports/net.ts'
 import { BareConnections, type Flow } from './bare-client.ts'
 import { asBuffer, createDuplex, type DuplexCodec, failedDuplex } from '../net/duplex.ts'
 import { DeferredDuplex } from '../net/deferred-duplex.ts'
-import { errorOfStatus } from './status.ts'
+import { Dialer } from '../tls/dialer.ts'
+import type { ClientSecurity } from '../tls/types.ts'
+import { ChannelPool } from './channels.ts'
+import { errorOfDial, errorOfStatus } from './status.ts'
 import { processWindows, type WindowPool } from './windows.ts'
 import { connectLane, type LaneCall } from '../lane/client.ts'
 import { laneCodec } from '../lane/stream.ts'
 import { TwoWayDuplex } from '../net/two-way-duplex.ts'
 
 const openMsDefault = 5000
-const idleMs = 60_000
-const keepaliveMs = 10_000
-const keepaliveTimeoutMs = 5000
 /** After a peer refuses the lane but accepts gRPC, the lane is not tried again for this long. */
 const plainMs = 60_000
 const plainPeersMax = 4096
 
 export interface GrpcClientOptions {
   readonly log: Log
+  /** Without it, every connection is plain text. */
+  readonly security?: ClientSecurity | undefined
   /** Receive windows to grant from; the process's own by default. */
   readonly windows?: WindowPool
   /** How long a peer may take to accept a stream; default 5 s. */
@@ -51,69 +52,6 @@ function flowOf(path: string): Flow {
 }
 
 const identity = (bytes: Buffer): Buffer => bytes
-
-interface Channel {
-  readonly address: string
-  readonly client: Client
-  uses: number
-  idleTimer: NodeJS.Timeout | undefined
-  closed: boolean
-}
-
-class ChannelPool {
-  /** By address. */
-  readonly #channels = new Map<string, Channel>()
-
-  /** The caller must `release` the channel. */
-  acquire(address: string): Channel {
-    let channel = this.#channels.get(address)
-    if (channel === undefined) {
-      channel = this.#create(address)
-      this.#channels.set(address, channel)
-    }
-    channel.uses += 1
-    clearTimeout(channel.idleTimer)
-    return channel
-  }
-
-  #create(address: string): Channel {
-    const client = new Client(address, credentials.createInsecure(), {
-      'grpc.use_local_subchannel_pool': 1,
-      'grpc.enable_retries': 0,
-      'grpc.enable_http_proxy': 0,
-      'grpc.service_config_disable_resolution': 1,
-      'grpc.dns_min_time_between_resolutions_ms': 1000,
-      'grpc.initial_reconnect_backoff_ms': 100,
-      'grpc.max_reconnect_backoff_ms': 1000,
-      'grpc.keepalive_time_ms': keepaliveMs,
-      'grpc.keepalive_timeout_ms': keepaliveTimeoutMs,
-      'grpc.max_receive_message_length': limits.messageBytesMax,
-      'grpc.max_send_message_length': limits.messageBytesMax,
-      'grpc.enable_channelz': 0,
-    })
-    return { address, client, uses: 0, idleTimer: undefined, closed: false }
-  }
-
-  release(channel: Channel): void {
-    channel.uses -= 1
-    if (channel.uses > 0 || channel.closed) return
-    channel.idleTimer = setTimeout(() => this.discard(channel), idleMs)
-    channel.idleTimer.unref()
-  }
-
-  /** Closes a channel; the next `acquire` of its address makes a new one. */
-  discard(channel: Channel): void {
-    if (channel.closed) return
-    channel.closed = true
-    clearTimeout(channel.idleTimer)
-    if (this.#channels.get(channel.address) === channel) this.#channels.delete(channel.address)
-    channel.client.close()
-  }
-
-  close(): void {
-    for (const channel of this.#channels.values()) this.discard(channel)
-  }
-}
 
 /** Addresses also come from peers, so an invalid one is UNAVAILABLE and must not crash the process. */
 function checkPeer(address: string, path: string): void {
@@ -143,7 +81,8 @@ function clientCodec<QI, RI, QO, RO>(method: Method<QI, RI, QO, RO>): DuplexCode
 }
 
 class GrpcClientDriver implements NetClient {
-  readonly #pool = new ChannelPool()
+  readonly #dialer: Dialer | undefined
+  readonly #pool: ChannelPool
   readonly #bare: BareConnections
   readonly #openMs: number
   readonly #lane: boolean
@@ -153,8 +92,10 @@ class GrpcClientDriver implements NetClient {
   #closed = false
 
   constructor(options: GrpcClientOptions) {
-    this.#bare = new BareConnections(options.windows ?? processWindows)
     this.#openMs = options.openMs ?? openMsDefault
+    this.#dialer = options.security && new Dialer(options.security, this.#openMs)
+    this.#pool = new ChannelPool(this.#dialer)
+    this.#bare = new BareConnections(options.windows ?? processWindows, this.#dialer)
     this.#lane = options.lane ?? true
   }
 
@@ -171,7 +112,8 @@ class GrpcClientDriver implements NetClient {
       if (this.#closed) throw new StoreError('CANCELLED', `${doing}: the client is closed`, { outcome: 'definite' })
       checkPeer(address, method.path)
       const body = asBuffer(method.encodeRequest(request))
-      const channel = this.#pool.acquire(address)
+      const metadata = this.#metadataFor(method.path)
+      const channel = this.#pool.acquire(address, method.path)
       const unlisten = options.signal && onAbort(options.signal, () => call.cancel())
       const done = (error: ServiceError | null, reply?: Buffer): void => {
         unlisten?.()
@@ -180,7 +122,11 @@ class GrpcClientDriver implements NetClient {
           // Still connecting at the deadline: the host is down, and the attempt would continue for minutes.
           const stuck = channel.client.getChannel().getConnectivityState(false) === connectivityState.CONNECTING
           if (error.code === Status.DEADLINE_EXCEEDED && stuck) this.#pool.discard(channel)
-          reject(errorOfStatus(error, doing))
+          const { tlsFailure } = channel
+          const isUntrusted = tlsFailure !== undefined && error.code === Status.UNAVAILABLE
+          // The next call dials again, where grpc-js would repeat this error until its backoff ends.
+          if (isUntrusted) this.#pool.discard(channel)
+          reject(isUntrusted ? errorOfDial(tlsFailure, doing) : errorOfStatus(error, doing))
           return
         }
         try {
@@ -190,16 +136,15 @@ class GrpcClientDriver implements NetClient {
         }
       }
       const deadline = Date.now() + options.timeoutMs
-      const call = channel.client.makeUnaryRequest(
-        method.path,
-        identity,
-        identity,
-        body,
-        new Metadata(),
-        { deadline },
-        done,
-      )
+      const call = channel.client.makeUnaryRequest(method.path, identity, identity, body, metadata, { deadline }, done)
     })
+  }
+
+  #metadataFor(path: string): Metadata {
+    const metadata = new Metadata()
+    const key = this.#dialer?.keyHeaders(path)
+    if (key !== undefined) for (const [name, value] of Object.entries(key)) metadata.set(name, value)
+    return metadata
   }
 
   open<QI, RI, QO, RO>(address: string, method: Method<QI, RI, QO, RO>): Duplex<QO, RI> {
@@ -265,7 +210,7 @@ class GrpcClientDriver implements NetClient {
     const known = deferred as Duplex<QO, RI> as Duplex<never, never>
     const forget = (): void => void this.#streams.delete(known)
     this.#streams.add(known)
-    const abandon = connectLane(address, method.path, doing, {
+    const abandon = connectLane(address, method.path, doing, this.#dialer, {
       welcomed: (call) => deferred.use(this.#onLane(method, call, forget)),
       refused: () => {
         forget()
@@ -313,6 +258,7 @@ class GrpcClientDriver implements NetClient {
     for (const stream of this.#streams) stream.destroy()
     this.#pool.close()
     this.#bare.close()
+    this.#dialer?.close()
   }
 }
 

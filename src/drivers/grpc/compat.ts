@@ -35,12 +35,10 @@ export function explainRefusals(stream: ServerHttp2Stream): void {
   stream.sendTrailers = (headers) => sendTrailers(explained(headers, 'unknown') ?? headers)
 }
 
-/** An HTTP/1.1 error response, where Node would send an HTTP/2 frame. Undefined if `first` is not HTTP/1.1. */
-export function answerToHttp1(first: Buffer, httpPort: number | undefined): string | undefined {
-  if (!/^(?:GET|HEAD|POST|PUT|PATCH|DELETE|OPTIONS|CONNECT|TRACE) /.test(first.toString('latin1', 0, 8)))
-    return undefined
+/** The answer to an HTTP/1.1 request, where Node would send an HTTP/2 frame. */
+export function answerToHttp1(httpPort: number | undefined, isTls: boolean): string {
   const other = httpPort === undefined ? '' : `; /livez, /readyz and /metrics are on port ${httpPort}`
-  const text = `this port speaks gRPC, which is HTTP/2 without TLS${other}\n`
+  const text = `this port speaks gRPC, which is HTTP/2 ${isTls ? 'over' : 'without'} TLS${other}\n`
   const head = ['HTTP/1.1 505 HTTP Version Not Supported', 'content-type: text/plain', `content-length: ${text.length}`]
   return [...head, 'connection: close', '', text].join('\r\n')
 }

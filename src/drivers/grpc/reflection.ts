@@ -109,7 +109,12 @@ export function addReflection(server: Server, services: () => readonly string[])
   for (const path of reflectionPaths) {
     server.register(
       path,
-      (call: ServerDuplexStream<unknown, unknown>) => loaded(path).handle(call),
+      (call: ServerDuplexStream<unknown, unknown>) => {
+        loaded(path).handle(call)
+        // The library answers every request at once, so the replies of a caller that does not read would pile up.
+        call.on('data', () => call.writableNeedDrain && call.pause())
+        call.on('drain', () => call.resume())
+      },
       (message: unknown) => loaded(path).serialize(message),
       (bytes: Buffer) => loaded(path).deserialize(bytes),
       'bidi',

@@ -1,44 +1,26 @@
 /**
- * The NetServer port over @grpc/grpc-js. Messages are decoded here and not by grpc-js, so that a malformed request gets
- * INVALID_ARGUMENT with our error detail. Streams, connections, message sizes and receive windows are limited.
+ * The NetServer port over @grpc/grpc-js. Streams, connections, message sizes and receive windows are limited. TLS is
+ * terminated in drivers/front, so grpc-js always listens without credentials.
  *
  * Invariant: no input can crash the process. A failing handler fails its call, and non-HTTP/2 bytes close their
  * connection. Only an AssertionError propagates.
  */
 
-import type { IncomingHttpHeaders, ServerHttp2Stream } from 'node:http2'
-import {
-  logVerbosity,
-  Metadata,
-  type sendUnaryData,
-  Server,
-  ServerCredentials,
-  type ServerDuplexStream,
-  type ServerUnaryCall,
-  setLogVerbosity,
-} from '@grpc/grpc-js'
-import { AssertionError } from '../../base/assert.ts'
-import { asStoreError, StoreError } from '../../model/errors.ts'
+import type { IncomingHttpHeaders } from 'node:http2'
+import { logVerbosity, Server, ServerCredentials, setLogVerbosity } from '@grpc/grpc-js'
+import { StoreError } from '../../model/errors.ts'
 import { limits } from '../../model/limits.ts'
 import type { Log } from '../../ports/log.ts'
 import type { Metrics } from '../../ports/metrics.ts'
 import type { CallContext, Duplex, Method, NetServer } from '../../ports/net.ts'
-import { acceptBare, isPlainCall } from './bare-server.ts'
-import { asBuffer, createDuplex, type DuplexCodec } from '../net/duplex.ts'
+import type { FrontOptions } from '../front/front.ts'
+import type { LaneHandler } from '../lane/server.ts'
+import { isPlainCall } from './bare-server.ts'
+import { bareHandler, laneHandler, streamHandler, unaryHandler } from './handlers.ts'
 import { HealthService } from './health.ts'
 import { addReflection } from './reflection.ts'
-import { statusOf } from './status.ts'
 import { unreadBytesMax, UnreadReplies } from './unread-replies.ts'
-import type { LaneHandler } from '../lane/server.ts'
-import { laneCodec } from '../lane/stream.ts'
-import {
-  abortServerStream,
-  attachWindows,
-  type BareHandler,
-  processWindows,
-  type ServerSessions,
-  type WindowPool,
-} from './windows.ts'
+import { attachWindows, type BareHandler, processWindows, type ServerSessions, type WindowPool } from './windows.ts'
 
 /** Open streams per connection. A client queues further ones. */
 const streamsPerConnection = 256
@@ -56,13 +38,11 @@ export interface GrpcServer extends NetServer {
   close(graceMs: number): Promise<void>
 }
 
-export interface GrpcServerOptions {
+export interface GrpcServerOptions extends FrontOptions {
   readonly log: Log
   readonly metrics: Metrics
   /** False while the node should get no traffic, for `grpc.health.v1`; always true by default. */
   readonly ready?: () => boolean
-  /** The node's HTTP port, which is suggested to HTTP/1.1 clients of this port. */
-  readonly httpPort?: number
   /** Receive windows to grant from; the process's own by default. */
   readonly windows?: WindowPool
   /** Paths of streams that carry bulk data to this server. */
@@ -75,187 +55,10 @@ export interface GrpcServerOptions {
   readonly unfinishedMs?: number
   /** Streams over all connections; for tests. */
   readonly streamsMax?: number
-  /** False: bulk comes by gRPC only; for tests and comparisons. */
-  readonly lane?: boolean
 }
 
 const defaultBulkPaths = ['/holdfast.v1.Storage/Chunks', '/holdfast.v1.Raft/Snapshot']
 const identity = (bytes: Buffer): Buffer => bytes
-
-/** Creates its signal lazily, because most unary handlers never use it. */
-class LazyContext implements CallContext {
-  readonly #peer: () => string
-  #controller: AbortController | undefined
-  #aborted = false
-
-  constructor(peer: () => string) {
-    this.#peer = peer
-  }
-
-  get peer(): string {
-    return this.#peer()
-  }
-
-  get signal(): AbortSignal {
-    if (this.#controller === undefined) {
-      this.#controller = new AbortController()
-      if (this.#aborted) this.#controller.abort()
-    }
-    return this.#controller.signal
-  }
-
-  abort(): void {
-    this.#aborted = true
-    this.#controller?.abort()
-  }
-}
-
-type UnaryCall = ServerUnaryCall<Buffer, Buffer>
-type StreamCall = ServerDuplexStream<Buffer, Buffer>
-
-function unaryHandler<QI, RI, QO, RO>(
-  method: Method<QI, RI, QO, RO>,
-  handler: (request: QI, context: CallContext) => Promise<RO>,
-  onFailure: (error: StoreError) => void,
-  unread: UnreadReplies,
-) {
-  return (call: UnaryCall, respond: sendUnaryData<Buffer>): void => {
-    const context = new LazyContext(() => call.getPeer())
-    let answered = false
-    call.on('cancelled', () => {
-      if (!answered) context.abort()
-    })
-    const run = async (): Promise<Buffer> => {
-      const reply = await handler(method.decodeRequest(call.request), context)
-      return asBuffer(method.encodeReply(reply))
-    }
-    run().then(
-      (reply) => {
-        answered = true
-        if (!call.cancelled) unread.add(call, reply.length)
-        respond(null, reply)
-      },
-      (thrown: unknown) => {
-        answered = true
-        if (thrown instanceof AssertionError) throw thrown
-        const error = asStoreError(thrown, method.path)
-        onFailure(error)
-        respond(statusOf(error))
-      },
-    )
-  }
-}
-
-function serverCodec<QI, RI, QO, RO>(method: Method<QI, RI, QO, RO>): DuplexCodec<RO, QI> {
-  return { encode: (message) => asBuffer(method.encodeReply(message)), decode: (bytes) => method.decodeRequest(bytes) }
-}
-
-/** Hands a new stream to its handler; a handler that throws breaks its stream. */
-function startHandler<Out, In>(
-  handler: (stream: Duplex<Out, In>, context: CallContext) => void,
-  duplex: Duplex<Out, In>,
-  context: CallContext,
-  path: string,
-): void {
-  try {
-    handler(duplex, context)
-  } catch (thrown) {
-    if (thrown instanceof AssertionError) throw thrown
-    duplex.destroy(asStoreError(thrown, path))
-  }
-}
-
-const brokenByPeer = (path: string): StoreError => new StoreError('CANCELLED', `${path}: the peer broke the stream`)
-
-function streamHandler<QI, RI, QO, RO>(
-  method: Method<QI, RI, QO, RO>,
-  handler: (stream: Duplex<RO, QI>, context: CallContext) => void,
-  onFailure: (error: StoreError) => void,
-) {
-  return (call: StreamCall): void => {
-    const context = new LazyContext(() => call.getPeer())
-    const open = createDuplex<RO, QI>(call, serverCodec(method), {
-      abort: (error) => {
-        if (error.code === 'INTERNAL') onFailure(error)
-        abortServerStream(call, statusOf(error))
-        call.destroy()
-      },
-    })
-    let finished = false
-    call.on('finish', () => {
-      finished = true
-    })
-    call.on('close', () => {
-      context.abort()
-      const inOrder = open.ended() && finished
-      open.closed(inOrder ? undefined : brokenByPeer(method.path))
-    })
-    // Send headers at once, so that the caller knows that the stream was accepted.
-    call.sendMetadata(new Metadata())
-    startHandler(handler, open.duplex, context, method.path)
-  }
-}
-
-/** Like `streamHandler`, for a stream that bypasses grpc-js (bare.ts). */
-function bareHandler<QI, RI, QO, RO>(
-  method: Method<QI, RI, QO, RO>,
-  handler: (stream: Duplex<RO, QI>, context: CallContext) => void,
-  onFailure: (error: StoreError) => void,
-) {
-  return (stream: ServerHttp2Stream, holds: (bytes: number) => void): void => {
-    const call = acceptBare(
-      stream,
-      (error) => open.duplex.destroy(error),
-      () => {
-        context.abort()
-        const inOrder = open.ended() && call.finished()
-        open.closed(inOrder ? undefined : brokenByPeer(method.path))
-      },
-      holds,
-    )
-    const context = new LazyContext(() => call.peer)
-    const open = createDuplex<RO, QI>(call.messages, serverCodec(method), {
-      abort: (error) => {
-        if (error.code === 'INTERNAL') onFailure(error)
-        call.abort(statusOf(error))
-      },
-    })
-    startHandler(handler, open.duplex, context, method.path)
-  }
-}
-
-/** Like `streamHandler`, for the lane (drivers/lane/server.ts). Undefined for a method without bulk data. */
-function laneHandler<QI, RI, QO, RO>(
-  method: Method<QI, RI, QO, RO>,
-  handler: (stream: Duplex<RO, QI>, context: CallContext) => void,
-  onFailure: (error: StoreError) => void,
-): LaneHandler | undefined {
-  const { bulk } = method
-  if (bulk === undefined) return undefined
-  const codec = laneCodec(
-    bulk.reply,
-    (message: RO) => method.encodeReply(message),
-    bulk.request,
-    (bytes) => method.decodeRequest(bytes),
-  )
-  return (accept) => {
-    const call = accept({
-      broken: (error) => open.duplex.destroy(error),
-      closed: () => {
-        context.abort()
-        const inOrder = open.ended() && call.finished()
-        open.closed(inOrder ? undefined : brokenByPeer(method.path))
-      },
-    })
-    const context = new LazyContext(() => call.peer)
-    const abort = (error: StoreError): void => {
-      if (error.code === 'INTERNAL') onFailure(error)
-      call.abort(error)
-    }
-    const open = createDuplex(call.stream, codec, { abort, receivedBytes: () => call.stream.reader.arrivedBytes })
-    startHandler(handler, open.duplex, context, method.path)
-  }
-}
 
 /** `host:port` with a numeric port, or USAGE. */
 export function checkAddress(address: string): { host: string; port: number } {

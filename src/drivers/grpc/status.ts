@@ -84,6 +84,7 @@ const codeOfStatus: Readonly<Record<number, ErrorCode>> = {
   [Status.DEADLINE_EXCEEDED]: 'TIMEOUT',
   [Status.NOT_FOUND]: 'NOT_FOUND',
   [Status.ALREADY_EXISTS]: 'ALREADY_EXISTS',
+  [Status.PERMISSION_DENIED]: 'PERMISSION_DENIED',
   [Status.RESOURCE_EXHAUSTED]: 'OVERLOADED',
   [Status.FAILED_PRECONDITION]: 'CONDITION_FAILED',
   [Status.ABORTED]: 'CONFLICT',
@@ -91,6 +92,7 @@ const codeOfStatus: Readonly<Record<number, ErrorCode>> = {
   [Status.UNIMPLEMENTED]: 'INCOMPATIBLE_VERSION',
   [Status.UNAVAILABLE]: 'UNAVAILABLE',
   [Status.DATA_LOSS]: 'CORRUPT',
+  [Status.UNAUTHENTICATED]: 'UNAUTHENTICATED',
 }
 
 const connectReasons: Readonly<Record<string, string>> = {
@@ -135,4 +137,11 @@ export function errorOfStatus(status: ReceivedStatus, doing: string): StoreError
   const { why, isLocal } = status.code === Status.UNIMPLEMENTED ? { why: noSuchCall } : plainReason(reason)
   if (isLocal === true) options.details = { isLocal }
   return new StoreError(code, `${doing}: ${why}`, options)
+}
+
+/** The StoreError for a connection that the dialer could not open. */
+export function errorOfDial(error: NodeJS.ErrnoException, doing: string): StoreError {
+  if (error instanceof StoreError) return new StoreError(error.code, `${doing}: ${error.message}`)
+  const details = `No connection established. Last error: ${error.code ?? error.message}`
+  return errorOfStatus({ code: Status.UNAVAILABLE, details }, doing)
 }

@@ -25,7 +25,10 @@ import { limits } from '../../model/limits.ts'
 import { joinWhilePaused, PartialMessages, watchPieces } from './request-memory.ts'
 import type { FailedStatus } from './status.ts'
 import { dropFarDeadline, explainRefusals } from './compat.ts'
-import { acceptLanes, type LaneHandler, type Lanes } from '../lane/server.ts'
+import { admit } from './admission.ts'
+import type { Connection } from '../front/connection.ts'
+import { Front, type FrontOptions } from '../front/front.ts'
+import type { LaneHandler } from '../lane/server.ts'
 
 /** HTTP/2's own initial window; a stream never gets less. */
 const smallestBytes = 65_535
@@ -85,6 +88,9 @@ function windowFor(grantBytes: number, streams: number): number {
 class SessionWindows {
   readonly #session: ServerHttp2Session
   readonly #pool: WindowPool
+  readonly #connection: Connection | undefined
+  /** The window that the latest wide stream asked for. */
+  #wantedBytes = 0
   #grantBytes = 0
   #windowBytes = smallestBytes
   #streams = 0
@@ -93,8 +99,11 @@ class SessionWindows {
   /** The peer has not yet acknowledged the last SETTINGS frame. */
   #awaitingAck = false
 
-  constructor(session: ServerHttp2Session, pool: WindowPool) {
+  constructor(session: ServerHttp2Session, pool: WindowPool, connection: Connection | undefined) {
     this.#session = session
+    this.#connection = connection
+    // Deferred: the caller may be authenticated while Node.js is closing one of the session's streams.
+    if (connection !== undefined) connection.onUnlimited = () => setImmediate(() => this.#grow())
     this.#pool = pool
     session.once('close', () => this.#release())
   }
@@ -110,7 +119,16 @@ class SessionWindows {
       if (this.#wideStreams === 0) this.#release()
       this.#adjust()
     })
-    if (wide && this.#grantBytes === 0) this.#grantBytes = this.#pool.take(wantedBytes)
+    if (wide) {
+      this.#wantedBytes = wantedBytes
+      this.#grow()
+    } else this.#adjust()
+  }
+
+  /** An unauthenticated connection gets no grant, so that it cannot use up the pool. */
+  #grow(): void {
+    const mayTake = this.#wideStreams > 0 && this.#connection?.allowance === undefined && !this.#session.destroyed
+    if (mayTake && this.#grantBytes === 0) this.#grantBytes = this.#pool.take(this.#wantedBytes)
     this.#adjust()
   }
 
@@ -157,21 +175,23 @@ export interface ServerSessions {
 }
 
 /** Handles a stream that bypasses grpc-js. Reports the buffered bytes of a partial message to `holds`. */
-export type BareHandler = (stream: ServerHttp2Stream, holds: (bytes: number) => void) => void
+export type BareHandler = (
+  stream: ServerHttp2Stream,
+  headers: IncomingHttpHeaders,
+  holds: (bytes: number) => void,
+) => void
 
-interface ServerTraits {
+interface ServerTraits extends FrontOptions {
   /** Limits over all streams; for tests. */
   readonly streamsMax?: number
   readonly unfinishedBytesMax?: number
   readonly unfinishedMs?: number
-  readonly httpPort?: number
-  /** False disables the lane; for tests. */
-  readonly lane?: boolean
 }
 
 /** Routes streams to `bareFor` first and the rest to grpc-js. Refuses streams above `streamsMax`. */
 function interceptStreams(
   http2Server: Http2Server,
+  front: Front,
   bareFor: (headers: IncomingHttpHeaders) => BareHandler | undefined,
   { streamsMax = serverStreamsMax, unfinishedBytesMax, unfinishedMs }: ServerTraits,
 ): void {
@@ -179,6 +199,8 @@ function interceptStreams(
   if (listeners.length !== 1) throw new Error('grpc-js no longer takes its streams by one listener of "stream"')
   http2Server.removeAllListeners('stream')
   const unfinished = new PartialMessages(unfinishedBytesMax, unfinishedMs)
+  // Separate, so that unauthenticated callers cannot delay the messages of others.
+  const unfinishedUnauthenticated = new PartialMessages(unfinishedBytesMax, unfinishedMs)
   let streams = 0
   http2Server.on('stream', (stream, headers, flags) => {
     // The caller may have reset the stream before this event, and responding to it would throw.
@@ -186,7 +208,16 @@ function interceptStreams(
       stream.on('error', () => undefined)
       return
     }
-    const holds = (bytes: number): void => unfinished.holds(stream, bytes)
+    const connection = front.connectionOf(stream.session)
+    const holds =
+      connection?.allowance === undefined
+        ? (bytes: number): void => unfinished.holds(stream, bytes)
+        : (bytes: number): void => {
+            const isLimited = connection.allowance !== undefined
+            unfinishedUnauthenticated.holds(stream, isLimited ? bytes : 0)
+            unfinished.holds(stream, isLimited ? 0 : bytes)
+          }
+    if (connection !== undefined && !admit(stream, headers, connection)) return
     streams += 1
     stream.once('close', () => {
       streams -= 1
@@ -201,7 +232,7 @@ function interceptStreams(
     dropFarDeadline(headers)
     const bare = bareFor(headers)
     if (bare !== undefined) {
-      bare(stream, holds)
+      bare(stream, headers, holds)
       return
     }
     explainRefusals(stream)
@@ -227,38 +258,39 @@ export function attachWindows(
 ): ServerSessions {
   const open = new Set<ServerHttp2Session>()
   const sockets = new Set<Socket>()
-  const lanes: Lanes[] = []
+  const fronts: Front[] = []
   for (const http2Server of http2ServersOf(server)) {
     const sessions = new WeakMap<object, SessionWindows>()
-    http2Server.maxConnections = connectionsMax
     http2Server.on('error', onSessionError)
     http2Server.on('sessionError', onSessionError)
     http2Server.on('session', (session) => {
       open.add(session)
       session.once('close', () => open.delete(session))
     })
-    interceptStreams(http2Server, bareFor, traits)
-    if (traits.lane !== false) lanes.push(acceptLanes(http2Server, laneHandlers, traits.httpPort))
+    const front = new Front(http2Server, laneHandlers, onSessionError, traits)
+    fronts.push(front)
+    interceptStreams(http2Server, front, bareFor, traits)
     http2Server.on('connection', (socket: Socket) => {
       sockets.add(socket)
       socket.once('close', () => sockets.delete(socket))
     })
     http2Server.on('stream', (stream, headers) => {
       const session = stream.session
-      if (session === undefined || session.destroyed) return
+      if (session === undefined || session.destroyed || front.connectionOf(session)?.refusal !== undefined) return
       let windows = sessions.get(session)
       if (windows === undefined) {
-        windows = new SessionWindows(session as ServerHttp2Session, pool)
+        windows = new SessionWindows(session as ServerHttp2Session, pool, front.connectionOf(session))
         sessions.set(session, windows)
       }
       const path = String(headers[':path'])
-      windows.opened(stream, bulkPaths.has(path) ? bulkBytes : path === messagesPath ? messagesBytes : 0)
+      const wantedBytes = bulkPaths.has(path) ? bulkBytes : path === messagesPath ? messagesBytes : 0
+      windows.opened(stream, wantedBytes)
     })
   }
   return {
     destroyAll: () => {
       for (const session of open) session.destroy()
-      for (const lane of lanes) lane.destroyAll()
+      for (const front of fronts) front.destroyAll()
       // Node.js keeps a destroyed session's socket open until the peer has read the pending writes.
       setTimeout(() => {
         for (const socket of sockets) socket.destroy()
@@ -267,8 +299,6 @@ export function attachWindows(
   }
 }
 
-/** Connections of one server; more are closed at once by Node. */
-const connectionsMax = 4096
 /** Streams over all connections of a server. Each uses a measured 10 KiB, even when idle. */
 const serverStreamsMax = 16_384
 

@@ -6,14 +6,18 @@
  */
 
 import { connect } from 'node:net'
+import type { TLSSocket } from 'node:tls'
 import type { StoreError } from '../../model/errors.ts'
 import type { DuplexEnd } from '../net/duplex.ts'
-import { errorOfDetail, errorOfStatus } from '../grpc/status.ts'
+import { readInto, reset, type SocketReader, splitAddress } from '../net/sockets.ts'
+import { type Dialed, type Dialer, roleFor } from '../tls/dialer.ts'
+import { alpn } from '../tls/peer.ts'
+import { errorOfDetail, errorOfDial, errorOfStatus } from '../grpc/status.ts'
 import { isWelcome, encodeHello, startsLane, welcomeBytes } from './frames.ts'
 import { LaneStream } from './stream.ts'
 import { status as Status } from '@grpc/grpc-js'
 
-/** A peer that is silent for this long may be waiting for HTTP. */
+/** A peer that is silent for this long may be waiting for HTTP. The time starts after any TLS handshake. */
 const welcomeMs = 1000
 const keepaliveMs = 10_000
 
@@ -27,17 +31,61 @@ export interface LaneOutcome {
   welcomed(call: LaneCall): void
   /** The peer may be up, but does not speak the lane. */
   refused(): void
-  /** The connection failed. */
+  /** The connection failed, or the peer is not trusted. */
   unreachable(error: StoreError): void
 }
 
-function splitAddress(address: string): { host: string; port: number } {
-  const at = address.lastIndexOf(':')
-  return { host: address.slice(0, at).replace(/^\[|\]$/g, ''), port: Number(address.slice(at + 1)) }
+/**
+ * Tries to open a lane to the method `path` at `address`, in plain text if there is no `dialer`. Returns a function
+ * that cancels the attempt.
+ */
+export function connectLane(
+  address: string,
+  path: string,
+  doing: string,
+  dialer: Dialer | undefined,
+  outcome: LaneOutcome,
+): () => void {
+  if (dialer === undefined) return greet(path, doing, outcome, (reader) => connectPlain(address, reader))
+  // A TLS proxy that knows only h2 would fail a handshake that offers only the lane.
+  const target = { address, role: roleFor(path), protocols: [alpn.lane, alpn.http2] }
+  let cancel = dialer.dial(target, {
+    failed: (error) => outcome.unreachable(errorOfDial(error, doing)),
+    connected: (dialed) => {
+      if ((dialed.socket as Partial<TLSSocket>).alpnProtocol === alpn.http2) {
+        dialed.socket.destroy()
+        outcome.refused()
+      } else cancel = greet(path, doing, outcome, (reader) => adopt(dialed, reader))
+    },
+  })
+  return () => cancel()
 }
 
-/** Tries to open a lane to the method `path` at `address`. Returns a function that cancels the attempt. */
-export function connectLane(address: string, path: string, doing: string, outcome: LaneOutcome): () => void {
+function connectPlain(address: string, reader: SocketReader): Dialed {
+  const socket = connect({
+    ...splitAddress(address),
+    noDelay: true,
+    keepAlive: true,
+    keepAliveInitialDelay: keepaliveMs,
+    onread: {
+      buffer: () => reader.next(),
+      callback: (count) => {
+        reader.got(count)
+        return true
+      },
+    },
+  })
+  return { socket, tcp: socket }
+}
+
+function adopt(dialed: Dialed, reader: SocketReader): Dialed {
+  dialed.tcp.setKeepAlive(true, keepaliveMs)
+  const socket = readInto(dialed.socket, reader)
+  return { socket, tcp: dialed.socket === dialed.tcp ? socket : dialed.tcp }
+}
+
+/** Sends the hello on the connection from `open`, which may still be connecting, and waits for the welcome. */
+function greet(path: string, doing: string, outcome: LaneOutcome, open: (reader: SocketReader) => Dialed): () => void {
   const lost = (details: string): StoreError => errorOfStatus({ code: Status.UNAVAILABLE, details }, doing)
   let notifyClosed: (error: StoreError | undefined) => void = () => undefined
   let welcome: Buffer = Buffer.alloc(0)
@@ -58,8 +106,8 @@ export function connectLane(address: string, path: string, doing: string, outcom
     },
     closed: () => notifyClosed(lost(failure ?? 'the connection broke')),
   })
-  const greeted = (count: number): void => {
-    welcome = Buffer.concat([welcome, stream.reader.next().subarray(0, count)])
+  const greeted = (bytes: Buffer): void => {
+    welcome = Buffer.concat([welcome, bytes])
     if (welcome.length < welcomeBytes && startsLane(welcome)) return
     if (!isWelcome(welcome)) {
       refuse()
@@ -75,7 +123,7 @@ export function connectLane(address: string, path: string, doing: string, outcom
       abort: () => {
         stream.drop()
         // A reset avoids TIME_WAIT, which would exhaust the ports with many short streams.
-        socket.resetAndDestroy()
+        reset(socket, tcp)
       },
       onClosed: (handler) => {
         notifyClosed = handler
@@ -83,18 +131,16 @@ export function connectLane(address: string, path: string, doing: string, outcom
     })
     if (welcome.length > welcomeBytes) stream.reader.take(welcome.subarray(welcomeBytes))
   }
-  const socket = connect({
-    ...splitAddress(address),
-    noDelay: true,
-    keepAlive: true,
-    keepAliveInitialDelay: keepaliveMs,
-    onread: {
-      buffer: () => stream.reader.next(),
-      callback: (count) => {
-        if (state === 'open') stream.reader.got(count)
-        else if (state === 'greeting') greeted(count)
-        return true
-      },
+  const { reader } = stream
+  const { socket, tcp } = open({
+    next: () => reader.next(),
+    got: (count) => {
+      if (state === 'open') reader.got(count)
+      else if (state === 'greeting') greeted(reader.next().subarray(0, count))
+    },
+    take: (bytes) => {
+      if (state === 'open') reader.take(bytes)
+      else if (state === 'greeting') greeted(bytes)
     },
   })
   const end = (): boolean => {
@@ -108,10 +154,12 @@ export function connectLane(address: string, path: string, doing: string, outcom
     if (end()) outcome.refused()
   }
   const timer = setTimeout(refuse, welcomeMs)
-  socket.once('connect', () => {
+  const hello = (): void => {
     state = 'greeting'
     socket.write(encodeHello(path))
-  })
+  }
+  if (socket.connecting) socket.once('connect', hello)
+  else hello()
   socket.on('error', (error: NodeJS.ErrnoException) => {
     failure = error.code ?? error.message
     if (state !== 'connecting') refuse()

@@ -254,7 +254,6 @@ function newTarget(length: number): Buffer {
 /** The first bytes of a lane connection. No HTTP request or TLS record starts with a zero. */
 const magic = Buffer.from('\0HFLANE\n', 'latin1')
 const version = 1
-const pathBytesMax = 255
 
 /** What the client says first: magic, version u8, length of the path u8, path of the method. */
 export function encodeHello(path: string): Buffer {
@@ -268,7 +267,6 @@ export function encodeWelcome(served: boolean): Buffer {
 }
 
 export const welcomeBytes: number = magic.length + 2
-export const helloBytesMax: number = magic.length + 2 + pathBytesMax
 
 /** True when `bytes` may be the start of a hello or a welcome. */
 export function startsLane(bytes: Buffer): boolean {

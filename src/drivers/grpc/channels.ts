@@ -1,0 +1,138 @@
+/** The grpc-js channels of a client, for unary calls: one for each address and role, closed after an idle minute. */
+
+import type { Socket } from 'node:net'
+import { CallCredentials, ChannelCredentials, Client, credentials, type experimental } from '@grpc/grpc-js'
+import { StoreError } from '../../model/errors.ts'
+import { limits } from '../../model/limits.ts'
+import { type Dialer, type DialTarget, roleFor } from '../tls/dialer.ts'
+import { alpn } from '../tls/peer.ts'
+
+const idleMs = 60_000
+const keepaliveMs = 10_000
+const keepaliveTimeoutMs = 5000
+
+/** Lets the dialer secure the TCP connections of grpc-js. `report` gets the TLS_FAILED error of each attempt, if any. */
+class DialerCredentials extends ChannelCredentials {
+  readonly #dialer: Dialer
+  readonly #target: DialTarget
+  readonly #report: (failure: StoreError | undefined) => void
+
+  constructor(dialer: Dialer, target: DialTarget, report: (failure: StoreError | undefined) => void) {
+    super()
+    this.#dialer = dialer
+    this.#target = target
+    this.#report = report
+  }
+
+  override _isSecure(): boolean {
+    return true
+  }
+
+  override _equals(other: ChannelCredentials): boolean {
+    return other === this
+  }
+
+  override _createSecureConnector(): experimental.SecureConnector {
+    let cancel: (() => void) | undefined
+    const connect = (connected: Socket): Promise<experimental.SecureConnectResult> =>
+      new Promise((resolve, reject) => {
+        cancel = this.#dialer.dial(
+          this.#target,
+          {
+            connected: ({ socket, tcp }) => {
+              this.#report(undefined)
+              resolve({ socket, secure: socket !== tcp })
+            },
+            failed: (error) => {
+              this.#report(error instanceof StoreError ? error : undefined)
+              reject(new Error(error.code ?? error.message))
+            },
+          },
+          connected,
+        )
+      })
+    return {
+      connect,
+      waitForReady: () => Promise.resolve(),
+      getCallCredentials: () => CallCredentials.createEmpty(),
+      destroy: () => cancel?.(),
+    }
+  }
+}
+
+interface Channel {
+  readonly key: string
+  readonly client: Client
+  /** Why the last connection was not trusted. grpc-js reports only UNAVAILABLE. */
+  tlsFailure: StoreError | undefined
+  uses: number
+  idleTimer: NodeJS.Timeout | undefined
+  closed: boolean
+}
+
+export class ChannelPool {
+  readonly #dialer: Dialer | undefined
+  readonly #channels = new Map<string, Channel>()
+
+  /** Without `dialer`, connections are plain text. */
+  constructor(dialer: Dialer | undefined) {
+    this.#dialer = dialer
+  }
+
+  /** A channel for calls of `path`. The caller must `release` it. */
+  acquire(address: string, path: string): Channel {
+    const role = this.#dialer && roleFor(path)
+    const key = role === undefined ? address : `${role} ${address}`
+    let channel = this.#channels.get(key)
+    if (channel === undefined) {
+      channel = this.#create(key, { address, role, protocols: [alpn.http2] })
+      this.#channels.set(key, channel)
+    }
+    channel.uses += 1
+    clearTimeout(channel.idleTimer)
+    return channel
+  }
+
+  #create(key: string, target: DialTarget): Channel {
+    const report = (failure: StoreError | undefined): void => {
+      channel.tlsFailure = failure
+    }
+    const security = this.#dialer ? new DialerCredentials(this.#dialer, target, report) : credentials.createInsecure()
+    const client = new Client(target.address, security, {
+      'grpc.use_local_subchannel_pool': 1,
+      'grpc.enable_retries': 0,
+      'grpc.enable_http_proxy': 0,
+      'grpc.service_config_disable_resolution': 1,
+      'grpc.dns_min_time_between_resolutions_ms': 1000,
+      'grpc.initial_reconnect_backoff_ms': 100,
+      'grpc.max_reconnect_backoff_ms': 1000,
+      'grpc.keepalive_time_ms': keepaliveMs,
+      'grpc.keepalive_timeout_ms': keepaliveTimeoutMs,
+      'grpc.max_receive_message_length': limits.messageBytesMax,
+      'grpc.max_send_message_length': limits.messageBytesMax,
+      'grpc.enable_channelz': 0,
+    })
+    const channel: Channel = { key, client, tlsFailure: undefined, uses: 0, idleTimer: undefined, closed: false }
+    return channel
+  }
+
+  release(channel: Channel): void {
+    channel.uses -= 1
+    if (channel.uses > 0 || channel.closed) return
+    channel.idleTimer = setTimeout(() => this.discard(channel), idleMs)
+    channel.idleTimer.unref()
+  }
+
+  /** Closes a channel; the next `acquire` of its address makes a new one. */
+  discard(channel: Channel): void {
+    if (channel.closed) return
+    channel.closed = true
+    clearTimeout(channel.idleTimer)
+    if (this.#channels.get(channel.key) === channel) this.#channels.delete(channel.key)
+    channel.client.close()
+  }
+
+  close(): void {
+    for (const channel of this.#channels.values()) this.discard(channel)
+  }
+}

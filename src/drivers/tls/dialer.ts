@@ -1,0 +1,258 @@
+/**
+ * Opens the TLS connections of a client, for unary calls, bare streams and the lane.
+ *
+ * Invariants: the caller gets a TLS socket only after the chain, the host name and the server's role are verified. It
+ * gets a plain socket only if the client allows that and the peer answered the handshake with something other than
+ * TLS. Nothing about a peer is remembered. A connection is closed when it would no longer be opened.
+ */
+
+import type { X509Certificate } from 'node:crypto'
+import { connect as connectTcp, isIP, type Socket } from 'node:net'
+import { connect as connectTls, createSecureContext, type SecureContext, type TLSSocket } from 'node:tls'
+import { domainToASCII } from 'node:url'
+import { StoreError } from '../../model/errors.ts'
+import { accessKeyHeader, type NodeRole, secretKeyHeader } from '../../model/security.ts'
+import { splitAddress } from '../net/sockets.ts'
+import { hostsOf } from './identity.ts'
+import { Peer, printable, recheckMs } from './peer.ts'
+import type { ClientSecurity, TlsMaterial } from './types.ts'
+
+const roleOfService: Readonly<Record<string, NodeRole>> = {
+  'holdfast.v1.Meta': 'meta',
+  'holdfast.v1.NodeControl': 'meta',
+  'holdfast.v1.Raft': 'meta',
+  'holdfast.v1.Storage': 'storage',
+}
+
+/** The role that a server needs to receive calls of `path`. Undefined if any node may. */
+export function roleFor(path: string): NodeRole | undefined {
+  return roleOfService[path.slice(1, path.lastIndexOf('/'))]
+}
+
+export interface DialTarget {
+  readonly address: string
+  readonly role: NodeRole | undefined
+  /** ALPN names. */
+  readonly protocols: readonly string[]
+}
+
+export interface Dialed {
+  /** A TLSSocket, or `tcp` itself after a fallback to plain text. */
+  readonly socket: Socket
+  readonly tcp: Socket
+}
+
+/** Exactly one method is called, after `dial` has returned, unless the attempt is cancelled. */
+export interface DialOutcome {
+  connected(dialed: Dialed): void
+  /** A StoreError is TLS_FAILED and lacks the name of the call. Any other error means that the peer is unreachable. */
+  failed(error: NodeJS.ErrnoException): void
+}
+
+/** How OpenSSL's versions report a first record that is not TLS. */
+const notTls = /wrong.version.number|packet.length.too.long|unknown.protocol/i
+
+function tlsFailed(reason: string): StoreError {
+  return new StoreError('TLS_FAILED', reason)
+}
+
+const plainTextPeer =
+  'the node speaks plain text, not TLS; start it with certificates, or connect without a CA, an access key and a certificate'
+
+function systemError(code: string): Error {
+  return Object.assign(new Error(code), { code })
+}
+
+/** Waits for `event`. Destroys the socket and rejects if it fails or closes first, or if `signal` aborts. */
+function ready(socket: Socket, event: 'connect' | 'secureConnect', signal: AbortSignal): Promise<Socket> {
+  return new Promise((resolve, reject) => {
+    const stop = (): void => {
+      signal.removeEventListener('abort', aborted)
+      socket.off('error', fail).off('close', closed)
+    }
+    const fail = (error: Error): void => {
+      stop()
+      socket.destroy()
+      reject(error)
+    }
+    const aborted = (): void => fail(signal.reason as Error)
+    const closed = (): void => fail(systemError('ECONNRESET'))
+    socket.on('error', () => undefined) // 'close' follows, also before the caller has its own listener
+    socket.on('error', fail).on('close', closed)
+    socket.once(event, () => {
+      stop()
+      resolve(socket)
+    })
+    if (signal.aborted) aborted()
+    else signal.addEventListener('abort', aborted)
+  })
+}
+
+function handshakeFailure(error: NodeJS.ErrnoException): Error {
+  const reason = /SSL routines:[^:]*:([^:]+)/.exec(error.message)?.[1]
+  if (reason === undefined) return error
+  return tlsFailed(`the TLS handshake failed (${reason}); the peer must be a Holdfast node, which speaks TLS 1.3`)
+}
+
+function nameProblem(leaf: X509Certificate, host: string): string | undefined {
+  const found = isIP(host) === 0 ? leaf.checkHost(dnsName(host), { subject: 'never' }) : leaf.checkIP(host)
+  if (found !== undefined) return undefined
+  const names = hostsOf(leaf)
+  const listed = names.length === 0 ? 'no host' : printable(names.join(', '))
+  return `is not valid for the name ${host} (it names ${listed}); connect by a name that it has, or issue it again with this one`
+}
+
+function dnsName(host: string): string {
+  return (domainToASCII(host) || host).replace(/\.$/, '')
+}
+
+function roleProblem(peer: Peer, role: NodeRole | undefined, material: TlsMaterial): string | undefined {
+  const identity = peer.identity()
+  if (identity === undefined) return 'names no Holdfast node: it needs the URI spiffe://CLUSTER/ROLE/NODE'
+  const cluster = material.own?.identity.cluster ?? identity.cluster
+  if (identity.cluster !== cluster) return `belongs to cluster ${identity.cluster}, not to ${cluster}`
+  if (role === undefined || identity.role === role) return undefined
+  return `has the role ${identity.role} (node ${identity.node}), but this call needs a ${role} node; check the address`
+}
+
+/** Throws TLS_FAILED unless the peer may receive the calls of `target`. */
+function verify(socket: TLSSocket, { address, role }: DialTarget, material: TlsMaterial): Peer {
+  const peer = Peer.of(socket)
+  if (peer === undefined) throw tlsFailed('the node sent no certificate')
+  const problem =
+    peer.problem(material, 'this client') ??
+    nameProblem(peer.leaf, splitAddress(address).host) ??
+    roleProblem(peer, role, material)
+  if (problem !== undefined) throw tlsFailed(`the node's certificate ${problem}`)
+  return peer
+}
+
+const headerValue = /^[\x21-\x7e]{1,256}$/
+
+export class Dialer {
+  readonly #security: ClientSecurity
+  readonly #timeoutMs: number
+  #context: { readonly material: TlsMaterial; readonly context: SecureContext } | undefined
+  /** Cancels an attempt. */
+  readonly #attempts = new Set<() => void>()
+  /** The peer is undefined for plain text. */
+  readonly #open = new Map<Socket, Peer | undefined>()
+  #rechecks: NodeJS.Timeout | undefined
+
+  /** `timeoutMs` limits a whole attempt. */
+  constructor(security: ClientSecurity, timeoutMs: number) {
+    this.#security = security
+    this.#timeoutMs = timeoutMs
+  }
+
+  /** The metadata with the access key for a call of `path`. Throws UNAUTHENTICATED if no header can hold the key. */
+  keyHeaders(path: string): Readonly<Record<string, string>> | undefined {
+    const { credentials } = this.#security
+    if (credentials === undefined || !path.startsWith('/holdfast.v1.Meta/')) return undefined
+    const { accessKeyId, secretAccessKey } = credentials
+    if (!headerValue.test(accessKeyId) || !headerValue.test(secretAccessKey)) {
+      const rule = 'its id and its secret are 1 to 256 ASCII characters without spaces'
+      throw new StoreError('UNAUTHENTICATED', `the access key is malformed: ${rule}`)
+    }
+    return { [accessKeyHeader]: accessKeyId, [secretKeyHeader]: secretAccessKey }
+  }
+
+  /** A client with a key never uses plain text, so its key cannot travel over it. */
+  #allowsPlainText(): boolean {
+    return this.#security.credentials === undefined && this.#security.allowsPlainText()
+  }
+
+  #contextFor(material: TlsMaterial): SecureContext {
+    if (this.#context?.material !== material) {
+      const { ca, own } = material
+      const context = createSecureContext({ minVersion: 'TLSv1.3', ca, cert: own?.chain, key: own?.key })
+      this.#context = { material, context }
+    }
+    return this.#context.context
+  }
+
+  /** Connects to `target`, over `connected` if that is given. Returns a function that cancels the attempt. */
+  dial(target: DialTarget, outcome: DialOutcome, connected?: Socket): () => void {
+    const attempt = new AbortController()
+    const timer = setTimeout(() => attempt.abort(systemError('ETIMEDOUT')), this.#timeoutMs)
+    let isCancelled = false
+    const cancel = (): void => {
+      isCancelled = true
+      attempt.abort()
+    }
+    const settle = (): void => {
+      clearTimeout(timer)
+      this.#attempts.delete(cancel)
+    }
+    this.#attempts.add(cancel)
+    this.#connect(target, attempt.signal, connected).then(
+      (dialed) => {
+        settle()
+        if (isCancelled) dialed.socket.destroy()
+        else outcome.connected(dialed)
+      },
+      (error: Error) => {
+        settle()
+        if (!isCancelled) outcome.failed(error)
+      },
+    )
+    return cancel
+  }
+
+  async #connect(target: DialTarget, signal: AbortSignal, connected: Socket | undefined): Promise<Dialed> {
+    const { host, port } = splitAddress(target.address)
+    const tcp = connected ?? (await ready(connectTcp({ host, port, noDelay: true }), 'connect', signal))
+    const { remoteAddress = host } = tcp
+    try {
+      return await this.#secure(tcp, target, signal)
+    } catch (error) {
+      tcp.destroy()
+      if (error instanceof StoreError || !(error instanceof Error)) throw error
+      if (!notTls.test(error.message)) throw handshakeFailure(error)
+      if (!this.#allowsPlainText()) throw tlsFailed(plainTextPeer)
+    }
+    const plain = await ready(connectTcp({ host: remoteAddress, port, noDelay: true }), 'connect', signal)
+    this.#watch(plain, undefined)
+    return { socket: plain, tcp: plain }
+  }
+
+  async #secure(tcp: Socket, target: DialTarget, signal: AbortSignal): Promise<Dialed> {
+    const { host } = splitAddress(target.address)
+    const material = this.#security.material()
+    const socket = connectTls({
+      socket: tcp,
+      secureContext: this.#contextFor(material),
+      ALPNProtocols: [...target.protocols],
+      ...(isIP(host) === 0 && { servername: dnsName(host) }),
+      // `verify` makes both checks before anything is sent. It needs the certificate to name the cause of a failure.
+      rejectUnauthorized: false,
+      checkServerIdentity: () => undefined,
+    })
+    await ready(socket, 'secureConnect', signal)
+    this.#watch(socket, verify(socket, target, material))
+    return { socket, tcp }
+  }
+
+  #watch(socket: Socket, peer: Peer | undefined): void {
+    this.#open.set(socket, peer)
+    this.#rechecks ??= setInterval(() => this.#recheck(), recheckMs).unref()
+    socket.once('close', () => {
+      this.#open.delete(socket)
+      if (this.#open.size > 0) return
+      clearInterval(this.#rechecks)
+      this.#rechecks = undefined
+    })
+  }
+
+  #recheck(): void {
+    const material = this.#security.material()
+    for (const [socket, peer] of this.#open) {
+      if (!(peer?.isStillTrusted(material) ?? this.#allowsPlainText())) socket.destroy()
+    }
+  }
+
+  /** Cancels all attempts. Open connections belong to their callers. */
+  close(): void {
+    for (const cancel of this.#attempts) cancel()
+  }
+}

@@ -111,6 +111,7 @@ function addUp(program: Command): void {
     .option('--zones <n>', 'zones the storage nodes are spread over (default: 2)')
     .option('--min-copies <n>', 'refuse a put that cannot be stored on this many nodes (default: 1)')
     .option('--min-zones <n>', 'refuse a put that cannot be stored in this many zones (default: 1)')
+    .option('--secure', 'use TLS and access keys; creates certificates and an admin key, and stays in effect')
     .option('--port <n>', 'first port to try (default: 7400)')
     .option('--console <port>', 'port of the web console, or "off" (default: the first port + 90)')
     .option('--timeout <time>', 'startup timeout (default: 60s)')

@@ -170,7 +170,7 @@ export class Objects {
       manifest: {
         manifest: reply.manifest,
         pages: record.size === 0 ? 0 : Math.max(1, reply.pages),
-        first: chunksOfPage(reply.first),
+        first: chunksOfPage(this.#deps.download, reply.manifest, 0, reply.first),
         chunkBytes: reply.chunkBytes,
       },
     }

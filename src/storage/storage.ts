@@ -16,6 +16,7 @@ import { chunkId, safeCounter } from '../wire/checks.ts'
 import type { holdfast } from '../wire/messages.ts'
 import { storageMethods } from '../wire/methods.ts'
 import { beginSpan, failSpan, type Traced } from '../telemetry/request-span.ts'
+import { type ChunkGuard, createGuard } from './access/chunk-guard.ts'
 import { Attach } from './heartbeat/attach.ts'
 import { ClientLoad } from './rpc/client-load.ts'
 import { Admission, isShortRead, noMoreStreams, overloaded } from './rpc/limits.ts'
@@ -102,6 +103,7 @@ class StorageNodeService implements StorageNode {
   readonly #onFatal: (error: StoreError) => void
   readonly #admission = new Admission()
   readonly #check: HealthCheck | undefined
+  readonly #guard: ChunkGuard | undefined
   #attach: Attach | undefined
   #inflightBytes = 0
   readonly #clients: ClientLoad
@@ -118,6 +120,7 @@ class StorageNodeService implements StorageNode {
     this.#config = config
     this.#onFatal = onFatal
     this.#clients = new ClientLoad(env, config.cpuUs ?? (() => 0))
+    this.#guard = createGuard(env.security, env.clock)
     const changed = (): void => this.#changed()
     this.#disks = new Disks(engines, env.clock, env.log, config.metaSilenceMs, changed)
     this.#faults = [...(config.faults ?? [])]
@@ -156,7 +159,7 @@ class StorageNodeService implements StorageNode {
   }
 
   bind(server: NetServer): void {
-    server.stream(storageMethods.chunks, (stream) => {
+    server.stream(storageMethods.chunks, (stream, caller) => {
       if (this.#streams >= streamsMax || this.#stopped) {
         stream.destroy(noMoreStreams(this.#stopped ? 'SHUTTING_DOWN' : 'OVERLOADED'))
         return
@@ -173,6 +176,7 @@ class StorageNodeService implements StorageNode {
         },
         clients: this.#clients,
         tracer: this.#env.tracer,
+        access: this.#guard && { guard: this.#guard, caller },
         onOver: () => {
           this.#streams -= 1
         },
@@ -183,8 +187,11 @@ class StorageNodeService implements StorageNode {
     server.unary(putChunk, (request, context) =>
       this.#counted(putChunk, request.begin, () => this.#putChunk(request, context)),
     )
-    server.unary(getChunk, (request, { signal }) =>
-      this.#counted(getChunk, request, () => untilAborted(signal, this.#getChunk(request, signal))),
+    server.unary(getChunk, (request, context) =>
+      this.#counted(getChunk, request, () => {
+        this.#guard?.checkGet(request, context)
+        return untilAborted(context.signal, this.#getChunk(request, context.signal))
+      }),
     )
   }
 
@@ -209,6 +216,7 @@ class StorageNodeService implements StorageNode {
 
   async #putChunk(request: holdfast.v1.PutChunkRequest, context: CallContext): Promise<PutDoneOut> {
     if (!request.begin) throw new StoreError('INVALID_ARGUMENT', 'store a chunk: the field begin is missing')
+    this.#guard?.checkPut(request.begin, context)
     if (request.data.length !== request.begin.length || request.data.length > limits.unaryChunkBytesMax) {
       throw new StoreError(
         'INVALID_ARGUMENT',
@@ -282,6 +290,7 @@ class StorageNodeService implements StorageNode {
       inflightBytes: () => this.#inflightBytes,
       clients: this.#clients,
       check: () => this.#check?.message,
+      verifier: this.#guard?.verifier,
       onFatal: this.#onFatal,
     })
     this.#attach.start()
@@ -313,7 +322,8 @@ class StorageNodeService implements StorageNode {
     if (this.#stopped) return 'stopping'
     if (this.#attach === undefined) return 'starting'
     if (this.#disks.allFailed) return 'all disks have failed'
-    return this.#attach.attached ? undefined : 'no contact with meta'
+    if (this.#attach.attached) return undefined
+    return this.#attach.isRejected ? 'no trusted connection to meta: see the log' : 'no contact with meta'
   }
 
   samples(): readonly Sample[] {

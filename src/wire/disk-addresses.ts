@@ -2,6 +2,8 @@
  * Caches decoded disk addresses. Meta repeats the same few in every reply, and decoding their strings caused a sixth of
  * a small get's garbage. The generated code looks up `decode` on each use, so it can be replaced; a test checks that.
  *
+ * A capability differs in every reply. It is the last field, so the cache holds only the bytes before it.
+ *
  * Invariant: a cached address equals what the generated code decodes, and is frozen because it is shared.
  */
 
@@ -25,6 +27,31 @@ function isAt(bytes: Uint8Array, buffer: Uint8Array, from: number): boolean {
   return true
 }
 
+/** Field 8 (`capability`), length-delimited. */
+const tagCapability = 0x42
+
+/** Where the capability's tag is, if that field ends the message at `end`. Otherwise `end`. Moves the reader. */
+function capabilityAt(reader: protobuf.Reader, end: number): number {
+  while (reader.pos < end) {
+    const at = reader.pos
+    const tag = reader.uint32()
+    reader.skipType(tag & 7)
+    if (tag === tagCapability && reader.pos === end) return at
+  }
+  return end
+}
+
+/** True if the message is `bytes` followed by only a capability. */
+function precedesCapability(bytes: Uint8Array, reader: protobuf.Reader, end: number): boolean {
+  const { buf, pos } = reader
+  const at = pos + bytes.length
+  if (at >= end || !isAt(bytes, buf, pos)) return false
+  reader.pos = at
+  const found = capabilityAt(reader, end)
+  reader.pos = pos
+  return found === at
+}
+
 /** Installs the cache in the generated codec. */
 export function cacheDiskAddresses(codec: Codec): void {
   const known: (Known | undefined)[] = Array.from({ length: slots })
@@ -42,10 +69,22 @@ export function cacheDiskAddresses(codec: Codec): void {
       reader.pos = pos + length
       return before.address
     }
-    const bytes = new Uint8Array(buf.subarray(pos, pos + length))
-    const address = decode(reader, length, ...rest)
-    Object.freeze(address.addresses)
-    known[slot] = { bytes, address: Object.freeze(address) }
-    return address
+    const end = pos + length
+    let entry = before
+    if (entry === undefined || !precedesCapability(entry.bytes, reader, end)) {
+      const at = capabilityAt(reader, end)
+      reader.pos = pos
+      const address = decode(reader, at - pos, ...rest)
+      Object.freeze(address.addresses)
+      entry = { bytes: new Uint8Array(buf.subarray(pos, at)), address: Object.freeze(address) }
+      known[slot] = entry
+      if (at === end) return entry.address
+    }
+    reader.pos = pos + entry.bytes.length
+    reader.uint32()
+    const { disk, node, addresses, zone, health, generation, addressProblem } = entry.address
+    // A copy, so that a cached manifest does not retain the message buffer.
+    const capability = new Uint8Array(reader.bytes())
+    return new codec({ disk, node, addresses, zone, health, generation, addressProblem, capability }) as DiskAddress
   }
 }

@@ -6,6 +6,8 @@
  * complete the unit continues alone. When all replicas have failed, the read fetches fresh locations from meta and
  * retries while a replica may still come back. Reads beyond a node's concurrency limit are queued.
  *
+ * If a node asks for a new capability, the read renews it and continues. That is no failure of the replica.
+ *
  * Invariants: each byte is delivered once, in order and verified. At most two replicas are read at once, and none after
  * the read ends.
  */
@@ -18,6 +20,7 @@ import { limits } from '../../model/limits.ts'
 import type { Env } from '../../ports/env.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import { BlockCheck } from '../transport/block-check.ts'
+import { isUntrusted, needsRenewal, renewalDelayMs } from '../transport/capabilities.ts'
 import type { ChunkStreams, GetReceiver } from '../transport/chunk-streams.ts'
 import type { MetaCaller } from '../meta/calls.ts'
 import {
@@ -29,6 +32,7 @@ import {
   report,
   type ChunkLocations,
   fetchLocations,
+  renewLocations,
 } from './read-failures.ts'
 import type { WatchedRead, ReadPolicy } from '../transport/read-policy.ts'
 import { type Candidate, weightOf } from '../transport/replica-choice.ts'
@@ -104,6 +108,8 @@ class ReplicaRead implements GetReceiver {
   readonly #releaseSlot: Release
   readonly target: Target
   readonly askedMs: number
+  /** Of the capabilities that it was sent with. */
+  readonly serial: number
   /** Offset in the chunk of its next byte. */
   at: number
   /** When the last complete unit arrived. */
@@ -135,9 +141,12 @@ class ReplicaRead implements GetReceiver {
     this.#check = new BlockCheck(wanted.chunk, at, wanted.to, sumInto, (bytes) => read.take(this, bytes))
     this.#policy.choice.asked(target, this.#weight)
     const damaged = state === 'corrupt'
+    const { id, capabilities } = wanted.chunk
+    const capability = capabilities?.of(target.node)
+    this.serial = capabilities?.serial ?? 0
     this.#get = deps.streams.get(
       target,
-      { id: wanted.chunk.id, offset: at, length: wanted.to - at, trace: deps.trace ?? noTrace, damaged },
+      { id, offset: at, length: wanted.to - at, trace: deps.trace ?? noTrace, damaged, capability },
       this,
     )
   }
@@ -191,12 +200,12 @@ class ReplicaRead implements GetReceiver {
     this.#releaseSlot()
     this.#policy.choice.over(this.target, this.#weight, this.#policy.nowMs() - this.askedMs, true)
     this.#get.cancel()
-    if (this.#policy.choice.mayProbe(this.target)) probe(this.#deps, this.target, this.#wanted.chunk.id)
+    if (this.#policy.choice.mayProbe(this.target)) probe(this.#deps, this.target, this.#wanted.chunk)
   }
 }
 
 /** Reads one byte from an unavailable disk to detect its return. Call only after `mayProbe` returned true. */
-function probe(deps: ReadDeps, target: Target, id: number): void {
+function probe(deps: ReadDeps, target: Target, { id, capabilities }: LocatedChunk): void {
   const { choice } = deps.streams.readPolicy
   const heard = (): void => {
     choice.probed(target)
@@ -204,7 +213,7 @@ function probe(deps: ReadDeps, target: Target, id: number): void {
   }
   const get = deps.streams.get(
     target,
-    { id, offset: 0, length: 1, trace: deps.trace ?? noTrace },
+    { id, offset: 0, length: 1, trace: deps.trace ?? noTrace, capability: capabilities?.of(target.node) },
     {
       begin: () => {
         heard()
@@ -237,6 +246,10 @@ class ChunkRead implements WatchedRead {
   #round = 1
   #mayRecover = false
   #last: StoreError | undefined
+  /** The latest refusal in this round, if a node and the client did not accept each other. */
+  #distrust: StoreError | undefined
+  /** Renewals of the capabilities since the last progress. */
+  #renewals = 0
   #timeoutMs = timeoutMinMs
   /** Offsets of the next byte to deliver and of the start of the current unit. */
   #at: number
@@ -253,7 +266,7 @@ class ChunkRead implements WatchedRead {
     this.#wanted = wanted
     this.#resolve = resolve
     this.#reject = reject
-    this.#where = wanted.chunk
+    this.#where = wanted.chunk.source?.locationsOf(wanted.chunk) ?? wanted.chunk
     this.#at = wanted.from
     this.#unitAt = wanted.from
     this.#movedMs = deps.env.clock.monotonicMs()
@@ -263,8 +276,9 @@ class ChunkRead implements WatchedRead {
 
   start(): void {
     const { chunk, from, to } = this.#wanted
+    chunk.source?.renewAhead()
     const away = this.#policy.choice.toProbe(this.#where.candidates)
-    if (away !== undefined) probe(this.#deps, away, chunk.id)
+    if (away !== undefined) probe(this.#deps, away, chunk)
     const first = this.#pickNext()
     if (first !== undefined) this.kind = this.#policy.kindOf(to - from, first.target)
     this.#policy.budget.earn()
@@ -324,6 +338,7 @@ class ChunkRead implements WatchedRead {
     const fresh = replica.at - this.#at
     if (fresh <= 0) return
     this.#at = replica.at
+    this.#renewals = 0
     this.#wanted.give(fresh < bytes.length ? bytes.subarray(bytes.length - fresh) : bytes)
     if (this.#at < this.#wanted.to && this.#at - this.#unitAt < unitBytes) return
     if (this.#replicas.length > 1) this.#settleRace(replica)
@@ -356,7 +371,12 @@ class ChunkRead implements WatchedRead {
     if (this.#over) return
     if (this.#at >= this.#wanted.to) return this.#end(undefined)
     const { target } = replica
+    if (this.#wanted.chunk.capabilities !== undefined && needsRenewal(error, this.#renewals)) {
+      this.#renew(replica).catch((cause: unknown) => this.#end(asStoreError(cause, 'read a chunk')))
+      return
+    }
     this.#last = error
+    if (isUntrusted(error)) this.#distrust = error
     const { reasons, reported } = this.#failureLog()
     reasons.set(target.node, error.message)
     if (isTransient(error)) this.#mayRecover = true
@@ -364,6 +384,23 @@ class ChunkRead implements WatchedRead {
     report(this.#deps, this.#wanted.chunk.id, target, error, reported)
     this.#replicas = this.#replicas.filter((one) => one !== replica)
     if (this.#replicas.length === 0) this.#next(this.#pickNext())
+  }
+
+  /** Stops reading, renews the capability that `refused` was sent with, and continues at the same offset. */
+  async #renew(refused: ReplicaRead): Promise<void> {
+    const { clock } = this.#deps.env
+    const { chunk, signal } = this.#wanted
+    const stopped = this.#replicas
+    this.#replicas = []
+    this.#hedge = undefined
+    this.#policy.forget(this)
+    for (const replica of stopped) replica.leave()
+    this.#tried = this.#tried.filter((disk) => !stopped.some(({ target }) => target.disk === disk))
+    await sleep(clock, renewalDelayMs(this.#renewals++), signal)
+    this.#where = await renewLocations(chunk, refused.serial, signal)
+    if (this.#over) return
+    this.#unitMs = clock.monotonicMs()
+    this.#next(this.#pickNext())
   }
 
   /** Called when the next unit is overdue, and periodically until it arrives. */
@@ -397,6 +434,8 @@ class ChunkRead implements WatchedRead {
     const { env, retryMs } = this.#deps
     const { chunk, signal } = this.#wanted
     const elapsedMs = env.clock.monotonicMs() - this.#movedMs
+    // The replica on such a node may be intact, so the data is not lost.
+    if (this.#distrust !== undefined && (!this.#mayRecover || elapsedMs >= retryMs)) throw this.#distrust
     if ((!this.#mayRecover && this.#round >= 2) || elapsedMs >= retryMs) {
       throw lostError(chunk, this.#where, this.#mayRecover, this.#last, this.#failureLog().reasons)
     }
@@ -405,6 +444,7 @@ class ChunkRead implements WatchedRead {
     if (this.#over) return
     this.#round++
     this.#mayRecover = false
+    this.#distrust = undefined
     this.#tried = []
     this.#unitMs = env.clock.monotonicMs()
     this.#next(this.#pickNext())

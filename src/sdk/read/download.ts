@@ -17,8 +17,8 @@ import { limits } from '../../model/limits.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import type { ByteBudget } from '../call/byte-budget.ts'
 import { readChunk, type ReadDeps } from './chunk-read.ts'
-import { targetsOf } from '../write/placements.ts'
-import { locate, locatedBytes, type LocatedChunk } from './read-failures.ts'
+import { locateAll } from './chunk-source.ts'
+import { changedIfGone, locatedBytes, type LocatedChunk } from './read-failures.ts'
 import { limited, Scope, throwIfAborted, withSignal } from '../call/scope.ts'
 import type { OperationTrace } from '../call/trace.ts'
 import type { CallLimits, ObjectEntry, StreamOptions } from '../api/types.ts'
@@ -61,10 +61,17 @@ export function openedBytes({ metadata, manifest }: OpenedObject): number {
   return bytes
 }
 
-export function chunksOfPage(page: holdfast.v1.ManifestPageReply | null | undefined): LocatedChunk[] {
-  if (page === null || page === undefined) return []
-  const targets = targetsOf(page.disks)
-  return page.chunks.map((chunk) => locate(chunk, targets))
+/** The chunks of a manifest page. They fetch the page again to renew their capabilities. */
+export function chunksOfPage(
+  { env, meta }: Pick<ReadDeps, 'env' | 'meta'>,
+  manifest: string,
+  page: number,
+  reply: holdfast.v1.ManifestPageReply | null | undefined,
+): LocatedChunk[] {
+  if (reply === null || reply === undefined) return []
+  return locateAll(env.clock, reply, (signal) =>
+    meta.call('manifestPage', { manifest, page }, { signal }).catch(changedIfGone),
+  )
 }
 
 /** The page that holds byte `at`, or page 0 if the chunk length is unknown. */
@@ -74,20 +81,13 @@ function pageOf({ chunkBytes, pages }: OpenedManifest, at: number): number {
 
 /** Rejects with CHANGED. */
 async function fetchPage(
-  { meta, trace }: Pick<Reading, 'meta' | 'trace'>,
+  { env, meta, trace }: Reading,
   manifest: string,
   page: number,
   signal: AbortSignal,
 ): Promise<readonly LocatedChunk[]> {
-  try {
-    return chunksOfPage(await meta.call('manifestPage', { manifest, page }, { signal, trace }))
-  } catch (error) {
-    const failure = asStoreError(error, 'read the manifest')
-    if (failure.code !== 'NOT_FOUND') throw failure
-    throw new StoreError('CHANGED', 'the version being read no longer exists: open the object again', {
-      cause: failure,
-    })
-  }
+  const reply = await meta.call('manifestPage', { manifest, page }, { signal, trace }).catch(changedIfGone)
+  return chunksOfPage({ env, meta }, manifest, page, reply)
 }
 
 /** Buffers the verified bytes of one slice for the consumer. */

@@ -8,10 +8,11 @@ import { lostAdvice } from '../../model/lost.ts'
 import type { Env } from '../../ports/env.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import type { KnownChunk } from '../transport/block-check.ts'
+import { type Capabilities, isUntrusted } from '../transport/capabilities.ts'
 import type { MetaCaller } from '../meta/calls.ts'
 import { type Targets, targetsOf } from '../write/placements.ts'
 import type { Candidate } from '../transport/replica-choice.ts'
-import { abortReason, Scope } from '../call/scope.ts'
+import { abortReason, Scope, withSignal } from '../call/scope.ts'
 import type { Target } from '../transport/target.ts'
 
 interface ReplicaDeps {
@@ -22,6 +23,18 @@ interface ReplicaDeps {
 /** A chunk and its candidate replicas. */
 export interface LocatedChunk extends KnownChunk {
   readonly candidates: readonly Candidate[]
+  readonly capabilities?: Capabilities | undefined
+  /** Absent for a chunk that is not committed yet. Its capabilities are those of its writer lease. */
+  readonly source?: ChunkSource | undefined
+}
+
+/** The reply that named a chunk (chunk-source.ts). */
+export interface ChunkSource {
+  readonly capabilities: Capabilities
+  /** The chunk's replicas as last reported. The current capabilities are for their nodes. */
+  locationsOf(chunk: LocatedChunk): ChunkLocations
+  /** Renews capabilities in the background after half of their life. A read that they fail renews them itself. */
+  renewAhead(): void
 }
 
 export interface ChunkLocations {
@@ -34,13 +47,14 @@ export interface ChunkLocations {
 export const locatedBytes = 512
 
 /** Joins a chunk's replicas to their nodes. Copies the root so that it does not retain the message buffer. */
-export function locate(ref: holdfast.v1.ChunkRef, targets: Targets): LocatedChunk {
+export function locate(ref: holdfast.v1.ChunkRef, targets: Targets, source?: ChunkSource): LocatedChunk {
   const candidates: Candidate[] = []
   for (const { disk, state } of ref.replicas) {
     const target = targets.get(disk)
     if (target !== undefined) candidates.push({ target, state })
   }
-  return { id: ref.id, length: ref.length, root: new Uint8Array(ref.root), candidates }
+  const root = new Uint8Array(ref.root)
+  return { id: ref.id, length: ref.length, root, candidates, capabilities: source?.capabilities, source }
 }
 
 /** True for transient failures. */
@@ -55,7 +69,7 @@ export function isTransient(error: StoreError): boolean {
 
 /** True for failures of the disk or its node, as opposed to this chunk or overload. */
 export function isDiskFailure(error: StoreError): boolean {
-  return isTransient(error) && error.code !== 'OVERLOADED'
+  return (isTransient(error) && error.code !== 'OVERLOADED') || error.code === 'TLS_FAILED'
 }
 
 const reasonChars = 120
@@ -99,22 +113,41 @@ export function lostError(
   )
 }
 
-/** Fetches the current replicas from meta. CHANGED if the chunk is gone: its object was overwritten or deleted. */
-export async function fetchLocations(
-  deps: ReplicaDeps,
-  chunk: KnownChunk,
+/** Throws the error, as CHANGED if a chunk or page is gone: its object was overwritten or deleted. */
+export function changedIfGone(error: unknown): never {
+  const failure = asStoreError(error, 'find a chunk')
+  if (failure.code !== 'NOT_FOUND') throw failure
+  throw new StoreError('CHANGED', 'the version being read no longer exists: open the object again', { cause: failure })
+}
+
+/** Renews the chunk's capabilities unless they are newer than `serial`, and returns the replicas that they are for. */
+export async function renewLocations(
+  chunk: LocatedChunk,
+  serial: number,
   signal: AbortSignal,
 ): Promise<ChunkLocations> {
+  if (chunk.capabilities !== undefined) await withSignal(chunk.capabilities.renew(serial), signal)
+  return chunk.source?.locationsOf(chunk) ?? chunk
+}
+
+/** Fetches the current replicas from meta. Rejects with CHANGED if the chunk is gone. */
+export async function fetchLocations(
+  deps: ReplicaDeps,
+  chunk: LocatedChunk,
+  signal: AbortSignal,
+): Promise<ChunkLocations> {
+  // Most users may not look chunks up by id.
+  const { capabilities } = chunk
+  if (capabilities?.areIssued === true) return renewLocations(chunk, capabilities.serial, signal)
   try {
     const { chunk: ref, disks, ruined } = await deps.meta.call('statChunk', { id: chunk.id }, { signal })
     const candidates = ref === null || ref === undefined ? [] : locate(ref, targetsOf(disks)).candidates
     return { candidates, isUnrecoverable: ruined }
   } catch (error) {
-    const failure = asStoreError(error, 'find a chunk')
-    if (failure.code !== 'NOT_FOUND') throw failure
-    throw new StoreError('CHANGED', 'the version being read no longer exists: open the object again', {
-      cause: failure,
-    })
+    // A reply without replicas has no capabilities, even for an authenticated user.
+    if (capabilities === undefined || asStoreError(error, 'find a chunk').code !== 'PERMISSION_DENIED')
+      changedIfGone(error)
+    return renewLocations(chunk, capabilities.serial, signal)
   }
 }
 
@@ -127,7 +160,7 @@ export function report(
 ): void {
   const code = error.code === 'CORRUPT' || error.code === 'NOT_FOUND' ? error.code : 'UNAVAILABLE'
   const key = `${target.disk} ${code}`
-  if (reported.has(key) || error.code === 'OVERLOADED') return
+  if (reported.has(key) || error.code === 'OVERLOADED' || isUntrusted(error)) return
   reported.add(key)
   const scope = new Scope(deps.env.clock, { timeoutMs: 5_000 }, 'report a replica')
   deps.env.log.debug('replica failed a read', {

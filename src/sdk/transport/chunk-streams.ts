@@ -11,13 +11,16 @@
  */
 
 import { IdleTimer } from '../../base/async/idle-timer.ts'
+import { emptyBytes } from '../../base/bytes.ts'
 import { ChurnMap } from '../../base/churn-map.ts'
 import { asStoreError, StoreError } from '../../model/errors.ts'
+import type { Timer } from '../../ports/clock.ts'
 import type { Env } from '../../ports/env.ts'
 import type { Duplex } from '../../ports/net.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import { storageMethods } from '../../wire/methods.ts'
 import { preferHosts } from './addresses.ts'
+import { type Capabilities, needsRenewal, renewalDelayMs } from './capabilities.ts'
 import { TimeoutQueue } from '../call/timeout-queue.ts'
 import { answerMs, type PutAnnounced, SendQueue } from './send-queue.ts'
 import { ReadPolicy } from './read-policy.ts'
@@ -31,6 +34,8 @@ export interface PutFields {
   readonly blockSums: Uint8Array
   readonly root: Uint8Array
   readonly trace: Trace
+  /** Those of the lease. The put renews them when the node asks for that. */
+  readonly capabilities?: Capabilities | undefined
 }
 
 export interface GetFields {
@@ -41,6 +46,7 @@ export interface GetFields {
   readonly trace: Trace
   /** Allows reading the intact blocks of a corrupt replica. */
   readonly damaged?: boolean
+  readonly capability?: Uint8Array | undefined
 }
 
 /** Receives a get. Throwing from `begin` or `piece` ends the get with that error. */
@@ -56,6 +62,8 @@ export interface GetReceiver {
 export interface PutReceiver {
   stored(done: holdfast.v1.PutDone): void
   failed(error: StoreError): void
+  /** Meta did not renew the capability, so another node is no remedy. Default: `failed`. */
+  notRenewed?(error: StoreError): void
 }
 
 const stallMs = 3_000
@@ -245,7 +253,7 @@ abstract class NodeOperation implements Operation {
   #link: NodeLink | undefined
   #request = 0
   #tried = 0
-  #cancelled = false
+  protected cancelled = false
 
   constructor(streams: ChunkStreams, target: Target, receiver: { failed(error: StoreError): void }) {
     this.#streams = streams
@@ -266,11 +274,17 @@ abstract class NodeOperation implements Operation {
     } catch (error) {
       const failure = asStoreError(error, `use storage node ${this.#target.node}`)
       const tell = (): void => {
-        if (!this.#cancelled) this.#receiver.failed(failure)
+        if (!this.cancelled) this.#receiver.failed(failure)
       }
       Promise.resolve().then(tell, tell)
     }
     return this
+  }
+
+  /** Sends the operation again, as if for the first time. */
+  protected restart(): void {
+    this.#tried = 0
+    this.start()
   }
 
   /** Marks the operation complete and returns its link. */
@@ -282,7 +296,7 @@ abstract class NodeOperation implements Operation {
 
   fail(error: StoreError): void {
     const link = this.answered()
-    const reached = link.answered || error.code !== 'UNAVAILABLE'
+    const reached = link.answered || (error.code !== 'UNAVAILABLE' && error.code !== 'TLS_FAILED')
     if (reached || this.#tried >= this.#target.addresses.length) this.#receiver.failed(error)
     else {
       this.#streams.unreachable(this.#target, link)
@@ -296,7 +310,7 @@ abstract class NodeOperation implements Operation {
   }
 
   cancel(): void {
-    this.#cancelled = true
+    this.cancelled = true
     this.#link?.cancel(this.#request)
   }
 }
@@ -307,8 +321,9 @@ class GetOperation extends NodeOperation {
 
   constructor(streams: ChunkStreams, target: Target, fields: GetFields, receiver: GetReceiver) {
     super(streams, target, receiver)
-    const { id, offset, length, trace, damaged = false } = fields
-    this.#fields = { id, offset, length, disk: target.disk, trace: trace.number, traceContext: trace.context, damaged }
+    const { id, offset, length, trace, damaged = false, capability = emptyBytes } = fields
+    const { disk } = target
+    this.#fields = { id, offset, length, disk, trace: trace.number, traceContext: trace.context, damaged, capability }
     this.#receiver = receiver
   }
 
@@ -324,24 +339,70 @@ class GetOperation extends NodeOperation {
 }
 
 class PutOperation extends NodeOperation {
-  readonly #begin: PutAnnounced
+  readonly #clock: Env['clock']
+  readonly #target: Target
+  readonly #fields: PutFields
   readonly #bytes: Uint8Array
   readonly #receiver: PutReceiver
+  /** Of the capabilities that the put was last sent with. */
+  #serial = 0
+  #renewals = 0
+  #delay: Timer | undefined
 
   constructor(streams: ChunkStreams, target: Target, fields: PutFields, bytes: Uint8Array, receiver: PutReceiver) {
     super(streams, target, receiver)
-    // Field by field: an object built from a spread plus more fields takes V8 eight times as long to encode.
-    const { id, lease, blockSums, root, trace } = fields
-    const { number, context } = trace
-    const { length } = bytes
-    const { disk } = target
-    this.#begin = { id, length, disk, lease, blockSums, root, trace: number, traceContext: context }
+    this.#clock = streams.clock
+    this.#target = target
+    this.#fields = fields
     this.#bytes = bytes
     this.#receiver = receiver
   }
 
+  /** Starts the put. A node that joined after the lease's last renewal needs a capability first. */
+  begin(): this {
+    const { capabilities } = this.#fields
+    if (capabilities?.areIssued !== true || capabilities.of(this.#target.node).length > 0) return this.start()
+    this.#serial = capabilities.serial
+    this.#renew(capabilities)
+    return this
+  }
+
   protected send(link: NodeLink): number {
-    return link.put(this.#begin, this.#bytes, this)
+    // Field by field: an object built from a spread plus more fields takes V8 eight times as long to encode.
+    const { id, lease, blockSums, root, trace, capabilities } = this.#fields
+    const { number, context } = trace
+    const { length } = this.#bytes
+    const { disk, node } = this.#target
+    const capability = capabilities?.of(node) ?? emptyBytes
+    this.#serial = capabilities?.serial ?? 0
+    const begin = { id, length, disk, lease, blockSums, root, trace: number, traceContext: context, capability }
+    return link.put(begin, this.#bytes, this)
+  }
+
+  override fail(error: StoreError): void {
+    const { capabilities } = this.#fields
+    if (capabilities === undefined || !needsRenewal(error, this.#renewals)) return super.fail(error)
+    this.answered()
+    this.#delay = this.#clock.after(renewalDelayMs(this.#renewals++), () => this.#renew(capabilities))
+  }
+
+  #renew(capabilities: Capabilities): void {
+    capabilities.renew(this.#serial).then(
+      () => {
+        if (!this.cancelled) this.restart()
+      },
+      (error: unknown) => {
+        if (this.cancelled) return
+        const failure = asStoreError(error, 'renew the writer lease')
+        if (this.#receiver.notRenewed === undefined) this.#receiver.failed(failure)
+        else this.#receiver.notRenewed(failure)
+      },
+    )
+  }
+
+  override cancel(): void {
+    this.#delay?.cancel()
+    super.cancel()
   }
 
   onReply({ putDone }: holdfast.v1.ChunkReply): void {
@@ -355,6 +416,7 @@ class PutOperation extends NodeOperation {
 /** All streams of one client. */
 export class ChunkStreams {
   readonly readPolicy: ReadPolicy
+  readonly clock: Env['clock']
   readonly #env: Env
   readonly #hosts: ReadonlySet<string>
   readonly #links = new Map<string, NodeLink>()
@@ -366,6 +428,7 @@ export class ChunkStreams {
   /** `hosts`: hosts of the client's seeds, whose addresses are tried first. `zone`: the client's zone, if known. */
   constructor(env: Env, hosts: ReadonlySet<string> = new Set(), zone = '') {
     this.#env = env
+    this.clock = env.clock
     this.readPolicy = new ReadPolicy(env, zone)
     this.#hosts = hosts
     this.#idle = new TimeoutQueue<NodeLink>(
@@ -407,7 +470,7 @@ export class ChunkStreams {
 
   /** Stores one chunk on one disk. The bytes must not change until the put ends. */
   put(target: Target, fields: PutFields, bytes: Uint8Array, receiver: PutReceiver): { cancel(): void } {
-    return new PutOperation(this, target, fields, bytes, receiver).start()
+    return new PutOperation(this, target, fields, bytes, receiver).begin()
   }
 
   /** Reads a range of one chunk from one disk. */

@@ -19,7 +19,7 @@ export const answerMs = 6_000
 export type PutAnnounced = Required<
   Pick<
     holdfast.v1.PutBegin.$Properties,
-    'id' | 'length' | 'disk' | 'lease' | 'blockSums' | 'root' | 'trace' | 'traceContext'
+    'id' | 'length' | 'disk' | 'lease' | 'blockSums' | 'root' | 'trace' | 'traceContext' | 'capability'
   >
 >
 
@@ -128,6 +128,6 @@ export class SendQueue {
 
 /** A PutBegin with the chunk inline. Built field by field for speed; see chunk-streams.ts. */
 function withData(begin: PutAnnounced, data: Uint8Array): holdfast.v1.PutBegin.$Properties {
-  const { id, length, disk, lease, blockSums, root, trace, traceContext } = begin
-  return { id, length, disk, lease, blockSums, root, data, trace, traceContext }
+  const { id, length, disk, lease, blockSums, root, trace, traceContext, capability } = begin
+  return { id, length, disk, lease, blockSums, root, data, trace, traceContext, capability }
 }

@@ -19,6 +19,7 @@ import { limits, majority } from '../../model/limits.ts'
 import type { WriteConcern } from '../../model/states.ts'
 import type { Env } from '../../ports/env.ts'
 import type { holdfast } from '../../wire/messages.ts'
+import { type Capabilities, isUntrusted } from '../transport/capabilities.ts'
 import type { ChunkStreams, PutFields } from '../transport/chunk-streams.ts'
 import { countZones, type Placements, roomAdvice } from './placements.ts'
 import { abortReason, sleep } from '../call/scope.ts'
@@ -50,6 +51,8 @@ export interface ChunkToWrite {
   readonly root: Uint8Array
   readonly blockSums: Uint8Array
   readonly trace: Trace
+  /** Those of the lease. */
+  readonly capabilities?: Capabilities
 }
 
 export interface ChunkWriteOptions {
@@ -104,6 +107,8 @@ export class ChunkWrite implements WatchedWrite {
   /** Disks whose failure may be transient. A wrong address is not, so the write does not wait for it. */
   readonly #mayRecover = new Set<number>()
   readonly #misaddressed = new Set<number>()
+  /** Disks whose node has a bad certificate or refuses new capabilities. The write does not wait for them either. */
+  readonly #untrusted = new Set<number>()
   /** Number of nodes that did not know the writer lease. */
   #unleased = 0
   #firstFailureMs: number | undefined
@@ -125,8 +130,8 @@ export class ChunkWrite implements WatchedWrite {
 
   constructor(deps: WriteDeps, chunk: ChunkToWrite, { targets, ...options }: ChunkWriteOptions) {
     this.#deps = deps
-    const { id, lease, bytes, root, blockSums, trace } = chunk
-    this.fields = { id, lease, blockSums, root, trace }
+    const { id, lease, bytes, root, blockSums, trace, capabilities } = chunk
+    this.fields = { id, lease, blockSums, root, trace, capabilities }
     this.#bytes = bytes
     this.length = bytes.length
     this.#options = options
@@ -231,6 +236,7 @@ export class ChunkWrite implements WatchedWrite {
     const put = this.#deps.streams.put(copy.target, this.fields, this.#bytes, {
       stored: (done) => this.#onStored(copy, done),
       failed: (error) => this.#onFailed(copy, error),
+      notRenewed: (error) => this.#onNotRenewed(copy, error),
     })
     copy.cancel = () => put.cancel()
   }
@@ -278,6 +284,9 @@ export class ChunkWrite implements WatchedWrite {
     if (isMisaddressed(target, error)) {
       this.#misaddressed.add(target.disk)
       this.#mayRecover.delete(target.disk)
+    } else if (isUntrusted(error)) {
+      this.#untrusted.add(target.disk)
+      this.#mayRecover.delete(target.disk)
     } else this.#mayRecover.add(target.disk)
     const { code, message } = error
     // After the put returns, the caller may reuse its buffer. CORRUPT is then not the disk's fault.
@@ -285,6 +294,13 @@ export class ChunkWrite implements WatchedWrite {
     this.fields.trace.noteFailure?.(`${target.node} at ${this.#deps.streams.addressOf(target)}: ${message}`)
     env.log.debug('chunk target failed', { node: target.node, disk: target.disk, code, reason: message })
     if (!this.#isNamed) this.#replace(target, error)
+    this.#checkDone()
+  }
+
+  #onNotRenewed({ target }: PendingReplica, error: StoreError): void {
+    this.tainted = true
+    this.#open.delete(target.disk)
+    this.#fail(error)
     this.#checkDone()
   }
 
@@ -378,7 +394,8 @@ export class ChunkWrite implements WatchedWrite {
       const have = [...this.#acks.map((ack) => ack.target.disk), ...this.#open.keys()].sort((a, b) => a - b)
       // Round 2 allows disks that failed earlier. Later rounds also allow this one, whose node may have restarted.
       const exclude = round === 1 ? [...this.#failed] : round === 2 ? [target.disk] : []
-      const { target: other, away } = await placements.replacement(have, [...exclude, ...this.#misaddressed], signal)
+      const unusable = [...exclude, ...this.#misaddressed, ...this.#untrusted]
+      const { target: other, away } = await placements.replacement(have, unusable, signal)
       if (this.#over) return
       if (other !== undefined) {
         // A concurrent search for this chunk may have got the same disk.
@@ -399,6 +416,7 @@ export class ChunkWrite implements WatchedWrite {
   #noPlacement(failed: Target, reason: StoreError): StoreError {
     const { concern, copies } = this.#options
     const address = this.#deps.streams.addressOf(failed)
+    if (isUntrusted(reason) && !isMisaddressed(failed, reason)) return reason
     if (isMisaddressed(failed, reason)) {
       const problem = failed.addressProblem || `the node that answers at ${address} has no disk ${failed.disk}`
       const message = `store a chunk: ${failed.node} cannot be reached at ${address} (${problem}): correct its --advertise`

@@ -3,17 +3,18 @@
  * has it intact, quarantined or not. As with any copy, the engine verifies every block against the command's root.
  */
 
+import { emptyBytes } from '../../base/bytes.ts'
 import { asStoreError, StoreError } from '../../model/errors.ts'
 import { formatChunkId } from '../../model/ids.ts'
 import { limits } from '../../model/limits.ts'
 import type { Env } from '../../ports/env.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import { storageMethods } from '../../wire/methods.ts'
-import { type CopyOrder, checkSums, deadlineError, sourceTimeoutMs } from './copy-order.ts'
+import { type CopyOrder, type CopySource, checkSums, deadlineError, sourceTimeoutMs } from './copy-order.ts'
 import type { ChunkWriter, DiskEngine } from '../types.ts'
 
 interface Place {
-  readonly disk: number
+  readonly source: CopySource
   readonly address: string
 }
 
@@ -35,7 +36,7 @@ export async function salvageBlocks(
   signal: AbortSignal,
 ): Promise<boolean> {
   const { chunk, length, root, replace, sources } = order
-  const places = new Set(sources.flatMap(({ disk, addresses }) => addresses.map((address) => ({ disk, address }))))
+  const places = new Set(sources.flatMap((source) => source.addresses.map((address) => ({ source, address }))))
   const gone: number[] = []
   let writer: ChunkWriter | undefined
   try {
@@ -70,7 +71,8 @@ async function readBlock(
 ): Promise<Block | undefined> {
   const length = Math.min(limits.blockBytes, order.length - at)
   for (const place of places) {
-    const request = { id: order.chunk, offset: at, length, disk: place.disk, repair: true, damaged: true }
+    const { disk, capability = emptyBytes } = place.source
+    const request = { id: order.chunk, offset: at, length, disk, repair: true, damaged: true, capability }
     const options = { timeoutMs: sourceTimeoutMs, signal }
     try {
       const { begin, data } = await env.net.call(place.address, storageMethods.getChunk, request, options)

@@ -12,7 +12,7 @@ import type { Timer } from '../../ports/clock.ts'
 import type { Env } from '../../ports/env.ts'
 import { pieceMemory } from '../../wire/byte-pool.ts'
 import type { holdfast } from '../../wire/messages.ts'
-import { type CopyOrder, checkSums, deadlineError, sourceTimeoutMs } from './copy-order.ts'
+import { type CopyOrder, type CopySource, checkSums, deadlineError, sourceTimeoutMs } from './copy-order.ts'
 import { salvageBlocks } from './block-salvage.ts'
 import type { PullStream, PullStreams } from './pull-streams.ts'
 import type { ChunkWriter, DiskEngine } from '../types.ts'
@@ -65,8 +65,8 @@ class Pull {
     this.#timer = this.#arm()
   }
 
-  start(disk: number): void {
-    this.#stream.get(this.#order.chunk, disk, {
+  start(source: CopySource): void {
+    this.#stream.get(this.#order.chunk, source, {
       message: (message) => this.#receive(message),
       closed: (error) => this.fail(error ?? new StoreError('UNAVAILABLE', `${this.#doing}: the stream ended early`)),
     })
@@ -179,7 +179,7 @@ export interface CopyParts {
 async function pullOver(
   { env, engine, streams }: CopyParts,
   order: CopyOrder,
-  disk: number,
+  source: CopySource,
   stream: PullStream,
   signal: AbortSignal,
 ): Promise<void> {
@@ -189,7 +189,7 @@ async function pullOver(
       const running = new Pull(env, engine, order, { streams, stream }, { resolve, reject })
       onAbort = () => running.fail(deadlineError(order))
       signal.addEventListener('abort', onAbort)
-      running.start(disk)
+      running.start(source)
     })
   } finally {
     signal.removeEventListener('abort', onAbort)
@@ -199,19 +199,19 @@ async function pullOver(
 async function pull(
   parts: CopyParts,
   order: CopyOrder,
-  disk: number,
+  source: CopySource,
   address: string,
   signal: AbortSignal,
 ): Promise<void> {
   if (signal.aborted) throw deadlineError(order)
   const stream = parts.streams.take(address)
   try {
-    await pullOver(parts, order, disk, stream, signal)
+    await pullOver(parts, order, source, stream, signal)
   } catch (error) {
     // The source may have closed the stream while it was idle, so retry on a new one.
     const isStale = stream.mayBeStale && asStoreError(error, 'pull').code === 'UNAVAILABLE'
     if (!isStale || signal.aborted) throw error
-    await pullOver(parts, order, disk, parts.streams.take(address, true), signal)
+    await pullOver(parts, order, source, parts.streams.take(address, true), signal)
   }
 }
 
@@ -241,7 +241,7 @@ export async function copyChunk(parts: CopyParts, order: CopyOrder, signal: Abor
     let lacking: StoreError | undefined
     for (const address of source.addresses) {
       try {
-        await pull(parts, order, source.disk, address, signal)
+        await pull(parts, order, source, address, signal)
         return { bytes: order.length, source: source.disk, without }
       } catch (error) {
         last = asStoreError(error, `copy chunk ${order.chunk}`)

@@ -23,6 +23,8 @@ export interface CopySource {
   readonly disk: number
   readonly node: string
   readonly addresses: readonly string[]
+  /** Lets this node read the chunk there. Empty or absent in an open cluster. */
+  readonly capability?: Uint8Array
 }
 
 /** Throws CORRUPT unless the block sums are those of a chunk with this length and root, and `size` bytes follow from `at` on. */

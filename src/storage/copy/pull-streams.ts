@@ -5,12 +5,14 @@
  * after its reply is complete. At most `idleMax` idle streams are kept, each for `idleMs`.
  */
 
+import { emptyBytes } from '../../base/bytes.ts'
 import type { Timer } from '../../ports/clock.ts'
 import type { Env } from '../../ports/env.ts'
 import type { Duplex } from '../../ports/net.ts'
 import type { StoreError } from '../../model/errors.ts'
 import { storageMethods } from '../../wire/methods.ts'
 import type { holdfast } from '../../wire/messages.ts'
+import type { CopySource } from './copy-order.ts'
 
 const idleMs = 10_000
 const idleMax = 64
@@ -51,12 +53,16 @@ export class PullStream {
   }
 
   /** Asks for a whole chunk. */
-  get(chunk: number, disk: number, events: PullEvents): void {
+  get(
+    chunk: number,
+    { disk, capability = emptyBytes }: Pick<CopySource, 'disk' | 'capability'>,
+    events: PullEvents,
+  ): void {
     this.#idle?.cancel()
     this.#events = events
     this.#answered = false
     this.#request++
-    this.#stream.send({ request: this.#request, get: { id: chunk, disk, repair: true } })
+    this.#stream.send({ request: this.#request, get: { id: chunk, disk, repair: true, capability } })
   }
 
   /** Rises with every byte, also of a message that is not whole yet. */

@@ -49,6 +49,8 @@ export interface SessionOwner {
   seen(term: number): void
   /** Writes cluster id, node id and incarnation to the disks that meta has `named`. */
   adopt(clusterId: string, incarnation: number, named: ReadonlySet<string>): Promise<void>
+  /** Applies the security settings of Registered or Beat. A leader in mode `off` sends none. */
+  secure(settings: holdfast.v1.StorageSecurity): void
   registeredBy(session: Session, term: number): void
   sessionEnded(session: Session, error: StoreError | undefined): void
 }
@@ -165,6 +167,7 @@ export class Session {
         }
         this.#registered = true
         this.#owner.seen(term)
+        if (message.security) this.#owner.secure(message.security)
         this.#disks.grant(grants)
         this.#disks.contact(this.#openedMs)
         this.#disks.ids.update(idsEnd, this.#openedMs)
@@ -181,6 +184,7 @@ export class Session {
     const sequence = safeCounter(beat.sequence, 'sequence')
     const sentMs = this.#sent.get(sequence)
     this.#lastBeatMs = this.#env.clock.monotonicMs()
+    if (beat.security) this.#owner.secure(beat.security)
     if (sentMs !== undefined) this.#disks.contact(sentMs)
     this.#disks.ids.update(safeCounter(beat.idsEnd, 'ids_end'), sentMs ?? Number.NEGATIVE_INFINITY)
     for (const kept of this.#sent.keys()) {

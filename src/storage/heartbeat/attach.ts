@@ -12,13 +12,14 @@
 import { Backoff } from '../../base/backoff.ts'
 import { toHex } from '../../base/bytes.ts'
 import { isAddress } from '../../model/address.ts'
-import { StoreError } from '../../model/errors.ts'
+import { asStoreError, type ErrorCode, StoreError } from '../../model/errors.ts'
 import type { NodeId, ZoneId } from '../../model/ids.ts'
 import { fenceOf, incarnationOf } from '../../model/fence.ts'
 import { newestVersion } from '../../model/version.ts'
 import type { Timer } from '../../ports/clock.ts'
 import type { Env } from '../../ports/env.ts'
 import type { holdfast } from '../../wire/messages.ts'
+import type { CapabilityVerifier } from '../access/verifier.ts'
 import { Session, type SessionOwner } from './attach-session.ts'
 import type { ClientLoad } from '../rpc/client-load.ts'
 import type { DiskFault, Disks, DiskSlot, Machine } from '../disks.ts'
@@ -29,6 +30,9 @@ import { SuccessorProbe } from './successor.ts'
 
 /** NOT_LEADER hints followed in a row without waiting. */
 const hintsMax = 3
+/** Errors that last until a certificate is replaced. That needs no restart, so the node keeps trying, slowly. */
+const rejections: readonly ErrorCode[] = ['UNAUTHENTICATED', 'PERMISSION_DENIED', 'TLS_FAILED']
+const rejectedRetryMs = 5000
 
 export interface AttachOptions {
   readonly id: NodeId
@@ -49,6 +53,8 @@ export interface AttachOptions {
   readonly clients: ClientLoad
   /** What the health command says; undefined without one. */
   readonly check?: () => holdfast.v1.NodeCheck.$Properties | undefined
+  /** Takes the keys from the leader. Absent in security mode `off`. */
+  readonly verifier?: CapabilityVerifier | undefined
   /** Called if the node can never attach (wrong cluster, binary too old). */
   readonly onFatal: (error: StoreError) => void
 }
@@ -73,6 +79,10 @@ export class Attach implements SessionOwner {
   #lossLogged: string | undefined
   /** The refusal of a leader from before a restore was logged. */
   #outdated = false
+  /** Connections that were rejected since the node was last attached. */
+  #rejections = 0
+  /** The recorded security mode as last applied. */
+  #required: boolean | undefined
   readonly #successor: SuccessorProbe
   #stopped = false
 
@@ -108,6 +118,11 @@ export class Attach implements SessionOwner {
   /** True while a leader knows the node and answers. */
   get attached(): boolean {
     return this.#session?.registered === true && this.#disks.hasRecentContact()
+  }
+
+  /** True if the node is not attached because of its certificate, a meta node's, or the lack of one. */
+  get isRejected(): boolean {
+    return this.#rejections > 0
   }
 
   start(): void {
@@ -231,6 +246,8 @@ export class Attach implements SessionOwner {
       corrupt: this.#findings.take(sequence),
       faults,
       machine: this.#options.machine?.id ?? '',
+      securityMode: this.#env.security?.mode() ?? 'off',
+      certificateExpiresMs: this.#env.security?.expiresMs() ?? 0,
       complete: faults.length === 0 && this.#disks.opening === 0,
       ...(check === undefined ? {} : { check }),
     }
@@ -278,12 +295,28 @@ export class Attach implements SessionOwner {
     }
   }
 
+  secure(settings: holdfast.v1.StorageSecurity): void {
+    this.#options.verifier?.update(settings)
+    const { security } = this.#env
+    const { required, keys } = settings
+    if (security === undefined || required === this.#required) return
+    // Only an authenticated leader may lower the mode. It sends keys, and a node in `required` dials only TLS.
+    if (!required && keys.length === 0) return
+    this.#required = required
+    security.setRecorded(required).catch((error: unknown) => {
+      const failure = asStoreError(error, 'record the security mode')
+      if (failure.code === 'USAGE') this.#options.onFatal(failure)
+      else this.#env.log.warn('security mode not recorded', { code: failure.code, reason: failure.message })
+    })
+  }
+
   registeredBy(session: Session, term: number): void {
     if (session !== this.#session) return
     this.#backoff.reset()
     this.#hints = []
     this.#hintsInRow = 0
     this.#wrongCluster = 0
+    this.#rejections = 0
     this.#lossLogged = undefined
     this.#outdated = false
     this.#env.log.info('attached to meta leader', { term })
@@ -294,7 +327,11 @@ export class Attach implements SessionOwner {
     this.#session = undefined
     this.#findings.detach(this.#env.clock.monotonicMs(), session.registered)
     if (this.#stopped) return
-    this.#logLoss(error, session.registered)
+    const isRejected = error !== undefined && rejections.includes(error.code)
+    if (!isRejected) this.#logLoss(error, session.registered)
+    else if (this.#rejections++ === 0) {
+      this.#env.log.error('no trusted connection to meta', { code: error.code, reason: error.message })
+    }
     const fatal = this.#fatalOf(error)
     if (fatal !== undefined) {
       this.#stopped = true
@@ -309,7 +346,10 @@ export class Attach implements SessionOwner {
       return
     }
     this.#hintsInRow = 0
-    this.#retry = this.#env.clock.after(this.#backoff.next(this.#env.entropy.unit()), () => this.#connect())
+    // One meta node may have a bad certificate of its own, so the others are tried at the usual pace first.
+    const isSlow = isRejected && this.#rejections > this.#meta.length
+    const delayMs = isSlow ? rejectedRetryMs : this.#backoff.next(this.#env.entropy.unit())
+    this.#retry = this.#env.clock.after(delayMs, () => this.#connect())
   }
 
   /** Logs the first failure and each change of reason, not every attempt. */

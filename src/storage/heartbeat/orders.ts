@@ -259,7 +259,12 @@ export class Orders {
       chunk: safeCounter(order.chunk, 'chunk'),
       length: safeCounter(order.length, 'length', limits.chunkBytesMax),
       root: exactBytes(order.root, 'root', 8).slice(),
-      sources: order.sources.map(({ disk, node, addresses }) => ({ disk, node, addresses: [...addresses] })),
+      sources: order.sources.map(({ disk, node, addresses, capability }) => ({
+        disk,
+        node,
+        addresses: [...addresses],
+        capability,
+      })),
       replace: order.replace,
     }
     // A delete that its leader has abandoned may still be running on a slow disk.

@@ -17,12 +17,13 @@ import { asStoreError, StoreError } from '../../model/errors.ts'
 import { formatChunkId } from '../../model/ids.ts'
 import { limits } from '../../model/limits.ts'
 import type { Clock, Timer } from '../../ports/clock.ts'
-import type { Duplex } from '../../ports/net.ts'
+import type { CallContext, Duplex } from '../../ports/net.ts'
 import type { Span, Tracer } from '../../ports/tracer.ts'
 import { safeCounter } from '../../wire/checks.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import { storageMethods } from '../../wire/methods.ts'
 import { beginSpan, failSpan } from '../../telemetry/request-span.ts'
+import type { ChunkGuard } from '../access/chunk-guard.ts'
 import type { Disks } from '../disks.ts'
 import { beginPut, finishPut, arenaFull, planPut, arenaCheckMs, tryBeginPut } from './put.ts'
 import { type Admission, noMoreStreams, overloaded } from './limits.ts'
@@ -61,6 +62,8 @@ export interface ChunkStreamDeps {
   readonly inflight: (deltaBytes: number) => void
   readonly clients: ClientLoad
   readonly tracer: Tracer | undefined
+  /** Absent in security mode `off`. */
+  readonly access?: { readonly guard: ChunkGuard; readonly caller: CallContext } | undefined
   /** Called once, when the stream is over and everything it held is freed. */
   readonly onOver: () => void
 }
@@ -282,6 +285,8 @@ class ChunkStream {
 
   #putBegin(request: number, message: holdfast.v1.PutBegin | null | undefined, span: Span | undefined): void {
     if (!message) return
+    const { access } = this.#deps
+    access?.guard.checkPut(message, access.caller)
     const plan = planPut(this.#deps.disks, message)
     const writer = tryBeginPut(this.#deps.disks, plan)
     if (writer === undefined && plan.slot.room.recordShortage(this.#progressMs)) throw arenaFull(plan)
@@ -433,7 +438,10 @@ class ChunkStream {
 
   #get(request: number, message: holdfast.v1.Get | null | undefined, span: Span | undefined): void {
     if (!message) return
-    const get: Get = { kind: 'get', message, span, askedMs: this.#progressMs, reader: undefined, room: 0, over: false }
+    const { access } = this.#deps
+    const recheck = access?.guard.checkGet(message, access.caller)
+    const askedMs = this.#progressMs
+    const get: Get = { kind: 'get', message, span, askedMs, recheck, reader: undefined, room: 0, over: false }
     this.#open(request, get)
     this.#gets.start(request, get)
   }

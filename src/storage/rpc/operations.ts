@@ -3,6 +3,7 @@
 import type { ChunkId } from '../../model/ids.ts'
 import type { Span } from '../../ports/tracer.ts'
 import type { holdfast } from '../../wire/messages.ts'
+import type { Recheck } from '../access/chunk-guard.ts'
 import type { PutPlan } from './put.ts'
 import type { ChunkReader, ChunkWriter } from '../types.ts'
 
@@ -37,6 +38,8 @@ export interface Get {
   readonly message: holdfast.v1.Get
   readonly span: Span | undefined
   readonly askedMs: number
+  /** Undefined in security mode `off`. */
+  readonly recheck: Recheck | undefined
   reader: ChunkReader | undefined
   /** Send budget taken but not yet used by a piece. */
   room: number

@@ -121,6 +121,7 @@ export class StreamGets {
 
   async #deliver(request: number, get: Get): Promise<void> {
     const { message } = get
+    get.recheck?.()
     const { reader, slot } = await this.#host.disks.openRead(
       safeCounter(message.disk, 'disk'),
       chunkId(message.id),
@@ -150,6 +151,7 @@ export class StreamGets {
         await writable
         continue
       }
+      get.recheck?.()
       const piece = await this.#nextPiece(get, reader, slot, left)
       if (piece === undefined || get.over) return
       const nowMs = this.#host.progress()

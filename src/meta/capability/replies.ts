@@ -1,0 +1,78 @@
+/**
+ * Adds capabilities to the replies that send a client to storage nodes.
+ *
+ * Invariants: only an authenticated caller gets one, and only for the ids that the reply names. It carries the epoch
+ * at which the call was authorized, so a right that is taken away during the call ends it too.
+ */
+
+import { type CapabilityKind, type IdRange, rangesOf } from '../../core/capability/format.ts'
+import { capabilityLifeMs } from '../../core/capability/keys.ts'
+import type { NodeId } from '../../model/ids.ts'
+import type { Clock } from '../../ports/clock.ts'
+import type { holdfast } from '../../wire/messages.ts'
+import type { NodePrincipal, UserPrincipal } from '../access/principal.ts'
+import type { Handler, MetaCalls } from '../rpc/deps.ts'
+import type { MetaQueries } from '../state/queries.ts'
+import type { CapabilityIssuer } from './issuer.ts'
+
+type Holder = UserPrincipal | NodePrincipal
+type DiskAddress = holdfast.v1.DiskAddress.$Properties
+type Lease = holdfast.v1.Lease.$Properties
+
+export interface ReplyDeps {
+  readonly issuer: CapabilityIssuer
+  /** Its wall clock is the cluster's time. */
+  readonly clock: Clock
+  readonly queries: Pick<MetaQueries, 'nodes'>
+}
+
+/** Runs `add` on the reply to an authenticated caller. Handlers build each reply anew, so `add` may change it. */
+function adding<Request, Reply>(
+  handler: Handler<Request, Reply>,
+  add: (reply: Reply, holder: Holder) => Promise<void> | void,
+): Handler<Request, Reply> {
+  return async (request, ticket, caller) => {
+    const reply = await handler(request, ticket, caller)
+    const { principal } = caller
+    const adds = principal.kind === 'anonymous' ? undefined : add(reply, principal)
+    if (adds !== undefined) await adds
+    return reply
+  }
+}
+
+export function withCapabilities(calls: MetaCalls, { issuer, clock, queries }: ReplyDeps): MetaCalls {
+  const issue = (kind: CapabilityKind, holder: Holder, ranges: IdRange[]): ((node: NodeId) => Uint8Array) =>
+    issuer.issue({
+      kind,
+      expiresMs: Math.floor(Math.min(clock.wallMs() + capabilityLifeMs, holder.expiresMs)),
+      epoch: holder.epoch,
+      who: holder.kind === 'user' ? `user:${holder.name}` : `${holder.role}:${holder.node}`,
+      key: holder.kind === 'user' ? holder.keyId : '',
+      ranges,
+    })
+
+  const allowReads = (
+    chunks: readonly holdfast.v1.ChunkRef.$Properties[] | null | undefined,
+    disks: readonly DiskAddress[] | null | undefined,
+    holder: Holder,
+  ): void => {
+    if (!chunks?.length || !disks?.length) return
+    const signFor = issue('read', holder, rangesOf(chunks.map(({ id }) => id ?? 0)))
+    for (const disk of disks) disk.capability = signFor(disk.node ?? '')
+  }
+
+  const allowWrites = async (lease: Lease, holder: Holder): Promise<void> => {
+    const nodes = await queries.nodes()
+    const signFor = issue('write', holder, [{ first: lease.id ?? 0, count: lease.count ?? 0 }])
+    lease.capabilities = nodes.map(({ id }) => ({ node: id, capability: signFor(id) }))
+  }
+
+  return {
+    ...calls,
+    openObject: adding(calls.openObject, ({ first }, holder) => allowReads(first?.chunks, first?.disks, holder)),
+    manifestPage: adding(calls.manifestPage, ({ chunks, disks }, holder) => allowReads(chunks, disks, holder)),
+    statChunk: adding(calls.statChunk, ({ chunk, disks }, holder) => allowReads(chunk && [chunk], disks, holder)),
+    grantLease: adding(calls.grantLease, allowWrites),
+    renewLease: adding(calls.renewLease, allowWrites),
+  }
+}

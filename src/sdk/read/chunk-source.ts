@@ -1,0 +1,60 @@
+/**
+ * The reply of a meta node that named some chunks. Asking for it again renews both their capabilities and their
+ * locations, and needs only the right that the first reply needed.
+ */
+
+import { capabilityLifeMs } from '../../core/capability/keys.ts'
+import type { Clock } from '../../ports/clock.ts'
+import type { holdfast } from '../../wire/messages.ts'
+import { Capabilities } from '../transport/capabilities.ts'
+import { targetsOf } from '../write/placements.ts'
+import { type ChunkLocations, type ChunkSource, locate, type LocatedChunk } from './read-failures.ts'
+
+export interface ChunksReply {
+  readonly chunks: readonly holdfast.v1.ChunkRef[]
+  readonly disks: readonly holdfast.v1.DiskAddress[]
+  /** As in StatChunkReply. */
+  readonly ruined?: boolean
+}
+
+/** Several reads share a renewal, so none of them may cancel it. The client's retry limit and its `close` end it. */
+const uncancelled = new AbortController().signal
+
+class ReplySource implements ChunkSource {
+  readonly capabilities: Capabilities
+  /** The locations from the latest renewal. */
+  #renewed: Map<number, ChunkLocations> | undefined
+
+  constructor(clock: Clock, { disks }: ChunksReply, fetch: (signal: AbortSignal) => Promise<ChunksReply>) {
+    this.capabilities = new Capabilities(clock, disks, async () => {
+      const reply = await fetch(uncancelled)
+      const targets = targetsOf(reply.disks)
+      const isUnrecoverable = reply.ruined === true
+      this.#renewed = new Map(
+        reply.chunks.map((ref) => [ref.id, { candidates: locate(ref, targets).candidates, isUnrecoverable }]),
+      )
+      return reply.disks
+    })
+  }
+
+  locationsOf(chunk: LocatedChunk): ChunkLocations {
+    return this.#renewed?.get(chunk.id) ?? chunk
+  }
+
+  renewAhead(): void {
+    const { capabilities } = this
+    if (!capabilities.areIssued || capabilities.ageMs < capabilityLifeMs / 2) return
+    capabilities.renew(capabilities.serial).catch(() => undefined)
+  }
+}
+
+/** Joins the chunks of a reply to their nodes and capabilities. `fetch` asks meta for the same chunks again. */
+export function locateAll(
+  clock: Clock,
+  reply: ChunksReply,
+  fetch: (signal: AbortSignal) => Promise<ChunksReply>,
+): LocatedChunk[] {
+  const targets = targetsOf(reply.disks)
+  const source = new ReplySource(clock, reply, fetch)
+  return reply.chunks.map((ref) => locate(ref, targets, source))
+}

@@ -11,6 +11,7 @@ import { StoreError } from '../model/errors.ts'
 import { limits } from '../model/limits.ts'
 import type { Env } from '../ports/env.ts'
 import { v1 } from '../wire/messages.ts'
+import { createAccess } from './access/access.ts'
 import { createAdmin } from './admin/admin.ts'
 import { FollowerReadClient } from './meta/follower-reads.ts'
 import { BufferPool } from './write/body.ts'
@@ -135,6 +136,7 @@ export function createClient(env: Env, options: ClientOptions): Store {
     buckets: createBuckets(env, deps.traces, meta),
     chunks: createChunks(deps),
     admin: { ...createAdmin(env, meta, options.meta), testWrites: (limited = {}) => testWrites(deps, limited) },
+    access: createAccess(env, meta),
     close: () => {
       closing ??= closeAll()
       return closing

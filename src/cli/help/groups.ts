@@ -9,6 +9,7 @@ const groups: Readonly<Record<string, readonly string[]>> = {
   'Run a cluster:': ['up', 'meta', 'witness', 'storage'],
   'Check health:': ['status', 'doctor', 'console', 'incident', 'fsck'],
   'Maintain a cluster:': ['node', 'repair', 'scrub', 'balance', 'quota', 'upgrade'],
+  'Control access:': ['user', 'key', 'policy', 'grant', 'whoami', 'security', 'cert'],
   'Back up and recover:': ['backup', 'restore', 'deletes'],
   'Test and measure:': ['drill', 'bench'],
   'Set up and learn:': ['profile', 'completion', 'help'],

@@ -8,12 +8,21 @@
 import { unreachable } from '../../base/assert.ts'
 import { SchemaError } from '../../base/schema.ts'
 import { type ErrorCode, isStoreError } from '../../model/errors.ts'
+import { executeAccessCommand } from './access/execute.ts'
 import { createBucket, deleteBucket } from './objects/buckets.ts'
 import { unpinChunk } from './replicas/chunks.ts'
 import { initCluster, raiseVersion, recovered, reserveChunkIds, resumeDeletes } from './cluster.ts'
-import { type Command, decodeCommand, type Effect, type Reply, versionOf } from './schema/commands.ts'
+import {
+  type AccessCommand,
+  type Command,
+  decodeCommand,
+  type Effect,
+  isAccessCommand,
+  type Reply,
+  versionOf,
+} from './schema/commands.ts'
 import { commit, commitChunks } from './objects/commit.ts'
-import { expireLease, forgetLease, grantLease, lapseLease, renewLease } from './objects/leases.ts'
+import { expireLease, forgetLease, grantLease, grantOwnedLease, lapseLease, renewLease } from './objects/leases.ts'
 import { beginRecount, recountUpload } from './objects/losses.ts'
 import { abortUpload, dropPage, stagePage } from './objects/manifests.ts'
 import {
@@ -140,6 +149,8 @@ function execute(tx: Transaction, command: Command): Reply {
       return createBucket(tx, command.name, command.commitId)
     case 'grantLease':
       return grantLease(tx, command.ttlMs)
+    case 'grantOwnedLease':
+      return grantOwnedLease(tx, command.ttlMs, command.owner)
     case 'renewLease':
       return renewLease(tx, command.id, command.ttlMs)
     case 'commit':
@@ -151,7 +162,8 @@ function execute(tx: Transaction, command: Command): Reply {
     case 'openSession':
       return openSession(tx, command.session, command.ttlMs)
     default:
-      executeWithoutResult(tx, command)
+      if (isAccessCommand(command)) executeAccessCommand(tx, command)
+      else executeWithoutResult(tx, command)
       return done
   }
 }
@@ -160,13 +172,14 @@ type KindWithResult =
   | 'found'
   | 'createBucket'
   | 'grantLease'
+  | 'grantOwnedLease'
   | 'renewLease'
   | 'commit'
   | 'commitChunks'
   | 'registerNode'
   | 'openSession'
 
-type CommandWithoutResult = Exclude<Command, { kind: KindWithResult }>
+type CommandWithoutResult = Exclude<Command, { kind: KindWithResult } | AccessCommand>
 
 type ClusterKind =
   | 'raiseVersion'

@@ -6,6 +6,7 @@
  */
 
 import { type ChunkId, chunkIdsEnd, leaseSpan } from '../../model/ids.ts'
+import { skipAccessCounters } from './access/settings.ts'
 import type { Command } from './schema/commands.ts'
 import { keys } from './schema/keys.ts'
 import { noteLoss } from './objects/losses.ts'
@@ -62,6 +63,7 @@ export function recovered(tx: Transaction, incarnation: number): void {
   const nextChunk = Math.min(cluster.nextChunk + recoveryGap, chunkIdsEnd)
   putCluster(tx, { ...cluster, incarnation, nextChunk, deletesHeld: true })
   for (let disk = 1; disk < cluster.nextDisk; disk++) fenceDisk(tx, disk, recoveryGenerations)
+  skipAccessCounters(tx)
 }
 
 /** A disk holds an id that was never allocated, so the metadata is stale. Skips past the id and holds deletes. */

@@ -57,9 +57,12 @@ export function readApplied(reader: StateReader): AppliedRecord {
   return value === undefined ? nothingApplied : decode(appliedRecord, value)
 }
 
-/** Records that almost every command reads and few write: cluster, buckets, disks, leases, nodes, the oldest outcome. */
+/**
+ * Records that almost every command or call reads and few write: cluster, buckets, disks, leases, nodes, the oldest
+ * outcome, and those that authorize a call.
+ */
 const hotPrefixes: readonly boolean[] = Array.from({ length: 256 }, (_, byte) =>
-  'Cbklnq'.includes(String.fromCharCode(byte)),
+  'CbklnqXUKPVO'.includes(String.fromCharCode(byte)),
 )
 const hotMax = 4096
 

@@ -47,6 +47,7 @@ function grows(command: Command): boolean {
   switch (command.kind) {
     case 'createBucket':
     case 'grantLease':
+    case 'grantOwnedLease':
     case 'stagePage':
     case 'commitChunks':
       return true

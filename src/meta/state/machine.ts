@@ -61,6 +61,8 @@ export interface MetaMachine extends StateMachine {
   dryRunCommit(changes: readonly Change[]): number
   /** Called after these facts changed, also by an installed image. */
   onCluster(handler: (cluster: ClusterFacts) => void): void
+  /** Called after `points.access()` or `points.revocations()` may have changed, also by an installed image. */
+  onAccess(handler: () => void): void
   /** The stored value of a key as applied. */
   peek(key: Uint8Array): Uint8Array | undefined
   /** A consistent image, no older than the call. Read it to the end or abandon it soon. */
@@ -110,6 +112,7 @@ class Machine implements MetaMachine {
   readonly #stores: MetaStores
   readonly #clock: Pick<Clock, 'after'> | undefined
   readonly #clusterHandlers: ((cluster: ClusterFacts) => void)[] = []
+  readonly #accessHandlers: (() => void)[] = []
   readonly #failureHandlers: ((error: unknown) => void)[] = []
   #number = 0
   #open: Opened | undefined
@@ -197,6 +200,10 @@ class Machine implements MetaMachine {
     this.#clusterHandlers.push(handler)
   }
 
+  onAccess(handler: () => void): void {
+    this.#accessHandlers.push(handler)
+  }
+
   onFailure(handler: (error: unknown) => void): void {
     this.#failureHandlers.push(handler)
   }
@@ -210,6 +217,7 @@ class Machine implements MetaMachine {
       const { pending, hot } = this.#opened
       await pending.waitForCapacity()
       const view = new StateView(pending, this.#applied, hot)
+      const access = this.points.access()
       const replies: Applied[] = []
       for (const entry of entries) {
         assert(entry.index === view.applied.index + 1, `entry ${entry.index} follows applied ${view.applied.index}`)
@@ -220,8 +228,13 @@ class Machine implements MetaMachine {
       pending.add(view.finish(), view.applied.index)
       this.#applied = view.applied
       if (replies.some(({ effects }) => effects.some(({ kind }) => kind === 'cluster'))) this.#notifyCluster()
+      if (this.points.access() !== access) this.#notifyAccess()
       return replies
     })
+  }
+
+  #notifyAccess(): void {
+    for (const handler of this.#accessHandlers) handler()
   }
 
   #notifyCluster(): void {
@@ -266,6 +279,7 @@ class Machine implements MetaMachine {
       this.#number = number
       checkVersion(this.#cluster?.version ?? 0, 'install a snapshot of the metadata state')
       this.#notifyCluster()
+      this.#notifyAccess()
       // Discard the old store in the background.
       this.#leaving = this.#discard(old, storeName(number - 1))
     })

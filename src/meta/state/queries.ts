@@ -6,6 +6,7 @@
  */
 
 import { decode, type Schema } from '../../base/schema.ts'
+import { type UserRecord, userRecord } from '../../core/meta/schema/access-records.ts'
 import { keyAfterPrefix, keyParts, keys, prefixEnd } from '../../core/meta/schema/keys.ts'
 import { manifestIdsOf } from '../../core/meta/objects/commit.ts'
 import {
@@ -53,6 +54,7 @@ import {
 import { HotRecords, keyName } from '../../core/meta/view.ts'
 import type { ChunkId, CommitId, DiskNumber, LeaseId, NodeId } from '../../model/ids.ts'
 import type { KvEntry, KvRange } from '../../ports/kv.ts'
+import { type AccessPoints, createAccessPoints } from './access-points.ts'
 
 /** The reads that queries need. `WriteBackBuffer` and `KvSnapshot` both provide them. */
 export interface KvReader {
@@ -66,7 +68,7 @@ export interface KvReader {
  * Synchronous reads of single records. They are consistent with each other and cheaper than asynchronous reads, but may
  * block on the disk, so use them for only a few records.
  */
-export interface MetaPoints {
+export interface MetaPoints extends AccessPoints {
   cluster(): ClusterRecord | undefined
   /** The cluster's count of disk losses. */
   losses(): number
@@ -91,16 +93,17 @@ export function createPoints(
     const value = read(key)
     return value === undefined ? undefined : decode(schema, value)
   }
-  function often<T>(key: Uint8Array, schema: Schema<T>): T | undefined {
+  function often<T>(key: Uint8Array, schema: Schema<T>, absent?: T): T | undefined {
     const records = hot()
     const name = keyName(key)
     const known = records.get(name) as T | undefined
     if (known !== undefined) return known
-    const record = one(key, schema)
+    const record = one(key, schema) ?? absent
     if (record !== undefined) records.set(name, record)
     return record
   }
   return {
+    ...createAccessPoints(often),
     cluster: () => often(keys.cluster(), clusterRecord),
     losses: () => one(keys.losses(), lossesRecord)?.count ?? 0,
     bucket: (name) => often(keys.bucket(name), bucketRecord),
@@ -190,6 +193,10 @@ export interface MetaQueries {
     fromDisk: DiskNumber,
     limit: number,
   ): Promise<{ chunk: ChunkId; disk: DiskNumber; incidents: readonly number[] }[]>
+  /** Users by name, from `from` on. */
+  users(from: string, limit: number): Promise<{ name: string; record: UserRecord }[]>
+  /** The names of all stored policies, sorted. */
+  policyNames(): Promise<string[]>
   /** Client sessions by id. */
   sessions(from: string, limit: number): Promise<{ id: string; record: SessionRecord }[]>
 }
@@ -360,6 +367,12 @@ function scanQueries(current: () => KvReader): Omit<MetaQueries, Single> {
         ...keyParts.unverified(entry.key),
         incidents: decode(unverifiedRecord, entry.value).incidents,
       })),
+    users: (from, limit) =>
+      scan({ gte: keys.user(from), lt: prefixEnd('U'), limit }, (entry) => ({
+        name: keyParts.accessName(entry.key),
+        record: decode(userRecord, entry.value),
+      })),
+    policyNames: () => scan({ gte: keys.policy(''), lt: prefixEnd('P') }, (entry) => keyParts.accessName(entry.key)),
     sessions: (from, limit) =>
       scan({ gte: keys.session(from), lt: prefixEnd('e'), limit }, (entry) => ({
         id: keyParts.session(entry.key),

@@ -1,19 +1,10 @@
 /** The public types of `store.access`: users, access keys, policies and the security mode (docs/SECURITY.md). */
 
+import type { Grant, GrantLevel } from '../../model/access/rules.ts'
 import type { Credentials, NodeRole, SecurityMode } from '../../model/security.ts'
 import type { CallLimits } from './call-limits.ts'
 
-export type { Credentials, NodeRole, SecurityMode }
-
-/** `read`: list and get. `write`: list, get, put and delete. `full`: also create, delete and configure the bucket. */
-export type GrantLevel = 'read' | 'write' | 'full'
-
-/** Rights on one bucket, or on its keys that start with `prefix`. */
-export interface Grant {
-  readonly level: GrantLevel
-  readonly bucket: string
-  readonly prefix: string
-}
+export type { Credentials, Grant, GrantLevel, NodeRole, SecurityMode }
 
 export interface KeyEntry {
   readonly accessKeyId: string
@@ -21,7 +12,7 @@ export interface KeyEntry {
   readonly createdMs: number
   /** Null if the key does not expire. */
   readonly expiresMs: number | null
-  /** False if the cluster had no master key when the key was added. Such a key cannot sign S3 requests. */
+  /** False unless the secret is stored under the cluster's current master key. Only then can it sign S3 requests. */
   readonly canSign: boolean
 }
 
@@ -85,6 +76,7 @@ export interface Policies {
   /** CONDITION_FAILED while the policy is attached to a user. */
   remove(name: string, options?: CallLimits): Promise<void>
   attach(policy: string, user: string, options?: CallLimits): Promise<void>
+  /** NOT_FOUND if the policy is not attached to the user. */
   detach(policy: string, user: string, options?: CallLimits): Promise<void>
   /** Evaluates a request without making it. `resource` is an ARN or `BUCKET[/KEY]`; `context` holds condition keys. */
   check(
@@ -152,7 +144,7 @@ export interface Access {
   readonly keys: Keys
   readonly policies: Policies
   readonly security: Security
-  /** Gives `user` rights on `BUCKET[/PREFIX]`, replacing an earlier grant there. `none` removes that grant. */
+  /** Gives `user` rights on `BUCKET[/PREFIX]`, replacing an earlier grant there. `none` removes it, or is NOT_FOUND. */
   grant(user: string, level: GrantLevel | 'none', place: string, options?: CallLimits): Promise<void>
   whoAmI(options?: CallLimits): Promise<CallerIdentity>
 }

@@ -5,6 +5,7 @@
  * milliseconds since 1970 UTC, unless the name says otherwise.
  */
 
+import type { Access } from './access-types.ts'
 import type { Admin } from './admin-types.ts'
 import type { CallLimits } from './call-limits.ts'
 import type { ByteRange } from '../../core/object/range.ts'
@@ -292,6 +293,8 @@ export interface Store {
   readonly buckets: Buckets
   readonly chunks: Chunks
   readonly admin: Admin
+  /** Users, access keys, policies and the security mode. */
+  readonly access: Access
   /** Waits up to 2 s for slow replica writes, releases the writer lease and closes every connection. */
   close(): Promise<void>
 }

@@ -49,6 +49,16 @@ const onceKinds: ReadonlySet<SessionCall> = new Set<SessionCall>([
   'releaseLease',
   'unpinChunk',
   'setQuota',
+  'createUser',
+  'deleteUser',
+  'createKey',
+  'revokeKey',
+  'putPolicy',
+  'deletePolicy',
+  'attachPolicy',
+  'setGrant',
+  'setSecurityMode',
+  'revokeCertificate',
 ])
 
 /** Excludes object listings, because their snapshot is kept by the node that served the first page. */

@@ -6,14 +6,17 @@
  */
 
 import { type ChunkId, formatChunkId, type LeaseId, leaseSpan } from '../../../model/ids.ts'
+import { securityVersion } from '../../../model/security.ts'
+import { leaseOwnerRecord } from '../schema/access-records.ts'
 import type { Reply } from '../schema/commands.ts'
 import { keys } from '../schema/keys.ts'
 import { clusterRecord, type LeaseRecord, leaseRecord } from '../schema/records.ts'
-import { expectLost, refuse } from '../refuse.ts'
+import { demand, expectLost, refuse } from '../refuse.ts'
 import type { Transaction } from '../view.ts'
 
 const leaseTtlMinMs = 1_000
 const leaseTtlMaxMs = 10 * 60_000
+const ownerLengthMax = 128
 
 export function grantedTtlMs(wantedMs: number): number {
   return Math.min(Math.max(wantedMs, leaseTtlMinMs), leaseTtlMaxMs)
@@ -29,6 +32,12 @@ export function grantLease(tx: Transaction, ttlMs: number): Reply {
   tx.put(keys.lease(id), leaseRecord, { end, expiresMs, open: true, uploads: 0 })
   tx.effect({ kind: 'lease', lease: id, open: true, expiresMs })
   return { ok: true, kind: 'lease', id, count: leaseSpan, expiresMs }
+}
+
+export function grantOwnedLease(tx: Transaction, ttlMs: number, owner: string): Reply {
+  demand(owner !== '' && owner.length <= ownerLengthMax, `the owner of a lease has 1 to ${ownerLengthMax} characters`)
+  tx.put(keys.leaseOwner(tx.cluster().nextChunk), leaseOwnerRecord, { owner })
+  return grantLease(tx, ttlMs)
 }
 
 export function renewLease(tx: Transaction, id: LeaseId, ttlMs: number): Reply {
@@ -60,6 +69,7 @@ export function forgetLease(tx: Transaction, id: LeaseId): void {
     refuse('CONDITION_FAILED', `lease ${formatChunkId(id)} has ${lease.uploads} unfinished uploads: abort them first`)
   }
   tx.del(keys.lease(id))
+  if (tx.cluster().version >= securityVersion) tx.del(keys.leaseOwner(id))
 }
 
 /** Returns an open lease. FENCED if it is expired or unknown; expired leases are eventually removed. */

@@ -9,6 +9,7 @@
 import type { DiskNumber, NodeId } from '../../../model/ids.ts'
 import { isNodeId } from '../../../model/ids.ts'
 import type { DiskState, Mode } from '../../../model/states.ts'
+import { noteRevocation } from '../access/settings.ts'
 import type { Command, Reply } from '../schema/commands.ts'
 import { keys } from '../schema/keys.ts'
 import { noteLoss } from '../objects/losses.ts'
@@ -208,6 +209,7 @@ export function remove(tx: Transaction, body: Extract<Command, { kind: 'remove' 
     const wasDown = node.health === 'down' && tx.cluster().version >= downSinceVersion
     const sinceMs = wasDown ? node.sinceMs : tx.nowMs
     putNode(tx, body.node, { ...node, ...active, mode: 'decommissioned', health: 'down', sinceMs, disks })
+    noteRevocation(tx, 'storage', body.node)
     return
   }
   const disk = getDisk(tx, body.disk)

@@ -23,6 +23,9 @@ import {
 import type { ErrorCode } from '../../../model/errors.ts'
 import { diskStates, incidentKinds, modeStates, repairPresets, writeConcerns } from '../../../model/states.ts'
 import type { ChunkId, DiskNumber, NodeId } from '../../../model/ids.ts'
+import { grantLevels } from '../../../model/access/rules.ts'
+import { nodeRoles, securityVersion } from '../../../model/security.ts'
+import { keyFields } from './access-records.ts'
 import { hexId, root, serviceLevel, userMetadata } from './records.ts'
 
 /** A replica as a storage node acknowledged it. */
@@ -85,6 +88,32 @@ const registeredDisk = struct({
 })
 
 const now = { nowMs: uint }
+
+const newKey = struct({ id: text, ...keyFields })
+export type NewKey = TypeOf<typeof newKey>
+
+/** Cluster version 3: users, keys, policies and security settings. */
+const accessCommands = {
+  createUser: { tag: 70, body: struct({ ...now, name: text, key: newKey, policies: list(text) }) },
+  /** Also revokes the user's keys. */
+  deleteUser: { tag: 71, body: struct({ ...now, name: text }) },
+  createKey: { tag: 72, body: struct({ ...now, user: text, key: newKey }) },
+  revokeKey: { tag: 73, body: struct({ ...now, id: text }) },
+  putPolicy: { tag: 74, body: struct({ ...now, name: text, document: text }) },
+  deletePolicy: { tag: 75, body: struct({ ...now, name: text }) },
+  attachPolicy: { tag: 76, body: struct({ ...now, policy: text, user: text }) },
+  detachPolicy: { tag: 77, body: struct({ ...now, policy: text, user: text }) },
+  /** An empty `level` removes the grant. */
+  setGrant: {
+    tag: 78,
+    body: struct({ ...now, user: text, level: list(oneOf(grantLevels)), bucket: text, prefix: text }),
+  },
+  setSecurityMode: { tag: 79, body: struct({ ...now, required: bool }) },
+  /** Refused if the recorded check value is neither empty, `check` nor `replaces`. */
+  recordMasterKey: { tag: 80, body: struct({ ...now, check: text, replaces: text }) },
+  /** Rejects the node's certificates that were issued up to the command's time. */
+  revokeCertificate: { tag: 81, body: struct({ ...now, role: oneOf(nodeRoles), node: text }) },
+}
 
 export const command = union({
   /** First command of a cluster: creates the cluster record. Ignored when it exists. */
@@ -235,14 +264,27 @@ export const command = union({
   copiesRead: { tag: 63, body: struct({ ...now, copies: list(struct({ chunk: uint, disk: uint, intact: bool })) }) },
   /** The service level of the last minute. Proposed only while clients are active. */
   noteService: { tag: 64, body: struct({ ...now, level: serviceLevel }) },
+
+  // Cluster version 3.
+  ...accessCommands,
+  /** Like `grantLease`, and records the principal that may use the lease. */
+  grantOwnedLease: { tag: 82, body: struct({ ...now, ttlMs: uint, owner: text }) },
 })
 export type Command = TypeOf<typeof command>
+export type AccessCommand = Extract<Command, { kind: keyof typeof accessCommands }>
+
+const versionThree: ReadonlySet<string> = new Set([...Object.keys(accessCommands), 'grantOwnedLease'])
+
+export function isAccessCommand(value: Command): value is AccessCommand {
+  return Object.hasOwn(accessCommands, value.kind)
+}
 
 /**
  * Cluster version that a command needs (rule 15). Older binaries cannot read a recovered cluster anyway, so the
  * recovery commands need no version there.
  */
 export function versionOf(kind: Command['kind'], recovered: boolean): number {
+  if (versionThree.has(kind)) return securityVersion
   return versionTwo.has(kind) || (afterRecovery.has(kind) && !recovered) ? 2 : 1
 }
 

@@ -31,6 +31,12 @@
  * | `I` | incident u64 | incident |
  * | `v` | chunk u64, disk u32 | a repaired replica that awaits verification, and its incidents |
  * | `S` | - | latest service level |
+ * | `X` | - | access epoch, recorded security mode, master key check value |
+ * | `U` | user name | user |
+ * | `K` | access key id | access key |
+ * | `P` | policy name | policy |
+ * | `V` | - | revoked certificates |
+ * | `O` | lease u64 | owner of a writer lease |
  */
 
 import { allocateBytes, getU32, getU64, putHex, putU32, putU64, toHex, utf8 } from '../../../base/bytes.ts'
@@ -152,6 +158,12 @@ export const keys = {
   incidents: (): Uint8Array => start('H', 0),
   incident: (id: number): Uint8Array => ofU64('I', id),
   service: (): Uint8Array => start('S', 0),
+  access: (): Uint8Array => start('X', 0),
+  user: (name: string): Uint8Array => ofText('U', name),
+  accessKey: (id: string): Uint8Array => ofText('K', id),
+  policy: (name: string): Uint8Array => ofText('P', name),
+  revocations: (): Uint8Array => start('V', 0),
+  leaseOwner: (id: LeaseId): Uint8Array => ofU64('O', id),
   unverified: (chunk: ChunkId, disk: DiskNumber): Uint8Array => {
     const key = start('v', 12)
     putU64(key, 1, chunk)
@@ -181,6 +193,7 @@ const keyDecoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 /** Reads back the parts of scanned keys. */
 export const keyParts = {
   bucketName: (key: Uint8Array): string => new TextDecoder().decode(key.subarray(1)),
+  accessName: (key: Uint8Array): string => keyDecoder.decode(key.subarray(1)),
   objectKey: (key: Uint8Array): string => keyDecoder.decode(key.subarray(5)),
   diskChunk: (key: Uint8Array): { disk: DiskNumber; chunk: ChunkId } => ({
     disk: getU32(key, 1),

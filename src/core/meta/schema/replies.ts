@@ -39,6 +39,18 @@ const sessionKinds = [
   'setMode',
   'setQuota',
   'resumeDeletes',
+  'createUser',
+  'deleteUser',
+  'createKey',
+  'revokeKey',
+  'putPolicy',
+  'deletePolicy',
+  'attachPolicy',
+  'detachPolicy',
+  'setGrant',
+  'setSecurityMode',
+  'revokeCertificate',
+  'grantOwnedLease',
 ] as const
 export type SessionKind = (typeof sessionKinds)[number]
 export type SessionCommand = Extract<Command, { kind: SessionKind }>

@@ -1,0 +1,69 @@
+/** The policies that ship with Holdfast, and the policies that grants stand for. */
+
+import { type BuiltInPolicyName, formatPlace, type Grant } from '../../model/access/rules.ts'
+import type { JsonObject } from './json.ts'
+import { escapePattern } from './pattern.ts'
+import { compilePolicy, type Policy } from './policy.ts'
+import { bucketResource, objectResource } from './request.ts'
+
+function allow(actions: readonly string[], resource: string | readonly string[]): JsonObject {
+  return { Effect: 'Allow', Action: actions, Resource: resource }
+}
+
+function documentOf(...statements: JsonObject[]): JsonObject {
+  return { Version: '2012-10-17', Statement: statements }
+}
+
+const upload = ['s3:PutObject', 's3:AbortMultipartUpload', 's3:ListMultipartUploadParts']
+
+const builtInActions: Readonly<Record<BuiltInPolicyName, readonly string[]>> = {
+  admin: ['*'],
+  monitor: ['holdfast:Monitor'],
+  // Quotas, CheckObjects, Backup and Chunks would reveal names or bytes.
+  operator: ['holdfast:Monitor', 'holdfast:Operate', 'holdfast:Membership'],
+  readonly: ['s3:Get*', 's3:List*'],
+  readwrite: ['s3:*'],
+  writeonly: upload,
+}
+
+export function builtInDocument(name: BuiltInPolicyName): JsonObject {
+  return documentOf(allow(builtInActions[name], '*'))
+}
+
+const compiled = new Map<BuiltInPolicyName, Policy>()
+
+export function builtInPolicy(name: BuiltInPolicyName): Policy {
+  const policy = compiled.get(name) ?? compilePolicy(name, builtInDocument(name))
+  compiled.set(name, policy)
+  return policy
+}
+
+const list = ['s3:ListBucket', 's3:ListBucketVersions', 's3:ListBucketMultipartUploads']
+const read = [
+  's3:GetObject',
+  's3:GetObjectAttributes',
+  's3:GetObjectTagging',
+  's3:GetObjectVersion',
+  's3:GetObjectVersionAttributes',
+  's3:GetObjectVersionTagging',
+]
+const write = [...read, ...upload, 's3:PutObjectTagging', 's3:DeleteObject', 's3:DeleteObjectTagging']
+const objectActions = { read, write, full: ['s3:*'] } as const
+
+/** The prefix is literal text. With a prefix, even `full` gives no right to change the bucket itself. */
+export function grantPolicy(grant: Grant): Policy {
+  const { level, bucket, prefix } = grant
+  const name = `grant ${level} ${formatPlace(grant)}`
+  const keys = `${escapePattern(prefix)}*`
+  const [itself, objects] = [bucketResource(bucket), objectResource(bucket, keys)]
+  if (level === 'full' && prefix === '') return compilePolicy(name, documentOf(allow(['s3:*'], [itself, objects])))
+  const limit = prefix === '' ? {} : { Condition: { StringLike: { 's3:prefix': keys } } }
+  return compilePolicy(
+    name,
+    documentOf(
+      allow(objectActions[level], objects),
+      { ...allow(list, itself), ...limit },
+      allow(['s3:GetBucketLocation'], itself),
+    ),
+  )
+}

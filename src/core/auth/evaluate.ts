@@ -1,0 +1,43 @@
+/**
+ * Decides a request from a user's policies, for every front end. An applicable Deny wins over any Allow. Without an
+ * applicable Allow, the request is denied. The order of policies and statements changes only which one is reported.
+ */
+
+import { matches } from './pattern.ts'
+import type { Policy, Statement } from './policy.ts'
+import type { AccessRequest, Context } from './request.ts'
+
+export type Decision =
+  | { readonly reason: 'allowed' | 'explicit-deny'; readonly policy: string; readonly statement: Statement }
+  | { readonly reason: 'no-match' }
+
+const noMatch: Decision = { reason: 'no-match' }
+
+export function coversResource(statement: Statement, resource: string, context: Context): boolean {
+  return statement.resources.some((pattern) => matches(pattern, resource, context)) !== statement.exceptResources
+}
+
+function applies(statement: Statement, { action, resource, context }: AccessRequest): boolean {
+  return (
+    statement.actions.has(action) &&
+    coversResource(statement, resource, context) &&
+    statement.conditions.every((condition) => condition.holds(context))
+  )
+}
+
+export function evaluate(policies: readonly Policy[], request: AccessRequest): Decision {
+  let decision = noMatch
+  for (const { name, statements } of policies) {
+    for (const statement of statements) {
+      if (statement.effect === 'Allow' && decision !== noMatch) continue
+      if (!applies(statement, request)) continue
+      if (statement.effect === 'Deny') return { reason: 'explicit-deny', policy: name, statement }
+      decision = { reason: 'allowed', policy: name, statement }
+    }
+  }
+  return decision
+}
+
+export function isAllowed(policies: readonly Policy[], request: AccessRequest): boolean {
+  return evaluate(policies, request).reason === 'allowed'
+}

@@ -10,7 +10,7 @@ import { spanOfRange } from '../core/object/range.ts'
 import { asStoreError, StoreError } from '../model/errors.ts'
 import { formatChunkId, parseChunkId } from '../model/ids.ts'
 import { limits } from '../model/limits.ts'
-import { v1 } from '../wire/messages.ts'
+import { type holdfast, v1 } from '../wire/messages.ts'
 import { readChunk } from './read/chunk-read.ts'
 import { ChunkWrite, neededAcks } from './write/chunk-write.ts'
 import { present } from './call/required-fields.ts'
@@ -18,7 +18,8 @@ import { chunkOf, explainedOf } from './entries.ts'
 import type { ObjectDeps } from './objects.ts'
 import { checkedWrite, checkText } from './call/validate.ts'
 import { targetsOf } from './write/placements.ts'
-import { locate, locatedBytes, type LocatedChunk } from './read/read-failures.ts'
+import { type ChunksReply, locateAll } from './read/chunk-source.ts'
+import { changedIfGone, locatedBytes, type LocatedChunk } from './read/read-failures.ts'
 import { TtlCache } from './meta/ttl-cache.ts'
 import { withSignal } from './call/scope.ts'
 import type { Call } from './call/trace.ts'
@@ -75,7 +76,7 @@ async function storeChunk(
     try {
       const targets = await deps.upload.placements.take(copies, neededAcks(concern, copies), signal)
       const id = lease.take()
-      const chunk = { id, lease: lease.lease, bytes, root, blockSums, trace }
+      const chunk = { id, lease: lease.lease, bytes, root, blockSums, trace, capabilities: lease.capabilities }
       const write = new ChunkWrite(deps.upload, chunk, { targets, copies, concern, signal })
       await write.met
       await withSignal(write.settled, signal)
@@ -90,6 +91,10 @@ async function storeChunk(
   } finally {
     lease.close(failed)
   }
+}
+
+function chunksReplyOf({ chunk, disks, ruined }: holdfast.v1.StatChunkReply): ChunksReply {
+  return { chunks: [present(chunk, 'chunk')], disks, ruined }
 }
 
 export function createChunks(deps: ObjectDeps): Chunks {
@@ -123,8 +128,10 @@ export function createChunks(deps: ObjectDeps): Chunks {
           if (call.signal.aborted || asStoreError(error, 'chunk get').code === 'INVALID_ARGUMENT') throw error
         }
       }
-      const reply = await meta.call('statChunk', { id }, call)
-      const chunk = locate(present(reply.chunk, 'chunk'), targetsOf(reply.disks))
+      const reply = chunksReplyOf(await meta.call('statChunk', { id }, call))
+      const again = async (signal: AbortSignal): Promise<ChunksReply> =>
+        chunksReplyOf(await meta.call('statChunk', { id }, { signal }).catch(changedIfGone))
+      const chunk = locateAll(env.clock, reply, again)[0] as LocatedChunk
       known.set(id, chunk)
       return read(chunk, options.range, call)
     })

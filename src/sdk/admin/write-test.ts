@@ -64,7 +64,8 @@ async function writeAndRead(
       return at === read.length
     }
     const stored = (): void => {
-      const wanted = { id: fields.id, offset: 0, length: bytes.length, trace: fields.trace }
+      const capability = fields.capabilities?.of(target.node)
+      const wanted = { id: fields.id, offset: 0, length: bytes.length, trace: fields.trace, capability }
       running = streams.get(target, wanted, { begin: () => undefined, piece, failed: reject })
     }
     running = streams.put(target, fields, bytes, { stored, failed: reject })
@@ -93,7 +94,7 @@ export function testWrites({ traces, upload: deps }: ObjectDeps, options: CallLi
     const root = chunkRoot(sumInto, bytes.length, blockSums)
     const lease = await leases.open(signal, 1)
     try {
-      const fields = { id: lease.take(), lease: lease.lease, blockSums, root, trace }
+      const fields = { id: lease.take(), lease: lease.lease, blockSums, root, trace, capabilities: lease.capabilities }
       const results: DiskWriteTest[] = []
       const queue = targets.entries()
       const work = async (): Promise<void> => {

@@ -15,6 +15,7 @@ import { limits } from '../../model/limits.ts'
 import type { Timer } from '../../ports/clock.ts'
 import type { Env } from '../../ports/env.ts'
 import type { MetaCaller } from '../meta/calls.ts'
+import { Capabilities, type NodeCapability } from '../transport/capabilities.ts'
 import { Scope, withSignal } from '../call/scope.ts'
 
 const ttlMs = 60_000
@@ -40,12 +41,15 @@ interface LeaseState {
   retired: boolean
   lost: boolean
   timer: Timer | undefined
+  readonly capabilities: Capabilities
 }
 
 /** The ids of one upload. */
 export interface LeaseUse {
   /** Lease of the ids given since the last `turnPage`. */
   readonly lease: number
+  /** Those of that lease. */
+  readonly capabilities: Capabilities
   /** The next chunk id. */
   take(): number
   /** Call between two manifest pages: the next page may come from another lease. */
@@ -82,6 +86,9 @@ export class Leases {
     return {
       get lease() {
         return held.id
+      },
+      get capabilities() {
+        return held.capabilities
       },
       take: () => {
         // Chunks under a lost lease cannot be committed, so fail now instead of after the last byte.
@@ -187,6 +194,7 @@ export class Leases {
       retired: false,
       lost: false,
       timer: undefined,
+      capabilities: new Capabilities(this.#env.clock, lease.capabilities ?? [], () => this.#extend(held)),
     }
     this.#held.add(held)
     this.#renewLater(held, lease.ttlMs / 3)
@@ -202,12 +210,9 @@ export class Leases {
     if (held.users === 0 && !held.used) this.#retire(held)
     if (this.#releaseIfDone(held)) return
     held.used = false
-    const askedMs = this.#env.clock.monotonicMs()
     try {
-      const lease = await this.#meta.call('renewLease', { id: held.id, ttlMs }, { signal: this.#lifetime.signal })
-      held.renewedMs = askedMs
-      held.ttlMs = lease.ttlMs
-      if (this.#held.has(held)) this.#renewLater(held, lease.ttlMs / 3)
+      await held.capabilities.renew(held.capabilities.serial)
+      if (this.#held.has(held)) this.#renewLater(held, held.ttlMs / 3)
     } catch (error) {
       const failure = asStoreError(error, 'renew the writer lease')
       if (failure.code === 'CANCELLED') return
@@ -221,6 +226,15 @@ export class Leases {
         this.#renewLater(held, held.ttlMs / 20)
       }
     }
+  }
+
+  /** Renews the lease at meta, and returns its new capabilities. */
+  async #extend(held: LeaseState): Promise<readonly NodeCapability[]> {
+    const askedMs = this.#env.clock.monotonicMs()
+    const lease = await this.#meta.call('renewLease', { id: held.id, ttlMs }, { signal: this.#lifetime.signal })
+    held.renewedMs = askedMs
+    held.ttlMs = lease.ttlMs
+    return lease.capabilities ?? []
   }
 
   #retire(held: LeaseState): void {

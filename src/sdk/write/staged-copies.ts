@@ -17,7 +17,8 @@ import type { holdfast } from '../../wire/messages.ts'
 import { ChunkWrite, neededAcks, type WriteDeps } from './chunk-write.ts'
 import type { LeaseUse } from './leases.ts'
 import { countZones, targetsOf } from './placements.ts'
-import { locate, type LocatedChunk } from '../read/read-failures.ts'
+import { locateAll } from '../read/chunk-source.ts'
+import type { LocatedChunk } from '../read/read-failures.ts'
 import { readBack, type RecopyDeps } from './recopy.ts'
 import { throwIfAborted, withSignal } from '../call/scope.ts'
 import type { Trace } from '../call/trace.ts'
@@ -44,10 +45,10 @@ type Deps = RecopyDeps & WriteDeps
  * be restored, because the commit cannot succeed without it.
  */
 export async function restoreStaged(deps: Deps, upload: StagedUpload, signal: AbortSignal): Promise<number> {
-  const { commitId, pages, trace } = upload
+  const { pages } = upload
   let restored = 0
   for (let page = 0; page < pages; page++) {
-    const reply = await deps.meta.call('manifestPage', { manifest: commitId, page }, { signal, trace })
+    const reply = await fetchStaged(deps, upload, page, signal)
     const { done, failure } = await restorePage(deps, upload, page, reply, signal)
     restored += done
     if (failure === undefined) continue
@@ -56,6 +57,15 @@ export async function restoreStaged(deps: Deps, upload: StagedUpload, signal: Ab
     break
   }
   return restored
+}
+
+function fetchStaged(
+  { meta }: Deps,
+  { commitId, trace }: StagedUpload,
+  page: number,
+  signal: AbortSignal,
+): Promise<holdfast.v1.ManifestPageReply> {
+  return meta.call('manifestPage', { manifest: commitId, page }, { signal, trace })
 }
 
 async function restorePage(
@@ -75,6 +85,7 @@ async function restorePage(
   if (underReplicated.length === 0) return { done: 0, failure: undefined }
   await upload.lease.turnPage(signal)
   const refs: ChunkRef[] = chunks.map(({ id, length, root }) => ({ id, length, root, replicas: [], copying: [] }))
+  const located = locateAll(deps.env.clock, { chunks, disks }, (own) => fetchStaged(deps, upload, page, own))
   let done = 0
   let failure: StoreError | undefined
   const next = underReplicated.values()
@@ -82,7 +93,7 @@ async function restorePage(
     for (const [at, ref] of next) {
       if (failure !== undefined) return
       try {
-        refs[at] = await storeAgain(deps, upload, locate(ref, targets), signal)
+        refs[at] = await storeAgain(deps, upload, located[at] as LocatedChunk, signal)
         done++
       } catch (error) {
         failure = asStoreError(error, `store chunk ${formatChunkId(ref.id)} again`)
@@ -108,7 +119,8 @@ async function storeAgain(
     const bytes = await readBack(deps, chunk, signal)
     const blockSums = blockSumsOf(env.hasher.sumInto.bind(env.hasher), bytes)
     const targets = await placements.take(copies, neededAcks(concern, copies), signal)
-    const fields = { id: lease.take(), lease: lease.lease, bytes, root: chunk.root, blockSums, trace }
+    const { capabilities } = lease
+    const fields = { id: lease.take(), lease: lease.lease, bytes, root: chunk.root, blockSums, trace, capabilities }
     const write = new ChunkWrite(deps, fields, { targets, copies, concern, signal })
     await write.met
     await withSignal(write.settled, signal)

@@ -245,7 +245,8 @@ export class Upload {
     try {
       const targets = await this.#deps.placements.take(copies, neededAcks(concern, copies), this.#scope.signal)
       const { trace } = this.#options
-      const chunk = { id: this.#lease.take(), lease: this.#lease.lease, bytes, root, blockSums, trace }
+      const { lease, capabilities } = this.#lease
+      const chunk = { id: this.#lease.take(), lease, bytes, root, blockSums, trace, capabilities }
       const { signal } = this.#scope
       write = new ChunkWrite(this.#deps, chunk, { targets, copies, concern, signal, keepStragglers })
     } catch (error) {

@@ -12,6 +12,7 @@ import { newestVersion } from '../model/version.ts'
 import type { Env } from '../ports/env.ts'
 import type { Sample } from '../ports/metrics.ts'
 import type { NetServer } from '../ports/net.ts'
+import { capabilityHooks } from './capability/hooks.ts'
 import { Control } from './control/control.ts'
 import { serveBackups } from './recovery/backup.ts'
 import { clusterClock } from './common/cluster-clock.ts'
@@ -106,13 +107,15 @@ class Node implements MetaNode {
 
   bind(server: NetServer): void {
     const deps = { env: this.#env, machine: this.#machine, replicator: this.#replicator, control: this.#control }
-    this.#service = serveMeta(server, createCalls({ ...deps, minZones: this.#minZones }), this.#env, {
+    const capabilities = capabilityHooks(this.#env, this.#machine)
+    const calls = capabilities.calls(createCalls({ ...deps, minZones: this.#minZones }))
+    this.#service = serveMeta(server, calls, this.#env, {
       clusterId: () => this.#replicator.clusterId(),
       waited: (waitedMs) => this.#control.current?.incidents.waited(waitedMs),
     })
     this.#stopBackups = serveBackups(server, deps)
     this.#replicator.bind(server)
-    this.#control.bind(server)
+    this.#control.bind(capabilities.nodeControl(server))
   }
 
   async start(diedMs?: number): Promise<void> {

@@ -93,8 +93,8 @@ async function recopy(
       ...kept.map(({ target }) => ({ target, state: 'current' })),
       ...lost.map(({ target }) => ({ target, state: 'stale' })),
     ]
-    const { id, root } = write.fields
-    const bytes = await readBack(deps, { id, length: write.length, root, candidates }, signal)
+    const { id, root, capabilities } = write.fields
+    const bytes = await readBack(deps, { id, length: write.length, root, candidates, capabilities }, signal)
     const have = kept.map(({ target }) => ({ target }))
     const failed: number[] = []
     let made = 0

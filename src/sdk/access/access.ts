@@ -78,7 +78,7 @@ function checkName(name: unknown, of: 'user' | 'policy'): void {
 const symbols = 'ABCDEFGHIJKLMNOPQRSTUVWXYZ234567'
 
 /** The lengths are those of AWS keys. The id has 90 random bits and the secret 200. */
-function generateKey(entropy: Entropy): Credentials {
+export function generateKey(entropy: Entropy): Credentials {
   const random = (length: number): string =>
     Array.from(entropy.bytes(length), (byte) => symbols[byte % symbols.length]).join('')
   return { accessKeyId: `HF${random(18)}`, secretAccessKey: random(40).toLowerCase() }

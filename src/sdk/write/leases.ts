@@ -222,6 +222,9 @@ export class Leases {
         held.lost = true
         this.#retire(held)
         this.#releaseIfDone(held)
+      } else if (failure.code === 'UNAUTHENTICATED' || failure.code === 'PERMISSION_DENIED') {
+        // Another renewal would be refused too. Uploads in progress get the same error from their commit.
+        this.#retire(held)
       } else if (this.#held.has(held)) {
         this.#renewLater(held, held.ttlMs / 20)
       }

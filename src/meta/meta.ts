@@ -12,6 +12,7 @@ import { newestVersion } from '../model/version.ts'
 import type { Env } from '../ports/env.ts'
 import type { Sample } from '../ports/metrics.ts'
 import type { NetServer } from '../ports/net.ts'
+import { Guard } from './access/guard.ts'
 import { capabilityHooks } from './capability/hooks.ts'
 import { Control } from './control/control.ts'
 import { serveBackups } from './recovery/backup.ts'
@@ -107,13 +108,16 @@ class Node implements MetaNode {
 
   bind(server: NetServer): void {
     const deps = { env: this.#env, machine: this.#machine, replicator: this.#replicator, control: this.#control }
+    const { clock, security } = this.#env
+    const guard = security && new Guard({ clock, security, machine: this.#machine, replicator: this.#replicator })
     const capabilities = capabilityHooks(this.#env, this.#machine)
-    const calls = capabilities.calls(createCalls({ ...deps, minZones: this.#minZones }))
+    const calls = capabilities.calls(createCalls({ ...deps, minZones: this.#minZones, anonymous: guard?.anonymous }))
     this.#service = serveMeta(server, calls, this.#env, {
+      guard,
       clusterId: () => this.#replicator.clusterId(),
       waited: (waitedMs) => this.#control.current?.incidents.waited(waitedMs),
     })
-    this.#stopBackups = serveBackups(server, deps)
+    this.#stopBackups = serveBackups(server, deps, guard)
     this.#replicator.bind(server)
     this.#control.bind(capabilities.nodeControl(server))
   }

@@ -28,17 +28,14 @@ export type DataAction = (typeof dataActions)[number]
 export type ClusterAction = keyof typeof clusterActions
 
 /**
- * Who may make a call. An action needs that action. `per-object`: the request names what it needs, such as each
- * operation of a commit. `writer`: any caller who may put an object somewhere. `authenticated`: any valid credential.
- * `capability`: the request carries one. `meta-node`, `storage-node`: a certificate of that role. `open`: anyone.
+ * Who may make a call of the Meta service. An action needs that action. `per-object`: the request names what it needs,
+ * such as each operation of a commit. `writer`: any caller who may put an object somewhere. `authenticated`: any user,
+ * meta node or gateway.
  */
-export type Permission =
-  | DataAction
-  | ClusterAction
-  | 'per-object'
-  | 'writer'
-  | 'authenticated'
-  | 'capability'
-  | 'meta-node'
-  | 'storage-node'
-  | 'open'
+export type MetaPermission = DataAction | ClusterAction | 'per-object' | 'writer' | 'authenticated'
+
+/**
+ * Who may make a call of any service. `capability`: the request carries one. `meta-node`, `storage-node`: a certificate
+ * of that role. `open`: anyone.
+ */
+export type Permission = MetaPermission | 'capability' | 'meta-node' | 'storage-node' | 'open'

@@ -1,7 +1,7 @@
 /** A typed descriptor for every RPC. test/wire/methods.test.ts compares them with the .proto files. */
 
 import protobuf from 'protobufjs/minimal.js'
-import type { Permission } from '../model/actions.ts'
+import type { MetaPermission, Permission } from '../model/actions.ts'
 import { asStoreError, type Outcome, StoreError } from '../model/errors.ts'
 import { limits } from '../model/limits.ts'
 import type { Method } from '../ports/net.ts'
@@ -65,17 +65,17 @@ function written(write: (writer: protobuf.Writer) => protobuf.Writer): Uint8Arra
 }
 
 /** Every RPC names who may call it. */
-interface Guarded {
-  readonly permission: Permission
+interface Guarded<P extends Permission> {
+  readonly permission: P
 }
 
-function method<QIn, QOut, RIn, ROut>(
+function method<P extends Permission, QIn, QOut, RIn, ROut>(
   path: string,
   kind: 'unary' | 'stream',
-  permission: Permission,
+  permission: P,
   request: Codec<QIn, QOut, Uint8Array | protobuf.Reader>,
   reply: Codec<RIn, ROut>,
-): Method<QIn, RIn, QOut, ROut> & Guarded {
+): Method<QIn, RIn, QOut, ROut> & Guarded<P> {
   return {
     path,
     kind,
@@ -140,12 +140,12 @@ function refusedReply(call: number, { message }: StoreError): holdfast.v1.MetaRe
   return v1.MetaReply.decode(v1.MetaReply.encode({ call, error }).finish())
 }
 
-function metaCall<QIn, QOut, RIn, ROut>(
+function metaCall<P extends MetaPermission, QIn, QOut, RIn, ROut>(
   name: string,
-  permission: Permission,
+  permission: P,
   request: Codec<QIn, QOut, Uint8Array | protobuf.Reader>,
   reply: Codec<RIn, ROut>,
-): Method<QIn, RIn, QOut, ROut> & Guarded {
+): Method<QIn, RIn, QOut, ROut> & Guarded<P> {
   return method(`${meta}${name}`, 'unary', permission, request, reply)
 }
 

@@ -32,3 +32,8 @@ export interface AnonymousPrincipal {
 export type Principal = UserPrincipal | NodePrincipal | AnonymousPrincipal
 
 export const anonymous: AnonymousPrincipal = { kind: 'anonymous' }
+
+/** The name under which a principal owns ids. It survives a change of keys, and a re-created user gets another one. */
+export function ownerOf(principal: UserPrincipal | NodePrincipal): string {
+  return principal.kind === 'user' ? `user:${principal.number}` : `${principal.role}:${principal.node}`
+}

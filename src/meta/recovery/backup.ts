@@ -10,6 +10,8 @@ import type { Duplex, NetServer } from '../../ports/net.ts'
 import { type BackupHead, BackupWriter } from '../../core/meta/schema/backup-format.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import { metaMethods } from '../../wire/methods.ts'
+import type { ConnectionGuard, Guard } from '../access/guard.ts'
+import { Caller } from '../rpc/callers.ts'
 import type { HandlerDeps } from '../rpc/deps.ts'
 import { linearizable } from '../rpc/handlers.ts'
 import { IdleGuard, idleMs } from '../peers/idle-guard.ts'
@@ -19,7 +21,7 @@ import type { MetaMachine } from '../state/machine.ts'
 const backupsMax = 2
 const messageBytesMax: number = 512 * 1024
 
-type Caller = Duplex<holdfast.v1.BackupPiece.$Properties, holdfast.v1.Empty>
+type Stream = Duplex<holdfast.v1.BackupPiece.$Properties, holdfast.v1.Empty>
 
 export interface BackupDeps extends Omit<HandlerDeps, 'env' | 'machine' | 'minZones'> {
   readonly env: Pick<Env, 'clock' | 'metrics' | 'hasher' | 'log'>
@@ -27,34 +29,53 @@ export interface BackupDeps extends Omit<HandlerDeps, 'env' | 'machine' | 'minZo
 }
 
 /** Serves backups on `server`. Call the returned function on shutdown to fail the backups in progress. */
-export function serveBackups(server: NetServer, deps: BackupDeps): () => void {
+export function serveBackups(server: NetServer, deps: BackupDeps, guard?: Guard): () => void {
   const running = new Set<BackupStream>()
   let stopped = false
-  server.stream(metaMethods.backup, (stream) => {
+  const refusal = (): StoreError | undefined => {
+    if (stopped) return stopping()
+    if (running.size < backupsMax) return undefined
+    return new StoreError(
+      'OVERLOADED',
+      `back up the metadata: this meta node is already running ${running.size} backups`,
+    )
+  }
+  const run = (outlet: BackupStream): Promise<void> => {
+    const error = refusal()
+    if (error !== undefined) {
+      outlet.fail(error)
+      return Promise.reject(error)
+    }
+    running.add(outlet)
+    return send(deps, outlet).finally(() => running.delete(outlet))
+  }
+  /** The backup stops when its caller loses the right to it. */
+  const runGuarded = async (outlet: BackupStream, connection: ConnectionGuard): Promise<void> => {
+    if (stopped) throw stopping()
+    const call = {
+      method: metaMethods.backup,
+      rule: {},
+      request: {},
+      ticket: undefined,
+      caller: new Caller(),
+      trace: 0,
+    }
+    await connection.run(call, () => {
+      const watch = connection.watch(call, (error) => outlet.fail(error))
+      return run(outlet).finally(() => watch.cancel())
+    })
+  }
+  server.stream(metaMethods.backup, (stream, context) => {
     let asked = false
     const outlet = new BackupStream(stream, deps.env)
     stream.onMessage(() => {
       if (asked) return
       asked = true
-      const refusal = stopped
-        ? stopping()
-        : running.size >= backupsMax
-          ? new StoreError(
-              'OVERLOADED',
-              `back up the metadata: this meta node is already running ${running.size} backups`,
-            )
-          : undefined
-      if (refusal !== undefined) {
-        outlet.fail(refusal)
-        return
-      }
-      running.add(outlet)
-      send(deps, outlet)
-        .then(
-          () => outlet.end(),
-          (error: unknown) => outlet.fail(asStoreError(error, 'back up the metadata')),
-        )
-        .finally(() => running.delete(outlet))
+      const sent = guard === undefined ? run(outlet) : runGuarded(outlet, guard.open(context))
+      sent.then(
+        () => outlet.end(),
+        (error: unknown) => outlet.fail(asStoreError(error, 'back up the metadata')),
+      )
     })
   })
   return () => {
@@ -100,13 +121,13 @@ async function* fileOf(
 
 /** One backup's outgoing stream, with backpressure and an idle timeout. */
 class BackupStream {
-  readonly #stream: Caller
+  readonly #stream: Stream
   readonly #guard: IdleGuard
   #over = false
   #failure: StoreError | undefined
   #drained: () => void = () => {}
 
-  constructor(stream: Caller, env: Pick<Env, 'clock'>) {
+  constructor(stream: Stream, env: Pick<Env, 'clock'>) {
     this.#stream = stream
     this.#guard = new IdleGuard(env.clock, () =>
       this.fail(new StoreError('TIMEOUT', `back up the metadata: the client read nothing for ${idleMs} ms`)),

@@ -2,6 +2,7 @@
 
 import type { Env } from '../../ports/env.ts'
 import type { metaCalls } from '../../wire/methods.ts'
+import type { AnonymousCallers } from '../access/anonymous-callers.ts'
 import type { Caller } from './callers.ts'
 import type { Control } from '../control/control.ts'
 import type { MetaMachine } from '../state/machine.ts'
@@ -26,7 +27,7 @@ export type MetaCalls = {
 }
 
 export interface HandlerDeps {
-  readonly env: Pick<Env, 'clock' | 'metrics' | 'hasher'>
+  readonly env: Pick<Env, 'clock' | 'metrics' | 'hasher' | 'security'>
   readonly machine: Pick<
     MetaMachine,
     'queries' | 'snapshotQueries' | 'lists' | 'points' | 'applied' | 'cluster' | 'dryRunCommit'
@@ -43,6 +44,8 @@ export interface HandlerDeps {
     | 'clusterIncarnation'
   >
   readonly control: Pick<Control, 'current' | 'leader' | 'loadedLeader' | keyof DiskLookup>
+  /** Who called this node without credentials. Undefined in a simulated node, which has no security. */
+  readonly anonymous?: Pick<AnonymousCallers, 'list'> | undefined
   /** The value of `--min-zones`. */
   readonly minZones: number
 }

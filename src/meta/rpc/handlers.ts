@@ -11,8 +11,11 @@ import type { Command } from '../../core/meta/schema/commands.ts'
 import { isStoreError, StoreError } from '../../model/errors.ts'
 import { leaseSpan } from '../../model/ids.ts'
 import { limits } from '../../model/limits.ts'
+import { securityVersion } from '../../model/security.ts'
 import { safeCounter } from '../../wire/checks.ts'
 import type { holdfast } from '../../wire/messages.ts'
+import { ownerOf } from '../access/principal.ts'
+import { ReportLimit } from '../access/report-limit.ts'
 import { createAdminCalls } from './admin/cluster-calls.ts'
 import type { Caller } from './callers.ts'
 import type { HandlerDeps, MetaCalls, Ticket } from './deps.ts'
@@ -67,6 +70,7 @@ export function createCalls(deps: HandlerDeps): MetaCalls {
   const now = (): number => env.clock.wallMs()
   const write = (command: Command, ticket?: Ticket, caller?: Caller): Promise<Accepted> =>
     proposeTo(deps, command, ticket, caller)
+  const reports = new ReportLimit(env.clock)
   return {
     ...createAdminCalls(deps),
     ...createMaintenanceCalls(deps),
@@ -83,7 +87,7 @@ export function createCalls(deps: HandlerDeps): MetaCalls {
     deleteBucket: (request, ticket, caller) => finish(write(toDeleteBucket(request, now()), ticket, caller)),
     grantLease: async (request, ticket, caller) => {
       if ((control.current?.leases.openCount ?? 0) >= leasesMax) throw tooManyLeases()
-      return toLease(await write(toGrantLease(request, now()), ticket, caller), request.ttlMs)
+      return toLease(await write(owned(deps, toGrantLease(request, now()), caller), ticket, caller), request.ttlMs)
     },
     renewLease: async (request, ticket, caller) =>
       toLease(await write(toRenewLease(request, now()), ticket, caller), request.ttlMs),
@@ -96,11 +100,11 @@ export function createCalls(deps: HandlerDeps): MetaCalls {
       return control.leader().place(request)
     },
     unpinChunk: (request, ticket, caller) => finish(write(toUnpinChunk(request, now()), ticket, caller)),
-    reportReplica: async (request) => {
+    reportReplica: async (request, _ticket, caller) => {
       chunkId(request.chunk, 'chunk')
       diskNumber(request.disk, 'disk')
       requireLeader(deps)
-      control.leader().reported(request.chunk, request.disk, request.code)
+      if (reports.admits(caller.principal)) control.leader().reported(request.chunk, request.disk, request.code)
       return {}
     },
     status: async () => {
@@ -253,6 +257,12 @@ async function listPage(
   } finally {
     image.done(more)
   }
+}
+
+/** Records the caller as the lease's owner, if the cluster version allows it. */
+function owned(deps: HandlerDeps, grant: ReturnType<typeof toGrantLease>, { principal }: Caller): Command {
+  if (principal.kind === 'anonymous' || (deps.machine.cluster()?.version ?? 0) < securityVersion) return grant
+  return { ...grant, kind: 'grantOwnedLease', owner: ownerOf(principal) }
 }
 
 function tooManyLeases(): StoreError {

@@ -1,6 +1,6 @@
 /**
  * Serves the Meta call table as unary methods and on the Session stream, with one limit on calls in flight, metrics,
- * and a drain for graceful shutdown.
+ * and a drain for graceful shutdown. Every request passes the guard (meta/access) first.
  *
  * A session whose client stops reading is paused. See outbox.ts for its backlog, and callers.ts for cancellation.
  */
@@ -13,7 +13,9 @@ import type { Env } from '../../ports/env.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import { metaCalls, metaMethods, type SessionCall } from '../../wire/methods.ts'
 import type { SessionRequest } from '../../wire/session-frames.ts'
-import { Callers, UnaryCaller } from './callers.ts'
+import { type CallRule, callRules } from '../access/call-rules.ts'
+import type { ConnectionGuard, Guard } from '../access/guard.ts'
+import { type Caller, Callers, UnaryCaller } from './callers.ts'
 import { Outbox } from './outbox.ts'
 import { beginSpan, failSpan } from '../../telemetry/request-span.ts'
 import { slowMs, RateLimitedLog } from '../../telemetry/rate-limited-log.ts'
@@ -51,6 +53,8 @@ export interface ServeHost {
   clusterId(): string | undefined
   /** A client was answered after it had spent `waitedMs` looking for the leader. */
   waited(waitedMs: number): void
+  /** Undefined only in a simulated node, which has no security. */
+  readonly guard?: Guard | undefined
 }
 
 /** Calls that count as client traffic. Admin and monitoring calls do not. */
@@ -80,9 +84,55 @@ export function serveMeta(
 ): MetaService {
   const gate = new Gate(env)
   const outbox = new Outbox()
-  bindUnary(server, calls, gate)
-  server.stream(metaMethods.session, (stream) => serveSession(stream, calls, { gate, outbox }, host, env))
+  for (const name of Object.keys(metaCalls) as SessionCall[]) {
+    server.unary(metaCalls[name] as Method<unknown, unknown, unknown, unknown>, (request, context) =>
+      answer({ calls, gate, guard: host.guard?.open(context) }, name, request, new UnaryCaller(context)),
+    )
+  }
+  server.stream(metaMethods.session, (stream, context) =>
+    serveSession(stream, { calls, gate, guard: host.guard?.open(context) }, outbox, host, env),
+  )
   return { drain: () => gate.drain() }
+}
+
+/** What answers the calls of one stream or unary call. */
+interface Route {
+  readonly calls: MetaCalls
+  readonly gate: Gate
+  readonly guard: ConnectionGuard | undefined
+}
+
+/**
+ * Answers one call. The guard comes before the gate, so that callers who wait to be refused take no place from the
+ * others. `envelope` is set on the Session stream.
+ */
+function answer(
+  { calls, gate, guard }: Route,
+  name: SessionCall,
+  request: unknown,
+  caller: Caller,
+  envelope?: SessionRequest,
+): Promise<unknown> {
+  const handler = calls[name] as AnyHandler
+  const trace = envelope?.trace ?? 0
+  if (guard === undefined || gate.draining) {
+    return gate.run(name, () => handler(request, envelope && ticketOf(envelope), caller), trace)
+  }
+  let admitted = false
+  // The gate counts a refusal like any other failure.
+  const refused = (error: unknown): Promise<unknown> =>
+    admitted ? Promise.reject(error) : gate.run(name, () => Promise.reject(error), trace)
+  try {
+    const rule = callRules[name] as CallRule<unknown, unknown>
+    const call = { method: metaCalls[name], rule, request, ticket: envelope && ticketOf(envelope), caller, trace }
+    const answered = guard.run(call, (allowed, ticket) => {
+      admitted = true
+      return gate.run(name, () => handler(allowed, ticket, caller), trace)
+    })
+    return admitted ? answered : answered.catch(refused)
+  } catch (error) {
+    return refused(error)
+  }
 }
 
 /** Admission control and metrics for calls. */
@@ -98,6 +148,11 @@ class Gate {
   constructor(env: Pick<Env, 'clock' | 'metrics' | 'log'>) {
     this.#env = env
     this.#troubles = new RateLimitedLog(env.log, env.clock)
+  }
+
+  /** True once `run` refuses every call. */
+  get draining(): boolean {
+    return this.#draining
   }
 
   /** Runs one call. Any failure, even a synchronous one, becomes a rejection with a StoreError. */
@@ -168,19 +223,10 @@ function overloaded(what: string): StoreError {
   })
 }
 
-function bindUnary(server: NetServer, calls: MetaCalls, gate: Gate): void {
-  for (const name of Object.keys(metaCalls) as SessionCall[]) {
-    const handler = calls[name] as AnyHandler
-    server.unary(metaCalls[name] as Method<unknown, unknown, unknown, unknown>, (request, context) =>
-      gate.run(name, () => handler(request, undefined, new UnaryCaller(context))),
-    )
-  }
-}
-
 function serveSession(
   stream: SessionStream,
-  calls: MetaCalls,
-  { gate, outbox }: { readonly gate: Gate; readonly outbox: Outbox },
+  route: Route,
+  outbox: Outbox,
   host: ServeHost,
   { clock, tracer }: Pick<Env, 'clock' | 'tracer'>,
 ): void {
@@ -191,7 +237,8 @@ function serveSession(
   // Built field by field, because a polymorphic spread costs more than the encoding.
   const reply = (call: number, body: SessionCall | 'error', value: unknown): void => {
     if (closed) return
-    const message: Record<string, unknown> = { call, body, clusterId: host.clusterId() ?? '' }
+    const clusterId = route.guard?.isStranger === true ? '' : (host.clusterId() ?? '')
+    const message: Record<string, unknown> = { call, body, clusterId }
     message[body] = value
     if (!stream.send(message)) stream.pause()
     outbox.sent(stream)
@@ -223,27 +270,24 @@ function serveSession(
     running++
     const span = beginSpan(tracer, metaCalls[body], request)
     const caller = callers.enter(call, request.timeoutMs)
-    const carryOut = calls[body] as AnyHandler
-    gate
-      .run(body, () => carryOut(request[body], ticketOf(request), caller), request.trace)
-      .then(
-        (value) => {
-          span?.end()
-          try {
-            reply(call, body, value)
-          } catch (cause) {
-            // For example, the reply is too large. That must not affect other calls on the stream.
-            fail(call, asStoreError(cause, `answer ${body}`))
-          }
-          if (request.waitedMs > 0 && clientCalls.has(body)) host.waited(request.waitedMs)
-          settle(call)
-        },
-        (cause: unknown) => {
-          failSpan(span, cause)
-          fail(call, asStoreError(cause, 'answer a call'))
-          settle(call)
-        },
-      )
+    answer(route, body, request[body], caller, request).then(
+      (value) => {
+        span?.end()
+        try {
+          reply(call, body, value)
+        } catch (cause) {
+          // For example, the reply is too large. That must not affect other calls on the stream.
+          fail(call, asStoreError(cause, `answer ${body}`))
+        }
+        if (request.waitedMs > 0 && clientCalls.has(body)) host.waited(request.waitedMs)
+        settle(call)
+      },
+      (cause: unknown) => {
+        failSpan(span, cause)
+        fail(call, asStoreError(cause, 'answer a call'))
+        settle(call)
+      },
+    )
   })
 }
 

@@ -41,6 +41,17 @@ const readMs = 3_000
 const targetTries = 4
 
 /** The current generation of each disk that is neither down nor failed. */
+async function currentGenerations(meta: MetaCaller, signal: AbortSignal): Promise<Map<number, number>> {
+  try {
+    const { disks } = await meta.call('diskGenerations', {}, { signal })
+    return new Map(disks.map(({ disk, generation }) => [disk, generation]))
+  } catch (error) {
+    // An older node does not know this call, and lets anyone read the status.
+    if (asStoreError(error, 'read the disk generations').code !== 'INVALID_ARGUMENT') throw error
+    return generationsOf(await meta.call('status', {}, { signal }))
+  }
+}
+
 function generationsOf(status: holdfast.v1.StatusReply): Map<number, number> {
   const out = new Map<number, number>()
   for (const { health, disks } of status.nodes) {
@@ -60,7 +71,7 @@ export async function replaceLostCopies(
   writes: readonly ChunkWrite[],
   signal: AbortSignal,
 ): Promise<number> {
-  const generations = generationsOf(await deps.meta.call('status', {}, { signal }))
+  const generations = await currentGenerations(deps.meta, signal)
   const isCurrent = (ack: Ack): boolean => generations.get(ack.target.disk) === ack.generation
   let made = 0
   for (const write of writes) {

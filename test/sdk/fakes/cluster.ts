@@ -65,6 +65,8 @@ export class FakeMeta {
   knowsVersions = true
   /** False: an older version that does not report the chunk lengths of an object. */
   knowsLengths = true
+  /** False: an older version without DiskGenerations. */
+  knowsGenerations = true
   /** Sent with every reply. */
   clusterId = 'c1'
   #version = 0
@@ -249,6 +251,10 @@ export class FakeMeta {
       return {
         listObjects: { entries: keys.sort().map((name) => this.objects.get(name)?.entry ?? {}), next: '', index: 1 },
       }
+    }
+    if (request.diskGenerations) {
+      if (!this.knowsGenerations) throw new StoreError('INVALID_ARGUMENT', 'a session request without a known call')
+      return { diskGenerations: { disks: this.storage.filter(({ listening }) => listening) } }
     }
     if (request.status)
       return {

@@ -52,6 +52,17 @@ describe('sdk: replicas lost before the commit', () => {
     expect(Buffer.compare(read, bytes)).to.equal(0)
   })
 
+  for (const knowsGenerations of [true, false]) {
+    it(`finds lost replicas with ${knowsGenerations ? 'DiskGenerations alone' : 'Status on an older cluster'}`, async () => {
+      cluster.meta.knowsGenerations = knowsGenerations
+      const body = stream(randomBytes(3 * chunkBytes), () => first().kill())
+      await store.put('photos', 'cat', body, { write: 'all' })
+      const [chunk] = cluster.meta.commitRequests.at(-1)?.operations[0]?.put?.chunks ?? []
+      expect(chunk?.replicas.map(({ disk }) => disk)).to.include.members([2, 3, 4])
+      expect(cluster.meta.calls.includes('status')).to.equal(!knowsGenerations)
+    })
+  }
+
   it('gets a new acknowledgement from a disk that returned with a new generation, when there is no other', async () => {
     await store.close()
     cluster = await createFakeCluster(3)

@@ -1,11 +1,34 @@
 /** The calls that any authenticated client may make. */
 
-import { StoreError } from '../../../model/errors.ts'
+import { clusterActions } from '../../../model/actions.ts'
 import type { HandlerDeps, MetaCalls } from '../deps.ts'
+import { requireLeader } from '../propose.ts'
 
-const unsupported = (): Promise<never> =>
-  Promise.reject(new StoreError('INCOMPATIBLE_VERSION', 'this meta node does not support the call'))
-
-export function createCallerCalls(_deps: HandlerDeps): Pick<MetaCalls, 'diskGenerations' | 'whoAmI'> {
-  return { diskGenerations: unsupported, whoAmI: unsupported }
+export function createCallerCalls(deps: HandlerDeps): Pick<MetaCalls, 'diskGenerations' | 'whoAmI'> {
+  const { points, queries } = deps.machine
+  return {
+    /** Advisory, so it needs no barrier: the commit decides which replicas count. */
+    diskGenerations: async (_request, _ticket, caller) => {
+      requireLeader(deps)
+      await caller.wait(deps.control.loadedLeader())
+      const disks = await queries.disks()
+      return {
+        disks: disks
+          .filter(({ record }) => record.live && points.node(record.node)?.health !== 'down')
+          .map(({ number, record }) => ({ disk: number, generation: record.generation })),
+      }
+    },
+    /** The guard removes the actions that an authenticated caller may not use. */
+    whoAmI: async (_request, _ticket, { principal }) => ({
+      kind: principal.kind,
+      name:
+        principal.kind === 'node'
+          ? `${principal.role}/${principal.node}`
+          : principal.kind === 'user'
+            ? principal.name
+            : '',
+      mode: deps.env.security?.mode() ?? 'off',
+      actions: Object.keys(clusterActions),
+    }),
+  }
 }

@@ -9,21 +9,36 @@ const comparedMax = 1_000
 /** Maximum edit distance of a suggestion. */
 const changesMax = 2
 
-/** The NOT_FOUND of a bucket, with the closest existing name in its message and details when there is one. */
-export async function bucketNotFound(queries: MetaQueries, name: string): Promise<StoreError> {
+/** The NOT_FOUND of a bucket. It keeps the name, so that the hint can be chosen again for a restricted caller. */
+export class MissingBucket extends StoreError {
+  readonly bucket: string
+
+  constructor(bucket: string, suggestion: string | undefined) {
+    const hint =
+      suggestion === undefined ? 'create it with "mb", or list buckets with "ls"' : `did you mean ${quote(suggestion)}?`
+    super('NOT_FOUND', `bucket ${quote(bucket)} does not exist: ${hint}`, {
+      details: suggestion === undefined ? {} : { suggestion },
+    })
+    this.bucket = bucket
+  }
+}
+
+/** The NOT_FOUND of a bucket, with the closest visible name in its message and details when there is one. */
+export async function bucketNotFound(
+  queries: MetaQueries,
+  name: string,
+  isVisible: (bucket: string) => boolean = () => true,
+): Promise<StoreError> {
   const buckets = await queries.buckets('', comparedMax)
   let best: string | undefined
   let bestChanges = changesMax + 1
   for (const bucket of buckets) {
     const changes = editDistance(name, bucket.name)
-    if (changes >= bestChanges) continue
+    if (changes >= bestChanges || !isVisible(bucket.name)) continue
     best = bucket.name
     bestChanges = changes
   }
-  const hint = best === undefined ? 'create it with "mb", or list buckets with "ls"' : `did you mean ${quote(best)}?`
-  return new StoreError('NOT_FOUND', `bucket ${quote(name)} does not exist: ${hint}`, {
-    details: best === undefined ? {} : { suggestion: best },
-  })
+  return new MissingBucket(name, best)
 }
 
 /**

@@ -1,0 +1,154 @@
+/**
+ * Finds out who is on a connection: the user of its access key, or else the node of its certificate.
+ *
+ * The result is cached until the access epoch changes or the credential expires, and for at most `cachedMs`, because
+ * conditions may depend on the time. An unknown key takes the same steps and gets the same error as a wrong secret.
+ */
+
+import { utf8 } from '../../base/bytes.ts'
+import { builtInPolicy } from '../../core/auth/built-in.ts'
+import { formatDate } from '../../core/auth/dates.ts'
+import type { Policy } from '../../core/auth/policy.ts'
+import { contextOf } from '../../core/auth/request.ts'
+import { StoreError } from '../../model/errors.ts'
+import type { Credentials, NodeIdentity, NodeRole } from '../../model/security.ts'
+import type { Clock } from '../../ports/clock.ts'
+import type { CallContext } from '../../ports/net.ts'
+import type { NodeSecurity } from '../../ports/security.ts'
+import type { AccessPoints } from '../state/access-points.ts'
+import type { NodePrincipal, UserPrincipal } from './principal.ts'
+import { Rights } from './rights.ts'
+
+const cachedMs = 1_000
+/** Compared in place of the hash of a key that does not exist. */
+const noHash = new Uint8Array(32)
+
+const nodePolicies = {
+  meta: ['admin'],
+  gateway: ['readwrite', 'monitor'],
+  storage: [],
+} as const satisfies Record<NodeRole, unknown>
+
+export interface Identified {
+  readonly principal: UserPrincipal | NodePrincipal
+  readonly rights: Rights
+}
+
+interface Parts {
+  readonly clock: Clock
+  readonly security: Pick<NodeSecurity, 'crypto'>
+  readonly machine: { readonly points: AccessPoints }
+}
+
+/** The IP address of `host:port`, without brackets or the prefix of an IPv4-mapped address. */
+export function hostOf(peer: string): string {
+  return peer
+    .replace(/:\d+$/, '')
+    .replace(/^\[(.*)\]$/, '$1')
+    .replace(/^::ffff:(?=\d+\.)/, '')
+}
+
+function refusal(message: string): StoreError {
+  return new StoreError('UNAUTHENTICATED', message)
+}
+
+/** The refusal that needs no state, for a caller that must be checked. */
+export function missingCredentials({ tls, credentials }: CallContext): StoreError | undefined {
+  if (tls === undefined) {
+    return refusal(
+      credentials === undefined
+        ? 'this cluster requires TLS: give the client its CA with --ca or HOLDFAST_CA'
+        : 'an access key requires TLS, and this one was sent in plain text: revoke it, and give the client the CA',
+    )
+  }
+  if (credentials !== undefined || tls.node !== undefined) return undefined
+  return refusal(
+    'this cluster requires an access key: set HOLDFAST_ACCESS_KEY and HOLDFAST_SECRET_KEY, or use a profile',
+  )
+}
+
+function expired(what: string, expiresMs: number, nowMs: number, advice: string): StoreError {
+  const [then, now] = [expiresMs, nowMs].map(formatDate)
+  return refusal(`${what} expired at ${then} (the meta node's clock says ${now}): ${advice}`)
+}
+
+export class Authenticator {
+  readonly #parts: Parts
+  readonly #context: CallContext
+  #known: { readonly identified: Identified; readonly untilMs: number } | undefined
+  /** The id of the key that was last refused, if such a key exists. */
+  rejectedKey: string | undefined
+
+  constructor(parts: Parts, context: CallContext) {
+    this.#parts = parts
+    this.#context = context
+  }
+
+  cached(): Identified | StoreError {
+    const known = this.#known
+    const { clock, machine } = this.#parts
+    const isValid =
+      known?.identified.principal.epoch === machine.points.access().epoch && clock.monotonicMs() < known.untilMs
+    return isValid ? known.identified : this.current()
+  }
+
+  /** By the state as applied here. The connection must have a key or a certificate. */
+  current(): Identified | StoreError {
+    const { clock } = this.#parts
+    const { credentials, tls } = this.#context
+    const nowMs = clock.wallMs()
+    this.#known = undefined
+    const identified = credentials === undefined ? this.#node(tls?.node, nowMs) : this.#user(credentials, nowMs)
+    if (identified instanceof StoreError) return identified
+    tls?.authenticated()
+    const untilMs = clock.monotonicMs() + Math.min(cachedMs, identified.principal.expiresMs - nowMs)
+    this.#known = { identified, untilMs }
+    return identified
+  }
+
+  #user({ accessKeyId, secretAccessKey }: Credentials, nowMs: number): Identified | StoreError {
+    const { points } = this.#parts.machine
+    const { crypto } = this.#parts.security
+    const key = points.accessKey(accessKeyId)
+    const matches = crypto.equal(crypto.sha256(utf8(secretAccessKey)), key?.secretHash ?? noHash)
+    this.rejectedKey = key === undefined ? undefined : accessKeyId
+    const user = matches && key !== undefined ? points.user(key.user) : undefined
+    if (key === undefined || user === undefined) {
+      return refusal('the access key is unknown or revoked, or its secret is wrong: check both, or ask for a new key')
+    }
+    const expiresMs = key.expiresMs === 0 ? Number.POSITIVE_INFINITY : key.expiresMs
+    if (nowMs >= expiresMs) return expired(`access key ${accessKeyId}`, expiresMs, nowMs, 'ask for a new key')
+    const { epoch } = points.access()
+    const principal = {
+      kind: 'user',
+      name: key.user,
+      number: user.number,
+      keyId: accessKeyId,
+      expiresMs,
+      epoch,
+    } as const
+    return this.#withRights(principal, points.policiesOf(user), nowMs)
+  }
+
+  /** The handshake has checked the certificate, but a connection can outlive it. */
+  #node(identity: NodeIdentity | undefined, nowMs: number): Identified | StoreError {
+    if (identity === undefined) return refusal('the connection has no credentials')
+    const { points } = this.#parts.machine
+    const { role, node, notBeforeMs, notAfterMs: expiresMs } = identity
+    const what = `the certificate of ${role} node ${node}`
+    const advice = 'issue a new one with "holdfast cert issue"'
+    if (nowMs >= expiresMs) return expired(what, expiresMs, nowMs, advice)
+    const revokedMs = points.revokedMs(role, node)
+    if (revokedMs !== undefined && notBeforeMs <= revokedMs) {
+      return refusal(`${what} was revoked at ${formatDate(revokedMs)}: ${advice}`)
+    }
+    const principal = { kind: 'node', role, node, expiresMs, epoch: points.access().epoch } as const
+    return this.#withRights(principal, nodePolicies[role].map(builtInPolicy), nowMs)
+  }
+
+  #withRights(principal: Identified['principal'], policies: readonly Policy[], nowMs: number): Identified {
+    const user = principal.kind === 'user' ? principal : undefined
+    const context = contextOf({ user, sourceIp: hostOf(this.#context.peer), isTls: true, nowMs })
+    return { principal, rights: new Rights(policies, context) }
+  }
+}

@@ -1,0 +1,255 @@
+/**
+ * What the guard must know about each call beyond the `permission` of its row: the resources that the request names, the
+ * ids that belong to a caller, what its reply may show, and what the audit log says about it. A row of the call table
+ * that has no rule here does not compile, nor does one that acts on objects without naming them.
+ */
+
+import { isAccessKeyId } from '../../model/access/rules.ts'
+import type { ClusterAction, DataAction } from '../../model/actions.ts'
+import { formatChunkId } from '../../model/ids.ts'
+import { limits } from '../../model/limits.ts'
+import { checkBucketName, checkKey, keyBytesMax } from '../../model/names.ts'
+import type { holdfast } from '../../wire/messages.ts'
+import type { metaCalls } from '../../wire/methods.ts'
+import { boundedCount } from '../rpc/requests.ts'
+import type { CallerScope } from './caller-scope.ts'
+import { parseHandle } from './manifest-handles.ts'
+import { type Need, onBucket, onCluster, onListing, onObject } from './rights.ts'
+
+export interface CallRule<Request, Reply> {
+  /** Replaces the row's permission. All needs must be allowed. Throws INVALID_ARGUMENT for a malformed name. */
+  readonly needs?: (request: Request) => readonly Need[]
+  /** The writer lease that the request uses, which must be the caller's. 0: none. */
+  readonly lease?: (request: Request) => number
+  /** The request as the handler gets it, with its ids in the caller's namespace. May change it in place. */
+  readonly request?: (request: Request, scope: CallerScope) => Request
+  /** The reply as the caller gets it. */
+  readonly reply?: (reply: Reply, request: Request, scope: CallerScope) => Reply
+  /** The reply depends on all of the caller's rights, so they are read again after a barrier. */
+  readonly showsRights?: true
+  /** What an admin call acts on, for the audit log. It never holds a secret. */
+  readonly subject?: (request: Request) => string
+  /** An admin call that changes nothing although its action could. Its repeats are coalesced in the audit log. */
+  readonly readsOnly?: true
+}
+
+type Table = typeof metaCalls
+type RuleOf<Name extends keyof Table> = CallRule<
+  ReturnType<Table[Name]['decodeRequest']>,
+  Parameters<Table[Name]['encodeReply']>[0]
+>
+type CallRules = {
+  readonly [Name in keyof Table]: Table[Name]['permission'] extends DataAction | 'per-object'
+    ? RuleOf<Name> & Required<Pick<RuleOf<Name>, 'needs'>>
+    : RuleOf<Name>
+}
+
+function bucketNeed(action: DataAction, bucket: string): Need {
+  checkBucketName(bucket)
+  return onBucket(action, bucket)
+}
+
+/** Names are checked first, because a bucket name with a slash would look like a key of another bucket. */
+function objectNeed(action: DataAction, bucket: string, key: string): Need {
+  checkBucketName(bucket)
+  checkKey(key)
+  return onObject(action, bucket, key)
+}
+
+interface Target {
+  readonly bucket: string
+  readonly key: string
+  readonly condition: holdfast.v1.Condition | null
+}
+
+/** `ifMatch` tests the content of the object, so it needs the right to see the object's etag, as in S3. */
+function changeNeeds(action: DataAction, { bucket, key, condition }: Target): Need[] {
+  const change = objectNeed(action, bucket, key)
+  return (condition?.ifMatch ?? '') === '' ? [change] : [change, toSee(bucket, key)]
+}
+
+/** Both opening and listing an object show its size, etag and version. */
+function toSee(bucket: string, key: string): Need {
+  return { ...onObject('s3:GetObject', bucket, key), otherwise: onListing(bucket, key) }
+}
+
+function commitNeeds({ operations }: { readonly operations: readonly holdfast.v1.ObjectOperation[] }): Need[] {
+  boundedCount(operations, 'operations', 1, limits.commitObjectsMax)
+  const needs: Need[] = []
+  for (const { put, delete: removal, copy } of operations) {
+    if (put) needs.push(...changeNeeds('s3:PutObject', put))
+    if (removal) needs.push(...changeNeeds('s3:DeleteObject', removal))
+    if (copy)
+      needs.push(objectNeed('s3:GetObject', copy.fromBucket, copy.fromKey), ...changeNeeds('s3:PutObject', copy))
+  }
+  return needs
+}
+
+/** The result of a delete describes the object, which the right to delete does not show. */
+function hideDeleted(
+  reply: holdfast.v1.CommitReply.$Properties,
+  { operations }: holdfast.v1.CommitRequest,
+  { rights }: CallerScope,
+): holdfast.v1.CommitReply.$Properties {
+  if (operations.every(({ put }) => put)) return reply
+  const objects = (reply.objects ?? []).map((object, i) => {
+    const removal = operations[i]?.delete
+    if (!removal) return object
+    const { bucket, key } = removal
+    return rights.allows(toSee(bucket, key)) ? object : { bucket, key }
+  })
+  return { ...reply, objects }
+}
+
+function hideBuckets(
+  { buckets }: holdfast.v1.ListBucketsReply.$Properties,
+  _request: unknown,
+  { rights }: CallerScope,
+): holdfast.v1.ListBucketsReply.$Properties {
+  return {
+    buckets: (buckets ?? [])
+      .filter(({ name }) => rights.seesBucket(name ?? ''))
+      .map((bucket) =>
+        rights.allows(onListing(bucket.name ?? '', '')) ? bucket : { ...bucket, objects: 0, bytes: 0 },
+      ),
+  }
+}
+
+/** The handler refuses longer values. Cutting them here bounds the work of matching. */
+function listNeeds({ bucket, prefix, delimiter, limit }: holdfast.v1.ListObjectsRequest): Need[] {
+  checkBucketName(bucket)
+  return [onListing(bucket, prefix.slice(0, keyBytesMax + 1), delimiter.slice(0, keyBytesMax), limit)]
+}
+
+/** A handle is authorized for its object. Any other id can only name an upload of the caller. */
+function pageNeeds({ manifest }: holdfast.v1.ManifestPageRequest): Need[] {
+  const opened = parseHandle(manifest)
+  return opened === undefined ? [] : [objectNeed('s3:GetObject', opened.bucket, opened.key)]
+}
+
+function withCommitId<Request extends { commitId: string }>(request: Request, scope: CallerScope): Request {
+  return Object.assign(request, { commitId: scope.id(request.commitId, 'commit_id') })
+}
+
+function withSession(request: { session: string }, scope: CallerScope): { session: string } {
+  return { session: scope.id(request.session, 'session') }
+}
+
+function monitorUnless(changes: boolean): Need[] {
+  const operate = onCluster('holdfast:Operate')
+  return [changes ? operate : { ...onCluster('holdfast:Monitor'), otherwise: operate }]
+}
+
+const chunkSubject = ({ id }: { readonly id: number }): string => `chunk/${formatChunkId(id)}`
+/** Text that is no key id may be a secret in the wrong field. */
+const keySubject = (id = ''): string => `key/${isAccessKeyId(id) ? id : '?'}`
+const byPermission = {}
+
+export const callRules: CallRules = {
+  createBucket: { needs: ({ name }) => [bucketNeed('s3:CreateBucket', name)], request: withCommitId },
+  deleteBucket: { needs: ({ name }) => [bucketNeed('s3:DeleteBucket', name)] },
+  listBuckets: { reply: hideBuckets, showsRights: true },
+  grantLease: byPermission,
+  renewLease: { lease: ({ id }) => id },
+  releaseLease: { lease: ({ id }) => id },
+  place: byPermission,
+  stagePage: { lease: ({ lease }) => lease, request: withCommitId },
+  commit: { needs: commitNeeds, lease: ({ lease }) => lease, request: withCommitId, reply: hideDeleted },
+  checkCommit: { needs: commitNeeds },
+  openObject: {
+    needs: ({ bucket, key }) => [objectNeed('s3:GetObject', bucket, key)],
+    request: (request) => {
+      const known = parseHandle(request.knownManifest)
+      return known === undefined ? request : Object.assign(request, { knownManifest: known.id })
+    },
+    reply: (reply, { bucket, key }, scope) => {
+      if (reply.manifest) reply.manifest = scope.handleOf({ id: reply.manifest, bucket, key })
+      return reply
+    },
+  },
+  manifestPage: {
+    needs: pageNeeds,
+    request: ({ manifest, page }, scope) => ({ manifest: scope.manifestOf(manifest), page }),
+    reply: (reply, { manifest }, scope) => {
+      if (parseHandle(manifest) === undefined) scope.requireUpload(manifest)
+      return reply
+    },
+  },
+  listObjects: {
+    needs: listNeeds,
+    request: (request, scope) =>
+      scope.ownsCursor(request, request.index) ? request : Object.assign(request, { index: 0 }),
+    reply: (reply, request, scope) => {
+      if (request.goesOn && reply.next) scope.keepCursor(request, reply.index ?? 0)
+      return reply
+    },
+  },
+  commitChunks: {
+    lease: ({ lease }) => lease,
+    request: withCommitId,
+    subject: ({ chunks }) => chunks.slice(0, 1).map(chunkSubject).join(''),
+  },
+  statChunk: { subject: chunkSubject, readsOnly: true },
+  unpinChunk: { subject: chunkSubject },
+  reportReplica: byPermission,
+  status: byPermission,
+  openSession: { request: withSession },
+  keepSession: { request: withSession },
+  closeSession: { request: withSession },
+
+  setQuota: { subject: ({ bucket }) => (bucket === '' ? 'cluster' : `bucket/${bucket}`) },
+  listQuotas: { readsOnly: true },
+  addMetaMember: { subject: ({ id, address }) => `meta/${id} ${address}` },
+  removeMetaMember: { subject: ({ id }) => `meta/${id}` },
+  transferLeadership: { subject: ({ to }) => `meta/${to || '*'}` },
+  versionStatus: byPermission,
+  raiseVersion: { subject: ({ version }) => `version/${version}` },
+  deletesStatus: byPermission,
+  resumeDeletes: byPermission,
+  scrubStatus: byPermission,
+  directScrub: { subject: ({ action, node }) => `storage/${node || '*'} ${action}` },
+  repairStatus: byPermission,
+  pauseRepair: byPermission,
+  resumeRepair: byPermission,
+  setRepair: byPermission,
+  whyChunk: { subject: chunkSubject },
+  directNode: {
+    needs: ({ action }) => monitorUnless(action !== 'show'),
+    subject: ({ action, node, disk }) => `storage/${node}${disk === 0 ? '' : `/${disk}`} ${action}`,
+  },
+  balance: { needs: ({ change }) => monitorUnless(change) },
+  checkChunks: { readsOnly: true },
+  checkObjects: { readsOnly: true },
+  incidents: byPermission,
+
+  diskGenerations: byPermission,
+  whoAmI: {
+    reply: (reply, _request, { rights }) => ({
+      ...reply,
+      actions: (reply.actions ?? []).filter((action) => rights.allows(onCluster(action as ClusterAction))),
+    }),
+    showsRights: true,
+  },
+  createUser: {
+    subject: ({ name, key, policies }) =>
+      [`user/${name}`, keySubject(key?.id), ...policies.slice(0, 16).map((policy) => `policy/${policy}`)].join(' '),
+  },
+  deleteUser: { subject: ({ name }) => `user/${name}` },
+  listUsers: byPermission,
+  createKey: { subject: ({ user, key }) => `user/${user} ${keySubject(key?.id)}` },
+  revokeKey: { subject: ({ id }) => keySubject(id) },
+  putPolicy: { subject: ({ name }) => `policy/${name}` },
+  getPolicy: { subject: ({ name }) => `policy/${name}` },
+  deletePolicy: { subject: ({ name }) => `policy/${name}` },
+  listPolicies: byPermission,
+  attachPolicy: {
+    subject: ({ user, policy, detach }) => `user/${user} policy/${policy} ${detach ? 'detach' : 'attach'}`,
+  },
+  setGrant: {
+    subject: ({ user, grant }) => `user/${user} ${grant?.level ?? ''} ${grant?.bucket ?? ''}/${grant?.prefix ?? ''}`,
+  },
+  checkPolicy: { subject: ({ user }) => `user/${user}` },
+  securityStatus: byPermission,
+  setSecurityMode: { subject: ({ mode }) => `mode/${mode}` },
+  revokeCertificate: { subject: ({ role, node }) => `${role}/${node}` },
+}

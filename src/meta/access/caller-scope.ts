@@ -1,0 +1,95 @@
+/**
+ * Keeps the ids of authenticated callers apart, so that an id of one caller means nothing to another.
+ *
+ * Commit ids, which also name uploads, and session ids are hashed together with their owner. A manifest is opened only
+ * through a handle (manifest-handles.ts). A list continues from a kept snapshot only for the caller that began it.
+ */
+
+import { toHex, utf8 } from '../../base/bytes.ts'
+import { StoreError } from '../../model/errors.ts'
+import type { NodeSecurity } from '../../ports/security.ts'
+import { hexId } from '../../wire/checks.ts'
+import type { MetaPoints } from '../state/queries.ts'
+import { ManifestHandles, type OpenedManifest, parseHandle } from './manifest-handles.ts'
+import type { Rights } from './rights.ts'
+
+const idBytes = 16
+/** A list whose cursor is dropped continues from the current state, as after a change of leader. */
+const cursorsMax = 16_384
+
+interface Listing {
+  readonly bucket: string
+  readonly prefix: string
+}
+
+/** What the scopes of all callers on one node share. */
+export class Scopes {
+  readonly crypto: NodeSecurity['crypto']
+  readonly points: Pick<MetaPoints, 'manifest'>
+  readonly handles: ManifestHandles
+  /** The least recently used first. */
+  readonly cursors: Set<string> = new Set<string>()
+
+  constructor(security: NodeSecurity, points: Pick<MetaPoints, 'manifest'>) {
+    this.crypto = security.crypto
+    this.points = points
+    this.handles = new ManifestHandles(security)
+  }
+}
+
+export class CallerScope {
+  readonly rights: Rights
+  readonly #shared: Scopes
+  readonly #owner: string
+
+  constructor(shared: Scopes, owner: string, rights: Rights) {
+    this.#shared = shared
+    this.#owner = owner
+    this.rights = rights
+  }
+
+  /** The id under which the state keeps a commit id or session id of this caller. */
+  id(given: string, field: string): string {
+    return this.#hash(hexId(given, field))
+  }
+
+  #hash(text: string): string {
+    return toHex(this.#shared.crypto.sha256(utf8(`${this.#owner}\n${text}`)).subarray(0, idBytes))
+  }
+
+  handleOf(opened: OpenedManifest): string {
+    return this.#shared.handles.issue(opened)
+  }
+
+  /** The manifest that a handle stands for, or else the caller's upload with this commit id. */
+  manifestOf(given: string): string {
+    const opened = parseHandle(given)
+    if (opened === undefined) return this.id(given, 'manifest')
+    if (this.#shared.handles.isGenuine(given, opened)) return opened.id
+    throw new StoreError('PERMISSION_DENIED', 'the manifest id was not issued for this object: open the object again')
+  }
+
+  /** Throws CHANGED unless the upload is still staging. After its commit, reading it needs `s3:GetObject`. */
+  requireUpload(commitId: string): void {
+    if (this.#shared.points.manifest(this.id(commitId, 'manifest'))?.state === 'staging') return
+    throw new StoreError('CHANGED', `upload ${commitId} is not staging any more: open the object to read it`)
+  }
+
+  /** An older snapshot may hold names that were deleted before the caller got its rights. */
+  ownsCursor(listing: Listing, index: number): boolean {
+    return index === 0 || this.#shared.cursors.has(this.#cursor(listing, index))
+  }
+
+  keepCursor(listing: Listing, index: number): void {
+    const { cursors } = this.#shared
+    const cursor = this.#cursor(listing, index)
+    cursors.delete(cursor)
+    cursors.add(cursor)
+    const [oldest] = cursors
+    if (oldest !== undefined && cursors.size > cursorsMax) cursors.delete(oldest)
+  }
+
+  #cursor({ bucket, prefix }: Listing, index: number): string {
+    return this.#hash(`${index} ${bucket}/${prefix}`)
+  }
+}

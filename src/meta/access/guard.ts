@@ -1,0 +1,291 @@
+/**
+ * Authenticates, authorizes and audits every request to the Meta service (docs/SECURITY.md).
+ *
+ * Each stream or unary call gets a `ConnectionGuard`, which caches the caller's identity and rights. A request that a
+ * recent state allows runs at once. Any other waits for a barrier and is decided again (freshness.ts), so a refusal never
+ * comes from a node that lags, has no state or is starting. In mode `off` nothing is checked.
+ */
+
+import { keys } from '../../core/meta/schema/keys.ts'
+import type { ClusterAction, MetaPermission } from '../../model/actions.ts'
+import { asStoreError, type ErrorCode, isStoreError, StoreError } from '../../model/errors.ts'
+import { formatChunkId } from '../../model/ids.ts'
+import type { Clock, Timer } from '../../ports/clock.ts'
+import type { CallContext } from '../../ports/net.ts'
+import type { NodeSecurity } from '../../ports/security.ts'
+import type { Replicator } from '../common/types.ts'
+import type { Caller } from '../rpc/callers.ts'
+import { bucketNotFound, MissingBucket } from '../rpc/data/suggest.ts'
+import type { Ticket } from '../rpc/deps.ts'
+import { withLeader } from '../rpc/propose.ts'
+import type { MetaMachine } from '../state/machine.ts'
+import { AnonymousCallers } from './anonymous-callers.ts'
+import { Authenticator, hostOf, type Identified, missingCredentials } from './authenticate.ts'
+import { type AuditedCall, isAdmin, recordCall } from './call-audit.ts'
+import type { CallRule } from './call-rules.ts'
+import { CallerScope, Scopes } from './caller-scope.ts'
+import { Freshness } from './freshness.ts'
+import { anonymous, ownerOf, type Principal } from './principal.ts'
+import { denial, type Need, onCluster } from './rights.ts'
+
+/** Calls that may wait for a barrier. Callers without a valid credential have their own, smaller share. */
+const waitingMax = { identified: 4_096, unknown: 256 }
+const overloadedRetryMs = 100
+/** How often a long call is decided again, and how old the state that decides it may become. */
+const watchMs = 500
+const watchAgeMaxMs = 4_000
+
+export interface GuardDeps {
+  readonly clock: Clock
+  readonly security: NodeSecurity
+  readonly machine: Pick<MetaMachine, 'points' | 'queries' | 'cluster' | 'peek'>
+  readonly replicator: Pick<Replicator, 'barrier' | 'status'>
+}
+
+/** One request, with its row of the call table. */
+export interface GuardedCall<Request, Reply> {
+  readonly method: { readonly path: string; readonly permission: MetaPermission }
+  readonly rule: CallRule<Request, Reply>
+  readonly request: Request
+  readonly ticket: Ticket | undefined
+  readonly caller: Caller
+  readonly trace: number
+}
+
+/** Runs the handler of a call that was allowed. */
+type Proceed<Request, Reply> = (request: Request, ticket: Ticket | undefined) => Promise<Reply>
+
+/** The parts that all connections to one meta node share. */
+export class Guard {
+  readonly deps: GuardDeps
+  readonly anonymous: AnonymousCallers = new AnonymousCallers()
+  readonly freshness: Freshness
+  readonly scopes: Scopes
+  readonly #waiting = { identified: 0, unknown: 0 }
+
+  constructor(deps: GuardDeps) {
+    this.deps = deps
+    this.freshness = new Freshness(deps.clock, () => deps.replicator.barrier())
+    this.scopes = new Scopes(deps.security, deps.machine.points)
+  }
+
+  open(context: CallContext): ConnectionGuard {
+    return new ConnectionGuard(this, context)
+  }
+
+  /** Waits for a barrier. Rejects only with errors that the client retries, or because the caller left. */
+  async confirm(caller: Caller, share: keyof typeof waitingMax): Promise<void> {
+    if (this.#waiting[share] >= waitingMax[share]) {
+      throw new StoreError('OVERLOADED', 'this meta node has too many credentials to check: try again', {
+        details: { retryAfterMs: overloadedRetryMs },
+      })
+    }
+    this.#waiting[share]++
+    // The place is freed by the barrier, not by the caller, whose reaction stays attached to it after a cancellation.
+    const confirmed = this.freshness.confirm().finally(() => this.#waiting[share]--)
+    try {
+      await caller.wait(confirmed)
+    } catch (error) {
+      throw withLeader(this.deps.replicator, error)
+    }
+  }
+}
+
+export class ConnectionGuard {
+  readonly #guard: Guard
+  readonly #context: CallContext
+  readonly #host: string
+  readonly #authenticator: Authenticator
+
+  constructor(guard: Guard, context: CallContext) {
+    this.#guard = guard
+    this.#context = context
+    this.#host = hostOf(context.peer)
+    this.#authenticator = new Authenticator(guard.deps, context)
+  }
+
+  /** True if the caller showed no credentials although the mode requires them. */
+  get isStranger(): boolean {
+    return this.#guard.deps.security.mode() === 'required' && !this.#hasCredentials
+  }
+
+  get #hasCredentials(): boolean {
+    return this.#context.credentials !== undefined || this.#context.tls?.node !== undefined
+  }
+
+  /** True if the caller may do everything. */
+  get #isUnchecked(): boolean {
+    const mode = this.#guard.deps.security.mode()
+    return mode === 'off' || (mode === 'permissive' && !this.#hasCredentials)
+  }
+
+  /** Decides a call, runs `proceed` if it is allowed, and audits it. May throw instead of rejecting. */
+  run<Request, Reply>(call: GuardedCall<Request, Reply>, proceed: Proceed<Request, Reply>): Promise<Reply> {
+    const { security, clock } = this.#guard.deps
+    if (this.#isUnchecked) {
+      if (security.mode() === 'permissive') {
+        this.#guard.anonymous.count(this.#host, clock.wallMs())
+        this.#context.tls?.authenticated()
+      }
+      return this.#audited(call, anonymous, () => proceed(call.request, call.ticket))
+    }
+    const refusal = missingCredentials(this.#context)
+    if (refusal !== undefined) throw this.#refuse(call, this.#hasCredentials ? undefined : anonymous, refusal)
+    if (!this.#guard.freshness.isFresh() || call.rule.showsRights) return this.#runConfirmed(call, proceed)
+    const identified = this.#authenticator.cached()
+    if (isStoreError(identified) || this.#objection(call, identified) !== undefined) {
+      return this.#runConfirmed(call, proceed)
+    }
+    return this.#runAllowed(call, identified, proceed)
+  }
+
+  async #runConfirmed<Request, Reply>(
+    call: GuardedCall<Request, Reply>,
+    proceed: Proceed<Request, Reply>,
+  ): Promise<Reply> {
+    const hasState = this.#guard.deps.machine.cluster() !== undefined
+    await this.#guard.confirm(
+      call.caller,
+      hasState && !isStoreError(this.#authenticator.cached()) ? 'identified' : 'unknown',
+    )
+    const identified = this.#authenticator.current()
+    if (isStoreError(identified)) throw this.#refuse(call, undefined, identified)
+    const objection = this.#objection(call, identified)
+    if (objection !== undefined) throw this.#refuse(call, identified.principal, objection.error, objection.need)
+    return this.#runAllowed(call, identified, proceed)
+  }
+
+  /** Why the caller may not make the call. Apart from the lease, it does not depend on what exists. */
+  #objection<Request, Reply>(
+    call: GuardedCall<Request, Reply>,
+    { principal, rights }: Identified,
+  ): { readonly error: StoreError; readonly need?: Need } | undefined {
+    if (principal.kind === 'node' && principal.role === 'storage') {
+      return { error: new StoreError('PERMISSION_DENIED', 'the certificate of a storage node allows no client call') }
+    }
+    const need = needsOf(call).find((one) => !rights.allows(one))
+    if (need !== undefined) return { error: denial(principal, need), need }
+    if (call.method.permission === 'writer' && !rights.mayWrite()) {
+      return { error: denial(principal, anyPut), need: anyPut }
+    }
+    const lease = call.rule.lease?.(call.request) ?? 0
+    const error = lease === 0 ? undefined : leaseObjection(this.#guard.deps.machine, principal, lease)
+    return error === undefined ? undefined : { error }
+  }
+
+  #runAllowed<Request, Reply>(
+    call: GuardedCall<Request, Reply>,
+    { principal, rights }: Identified,
+    proceed: Proceed<Request, Reply>,
+  ): Promise<Reply> {
+    const { rule, request, ticket } = call
+    const scope = new CallerScope(this.#guard.scopes, ownerOf(principal), rights)
+    call.caller.principal = principal
+    return this.#audited(call, principal, async () => {
+      const ownTicket = ticket && { ...ticket, session: scope.id(ticket.session, 'session') }
+      try {
+        const reply = await proceed(rule.request?.(request, scope) ?? request, ownTicket)
+        return rule.reply?.(reply, request, scope) ?? reply
+      } catch (error) {
+        if (!(error instanceof MissingBucket) || error.details.suggestion === undefined) throw error
+        throw await bucketNotFound(this.#guard.deps.machine.queries, error.bucket, (name) => rights.seesBucket(name))
+      }
+    })
+  }
+
+  #audited<Request, Reply>(
+    call: GuardedCall<Request, Reply>,
+    principal: Principal,
+    work: () => Promise<Reply>,
+  ): Promise<Reply> {
+    const { audit } = this.#guard.deps.security
+    const always = audit.recordsData || isAdmin(call.method.permission)
+    if (!always && principal.kind === 'anonymous') return work()
+    const record = (result: ErrorCode | 'ok'): void => recordCall(audit, this.#describe(call, principal), result)
+    return work().then(
+      (reply) => {
+        if (always) record('ok')
+        return reply
+      },
+      (error: unknown) => {
+        const { code } = asStoreError(error, 'answer a call')
+        if (always || code === 'PERMISSION_DENIED') record(code)
+        throw error
+      },
+    )
+  }
+
+  #refuse<Request, Reply>(
+    call: GuardedCall<Request, Reply>,
+    principal: Principal | undefined,
+    error: StoreError,
+    need?: Need,
+  ): StoreError {
+    if (error.code !== 'UNAUTHENTICATED' && error.code !== 'PERMISSION_DENIED') return error
+    const described = this.#describe(call, principal)
+    const needs = need === undefined ? described.needs.slice(0, 1) : [need]
+    const rejectedKey = this.#authenticator.rejectedKey
+    recordCall(this.#guard.deps.security.audit, { ...described, needs, rejectedKey }, error.code)
+    return error
+  }
+
+  #describe<Request, Reply>(call: GuardedCall<Request, Reply>, principal: Principal | undefined): AuditedCall {
+    const { method, rule, trace } = call
+    let needs: readonly Need[] = []
+    try {
+      needs = needsOf(call)
+    } catch {
+      // A request with a malformed name is recorded without it.
+    }
+    const subject = rule.subject?.(call.request)
+    return { path: method.path, principal, host: this.#host, trace, needs, subject, readsOnly: rule.readsOnly === true }
+  }
+
+  /** Decides a long call again and again until the result is cancelled. Calls `stop` once, when it must end. */
+  watch<Request, Reply>(call: GuardedCall<Request, Reply>, stop: (error: StoreError) => void): Timer {
+    const { clock } = this.#guard.deps
+    const check = (): void => {
+      const error = this.#isUnchecked ? undefined : this.#recheck(call)
+      if (error === undefined) timer = clock.after(watchMs, check)
+      else stop(error)
+    }
+    let timer = clock.after(watchMs, check)
+    return { cancel: () => timer.cancel() }
+  }
+
+  /** A refusal needs no barrier here: the state has only moved on since it allowed the call. */
+  #recheck<Request, Reply>(call: GuardedCall<Request, Reply>): StoreError | undefined {
+    const identified = missingCredentials(this.#context) ?? this.#authenticator.cached()
+    if (isStoreError(identified)) return identified
+    const objection = this.#objection(call, identified)
+    if (objection !== undefined || this.#guard.freshness.ageMs() <= watchAgeMaxMs) return objection?.error
+    return new StoreError('UNAVAILABLE', 'this meta node cannot reach the leader to check your rights: ask another one')
+  }
+}
+
+const anyPut: Need = { action: 's3:PutObject', resource: '*' }
+
+function needsOf<Request, Reply>({ method, rule, request }: GuardedCall<Request, Reply>): readonly Need[] {
+  return rule.needs?.(request) ?? (isAdmin(method.permission) ? [onCluster(method.permission as ClusterAction)] : [])
+}
+
+/**
+ * A lease covers its chunk ids, so its owner is all that ties a chunk to its writer. An id that was granted and is
+ * forgotten is left to `apply`. One that is not granted yet must not pass: it may be someone else's when the command is
+ * applied.
+ */
+function leaseObjection(
+  machine: GuardDeps['machine'],
+  principal: Identified['principal'],
+  id: number,
+): StoreError | undefined {
+  const name = (): string => `writer lease ${formatChunkId(id)}`
+  if (id >= (machine.points.cluster()?.nextChunk ?? 0)) {
+    return new StoreError('FENCED', `${name()} was not granted: get a new lease and write the chunks again`)
+  }
+  const owner = machine.points.leaseOwner(id)
+  if (owner === ownerOf(principal)) return undefined
+  // Below cluster version 3 no lease has an owner, and only nodes can authenticate.
+  if (owner === undefined && (principal.kind === 'node' || machine.peek(keys.lease(id)) === undefined)) return undefined
+  return new StoreError('PERMISSION_DENIED', `${name()} belongs to another caller: use a lease of your own`)
+}

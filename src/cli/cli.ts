@@ -8,6 +8,8 @@ import { closest } from '../base/suggest.ts'
 import { unknownVariableWarnings } from '../config/environment.ts'
 import { StoreError } from '../model/errors.ts'
 import { quote } from '../model/names.ts'
+import { addPolicyCommands } from './access/policies.ts'
+import { addUserCommands } from './access/users.ts'
 import { addBenchCommands } from './bench/bench.ts'
 import { addChunkCommands } from './data/chunks.ts'
 import { environmentOf, reportError, type Surroundings, warn } from './context.ts'
@@ -133,6 +135,8 @@ export function createProgram(surroundings: Surroundings, options: CliOptions): 
   addScrubCommands(program, surroundings)
   addRepairCommands(program, surroundings)
   addIncidentCommands(program, surroundings)
+  addUserCommands(program, surroundings)
+  addPolicyCommands(program, surroundings)
   addBenchCommands(program, surroundings)
   addProfileCommands(program, surroundings)
   addCompletionCommand(program, surroundings)

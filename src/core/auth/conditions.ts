@@ -112,6 +112,11 @@ export function advise(name: string, known: Iterable<string>, otherwise: string)
   return near === undefined ? otherwise : `did you mean ${near}?`
 }
 
+export function unknownKey(name: string): string {
+  const advice = advise(name, knownConditionKeys, 'use one such as aws:SourceIp or s3:prefix')
+  return `condition key ${quote(name)} is unknown: ${advice}`
+}
+
 type Listed = readonly (readonly [string, string])[]
 
 function valuesOf(context: Context, key: string): readonly string[] {
@@ -157,11 +162,7 @@ export function parseConditions(block: Json, place: string): Condition[] {
     const members = membersOf(keys, at, 'condition keys')
     if (members.length === 0) refusePolicy(at, 'the operator has no condition key: add one, or remove the operator')
     return members.map(([name, values]) => {
-      const key = canonicalKey(name)
-      if (key === undefined) {
-        const advice = advise(name, knownConditionKeys, 'use one such as aws:SourceIp or s3:prefix')
-        return refusePolicy(at, `condition key ${quote(name)} is unknown: ${advice}`)
-      }
+      const key = canonicalKey(name) ?? refusePolicy(at, unknownKey(name))
       const listed = itemsOf(values, `${at}[${quote(name)}]`).map(([value, where]) => {
         if (typeof value === 'object') refusePolicy(where, 'expected a string, a number, true or false')
         return [String(value), where] as const

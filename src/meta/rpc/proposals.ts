@@ -26,14 +26,7 @@ export function checkProposal(command: Command, rules: ProposalRules): void {
       outcome: 'definite',
     })
   }
-  const needed = versionOf(command.kind, rules.told > 1)
-  if (rules.version !== undefined && needed > rules.version) {
-    throw new StoreError(
-      'INCOMPATIBLE_VERSION',
-      `the cluster runs version ${rules.version}, this needs ${needed}: upgrade all nodes, then run "holdfast upgrade"`,
-      { outcome: 'definite' },
-    )
-  }
+  requireVersion(versionOf(command.kind, rules.told > 1), rules.version)
   if (rules.lowSpace && grows(command)) {
     throw new StoreError(
       'NO_SPACE',
@@ -41,6 +34,16 @@ export function checkProposal(command: Command, rules: ProposalRules): void {
       { outcome: 'definite' },
     )
   }
+}
+
+/** Throws INCOMPATIBLE_VERSION if the active cluster version is known and below `needed`. */
+export function requireVersion(needed: number, version: number | undefined): void {
+  if (version === undefined || needed <= version) return
+  throw new StoreError(
+    'INCOMPATIBLE_VERSION',
+    `the cluster runs version ${version}, this needs ${needed}: upgrade all nodes, then run "holdfast upgrade"`,
+    { outcome: 'definite' },
+  )
 }
 
 function grows(command: Command): boolean {

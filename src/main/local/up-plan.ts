@@ -15,6 +15,7 @@ import { numberOf, unitWarning } from '../../config/values.ts'
 import { plural } from '../../cli/format.ts'
 import { StoreError } from '../../model/errors.ts'
 import { quote } from '../../model/names.ts'
+import type { NodeRole } from '../../model/security.ts'
 import type { StatusMeta } from '../../sdk/api/admin-types.ts'
 import type { ClusterFile, ClusterMeta, ClusterStorage } from './cluster-file.ts'
 import { readClusterFile } from './cluster-file.ts'
@@ -37,6 +38,12 @@ export interface UpPlan {
   readonly storage: readonly ClusterStorage[]
   /** Further flags of the meta nodes. */
   readonly metaFlags?: readonly string[]
+  /** True if the nodes run in the mode `required`. */
+  readonly secure?: boolean
+  /** True if they did so at the last start. */
+  readonly wasSecure?: boolean
+  /** A node's flags for its certificate and the master key. `prepareSecurity` sets it. */
+  readonly securityFlagsOf?: (role: NodeRole, node: string) => readonly string[]
   /** Lines to tell the user. */
   readonly notes: readonly string[]
 }
@@ -80,7 +87,8 @@ export async function planUp(flags: UpFlags): Promise<UpPlan> {
   const metaFlags = Object.entries(placementFlags(flags)).flatMap(([name, value]) =>
     typeof value === 'string' ? [`--${name}`, value] : [],
   )
-  return { ...plan, metaFlags }
+  const wasSecure = saved?.security !== undefined
+  return { ...plan, metaFlags, wasSecure, secure: wasSecure || flags['secure'] === true }
 }
 
 /**
@@ -286,6 +294,7 @@ export function metaArguments(plan: UpPlan, node: ClusterMeta, listen: string = 
   const waits = ['degraded', 'at-risk'].flatMap((risk) => [`--repair-wait-${risk}`, repairWait])
   waits.push('--stop-grace', repairWait)
   const place = [...placeArguments(node, listen), '--data', join(plan.dir, id), '--peers', peers]
+  place.push(...(plan.securityFlagsOf?.('meta', id) ?? []))
   return witness === true ? ['witness', ...place] : ['meta', ...place, ...waits, ...(plan.metaFlags ?? [])]
 }
 
@@ -303,5 +312,6 @@ export function storageArguments(plan: UpPlan, node: ClusterStorage, listen: str
     meta,
     '--zone',
     node.zone,
+    ...(plan.securityFlagsOf?.('storage', node.id) ?? []),
   ]
 }

@@ -8,8 +8,9 @@
 import { join, relative } from 'node:path'
 import { parseTime } from '../../cli/context.ts'
 import { fileError } from '../../cli/data/local/files.ts'
-import { asStoreError, StoreError } from '../../model/errors.ts'
+import { asStoreError, isStoreError, StoreError } from '../../model/errors.ts'
 import { quote } from '../../model/names.ts'
+import { securityVersion } from '../../model/security.ts'
 import type { ClusterStatus } from '../../sdk/api/admin-types.ts'
 import { isAttached } from '../../sdk/admin/attached.ts'
 import type { Store } from '../../sdk/api/types.ts'
@@ -22,8 +23,9 @@ import {
 } from './cluster-file.ts'
 import { makeDirectory } from '../process/directories.ts'
 import { consolePorts, type ConsoleServer, serveConsole } from '../commands/console.ts'
-import { connect } from '../index.ts'
+import { openStore } from '../open-store.ts'
 import { NodeProcess } from './node-process.ts'
+import { adminUser, ensureAdmin, prepareSecurity, securityEntry, supervisorSecurity } from './secure.ts'
 import { stopSignal } from '../process/stop-signal.ts'
 import { typedCommand } from '../process/typed-command.ts'
 import {
@@ -44,6 +46,12 @@ const followMs = 2_000
 /** A meta node that exits may have been removed. The leader confirms that within this time. */
 const verdictMs = 5_000
 
+/** Waiting does not help a caller that the cluster refuses. */
+function throwIfRefused(error: unknown): undefined {
+  if (isStoreError(error) && (error.code === 'UNAUTHENTICATED' || error.code === 'PERMISSION_DENIED')) throw error
+  return undefined
+}
+
 class LocalCluster {
   readonly #plan: UpPlan
   readonly #say: (line: string) => void
@@ -51,6 +59,7 @@ class LocalCluster {
   /** The last known meta members. */
   #meta: readonly ClusterMeta[]
   #clusterId: string
+  #secure: boolean
   #stopping = false
   /** URL of the console, once it runs. */
   console: string | undefined
@@ -66,6 +75,7 @@ class LocalCluster {
     this.#say = say
     this.#meta = plan.meta
     this.#clusterId = plan.clusterId
+    this.#secure = plan.secure === true
     const logs = join(plan.dir, 'logs')
     this.children = [
       ...plan.meta
@@ -85,6 +95,7 @@ class LocalCluster {
       meta: this.#meta.map((node) => ({ ...node, pid: pidOf(node.id) })),
       storage: this.#plan.storage.map((node) => ({ ...node, pid: pidOf(node.id) })),
       ...(this.console === undefined ? {} : { console: this.console }),
+      ...(this.#secure ? { security: securityEntry(this.#plan.dir) } : {}),
     }
   }
 
@@ -104,8 +115,9 @@ class LocalCluster {
   async ready(store: Store, signal: AbortSignal, readyMs: number): Promise<void> {
     const startMs = performance.now()
     for (;;) {
-      const status = await store.admin.status({ timeoutMs: 2000, signal }).catch(() => undefined)
+      const status = await store.admin.status({ timeoutMs: 2000, signal }).catch(throwIfRefused)
       if (signal.aborted) return
+      if (status !== undefined) this.#checkVersion(status.clusterVersion)
       const sinceMs = performance.now() - startMs
       const complete = status !== undefined && (await this.#addNew(store, status, signal, sinceMs))
       this.#checkDead(status, sinceMs)
@@ -128,6 +140,27 @@ class LocalCluster {
       }
       await new Promise((resolve) => setTimeout(resolve, 100))
     }
+  }
+
+  /** An older cluster cannot store users. It has not recorded the mode either, so it can still be opened as before. */
+  #checkVersion(version: number): void {
+    if (!this.#secure || this.#plan.clusterId === '' || version >= securityVersion) return
+    this.#secure = false
+    const steps = 'start it without --secure, run "holdfast upgrade", and then restart it with --secure'
+    throw new StoreError(
+      'CONDITION_FAILED',
+      `the cluster in ${this.#plan.dir} has version ${version}, and --secure needs ${securityVersion}: ${steps}`,
+    )
+  }
+
+  /** Creates the user `admin` of a secure cluster, and tells where its key is. */
+  async admitAdmin(store: Store, signal: AbortSignal): Promise<void> {
+    if (!this.#secure || signal.aborted) return
+    const { dir } = this.#plan
+    const note = await ensureAdmin(store, dir, this.#clusterId, signal)
+    const { ca, adminKey } = securityEntry(dir)
+    this.#say(`the cluster is secure: its CA is ${ca}, and the key of the user ${adminUser} is in ${adminKey}`)
+    if (note !== undefined) this.#say(note)
   }
 
   /**
@@ -341,10 +374,12 @@ export async function runUp(
   const timeout = flags['timeout']
   const readyMs = parseTime(typeof timeout === 'string' ? timeout : readyDefault, '--timeout')
   const asked = flags['console']
-  const plan = await planUp(flags)
+  const planned = await planUp(flags)
   // The first meta node keeps its port, so the console keeps its URL.
-  const ports = consolePorts(typeof asked === 'string' ? asked : undefined, plannedPort(plan.meta[0]?.address ?? ''))
-  makeDirectory(join(plan.dir, 'logs'))
+  const ports = consolePorts(typeof asked === 'string' ? asked : undefined, plannedPort(planned.meta[0]?.address ?? ''))
+  makeDirectory(join(planned.dir, 'logs'))
+  const plan = await prepareSecurity(planned, process.env)
+  const meta = plan.meta.map((node) => node.address)
   for (const note of plan.notes) say(note)
   const signalled = stopSignal()
   const controller = new AbortController()
@@ -353,15 +388,19 @@ export async function runUp(
   let revive = (): void => undefined
   process.on(reviveSignal, () => revive())
   const cluster = startAll(plan, say)
-  const store = await connect({ meta: plan.meta.map((node) => node.address), retryMs: readyMs, sessions: false })
+  const store = await openStore({ meta, ...supervisorSecurity(plan) }, { retryMs: readyMs, sessions: false })
   try {
     await cluster.ready(store, controller.signal, readyMs)
+    await cluster.admitAdmin(store, controller.signal).catch((error: unknown) => {
+      if (!controller.signal.aborted) throw error
+    })
   } catch (error) {
     await cluster.stop()
     await store.close()
     throw asStoreError(error, 'start the cluster')
   }
-  const page = await openConsole(ports, store, say)
+  // A console without a login would give every visitor the rights of this process.
+  const page = await openConsole(plan.secure ? [] : ports, store, say)
   cluster.console = page?.url
   cluster.save()
   if (!controller.signal.aborted) {

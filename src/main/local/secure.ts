@@ -1,0 +1,170 @@
+/**
+ * Creates and renews the certificates, the master key and the admin key of a local cluster.
+ *
+ * Invariants: every step can be repeated after a crash. The master key is never replaced. An admin key that the cluster
+ * has accepted once is not registered again, because it may have been revoked on purpose.
+ */
+
+import { randomBytes } from 'node:crypto'
+import { existsSync, linkSync, renameSync, rmSync } from 'node:fs'
+import { dirname } from 'node:path'
+import type { SecuritySettings } from '../../config/client-security.ts'
+import { type Environment, environmentName } from '../../config/environment.ts'
+import { writePrivate } from '../../config/private-file.ts'
+import { masterKeyBytes, masterKeyVariable } from '../../config/secrets.ts'
+import { changeNames } from '../../drivers/fs/files.ts'
+import { createNodeEntropy } from '../../drivers/system/entropy.ts'
+import { hostsOf } from '../../drivers/tls/identity.ts'
+import { dayMs } from '../../drivers/tls/issue.ts'
+import { loadMaterial } from '../../drivers/tls/material.ts'
+import { parseCertificates, readPem } from '../../drivers/tls/pem.ts'
+import { StoreError } from '../../model/errors.ts'
+import type { NodeRole } from '../../model/security.ts'
+import { generateKey } from '../../sdk/access/access.ts'
+import type { Store } from '../../sdk/api/types.ts'
+import { hostOf } from '../../sdk/transport/addresses.ts'
+import { authorityFiles, initCertificates, issueNodeFiles, nodeFiles } from '../certs/directory.ts'
+import type { ClusterSecurity } from './cluster-file.ts'
+import { type AdminKey, readAdminKey, securityFiles } from './security-files.ts'
+import type { UpPlan } from './up-plan.ts'
+
+export const adminUser = 'admin'
+/** The node name in the meta certificate with which `holdfast up` itself calls the cluster. */
+const supervisor = 'holdfast-up'
+/** Earlier than the warning CERT_EXPIRING, so that a restart always clears that warning. */
+const renewalMs = 60 * dayMs
+
+interface Subject {
+  readonly role: NodeRole
+  readonly node: string
+  readonly hosts: readonly string[]
+}
+
+function writeDurably(path: string, text: string, publish: typeof renameSync): Promise<void> {
+  writePrivate(path, text, publish)
+  // The new name must reach the disk too.
+  return changeNames(dirname(path), async () => undefined)
+}
+
+/** The path of the master key, or undefined if the environment gives the nodes one. */
+async function ensureMasterKey(plan: UpPlan, environment: Environment): Promise<string | undefined> {
+  if ([masterKeyVariable, environmentName('master-key-file')].some((name) => (environment[name] ?? '') !== '')) {
+    return undefined
+  }
+  const { masterKey, adminKey } = securityFiles(plan.dir)
+  if (existsSync(masterKey)) return masterKey
+  if (readAdminKey(adminKey)?.clusterId !== undefined) {
+    const advice = `restore the file, or set ${masterKeyVariable}`
+    throw new StoreError('USAGE', `the cluster's master key ${masterKey} is missing: ${advice}`)
+  }
+  await writeDurably(masterKey, `${randomBytes(masterKeyBytes).toString('hex')}\n`, linkSync)
+  return masterKey
+}
+
+/** False if the certificate is missing, unusable, from another CA, near its end, or lacks a host. */
+async function isCurrent(directory: string, { role, node, hosts }: Subject): Promise<boolean> {
+  const files = nodeFiles(directory, role, node)
+  try {
+    const { expiresMs = 0 } = await loadMaterial(files, { node: { role, node } })
+    const named = hostsOf(parseCertificates(await readPem('certificate', files.cert))[0])
+    return expiresMs > Date.now() + renewalMs && hosts.every((host) => named.includes(host))
+  } catch {
+    return false
+  }
+}
+
+async function ensureCertificates(plan: UpPlan, notes: string[]): Promise<void> {
+  const { certificates } = securityFiles(plan.dir)
+  const { ca, caKey } = authorityFiles(certificates)
+  if (!existsSync(ca)) {
+    // A key without its certificate is left by a crash, and is of no use.
+    rmSync(caKey, { force: true })
+    await initCertificates(certificates, { withMasterKey: false })
+    if (plan.wasSecure) notes.push(`${ca} was missing, so there is a new CA: give it to the cluster's clients`)
+  }
+  const subjectOf = (role: NodeRole, { id, address }: { id: string; address: string }): Subject => ({
+    role,
+    node: id,
+    hosts: [hostOf(address), 'localhost'],
+  })
+  for (const subject of [
+    ...plan.meta.map((node) => subjectOf('meta', node)),
+    ...plan.storage.map((node) => subjectOf('storage', node)),
+    { role: 'meta', node: supervisor, hosts: [] } as const,
+  ]) {
+    if (await isCurrent(certificates, subject)) continue
+    const { cert } = nodeFiles(certificates, subject.role, subject.node)
+    if (existsSync(cert)) notes.push(`renewed the certificate ${cert}`)
+    await issueNodeFiles(certificates, subject, { replace: true })
+  }
+  for (const { id } of plan.wasSecure ? [] : plan.meta.filter((node) => node.external === true)) {
+    notes.push(`restart meta node ${id} with these flags: ${securityFlags(plan.dir, 'meta', id).join(' ')}`)
+  }
+}
+
+function securityFlags(dir: string, role: NodeRole, node: string): string[] {
+  const { ca, cert, key } = nodeFiles(securityFiles(dir).certificates, role, node)
+  return ['--security', 'required', '--tls-ca', ca, '--tls-cert', cert, '--tls-key', key]
+}
+
+/**
+ * Creates the files that the nodes of `plan` need, and returns the plan with the flags for them. An open cluster gets a
+ * master key too, because the secrets of its access keys are stored under it. Throws USAGE or IO.
+ */
+export async function prepareSecurity(plan: UpPlan, environment: Environment): Promise<UpPlan> {
+  const notes = [...plan.notes]
+  const masterKey = await ensureMasterKey(plan, environment)
+  if (plan.secure) await ensureCertificates(plan, notes)
+  const securityFlagsOf = (role: NodeRole, node: string): string[] => [
+    ...(role === 'meta' && masterKey !== undefined ? ['--master-key-file', masterKey] : []),
+    ...(plan.secure ? securityFlags(plan.dir, role, node) : []),
+  ]
+  return { ...plan, notes, securityFlagsOf }
+}
+
+/** The entry `security` of cluster.json. */
+export function securityEntry(dir: string): ClusterSecurity {
+  const { certificates, adminKey } = securityFiles(dir)
+  return { ca: authorityFiles(certificates).ca, adminKey }
+}
+
+/** The settings of the process that runs the nodes. Unlike the admin key, users have no reason to revoke them. */
+export function supervisorSecurity(plan: UpPlan): SecuritySettings {
+  if (!plan.secure) return {}
+  const { ca, cert, key } = nodeFiles(securityFiles(plan.dir).certificates, 'meta', supervisor)
+  return { ca, certificate: { cert, key } }
+}
+
+function writeAdminKey(path: string, key: AdminKey): Promise<void> {
+  return writeDurably(path, `${JSON.stringify(key, null, 2)}\n`, renameSync)
+}
+
+/**
+ * Gives the user `admin` the key in the cluster's directory, creating both if necessary. `store` must have a meta
+ * certificate. Resolves to a line for the user, if there is something to say.
+ */
+export async function ensureAdmin(
+  { access }: Store,
+  dir: string,
+  clusterId: string,
+  signal: AbortSignal,
+): Promise<string | undefined> {
+  const path = securityFiles(dir).adminKey
+  const { clusterId: acceptedBy, ...credentials }: AdminKey = readAdminKey(path) ?? generateKey(createNodeEntropy())
+  const admin = (await access.users.list({ signal })).find(({ name }) => name === adminUser)
+  if (acceptedBy === clusterId) {
+    const hasKey = admin?.keys.some(({ accessKeyId }) => accessKeyId === credentials.accessKeyId) === true
+    if (hasKey && admin?.policies.includes('admin') === true) return undefined
+    const problem = hasKey ? 'no longer has the policy admin' : 'was revoked'
+    return `the admin key in ${path} ${problem}, and stays so: to get a new one, delete the file and restart "holdfast up"`
+  }
+  // The file comes first: a key that only the cluster knows would be lost in a crash.
+  await writeAdminKey(path, credentials)
+  if (admin === undefined) await access.users.add(adminUser, { credentials, policies: ['admin'], signal })
+  else {
+    await access.keys.add(adminUser, { credentials, signal })
+    await access.policies.attach('admin', adminUser, { signal })
+  }
+  await writeAdminKey(path, { ...credentials, clusterId })
+  return admin && `the existing user ${adminUser} now has the policy admin and the key in ${path}`
+}

@@ -23,6 +23,7 @@ const baselineBytes = 512 << 20
 const baselineBlock = 4 << 20
 
 interface RepairFlags {
+  readonly secure?: boolean
   readonly fill: string
   readonly baselines?: boolean
   readonly floors?: boolean
@@ -105,7 +106,7 @@ async function benchRepair(flags: RepairFlags, { stdout, stderr }: Surroundings)
   const bytes = parseFill(flags.fill, free, directory)
   const signal = signalOfCommand(flags.timeout)
   const { measureRepair } = await import('./bench-repair.ts')
-  const incident = await measureRepair(bytes, stderr, signal)
+  const incident = await measureRepair(bytes, stderr, signal, flags.secure)
   const baseline = wantsBaselines(flags)
     ? await appendBaseline(directory, baselineBytes, 1, baselineBlock, signal)
     : undefined
@@ -120,6 +121,7 @@ export function addBenchRepair(program: Command, surroundings: Surroundings): vo
   withBaselineOptions(group.command('repair'))
     .description('kill a storage node of a temporary cluster and time the repair')
     .option('--fill <size>', 'data to store first, before 3x replication', '1GiB')
+    .option('--secure', 'run the temporary cluster with TLS and access keys')
     .option('--json', 'print one JSON document on stdout')
     .option('--timeout <time>', 'overall timeout; the cluster is still removed')
     .option('--verbose', 'show the causes of an error')

@@ -85,8 +85,8 @@ async function repaired(
 }
 
 /** Rejects with the abort reason of `signal`. The cluster is always removed. */
-export function measureRepair(bytes: number, stderr: Terminal, signal: AbortSignal): Promise<Incident> {
-  return onTemporaryCluster({ proxies: false, metaFlags, storageFlags }, signal, async (store, cluster) => {
+export function measureRepair(bytes: number, stderr: Terminal, signal: AbortSignal, secure = false): Promise<Incident> {
+  return onTemporaryCluster({ proxies: false, secure, metaFlags, storageFlags }, signal, async (store, cluster) => {
     const world = { clock: createNodeClock(), store }
     await untilHealthy(world, signal)
     await fill(store, bytes, stderr, signal)

@@ -13,6 +13,8 @@ import { ownersAreKnown } from '../../drivers/net/connection-owner.ts'
 import type { DiskFaults } from '../../drivers/fs/faulty-extents.ts'
 import { StoreError } from '../../model/errors.ts'
 import { type Damage, type FaultAction, type FaultInjector, faultActions } from '../../ports/fault-injector.ts'
+import type { Connection } from '../find-cluster.ts'
+import { openStore } from '../open-store.ts'
 import { adminPortOffset } from '../node/listen.ts'
 import { makeDirectory } from '../process/directories.ts'
 import { flipPieces } from './damage.ts'
@@ -21,6 +23,8 @@ import { DrillProxies } from './proxies.ts'
 import { cpuOf, untilReady } from '../local/node-http.ts'
 import { NodeProcess } from '../local/node-process.ts'
 import { findPorts } from '../local/ports.ts'
+import { ensureAdmin, prepareSecurity, securityEntry, supervisorSecurity } from '../local/secure.ts'
+import { directorySecurity } from '../local/security-files.ts'
 import {
   metaArguments,
   planUp,
@@ -43,6 +47,8 @@ const stopMs = 10_000
 export interface DrillClusterOptions {
   /** Put a proxy in front of every node, which `cut` needs. */
   readonly proxies: boolean
+  /** Run the nodes in the mode `required`. */
+  readonly secure?: boolean | undefined
   readonly metaFlags?: readonly string[] | undefined
   readonly storageFlags?: readonly string[] | undefined
 }
@@ -64,7 +70,11 @@ export class DrillCluster implements FaultInjector {
     const parts = options.proxies && ownersAreKnown
     this.abilities = new Set(faultActions.filter((action) => parts || (action !== 'cut' && action !== 'heal')))
     const flags = [...(options.metaFlags ?? []), ...(options.storageFlags ?? [])]
-    this.settings = [`repair waits ${repairWait}`, ...(flags.length > 0 ? [flags.join(' ')] : [])]
+    this.settings = [
+      `repair waits ${repairWait}`,
+      ...(plan.secure ? ['security required'] : []),
+      ...(flags.length > 0 ? [flags.join(' ')] : []),
+    ]
   }
 
   /** The cluster may not be ready when this resolves. Throws PORT_IN_USE or IO. */
@@ -72,7 +82,10 @@ export class DrillCluster implements FaultInjector {
     const directory = await mkdtemp(join(tmpdir(), 'holdfast-drill-'))
     // Concurrent drills search different port ranges.
     const port = firstPort + (process.pid % portSteps.count) * portSteps.ports
-    const plan = await planUp({ dir: directory, port: String(port) })
+    const plan = await prepareSecurity(
+      await planUp({ dir: directory, port: String(port), secure: options.secure }),
+      process.env,
+    )
     const nodes = [...plan.meta, ...plan.storage]
     const taken = new Set(nodes.map(({ address }) => plannedPort(address)))
     const ports = options.proxies ? await findPorts(upHost, port, nodes.length, taken) : [...taken]
@@ -91,6 +104,21 @@ export class DrillCluster implements FaultInjector {
 
   get meta(): readonly string[] {
     return this.#plan.meta.map(({ address }) => address)
+  }
+
+  /** How a client reaches the ready cluster. In a secure one it is a user, whose calls are checked like any others. */
+  async connection(signal: AbortSignal): Promise<Connection> {
+    const { meta } = this
+    const { dir, secure } = this.#plan
+    if (!secure) return { meta }
+    const store = await openStore({ meta, ...supervisorSecurity(this.#plan) }, { sessions: false })
+    try {
+      await ensureAdmin(store, dir, await store.admin.clusterId({ signal }), signal)
+    } finally {
+      await store.close()
+    }
+    const stored = directorySecurity(dir, securityEntry(dir))
+    return { meta, ca: stored.ca, ...stored.identity() }
   }
 
   async #openProxies(): Promise<void> {

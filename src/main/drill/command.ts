@@ -14,7 +14,7 @@ import {
 } from '../../drills/report.ts'
 import { renderSchedule } from '../../drills/schedule.ts'
 import type { DrillEvent, DrillReport, DrillRequest } from '../../drills/types.ts'
-import { ExitWith, parseTime, type Surroundings } from '../../cli/context.ts'
+import { ExitWith, parseTime, type Surroundings, withSecurity } from '../../cli/context.ts'
 import { fileError } from '../../cli/data/local/files.ts'
 import { examples, table } from '../../cli/format.ts'
 import { errorTable, StoreError } from '../../model/errors.ts'
@@ -35,6 +35,7 @@ interface DrillFlags extends LiveFlags {
   readonly throughput?: string
   readonly errorRate?: string
   readonly cpu?: string
+  readonly secure?: boolean
   readonly live?: boolean
   readonly schedule?: boolean
   readonly timeout?: string
@@ -167,15 +168,24 @@ async function run(name: string, flags: DrillFlags): Promise<void> {
   if (flags.compose !== undefined && flags.profile !== undefined) {
     throw new StoreError('USAGE', '--profile and --compose both name a cluster: give only one')
   }
-  if (!isLive && (flags.faultCommand ?? flags.meta ?? flags.profile ?? flags.dir) !== undefined) {
+  if (
+    !isLive &&
+    (flags.faultCommand ?? flags.meta ?? flags.profile ?? flags.dir ?? flags.ca ?? flags.cert) !== undefined
+  ) {
     throw new StoreError(
       'USAGE',
       'a drill uses a temporary cluster by default: add --live or --compose to use an existing one',
     )
   }
+  if (isLive && flags.secure === true) {
+    throw new StoreError(
+      'USAGE',
+      '--secure is for the temporary cluster: an existing one keeps its mode, so leave it out',
+    )
+  }
   const report = isLive
     ? await drillOnLiveCluster(request, flags, narrate, signal)
-    : await drillOnTemporaryCluster(request, narrate, signal)
+    : await drillOnTemporaryCluster(request, narrate, signal, { secure: flags.secure })
   finish(report, flags)
 }
 
@@ -197,6 +207,7 @@ export function addDrillCommand(program: Command): void {
     .option('--throughput <percent>', 'allowed drop in throughput (default: 10)')
     .option('--error-rate <percent>', 'the error rate must stay below this (default: 1)')
     .option('--cpu <percent>', 'allowed increase in node CPU, in percent of one core (default: 20)')
+    .option('--secure', 'run the temporary cluster with TLS and access keys')
     .option('--live', 'use a running cluster: that of "holdfast up", or any other with --meta and --fault-command')
     .option('--yes', 'with --live: run the drill (default: only show what it would do)')
     .option('--dir <dir>', 'with --live: directory of "holdfast up" (default: ./.holdfast)')
@@ -204,6 +215,7 @@ export function addDrillCommand(program: Command): void {
     .option('--profile <name>', 'with --live and --fault-command: profile of the cluster')
     .option('--fault-command <command>', 'with --live: called as COMMAND ACTION NODE to kill, pause or start a node')
     .option('--compose [file]', 'use the cluster of a Compose file (default: docker-compose.yml)')
+  withSecurity(drill)
     .option('--schedule', 'print cron and systemd entries for a weekly run, and exit')
     .option('--json', 'print the report as one JSON document on stdout')
     .option('--timeout <time>', 'overall timeout; injected faults are still undone')

@@ -182,6 +182,9 @@ function composeNode({ Id, Config: { Cmd } }: Container): ComposeNode | undefine
   return { id, isMeta: kind === 'meta', container: Id, address }
 }
 
+/** The report lists the nodes' variables, but never one that may hold a secret. */
+const shownSetting = /^HOLDFAST_(?!META=|\w*KEY=)/
+
 const dockerWords: Partial<Readonly<Record<Act, string>>> = { resume: 'unpause' }
 
 /**
@@ -209,7 +212,7 @@ export async function composeCluster(file: string): Promise<LiveCluster> {
   const environment = new Set(containers.flatMap(({ Config: { Env } }) => Env ?? []))
   return {
     about: `the cluster of ${file}`,
-    settings: [...environment].filter((variable) => /^HOLDFAST_(?!META=)/.test(variable)).sort(),
+    settings: [...environment].filter((variable) => shownSetting.test(variable)).sort(),
     meta: meta.sort(),
     hands: liveInjector({
       abilities: ['kill', 'stop', 'start', 'pause', 'resume'],

@@ -6,6 +6,7 @@ import { checkDrill, runDrill } from '../../drills/run.ts'
 import { type Scenario, scenarios } from '../../drills/scenarios.ts'
 import type { DrillEvent, DrillReport, DrillRequest, DrillRunner } from '../../drills/types.ts'
 import { warn } from '../../cli/context.ts'
+import { type SecurityFlags, securityOfFlags } from '../../config/client-security.ts'
 import { StoreError } from '../../model/errors.ts'
 import { quote } from '../../model/names.ts'
 import { withSignal } from '../../sdk/call/scope.ts'
@@ -13,7 +14,8 @@ import type { Store } from '../../sdk/api/types.ts'
 import { DrillCluster, type DrillClusterOptions } from './cluster.ts'
 import { clusterDirDefault } from '../local/cluster-file.ts'
 import { commandCluster, composeCluster, type LiveCluster, upCluster } from './fault-injectors.ts'
-import { connect, findMeta } from '../index.ts'
+import { type Connection, findConnection } from '../find-cluster.ts'
+import { openStore } from '../open-store.ts'
 
 /** Long enough for calls to outlast any injected fault. */
 export const drillRetryMs = 60_000
@@ -45,7 +47,7 @@ export async function onTemporaryCluster<T>(
   const cluster = await DrillCluster.start(options)
   try {
     await withSignal(cluster.ready(), signal)
-    const store = await connect({ meta: cluster.meta, retryMs: drillRetryMs })
+    const store = await openStore(await cluster.connection(signal), { retryMs: drillRetryMs })
     try {
       return await work(store, cluster)
     } finally {
@@ -74,7 +76,7 @@ export async function drillOnTemporaryCluster(
   })
 }
 
-export interface LiveFlags {
+export interface LiveFlags extends SecurityFlags {
   readonly yes?: boolean
   /** True: docker-compose.yml. */
   readonly compose?: string | true
@@ -84,18 +86,25 @@ export interface LiveFlags {
   readonly profile?: string
 }
 
-async function openLive({ compose, faultCommand, meta, dir, profile }: LiveFlags): Promise<LiveCluster> {
-  if (compose !== undefined) return composeCluster(compose === true ? 'docker-compose.yml' : compose)
+async function openLive(flags: LiveFlags): Promise<readonly [LiveCluster, Connection]> {
+  const { compose, faultCommand, meta, dir, profile } = flags
+  const security = securityOfFlags(flags)
+  const reach = (cluster: LiveCluster, own: string | undefined): [LiveCluster, Connection] => [
+    cluster,
+    findConnection({ meta: cluster.meta, dir: own, ...security }, process.env),
+  ]
+  if (compose !== undefined) return reach(await composeCluster(compose === true ? 'docker-compose.yml' : compose), dir)
   if (faultCommand === undefined) {
     const usesProfile = profile !== undefined || (dir === undefined && (process.env['HOLDFAST_PROFILE'] ?? '') !== '')
-    if (meta === undefined && !usesProfile) return upCluster(dir ?? clusterDirDefault)
+    if (meta === undefined && !usesProfile) return reach(upCluster(dir ?? clusterDirDefault), dir ?? clusterDirDefault)
     const flag = meta === undefined ? 'with a profile' : '--meta'
     throw new StoreError('USAGE', `--live ${flag}: give --fault-command COMMAND, which kills and starts the nodes`)
   }
-  const addresses = findMeta({ meta, dir, profile, onWarning: (message) => warn(process, message) })
-  const store = await connect({ meta: addresses, sessions: false })
+  const onWarning = (message: string): void => warn(process, message)
+  const connection = findConnection({ meta, dir, profile, ...security, onWarning }, process.env)
+  const store = await openStore(connection, { sessions: false })
   try {
-    return await commandCluster(faultCommand, addresses, await store.admin.status())
+    return [await commandCluster(faultCommand, connection.meta, await store.admin.status()), connection]
   } finally {
     await store.close()
   }
@@ -109,8 +118,8 @@ export async function drillOnLiveCluster(
   signal: AbortSignal,
 ): Promise<DrillReport> {
   const scenario = findScenario(request.scenario)
-  const { about, settings = [], meta, hands } = await openLive(flags)
-  const store = await connect({ meta, retryMs: drillRetryMs })
+  const [{ about, settings = [], hands }, connection] = await openLive(flags)
+  const store = await openStore(connection, { retryMs: drillRetryMs })
   try {
     const world = { clock: createNodeClock(), store, hands, about, settings, disposable: false }
     const hit = await checkDrill(world, scenario, request, signal)

@@ -7,11 +7,15 @@
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import type { SecuritySettings } from '../../src/config/client-security.ts'
+import { authorityFiles, initCertificates, issueNodeFiles } from '../../src/main/certs/directory.ts'
+import { connect, type ConnectOptions, type Store } from '../../src/main/index.ts'
+import type { NodeRole } from '../../src/model/security.ts'
 import type { ClusterStatus } from '../../src/sdk/api/admin-types.ts'
 import { isAttached } from '../../src/sdk/admin/attached.ts'
 import { runInside } from './commands.ts'
 import { Links } from './history/links.ts'
-import { cliPath, type Ended, freePort, type Running, runCli, spawnCli, until } from './processes.ts'
+import { cliPath, type Ended, freePort, type Running, spawnCli, until } from './processes.ts'
 
 /** One node of the cluster, running or not. */
 export interface TestNode {
@@ -51,6 +55,8 @@ export interface ClusterOptions {
   readonly storageFlags?: readonly string[]
   /** Meta nodes that are witnesses, by id. */
   readonly witnesses?: readonly string[]
+  /** Runs the nodes in the mode `required`. The cluster's own commands then use the key of the user `admin`. */
+  readonly secure?: boolean
 }
 
 /** Short waits, so that tests see repair soon: the production defaults wait for minutes. */
@@ -65,6 +71,8 @@ export class TestCluster {
   /** Set when the cluster was started with `links`. */
   readonly #links: Links | undefined
   readonly #options: ClusterOptions
+  /** What `connect`, `ok` and `run` use: empty for an open cluster, else the CA and the admin's key. */
+  security: SecuritySettings = {}
 
   private constructor(directory: string, options: ClusterOptions) {
     this.directory = directory
@@ -75,6 +83,48 @@ export class TestCluster {
   /** Addresses of the meta nodes, for `--meta` and `connect`. */
   get meta(): readonly string[] {
     return this.nodes.filter((node) => node.kind === 'meta').map((node) => node.address)
+  }
+
+  /** The directory of the CA, the master key and the certificates of a secure cluster. */
+  get certificates(): string {
+    return join(this.directory, 'certs')
+  }
+
+  /** `security` as the variables of a child process. */
+  get clientEnvironment(): Record<string, string> {
+    const { ca, credentials } = this.security
+    return {
+      ...(ca === undefined ? {} : { HOLDFAST_CA: ca }),
+      ...(credentials && {
+        HOLDFAST_ACCESS_KEY: credentials.accessKeyId,
+        HOLDFAST_SECRET_KEY: credentials.secretAccessKey,
+      }),
+    }
+  }
+
+  connect(options: ConnectOptions = {}): Promise<Store> {
+    return connect({ meta: this.meta, ...this.security, ...options })
+  }
+
+  async #securityFlags(role: NodeRole, node: string): Promise<string[]> {
+    if (this.#options.secure !== true) return []
+    const request = { role, node, hosts: ['127.0.0.1'] }
+    const { ca, cert, key } = await issueNodeFiles(this.certificates, request, { replace: true })
+    const master = role === 'meta' ? ['--master-key-file', authorityFiles(this.certificates).masterKey] : []
+    return ['--tls-ca', ca, '--tls-cert', cert, '--tls-key', key, ...master]
+  }
+
+  async #addAdmin(): Promise<void> {
+    const { ca, ...certificate } = await issueNodeFiles(this.certificates, { role: 'meta', node: 'test', hosts: [] })
+    this.security = { ca, certificate }
+    await this.untilUp()
+    const store = await this.connect({ sessions: false })
+    try {
+      const { accessKeyId, secretAccessKey } = await store.access.users.add('admin', { policies: ['admin'] })
+      this.security = { ca, credentials: { accessKeyId, secretAccessKey } }
+    } finally {
+      await store.close()
+    }
   }
 
   get links(): Links {
@@ -90,14 +140,15 @@ export class TestCluster {
   static async start(options: ClusterOptions = {}): Promise<TestCluster> {
     const cluster = new TestCluster(await mkdtemp(join(tmpdir(), 'holdfast-test-')), options)
     try {
+      if (options.secure === true) await initCertificates(cluster.certificates)
       const ids = Array.from({ length: options.meta ?? 3 }, (_, i) => `m${i + 1}`)
       const places = []
       for (const id of ids) places.push(await cluster.#place(id))
       const peers = places.map(({ id, address }) => `${id}=${address}`)
-      for (const place of places) cluster.#makeMeta(place, peers)
+      for (const place of places) await cluster.#makeMeta(place, peers)
       for (let i = 0; i < (options.storage ?? 4); i++) await cluster.#makeStorage(i)
       for (const node of cluster.nodes) cluster.startNode(node.id)
-      await cluster.untilUp()
+      await (options.secure === true ? cluster.#addAdmin() : cluster.untilUp())
     } catch (error) {
       await cluster.stop()
       throw error
@@ -112,7 +163,7 @@ export class TestCluster {
     return { id, listen: `127.0.0.1:${port}`, address: `127.0.0.1:${seen}` }
   }
 
-  #makeMeta(place: { id: string; listen: string; address: string }, peers: readonly string[]): TestNode {
+  async #makeMeta(place: { id: string; listen: string; address: string }, peers: readonly string[]): Promise<TestNode> {
     const { id, listen, address } = place
     const directory = this.#options.directories?.[id] ?? join(this.directory, id)
     const command = this.#options.witnesses?.includes(id) === true ? 'witness' : 'meta'
@@ -135,6 +186,7 @@ export class TestCluster {
         directory,
         '--peers',
         peers.join(','),
+        ...(await this.#securityFlags('meta', id)),
         ...flags,
       ],
       build: this.#options.build ?? cliPath,
@@ -161,6 +213,7 @@ export class TestCluster {
     const directory = this.#options.directories?.[id] ?? join(this.directory, id)
     const zone = `z${(i % (this.#options.zones ?? 2)) + 1}`
     const place = ['--id', id, '--listen', address, '--disk', directory, '--zone', zone]
+    place.push(...(await this.#securityFlags('storage', id)))
     this.nodes.push({
       id,
       kind: 'storage',
@@ -214,12 +267,12 @@ export class TestCluster {
 
   /** Runs `holdfast ARGS --meta ...` as a process to its end. */
   async run(args: readonly string[], input?: Uint8Array | string, cwd?: string): Promise<Ended> {
-    return await runCli([...args, '--meta', this.meta.join(',')], input, cwd)
+    return await spawnCli([...args, '--meta', this.meta.join(',')], { input, cwd, env: this.clientEnvironment }).ended
   }
 
   /** Runs a command that must succeed, in this process; resolves to what it printed. */
   async ok(args: readonly string[], input?: Uint8Array | string): Promise<string> {
-    const ended = await runInside(args, this.meta, input)
+    const ended = await runInside(args, this.meta, input, this.security)
     if (ended.code !== 0) throw new Error(`holdfast ${args.join(' ')} ended with ${ended.code}: ${ended.stderr}`)
     return ended.stdout
   }

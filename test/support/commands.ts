@@ -3,6 +3,7 @@
  * signals and exit, use `runCli` of processes.ts.
  */
 
+import type { SecuritySettings } from '../../src/config/client-security.ts'
 import { addBackupCommands } from '../../src/main/commands/backup-commands.ts'
 import { connect } from '../../src/main/index.ts'
 import { runHoldfast } from './command-line.ts'
@@ -13,6 +14,7 @@ export async function runInside(
   args: readonly string[],
   meta: readonly string[],
   input: Uint8Array | string = '',
+  security: SecuritySettings = {},
 ): Promise<Ended> {
   const stdin = (async function* () {
     yield input
@@ -20,7 +22,7 @@ export async function runInside(
   const { code, out, err } = await runHoldfast(
     args,
     // A command may name a cluster of its own.
-    { connect: (options) => connect({ ...options, meta: options.meta ?? meta }), stdin },
+    { connect: (options) => connect({ ...security, ...options, meta: options.meta ?? meta }), stdin },
     addBackupCommands,
   )
   return { code, signal: null, stdout: out, stderr: err }

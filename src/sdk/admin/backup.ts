@@ -25,6 +25,8 @@ const queuedMax = 4
 /** Rounds over all nodes, enough to outlast a leader change. */
 const roundsMax = 3
 const roundMs = 1_000
+/** Failures that another round would repeat. */
+const securityCodes = ['UNAUTHENTICATED', 'PERMISSION_DENIED', 'TLS_FAILED']
 
 /** Consumes one backup. Called again with a new stream if a node fails midway. */
 export type BackupConsumer = (bytes: AsyncIterable<Uint8Array>) => Promise<void>
@@ -56,6 +58,9 @@ export async function backup(
         source.close()
       }
     }
+    const failed = [...failures.values()]
+    const [first] = failed
+    if (first !== undefined && failed.every(({ code }) => securityCodes.includes(code))) throw first
     if (round === roundsMax) break
     await sleep(env.clock, roundMs, signal)
   }

@@ -108,7 +108,7 @@ describe('profiles', () => {
   })
 
   it('refuses a damaged profile, and still lists and removes', async () => {
-    writeFileSync('.config/holdfast/profiles/test.json', '{"meta": ["t1"], "ca": "x"}')
+    writeFileSync('.config/holdfast/profiles/test.json', '{"meta": ["t1"], "proxy": "x"}')
     expect(await reached('ls --profile test')).to.include('is not a valid profile')
     const { out, err } = await run('profile ls')
     expect([out.includes('prod'), err.includes('test.json')]).to.deep.equal([true, true])

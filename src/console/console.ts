@@ -1,189 +1,129 @@
 /**
- * The console server: a live web page for a cluster, and the JSON API behind it.
+ * The console server: a live web page for a cluster, and the JSON API behind it (routes/table.ts).
  *
- * It is read-only except for drills, which use their own cluster. Every response forbids third-party content, framing
- * and MIME sniffing. Object names travel as JSON and are rendered as text.
+ * With a login, the console has no credential of its own: every call to the cluster uses the key of the session that
+ * asked for it. Names travel as JSON and are rendered as text.
  */
 
-import { renderHtml } from '../drills/report.ts'
-import type { DrillReport, DrillRunner } from '../drills/types.ts'
-import { asStoreError, errorTable, StoreError } from '../model/errors.ts'
+import type { DrillRunner } from '../drills/types.ts'
+import { type ClusterAction, clusterActions } from '../model/actions.ts'
+import { asStoreError, StoreError } from '../model/errors.ts'
 import { quote } from '../model/names.ts'
-import type { WebAnswer, WebFeed, WebPage, WebRequest } from '../ports/web.ts'
-import { type BrowsedStore, integerParam, lookups } from './browse.ts'
-import type { CallLimits } from '../sdk/api/types.ts'
+import type { WebAnswer, WebRequest } from '../ports/web.ts'
+import type { Store } from '../sdk/api/types.ts'
+import { refusal } from './answers.ts'
+import { Caller } from './caller.ts'
 import { DrillManager } from './drills.ts'
 import { checkCaller } from './guard.ts'
-import type { Refusal } from './protocol.ts'
-import { Watcher } from './watcher.ts'
+import { Login, type Transport } from './login.ts'
+import { Input } from './routes/input.ts'
+import type { PageFile, Route, Shared } from './routes/route.ts'
+import { routes } from './routes/table.ts'
+import type { SessionOptions } from './sessions.ts'
 
-/** Maximum number of open pages. */
-const feedsMax = 64
 const everyMsDefault = 1000
-/** Maximum concurrent lookups, and the timeout of each. */
-const lookupsMax = 16
-const lookupMs = 10_000
+/** The first holds a policy document as a JSON string. The second applies to callers without a session. */
+const jsonBytesMax = 64 * 1024
+const openJsonBytesMax = 4096
 
-const safeHeaders = {
-  'content-security-policy':
-    "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'",
-  'cross-origin-resource-policy': 'same-origin',
-  'referrer-policy': 'no-referrer',
-  'x-content-type-options': 'nosniff',
-  'cache-control': 'no-cache',
-}
-
-const jsonBodyMax = 1024
-
-export interface PageFile {
-  readonly type: string
-  readonly body: Uint8Array
+/** A cluster without TLS. Every visitor uses the same client, which its owner closes. */
+interface OpenCluster {
+  readonly store: Store
+  /** Offers neither changes nor downloads. */
+  readonly readOnly: boolean
 }
 
 export interface ConsoleOptions {
-  readonly store: BrowsedStore
+  readonly cluster: OpenCluster | SessionOptions
   /** By path, `/` for the page itself. */
   readonly files: ReadonlyMap<string, PageFile>
   /** Host names that browsers may use, in addition to IP addresses and localhost. */
   readonly names: ReadonlySet<string>
+  readonly transport: Transport
   /** If undefined, the page offers no drills. */
   readonly drills?: DrillRunner | undefined
   /** The polling interval while a page is open. Default 1 s. */
   readonly everyMs?: number | undefined
 }
 
-function json(value: unknown, status = 200): WebPage {
-  return { status, headers: { ...safeHeaders, 'content-type': 'application/json' }, body: JSON.stringify(value) }
+function findRoute(method: string, path: string): Route {
+  const found = routes.filter((route) => route.path === path)
+  if (found.length === 0) throw new StoreError('NOT_FOUND', `there is no ${quote(path)}`)
+  const route = found.find((one) => one.method === method)
+  if (route !== undefined) return route
+  throw new StoreError('INVALID_ARGUMENT', `${quote(path)} takes ${found.map((one) => one.method).join(' and ')} only`)
 }
 
-function refusal(error: StoreError): WebPage {
-  const body: Refusal = { error: { code: error.code, message: error.message } }
-  return json(body, httpStatusOf(error))
+function isClusterAction(permission: string): permission is ClusterAction {
+  return Object.hasOwn(clusterActions, permission)
 }
 
-/** 4xx means a bad request. 503 means that the cluster is unavailable and a retry may succeed. */
-function httpStatusOf({ code }: StoreError): number {
-  if (code === 'NOT_FOUND') return 404
-  if (code === 'CONDITION_FAILED') return 403
-  if (code === 'ALREADY_EXISTS') return 409
-  if (code === 'INVALID_ARGUMENT' || code === 'USAGE') return 400
-  return errorTable[code].retry === 'no' ? 500 : 503
-}
-
-function scenarioOf(body: Uint8Array): string {
-  try {
-    if (body.length > jsonBodyMax) throw new Error('too long')
-    const { scenario } = JSON.parse(new TextDecoder().decode(body)) as { scenario: unknown }
-    if (typeof scenario === 'string') return scenario
-  } catch {
-    // Reported below.
-  }
-  throw new StoreError('INVALID_ARGUMENT', 'the request names no scenario')
+/** Returns the caller if it may use the route. Throws UNAUTHENTICATED or PERMISSION_DENIED. */
+function authorize({ permission }: Route, caller: Caller | undefined): Caller {
+  if (caller === undefined) throw new StoreError('UNAUTHENTICATED', 'you are not logged in, or your session has ended')
+  caller.signal.throwIfAborted()
+  if (isClusterAction(permission)) caller.require(permission)
+  return caller
 }
 
 export class Console {
   readonly #options: ConsoleOptions
-  readonly #watcher: Watcher
-  readonly #closed = new AbortController()
-  readonly #drills: DrillManager | undefined
-  #feeds = 0
-  #lookups = 0
+  readonly #shared: Shared
+  /** The caller of every request, if there is no login. */
+  readonly #visitor: Caller | undefined
 
+  /** Without a login, it starts to poll the cluster. */
   constructor(options: ConsoleOptions) {
+    const { cluster, files, transport, drills, everyMs = everyMsDefault } = options
+    const isOpen = 'store' in cluster
     this.#options = options
-    this.#watcher = new Watcher(options.store.admin, options.everyMs ?? everyMsDefault)
-    this.#drills = options.drills === undefined ? undefined : new DrillManager(options.drills)
+    this.#shared = {
+      files,
+      login: isOpen ? undefined : new Login(cluster, transport, everyMs),
+      drills: drills === undefined ? undefined : new DrillManager(drills),
+      readOnly: isOpen && cluster.readOnly,
+      open: { feeds: 0, transfers: 0 },
+    }
+    const allRights = { name: '', actions: Object.keys(clusterActions) }
+    this.#visitor = isOpen ? new Caller(cluster.store, allRights, everyMs) : undefined
+    this.#visitor?.watcher()
   }
 
-  /** Polls the cluster until `close`. Never rejects. */
-  run(): Promise<void> {
-    return this.#watcher.run()
-  }
-
-  /** Resolves when any running drill has been cleaned up. */
+  /** Resolves when the sessions have ended and any running drill has been cleaned up. */
   async close(): Promise<void> {
-    this.#closed.abort(new StoreError('SHUTTING_DOWN', 'the console is shutting down'))
-    this.#watcher.close()
-    await this.#drills?.close()
+    await Promise.all([
+      this.#visitor?.end(new StoreError('SHUTTING_DOWN', 'the console is shutting down')),
+      this.#shared.login?.close(),
+      this.#shared.drills?.close(),
+    ])
   }
 
   /** Never rejects. */
   async answer(request: WebRequest): Promise<WebAnswer> {
     try {
-      checkCaller(request, this.#options.names)
-      return await this.#route(request)
+      return await this.#route(request.method === 'HEAD' ? { ...request, method: 'GET' } : request)
     } catch (error) {
       return refusal(asStoreError(error, 'answer the browser'))
     }
   }
 
   async #route(request: WebRequest): Promise<WebAnswer> {
-    const { method, path, query } = request
-    if (path.startsWith('/api/drill')) return this.#drill(request)
-    const file = this.#options.files.get(path)
-    if (method !== 'GET') throw new StoreError('INVALID_ARGUMENT', `${quote(path)} takes GET only`)
-    if (file !== undefined) {
-      return { status: 200, headers: { ...safeHeaders, 'content-type': file.type }, body: file.body }
+    const shared = this.#shared
+    checkCaller(request, this.#options.names, this.#options.transport !== 'http')
+    const route = findRoute(request.method, request.path)
+    if (shared.readOnly && route.public !== true) {
+      throw new StoreError('PERMISSION_DENIED', 'this console is read-only: it has no login, and serves other machines')
     }
-    if (path === '/api/state') return json(this.#watcher.state)
-    if (path === '/api/feed') return this.#feed()
-    const lookup = lookups.get(path)
-    if (lookup !== undefined) return json(await this.#lookUp((limits) => lookup(this.#options.store, query, limits)))
-    throw new StoreError('NOT_FOUND', `there is no ${quote(path)}`)
-  }
-
-  #drill({ method, path, query, body }: WebRequest): WebAnswer {
-    const desk = this.#drills
-    if (desk === undefined) {
-      throw new StoreError('NOT_FOUND', 'drills are available only when the console listens on a loopback address')
+    const caller = this.#visitor ?? shared.login?.callerOf(request)
+    if (route.permission !== 'open') authorize(route, caller)
+    let input = new Input(request.query)
+    if (route.method === 'POST') {
+      const body = await request.body.bytes(route.permission === 'open' ? openJsonBytesMax : jsonBytesMax)
+      if (body === undefined) return refusal(new StoreError('INVALID_ARGUMENT', 'the request is too long'), 413)
+      input = Input.fromJson(body)
     }
-    if (method === 'POST' && path === '/api/drill') desk.start(scenarioOf(body))
-    else if (method === 'POST' && path === '/api/drill/stop') desk.stop()
-    else if (method !== 'GET') throw new StoreError('INVALID_ARGUMENT', `${quote(path)} takes GET only`)
-    else if (path !== '/api/drill') return this.#drillReport(path, desk.report)
-    return json(desk.view(integerParam(query, 'from')))
-  }
-
-  #drillReport(path: string, report: DrillReport | undefined): WebPage {
-    if (report === undefined) throw new StoreError('NOT_FOUND', 'there is no drill report')
-    if (path === '/api/drill/report') return json(report)
-    if (path !== '/api/drill/report.html') throw new StoreError('NOT_FOUND', `there is no ${quote(path)}`)
-    // Sent as a download, because the console's content security policy would block the report's inline styles.
-    const name = `drill-${report.scenario.name}.html`
-    const headers = {
-      'content-type': 'text/html; charset=utf-8',
-      'content-disposition': `attachment; filename="${name}"`,
-    }
-    return { status: 200, headers: { ...safeHeaders, ...headers }, body: renderHtml(report) }
-  }
-
-  async #lookUp<T>(ask: (limits: CallLimits) => Promise<T>): Promise<T> {
-    if (this.#lookups >= lookupsMax)
-      throw new StoreError('OVERLOADED', 'the console has too many pending requests: try again')
-    this.#lookups++
-    try {
-      return await ask({ signal: this.#closed.signal, timeoutMs: lookupMs })
-    } finally {
-      this.#lookups--
-    }
-  }
-
-  #feed(): WebFeed {
-    if (this.#feeds >= feedsMax) {
-      throw new StoreError('OVERLOADED', `${feedsMax} pages are open already: close one`)
-    }
-    this.#feeds++
-    return {
-      headers: safeHeaders,
-      open: (reader) => {
-        reader.send('history', JSON.stringify(this.#watcher.history))
-        reader.send('state', JSON.stringify(this.#watcher.state))
-        const stop = this.#watcher.watch((state) => reader.send('state', state))
-        return () => {
-          this.#feeds--
-          stop()
-        }
-      },
-    }
+    if (route.permission === 'open') return route.answer({ request, input, caller, shared })
+    // Checked again, because the session may have ended while the body arrived.
+    return route.answer({ request, input, caller: authorize(route, caller), shared })
   }
 }

@@ -1,11 +1,11 @@
 /**
- * Request checks for the console. There is no login, so another site open in the same browser must be unable to read or
- * act. The console's own page and non-browser clients are allowed.
+ * Request checks for the console. Another site open in the same browser must be unable to read or act, with or without
+ * a login. The console's own page and non-browser clients are allowed.
  *
  * - DNS rebinding: a foreign name that resolves to this machine appears in `Host`. IP addresses and `localhost` cannot
  *   be rebound and are accepted. Other names must be allowed explicitly.
  * - Cross-site requests: browsers identify the requesting page in `Origin` and `Sec-Fetch-Site`. Only the console's
- *   page and links to it are accepted. Mutating requests must also be JSON, which an HTML form cannot send.
+ *   page and links to it are accepted. A POST must also be JSON. An HTML form can send neither that nor a PUT.
  */
 
 import { isIP } from 'node:net'
@@ -20,22 +20,27 @@ function nameOf(host: string): string {
 }
 
 /** Throws CONDITION_FAILED for a rejected request. `names` lists the explicitly allowed host names. */
-export function checkCaller({ method, path, headers }: WebRequest, names: ReadonlySet<string>): void {
+export function checkCaller(
+  { method, path, headers }: Pick<WebRequest, 'method' | 'path' | 'headers'>,
+  names: ReadonlySet<string>,
+  isTlsOnly = false,
+): void {
   const host = headers['host'] ?? ''
   const name = nameOf(host)
   if (name === '' || !(isIP(name) > 0 || name === 'localhost' || names.has(name))) {
     throw refused(`the console does not answer to the name ${quote(host)}: use its address, or start it with --name`)
   }
   const { origin } = headers
-  if (origin !== undefined && origin !== `http://${host}` && origin !== `https://${host}`) {
+  const isOwn = origin === `https://${host}` || (origin === `http://${host}` && !isTlsOnly)
+  if (origin !== undefined && !isOwn) {
     throw refused(`requests from origin ${quote(origin)} are not allowed`)
   }
   const site = headers['sec-fetch-site']
   const foreign = site === 'cross-site' || site === 'same-site'
   const opened = method === 'GET' && headers['sec-fetch-mode'] === 'navigate' && !path.startsWith('/api/')
   if (foreign && !opened) throw refused('cross-site requests are not allowed')
-  if (method !== 'GET' && !/^application\/json\b/i.test(headers['content-type'] ?? '')) {
-    throw refused('requests other than GET must have content type application/json')
+  if (method !== 'GET' && method !== 'PUT' && !/^application\/json\b/i.test(headers['content-type'] ?? '')) {
+    throw refused('requests other than GET and PUT must have content type application/json')
   }
 }
 

@@ -4,8 +4,20 @@
  */
 
 import type { DrillPhase, LoadSlice, ScenarioSummary, TimelinePoint } from '../drills/types.ts'
-import type { ClusterStatus, ServiceStatus, StatusMeta } from '../sdk/api/admin-types.ts'
+import type { NewKey, PolicyEntry, UserEntry } from '../sdk/api/access-types.ts'
+import type { ClusterStatus, QuotaEntry, ServiceStatus, StatusMeta } from '../sdk/api/admin-types.ts'
 import type { BucketEntry, ChunkEntry, ListEntry, ObjectDetails } from '../sdk/api/types.ts'
+
+export type { NewKey, PolicyEntry, QuotaEntry, UserEntry }
+
+/** What the page may offer to its visitor. */
+export interface SessionView {
+  readonly hasLogin: boolean
+  /** True if the console offers neither changes nor downloads. */
+  readonly readOnly: boolean
+  /** Null before the login. Without a login, the name is empty and `actions` has every `holdfast:` action. */
+  readonly user: { readonly name: string; readonly actions: readonly string[] } | null
+}
 
 /**
  * `starting`: no response yet. `live`: a leader answers. `no-quorum`: meta nodes answer but have no leader.
@@ -51,7 +63,7 @@ export interface BucketsPage {
   readonly total: number
 }
 
-/** Objects and prefixes up to the next "/". */
+/** Objects and prefixes up to the next "/", or the results of a search. */
 export interface ObjectsPage {
   readonly entries: readonly ListEntry[]
   /** True if more entries follow. */
@@ -67,6 +79,22 @@ export interface ObjectPage {
   readonly chunks: readonly (ChunkEntry & { readonly repaired: boolean })[]
   readonly from: number
   readonly total: number
+}
+
+export interface NodePreview {
+  /** The impact of losing the node, in one sentence. */
+  readonly impact: string
+}
+
+export interface NodeOutcome {
+  /** False if the cluster refused the action for `reason`. `force` overrides the refusal. */
+  readonly done: boolean
+  readonly reason: string
+}
+
+export interface AccessPage {
+  readonly users: readonly UserEntry[]
+  readonly policies: readonly PolicyEntry[]
 }
 
 /** The available scenarios, and the running or most recent drill. */

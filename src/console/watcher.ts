@@ -1,5 +1,5 @@
 /**
- * Polls the cluster status for all open pages, one call at a time, and keeps 15 minutes of history for the charts.
+ * Polls the cluster status for the open pages of one caller, one call at a time, and keeps 15 minutes of history for the charts.
  * Invariant: a cluster failure is published as a state and never stops the polling. The last status is kept.
  */
 
@@ -23,6 +23,13 @@ const pointsMax = 900
 
 export type WatchedAdmin = Pick<Admin, 'status' | 'survey'>
 
+interface StateListener {
+  /** Called with every new state as JSON. */
+  send(json: string): void
+  /** Called when the watcher closes. */
+  end(): void
+}
+
 interface PollResult {
   readonly contact: Contact
   readonly reason: string
@@ -34,7 +41,7 @@ export class Watcher {
   readonly #admin: WatchedAdmin
   readonly #everyMs: number
   readonly #stopped = new AbortController()
-  readonly #listeners = new Set<(json: string) => void>()
+  readonly #listeners = new Set<StateListener>()
   readonly #history = new Ring<HistoryPoint>(pointsMax)
   #state: LiveState
   /** Length of the last state that was sent. */
@@ -67,8 +74,9 @@ export class Watcher {
     return this.#history.items()
   }
 
-  /** Calls `listener` with every new state as JSON. Returns a function that unsubscribes. */
-  watch(listener: (json: string) => void): () => void {
+  /** Returns a function that unsubscribes. */
+  watch(listener: StateListener): () => void {
+    if (this.#stopped.signal.aborted) listener.end()
     this.#listeners.add(listener)
     if (this.#listeners.size === 1) this.#wake()
     return () => {
@@ -96,6 +104,7 @@ export class Watcher {
   close(): void {
     this.#stopped.abort()
     this.#wake()
+    for (const listener of this.#listeners) listener.end()
   }
 
   async #poll(signal: AbortSignal): Promise<PollResult> {
@@ -139,7 +148,7 @@ export class Watcher {
     if (this.#listeners.size === 0) return
     const json = JSON.stringify(this.#state)
     this.#sent = json.length
-    for (const listener of this.#listeners) listener(json)
+    for (const listener of this.#listeners) listener.send(json)
   }
 
   /** Waits until the next poll is due, the first listener subscribes, or the watcher closes. */

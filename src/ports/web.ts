@@ -1,23 +1,44 @@
 /**
- * HTTP requests and responses for browser front ends, independent of the server. A request arrives complete, with its
- * body size limited by the server. It is not authenticated: the handler must check `headers` for its own origin.
+ * HTTP requests and responses for front ends, independent of the server. Bodies can be streamed in both directions, and
+ * only a stall ends a transfer. A request is not authenticated: the handler must check `headers` itself.
  */
 
+/** A request's body. Call one method, once. The server discards what the handler does not read. */
+export interface WebBody {
+  /** A small body, which must arrive within seconds. Undefined if it is longer than `bytesMax`. */
+  bytes(bytesMax: number): Promise<Uint8Array | undefined>
+  /** A body of any size. Throws TIMEOUT if the sender stalls, and CANCELLED if it disconnects before the end. */
+  stream(): AsyncIterable<Uint8Array>
+}
+
 export interface WebRequest {
-  /** Upper case. */
+  /** Upper case. The server omits the body of an answer to HEAD. */
   readonly method: string
   /** Of the URL, still encoded, without the query. */
   readonly path: string
   readonly query: URLSearchParams
   /** Names in lower case. */
   readonly headers: Readonly<Record<string, string | undefined>>
-  readonly body: Uint8Array
+  readonly body: WebBody
+  /** The peer's IP address. */
+  readonly from: string
+  /** Aborts when the answer has been sent or the connection is lost. Release the request's resources then. */
+  readonly signal: AbortSignal
 }
 
 export interface WebPage {
   readonly status: number
   readonly headers: Readonly<Record<string, string>>
   readonly body: string | Uint8Array
+}
+
+/** A streamed answer. If `pieces` throws or ends early, the connection is destroyed, so the client sees the failure. */
+export interface WebDownload {
+  readonly status: number
+  readonly headers: Readonly<Record<string, string>>
+  readonly length: number
+  /** The server has sent each piece before it asks for the next, so the buffers may be reused. */
+  readonly pieces: AsyncIterable<Uint8Array>
 }
 
 /** One reader of a feed. */
@@ -30,10 +51,10 @@ export interface FeedReader {
 /** Server-sent events. */
 export interface WebFeed {
   readonly headers: Readonly<Record<string, string>>
-  /** Called once. Returns the cleanup to run when the reader disconnects. */
+  /** Called at most once. Returns the cleanup to run when the reader disconnects. */
   readonly open: (reader: FeedReader) => () => void
 }
 
-export type WebAnswer = WebPage | WebFeed
+export type WebAnswer = WebPage | WebDownload | WebFeed
 
 export type WebHandler = (request: WebRequest) => Promise<WebAnswer>

@@ -42,6 +42,15 @@ export async function postJson<T>(path: string, body: unknown): Promise<T> {
   return answerOf<T>(response)
 }
 
+/** Posts a change whose result the page does not need. */
+export async function change(path: string, body: unknown): Promise<void> {
+  await postJson(path, body)
+}
+
+export function withQuery(path: string, parameters: Readonly<Record<string, string>>): string {
+  return `${path}?${new URLSearchParams(parameters)}`
+}
+
 /** Fetches `path`, again whenever it or `version` changes. The last result for the path stays visible meanwhile. */
 export function useQuery<T>(path: string, version: string | number = 0): QueryResult<T> {
   const [asked, setAsked] = useState<QueryResult<T> & { readonly path?: string }>({})

@@ -1,4 +1,4 @@
-/** The entry point of the console page: navigation, connection state, and the verdict as a screen-reader status. */
+/** The entry point of the console page: login, navigation, connection state, and the verdict as a screen-reader status. */
 
 import { render, type VNode } from 'preact'
 import { useEffect, useRef } from 'preact/hooks'
@@ -8,40 +8,85 @@ import { type Live, useLive } from './live.ts'
 import { Objects } from './objects.tsx'
 import { Overview, verdictOf } from './overview.tsx'
 import { linkTo, type Route, useRoute } from './route.ts'
+import { change } from './api.ts'
+import { LoginPage } from './login.tsx'
+import { useSubmit } from './manage/forms.tsx'
+import { Nodes } from './manage/nodes.tsx'
+import { Quotas } from './manage/quotas.tsx'
+import type { UploadQueue } from './manage/upload-queue.ts'
+import { Uploads, useUploads } from './manage/uploads.tsx'
+import { Access } from './manage/users.tsx'
+import { type Right, SessionContext, useRights, useSessionView } from './session.ts'
 import { StatusIcon } from './labels.tsx'
 
-const views = [
-  { name: 'Overview', at: '' },
-  { name: 'Incidents', at: 'incidents' },
-  { name: 'Objects', at: 'objects' },
-  { name: 'Drills', at: 'drills' },
+interface ViewEntry {
+  readonly name: string
+  readonly at: string
+  readonly needs: readonly Right[]
+  /** Absent from a read-only console. */
+  readonly changes?: true
+}
+
+const views: readonly ViewEntry[] = [
+  { name: 'Overview', at: '', needs: ['Monitor'] },
+  { name: 'Incidents', at: 'incidents', needs: ['Monitor'] },
+  { name: 'Objects', at: 'objects', needs: [] },
+  { name: 'Nodes', at: 'nodes', needs: ['Monitor', 'Operate'], changes: true },
+  { name: 'Quotas', at: 'quotas', needs: ['Quotas'], changes: true },
+  { name: 'Access', at: 'access', needs: ['ReadAccess'], changes: true },
+  { name: 'Drills', at: 'drills', needs: ['Monitor'] },
 ]
 
-function View({ route, live }: { readonly route: Route; readonly live: Live }): VNode {
+interface ViewProps {
+  readonly route: Route
+  readonly live: Live
+  readonly uploads: UploadQueue
+}
+
+function View({ route, live, uploads }: ViewProps): VNode {
   const [view, id] = route
   if (view === 'incidents') {
     return id === undefined ? <Incidents state={live.state} /> : <IncidentView id={id} state={live.state} />
   }
   if (view === 'drills') return <Drills />
+  if (view === 'nodes') return <Nodes state={live.state} />
+  if (view === 'quotas') return <Quotas />
+  if (view === 'access') return <Access name={id} />
   return view === 'objects' || view === 'object' ? (
-    <Objects route={route} state={live.state} />
+    <Objects route={route} state={live.state} uploads={uploads} />
   ) : (
     <Overview live={live} />
   )
 }
 
-function Page(): VNode {
+function Account({ name, onLogout }: { readonly name: string; readonly onLogout: () => void }): VNode {
+  const { onSubmit, error } = useSubmit(() => change('/api/logout', {}).then(onLogout))
+  return (
+    <form class="account" onSubmit={onSubmit}>
+      <span class="note">{error === undefined ? name : `Still logged in: ${error}`}</span>
+      <button type="submit">Log out</button>
+    </form>
+  )
+}
+
+/** `user` is empty without a login. */
+function Page({ user, onLogout }: { readonly user: string; readonly onLogout: () => void }): VNode {
+  const { may, canChange } = useRights()
   const route = useRoute()
-  const live = useLive()
+  const hasStatus = may('Monitor')
+  const live = useLive(hasStatus)
+  const uploads = useUploads()
   const main = useRef<HTMLElement>(null)
   const shown = useRef(route)
   const { state, connected } = live
   const [tone, word] = state === undefined ? (['busy', 'Connecting'] as const) : verdictOf(state)
-  const view = route[0] === 'object' ? 'objects' : (route[0] ?? '')
+  const offered = views.filter(({ needs, changes }) => needs.every(may) && (canChange || changes !== true))
+  const asked = route[0] === 'object' ? 'objects' : (route[0] ?? '')
+  const view = (offered.find(({ at }) => at === asked) ?? offered[0])?.at ?? ''
 
   useEffect(() => {
-    document.title = `${word} · Holdfast`
-  }, [word])
+    document.title = hasStatus ? `${word} · Holdfast` : 'Holdfast'
+  }, [hasStatus, word])
   useEffect(() => {
     // After navigation, move the focus to the new heading, because the link that had it is gone.
     if (shown.current !== route) main.current?.querySelector('h1')?.focus()
@@ -58,20 +103,39 @@ function Page(): VNode {
           Holdfast
         </a>
         <nav aria-label="Views">
-          {views.map(({ name, at }) => (
+          {offered.map(({ name, at }) => (
             <a key={at} href={linkTo(at)} aria-current={view === at ? 'page' : undefined}>
               {name}
             </a>
           ))}
         </nav>
         <p class="now" role="status">
-          <StatusIcon tone={connected ? tone : 'bad'} /> {connected ? word : 'Console disconnected'}
+          {hasStatus && (
+            <>
+              <StatusIcon tone={connected ? tone : 'bad'} /> {connected ? word : 'Console disconnected'}
+            </>
+          )}
         </p>
+        {user !== '' && <Account name={user} onLogout={onLogout} />}
       </header>
       <main ref={main} id="content" tabIndex={-1} class={connected ? undefined : 'past'}>
-        <View route={route} live={live} />
+        <View route={view === asked ? route : [view]} live={live} uploads={uploads} />
+        <Uploads queue={uploads} />
       </main>
     </>
+  )
+}
+
+function App(): VNode {
+  const [session, refresh] = useSessionView()
+  if (session === undefined) return <main class="note">Waiting for the console’s server.</main>
+  if (session.user === null) return <LoginPage done={refresh} />
+  const { name } = session.user
+  // The key discards all state when another tab logs in as another user.
+  return (
+    <SessionContext.Provider value={session}>
+      <Page key={name} user={name} onLogout={refresh} />
+    </SessionContext.Provider>
   )
 }
 
@@ -83,5 +147,5 @@ function skipTo(event: Event, target: HTMLElement | null): void {
 const root = document.getElementById('console')
 if (root !== null) {
   root.replaceChildren()
-  render(<Page />, root)
+  render(<App />, root)
 }

@@ -8,6 +8,7 @@ import type { DrillView } from '../console/protocol.ts'
 import { getJson, postJson, useQuery } from './api.ts'
 import { Chart } from './chart.tsx'
 import { type Step, Timeline } from './incidents.tsx'
+import { useRights } from './session.ts'
 import { Panel, StatusIcon, showSpan, Table, type Tone, ErrorNote } from './labels.tsx'
 
 type Drill = NonNullable<DrillView['drill']>
@@ -240,6 +241,7 @@ function Current({ drill, title, slices, stop }: CurrentProps): VNode {
 export function Drills(): VNode {
   const { view, slices, error, refresh } = useDrill()
   const [refused, setRefused] = useState<string>()
+  const mayStart = useRights().may('ManageAccess')
   const act = (path: string, body: unknown): void => {
     postJson(path, body).then(
       () => {
@@ -270,7 +272,11 @@ export function Drills(): VNode {
           />
         )}
         {scenarios.length > 0 && (
-          <Panel title="Scenarios" note="each takes about a minute" wide>
+          <Panel
+            title="Scenarios"
+            note={mayStart ? 'each takes about a minute' : 'only an administrator can start one'}
+            wide
+          >
             <ul class="scenarios">
               {scenarios.map(({ name, title, about }) => (
                 <li key={name}>
@@ -281,7 +287,7 @@ export function Drills(): VNode {
                   <button
                     type="button"
                     aria-label={`Start: ${title}`}
-                    disabled={drill?.state === 'running'}
+                    disabled={!mayStart || drill?.state === 'running'}
                     onClick={() => act('/api/drill', { scenario: name })}
                   >
                     Start

@@ -67,15 +67,17 @@ export function Panel({ title, note, wide, children }: PanelProps): VNode {
 
 interface TableProps {
   readonly label: string
-  /** Column names. A trailing "#" marks a numeric column. */
+  /** Column names. A trailing "#" marks a numeric column, and a "!" a column of buttons. */
   readonly head: readonly string[]
   readonly rows: readonly { readonly key: string | number; readonly cells: readonly ComponentChildren[] }[]
 }
 
+const columnKinds: Readonly<Record<string, string>> = { '#': 'number', '!': 'controls' }
+
 /** On a narrow screen each row becomes a block that repeats the column names. */
 export function Table({ label, head, rows }: TableProps): VNode {
-  const names = head.map((name) => name.replace(/#$/, ''))
-  const kind = (at: number): string | undefined => (head[at]?.endsWith('#') === true ? 'number' : undefined)
+  const names = head.map((name) => name.replace(/[#!]$/, ''))
+  const kind = (at: number): string | undefined => columnKinds[head[at]?.at(-1) ?? '']
   return (
     <table aria-label={label}>
       <thead>

@@ -17,9 +17,13 @@ export interface Live {
   readonly connected: boolean
 }
 
-export function useLive(): Live {
-  const [live, setLive] = useState<Live>({ state: undefined, points: [], connected: true })
+const nothing: Live = { state: undefined, points: [], connected: true }
+
+/** Connects only while `isAllowed`. */
+export function useLive(isAllowed: boolean): Live {
+  const [live, setLive] = useState(nothing)
   useEffect(() => {
+    if (!isAllowed) return undefined
     let feed: EventSource
     let again: number | undefined
     let silence: number | undefined
@@ -50,8 +54,8 @@ export function useLive(): Live {
       clearTimeout(again)
       clearTimeout(silence)
     }
-  }, [])
-  return live
+  }, [isAllowed])
+  return isAllowed ? live : nothing
 }
 
 function withPoint(points: readonly HistoryPoint[], point: HistoryPoint): readonly HistoryPoint[] {

@@ -18,7 +18,7 @@ const nodesMax = 60
 const zoneNodesMin = 4
 const fullShare = 0.85
 
-function toneOf({ health, mode, reason, addressProblem, disks, faults }: Node): Tone {
+export function toneOf({ health, mode, reason, addressProblem, disks, faults }: Node): Tone {
   if (health === 'down') return mode === 'maintenance' ? 'busy' : 'bad'
   if (addressProblem !== '') return 'bad'
   if (health === 'suspected' || reason !== '' || faults.length > 0) return 'warn'

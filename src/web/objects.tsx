@@ -1,17 +1,18 @@
 /** The Objects view: buckets, objects by prefix, and the chunks, checksums and replica locations of one object. */
 
-import type { VNode } from 'preact'
+import type { ComponentChildren, VNode } from 'preact'
 import { useState } from 'preact/hooks'
 import { plural, showBytes, showName, showTime } from '../cli/format.ts'
 import type { BucketsPage, LiveState, ObjectPage, ObjectsPage } from '../console/protocol.ts'
 import type { ChunkExplained, ListEntry } from '../sdk/api/types.ts'
-import { useQuery } from './api.ts'
+import { useQuery, withQuery } from './api.ts'
+import { useReload } from './manage/forms.tsx'
+import { CreateBucket, DeleteBucket, ObjectActions, Search } from './manage/object-actions.tsx'
+import type { UploadQueue } from './manage/upload-queue.ts'
+import { UploadButton } from './manage/uploads.tsx'
+import { useRights } from './session.ts'
 import { linkTo } from './route.ts'
 import { Panel, Pending, StatusIcon, showCount, Table, type Tone, ErrorNote } from './labels.tsx'
-
-function query(path: string, parameters: Readonly<Record<string, string>>): string {
-  return `${path}?${new URLSearchParams(parameters)}`
-}
 
 function Breadcrumbs({ bucket, at }: { readonly bucket: string; readonly at: string }): VNode {
   const parts = at.split(/(?<=\/)/).filter((part) => part !== '')
@@ -37,8 +38,10 @@ function Breadcrumbs({ bucket, at }: { readonly bucket: string; readonly at: str
   )
 }
 
-function Buckets(): VNode {
-  const { value, error } = useQuery<BucketsPage>('/api/buckets')
+function Buckets({ stored }: { readonly stored: number }): VNode {
+  const { canChange } = useRights()
+  const [version, reload] = useReload()
+  const { value, error } = useQuery<BucketsPage>('/api/buckets', version + stored)
   const rows = (value?.buckets ?? []).map(({ name, objects, bytes, createdMs }) => ({
     key: name,
     cells: [
@@ -48,20 +51,28 @@ function Buckets(): VNode {
       showCount(objects),
       showBytes(bytes),
       showTime(createdMs),
+      ...(canChange ? [<DeleteBucket key="delete" bucket={name} reload={reload} />] : []),
     ],
   }))
   return (
     <>
       <h1 tabIndex={-1}>Objects</h1>
+      {canChange && (
+        <div class="toolbar">
+          <CreateBucket reload={reload} />
+        </div>
+      )}
       <Pending value={value} error={error} />
       {value !== undefined && (
         <Panel title="Buckets" note={showCount(value.total)} wide>
           {rows.length === 0 ? (
-            <p>
-              There are no buckets yet. Create one: <code>holdfast mb photos</code>
-            </p>
+            <p>There are no buckets to show.</p>
           ) : (
-            <Table label="Buckets" head={['Name', 'Objects#', 'Bytes#', 'Created (UTC)']} rows={rows} />
+            <Table
+              label="Buckets"
+              head={['Name', 'Objects#', 'Bytes#', 'Created (UTC)', ...(canChange ? ['Actions!'] : [])]}
+              rows={rows}
+            />
           )}
           {value.total > value.buckets.length && (
             <p class="note">Showing the first {showCount(value.buckets.length)}.</p>
@@ -72,7 +83,12 @@ function Buckets(): VNode {
   )
 }
 
-function rowOf(entry: ListEntry, prefix: string): { key: string; cells: (VNode | string)[] } {
+/** Without `reload`, the row has no actions. */
+function rowOf(
+  entry: ListEntry,
+  prefix: string,
+  reload: (() => void) | undefined,
+): { key: string; cells: ComponentChildren[] } {
   const { bucket, key } = entry
   const name = showName(key.slice(prefix.length)) || '(the prefix itself)'
   const link = linkTo(entry.isPrefix ? 'objects' : 'object', bucket, key)
@@ -82,29 +98,50 @@ function rowOf(entry: ListEntry, prefix: string): { key: string; cells: (VNode |
     </a>,
     ...(entry.isPrefix ? ['', ''] : [showBytes(entry.size), showTime(entry.modifiedMs)]),
   ]
+  if (reload !== undefined)
+    cells.push(entry.isPrefix ? '' : <ObjectActions bucket={bucket} name={key} onDeleted={reload} />)
   return { key: `${entry.isPrefix} ${key}`, cells }
 }
 
-function Listing({ bucket, prefix }: { readonly bucket: string; readonly prefix: string }): VNode {
+interface ListingProps {
+  readonly bucket: string
+  /** The folder. */
+  readonly prefix: string
+  /** If not empty, lists every key below the folder that continues with this text. */
+  readonly search: string
+  readonly uploads: UploadQueue
+}
+
+function Listing({ bucket, prefix, search, uploads }: ListingProps): VNode {
+  const { canChange } = useRights()
+  const [version, reload] = useReload()
   /** The start key of each page visited. The last one is the current page. */
   const [starts, setStarts] = useState<readonly string[]>([''])
   const after = starts.at(-1) ?? ''
-  const { value, error } = useQuery<ObjectsPage>(query('/api/objects', { bucket, prefix, after }))
+  const { value, error } = useQuery<ObjectsPage>(
+    withQuery('/api/objects', { bucket, prefix: prefix + search, after, recursive: String(search !== '') }),
+    version + uploads.stored,
+  )
+  const title = search === '' ? prefix || bucket : `Names that start with “${prefix}${search}”`
   const last = value?.entries.at(-1)?.key ?? ''
   return (
     <>
       <h1 tabIndex={-1}>Objects</h1>
       <Breadcrumbs bucket={bucket} at={prefix} />
+      <div class="toolbar">
+        <Search bucket={bucket} folder={prefix} search={search} />
+        {canChange && <UploadButton onFiles={(files) => uploads.add(bucket, prefix, files)} />}
+      </div>
       <Pending value={value} error={error} />
       {value !== undefined && (
-        <Panel title={prefix === '' ? bucket : showName(prefix)} wide>
+        <Panel title={showName(title)} wide>
           {value.entries.length === 0 ? (
             <p>Nothing here.</p>
           ) : (
             <Table
               label="Objects"
-              head={['Name', 'Size#', 'Modified (UTC)']}
-              rows={value.entries.map((entry) => rowOf(entry, prefix))}
+              head={['Name', 'Size#', 'Modified (UTC)', ...(canChange ? ['Actions!'] : [])]}
+              rows={value.entries.map((entry) => rowOf(entry, prefix, canChange ? reload : undefined))}
             />
           )}
           {(value.more || starts.length > 1) && (
@@ -131,13 +168,14 @@ function replicaTone(state: string): Tone {
 
 /** The leader's explanation of a chunk's state, fetched on demand. */
 function Why({ id }: { readonly id: string }): VNode {
-  const { value, error } = useQuery<ChunkExplained>(query('/api/chunk', { id }))
+  const { value, error } = useQuery<ChunkExplained>(withQuery('/api/chunk', { id }))
   if (error !== undefined) return <ErrorNote error={error} />
   return <p class="note">{value?.summary ?? 'loading'}</p>
 }
 
 function Chunk({ chunk, number }: { readonly chunk: ObjectPage['chunks'][number]; readonly number: number }): VNode {
   const [asked, setAsked] = useState(false)
+  const mayAsk = useRights().may('Monitor')
   const { id, size, root, replicas, repaired } = chunk
   return (
     <li class="chunk">
@@ -146,9 +184,11 @@ function Chunk({ chunk, number }: { readonly chunk: ObjectPage['chunks'][number]
         <span>
           checksum <code>{root}</code>
         </span>
-        <button type="button" aria-expanded={asked} onClick={() => setAsked(!asked)}>
-          Explain
-        </button>
+        {mayAsk && (
+          <button type="button" aria-expanded={asked} onClick={() => setAsked(!asked)}>
+            Explain
+          </button>
+        )}
       </p>
       <ul>
         {replicas.map(({ node, disk, state }) => {
@@ -173,15 +213,24 @@ interface ObjectViewProps {
 }
 
 function ObjectView({ bucket, name, version }: ObjectViewProps): VNode {
+  const { canChange } = useRights()
+  const toFolder = (): void => {
+    location.hash = linkTo('objects', bucket, name.slice(0, name.lastIndexOf('/') + 1))
+  }
   const [from, setFrom] = useState(0)
   const { value, error } = useQuery<ObjectPage>(
-    query('/api/object', { bucket, key: name, from: String(from) }),
+    withQuery('/api/object', { bucket, key: name, from: String(from) }),
     version,
   )
   return (
     <>
       <h1 tabIndex={-1}>{showName(name)}</h1>
       <Breadcrumbs bucket={bucket} at={name} />
+      {canChange && value !== undefined && (
+        <div class="toolbar">
+          <ObjectActions bucket={bucket} name={name} onDeleted={toFolder} />
+        </div>
+      )}
       <Pending value={value} error={error} />
       {value !== undefined && <ObjectDetails page={value} turn={setFrom} />}
     </>
@@ -238,6 +287,7 @@ function ObjectDetails({ page, turn }: { readonly page: ObjectPage; readonly tur
 interface ObjectsProps {
   readonly route: readonly string[]
   readonly state: LiveState | undefined
+  readonly uploads: UploadQueue
 }
 
 /** Changes when replicas are lost or repaired. */
@@ -246,10 +296,10 @@ function repairVersion(state: LiveState | undefined): string {
   return `${chunks?.degraded} ${repair?.repaired} ${nodes.filter(({ health }) => health === 'down').length}`
 }
 
-export function Objects({ route, state }: ObjectsProps): VNode {
-  const [view, bucket = '', at = ''] = route
-  if (bucket === '') return <Buckets />
+export function Objects({ route, state, uploads }: ObjectsProps): VNode {
+  const [view, bucket = '', at = '', search = ''] = route
+  if (bucket === '') return <Buckets stored={uploads.stored} />
   if (view === 'object')
     return <ObjectView key={`${bucket}/${at}`} bucket={bucket} name={at} version={repairVersion(state)} />
-  return <Listing key={`${bucket}/${at}`} bucket={bucket} prefix={at} />
+  return <Listing key={linkTo(...route)} bucket={bucket} prefix={at} search={search} uploads={uploads} />
 }

@@ -7,6 +7,7 @@ import { StoreError } from '../../src/model/errors.ts'
 import type { FeedReader, WebAnswer, WebFeed, WebPage } from '../../src/ports/web.ts'
 import type { ClusterStatus, StatusMeta } from '../../src/sdk/api/admin-types.ts'
 import type { Store } from '../../src/sdk/api/types.ts'
+import { webRequest } from '../support/console.ts'
 import { until } from '../support/processes.ts'
 
 const healthy = {
@@ -39,23 +40,23 @@ class FakeCluster {
 describe('console: the server', () => {
   let cluster: FakeCluster
   let face: Console
-  let running: Promise<void>
 
   beforeEach(() => {
     cluster = new FakeCluster()
     const files = new Map([['/', { type: 'text/html', body: new TextEncoder().encode('page') }]])
-    face = new Console({ store: cluster as unknown as Store, files, names: new Set(), everyMs: 20 })
-    running = face.run()
+    face = new Console({
+      cluster: { store: cluster as unknown as Store, readOnly: false },
+      files,
+      names: new Set(),
+      transport: 'http',
+      everyMs: 20,
+    })
   })
 
-  afterEach(async () => {
-    await face.close()
-    await running
-  })
+  afterEach(() => face.close())
 
   function get(path: string, method = 'GET'): Promise<WebAnswer> {
-    const headers = { host: 'localhost', 'content-type': 'application/json' }
-    return face.answer({ method, path, query: new URLSearchParams(), headers, body: new Uint8Array() })
+    return face.answer(webRequest(method, path))
   }
 
   async function page(path: string, method?: string): Promise<WebPage> {

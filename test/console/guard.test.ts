@@ -7,13 +7,10 @@ import type { WebRequest } from '../../src/ports/web.ts'
 const own = '127.0.0.1:7490'
 
 function ask(headers: Record<string, string>, more: Partial<WebRequest> = {}): string {
-  const query = new URLSearchParams()
   const request = {
     method: 'GET',
     path: '/api/state',
-    query,
     headers: { host: own, ...headers },
-    body: new Uint8Array(),
   }
   try {
     checkCaller({ ...request, ...more }, new Set(['store.example']))

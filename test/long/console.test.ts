@@ -6,30 +6,12 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect } from 'chai'
 import type { ClusterFile } from '../../src/main/local/cluster-file.ts'
-import { type BrowserPage, findBrowser, type Opened, openBrowser } from '../support/browser.ts'
+import { checkPage, findBrowser, type Opened, openBrowser } from '../support/browser.ts'
 import { freePort, type Running, runCli, spawnCli, until } from '../support/processes.ts'
 
 const browserPath = findBrowser()
 
-/** Finds accessibility problems: controls without a name, and missing headings and landmarks. */
-const unnamed = `(() => {
-  const found = []
-  for (const one of document.querySelectorAll('a, button, [role=meter], table, nav, section')) {
-    const name = one.getAttribute('aria-label') ?? (one.matches('a, button') ? one.textContent.trim() : '')
-    if (name === '') found.push(one.outerHTML.slice(0, 80))
-  }
-  for (const one of ['main', 'header nav', '[role=status]', 'html[lang]']) if (!document.querySelector(one)) found.push('no ' + one)
-  if (document.querySelectorAll('h1').length !== 1) found.push('not one h1')
-  if (document.documentElement.scrollWidth > innerWidth) found.push('wider than the screen')
-  return found
-})()`
-
 const focused = 'document.activeElement.textContent.trim()'
-
-async function checkPage(page: BrowserPage, heading: string | RegExp): Promise<void> {
-  await page.getByRole('heading', { name: heading }).waitFor()
-  expect(await page.evaluate(unnamed), String(heading)).to.deep.equal([])
-}
 
 if (browserPath === undefined) {
   process.stdout.write('no browser is installed: the console is not tried in one (apt install chromium)\n')
@@ -92,16 +74,16 @@ if (browserPath === undefined) {
       await page.goto('about:blank')
       await page.goto(`${file.console}#/objects/photos`)
       await checkPage(page, 'Objects')
-      await page.getByRole('link', { name: 'buckets' }).waitFor()
+      await page.getByRole('link', { name: '<img' }).waitFor()
       await page.keyboard.press('Tab')
       expect(await page.evaluate(focused)).to.equal('Skip to the content')
       await page.keyboard.press('Enter')
-      for (const name of ['buckets', '<img src=x onerror=alert(1)>/']) {
+      for (const name of ['buckets', '', 'Search', 'Upload files', '<img src=x onerror=alert(1)>/']) {
         await page.keyboard.press('Tab')
         expect(await page.evaluate(focused)).to.equal(name)
       }
       await page.keyboard.press('Enter')
-      await page.getByRole('link', { name: 'a b' }).click()
+      await page.getByRole('link', { name: 'a b', exact: true }).click()
       await checkPage(page, '<img src=x onerror=alert(1)>/a b')
       expect(await page.evaluate(focused)).to.equal('<img src=x onerror=alert(1)>/a b')
       await page.locator('.chunk:first-child').waitFor()

@@ -1,31 +1,37 @@
 /**
- * HTTP for browser front ends, with buffered requests and server-sent events. Request bodies are limited. An event is
- * dropped if the reader's buffer is full, and a reader that stalls for 30 s is disconnected.
+ * HTTP and HTTPS for front ends, with streamed bodies and server-sent events. A request has no limit on its total time:
+ * a peer that stalls is disconnected. An event is dropped if the reader's buffer is full.
  */
 
-import type { IncomingMessage, ServerResponse } from 'node:http'
+import { createServer, type IncomingMessage, type Server, type ServerOptions, type ServerResponse } from 'node:http'
+import { createServer as createTlsServer } from 'node:https'
+import type { Duplex } from 'node:stream'
 import { StoreError } from '../../model/errors.ts'
-import type { FeedReader, WebAnswer, WebFeed, WebHandler, WebRequest } from '../../ports/web.ts'
+import type { FeedReader, WebAnswer, WebBody, WebFeed, WebHandler, WebRequest } from '../../ports/web.ts'
+import { type BodyTimes, requestBody, sendBody } from './http-bodies.ts'
 import { type HttpServer, listenHttp } from './http-listen.ts'
 
-const connectionsMax = 128
-const bodyBytesMax = 16 * 1024
-const stalledMs = 30_000
+const connectionsMax = 256
+/** Pipelined requests of one connection. */
+const requestsMax = 16
+const handshakeMs = 10_000
+const timesDefault: BodyTimes = { stallMs: 30_000, smallBodyMs: 10_000 }
+/** How long an unread body is discarded after the answer. Closing at once could lose the answer in a TCP reset. */
+const lingerMs = 2000
 
-/** The body; undefined when it is longer than allowed. */
-async function readBody(request: IncomingMessage): Promise<Uint8Array | undefined> {
-  const pieces: Buffer[] = []
-  let bytes = 0
-  // An oversized request still gets a response, so the connection must outlive the loop.
-  for await (const piece of request.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>) {
-    bytes += piece.length
-    if (bytes > bodyBytesMax) return undefined
-    pieces.push(piece)
-  }
-  return Buffer.concat(pieces)
+/** PEM texts. */
+export interface WebCertificate {
+  readonly cert: string
+  readonly key: string
 }
 
-function webRequest(request: IncomingMessage, body: Uint8Array): WebRequest {
+export interface WebOptions {
+  /** Serves HTTPS. Called for each new connection, which uses the returned certificate. It must be a valid pair. */
+  readonly certificate?: (() => WebCertificate) | undefined
+  readonly times?: BodyTimes | undefined
+}
+
+function webRequest(request: IncomingMessage, body: WebBody, signal: AbortSignal): WebRequest {
   const headers: Record<string, string | undefined> = {}
   for (const [name, value] of Object.entries(request.headers)) {
     headers[name] = Array.isArray(value) ? value.join(', ') : value
@@ -33,15 +39,17 @@ function webRequest(request: IncomingMessage, body: Uint8Array): WebRequest {
   const url = request.url ?? '/'
   const at = url.indexOf('?')
   return {
-    method: request.method === 'HEAD' ? 'GET' : (request.method ?? 'GET'),
+    method: request.method ?? 'GET',
     path: at < 0 ? url : url.slice(0, at),
     query: new URLSearchParams(at < 0 ? '' : url.slice(at + 1)),
     headers,
     body,
+    from: request.socket.remoteAddress ?? '',
+    signal,
   }
 }
 
-function serveFeed(feed: WebFeed, response: ServerResponse): void {
+function serveFeed(feed: WebFeed, response: ServerResponse, { stallMs }: BodyTimes): void {
   // A pipelined request may never get the socket, and Node would not report its close.
   if (response.socket === null) {
     response.destroy()
@@ -52,9 +60,9 @@ function serveFeed(feed: WebFeed, response: ServerResponse): void {
   let takenMs = performance.now()
   const reader: FeedReader = {
     send: (event, json) => {
-      if (response.destroyed) return false
+      if (response.destroyed || response.writableEnded) return false
       if (response.writableNeedDrain) {
-        if (performance.now() - takenMs > stalledMs) response.destroy()
+        if (performance.now() - takenMs > stallMs) response.destroy()
         return false
       }
       takenMs = performance.now()
@@ -62,49 +70,139 @@ function serveFeed(feed: WebFeed, response: ServerResponse): void {
       return true
     },
     end: () => {
-      response.end()
+      if (response.writableNeedDrain) response.destroy()
+      else response.end()
     },
   }
   const closed = feed.open(reader)
   response.once('close', closed)
 }
 
-function serve(answer: WebAnswer, response: ServerResponse): void {
+async function serve(
+  answer: WebAnswer,
+  response: ServerResponse,
+  signal: AbortSignal,
+  times: BodyTimes,
+): Promise<void> {
   if ('open' in answer) {
-    serveFeed(answer, response)
+    serveFeed(answer, response, times)
     return
   }
-  const body = typeof answer.body === 'string' ? Buffer.from(answer.body) : answer.body
+  const body = 'pieces' in answer ? answer : wholeBody(answer.body)
   response.writeHead(answer.status, { ...answer.headers, 'content-length': body.length })
-  response.end(body)
+  if (response.req.method === 'HEAD') response.end()
+  else await sendBody(response, body, signal, times)
 }
 
-async function handle(handler: WebHandler, request: IncomingMessage, response: ServerResponse): Promise<void> {
+function wholeBody(body: string | Uint8Array): { readonly pieces: readonly Uint8Array[]; readonly length: number } {
+  const bytes = typeof body === 'string' ? Buffer.from(body) : body
+  return { pieces: [bytes], length: bytes.length }
+}
+
+function discardRest(request: IncomingMessage): void {
+  request.resume()
+  if (request.complete) return
+  setTimeout(() => {
+    if (!request.complete) request.socket.destroy()
+  }, lingerMs).unref()
+}
+
+/** The unanswered requests of each connection. Node does not report the close of a pipelined one. */
+const unanswered = new WeakMap<Duplex, Set<() => void>>()
+
+/** The signal of `WebRequest`. */
+function endOf({ socket }: IncomingMessage, response: ServerResponse): AbortSignal {
+  const requests = unanswered.get(socket) ?? new Set()
+  if (!unanswered.has(socket)) {
+    unanswered.set(socket, requests)
+    socket.once('close', () => requests.forEach((end) => end()))
+  }
+  const ended = new AbortController()
+  const end = (): void => {
+    requests.delete(end)
+    ended.abort(new StoreError('CANCELLED', 'the HTTP request has ended'))
+  }
+  requests.add(end)
+  response.once('close', end)
+  if (requests.size > requestsMax) socket.destroy()
+  return ended.signal
+}
+
+async function handle(
+  handler: WebHandler,
+  request: IncomingMessage,
+  response: ServerResponse,
+  times: BodyTimes,
+): Promise<void> {
+  const signal = endOf(request, response)
+  if (request.socket.destroyed) return
+  // A client that waits for "100 Continue" sends no body if the handler refuses the request.
+  const body = requestBody(request, signal, times, () => {
+    if (request.headers.expect !== undefined) response.writeContinue()
+  })
   try {
-    const body = await readBody(request)
-    if (body === undefined) {
-      response.writeHead(413, { connection: 'close' })
-      response.end()
-      return
-    }
-    const answer = await handler(webRequest(request, body))
-    if (!response.destroyed) serve(answer, response)
+    const answer = await handler(webRequest(request, body, signal))
+    if (!signal.aborted) await serve(answer, response, signal, times)
   } catch {
-    // The browser disconnected, or the handler has a bug; it normally returns errors as responses.
+    // The peer is gone, a download failed, or the handler has a bug; it normally returns errors as responses.
     if (response.headersSent) response.destroy()
     else response.writeHead(500).end()
   }
+  discardRest(request)
+}
+
+function createHttps(options: ServerOptions, certificate: () => WebCertificate): Server {
+  let current = certificate()
+  const server = createTlsServer({ ...options, ...current, minVersion: 'TLSv1.3', handshakeTimeout: handshakeMs })
+  server.prependListener('connection', () => {
+    const newest = certificate()
+    if (newest !== current) server.setSecureContext({ ...newest, minVersion: 'TLSv1.3' })
+    current = newest
+  })
+  return server
 }
 
 /** Listens on `host`:`port` (port 0: any free one). PORT_IN_USE when it is taken, USAGE when it cannot be used. */
-export async function listenWeb(host: string, port: number, handler: WebHandler): Promise<HttpServer> {
+export async function listenWeb(
+  host: string,
+  port: number,
+  handler: WebHandler,
+  { certificate, times = timesDefault }: WebOptions = {},
+): Promise<HttpServer> {
   // Node binds an empty host to all interfaces, so --listen "$UNSET" would expose the server.
   if (host === '')
     throw new StoreError('USAGE', 'listen for browsers: the address is empty: give for example 127.0.0.1')
-  const use = { purpose: 'browsers', whenTaken: ': give another --port', connectionsMax }
-  return await listenHttp(host, port, use, (request, response) => {
-    request.on('error', () => response.destroy())
-    response.on('error', () => response.destroy())
-    handle(handler, request, response).catch(() => response.destroy())
-  })
+  // The HTTP server does not know a connection before the end of its TLS handshake, and would wait for it at close.
+  const sockets = new Set<Duplex>()
+  const listening = await listenHttp(
+    host,
+    port,
+    {
+      purpose: 'browsers',
+      whenTaken: ': give another --port',
+      connectionsMax,
+      create: (limits, onRequest) => {
+        const options = { ...limits, requestTimeout: 0 }
+        const server = certificate === undefined ? createServer(options) : createHttps(options, certificate)
+        server.on('connection', (socket: Duplex) => {
+          sockets.add(socket)
+          socket.once('close', () => sockets.delete(socket))
+        })
+        return server.on('request', onRequest).on('checkContinue', onRequest)
+      },
+    },
+    (request, response) => {
+      request.on('error', () => response.destroy())
+      response.on('error', () => response.destroy())
+      handle(handler, request, response, times).catch(() => response.destroy())
+    },
+  )
+  return {
+    port: listening.port,
+    close: async () => {
+      const closed = listening.close()
+      for (const socket of sockets) socket.destroy()
+      await closed
+    },
+  }
 }

@@ -2,12 +2,17 @@
 
 import { existsSync, readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
-import { listenWeb } from '../../drivers/net/http-web.ts'
-import { Console, type PageFile } from '../../console/console.ts'
+import { checkedSecurity } from '../../config/client-security.ts'
+import type { HttpServer } from '../../drivers/net/http-listen.ts'
+import { listenWeb, type WebOptions } from '../../drivers/net/http-web.ts'
+import { Console } from '../../console/console.ts'
+import type { PageFile } from '../../console/routes/route.ts'
+import type { SessionOptions } from '../../console/sessions.ts'
 import { StoreError } from '../../model/errors.ts'
 import { quote } from '../../model/names.ts'
 import type { Store } from '../../sdk/api/types.ts'
 import { temporaryClusterRunner } from '../drill/runner.ts'
+import { loadClientSecurity, openStore } from '../open-store.ts'
 import { surviveStdoutFailure } from '../process/standard-streams.ts'
 
 const pageFiles = [
@@ -58,43 +63,81 @@ export interface ConsoleAddress {
   readonly ports: readonly number[]
   /** Allowed host names, besides IP addresses and localhost. */
   readonly names?: readonly string[]
+  /** Serves HTTPS. */
+  readonly certificate?: WebOptions['certificate']
+  /** Browsers come through a reverse proxy that terminates TLS. */
+  readonly hasTlsProxy?: boolean | undefined
 }
 
-/** Serves the console of a cluster until `close`. Throws PORT_IN_USE, USAGE, IO. */
-export async function serveConsole(store: Store, address: ConsoleAddress): Promise<ConsoleServer> {
+/** A cluster that uses TLS. It has no credential, because each session brings its own. */
+export interface SecureCluster {
+  readonly meta: readonly string[]
+  /** Undefined: the system's CAs. */
+  readonly ca: string | undefined
+}
+
+function loginTo({ meta, ca }: SecureCluster): SessionOptions {
+  return {
+    connect: async (credentials) => openStore({ meta, ca, ...checkedSecurity({ credentials }) }, { sessions: false }),
+  }
+}
+
+/**
+ * Serves the console until `close`: without a login for the `Store` of a cluster without TLS, and with one otherwise.
+ * Throws PORT_IN_USE, USAGE, IO.
+ */
+export async function serveConsole(cluster: Store | SecureCluster, address: ConsoleAddress): Promise<ConsoleServer> {
   surviveStdoutFailure()
-  const { host, ports, names = [] } = address
+  const { host, ports, names = [], certificate, hasTlsProxy = false } = address
+  const transport = hasTlsProxy ? 'proxy' : certificate === undefined ? 'http' : 'https'
+  const isOpen = 'admin' in cluster
+  if (!isOpen && transport === 'http' && !isLoopback(host)) {
+    throw new StoreError(
+      'USAGE',
+      `the console would take logins in plain text on ${quote(host)}: give --tls-cert and --tls-key, or --tls-proxy if a proxy in front of it terminates TLS`,
+    )
+  }
+  // A CA file that cannot be used fails the start instead of every login.
+  if (!isOpen) await loadClientSecurity({ ca: cluster.ca })
+  // A host name or a proxy brings other machines to a loopback port.
+  const isLocal = isLoopback(host) && names.length === 0 && !hasTlsProxy
   const app = new Console({
-    store,
+    cluster: isOpen ? { store: cluster, readOnly: !isLocal } : loginTo(cluster),
     files: readPage(),
     names: new Set(names.map((name) => name.toLowerCase())),
-    // Loopback only: anyone who can open the page could start a drill and load this machine.
+    transport,
+    // Loopback only: a drill loads this machine.
     drills: isLoopback(host) ? temporaryClusterRunner : undefined,
   })
-  const server = await listenFirst(host, ports, (request) => app.answer(request))
-  const watching = app.run()
-  return {
-    url: `http://${host.includes(':') ? `[${host}]` : host}:${server.port}/`,
-    close: async () => {
-      await Promise.all([server.close(), app.close()])
-      await watching
-    },
+  try {
+    const server = await listenFirst(ports, (port) =>
+      listenWeb(host, port, (request) => app.answer(request), { certificate }),
+    )
+    const scheme = certificate === undefined ? 'http' : 'https'
+    return {
+      url: `${scheme}://${host.includes(':') ? `[${host}]` : host}:${server.port}/`,
+      close: async () => {
+        await Promise.all([server.close(), app.close()])
+      },
+    }
+  } catch (error) {
+    await app.close()
+    throw error
   }
 }
 
 function isLoopback(host: string): boolean {
-  return host === 'localhost' || host === '::1' || host.startsWith('127.')
+  return host === 'localhost' || host === '::1' || /^127\.[\d.]+$/.test(host)
 }
 
 async function listenFirst(
-  host: string,
   ports: readonly number[],
-  handler: Parameters<typeof listenWeb>[2],
-): ReturnType<typeof listenWeb> {
+  listen: (port: number) => Promise<HttpServer>,
+): Promise<HttpServer> {
   let taken: unknown
   for (const port of ports) {
     try {
-      return await listenWeb(host, port, handler)
+      return await listen(port)
     } catch (error) {
       if (!(error instanceof StoreError && error.code === 'PORT_IN_USE')) throw error
       taken = error

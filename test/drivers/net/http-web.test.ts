@@ -21,6 +21,10 @@ describe('http for browsers', () => {
 
   const handler: WebHandler = async (request) => {
     asked.push(request)
+    if (request.method === 'POST') {
+      const body = await request.body.bytes(16 * 1024)
+      return { ...page, status: body === undefined ? 413 : 200, body: body ?? '' }
+    }
     if (request.path === '/broken') throw new Error('broken')
     if (request.path !== '/feed') return page
     return {
@@ -59,17 +63,15 @@ describe('http for browsers', () => {
 
   it('passes complete requests to the handler, and returns its response', async () => {
     const answer = await fetch(url('/a%20b?x=%3Cb%3E'), { method: 'POST', body: 'body' })
-    expect([answer.status, await answer.text()]).to.deep.equal([200, 'hello'])
+    expect([answer.status, await answer.text()]).to.deep.equal([200, 'body'])
     expect(asked[0]).to.include({ method: 'POST', path: '/a%20b' })
     expect(asked[0]?.query.get('x')).to.equal('<b>')
-    expect(new TextDecoder().decode(asked[0]?.body)).to.equal('body')
     expect((await fetch(url('/'), { method: 'HEAD' })).headers.get('content-length')).to.equal('5')
     expect((await fetch(url('/broken'))).status).to.equal(500)
   })
 
   it('refuses a body that is too long without reading it all', async () => {
     expect((await fetch(url('/'), { method: 'POST', body: 'x'.repeat(17 * 1024) })).status).to.equal(413)
-    expect(asked).to.deep.equal([])
   })
 
   it('drops events that a reader does not consume, and reports when it disconnects', async () => {
@@ -95,7 +97,7 @@ describe('http for browsers', () => {
     socket.write('GET /feed HTTP/1.1\r\nhost: localhost\r\n\r\n'.repeat(3))
     await until('all are asked for', () => asked.length === refused + 3)
     socket.destroy()
-    await until('the handler knows', () => gone === opened)
+    await until('the handler knows', () => gone === opened && asked.every(({ signal }) => signal.aborted))
     expect(opened).to.equal(1)
   })
 

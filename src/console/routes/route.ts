@@ -1,0 +1,83 @@
+/** The form of a row in the console's route table. */
+
+import type { ClusterAction, DataAction } from '../../model/actions.ts'
+import { StoreError } from '../../model/errors.ts'
+import type { WebAnswer, WebRequest } from '../../ports/web.ts'
+import type { CallLimits, Store } from '../../sdk/api/types.ts'
+import { json } from '../answers.ts'
+import type { Caller } from '../caller.ts'
+import type { DrillManager } from '../drills.ts'
+import type { Login } from '../login.ts'
+import type { Input } from './input.ts'
+
+/** Maximum short requests of one caller at a time, and the timeout of each. */
+const callsMax = 16
+const callMs = 10_000
+
+export interface PageFile {
+  readonly type: string
+  readonly body: Uint8Array
+}
+
+/** The state that all requests share. */
+export interface Shared {
+  /** By path, `/` for the page itself. */
+  readonly files: ReadonlyMap<string, PageFile>
+  /** Undefined on a cluster without TLS. */
+  readonly login: Login | undefined
+  /** Undefined if the console offers no drills. */
+  readonly drills: DrillManager | undefined
+  /** True if the routes that are not `public` are refused. */
+  readonly readOnly: boolean
+  /** Open event streams, and uploads and downloads in progress. */
+  readonly open: { feeds: number; transfers: number }
+}
+
+export interface Context<C = Caller> {
+  readonly request: WebRequest
+  /** The fields of a POST's JSON body, or else the query. */
+  readonly input: Input
+  readonly caller: C
+  readonly shared: Shared
+}
+
+interface Row {
+  readonly method: 'GET' | 'POST' | 'PUT'
+  readonly path: string
+  /** Offered even where the console has no login and other machines can reach it. */
+  readonly public?: true
+}
+
+interface OpenRoute extends Row {
+  readonly permission: 'open'
+  readonly answer: (context: Context<Caller | undefined>) => WebAnswer | Promise<WebAnswer>
+}
+
+/**
+ * Needs a session. The console checks a `holdfast:` action itself, because some answers come from its own memory. An
+ * `s3:` action depends on the resource, and only the cluster checks it.
+ */
+interface GuardedRoute extends Row {
+  readonly permission: 'authenticated' | ClusterAction | DataAction
+  readonly answer: (context: Context) => WebAnswer | Promise<WebAnswer>
+}
+
+export type Route = OpenRoute | GuardedRoute
+
+/** A short request to the cluster, with the caller's own client. */
+export type Call = (store: Store, input: Input, limits: CallLimits, caller: Caller) => Promise<unknown>
+
+/** Answers with the result of `call` as JSON. */
+export function calling(call: Call): GuardedRoute['answer'] {
+  return async ({ caller, input }) => {
+    if (caller.calls >= callsMax) {
+      throw new StoreError('OVERLOADED', 'the console has too many pending requests: try again')
+    }
+    caller.calls++
+    try {
+      return json(await call(caller.store, input, { signal: caller.signal, timeoutMs: callMs }, caller))
+    } finally {
+      caller.calls--
+    }
+  }
+}

@@ -1,0 +1,153 @@
+/** Every route of the console, with the permission that it needs. The server answers no other request. */
+
+import { json } from '../answers.ts'
+import { addKey, addUser, setGrant, showAccess } from './access.ts'
+import { listBuckets, listObjects, showObject } from './browse.ts'
+import { activateNode, drainNode, feed, maintainNode, previewNode, setQuota } from './cluster.ts'
+import { drillReport, drillReportPage, showDrill, startDrill, stopDrill } from './drills.ts'
+import { calling, type Route } from './route.ts'
+import { logIn, logOut, pageFile, showSession } from './session.ts'
+import { download, upload } from './transfers.ts'
+
+export const routes: readonly Route[] = [
+  { method: 'GET', path: '/', permission: 'open', public: true, answer: pageFile },
+  { method: 'GET', path: '/console.js', permission: 'open', public: true, answer: pageFile },
+  { method: 'GET', path: '/console.css', permission: 'open', public: true, answer: pageFile },
+  { method: 'GET', path: '/api/session', permission: 'open', public: true, answer: showSession },
+  { method: 'POST', path: '/api/login', permission: 'open', public: true, answer: logIn },
+  { method: 'POST', path: '/api/logout', permission: 'open', public: true, answer: logOut },
+
+  {
+    method: 'GET',
+    path: '/api/state',
+    permission: 'holdfast:Monitor',
+    public: true,
+    answer: ({ caller }) => json(caller.watcher().state),
+  },
+  { method: 'GET', path: '/api/feed', permission: 'holdfast:Monitor', public: true, answer: feed },
+  {
+    method: 'GET',
+    path: '/api/chunk',
+    permission: 'holdfast:Monitor',
+    public: true,
+    answer: calling((store, input, limits) => store.chunks.why(input.text('id'), limits)),
+  },
+  {
+    method: 'GET',
+    path: '/api/incidents',
+    permission: 'holdfast:Monitor',
+    public: true,
+    answer: calling(({ admin }, input, limits) => admin.incidents.list({ ...limits, before: input.integer('before') })),
+  },
+  {
+    method: 'GET',
+    path: '/api/incident',
+    permission: 'holdfast:Monitor',
+    public: true,
+    answer: calling(({ admin }, input, limits) => admin.incidents.get(input.integer('id'), limits)),
+  },
+
+  { method: 'GET', path: '/api/buckets', permission: 'authenticated', public: true, answer: calling(listBuckets) },
+  { method: 'GET', path: '/api/objects', permission: 's3:ListBucket', public: true, answer: calling(listObjects) },
+  { method: 'GET', path: '/api/object', permission: 's3:GetObject', public: true, answer: calling(showObject) },
+  { method: 'GET', path: '/api/download', permission: 's3:GetObject', answer: download },
+  { method: 'PUT', path: '/api/upload', permission: 's3:PutObject', answer: upload },
+  {
+    method: 'POST',
+    path: '/api/object/delete',
+    permission: 's3:DeleteObject',
+    answer: calling((store, input, limits) => store.delete(input.text('bucket'), input.text('key'), limits)),
+  },
+  {
+    method: 'POST',
+    path: '/api/bucket/create',
+    permission: 's3:CreateBucket',
+    answer: calling((store, input, limits) => store.buckets.create(input.text('bucket'), limits)),
+  },
+  {
+    method: 'POST',
+    path: '/api/bucket/delete',
+    permission: 's3:DeleteBucket',
+    answer: calling((store, input, limits) => store.buckets.delete(input.text('bucket'), limits)),
+  },
+
+  {
+    method: 'GET',
+    path: '/api/quotas',
+    permission: 'holdfast:Quotas',
+    answer: calling(({ admin }, _input, limits) => admin.quotas.list(limits)),
+  },
+  { method: 'POST', path: '/api/quota', permission: 'holdfast:Quotas', answer: calling(setQuota) },
+  { method: 'GET', path: '/api/node/impact', permission: 'holdfast:Operate', answer: calling(previewNode) },
+  { method: 'POST', path: '/api/node/maintenance', permission: 'holdfast:Operate', answer: calling(maintainNode) },
+  { method: 'POST', path: '/api/node/drain', permission: 'holdfast:Operate', answer: calling(drainNode) },
+  { method: 'POST', path: '/api/node/activate', permission: 'holdfast:Operate', answer: calling(activateNode) },
+
+  { method: 'GET', path: '/api/access', permission: 'holdfast:ReadAccess', answer: calling(showAccess) },
+  {
+    method: 'GET',
+    path: '/api/policy',
+    permission: 'holdfast:ReadAccess',
+    answer: calling(async ({ access }, input, limits) => ({
+      document: await access.policies.get(input.text('policy'), limits),
+    })),
+  },
+  { method: 'POST', path: '/api/user/add', permission: 'holdfast:ManageAccess', answer: calling(addUser) },
+  {
+    method: 'POST',
+    path: '/api/user/remove',
+    permission: 'holdfast:ManageAccess',
+    answer: calling(({ access }, input, limits) => access.users.remove(input.text('user'), limits)),
+  },
+  { method: 'POST', path: '/api/key/add', permission: 'holdfast:ManageAccess', answer: calling(addKey) },
+  {
+    method: 'POST',
+    path: '/api/key/revoke',
+    permission: 'holdfast:ManageAccess',
+    answer: calling(({ access }, input, limits) => access.keys.revoke(input.text('accessKeyId'), limits)),
+  },
+  {
+    method: 'POST',
+    path: '/api/policy/put',
+    permission: 'holdfast:ManageAccess',
+    answer: calling(({ access }, input, limits) =>
+      access.policies.put(input.text('policy'), input.text('document'), limits),
+    ),
+  },
+  {
+    method: 'POST',
+    path: '/api/policy/remove',
+    permission: 'holdfast:ManageAccess',
+    answer: calling(({ access }, input, limits) => access.policies.remove(input.text('policy'), limits)),
+  },
+  {
+    method: 'POST',
+    path: '/api/policy/attach',
+    permission: 'holdfast:ManageAccess',
+    answer: calling(({ access }, input, limits) =>
+      access.policies.attach(input.text('policy'), input.text('user'), limits),
+    ),
+  },
+  {
+    method: 'POST',
+    path: '/api/policy/detach',
+    permission: 'holdfast:ManageAccess',
+    answer: calling(({ access }, input, limits) =>
+      access.policies.detach(input.text('policy'), input.text('user'), limits),
+    ),
+  },
+  { method: 'POST', path: '/api/grant', permission: 'holdfast:ManageAccess', answer: calling(setGrant) },
+
+  { method: 'GET', path: '/api/drill', permission: 'holdfast:Monitor', public: true, answer: showDrill },
+  { method: 'GET', path: '/api/drill/report', permission: 'holdfast:Monitor', public: true, answer: drillReport },
+  {
+    method: 'GET',
+    path: '/api/drill/report.html',
+    permission: 'holdfast:Monitor',
+    public: true,
+    answer: drillReportPage,
+  },
+  // A drill starts processes on the console's machine, so it takes the right that only an administrator has.
+  { method: 'POST', path: '/api/drill', permission: 'holdfast:ManageAccess', public: true, answer: startDrill },
+  { method: 'POST', path: '/api/drill/stop', permission: 'holdfast:ManageAccess', public: true, answer: stopDrill },
+]

@@ -1,0 +1,67 @@
+/** The certificate of an HTTPS server. It may come from any CA, and its files are read again while the server runs. */
+
+import { createSecureContext } from 'node:tls'
+import { asStoreError } from '../../model/errors.ts'
+import type { WebCertificate } from '../net/http-web.ts'
+import { validityOf, validityProblem } from './identity.ts'
+import { parseCertificates, parsePrivateKey, readPem, refused } from './pem.ts'
+
+const reloadMsDefault = 2000
+
+export interface WatchedCertificate {
+  /** The last valid pair. It is the same object until the files change. */
+  readonly current: () => WebCertificate
+  close(): void
+}
+
+/** `files` holds paths. */
+async function load(files: WebCertificate, before?: WebCertificate): Promise<WebCertificate> {
+  const cert = await readPem('certificate', files.cert)
+  const key = await readPem('private key', files.key)
+  if (cert.text === before?.cert && key.text === before.key) return before
+  const [leaf] = parseCertificates(cert)
+  if (!leaf.checkPrivateKey(parsePrivateKey(key))) throw refused(key, `does not belong to the ${cert.name}`)
+  const problem = validityProblem(validityOf(leaf), Date.now())
+  if (problem !== undefined) throw refused(cert, problem)
+  const pair = { cert: cert.text, key: key.text }
+  try {
+    createSecureContext(pair)
+  } catch (error) {
+    throw refused(cert, `cannot be used for TLS: ${(error as Error).message}`, error)
+  }
+  return pair
+}
+
+/** Throws USAGE if the files are not valid now. Later, invalid files are reported once and the last pair stays. */
+export async function watchWebCertificate(
+  files: WebCertificate,
+  warn: (message: string) => void,
+  reloadMs: number = reloadMsDefault,
+): Promise<WatchedCertificate> {
+  let current = await load(files)
+  let reported = ''
+  let isClosed = false
+  const reload = async (): Promise<void> => {
+    try {
+      current = await load(files, current)
+      reported = ''
+    } catch (error) {
+      const { message } = asStoreError(error, 'read the certificate')
+      if (message !== reported && !isClosed) warn(`the previous certificate stays in use: ${message}`)
+      reported = message
+    }
+  }
+  const timer = setTimeout(() => {
+    reload().then(
+      () => isClosed || timer.refresh(),
+      () => undefined,
+    )
+  }, reloadMs).unref()
+  return {
+    current: () => current,
+    close: () => {
+      isClosed = true
+      clearTimeout(timer)
+    },
+  }
+}

@@ -1,0 +1,92 @@
+/** The Nodes view: maintenance and drain. Each shows its impact first, and a refused action needs a second confirmation. */
+
+import type { VNode } from 'preact'
+import type { LiveState, NodeOutcome, NodePreview } from '../../console/protocol.ts'
+import { change, postJson, useQuery, withQuery } from '../api.ts'
+import { ErrorNote, Panel, Pending, StatusIcon, showCount, Table } from '../labels.tsx'
+import { toneOf } from '../map.tsx'
+import { Action, Field, type Step, type Values } from './forms.tsx'
+
+type Node = NonNullable<LiveState['status']>['nodes'][number]
+
+function Impact({ node }: { readonly node: string }): VNode {
+  const { value, error } = useQuery<NodePreview>(withQuery('/api/node/impact', { node }))
+  return (
+    <div class="impact">
+      <h3>Impact of losing {node}</h3>
+      <Pending value={value} error={error} />
+      {value !== undefined && <p>{value.impact.replace(/^it/, 'It')}.</p>}
+    </div>
+  )
+}
+
+async function direct(path: string, values: Values): Promise<Step | undefined> {
+  const { done, reason } = await postJson<NodeOutcome>(path, values)
+  if (done) return undefined
+  return {
+    children: <ErrorNote error={`Not done: ${reason}.`} />,
+    submit: 'Proceed anyway',
+    danger: true,
+    run: () => change(path, { ...values, force: true }),
+  }
+}
+
+function NodeActions({ id: node, mode }: Pick<Node, 'id' | 'mode'>): VNode {
+  return (
+    <div class="actions">
+      {mode !== 'active' && (
+        <Action label="Activate" title={`Activate ${node}`} run={() => change('/api/node/activate', { node })}>
+          <p>The node returns to normal service and receives new chunks.</p>
+        </Action>
+      )}
+      <Action
+        label="Maintenance"
+        title={`Maintenance of ${node}`}
+        submit="Start maintenance"
+        run={(values) => direct('/api/node/maintenance', { ...values, node })}
+      >
+        <p>
+          The node receives no new chunks. Its chunks are not re-replicated while a majority of their replicas is up.
+        </p>
+        <Impact node={node} />
+        <Field label="Duration" name="for" initial="30m" hint="For example 30m or 4h; at most 7d." required />
+      </Action>
+      {mode !== 'draining' && (
+        <Action label="Drain" title={`Drain ${node}`} run={() => direct('/api/node/drain', { node })}>
+          <p>Every replica moves to other nodes. The node keeps serving reads meanwhile.</p>
+          <Impact node={node} />
+        </Action>
+      )}
+    </div>
+  )
+}
+
+export function Nodes({ state }: { readonly state: LiveState | undefined }): VNode {
+  const nodes = state?.status?.nodes
+  const rows = (nodes ?? []).map((node) => ({
+    key: node.id,
+    cells: [
+      <span key="node" class="state">
+        <StatusIcon tone={toneOf(node)} /> <strong>{node.id}</strong>
+      </span>,
+      node.zone,
+      node.health,
+      node.mode,
+      node.disks.some(({ heard }) => heard)
+        ? showCount(node.disks.reduce((sum, { chunks }) => sum + chunks, 0))
+        : 'unknown',
+      <NodeActions key="actions" id={node.id} mode={node.mode} />,
+    ],
+  }))
+  return (
+    <>
+      <h1 tabIndex={-1}>Nodes</h1>
+      <Pending value={nodes} error={state?.reason || undefined} />
+      {nodes !== undefined && (
+        <Panel title="Storage nodes" note={showCount(nodes.length)} wide>
+          <Table label="Storage nodes" head={['Node', 'Zone', 'Health', 'Mode', 'Chunks#', 'Actions!']} rows={rows} />
+        </Panel>
+      )}
+    </>
+  )
+}

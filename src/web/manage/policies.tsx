@@ -1,0 +1,90 @@
+/** The policies of the Access view, with an editor for their JSON documents. */
+
+import type { VNode } from 'preact'
+import type { PolicyEntry } from '../../console/protocol.ts'
+import { change, useQuery, withQuery } from '../api.ts'
+import { Panel, Pending, showCount, Table } from '../labels.tsx'
+import { useRights } from '../session.ts'
+import { Action, Field } from './forms.tsx'
+
+const example = JSON.stringify({
+  Version: '2012-10-17',
+  Statement: [{ Effect: 'Allow', Action: ['s3:GetObject'], Resource: ['arn:aws:s3:::BUCKET/*'] }],
+})
+
+function Editor({ json, readOnly = false }: { readonly json: string; readonly readOnly?: boolean }): VNode {
+  const text = JSON.stringify(JSON.parse(json), null, 2)
+  return (
+    <label class="field">
+      Document
+      <textarea name="document" rows={16} spellcheck={false} required readOnly={readOnly} defaultValue={text} />
+    </label>
+  )
+}
+
+function Stored({ policy, readOnly }: { readonly policy: string; readonly readOnly: boolean }): VNode {
+  const { value, error } = useQuery<{ readonly document: string }>(withQuery('/api/policy', { policy }))
+  return value === undefined ? (
+    <Pending value={value} error={error} />
+  ) : (
+    <Editor json={value.document} readOnly={readOnly} />
+  )
+}
+
+interface PoliciesProps {
+  readonly policies: readonly PolicyEntry[]
+  readonly reload: () => void
+}
+
+export function Policies({ policies, reload }: PoliciesProps): VNode {
+  const canEdit = useRights().may('ManageAccess')
+  const rows = policies.map(({ name: policy, builtIn }) => ({
+    key: policy,
+    cells: [
+      policy,
+      builtIn ? 'built in' : 'custom',
+      builtIn || !canEdit ? (
+        <Action key="view" label="View" title={`View policy ${policy}`}>
+          <Stored policy={policy} readOnly />
+        </Action>
+      ) : (
+        <div key="edit" class="actions">
+          <Action
+            label="Edit"
+            title={`Edit policy ${policy}`}
+            submit="Save"
+            run={(values) => change('/api/policy/put', { ...values, policy })}
+          >
+            <Stored policy={policy} readOnly={false} />
+          </Action>
+          <Action
+            label="Remove"
+            title={`Remove policy ${policy}`}
+            danger
+            run={() => change('/api/policy/remove', { policy })}
+            onClose={reload}
+          >
+            <p>Only a policy that is attached to no user can be removed.</p>
+          </Action>
+        </div>
+      ),
+    ],
+  }))
+  const add = async (values: Readonly<Record<string, string>>): Promise<void> => {
+    if (policies.some(({ name }) => name === values['policy'])) throw new Error('a policy with this name exists')
+    await change('/api/policy/put', values)
+  }
+  return (
+    <Panel title="Policies" note={showCount(policies.length)} wide>
+      <Table label="Policies" head={['Name', 'Kind', 'Actions!']} rows={rows} />
+      {canEdit && (
+        <div class="pages">
+          <Action label="Add policy" submit="Save" run={add} onClose={reload}>
+            <Field label="Name" name="policy" required />
+            <Editor json={example} />
+          </Action>
+        </div>
+      )}
+    </Panel>
+  )
+}

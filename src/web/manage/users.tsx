@@ -1,0 +1,269 @@
+/** The Access view: users with their keys, attached policies and grants. */
+
+import type { ComponentChildren, VNode } from 'preact'
+import { showName, showTime } from '../../cli/format.ts'
+import type { AccessPage, NewKey, PolicyEntry, UserEntry } from '../../console/protocol.ts'
+import { change, postJson, useQuery } from '../api.ts'
+import { Panel, Pending, showCount, Table } from '../labels.tsx'
+import { linkTo } from '../route.ts'
+import { useRights } from '../session.ts'
+import { Action, Choice, Field, type Step, useReload, type Values } from './forms.tsx'
+import { Policies } from './policies.tsx'
+
+const levels = [
+  ['read', 'read: list and download'],
+  ['write', 'write: also upload and delete'],
+  ['full', 'full: also create and delete the bucket'],
+] as const
+
+/** The secret lives in the dialog's state, and is gone when the dialog closes. */
+async function createKey(path: string, values: Values): Promise<Step> {
+  const { accessKeyId, secretAccessKey } = await postJson<NewKey>(path, values)
+  return {
+    children: (
+      <>
+        <p>Copy the secret key now. It is not shown again.</p>
+        <dl class="secret">
+          <dt>Access key</dt>
+          <dd>
+            <code>{accessKeyId}</code>
+          </dd>
+          <dt>Secret key</dt>
+          <dd>
+            <code>{secretAccessKey}</code>
+          </dd>
+        </dl>
+      </>
+    ),
+  }
+}
+
+function Expiry(): VNode {
+  return <Field label="Key expires after" name="expires" hint="For example 12h or 90d. Empty: never." />
+}
+
+function optionsOf(policies: readonly PolicyEntry[]): (readonly [string, string])[] {
+  return policies.map(({ name }) => [name, name])
+}
+
+function placeOf({ bucket, prefix }: UserEntry['grants'][number]): string {
+  return prefix === '' ? bucket : `${bucket}/${prefix}`
+}
+
+interface ListProps {
+  readonly title: string
+  readonly add: ComponentChildren
+  readonly items: readonly { readonly key: string; readonly text: ComponentChildren; readonly remove: VNode }[]
+}
+
+/** A panel of items that an administrator can add and remove. */
+function EditableList({ title, add, items }: ListProps): VNode {
+  const canEdit = useRights().may('ManageAccess')
+  return (
+    <Panel title={title} wide>
+      {items.length === 0 && <p class="note">None.</p>}
+      <ul class="items">
+        {items.map(({ key, text, remove }) => (
+          <li key={key}>
+            <span>{text}</span>
+            {canEdit && remove}
+          </li>
+        ))}
+      </ul>
+      {canEdit && <div class="pages">{add}</div>}
+    </Panel>
+  )
+}
+
+interface UserProps {
+  readonly user: UserEntry
+  readonly policies: readonly PolicyEntry[]
+  readonly reload: () => void
+}
+
+function Keys({ user: { name: user, keys }, reload }: UserProps): VNode {
+  const items = keys.map(({ accessKeyId, createdMs, expiresMs }) => ({
+    key: accessKeyId,
+    text: (
+      <>
+        <code>{accessKeyId}</code>{' '}
+        <span class="note">
+          created {showTime(createdMs)} UTC
+          {expiresMs !== null && `, ${expiresMs > Date.now() ? 'expires' : 'expired'} ${showTime(expiresMs)} UTC`}
+        </span>
+      </>
+    ),
+    remove: (
+      <Action
+        label="Revoke"
+        title={`Revoke ${accessKeyId}`}
+        danger
+        run={() => change('/api/key/revoke', { accessKeyId })}
+        onClose={reload}
+      >
+        <p>The key stops working within 5 seconds, also in console sessions and running transfers.</p>
+      </Action>
+    ),
+  }))
+  const add = (
+    <Action
+      label="Add key"
+      submit="Add"
+      run={(values) => createKey('/api/key/add', { ...values, user })}
+      onClose={reload}
+    >
+      <Expiry />
+    </Action>
+  )
+  return <EditableList title="Access keys" add={add} items={items} />
+}
+
+function Attached({ user: { name: user, policies: attached }, policies, reload }: UserProps): VNode {
+  const items = attached.map((policy) => ({
+    key: policy,
+    text: policy,
+    remove: (
+      <Action
+        label="Detach"
+        title={`Detach ${policy}`}
+        danger
+        run={() => change('/api/policy/detach', { policy, user })}
+        onClose={reload}
+      >
+        <p>The policy no longer applies to {user}.</p>
+      </Action>
+    ),
+  }))
+  const others = optionsOf(policies.filter(({ name }) => !attached.includes(name)))
+  const add = (
+    <Action
+      label="Attach policy"
+      submit="Attach"
+      run={(values) => change('/api/policy/attach', { ...values, user })}
+      onClose={reload}
+    >
+      <Choice label="Policy" name="policy" options={[['', 'Choose a policy'], ...others]} />
+    </Action>
+  )
+  return <EditableList title="Attached policies" add={add} items={items} />
+}
+
+function Grants({ user: { name: user, grants }, reload }: UserProps): VNode {
+  const items = grants.map((grant) => {
+    const place = placeOf(grant)
+    const run = (): Promise<void> => change('/api/grant', { user, place, level: 'none' })
+    return {
+      key: place,
+      text: `${grant.level} on ${showName(place)}`,
+      remove: (
+        <Action label="Remove" title={`Remove the grant on ${showName(place)}`} danger run={run} onClose={reload}>
+          <p>The policies and other grants of {user} stay.</p>
+        </Action>
+      ),
+    }
+  })
+  const add = (
+    <Action
+      label="Add grant"
+      submit="Grant"
+      run={(values) => change('/api/grant', { ...values, user })}
+      onClose={reload}
+    >
+      <Field label="Bucket" name="place" hint="A bucket, or BUCKET/PREFIX for a part of it." required />
+      <Choice label="Level" name="level" options={levels} />
+    </Action>
+  )
+  return <EditableList title="Grants" add={add} items={items} />
+}
+
+function User(props: UserProps): VNode {
+  const { name: user } = props.user
+  const canEdit = useRights().may('ManageAccess')
+  const remove = async (): Promise<void> => {
+    await change('/api/user/remove', { user })
+    location.hash = linkTo('access')
+    props.reload()
+  }
+  return (
+    <>
+      {canEdit && (
+        <div class="toolbar">
+          <Action label="Remove user" title={`Remove user ${user}`} submit="Remove" danger run={remove}>
+            <p>The user’s keys stop working. The user’s objects stay.</p>
+          </Action>
+        </div>
+      )}
+      <div class="panels">
+        <Keys {...props} />
+        <Grants {...props} />
+        <Attached {...props} />
+      </div>
+    </>
+  )
+}
+
+function Users({
+  page: { users, policies },
+  reload,
+}: {
+  readonly page: AccessPage
+  readonly reload: () => void
+}): VNode {
+  const canEdit = useRights().may('ManageAccess')
+  const rows = users.map((user) => ({
+    key: user.name,
+    cells: [
+      <a key="name" href={linkTo('access', user.name)}>
+        {user.name}
+      </a>,
+      user.policies.join(', '),
+      user.grants.map((grant) => `${grant.level} on ${showName(placeOf(grant))}`).join(', '),
+      showCount(user.keys.length),
+    ],
+  }))
+  return (
+    <Panel title="Users" note={showCount(users.length)} wide>
+      {rows.length === 0 ? (
+        <p>There are no users yet.</p>
+      ) : (
+        <Table label="Users" head={['Name', 'Policies', 'Grants', 'Keys#']} rows={rows} />
+      )}
+      {canEdit && (
+        <div class="pages">
+          <Action label="Add user" submit="Add" run={(values) => createKey('/api/user/add', values)} onClose={reload}>
+            <Field label="Name" name="user" required />
+            <Choice
+              label="Policy"
+              name="policy"
+              options={[['', 'None: grant buckets afterwards'], ...optionsOf(policies)]}
+            />
+            <Expiry />
+          </Action>
+        </div>
+      )}
+    </Panel>
+  )
+}
+
+/** `name` selects one user. */
+export function Access({ name }: { readonly name: string | undefined }): VNode {
+  const [version, reload] = useReload()
+  const { value, error } = useQuery<AccessPage>('/api/access', version)
+  const user = value?.users.find((one) => one.name === name)
+  return (
+    <>
+      <h1 tabIndex={-1}>{name === undefined ? 'Access' : `User ${showName(name)}`}</h1>
+      <Pending value={value} error={error} />
+      {value !== undefined && name === undefined && (
+        <div class="panels">
+          <Users page={value} reload={reload} />
+          <Policies policies={value.policies} reload={reload} />
+        </div>
+      )}
+      {value !== undefined && name !== undefined && user === undefined && <p>There is no such user.</p>}
+      {value !== undefined && user !== undefined && (
+        <User key={name} user={user} policies={value.policies} reload={reload} />
+      )}
+    </>
+  )
+}

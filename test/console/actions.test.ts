@@ -1,0 +1,104 @@
+/** Downloads, uploads and the parameters of the console's actions. */
+
+import { validateHeaderValue } from 'node:http'
+import { expect } from 'chai'
+import { clusterActions } from '../../src/model/actions.ts'
+import { StoreError } from '../../src/model/errors.ts'
+import type { WebDownload } from '../../src/ports/web.ts'
+import { LoginKit, type RequestParts } from '../support/console.ts'
+
+describe('console: actions', () => {
+  let kit: LoginKit
+  let admin: RequestParts
+  let reads: number
+
+  async function* content(): AsyncGenerator<Uint8Array> {
+    reads++
+    try {
+      yield Buffer.from('<script>')
+      yield Buffer.from('</script>')
+    } finally {
+      reads--
+    }
+  }
+
+  beforeEach(async () => {
+    kit = new LoginKit()
+    reads = 0
+    admin = await kit.login('admin', Object.keys(clusterActions))
+    kit.onCall = () => ({ length: 17, contentType: 'text/html', stream: content })
+  })
+
+  afterEach(() => kit.console.close())
+
+  async function download(key: string, signal = new AbortController().signal): Promise<WebDownload> {
+    const url = `/api/download?${new URLSearchParams({ bucket: 'abc', key })}`
+    return (await kit.ask('GET', url, { ...admin, signal })) as WebDownload
+  }
+
+  it('sends a stored HTML file as an attachment that cannot run', async () => {
+    const { headers, pieces } = await download('site/index.html')
+    expect(headers).to.include({ 'content-type': 'application/octet-stream', 'x-content-type-options': 'nosniff' })
+    expect(headers['content-disposition']).to.equal(`attachment; filename="index.html"; filename*=UTF-8''index.html`)
+    expect(headers['content-security-policy']).to.match(/^sandbox; default-src 'none'/)
+    let text = ''
+    for await (const piece of pieces) text += String(piece)
+    expect(text).to.equal('<script></script>')
+  })
+
+  it('keeps any file name inside its header', async () => {
+    for (const [name, saved] of [
+      ['a"; filename="b.html', 'a"; filename="b.html'],
+      ['a\r\nset-cookie: x=y', 'a__set-cookie: x=y'],
+      ["猫 🐈 (it's 100%*).svg", "猫 🐈 (it's 100%*).svg"],
+      ['a\\b\u202efdp.exe', 'a_b_fdp.exe'],
+    ] as const) {
+      const header = (await download(name)).headers['content-disposition'] ?? ''
+      validateHeaderValue('content-disposition', header)
+      const [, encoded = ''] = /^attachment; filename="[^"\\;%]+"; filename\*=UTF-8''([\w.!~%-]+)$/.exec(header) ?? []
+      expect(decodeURIComponent(encoded), header).to.equal(saved)
+    }
+  })
+
+  it('answers with an error status if the first bytes cannot be read', async () => {
+    const next = (): Promise<never> => Promise.reject(new StoreError('DATA_LOST', 'no replica'))
+    kit.onCall = () => ({ length: 1, stream: () => ({ next }) })
+    expect((await download('a')).status).to.equal(500)
+  })
+
+  it('runs 16 transfers, and frees the slot and the read of one that is abandoned', async () => {
+    const requests = Array.from({ length: 16 }, () => new AbortController())
+    for (const { signal } of requests) await download('a', signal)
+    expect([(await download('a')).status, reads]).to.deep.equal([503, 16])
+    requests[0]?.abort()
+    expect([(await download('a')).status, reads]).to.deep.equal([200, 16])
+  })
+
+  it('replaces an object only on request', async () => {
+    kit.onCall = (_name, _bucket, _key, _body, options) => options
+    const put = async (more: string) =>
+      JSON.parse(String((await kit.page('PUT', `/api/upload?bucket=abc&key=a${more}`, admin)).body))
+    expect([(await put('')).ifAbsent, (await put('&replace=true')).ifAbsent]).to.deep.equal([true, false])
+  })
+
+  it('refuses malformed parameters before it asks the cluster', async () => {
+    for (const [path, body, message] of [
+      ['/api/quota', { bucket: 'abc', bytes: '0' }, 'use 1 or more'],
+      ['/api/quota', { bucket: 'abc', bytes: 'much' }, 'is not a size'],
+      ['/api/quota', { bucket: 'abc', objects: '-1' }, 'use 1 or more'],
+      ['/api/quota', { bytes: '1GiB' }, 'no bucket parameter'],
+      ['/api/node/maintenance', { node: 's1', for: '8d' }, 'out of range'],
+      ['/api/node/drain', { node: 's1', force: 'no' }, 'neither true nor false'],
+      ['/api/key/add', { user: 'ann', expires: '90' }, 'add a unit'],
+      ['/api/grant', { user: 'ann', place: 'abc', level: 'all' }, 'is unknown'],
+      ['/api/bucket/create', { bucket: ['abc'] }, 'not a string'],
+      ['/api/bucket/create', 'null', 'not a JSON object'],
+    ] as const) {
+      const answer = await kit.page('POST', path, { ...admin, body })
+      expect([answer.status, String(answer.body).includes(message)], String(answer.body)).to.deep.equal([400, true])
+    }
+    const long = { policy: 'p', document: 'x'.repeat(70_000) }
+    expect((await kit.page('POST', '/api/policy/put', { ...admin, body: long })).status).to.equal(413)
+    expect(kit.calls).to.deep.equal([])
+  })
+})

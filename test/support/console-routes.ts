@@ -1,0 +1,61 @@
+/** Who may use each route of the console. It is written apart from the route table, so that each checks the other. */
+
+import { type BuiltInPolicyName, builtInPolicyNames } from '../../src/model/access/rules.ts'
+
+export interface Expected {
+  /** `anyone` needs no session. */
+  readonly allowed: 'anyone' | readonly BuiltInPolicyName[]
+  /** Offered by a console without a login that other machines can reach. */
+  readonly isPublic: boolean
+}
+
+const admins = ['admin'] as const
+const operators = ['admin', 'operator'] as const
+const monitors = ['admin', 'operator', 'monitor'] as const
+const readers = ['admin', 'readwrite', 'readonly'] as const
+const owners = ['admin', 'readwrite'] as const
+
+function rows(allowed: Expected['allowed'], isPublic: boolean, ...names: string[]): [string, Expected][] {
+  return names.map((name) => [name, { allowed, isPublic }])
+}
+
+/** By `METHOD PATH`. */
+export const expectedRoutes: ReadonlyMap<string, Expected> = new Map([
+  ...rows('anyone', true, 'GET /', 'GET /console.js', 'GET /console.css'),
+  ...rows('anyone', true, 'GET /api/session', 'POST /api/login', 'POST /api/logout'),
+  ...rows(monitors, true, 'GET /api/state', 'GET /api/feed', 'GET /api/chunk'),
+  ...rows(monitors, true, 'GET /api/incidents', 'GET /api/incident'),
+  ...rows(monitors, true, 'GET /api/drill', 'GET /api/drill/report', 'GET /api/drill/report.html'),
+  ...rows(admins, true, 'POST /api/drill', 'POST /api/drill/stop'),
+  ...rows(builtInPolicyNames, true, 'GET /api/buckets'),
+  ...rows(readers, true, 'GET /api/objects', 'GET /api/object'),
+  ...rows(readers, false, 'GET /api/download'),
+  ...rows([...owners, 'writeonly'], false, 'PUT /api/upload'),
+  ...rows(owners, false, 'POST /api/object/delete', 'POST /api/bucket/create', 'POST /api/bucket/delete'),
+  ...rows(admins, false, 'GET /api/quotas', 'POST /api/quota'),
+  ...rows(operators, false, 'GET /api/node/impact'),
+  ...rows(operators, false, 'POST /api/node/maintenance', 'POST /api/node/drain', 'POST /api/node/activate'),
+  ...rows(admins, false, 'GET /api/access', 'GET /api/policy', 'POST /api/grant'),
+  ...rows(admins, false, 'POST /api/user/add', 'POST /api/user/remove', 'POST /api/key/add', 'POST /api/key/revoke'),
+  ...rows(admins, false, 'POST /api/policy/put', 'POST /api/policy/remove'),
+  ...rows(admins, false, 'POST /api/policy/attach', 'POST /api/policy/detach'),
+])
+
+/** Well-formed parameters for every route. They name things that do not exist. */
+export const sampleInput = {
+  bucket: 'sample',
+  key: 'sample',
+  id: '0000000000009999',
+  node: 'sample',
+  user: 'sample',
+  policy: 'sample',
+  document: '{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"s3:GetObject","Resource":"*"}]}',
+  level: 'read',
+  place: 'sample',
+  accessKeyId: 'HFSAMPLESAMPLESAMPLE',
+  scenario: 'sample',
+}
+
+export function sampleUrl(path: string): string {
+  return `${path}?${new URLSearchParams(path === '/api/incident' ? { id: '9999' } : sampleInput)}`
+}

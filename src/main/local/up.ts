@@ -22,7 +22,7 @@ import {
   writeClusterFile,
 } from './cluster-file.ts'
 import { makeDirectory } from '../process/directories.ts'
-import { consolePorts, type ConsoleServer, serveConsole } from '../commands/console.ts'
+import { consolePorts, type ConsoleServer, type SecureCluster, serveConsole } from '../commands/console.ts'
 import { openStore } from '../open-store.ts'
 import { NodeProcess } from './node-process.ts'
 import { adminUser, ensureAdmin, prepareSecurity, securityEntry, supervisorSecurity } from './secure.ts'
@@ -353,12 +353,12 @@ export interface UpOutput {
 /** Starts the console. A failure is only reported. */
 async function openConsole(
   ports: readonly number[],
-  store: Store,
+  cluster: Store | SecureCluster,
   say: (line: string) => void,
 ): Promise<ConsoleServer | undefined> {
   if (ports.length === 0) return undefined
   try {
-    return await serveConsole(store, { host: upHost, ports })
+    return await serveConsole(cluster, { host: upHost, ports })
   } catch (error) {
     say(`there is no console: ${asStoreError(error, 'serve the console').message}`)
     return undefined

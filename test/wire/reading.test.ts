@@ -42,6 +42,20 @@ describe('wire/disk-addresses', () => {
     expect(second[2]).to.include({ disk: 1025, node: 's1025' })
   })
 
+  it('shares the fields of an address whose capability changes, and gives each reply its own capability', () => {
+    const field = (...bytes: number[]): Uint8Array => Uint8Array.of(0x42, bytes.length, ...bytes)
+    const one = (...parts: Uint8Array[]) => v1.ManifestPageReply.decode(pageOf(Buffer.concat(parts))).disks[0]
+    const [first, second, none] = [one(address(5), field(1, 2)), one(address(5), field(3)), one(address(5))]
+    expect([first, second, none].map((disk) => [...(disk?.capability ?? [])])).to.deep.equal([[1, 2], [3], []])
+    expect(second).to.include({ disk: 5, node: 's5', zone: 'z1', health: 'up', generation: 3 })
+    expect(second?.addresses).to.equal(first?.addresses)
+    expect(one(address(5, 'no'), field(3))).to.include({ health: 'no' })
+    // Another encoder may put the field anywhere.
+    expect([...(one(field(4), address(5))?.capability ?? [])]).to.deep.equal([4])
+    expect(one(address(5), field(5), Uint8Array.of(0x30, 9))).to.include({ generation: 9 })
+    expect(() => one(address(5), Uint8Array.of(0x42, 9, 1))).to.throw()
+  })
+
   it('makes shared addresses immutable', () => {
     const [shared] = v1.ManifestPageReply.decode(pageOf(address(3))).disks
     expect(() => shared?.addresses.push('elsewhere:1')).to.throw(TypeError)

@@ -31,6 +31,6 @@ export function capabilityHooks(
   })
   return {
     calls: (calls) => withCapabilities(calls, { issuer, clock, queries: machine.queries }),
-    nodeControl: (server) => withNodeKeys(server, { issuer, clock, access: () => ({ epoch: 0, required: false }) }),
+    nodeControl: (server) => withNodeKeys(server, { issuer, clock, access: () => machine.points.access() }),
   }
 }

@@ -5,9 +5,10 @@
  * at which the call was authorized, so a right that is taken away during the call ends it too.
  */
 
+import { emptyBytes } from '../../base/bytes.ts'
 import { type CapabilityKind, type IdRange, rangesOf } from '../../core/capability/format.ts'
 import { capabilityLifeMs } from '../../core/capability/keys.ts'
-import type { NodeId } from '../../model/ids.ts'
+import type { ChunkId, NodeId } from '../../model/ids.ts'
 import type { Clock } from '../../ports/clock.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import type { NodePrincipal, UserPrincipal } from '../access/principal.ts'
@@ -17,6 +18,7 @@ import type { CapabilityIssuer } from './issuer.ts'
 
 type Holder = UserPrincipal | NodePrincipal
 type DiskAddress = holdfast.v1.DiskAddress.$Properties
+type ChunkRef = holdfast.v1.ChunkRef.$Properties
 type Lease = holdfast.v1.Lease.$Properties
 
 export interface ReplyDeps {
@@ -40,6 +42,21 @@ function adding<Request, Reply>(
   }
 }
 
+function idsByNode(chunks: readonly ChunkRef[], disks: readonly DiskAddress[]): Map<NodeId, ChunkId[]> {
+  const nodes = new Map(disks.map(({ disk, node }) => [disk, node]))
+  const byNode = new Map<NodeId, ChunkId[]>()
+  for (const { id, replicas } of chunks) {
+    for (const { disk } of replicas ?? []) {
+      const node = nodes.get(disk)
+      if (!node) continue
+      const ids = byNode.get(node) ?? []
+      ids.push(id ?? 0)
+      byNode.set(node, ids)
+    }
+  }
+  return byNode
+}
+
 export function withCapabilities(calls: MetaCalls, { issuer, clock, queries }: ReplyDeps): MetaCalls {
   const issue = (kind: CapabilityKind, holder: Holder, ranges: IdRange[]): ((node: NodeId) => Uint8Array) =>
     issuer.issue({
@@ -52,13 +69,21 @@ export function withCapabilities(calls: MetaCalls, { issuer, clock, queries }: R
     })
 
   const allowReads = (
-    chunks: readonly holdfast.v1.ChunkRef.$Properties[] | null | undefined,
+    chunks: readonly ChunkRef[] | null | undefined,
     disks: readonly DiskAddress[] | null | undefined,
     holder: Holder,
   ): void => {
     if (!chunks?.length || !disks?.length) return
-    const signFor = issue('read', holder, rangesOf(chunks.map(({ id }) => id ?? 0)))
-    for (const disk of disks) disk.capability = signFor(disk.node ?? '')
+    const ranges = rangesOf(chunks.map(({ id }) => id ?? 0))
+    if (ranges.length === 1) {
+      const signFor = issue('read', holder, ranges)
+      for (const disk of disks) disk.capability = signFor(disk.node ?? '')
+      return
+    }
+    // Listing all scattered ids for every disk of a large cluster would make a reply of megabytes.
+    const signed = new Map<NodeId, Uint8Array>()
+    for (const [node, ids] of idsByNode(chunks, disks)) signed.set(node, issue('read', holder, rangesOf(ids))(node))
+    for (const disk of disks) disk.capability = signed.get(disk.node ?? '') ?? emptyBytes
   }
 
   const allowWrites = async (lease: Lease, holder: Holder): Promise<void> => {

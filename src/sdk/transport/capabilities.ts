@@ -24,7 +24,9 @@ const renewalsMax = 8
 
 /** True if a new capability may cure the node's refusal. `renewals`: those that the operation has made in vain. */
 export function needsRenewal({ code }: StoreError, renewals: number): boolean {
-  return code === 'CAPABILITY_EXPIRED' ? renewals < renewalsMax : code === 'UNAUTHENTICATED' && renewals < 2
+  if (code === 'CAPABILITY_EXPIRED') return renewals < renewalsMax
+  // The capability is missing, or another read renewed it after the replica had left that node.
+  return (code === 'UNAUTHENTICATED' || code === 'PERMISSION_DENIED') && renewals < 2
 }
 
 /** True if the client and a storage node do not accept each other. Waiting does not help. */

@@ -127,7 +127,7 @@ export class ChunkGuard {
       who: capability?.who ?? unnamed,
       key: capability?.key || undefined,
       call: use === 'write' ? 'PutChunk' : 'GetChunk',
-      resource: `chunk:${formatChunkId(id)}`,
+      resource: `chunk/${formatChunkId(id)}`,
       from: peer,
       result,
       trace: trace === 0 ? undefined : formatTrace(trace),

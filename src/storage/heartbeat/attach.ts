@@ -30,9 +30,8 @@ import { SuccessorProbe } from './successor.ts'
 
 /** NOT_LEADER hints followed in a row without waiting. */
 const hintsMax = 3
-/** Errors that last until a certificate is replaced. That needs no restart, so the node keeps trying, slowly. */
+/** Errors that last until a certificate is replaced. That needs no restart, so the node keeps trying with backoff. */
 const rejections: readonly ErrorCode[] = ['UNAUTHENTICATED', 'PERMISSION_DENIED', 'TLS_FAILED']
-const rejectedRetryMs = 5000
 
 export interface AttachOptions {
   readonly id: NodeId
@@ -79,8 +78,8 @@ export class Attach implements SessionOwner {
   #lossLogged: string | undefined
   /** The refusal of a leader from before a restore was logged. */
   #outdated = false
-  /** Connections that were rejected since the node was last attached. */
-  #rejections = 0
+  /** A connection was rejected since the node was last attached. */
+  #rejected = false
   /** The recorded security mode as last applied. */
   #required: boolean | undefined
   readonly #successor: SuccessorProbe
@@ -122,7 +121,7 @@ export class Attach implements SessionOwner {
 
   /** True if the node is not attached because of its certificate, a meta node's, or the lack of one. */
   get isRejected(): boolean {
-    return this.#rejections > 0
+    return this.#rejected
   }
 
   start(): void {
@@ -316,7 +315,7 @@ export class Attach implements SessionOwner {
     this.#hints = []
     this.#hintsInRow = 0
     this.#wrongCluster = 0
-    this.#rejections = 0
+    this.#rejected = false
     this.#lossLogged = undefined
     this.#outdated = false
     this.#env.log.info('attached to meta leader', { term })
@@ -327,11 +326,7 @@ export class Attach implements SessionOwner {
     this.#session = undefined
     this.#findings.detach(this.#env.clock.monotonicMs(), session.registered)
     if (this.#stopped) return
-    const isRejected = error !== undefined && rejections.includes(error.code)
-    if (!isRejected) this.#logLoss(error, session.registered)
-    else if (this.#rejections++ === 0) {
-      this.#env.log.error('no trusted connection to meta', { code: error.code, reason: error.message })
-    }
+    this.#logLoss(error, session.registered)
     const fatal = this.#fatalOf(error)
     if (fatal !== undefined) {
       this.#stopped = true
@@ -346,10 +341,7 @@ export class Attach implements SessionOwner {
       return
     }
     this.#hintsInRow = 0
-    // One meta node may have a bad certificate of its own, so the others are tried at the usual pace first.
-    const isSlow = isRejected && this.#rejections > this.#meta.length
-    const delayMs = isSlow ? rejectedRetryMs : this.#backoff.next(this.#env.entropy.unit())
-    this.#retry = this.#env.clock.after(delayMs, () => this.#connect())
+    this.#retry = this.#env.clock.after(this.#backoff.next(this.#env.entropy.unit()), () => this.#connect())
   }
 
   /** Logs the first failure and each change of reason, not every attempt. */
@@ -358,12 +350,15 @@ export class Attach implements SessionOwner {
     if (code === this.#lossLogged) return
     this.#lossLogged = code
     const fields = { code, reason: error?.message }
-    if (code === 'FENCED' && !registered) {
+    if (error !== undefined && rejections.includes(error.code)) {
+      if (!this.#rejected) this.#env.log.error('no trusted connection to meta', fields)
+      this.#rejected = true
+    } else if (code === 'FENCED' && !registered) {
       // Log once, although replies from non-leaders come in between.
       if (!this.#outdated) this.#env.log.warn('outdated meta nodes lead', fields)
       this.#outdated = true
     } else if (code === 'LOCKED') this.#env.log.warn('another process has the name of this node', fields)
-    else this.#env.log.info('not attached to a meta leader', fields)
+    else if (!this.#rejected) this.#env.log.info('not attached to a meta leader', fields)
   }
 
   /**

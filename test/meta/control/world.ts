@@ -8,11 +8,13 @@ import type { MetaConfig } from '../../../src/config/types.ts'
 import { type Command, encodeCommand, type Operation, type Reply } from '../../../src/core/meta/schema/commands.ts'
 import { userMetadataOf } from '../../../src/core/meta/schema/records.ts'
 import { StoreError } from '../../../src/model/errors.ts'
+import type { SecurityMode } from '../../../src/model/security.ts'
 import type { Timer } from '../../../src/ports/clock.ts'
 import type { Env } from '../../../src/ports/env.ts'
 import type { Files } from '../../../src/ports/files.ts'
 import type { Log, LogFields } from '../../../src/ports/log.ts'
 import type { NetServer } from '../../../src/ports/net.ts'
+import type { NodeSecurity } from '../../../src/ports/security.ts'
 import { clusterClock } from '../../../src/meta/common/cluster-clock.ts'
 import type { NodeStream } from '../../../src/meta/control/nodes/orders.ts'
 import type { MetaMachine } from '../../../src/meta/state/machine.ts'
@@ -46,6 +48,7 @@ export class ControlWorld {
   readonly control: TestControl
   term = 1
   leads = false
+  securityMode: SecurityMode = 'off'
   #index = 0
   #applying: Promise<unknown> = Promise.resolve()
   #applied: ((index: number, results: readonly AppliedReply[]) => void) | undefined
@@ -332,6 +335,8 @@ export class ControlWorld {
       entropy: { bytes: (length) => new Uint8Array(length), unit },
       hasher: { sumInto: () => undefined },
       metrics: simMetrics,
+      // The controllers ask only for the mode.
+      security: { mode: () => this.securityMode } as NodeSecurity,
       log: log({}),
       net: {
         call: async (address, method) => {

@@ -143,11 +143,21 @@ export class Trim {
     const ready = (copy: CountedCopy): boolean =>
       (copy.healthy || copy.leaving) && this.#sessions.ofDisk(copy.disk) !== undefined
     if (!counted.every(ready)) return 'later'
-    const victim = corrupt ?? surplusCopy(counted, (disk) => this.#victimRank(disk))
+    const victim = corrupt ?? surplusCopy(this.#candidates(counted), (disk) => this.#victimRank(disk))
     if (victim === undefined) return 'none'
     this.#goes(victim, record.length)
     const keepers = counted.map((copy) => copy.disk).filter((disk) => disk !== victim)
     return { chunk, bytes: record.length, wanted: record.copies, victim, keepers }
+  }
+
+  /**
+   * The replicas that share a node, if any do, and otherwise all. Such replicas fail together, and one node that claims
+   * a chunk on several disks must not get the replicas of other nodes deleted.
+   */
+  #candidates(counted: readonly CountedCopy[]): readonly CountedCopy[] {
+    const nodes = counted.map(({ disk }) => this.#topology.nodeOf(disk))
+    const sharing = counted.filter((_, at) => nodes.indexOf(nodes[at]) !== nodes.lastIndexOf(nodes[at]))
+    return sharing.length > 0 ? sharing : counted
   }
 
   #goes(disk: DiskNumber, bytes: number): void {

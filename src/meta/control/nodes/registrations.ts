@@ -111,6 +111,7 @@ export class Registrations {
       )
     }
     const told = registration(request)
+    await this.#checkOwnDisks(request)
     await this.#checkAlone(stream, request)
     // A node reports a failed disk until it restarts. Omit a removed one, which would otherwise return as new.
     const disks = told.disks.filter(({ id, state }) => state !== 'failed' || this.#host.keeps(id))
@@ -131,6 +132,22 @@ export class Registrations {
     } catch (error) {
       release()
       throw error
+    }
+  }
+
+  /**
+   * Throws PERMISSION_DENIED for a disk of another node, until an operator removes it there. Otherwise one stolen node
+   * could take over the replicas of every node that restarts.
+   */
+  async #checkOwnDisks({ node, disks }: holdfast.v1.Register): Promise<void> {
+    if ((this.#context.env.security?.mode() ?? 'off') === 'off') return
+    const ids = new Set(disks.map(({ id }) => id))
+    for (const { number, record } of await this.#context.queries.disks()) {
+      if (!ids.has(record.id) || record.node === node || record.removed) continue
+      throw new StoreError(
+        'PERMISSION_DENIED',
+        `node ${node} reports disk ${number}, which belongs to node ${record.node}: start it as ${record.node}, or first run "holdfast node remove ${record.node} --disk ${number}"`,
+      )
     }
   }
 

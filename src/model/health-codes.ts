@@ -273,6 +273,52 @@ export const healthCodes = {
     undo: 'Not possible: older binaries no longer start after the upgrade.',
     page: 'install.md#upgrades',
   },
+  INSECURE: {
+    meaning:
+      'A node with security mode `off` can be reached from other machines. Anyone who reaches its port can read and delete all data. This is a notice: it does not change the verdict.',
+    check: '`holdfast security status` lists the mode of each node.',
+    act: 'Move the cluster to mode `required`, which needs no downtime. Until then, keep all ports on a trusted network.',
+    verify: 'The notice clears.',
+    undo: '`holdfast security set permissive`, then restart each node without its certificate.',
+    page: 'securing.md',
+  },
+  SECURITY_PERMISSIVE: {
+    meaning:
+      'Nodes accept TLS and credentials, but a caller without credentials may still do everything. This is a notice: it does not change the verdict.',
+    check: '`holdfast security status` lists the hosts that call without credentials.',
+    act: 'Give those clients the CA and an access key, then run `holdfast security set required`.',
+    verify: 'The notice clears.',
+    undo: '`holdfast security set permissive`.',
+    page: 'securing.md#require-credentials',
+  },
+  CERT_EXPIRING: {
+    meaning:
+      'The certificate of a node, or the CA that signed it, expires within 14 days. Other nodes and clients then refuse the node. This code does not change the verdict.',
+    check: '`holdfast security status` lists the expiry for each node.',
+    act: 'Issue a new certificate and replace the files of the node, which reloads them without a restart. If the CA expires, rotate it first.',
+    verify: 'The code clears.',
+    undo: 'Put the previous files back.',
+    page: 'securing.md#expiring-certificates',
+  },
+  CLOCK_SKEW: {
+    meaning:
+      'The clock of a node is more than 30 s from that of the leader. A node whose clock is wrong refuses valid certificates as expired or not yet valid. This is a notice: it does not change the verdict.',
+    check: 'Run `timedatectl` or `chronyc tracking` on the nodes named and on the leader.',
+    act: 'Restart the time service on the machine whose clock is wrong.',
+    verify: 'The notice clears.',
+    undo: 'Nothing to undo.',
+    page: 'nodes.md#clocks',
+  },
+  ACCESS_REFUSED: {
+    meaning:
+      'This machine and the meta nodes do not trust each other, or the key lacks the right `holdfast:Monitor`. The cluster itself may be healthy. Only `doctor` reports this code.',
+    check:
+      'The message names the cause. If a certificate has expired or is not valid yet, compare the clocks of both machines.',
+    act: 'Give the client the CA of the cluster and a valid access key, and use an address that the certificate names. Renew an expired certificate.',
+    verify: '`holdfast status` answers.',
+    undo: 'Nothing to undo.',
+    page: 'securing.md#refused-nodes-and-clients',
+  },
 } as const satisfies Readonly<Record<string, HealthAdvice>>
 
 export type HealthCodeName = keyof typeof healthCodes

@@ -41,7 +41,8 @@ export async function testWriting(run: Run, status: ClusterStatus): Promise<Writ
   } catch (error) {
     if (run.limits.signal.aborted) throw error
     const { code, message } = asStoreError(error, 'write test')
-    if (code === 'CONDITION_FAILED') return { disks: [], impact: [`writing was not tested: ${message}`] }
+    const isSkipped = code === 'CONDITION_FAILED' || code === 'PERMISSION_DENIED'
+    if (isSkipped) return { disks: [], impact: [`writing was not tested: ${message}`] }
     return { disks: [], impact: [`the write test could not start: ${message}`], failure: message }
   }
   const failures = disks.filter(({ error }) => error !== null)

@@ -4,7 +4,7 @@
  */
 
 import type { Command } from 'commander'
-import { errorTable } from '../../model/errors.ts'
+import { errorTable, isStoreError, type StoreError } from '../../model/errors.ts'
 import { adviceOf, type HealthAdvice } from '../../model/health-codes.ts'
 import type { ClusterStatus, DiskWriteTest } from '../../sdk/api/admin-types.ts'
 import {
@@ -84,7 +84,10 @@ async function impactOf(run: Run, status: ClusterStatus, writes: WriteReport): P
   const startedMs = performance.now()
   const reading = await run.store.buckets.list({ ...run.limits, timeoutMs: readMs }).then(
     () => `the metadata answered a read in ${Math.round(performance.now() - startedMs)} ms`,
-    (error: unknown) => `reading the metadata failed: ${error instanceof Error ? error.message : String(error)}`,
+    (error: unknown) => {
+      const outcome = isStoreError(error) && error.code === 'PERMISSION_DENIED' ? 'was not tested' : 'failed'
+      return `reading the metadata ${outcome}: ${error instanceof Error ? error.message : String(error)}`
+    },
   )
   const impact = [reading, ...writes.impact]
   if (chunks.lost > 0)
@@ -101,9 +104,28 @@ function withAdvice({ code, severity, summary }: ClusterStatus['codes'][number])
   return { code, severity, summary, advice: adviceOf(code) ?? null }
 }
 
+/** The diagnosis when a certificate or a key keeps this machine from asking. */
+function refused({ message: summary }: StoreError, logs: readonly LogLine[]): Diagnosis {
+  return {
+    verdict: 'refused',
+    scope: [`the clock of this machine shows ${showTime(Date.now())} UTC; certificates are valid only for a period`],
+    logs,
+    impact: ['this machine cannot read the status; other clients may be unaffected'],
+    advice: [withAdvice({ code: 'ACCESS_REFUSED', severity: 'critical', summary })],
+    notices: [],
+    writeTest: [],
+  }
+}
+
 /** `dir` is null for a remote cluster: any logs on this machine belong to a different cluster. */
 async function diagnose(run: Run, dir: string | null | undefined): Promise<Diagnosis> {
-  const status = await statusWithin(run, screenMs)
+  let status: ClusterStatus
+  try {
+    status = await statusWithin(run, screenMs)
+  } catch (error) {
+    if (!isStoreError(error) || errorTable[error.code].exit !== errorTable.UNAUTHENTICATED.exit) throw error
+    return refused(error, dir === null ? [] : run.surroundings.recentLogs(dir))
+  }
   const rank = (severity: string): number => (severity === 'critical' ? 0 : 1)
   const writes: WriteReport = isLeaderless(status) ? { disks: [], impact: [] } : await testWriting(run, status)
   const failed =
@@ -121,6 +143,7 @@ async function diagnose(run: Run, dir: string | null | undefined): Promise<Diagn
 }
 
 function headline(verdict: string): string {
+  if (verdict === 'refused') return 'Access to the cluster failed, so its state is not known.'
   if (verdict === 'no answer') return 'The cluster did not answer, so its state is not known.'
   return verdict === 'no quorum' ? 'The cluster has no quorum.' : `The cluster is ${verdict}.`
 }
@@ -166,6 +189,7 @@ export function addDoctorCommand(program: Command, surroundings: Surroundings): 
       runWithStore(surroundings, flags, async (run) => {
         const diagnosis = await diagnose(run, flags.meta === undefined ? flags.dir : null)
         run.result(diagnosis, show(diagnosis))
+        if (diagnosis.verdict === 'refused') throw new ExitWith(errorTable.UNAUTHENTICATED.exit)
         if (isLeaderless({ codes: diagnosis.advice })) throw new ExitWith(errorTable.NO_QUORUM.exit)
       }),
     )

@@ -21,6 +21,11 @@ function isLocalOnly(address: string): boolean {
   return /^(localhost\.?|(\[::ffff:)?127(\.\d+){1,3}\]?|0(\.0){0,3}|\[[0:]+1?\]):\d+$/i.test(address)
 }
 
+/** True if other machines may reach a node that listens on this address or advertises it. */
+export function isBeyondLoopback(address: string): boolean {
+  return !/^(localhost\.?|(\[::ffff:)?127(\.\d+){1,3}\]?|\[[0:]+1\]):\d+$/i.test(address)
+}
+
 /** The addresses that other machines depend on. */
 export function judgedAddresses(addresses: readonly string[]): readonly string[] {
   const routable = addresses.filter((address) => !isLocalOnly(address))

@@ -19,6 +19,7 @@ import { type Member, memberRoles } from '../../core/raft/types.ts'
 import { raftMethods } from '../../wire/methods.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import { type Identity, type LogFormat, newIdentity, readIdentity, writeIdentity } from '../common/identity.ts'
+import { isDenial } from '../security/node-guard.ts'
 import { repairedMarkerFile } from '../state/corruption-check.ts'
 
 const helloTimeoutMs = 2000
@@ -56,6 +57,8 @@ export class Formation {
   #wake: () => void = () => {}
   #stopped = false
   #lastLogged = ''
+  /** Peers whose refusal of a Hello was logged, and that have not answered since. */
+  readonly #refusing = new Set<string>()
   /** Hellos received that carry this node's own incarnation. */
   #ownHellos = 0
 
@@ -224,11 +227,16 @@ export class Formation {
       const usable = [...reply.members, ...reply.founders].every(isUsable)
       if (reply.node === peer.id && isHexId(reply.incarnation) && usable) {
         this.#heard.set(peer.id, reply.versionMax || 1)
+        this.#refusing.delete(peer.id)
         return reply
       }
       this.#logChange('warn', 'another node answers at the address of a peer', { peer: peer.id, found: reply.node })
     } catch (error) {
-      this.#env.log.debug('peer does not answer', { peer: peer.id, reason: reasonOf(error) })
+      const fields = { peer: peer.id, address: peer.address, reason: reasonOf(error) }
+      if (isDenial(error) && !this.#refusing.has(peer.id)) {
+        this.#refusing.add(peer.id)
+        this.#env.log.warn('raft peer refused this node', fields)
+      } else this.#env.log.debug('peer does not answer', fields)
     }
     return undefined
   }

@@ -18,6 +18,7 @@ import { raftMethods } from '../../wire/methods.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import { incarnationOnWire, type LinkIdentity, type SenderKind, classifySender } from './link-identity.ts'
 import { PeerTable, type PeerInfo } from './peer-table.ts'
+import { isDenial } from '../security/node-guard.ts'
 import type { Checkpoint } from '../raft/digests.ts'
 
 const queueMessagesMax = 4096
@@ -65,6 +66,8 @@ interface Link {
   welcome: boolean
   blocked: boolean
   attempts: number
+  /** A refusal was logged since the peer last accepted this node. */
+  refusalLogged: boolean
   retry: Timer | undefined
   /** Index of the newest checkpoint that was sent on this stream. */
   sentCheckpoint: number
@@ -179,6 +182,7 @@ export class Transport {
       welcome: false,
       blocked: false,
       attempts: 0,
+      refusalLogged: false,
       retry: undefined,
       sentCheckpoint: 0,
     }
@@ -250,6 +254,7 @@ export class Transport {
       if (!link.welcome) this.#env.log.info('raft peer connected', { peer: link.id, address })
       link.welcome = true
       link.attempts = 0
+      link.refusalLogged = false
       this.#peers.worked(link.id, address)
       this.#peers.heardVersion(link.id, welcome.versionMax || 1)
     })
@@ -266,7 +271,8 @@ export class Transport {
   #closed(link: Link, stream: OutStream, address: string, error: StoreError | undefined): void {
     if (link.stream !== stream || this.#stopped) return
     const refused = isRefusal(error)
-    if (refused && link.attempts === 0) {
+    if (refused && !link.refusalLogged) {
+      link.refusalLogged = true
       const reason = error?.message ?? ''
       this.#env.log.warn('raft peer refused this node', { peer: link.id, address, reason })
     } else if (link.welcome) {
@@ -369,7 +375,7 @@ export class Transport {
 
 /** True if the peer rejected this node. */
 function isRefusal(error: StoreError | undefined): boolean {
-  return error?.code === 'WRONG_CLUSTER' || error?.code === 'INVALID_ARGUMENT'
+  return error?.code === 'WRONG_CLUSTER' || error?.code === 'INVALID_ARGUMENT' || isDenial(error)
 }
 
 /** Snapshot offers belong on their own stream. A newcomer's replies are dropped (link-identity.ts). */

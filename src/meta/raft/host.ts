@@ -23,7 +23,7 @@ import type { NodeStores } from '../wal/backend.ts'
 import { notLeader, overloaded, readExpired, tooLarge } from './errors.ts'
 import { LeaderWatch } from './leader-watch.ts'
 import { launch, type Running } from './assemble.ts'
-import { bindRaft } from './service.ts'
+import { bindRaft, type ReportSecurity } from './service.ts'
 import { quorumLacksSpace, SpaceWatch } from './free-space.ts'
 import { statusOf } from './status.ts'
 import { Ticker } from './ticker.ts'
@@ -33,7 +33,9 @@ import type { AppliedEntry, AppliedReply, Replicator, ReplicatorStatus, StateMac
 /** The replicator and what only its composition root needs of it. */
 export interface RaftReplicator extends Replicator {
   /** Registers the Raft service. Call before `start`, which needs its peers to reach it. */
-  bind(server: NetServer): void
+  bind(server: NetServer, report?: ReportSecurity): void
+  /** The best known address of a member; empty when there is none. */
+  addressOf(id: NodeId): string
   /** The cluster this node belongs to; undefined until it was formed. Set once `start` has resolved. */
   clusterId(): ClusterId | undefined
   /** Wall time: the local clock, or the members' median if the local clock is far ahead of it. */
@@ -132,14 +134,19 @@ class RaftHost implements RaftReplicator {
     this.#fatalHandlers.push(handler)
   }
 
-  bind(server: NetServer): void {
-    bindRaft(server, {
+  addressOf(id: NodeId): string {
+    return this.#running?.transport.addressOf(id) ?? ''
+  }
+
+  bind(server: NetServer, report?: ReportSecurity): void {
+    const host = {
       env: this.#env,
       formation: this.#formation,
       signal: this.#abort.signal,
       running: () => this.#running,
       notRunning: () => this.#notRunning(),
-    })
+    }
+    bindRaft(server, host, report)
   }
 
   #notRunning(): StoreError {

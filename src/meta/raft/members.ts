@@ -17,6 +17,7 @@ import type { Raft } from '../../core/raft/raft.ts'
 import type { ClusterConfig, Member, MemberChange } from '../../core/raft/types.ts'
 import { raftMethods } from '../../wire/methods.ts'
 import type { holdfast } from '../../wire/messages.ts'
+import { isDenial } from '../security/node-guard.ts'
 import { toWire } from '../peers/formation.ts'
 import type { LinkIdentity } from '../peers/link-identity.ts'
 import { unknownOutcome } from './waiters.ts'
@@ -133,6 +134,7 @@ export class Members {
       try {
         return await env.net.call(address, raftMethods.hello, request, { timeoutMs: callTimeoutMs })
       } catch (error) {
+        if (isDenial(error)) throw new StoreError('CONDITION_FAILED', `${doing}: ${error.message}`, { cause: error })
         if (env.clock.monotonicMs() >= deadlineMs) {
           const why = asStoreError(error, 'hello').message
           const message = `${doing}: no meta node answers at ${address}: start it first (${why})`

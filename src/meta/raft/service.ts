@@ -3,13 +3,19 @@
 import type { StoreError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 import type { Env } from '../../ports/env.ts'
-import type { NetServer } from '../../ports/net.ts'
+import type { CallContext, NetServer } from '../../ports/net.ts'
 import type { SnapshotOffer } from '../../core/raft/messages.ts'
 import { raftMethods } from '../../wire/methods.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import type { Formation } from '../peers/formation.ts'
 import type { Running } from './assemble.ts'
 import { receiveSnapshot } from '../peers/snapshot-transfer.ts'
+
+/** Answers the part of a Hello that concerns security. */
+export type ReportSecurity = (
+  request: holdfast.v1.HelloRequest,
+  context: CallContext,
+) => holdfast.v1.SecurityReport.$Properties | undefined
 
 export interface ServiceHost {
   readonly env: Env
@@ -21,8 +27,11 @@ export interface ServiceHost {
   notRunning(): StoreError
 }
 
-export function bindRaft(server: NetServer, host: ServiceHost): void {
-  server.unary(raftMethods.hello, async (request) => answerHello(host, request))
+export function bindRaft(server: NetServer, host: ServiceHost, report?: ReportSecurity): void {
+  server.unary(raftMethods.hello, async (request, context) => {
+    const security = report?.(request, context)
+    return { ...answerHello(host, request), ...(security && { security }) }
+  })
   server.unary(raftMethods.form, (request) => host.formation.onForm(request))
   server.stream(raftMethods.messages, (stream) => {
     const running = host.running()

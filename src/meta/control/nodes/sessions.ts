@@ -29,6 +29,8 @@ export interface Session {
   readonly address: string
   /** When its last message arrived. */
   heardMs: number
+  /** From its last heartbeat. */
+  security?: { readonly mode: string; readonly certificateExpiresMs: number; readonly wallMs: number }
 }
 
 export interface SessionEvents extends Pick<RegistrationHost, 'keeps' | 'coming' | 'blank'> {
@@ -211,6 +213,11 @@ export class Sessions {
   }
 
   #heartbeat(session: Session, stream: NodeStream, heartbeat: holdfast.v1.Heartbeat): void {
+    session.security = {
+      mode: heartbeat.securityMode,
+      certificateExpiresMs: heartbeat.certificateExpiresMs,
+      wallMs: 0,
+    }
     const waits = this.#events.heartbeat(session, heartbeatFacts(session.told, heartbeat))
     const answer = (): void => {
       if (this.#byNode.get(session.node) !== session) return

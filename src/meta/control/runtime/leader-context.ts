@@ -200,7 +200,7 @@ export class LeaderContext {
 }
 
 /** NOT_LEADER with the leader's addresses, if known. */
-export function notLeader(replicator: Replicator): StoreError {
+export function notLeader(replicator: Pick<Replicator, 'status'>): StoreError {
   const leader = replicator.status().leaderAddresses
   return new StoreError('NOT_LEADER', 'this meta node is not the leader: send the request to the leader', {
     details: { leader },

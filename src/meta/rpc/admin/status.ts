@@ -6,6 +6,7 @@ import type { holdfast } from '../../../wire/messages.ts'
 import type { Leadership } from '../../control/leadership.ts'
 import type { MetaMachine } from '../../state/machine.ts'
 import { quorumLacksSpace } from '../../raft/free-space.ts'
+import type { ClusterSecurity } from '../../security/cluster-security.ts'
 import type { PeerStatus, Replicator, ReplicatorStatus } from '../../common/types.ts'
 
 export type ControlPart = Pick<
@@ -28,18 +29,20 @@ export interface StatusSources {
   readonly machine: Pick<MetaMachine, 'applied' | 'cluster'>
   readonly replicator: Pick<Replicator, 'status' | 'clusterIncarnation'>
   readonly control: { readonly current: Leadership | undefined }
+  readonly security?: Pick<ClusterSecurity, 'findings'>
 }
 
 const verdicts = ['healthy', 'degraded', 'at-risk', 'data-lost'] as const
 /** Codes that are reported but do not degrade the verdict. */
-const notices: ReadonlySet<string> = new Set<HealthCodeName>(['VERSION_BEHIND', 'META_LEARNER'])
+const notices: ReadonlySet<string> = new Set<HealthCodeName>(['VERSION_BEHIND', 'META_LEARNER', 'CERT_EXPIRING'])
 
 export function composeStatus(sources: StatusSources, control: ControlPart): holdfast.v1.StatusReply.$Properties {
   const raft = sources.replicator.status()
   const applied = sources.machine.applied()
   const cluster = sources.machine.cluster()
   const meta = [...metaCodes(raft, cluster?.version ?? 1), ...clusterCodes(sources, raft)]
-  const codes = [...meta, ...(control.codes ?? [])]
+  const security = sources.security?.findings() ?? { codes: [], notices: [] }
+  const codes = [...meta, ...(control.codes ?? []), ...security.codes]
   const alarming = codes.some(({ code }) => !notices.has(code ?? ''))
   const verdict = worst(control.verdict ?? 'healthy', alarming ? 'degraded' : 'healthy')
   return {
@@ -47,6 +50,7 @@ export function composeStatus(sources: StatusSources, control: ControlPart): hol
     verdict,
     summary: summaryOf(control, raft, meta, verdict),
     codes,
+    notices: [...(control.notices ?? []), ...security.notices],
     meta: membersStatus(raft),
     clusterId: cluster?.clusterId ?? '',
     clusterVersion: cluster?.version ?? 0,

@@ -1,0 +1,238 @@
+/**
+ * Keeps a meta node in step with the cluster's recorded security mode and revoked certificates.
+ *
+ * A full member reads both from its state. A witness has none, so the leader sends them with a Hello every second. The
+ * replies tell the leader the mode, the certificate expiry and the anonymous callers of each member.
+ */
+
+import type { MetaConfig } from '../../config/types.ts'
+import { isBeyondLoopback } from '../../core/health/addresses.ts'
+import { asStoreError } from '../../model/errors.ts'
+import type { HealthFinding } from '../../model/health-codes.ts'
+import type { NodeId } from '../../model/ids.ts'
+import { type NodeRole, securityVersion } from '../../model/security.ts'
+import type { Timer } from '../../ports/clock.ts'
+import type { Env } from '../../ports/env.ts'
+import type { CallContext, NetServer } from '../../ports/net.ts'
+import type { NodeSecurity } from '../../ports/security.ts'
+import type { holdfast } from '../../wire/messages.ts'
+import { raftMethods } from '../../wire/methods.ts'
+import type { AnonymousCaller } from '../access/anonymous-callers.ts'
+import type { Control } from '../control/control.ts'
+import type { RaftReplicator } from '../raft/host.ts'
+import type { MetaMachine } from '../state/machine.ts'
+import { NodeGuard } from './node-guard.ts'
+import {
+  certificateCodes,
+  type MetaReport,
+  type Overview,
+  overviewOf,
+  securityNotices,
+  storageNodes,
+} from './overview.ts'
+
+const tickMs = 1000
+const helloTimeoutMs = 1000
+
+export interface SecurityParts {
+  readonly machine: MetaMachine
+  readonly replicator: RaftReplicator
+  readonly control: Pick<Control, 'current'>
+  anonymous(): readonly AnonymousCaller[]
+  /** The node cannot follow the recorded mode and must stop. */
+  fatal(reason: Error): void
+}
+
+export class ClusterSecurity {
+  readonly #env: Env
+  readonly #config: MetaConfig
+  readonly #parts: SecurityParts
+  /** Undefined in mode `off`. */
+  readonly #guard: NodeGuard | undefined
+  /** On the leader: the latest reports of the other members. */
+  #reports: ReadonlyMap<NodeId, MetaReport> = new Map()
+  /** On a witness: the latest record from a leader. */
+  #received: holdfast.v1.SecurityRecord | undefined
+  /** The value last given to `setRecorded`. */
+  #applied: boolean | undefined
+  #applying: Promise<void> = Promise.resolve()
+  #timer: Timer | undefined
+  #stopped = false
+
+  /** `env` has the machine's own wall clock, by which TLS judges certificates too. */
+  constructor(env: Env, config: MetaConfig, parts: SecurityParts) {
+    this.#env = env
+    this.#config = config
+    this.#parts = parts
+    const { security } = env
+    const revokedMs = (role: NodeRole, node: NodeId): number | undefined => this.#revokedMs(role, node)
+    const isOn = security !== undefined && security.configured !== 'off'
+    this.#guard = isOn ? new NodeGuard(env, security, revokedMs) : undefined
+  }
+
+  /** The server for the Raft and NodeControl services. */
+  protect(server: NetServer): NetServer {
+    return this.#guard?.protect(server) ?? server
+  }
+
+  /** Call once the state is open. Rejects with USAGE if it records `required` and this node has no certificate. */
+  async start(): Promise<void> {
+    const { security } = this.#env
+    if (security === undefined) return
+    if (this.#isRecorded()) await this.#apply(security, true)
+    this.#parts.machine.onAccess(() => this.#changed(security))
+    this.#schedule(security)
+  }
+
+  stop(): void {
+    this.#stopped = true
+    this.#timer?.cancel()
+  }
+
+  /** On the leader: follows the record and asks every member now, instead of at the next tick. */
+  async refresh(): Promise<void> {
+    const { security } = this.#env
+    if (security === undefined) return
+    await this.#follow(security)
+    if (this.#parts.control.current === undefined) this.#reports = new Map()
+    else await this.#poll()
+  }
+
+  /** The cluster as the leader last saw it. */
+  overview(): Overview {
+    const { replicator, control } = this.#parts
+    const { id: own, listen } = this.#config
+    const meta = replicator.status().peers.map(({ id, addresses }) => ({
+      id,
+      isExposed: (id === own ? [listen] : addresses).some(isBeyondLoopback),
+      report: id === own ? { ...this.#report(), aheadMs: 0 } : this.#reports.get(id),
+    }))
+    const { mode } = this.#report()
+    const leader = { mode, recorded: this.#isRecorded(), nowMs: this.#env.clock.wallMs() }
+    return overviewOf(leader, meta, storageNodes(control.current, leader.nowMs))
+  }
+
+  /** For `status`. A simulated node has no security to report on. */
+  findings(): { readonly codes: readonly HealthFinding[]; readonly notices: readonly HealthFinding[] } {
+    if (this.#env.security === undefined) return { codes: [], notices: [] }
+    const overview = this.overview()
+    return { codes: certificateCodes(overview), notices: securityNotices(overview) }
+  }
+
+  #schedule(security: NodeSecurity): void {
+    if (this.#stopped) return
+    this.#timer = this.#env.clock.after(tickMs, () => {
+      // Certificates expire without any event.
+      this.#guard?.recheck()
+      this.#recordIfConfigured(security)
+        .then(() => this.refresh())
+        .catch((error: unknown) => {
+          this.#env.log.debug('security mode not refreshed', { reason: asStoreError(error, 'refresh').message })
+        })
+        .finally(() => this.#schedule(security))
+    })
+  }
+
+  #changed(security: NodeSecurity): void {
+    this.#guard?.recheck()
+    // The next tick tries again.
+    this.#follow(security).catch(() => undefined)
+  }
+
+  async #recordIfConfigured(security: NodeSecurity): Promise<void> {
+    const context = this.#parts.control.current?.context
+    if (security.configured !== 'required' || context === undefined || context.version < securityVersion) return
+    if (!this.#isRecorded()) await context.propose({ kind: 'setSecurityMode', required: true })
+  }
+
+  /** Tightens the mode at once. Loosens it only on a current state, since this node may be replaying an older one. */
+  async #follow(security: NodeSecurity): Promise<void> {
+    if (this.#isRecorded()) return this.#applyOrStop(security, true)
+    if (this.#applied === false || this.#guard === undefined) return
+    if (!this.#config.witness) await this.#parts.replicator.barrier()
+    else if (this.#received === undefined) return
+    await this.#applyOrStop(security, this.#isRecorded())
+  }
+
+  #applyOrStop(security: NodeSecurity, required: boolean): Promise<void> {
+    return this.#apply(security, required).catch((error: unknown) => {
+      const reason = asStoreError(error, 'apply the recorded security mode')
+      if (reason.code !== 'USAGE') throw reason
+      this.stop()
+      this.#parts.fatal(reason)
+    })
+  }
+
+  /** Applies one value at a time, so that the marker file ends with the latest. */
+  #apply(security: NodeSecurity, required: boolean): Promise<void> {
+    const done = this.#applying.then(async () => {
+      if (this.#applied === required || this.#stopped) return
+      await security.setRecorded(required)
+      this.#applied = required
+      this.#guard?.recheck()
+    })
+    this.#applying = done.catch(() => undefined)
+    return done
+  }
+
+  #isRecorded(): boolean {
+    const { machine } = this.#parts
+    if (this.#config.witness) return this.#received?.required === true
+    return machine.cluster() !== undefined && machine.points.access().required
+  }
+
+  #revokedMs(role: NodeRole, node: NodeId): number | undefined {
+    const { machine } = this.#parts
+    if (!this.#config.witness) return machine.cluster() === undefined ? undefined : machine.points.revokedMs(role, node)
+    return this.#received?.revoked.find((one) => one.role === role && one.node === node)?.revokedMs
+  }
+
+  #report(): Omit<MetaReport, 'aheadMs'> {
+    const { security } = this.#env
+    return {
+      mode: security?.mode() ?? 'off',
+      configured: security?.configured ?? 'off',
+      certificateExpiresMs: security?.expiresMs() ?? 0,
+      anonymous: this.#parts.anonymous(),
+    }
+  }
+
+  /** Answers the leader's Hello. */
+  answer(request: holdfast.v1.HelloRequest, context: CallContext): holdfast.v1.SecurityReport.$Properties | undefined {
+    if (!request.security) return undefined
+    const { replicator } = this.#parts
+    // The guard has checked that the certificate is that of `from`.
+    const isLeader = request.from === replicator.status().leader && request.clusterId === replicator.clusterId()
+    if (this.#config.witness && isLeader && context.tls?.node !== undefined) {
+      this.#received = request.security
+      if (this.#env.security !== undefined) this.#changed(this.#env.security)
+    }
+    const report = this.#report()
+    return { ...report, anonymous: [...report.anonymous], wallMs: this.#env.clock.wallMs() }
+  }
+
+  async #poll(): Promise<void> {
+    const { machine, replicator } = this.#parts
+    const peers = replicator.status().peers.filter(({ id }) => id !== this.#config.id)
+    const revoked = machine.points.revocations().filter(({ role }) => role === 'meta')
+    const security = { required: this.#isRecorded(), revoked }
+    const request = { from: this.#config.id, clusterId: replicator.clusterId() ?? '', security }
+    const reports = await Promise.all(peers.map(({ id }) => this.#ask(id, request)))
+    this.#reports = new Map(reports.flat())
+  }
+
+  /** Empty if the member does not answer. */
+  async #ask(id: NodeId, request: holdfast.v1.HelloRequest.$Properties): Promise<[NodeId, MetaReport][]> {
+    const { net, clock } = this.#env
+    const call = net.call(this.#parts.replicator.addressOf(id), raftMethods.hello, request, {
+      timeoutMs: helloTimeoutMs,
+    })
+    const reply = await call.catch(() => undefined)
+    if (reply?.node !== id) return []
+    // A node of an older release sends no report, and has no other mode than `off`.
+    if (!reply.security)
+      return [[id, { mode: 'off', configured: 'off', certificateExpiresMs: 0, anonymous: [], aheadMs: 0 }]]
+    const { mode, configured, certificateExpiresMs, anonymous, wallMs } = reply.security
+    return [[id, { mode, configured, certificateExpiresMs, anonymous, aheadMs: wallMs - clock.wallMs() }]]
+  }
+}

@@ -425,3 +425,61 @@ tests:
         exp_samples:
           - labels: 'ALERTS{alertname="HoldfastNodeAddressWrong", alertstate="firing", job="holdfast", severity="critical"}'
             value: 1
+
+  - name: 'two certificates have less than 14 days left from minute 11'
+    interval: 1m
+    input_series:
+      - series: 'holdfast_raft_is_leader{job="holdfast",instance="m1"}'
+        values: '1+0x400'
+      - series: 'holdfast_certificate_expiry_timestamp_seconds{job="holdfast",instance="m1"}'
+        values: '1210200+0x60'
+      - series: 'holdfast_certificate_expiry_timestamp_seconds{job="holdfast",instance="s1"}'
+        values: '1210200+0x60'
+      - series: 'holdfast_certificate_expiry_timestamp_seconds{job="holdfast",instance="s2"}'
+        values: '31536000+0x60'
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 15m
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 16m
+        exp_samples:
+          - labels: 'ALERTS{alertname="HoldfastCertificateExpiring", alertstate="firing", job="holdfast", severity="warning"}'
+            value: 1
+
+  - name: 'the move to required was left unfinished'
+    interval: 1m
+    input_series:
+      - series: 'holdfast_raft_is_leader{job="holdfast",instance="m1"}'
+        values: '1+0x1600'
+      - series: 'holdfast_security_mode{job="holdfast",instance="m1",mode="permissive"}'
+        values: '1+0x1600'
+      - series: 'holdfast_security_mode{job="holdfast",instance="s1",mode="permissive"}'
+        values: '1+0x1600'
+      - series: 'holdfast_security_mode{job="holdfast",instance="s1",mode="required"}'
+        values: '0+0x1600'
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 23h59m
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 24h
+        exp_samples:
+          - labels: 'ALERTS{alertname="HoldfastSecurityPermissive", alertstate="firing", job="holdfast", severity="warning"}'
+            value: 1
+
+  - name: 'a client keeps calling with a revoked key'
+    interval: 1m
+    input_series:
+      - series: 'holdfast_raft_is_leader{job="holdfast",instance="m1"}'
+        values: '1+0x400'
+      - series: 'holdfast_access_denied_total{job="holdfast",instance="m1",code="UNAUTHENTICATED"}'
+        values: '0+0x9 60+60x40'
+      - series: 'holdfast_access_denied_total{job="holdfast",instance="m1",code="PERMISSION_DENIED"}'
+        values: '0+1x50'
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 24m
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 25m
+        exp_samples:
+          - labels: 'ALERTS{alertname="HoldfastAccessDenied", alertstate="firing", job="holdfast", severity="warning"}'
+            value: 1

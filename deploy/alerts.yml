@@ -213,3 +213,35 @@ groups:
             Clients retry on other replicas, so applications may not have noticed. Codes:
             {{ range printf "sum by (code) (rate(holdfast_chunk_failures_total{job=%q}[5m])) > 0" .Labels.job | query | sortByLabel "code" }}{{ .Labels.code }} {{ end }}
           runbook: docs/operating/monitoring.md#slow-clients
+
+  - name: holdfast-security
+    rules:
+      - alert: HoldfastCertificateExpiring
+        expr: count by (job) (holdfast_certificate_expiry_timestamp_seconds - time() < 14 * 86400) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'The certificates of {{ $value }} nodes, or their CA, expire within 14 days'
+          description: 'A node with an expired certificate is refused. "holdfast security status" lists the dates.'
+          runbook: docs/operating/securing.md#expiring-certificates
+
+      - alert: HoldfastSecurityPermissive
+        expr: count by (job) (holdfast_security_mode{mode="permissive"} > 0) > 0
+        for: 1d
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $value }} nodes have been in security mode permissive for a day'
+          description: 'Callers without credentials may still do everything. "holdfast security status" lists them.'
+          runbook: docs/operating/securing.md#require-credentials
+
+      - alert: HoldfastAccessDenied
+        expr: sum by (job) (rate(holdfast_access_denied_total[5m])) > 0.1
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Calls have been denied for 15 minutes'
+          description: 'A node or a client has a bad credential or lacks a right, or someone is guessing. The audit log names the caller.'
+          runbook: docs/operating/securing.md#refused-nodes-and-clients

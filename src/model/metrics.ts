@@ -44,6 +44,18 @@ export const metricTable = {
   process_resident_memory_bytes: gauge('all', 'Resident memory of the process.'),
   process_start_time_seconds: gauge('all', 'Start time of the process, as Unix time.'),
 
+  // Security.
+  holdfast_access_denied_total: counter(
+    'all',
+    'Calls denied for a missing or bad credential, or a missing right.',
+    'code',
+  ),
+  holdfast_certificate_expiry_timestamp_seconds: gauge(
+    'all',
+    'When the certificate or its CA expires, as Unix time. Absent in mode off.',
+  ),
+  holdfast_security_mode: gauge('all', '1 for the active security mode of the node, 0 for the others.', 'mode'),
+
   // Raft and metadata.
   holdfast_meta_call_failures_total: counter('meta', 'Metadata calls answered with an error.', 'call', 'code'),
   holdfast_meta_call_seconds: latency('meta', 'Latency of metadata calls.', 'call'),

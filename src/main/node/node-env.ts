@@ -2,6 +2,7 @@
 
 import { createNodeClock } from '../../drivers/system/clock.ts'
 import { createJsonLog } from '../../drivers/telemetry/log-json.ts'
+import { countingDenials, securitySamples } from '../../telemetry/security-metrics.ts'
 import { createNodeEnv, type NodeEnv } from '../compose.ts'
 import { type OpenSecurity, openSecurity, type SecuritySetup } from './node-security.ts'
 
@@ -23,5 +24,7 @@ export async function createSecuredEnv(setup: SecuritySetup): Promise<SecuredEnv
   if (security.server !== undefined) process.on('SIGHUP', () => void security.reload())
   const role = setup.kind === 'storage' ? 'storage' : 'meta'
   const env = await createNodeEnv({ role, fields, clientSecurity: security.client })
-  return { ...env, security: security.node, transport: security }
+  env.metrics.onScrape(() => securitySamples(security.node))
+  const audit = countingDenials(security.node.audit, env.metrics)
+  return { ...env, security: { ...security.node, audit }, transport: security }
 }

@@ -9,6 +9,7 @@ import { unknownVariableWarnings } from '../config/environment.ts'
 import { StoreError } from '../model/errors.ts'
 import { quote } from '../model/names.ts'
 import { addPolicyCommands } from './access/policies.ts'
+import { addSecurityCommands } from './access/security.ts'
 import { addUserCommands } from './access/users.ts'
 import { addBenchCommands } from './bench/bench.ts'
 import { addChunkCommands } from './data/chunks.ts'
@@ -137,6 +138,7 @@ export function createProgram(surroundings: Surroundings, options: CliOptions): 
   addIncidentCommands(program, surroundings)
   addUserCommands(program, surroundings)
   addPolicyCommands(program, surroundings)
+  addSecurityCommands(program, surroundings)
   addBenchCommands(program, surroundings)
   addProfileCommands(program, surroundings)
   addCompletionCommand(program, surroundings)

@@ -24,6 +24,7 @@ import type { NodeStores } from './wal/backend.ts'
 import { createReplicator, type RaftReplicator } from './raft/host.ts'
 import { raftSamples } from './raft/status.ts'
 import { type MetaService, serveMeta } from './rpc/serve.ts'
+import { ClusterSecurity } from './security/cluster-security.ts'
 import type { LeaderLoss, ReplicatorStatus } from './common/types.ts'
 
 /** How long a stop waits for calls in flight. */
@@ -73,6 +74,8 @@ class Node implements MetaNode {
   readonly #machine: MetaMachine
   readonly #replicator: RaftReplicator
   readonly #control: Control
+  readonly #security: ClusterSecurity
+  #guard: Guard | undefined
   readonly #witness: boolean
   readonly #minZones: number
   #service: MetaService | undefined
@@ -100,9 +103,17 @@ class Node implements MetaNode {
       this.#control.onApplied(index, results)
     })
     this.#replicator.onLeadership((term, loss) => this.#onLeadership(term, loss))
-    this.#replicator.onFatal((reason) => {
+    const fatal = (reason: Error): void => {
       this.#fatal = true
       for (const handler of this.#fatalHandlers) handler(reason)
+    }
+    this.#replicator.onFatal(fatal)
+    this.#security = new ClusterSecurity(env, config, {
+      machine: this.#machine,
+      replicator: this.#replicator,
+      control: this.#control,
+      anonymous: () => this.#guard?.anonymous.list() ?? [],
+      fatal,
     })
   }
 
@@ -110,16 +121,18 @@ class Node implements MetaNode {
     const deps = { env: this.#env, machine: this.#machine, replicator: this.#replicator, control: this.#control }
     const { clock, security } = this.#env
     const guard = security && new Guard({ clock, security, machine: this.#machine, replicator: this.#replicator })
+    this.#guard = guard
     const capabilities = capabilityHooks(this.#env, this.#machine)
-    const calls = capabilities.calls(createCalls({ ...deps, minZones: this.#minZones, anonymous: guard?.anonymous }))
+    const calls = capabilities.calls(createCalls({ ...deps, minZones: this.#minZones, security: this.#security }))
     this.#service = serveMeta(server, calls, this.#env, {
       guard,
       clusterId: () => this.#replicator.clusterId(),
       waited: (waitedMs) => this.#control.current?.incidents.waited(waitedMs),
     })
     this.#stopBackups = serveBackups(server, deps, guard)
-    this.#replicator.bind(server)
-    this.#control.bind(capabilities.nodeControl(server))
+    const nodes = this.#security.protect(server)
+    this.#replicator.bind(nodes, (request, context) => this.#security.answer(request, context))
+    this.#control.bind(capabilities.nodeControl(nodes))
   }
 
   async start(diedMs?: number): Promise<void> {
@@ -127,6 +140,7 @@ class Node implements MetaNode {
     await readIdentity(this.#files, `start meta node ${this.#id}`)
     // A witness has no state (docs/RULES.md, rule 8). It only redirects calls to the leader.
     if (!this.#witness) await this.#openState()
+    await this.#security.start()
     await this.#replicator.start(diedMs)
     this.#started = true
   }
@@ -139,6 +153,7 @@ class Node implements MetaNode {
 
   async stop(): Promise<void> {
     this.#stopping = true
+    this.#security.stop()
     this.#stopBackups()
     await this.#drain()
     await this.#control.stop()

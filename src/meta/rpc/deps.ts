@@ -2,7 +2,7 @@
 
 import type { Env } from '../../ports/env.ts'
 import type { metaCalls } from '../../wire/methods.ts'
-import type { AnonymousCallers } from '../access/anonymous-callers.ts'
+import type { ClusterSecurity } from '../security/cluster-security.ts'
 import type { Caller } from './callers.ts'
 import type { Control } from '../control/control.ts'
 import type { MetaMachine } from '../state/machine.ts'
@@ -44,8 +44,8 @@ export interface HandlerDeps {
     | 'clusterIncarnation'
   >
   readonly control: Pick<Control, 'current' | 'leader' | 'loadedLeader' | keyof DiskLookup>
-  /** Who called this node without credentials. Undefined in a simulated node, which has no security. */
-  readonly anonymous?: Pick<AnonymousCallers, 'list'> | undefined
+  /** Absent where the handlers run without a node. */
+  readonly security?: Pick<ClusterSecurity, 'refresh' | 'overview' | 'findings'>
   /** The value of `--min-zones`. */
   readonly minZones: number
 }

@@ -247,6 +247,7 @@ export class Attach implements SessionOwner {
       machine: this.#options.machine?.id ?? '',
       securityMode: this.#env.security?.mode() ?? 'off',
       certificateExpiresMs: this.#env.security?.expiresMs() ?? 0,
+      wallMs: Math.floor(this.#env.clock.wallMs()),
       complete: faults.length === 0 && this.#disks.opening === 0,
       ...(check === undefined ? {} : { check }),
     }

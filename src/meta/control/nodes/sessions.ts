@@ -216,7 +216,7 @@ export class Sessions {
     session.security = {
       mode: heartbeat.securityMode,
       certificateExpiresMs: heartbeat.certificateExpiresMs,
-      wallMs: 0,
+      wallMs: heartbeat.wallMs,
     }
     const waits = this.#events.heartbeat(session, heartbeatFacts(session.told, heartbeat))
     const answer = (): void => {

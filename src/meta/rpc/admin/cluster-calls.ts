@@ -13,9 +13,11 @@ import type { holdfast } from '../../../wire/messages.ts'
 import type { Caller } from '../callers.ts'
 import type { Leadership } from '../../control/leadership.ts'
 import type { AwaitedDisk } from '../../control/reconcile/reconcile.ts'
+import { notLeader } from '../../control/runtime/leader-context.ts'
 import type { HandlerDeps, MetaCalls } from '../deps.ts'
 import { finish, requireLeader, proposeTo } from '../propose.ts'
 import { checkNode, toSetQuota } from '../requests.ts'
+import { revokeRemoved, revokesOnRemoval } from './security-calls.ts'
 import { membersStatus, storageVersions } from './status.ts'
 
 /** Maximum number of disks named in an error. */
@@ -99,7 +101,7 @@ async function removeMember(
   const { id, force } = request
   checkNode(id, 'id')
   requireLeader(deps)
-  const { peers } = deps.replicator.status()
+  const { id: own, peers } = deps.replicator.status()
   const doing = `remove meta node ${id}`
   const leaving = peers.find((peer) => peer.id === id)
   if (leaving === undefined) {
@@ -113,7 +115,13 @@ async function removeMember(
     )
   }
   const late = new StoreError('TIMEOUT', `${doing}: not committed yet: "holdfast meta ls" shows the progress`)
-  await within(deps, deps.replicator.removeMember(id), late)
+  // A leader that removed itself could not revoke its certificate, so its successor answers the call.
+  if (id === own && revokesOnRemoval(deps)) {
+    await deps.replicator.transfer(undefined)
+    throw notLeader(deps.replicator)
+  }
+  const removed = deps.replicator.removeMember(id).then(() => revokeRemoved(deps, id))
+  await within(deps, removed, late)
   return { members: membersStatus(deps.replicator.status()), catchingUp: false }
 }
 

@@ -12,6 +12,7 @@ import { quote } from '../../model/names.ts'
 import type { NodeIdentity, NodeRole } from '../../model/security.ts'
 import { identityOf, identityUri, urisOf, validityOf, validityProblem } from './identity.ts'
 import { type Pem, parseCertificates, parsePrivateKey, readPem, refused } from './pem.ts'
+import { handshakeProblem } from './trial-handshake.ts'
 import type { TlsMaterial } from './types.ts'
 
 /** Each is a path or PEM text. */
@@ -46,7 +47,7 @@ export function nameOf(name: string | undefined): string {
   return (name ?? '').replaceAll('\n', ', ')
 }
 
-export function isSignedBy(certificate: X509Certificate, issuer: X509Certificate): boolean {
+function isSignedBy(certificate: X509Certificate, issuer: X509Certificate): boolean {
   return certificate.checkIssued(issuer) && certificate.verify(issuer.publicKey)
 }
 
@@ -110,8 +111,11 @@ function checkAuthorities(ca: Pem, nowMs: number): string {
   return trusted.join('')
 }
 
-/** Throws USAGE for an unusable text, and UNAUTHENTICATED or TLS_FAILED for what is untrusted or out of date. */
-export function checkMaterial(texts: MaterialTexts, { node, nowMs = Date.now() }: MaterialChecks): CheckedMaterial {
+/** Rejects with USAGE for an unusable text, and UNAUTHENTICATED or TLS_FAILED for what is untrusted or out of date. */
+export async function checkMaterial(
+  texts: MaterialTexts,
+  { node, nowMs = Date.now() }: MaterialChecks,
+): Promise<CheckedMaterial> {
   const ca = texts.ca && checkAuthorities(texts.ca, nowMs)
   if (texts.own === undefined) return { ca, own: undefined, expiresMs: undefined }
   const { cert } = texts.own
@@ -132,7 +136,14 @@ export function checkMaterial(texts: MaterialTexts, { node, nowMs = Date.now() }
     throw refused(cert, `cannot be used for TLS: ${(error as Error).message}`, error)
   }
   const expiresMs = Math.min(...[leaf, ...issuers].map((one) => validityOf(one).notAfterMs))
-  return { ca, own: { chain, key, identity }, expiresMs }
+  const material = { ca, own: { chain, key, identity }, expiresMs }
+  const problem = node && (await handshakeProblem(material))
+  if (problem === undefined) return material
+  const advice =
+    problem === 'INVALID_PURPOSE'
+      ? ': it needs the key usage digitalSignature, and its CAs must allow serverAuth and clientAuth'
+      : ''
+  throw refused(cert, `is rejected in a TLS handshake (${problem})${advice}`)
 }
 
 /** Throws USAGE. */
@@ -149,7 +160,7 @@ export async function readMaterial({ ca, cert, key }: MaterialSources): Promise<
   }
 }
 
-/** Reads and checks. Rejects as `checkMaterial` throws. */
+/** Reads and checks. Rejects as `checkMaterial` does. */
 export async function loadMaterial(sources: MaterialSources, checks: MaterialChecks = {}): Promise<CheckedMaterial> {
   return checkMaterial(await readMaterial(sources), checks)
 }

@@ -34,7 +34,7 @@ export async function watchMaterial(
   onChange: () => void,
 ): Promise<ReloadingMaterial> {
   const first = await readMaterial(sources)
-  let current = checkMaterial(first, { node, nowMs: clock.wallMs() })
+  let current = await checkMaterial(first, { node, nowMs: clock.wallMs() })
   let loaded = JSON.stringify(first)
   let reported: string | undefined
 
@@ -48,7 +48,7 @@ export async function watchMaterial(
         return
       }
       // A refused set is checked again each time, because it may only be not yet valid.
-      const next = checkMaterial(texts, { node, nowMs: clock.wallMs() })
+      const next = await checkMaterial(texts, { node, nowMs: clock.wallMs() })
       const [was, is] = [current, next].map(({ own }) => own?.identity.cluster)
       if (is !== was) throw new StoreError('USAGE', `the new certificate is for cluster ${is}, not for ${was}`)
       current = next

@@ -12,7 +12,8 @@ import { utf8 } from '../../base/bytes.ts'
 import type { AuditLog } from '../../ports/security.ts'
 import { nodeCrypto } from '../system/crypto.ts'
 import type { ServerSecurity } from '../tls/types.ts'
-import { type HttpServer, listenHttp } from './http-listen.ts'
+import { type HttpServer, type HttpUse, listenHttp } from './http-listen.ts'
+import { createHttpOrHttps } from './http-or-https.ts'
 
 const connectionsMax = 256
 
@@ -101,6 +102,12 @@ function serve(page: AdminPage, request: IncomingMessage, response: ServerRespon
 
 /** Listens on `host`:`port` (port 0: any free one). PORT_IN_USE when it is taken, USAGE when it cannot be used. */
 export function listenAdmin(host: string, port: number, page: AdminPage): Promise<HttpServer> {
-  const use = { purpose: 'HTTP', whenTaken: '; a node also needs its port + 1000', connectionsMax }
+  const tls = page.security?.server
+  const use: HttpUse = {
+    purpose: 'HTTP',
+    whenTaken: '; a node also needs its port + 1000',
+    connectionsMax,
+    ...(tls && { create: (options, onRequest) => createHttpOrHttps(() => tls.material(), options, onRequest) }),
+  }
   return listenHttp(host, port, use, (request, response) => serve(page, request, response))
 }

@@ -9,12 +9,13 @@ import { randomBytes } from 'node:crypto'
 import { existsSync } from 'node:fs'
 import { link, mkdir, open, rename, rm } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
-import { masterKeyBytes } from '../../config/secrets.ts'
+import { masterKeyBytes, readMasterKey } from '../../config/secrets.ts'
 import { changeNames } from '../../drivers/fs/files.ts'
 import { validityOf, validityProblem } from '../../drivers/tls/identity.ts'
 import {
   type CertificateAndKey,
   type CertificateRequest,
+  clusterOfAuthority,
   createAuthority,
   issueCertificate,
 } from '../../drivers/tls/issue.ts'
@@ -41,12 +42,12 @@ export interface InitOptions {
   /** Default: a random name. */
   readonly cluster?: string | undefined
   readonly notAfterMs?: number | undefined
-  /** False for the new CA of a rotation, because the cluster keeps its master key. */
+  /** False if the caller keeps the master key elsewhere. */
   readonly withMasterKey?: boolean
 }
 
 export interface IssueOptions {
-  /** The directory for the two files. Default: that of the CA. */
+  /** The directory for the certificate, its key and a copy of ca.pem. Default: that of the CA. */
   readonly out?: string | undefined
   /** Replace existing files, to renew a certificate. */
   readonly replace?: boolean | undefined
@@ -87,9 +88,26 @@ async function writeFile(path: string, text: string, replace: boolean): Promise<
   }
 }
 
+function masterKeyText(key: Uint8Array): string {
+  return `${Buffer.from(key).toString('hex')}\n`
+}
+
 function refuseExisting(paths: readonly string[], advice: string): void {
   const found = paths.find((path) => existsSync(path))
   if (found !== undefined) throw new StoreError('ALREADY_EXISTS', `${JSON.stringify(found)} already exists: ${advice}`)
+}
+
+async function writeAuthority(
+  directory: string,
+  texts: Record<keyof AuthorityFiles, string | undefined>,
+): Promise<AuthorityFiles> {
+  const files = authorityFiles(directory)
+  refuseExisting(Object.values(files), 'a CA or a master key is never overwritten, so name another directory')
+  for (const name of ['caKey', 'masterKey', 'ca'] as const) {
+    const text = texts[name]
+    if (text !== undefined) await writeFile(files[name], text, false)
+  }
+  return files
 }
 
 /** Creates a CA and a master key. Throws ALREADY_EXISTS, USAGE or IO. */
@@ -97,13 +115,32 @@ export async function initCertificates(
   directory: string,
   { cluster = `holdfast-${randomBytes(4).toString('hex')}`, notAfterMs, withMasterKey = true }: InitOptions = {},
 ): Promise<AuthorityFiles & { readonly cluster: string }> {
-  const files = authorityFiles(directory)
-  refuseExisting(Object.values(files), 'a CA or a master key is never overwritten, so name another directory')
-  const authority = await createAuthority(cluster, notAfterMs === undefined ? {} : { notAfterMs })
-  await writeFile(files.caKey, authority.key, false)
-  if (withMasterKey) await writeFile(files.masterKey, `${randomBytes(masterKeyBytes).toString('hex')}\n`, false)
-  await writeFile(files.ca, authority.cert, false)
-  return { ...files, cluster }
+  const { cert: ca, key: caKey } = await createAuthority(cluster, notAfterMs === undefined ? {} : { notAfterMs })
+  const masterKey = withMasterKey ? masterKeyText(randomBytes(masterKeyBytes)) : undefined
+  return { ...(await writeAuthority(directory, { ca, caKey, masterKey })), cluster }
+}
+
+/**
+ * Creates the successor of the CA in `previous`, for the same cluster and with a copy of its master key. ca.pem lists
+ * both CAs, and ca-new.pem only the new one. The old CA's key is not needed. Throws ALREADY_EXISTS, USAGE or IO.
+ */
+export async function rotateAuthority(
+  previous: string,
+  directory: string,
+  notAfterMs: number,
+): Promise<AuthorityFiles & { readonly cluster: string; readonly newCa: string }> {
+  const old = authorityFiles(previous)
+  const pem = await readPem('CA', old.ca)
+  const trusted = parseCertificates(pem)
+  const cluster = clusterOfAuthority(trusted[0])
+  if (cluster === undefined) throw refused(pem, 'was not made by "holdfast cert init": use --cluster instead')
+  const key = existsSync(old.masterKey) ? readMasterKey(old.masterKey, {}) : undefined
+  const { cert, key: caKey } = await createAuthority(cluster, { notAfterMs })
+  const masterKey = key && masterKeyText(key)
+  const files = await writeAuthority(directory, { ca: cert + trusted.join(''), caKey, masterKey })
+  const newCa = resolve(directory, 'ca-new.pem')
+  await writeFile(newCa, cert, true)
+  return { ...files, cluster, newCa }
 }
 
 /** The CA that ca.key belongs to. During a rotation ca.pem lists another one too. Throws USAGE. */
@@ -130,8 +167,13 @@ export async function issueNodeFiles(
   { out = directory, replace = false }: IssueOptions = {},
 ): Promise<NodeFiles> {
   const issued = await issueCertificate(await readAuthority(directory), request)
-  const files = { ...nodeFiles(out, request.role, request.node), ca: authorityFiles(directory).ca }
-  if (!replace) refuseExisting([files.cert, files.key], 'to renew the certificate, add --force')
+  const files = nodeFiles(out, request.role, request.node)
+  const { text: ca } = await readPem('CA', authorityFiles(directory).ca)
+  const copiesCa = !existsSync(files.ca) || (await readPem('CA', files.ca)).text !== ca
+  if (copiesCa) refuseExisting([authorityFiles(out).caKey], 'that directory has its own CA, so name another one')
+  if (!replace)
+    refuseExisting([files.cert, files.key, ...(copiesCa ? [files.ca] : [])], 'to renew the certificate, add --force')
+  if (copiesCa) await writeFile(files.ca, ca, replace)
   await writeFile(files.key, issued.key, replace)
   await writeFile(files.cert, issued.cert, replace)
   return files

@@ -2,6 +2,7 @@
 
 import type { Command } from 'commander'
 import type { Surroundings } from '../../cli/context.ts'
+import { addCertCommands } from '../certs/cert-commands.ts'
 import { addBenchRepair } from '../drill/bench-repair-command.ts'
 import { addNodeCommands } from '../node/node-commands.ts'
 import { addBackupCommands } from './backup-commands.ts'
@@ -11,5 +12,6 @@ export function addMainCommands(program: Command, surroundings: Surroundings): v
   addNodeCommands(program)
   addConsoleCommand(program, surroundings)
   addBackupCommands(program, surroundings)
+  addCertCommands(program, surroundings)
   addBenchRepair(program, surroundings)
 }

@@ -1,0 +1,68 @@
+/** `holdfast cert init | issue | show | revoke`. Only `revoke` needs a running cluster. */
+
+import type { Command } from 'commander'
+import { type CommonOptions, runWithStore, type Surroundings, withCommon } from '../../cli/context.ts'
+import { examples } from '../../cli/format.ts'
+import { StoreError } from '../../model/errors.ts'
+import { quote } from '../../model/names.ts'
+import { type NodeRole, nodeRoles } from '../../model/security.ts'
+import type { InitFlags, IssueFlags, ShowFlags } from './offline-commands.ts'
+
+function roleOf(text: string): NodeRole {
+  const role = nodeRoles.find((one) => one === text)
+  if (role !== undefined) return role
+  throw new StoreError('USAGE', `${quote(text)} is not a role: use meta (also for a witness), storage or gateway`)
+}
+
+function offline(command: Command): Command {
+  return command
+    .option('--dir <dir>', 'directory of the CA', './holdfast-certs')
+    .option('--json', 'print one JSON document on stdout')
+    .option('--verbose', 'show the causes of an error')
+}
+
+export function addCertCommands(program: Command, surroundings: Surroundings): void {
+  const cert = program
+    .command('cert')
+    .description("create a cluster's CA, and issue, show and revoke node certificates")
+  offline(cert.command('init'))
+    .description('create a CA and a master key; existing ones are never overwritten')
+    .option('--cluster <name>', 'name of the cluster in its certificates (default: a random name)')
+    .option('--days <n>', 'validity of the CA (default: 3650)')
+    .option('--rotate <dir>', 'create the successor of the CA in this directory, with its cluster name and master key')
+    .addHelpText('after', examples('holdfast cert init --cluster prod', 'holdfast cert init --dir new --rotate old'))
+    .action(async (flags: InitFlags) => (await import('./offline-commands.ts')).runInit(flags, surroundings))
+  offline(cert.command('issue <role> <node>'))
+    .description('issue a certificate and a key for a meta, storage or gateway node')
+    .option('--host <name...>', 'every host name and IP address at which others reach the node')
+    .option('--days <n>', 'validity of the certificate (default: 365)')
+    .option('--out <dir>', 'write the files and a copy of ca.pem here, to copy to the node (default: --dir)')
+    .option('--force', 'renew: replace the existing files, and keep their hosts unless --host is given')
+    .addHelpText(
+      'after',
+      examples(
+        'holdfast cert issue meta m1 --host m1.example.com 10.0.0.1',
+        'holdfast cert issue storage s1 --host 10.0.0.11 --out s1',
+      ),
+    )
+    .action(async (role: string, node: string, flags: IssueFlags) =>
+      (await import('./offline-commands.ts')).runIssue(roleOf(role), node, flags, surroundings),
+    )
+  offline(cert.command('show [file...]'))
+    .description('show the identity, hosts, issuer and expiry of certificates (default: all in --dir)')
+    .addHelpText('after', examples('holdfast cert show', 'holdfast cert show /etc/holdfast/meta-m1.pem'))
+    .action(async (files: string[], flags: ShowFlags) =>
+      (await import('./offline-commands.ts')).runShow(files, flags, surroundings),
+    )
+  withCommon(cert.command('revoke <role> <node>'))
+    .description('make the cluster reject every certificate that has been issued to a node so far')
+    .addHelpText('after', examples('holdfast cert revoke storage s3'))
+    .action((text: string, node: string, options: CommonOptions) => {
+      const role = roleOf(text)
+      return runWithStore(surroundings, options, async (run) => {
+        await run.store.access.security.revokeCertificate(role, node, run.limits)
+        const next = `to admit the node again, run "holdfast cert issue ${role} ${node} --force"`
+        run.result({ role, node, revoked: true }, `revoked the certificates of ${role} node ${node}; ${next}`)
+      })
+    })
+}

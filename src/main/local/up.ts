@@ -400,7 +400,7 @@ export async function runUp(
     throw asStoreError(error, 'start the cluster')
   }
   // A console without a login would give every visitor the rights of this process.
-  const page = await openConsole(plan.secure ? [] : ports, store, say)
+  const page = await openConsole(ports, plan.secure ? { meta, ca: securityEntry(plan.dir).ca } : store, say)
   cluster.console = page?.url
   cluster.save()
   if (!controller.signal.aborted) {

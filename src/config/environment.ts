@@ -4,12 +4,20 @@ import { closest } from '../base/suggest.ts'
 import { quote } from '../model/names.ts'
 import { accessKeyVariable, caVariable, secretKeyVariable } from './client-security.ts'
 import { metaOptions, storageOptions } from './options.ts'
+import { masterKeyVariable } from './secrets.ts'
 
 export type Environment = Readonly<Record<string, string | undefined>>
 
 const prefix = 'HOLDFAST_'
 /** Variables that are not node options. */
-const otherVariables = ['HOLDFAST_LANE', 'HOLDFAST_PROFILE', caVariable, accessKeyVariable, secretKeyVariable]
+const otherVariables = [
+  'HOLDFAST_LANE',
+  'HOLDFAST_PROFILE',
+  caVariable,
+  accessKeyVariable,
+  secretKeyVariable,
+  masterKeyVariable,
+]
 /** The tests and benchmarks read these, and the processes that they start inherit them. */
 const developerVariables = ['HOLDFAST_SEED', 'HOLDFAST_BENCH_DIR']
 

@@ -12,6 +12,7 @@ import type { Leadership } from '../../src/meta/control/leadership.ts'
 import type { AwaitedDisk } from '../../src/meta/control/reconcile/reconcile.ts'
 import type { HeldBack } from '../../src/meta/control/reconcile/strays.ts'
 import type { NodeActionRequest } from '../../src/meta/control/placement/node-actions.ts'
+import type { HandlerDeps } from '../../src/meta/rpc/deps.ts'
 import { createCalls } from '../../src/meta/rpc/handlers.ts'
 import { createMachine, type MetaMachine } from '../../src/meta/state/machine.ts'
 import { type MetaService, serveMeta } from '../../src/meta/rpc/serve.ts'
@@ -191,6 +192,7 @@ export class MetaKit implements NetServer {
   readonly log: LocalLog
   readonly control = new FakeControl()
   readonly service: MetaService
+  readonly deps: HandlerDeps
   /** Serves the same calls on a real network. */
   readonly serve: (server: NetServer) => MetaService
   /** Newest versions that the meta nodes support. */
@@ -240,7 +242,8 @@ export class MetaKit implements NetServer {
         return to ?? 'm2'
       },
     }
-    const calls = createCalls({ env, machine, replicator, control: this.control, minZones })
+    this.deps = { env, machine, replicator, control: this.control, minZones }
+    const calls = createCalls(this.deps)
     this.serve = (server) => serveMeta(server, calls, env, { clusterId: () => id(0xc1), waited: () => undefined })
     this.service = this.serve(this)
   }

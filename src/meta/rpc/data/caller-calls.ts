@@ -5,7 +5,7 @@ import type { HandlerDeps, MetaCalls } from '../deps.ts'
 import { requireLeader } from '../propose.ts'
 
 export function createCallerCalls(deps: HandlerDeps): Pick<MetaCalls, 'diskGenerations' | 'whoAmI'> {
-  const { points, queries } = deps.machine
+  const { queries } = deps.machine
   return {
     /** Advisory, so it needs no barrier: the commit decides which replicas count. */
     diskGenerations: async (_request, _ticket, caller) => {
@@ -14,7 +14,7 @@ export function createCallerCalls(deps: HandlerDeps): Pick<MetaCalls, 'diskGener
       const disks = await queries.disks()
       return {
         disks: disks
-          .filter(({ record }) => record.live && points.node(record.node)?.health !== 'down')
+          .filter(({ record }) => record.live)
           .map(({ number, record }) => ({ disk: number, generation: record.generation })),
       }
     },

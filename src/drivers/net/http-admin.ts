@@ -85,7 +85,8 @@ function replyTo(page: AdminPage, request: IncomingMessage): Reply {
   const problem = token === undefined ? undefined : tokenProblem(request, token)
   if (problem === undefined) return route.reply(page)
   const who = request.headers.authorization === undefined ? 'anonymous' : 'unknown'
-  const from = request.socket.remoteAddress ?? ''
+  const { remoteAddress = '', remotePort = 0 } = request.socket
+  const from = `${remoteAddress.includes(':') ? `[${remoteAddress}]` : remoteAddress}:${remotePort}`
   page.security?.audit?.record({ who, call: `GET ${path}`, from, result: 'UNAUTHENTICATED' }, true)
   return { status: 401, body: `${problem}\n`, headers: { 'www-authenticate': 'Bearer' } }
 }

@@ -52,7 +52,7 @@ export function createAuditLog(clock: Clock, sink: AuditSink, recordsData: boole
 
   function coalesced(entry: AuditEntry): void {
     // Each connection of a host has another port.
-    const fields = fieldsOf({ ...entry, from: entry.from.replace(/(?<=^[^:]*|\]):\d+$/, ''), trace: undefined })
+    const fields = fieldsOf({ ...entry, from: entry.from.replace(/:\d+$/, ''), trace: undefined })
     if (countRepeat(fields)) return
     timer ??= clock.after(auditWindowMs, endWindow)
     if (repeats.size < auditKindsMax) {

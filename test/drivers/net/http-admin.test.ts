@@ -83,12 +83,8 @@ describe('HTTP port of a node with a certificate', () => {
       expect(answer).include(permission === 'anyone' ? expected : '200 hidden_metric 1')
     }
     expect(audited).length(Object.keys(strangers).length)
-    expect(audited[1]).deep.equal({
-      who: 'unknown',
-      call: 'GET /metrics',
-      from: '127.0.0.1',
-      result: 'UNAUTHENTICATED',
-    })
+    expect(audited[1]).include({ who: 'unknown', call: 'GET /metrics', result: 'UNAUTHENTICATED' })
+    expect(audited[1]?.from).match(/^127\.0\.0\.1:\d+$/)
     for (const path of ['/metrics/', '//metrics', '/livez/../metrics']) expect(await ask(path)).match(/^404/)
   })
 

@@ -9,7 +9,7 @@ import { Action, Field } from './forms.tsx'
 
 const example = JSON.stringify({
   Version: '2012-10-17',
-  Statement: [{ Effect: 'Allow', Action: ['s3:GetObject'], Resource: ['arn:aws:s3:::BUCKET/*'] }],
+  Statement: [{ Effect: 'Allow', Action: ['s3:GetObject'], Resource: ['arn:aws:s3:::my-bucket/*'] }],
 })
 
 function Editor({ json, readOnly = false }: { readonly json: string; readonly readOnly?: boolean }): VNode {

@@ -9,6 +9,8 @@ export interface SecurityConfig {
   /** Undefined in mode `off`. */
   readonly tls: { readonly ca: string; readonly cert: string; readonly key: string } | undefined
   readonly masterKeyFile: string | undefined
+  /** The check value of the master key that the given one may replace. */
+  readonly replacesMasterKey?: string
   readonly metricsTokenFile: string | undefined
   /** A path, `-` for the node's log, or undefined for the default. */
   readonly auditLog: string | undefined
@@ -35,6 +37,18 @@ function modeOf(values: ConfigValues, hasCertificate: boolean): SecurityMode {
   throw invalidValue(values, 'security', `mode ${mode} needs ${tlsFlags}: create the files with "holdfast cert"`)
 }
 
+function replacedKeyOf(values: ConfigValues): Pick<SecurityConfig, 'replacesMasterKey'> {
+  const name = 'replace-master-key'
+  if (values.byName[name] === undefined) return {}
+  const check = textOf(values, name)
+  if (/^[0-9a-f]{16}$/.test(check)) return { replacesMasterKey: check }
+  throw invalidValue(
+    values,
+    name,
+    'give the 16 hex digits of the check value that the refused start printed, not a key',
+  )
+}
+
 /** Throws USAGE. */
 export function securityConfig(values: ConfigValues): SecurityConfig {
   const [ca, cert, key] = tlsOptions.map((name) => pathOf(values, name))
@@ -53,6 +67,7 @@ export function securityConfig(values: ConfigValues): SecurityConfig {
     mode,
     tls: mode === 'off' ? undefined : tls,
     masterKeyFile: pathOf(values, 'master-key-file'),
+    ...replacedKeyOf(values),
     metricsTokenFile,
     auditLog: pathOf(values, 'audit-log'),
     auditData: switchOf(values, 'audit-data'),

@@ -95,6 +95,7 @@ export function addBackupCommands(program: Command, surroundings: Surroundings):
     .option('--advertise <h:p,...>', 'addresses at which others reach the node (default: the listen address)')
     .option('--seen <n>', 'cluster incarnation that the storage nodes report, if higher than that of the backup')
     .option('--copy', 'restore as a separate cluster for inspection; no storage node will join it')
+    .option('--master-key-file <file>', 'check this master key against the backup (default: HOLDFAST_MASTER_KEY)')
     .option('--json', 'print one JSON document on stdout')
     .option('--verbose', 'show the causes of an error')
     .addHelpText(

@@ -43,7 +43,10 @@ export async function presenceAt(
     const hello = await net.call(address, raftMethods.hello, nobody, { timeoutMs: answerMs })
     return hello.clusterId === clusterId ? 'runs' : undefined
   } catch (error) {
-    return asStoreError(error, 'ask a meta node').code === 'TIMEOUT' ? 'does not answer' : undefined
+    const { code } = asStoreError(error, 'ask a meta node')
+    // Such a node names its cluster only to another meta node, so it may be a member.
+    if (code === 'UNAUTHENTICATED' || code === 'PERMISSION_DENIED') return 'answers and requires a certificate'
+    return code === 'TIMEOUT' ? 'does not answer' : undefined
   }
 }
 

@@ -5,6 +5,7 @@
 
 import { existsSync } from 'node:fs'
 import { resolve } from 'node:path'
+import { warn } from '../../cli/context.ts'
 import { table } from '../../cli/format.ts'
 import { isNodeId } from '../../model/ids.ts'
 import { StoreError } from '../../model/errors.ts'
@@ -14,11 +15,12 @@ import { createNodeEnv } from '../compose.ts'
 import { giveToOwner } from '../node/disk-directory.ts'
 import { metaStores } from '../node/meta-stores.ts'
 import { presenceAt, checkNoLiveLeader } from './presence.ts'
-import type { NodeStores } from '../../meta/wal/backend.ts'
+import { RecoveredSecurity } from './recovered-security.ts'
 import {
   inspectMeta,
   repairMeta,
   type RecoverOptions,
+  recoveredAccess,
   recoverMeta,
   type SurvivorReport,
 } from '../../meta/recovery/recover.ts'
@@ -27,6 +29,7 @@ export interface RecoverFlags {
   readonly data?: string
   readonly id?: string
   readonly dropDamaged?: boolean
+  readonly masterKeyFile?: string
   readonly yes?: boolean
   readonly json?: boolean
 }
@@ -81,7 +84,7 @@ function showDamage({ lost, copy }: KvRepairResult): string {
 
 /**
  * Shows what would be recovered, or recovers it with `yes`. Throws USAGE, NOT_FOUND, CONDITION_FAILED (also without
- * `yes`), LOCKED while the node runs, CORRUPT or DATA_LOST.
+ * `yes`), LOCKED while the node runs, CORRUPT, DATA_LOST or UNAUTHENTICATED (wrong master key).
  */
 export async function runRecover(flags: RecoverFlags, print: (text: string) => void): Promise<void> {
   const { data, id, dropDamaged = false, yes = false, json = false } = flags
@@ -91,16 +94,18 @@ export async function runRecover(flags: RecoverFlags, print: (text: string) => v
   if (!isNodeId(id)) throw new StoreError('USAGE', `--id ${quote(id)} is not a node name`)
   const dir = resolve(data)
   if (!existsSync(dir)) throw new StoreError('NOT_FOUND', `recover the metadata: there is no directory ${quote(dir)}`)
+  const security = new RecoveredSecurity(flags.masterKeyFile, process.env)
   const { net } = await createNodeEnv({ level: 'error' })
   try {
-    const options = {
+    const options: RecoverOptions = {
       expect: id,
       dropDamaged,
+      checkAccess: (access) => security.check(access),
       presenceAt: (address: string, clusterId: string) => presenceAt(net, address, clusterId),
       checkStorage: (addresses: readonly string[], clusterId: string) =>
         checkNoLiveLeader('recover the metadata', addresses, clusterId, (line) => process.stderr.write(`${line}\n`)),
     }
-    await recover(metaStores(dir), options, { dropDamaged, yes, json }, print)
+    await recover(dir, options, security, { dropDamaged, yes, json }, print)
   } finally {
     await giveToOwner(dir)
     await net.close()
@@ -110,11 +115,13 @@ export async function runRecover(flags: RecoverFlags, print: (text: string) => v
 type Choices = Required<Pick<RecoverFlags, 'dropDamaged' | 'yes' | 'json'>>
 
 async function recover(
-  stores: NodeStores,
+  dir: string,
   options: RecoverOptions,
+  security: RecoveredSecurity,
   { dropDamaged, yes, json }: Choices,
   print: (text: string) => void,
 ): Promise<void> {
+  const stores = metaStores(dir)
   const damage = dropDamaged ? await repairMeta(stores, options, !yes) : undefined
   const isDamaged = damage !== undefined && damage.lost.length > 0
   if (isDamaged && !json) print(showDamage(damage))
@@ -123,8 +130,14 @@ async function recover(
     throw new StoreError('CONDITION_FAILED', 'nothing was changed: give --yes to recover without these records')
   }
   const report = await (yes ? recoverMeta : inspectMeta)(stores, options)
-  if (json) print(JSON.stringify({ recovered: yes, ...report, ...(isDamaged ? { damage } : {}) }))
-  else if (yes) print(`recovered\n\n${showReport(report)}\n\n${showDamaged(report)}${nextSteps(report)}`)
-  else print(`${showReport(report)}\n\n${showDamaged(report)}${meaning}`)
+  if (yes) {
+    security.note(await recoveredAccess(stores))
+    await security.keepMode(dir)
+  }
+  for (const warning of security.warnings()) warn(process, warning)
+  const about = `${showReport(report)}${security.show('the last entry above')}\n\n${showDamaged(report)}`
+  if (json) print(JSON.stringify({ recovered: yes, ...report, ...security.fields(), ...(isDamaged ? { damage } : {}) }))
+  else if (yes) print(`recovered\n\n${about}${nextSteps(report)}`)
+  else print(about + meaning)
   if (!yes) throw new StoreError('CONDITION_FAILED', 'nothing was changed: give --yes to recover from this directory')
 }

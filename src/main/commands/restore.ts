@@ -13,7 +13,7 @@ import { metaOptions } from '../../config/options.ts'
 import { type BackupHead, BackupReader } from '../../core/meta/schema/backup-format.ts'
 import { quoted } from '../../drills/schedule.ts'
 import { createXxHasher } from '../../drivers/system/hasher.ts'
-import type { Surroundings } from '../../cli/context.ts'
+import { environmentOf, type Surroundings, warn } from '../../cli/context.ts'
 import { fileError } from '../../cli/data/local/files.ts'
 import { StoreError } from '../../model/errors.ts'
 import { incarnationMax } from '../../model/fence.ts'
@@ -22,6 +22,7 @@ import { quote } from '../../model/names.ts'
 import type { BackupSummary } from '../../sdk/api/admin-types.ts'
 import type { Presence } from '../../meta/recovery/recover.ts'
 import { type RestoreReport, restoreMeta } from '../../meta/recovery/restore.ts'
+import { RecoveredSecurity } from './recovered-security.ts'
 import { showBackup } from './backup-summary.ts'
 import { createNodeEnv } from '../compose.ts'
 import { metaStores } from '../node/meta-stores.ts'
@@ -36,6 +37,7 @@ export interface RestoreFlags {
   readonly advertise?: string
   readonly seen?: string
   readonly copy?: boolean
+  readonly masterKeyFile?: string
   readonly json?: boolean
 }
 
@@ -69,6 +71,8 @@ export async function verifyBackup(file: string, stdin: Surroundings['stdin']): 
 const refusals: Readonly<Record<Presence, string>> = {
   runs: 'is still running the cluster of this backup: add nodes with "holdfast meta add", permanently stop every node that you are replacing',
   'does not answer': 'accepts connections but does not answer: stop that process',
+  'answers and requires a certificate':
+    'answers and requires a certificate, so it may still run the cluster of this backup: stop that process',
 }
 
 /** Throws if a meta node of the backup's cluster is still present. */
@@ -113,10 +117,15 @@ export function startCommand(node: string, flags: RestoreFlags, addresses: reado
   return quoted(['holdfast', 'meta', '--id', node, ...place, '--data', data, '--peers', `${node}=${addresses[0]}`])
 }
 
-function showRestored(report: RestoreReport, flags: RestoreFlags, addresses: readonly string[]): string {
+function showRestored(
+  report: RestoreReport,
+  flags: RestoreFlags,
+  addresses: readonly string[],
+  security: RecoveredSecurity,
+): string {
   const { node, clusterId, clusterIncarnation, backup } = report
-  const start = startCommand(node, flags, addresses)
-  const about = `restored as cluster ${clusterId}, incarnation ${clusterIncarnation}\n\n${showBackup(backup)}`
+  const start = startCommand(node, flags, addresses) + security.startFlags()
+  const about = `restored as cluster ${clusterId}, incarnation ${clusterIncarnation}\n\n${showBackup(backup)}${security.show('the backup')}`
   if (flags.copy === true) return `${about}\n\nNext:\n  ${start}`
   return `${about}
 
@@ -131,7 +140,7 @@ Next:
   holdfast deletes resume --yes      # permanently deletes those chunks`
 }
 
-/** Throws USAGE, CONDITION_FAILED, CORRUPT, INCOMPATIBLE_VERSION or LOCKED. */
+/** Throws USAGE, CONDITION_FAILED, CORRUPT, INCOMPATIBLE_VERSION, LOCKED or UNAUTHENTICATED (wrong master key). */
 export async function runRestore(file: string, flags: RestoreFlags, surroundings: Surroundings): Promise<void> {
   const { data, id, listen, advertise, seen, copy } = flags
   if (data === undefined || id === undefined || listen === undefined) {
@@ -148,12 +157,14 @@ export async function runRestore(file: string, flags: RestoreFlags, surroundings
   const values = loadConfig(options, { flags: { listen, advertise }, environment: {} })
   const addresses = nodeAddresses(values).advertise
   const dir = resolve(data)
+  const security = new RecoveredSecurity(flags.masterKeyFile, environmentOf(surroundings))
   await checkEmpty(dir)
   const report = await restoreMeta(metaStores(dir), await createXxHasher(), readBackup(file, surroundings.stdin), {
     node: id,
     addresses,
     seen: seen === undefined ? undefined : Number(seen),
     copy,
+    checkAccess: (access) => security.check(access),
     ...(copy === true
       ? {}
       : {
@@ -164,7 +175,11 @@ export async function runRestore(file: string, flags: RestoreFlags, surroundings
             ),
         }),
   })
-  surroundings.stdout.write(
-    `${flags.json === true ? JSON.stringify(report) : showRestored(report, flags, addresses)}\n`,
-  )
+  await security.keepMode(dir)
+  for (const warning of security.warnings()) warn(surroundings, warning)
+  const text =
+    flags.json === true
+      ? JSON.stringify({ ...report, ...security.fields() })
+      : showRestored(report, flags, addresses, security)
+  surroundings.stdout.write(`${text}\n`)
 }

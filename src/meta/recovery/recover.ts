@@ -15,6 +15,7 @@
 
 import { emptyBytes, toHex } from '../../base/bytes.ts'
 import { decode, encode } from '../../base/schema.ts'
+import type { AccessRecord } from '../../core/meta/schema/access-records.ts'
 import { keys } from '../../core/meta/schema/keys.ts'
 import { StoreError } from '../../model/errors.ts'
 import { incarnationMax } from '../../model/fence.ts'
@@ -44,7 +45,7 @@ import {
 import { repairedMarkerFile, repairState } from '../state/corruption-check.ts'
 
 /** `does not answer`: the process exists but is paused or busy, and may resume. */
-export type Presence = 'runs' | 'does not answer'
+export type Presence = 'runs' | 'does not answer' | 'answers and requires a certificate'
 
 /** Probes an address for a member of the cluster. Undefined if there is none. */
 export type PresenceAt = (address: string, clusterId: string) => Promise<Presence | undefined>
@@ -58,6 +59,8 @@ export interface RecoverOptions {
   readonly presenceAt?: PresenceAt
   /** Called with the storage nodes' addresses and the cluster id before any write. May throw to refuse. */
   readonly checkStorage?: (addresses: readonly string[], clusterId: string) => Promise<void>
+  /** Called with the state's security settings before any write. May throw to refuse. */
+  readonly checkAccess?: (access: AccessRecord) => void
   /** Drops the damaged parts of log and identity. For a damaged state, call `repairMeta` first. */
   readonly dropDamaged?: boolean
 }
@@ -297,7 +300,8 @@ async function withSurvivor<T>(
     try {
       const clusterIncarnation = await incarnationToMake(stores, identity)
       const slots = await HardStateSlots.open(stores.files, { ...identity, clusterIncarnation }, true)
-      const { applied, storage } = await inspectState(stores)
+      const { applied, storage, access } = await inspectState(stores)
+      options.checkAccess?.(access)
       const log = await openSurvivorLog(stores, backend, identity, applied, dropDamaged)
       const { recovered, damage } = log
       const gap = idGapFor(recoveryIdGap, clusterIncarnation - identity.clusterIncarnation)
@@ -369,7 +373,7 @@ export function storageAddressesOf({ mode, addresses }: Pick<NodeRecord, 'mode' 
 /** Opens the state as a start does, which verifies it, and closes it again. */
 async function inspectState(
   stores: NodeStores,
-): Promise<Pick<Survivor, 'storage'> & { readonly applied: AppliedRecord }> {
+): Promise<Pick<Survivor, 'storage'> & { readonly applied: AppliedRecord; readonly access: AccessRecord }> {
   const machine = createMachine(stores)
   await machine.open()
   try {
@@ -379,10 +383,16 @@ async function inspectState(
     // The first command creates the cluster record, so any non-empty state must have it.
     const isFounded = nodes.length > 0 || (await queries.buckets('', 1)).length > 0
     if (isFounded && (await queries.cluster()) === undefined) throw clusterLost()
-    return { applied: machine.applied(), storage: nodes.flatMap(({ record }) => storageAddressesOf(record)) }
+    const storage = nodes.flatMap(({ record }) => storageAddressesOf(record))
+    return { applied: machine.applied(), storage, access: machine.points.access() }
   } finally {
     await machine.close()
   }
+}
+
+/** The security settings of a recovered directory. Its state now includes the entries that only the log had. */
+export async function recoveredAccess(stores: NodeStores): Promise<AccessRecord> {
+  return (await inspectState(stores)).access
 }
 
 /** Term of the last entry before `index`. */

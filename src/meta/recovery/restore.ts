@@ -10,6 +10,7 @@
 
 import { toHex } from '../../base/bytes.ts'
 import { decode, encode } from '../../base/schema.ts'
+import type { AccessRecord } from '../../core/meta/schema/access-records.ts'
 import { type BackupHead, BackupReader } from '../../core/meta/schema/backup-format.ts'
 import { keys, prefixEnd } from '../../core/meta/schema/keys.ts'
 import { leaseRecord, nodeRecord } from '../../core/meta/schema/records.ts'
@@ -26,6 +27,7 @@ import { damaged, fillStore } from '../state/image.ts'
 import { type IdGap, applyIdGap, idGapFor, restoreIdGap } from './id-gap.ts'
 import { beginLog, type NodeStores, openBackend } from '../wal/backend.ts'
 import { stateName } from '../state/machine.ts'
+import { createPoints } from '../state/queries.ts'
 import { appendConfig, drawIncarnation, storageAddressesOf } from './recover.ts'
 
 const leasesAtOnce = 1024
@@ -41,6 +43,8 @@ export interface RestoreOptions {
   readonly check?: (head: BackupHead) => Promise<void>
   /** Called with the storage nodes' addresses and the cluster id before the node can start. May throw to refuse. */
   readonly checkStorage?: (addresses: readonly string[], clusterId: string) => Promise<void>
+  /** Called with the backup's security settings before the node can start. May throw to refuse. */
+  readonly checkAccess?: (access: AccessRecord) => void
 }
 
 export interface RestoreReport {
@@ -74,7 +78,8 @@ export async function restoreMeta(
     try {
       await clear(stores)
       await writeIdentity(stores.files, identity)
-      const { index, storage } = await restoreState(stores, backup, head, gap, identity.clusterId)
+      const { index, storage, access } = await restoreState(stores, backup, head, gap, identity.clusterId)
+      options.checkAccess?.(access)
       await options.checkStorage?.(storage, identity.clusterId)
       const { config, recoveryTerm: term } = identity
       const store = await beginLog(backend, { index, term: head.term, config: { index, config } })
@@ -125,14 +130,14 @@ async function clear(stores: NodeStores): Promise<void> {
   await stores.kv.destroy(stateName)
 }
 
-/** Creates the state. Resolves to its new applied index and the storage nodes' addresses. */
+/** Creates the state. Resolves to its new applied index, the storage nodes' addresses and the security settings. */
 async function restoreState(
   stores: NodeStores,
   backup: Backup,
   head: BackupHead,
   gap: IdGap,
   clusterId: string,
-): Promise<{ readonly index: number; readonly storage: readonly string[] }> {
+): Promise<{ readonly index: number; readonly storage: readonly string[]; readonly access: AccessRecord }> {
   const kv = await stores.kv.open(stateName)
   try {
     const applied = await fillStore(kv, backup.pieces())
@@ -141,7 +146,7 @@ async function restoreState(
     if (kv.getSync(keys.cluster()) === undefined) throw damaged('it has no cluster record')
     await endLeases(kv)
     const index = await applyIdGap(kv, gap, clusterId)
-    return { index, storage: await storageIn(kv) }
+    return { index, storage: await storageIn(kv), access: createPoints((key) => kv.getSync(key)).access() }
   } finally {
     await kv.close()
   }

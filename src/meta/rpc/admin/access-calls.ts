@@ -128,7 +128,7 @@ function checkPolicyNames(names: readonly string[]): void {
   for (const name of names) checkAccessName(name, 'policy')
 }
 
-function newKey({ env }: AccessDeps, given: holdfast.v1.NewAccessKey.$Properties | null | undefined): NewKey {
+function newKey(deps: AccessDeps, given: holdfast.v1.NewAccessKey.$Properties | null | undefined): NewKey {
   const [id, secret] = [given?.id ?? '', given?.secret ?? '']
   checkAccessKeyId(id)
   checkSecret(secret)
@@ -136,7 +136,10 @@ function newKey({ env }: AccessDeps, given: holdfast.v1.NewAccessKey.$Properties
   if (expiresMs > expiresMaxMs) {
     throw new StoreError('INVALID_ARGUMENT', 'the key would expire after the year 9999: give milliseconds since 1970')
   }
-  const { security, entropy } = env
+  // A follower's version may lag, so it redirects instead.
+  requireLeader(deps)
+  requireVersion(securityVersion, deps.machine.cluster()?.version)
+  const { security, entropy } = deps.env
   if (security === undefined || entropy === undefined) {
     throw new StoreError('INCOMPATIBLE_VERSION', 'this meta node has no cryptography, so it cannot store an access key')
   }

@@ -1,0 +1,100 @@
+/**
+ * The security settings of the state that `restore` or `meta recover` works on. Neither command needs the master key,
+ * but the node will. So a wrong key is refused while nothing is lost yet, and a missing one gives a warning.
+ */
+
+import { plural } from '../../cli/format.ts'
+import type { Environment } from '../../config/environment.ts'
+import { masterKeyVariable, readMasterKey } from '../../config/secrets.ts'
+import { accessDefault, type AccessRecord } from '../../core/meta/schema/access-records.ts'
+import { nodeCrypto } from '../../drivers/system/crypto.ts'
+import { createNodeClock } from '../../drivers/system/clock.ts'
+import { createJsonLog } from '../../drivers/telemetry/log-json.ts'
+import { quoted } from '../../drills/schedule.ts'
+import { replaceAdvice, wrongMasterKey } from '../../meta/state/key-check.ts'
+import { masterKeyCheck } from '../../meta/state/secrets.ts'
+import type { StoreError } from '../../model/errors.ts'
+import { storeMarker } from '../node/security-marker.ts'
+
+export class RecoveredSecurity {
+  readonly #file: string | undefined
+  /** The check value of the given master key. */
+  readonly #given: string | undefined
+  #access: AccessRecord = accessDefault
+
+  /** Throws USAGE if the master key is unreadable or malformed. */
+  constructor(masterKeyFile: string | undefined, environment: Environment) {
+    const key = readMasterKey(masterKeyFile, environment)
+    this.#file = masterKeyFile
+    this.#given = key && masterKeyCheck(nodeCrypto, key)
+  }
+
+  note(access: AccessRecord): void {
+    this.#access = access
+  }
+
+  /** Like `note`, but throws UNAUTHENTICATED if the given master key is not the state's. */
+  check(access: AccessRecord): void {
+    this.note(access)
+    const wrong = this.#mismatch()
+    if (wrong !== undefined) throw wrong
+  }
+
+  #mismatch(): StoreError | undefined {
+    const recorded = this.#access.masterKeyCheck
+    if (this.#given === undefined || recorded === '' || recorded === this.#given) return undefined
+    return wrongMasterKey(this.#given, recorded, `give none here, and ${replaceAdvice(recorded)}`)
+  }
+
+  /** Makes the directory refuse a start without certificates, before the node opens a port. */
+  async keepMode(dir: string): Promise<void> {
+    const env = { clock: createNodeClock(), log: createJsonLog({ level: 'warn' }) }
+    if (this.#access.required) await storeMarker(env, [dir], true)
+  }
+
+  warnings(): string[] {
+    const recorded = this.#access.masterKeyCheck
+    const wrong = this.#mismatch()
+    if (wrong !== undefined) return [wrong.message]
+    if (recorded === '' || this.#given !== undefined) return []
+    const need = `the meta node needs the one with check value ${recorded}, from --master-key-file or ${masterKeyVariable}`
+    return [`the master key is missing, so it was not checked: ${need}. If it is lost, ${replaceAdvice(recorded)}`]
+  }
+
+  get #isUsed(): boolean {
+    const { required, masterKeyCheck: recorded, users } = this.#access
+    return required || recorded !== '' || users > 0
+  }
+
+  /** For --json. Empty for a cluster without any security settings. */
+  fields(): object {
+    const { required, masterKeyCheck: recorded, users } = this.#access
+    const masterKeyChecked = recorded === this.#given
+    return this.#isUsed ? { security: { required, users, masterKeyCheck: recorded || null, masterKeyChecked } } : {}
+  }
+
+  /** A paragraph to append to the report. `since` names the point up to which the state is known. */
+  show(since: string): string {
+    if (!this.#isUsed) return ''
+    const { required, masterKeyCheck: recorded, users } = this.#access
+    const lines = [
+      ...(required
+        ? ['The security mode stays required: the node starts only with a certificate and the master key.']
+        : []),
+      ...(recorded === this.#given ? [`The master key is correct (check value ${recorded}).`] : []),
+      `The metadata holds ${plural(users, 'user')}. Keys and certificates that were revoked after ${since} are valid again,`,
+      'and so are removed users and rights. Check "holdfast key ls" and "holdfast user ls", and revoke them again.',
+    ]
+    return `\n\n${lines.join('\n')}`
+  }
+
+  /** Flags to append to the node's start command. Capital words stand for the operator's files. */
+  startFlags(): string {
+    const { required, masterKeyCheck: recorded } = this.#access
+    const flags = required ? ['--tls-ca', 'CA_FILE', '--tls-cert', 'CERT_FILE', '--tls-key', 'KEY_FILE'] : []
+    const isInEnvironment = this.#given !== undefined && this.#file === undefined
+    if ((required || recorded !== '') && !isInEnvironment)
+      flags.push('--master-key-file', this.#file ?? 'MASTER_KEY_FILE')
+    return flags.length === 0 ? '' : ` ${quoted(flags)}`
+  }
+}

@@ -1,0 +1,120 @@
+/**
+ * Makes sure that all meta nodes use one master key. The first leader that has a key records its check value. A node
+ * with another key would issue capabilities that no storage node accepts, so it does not start, or it stops.
+ */
+
+import { type Command, encodeCommand } from '../../core/meta/schema/commands.ts'
+import { asStoreError, StoreError } from '../../model/errors.ts'
+import { securityVersion } from '../../model/security.ts'
+import type { Timer } from '../../ports/clock.ts'
+import type { Env } from '../../ports/env.ts'
+import type { Replicator } from '../common/types.ts'
+import type { MetaMachine } from './machine.ts'
+import { masterKeyCheck } from './secrets.ts'
+
+const retryMs = 250
+
+interface Parts {
+  readonly machine: Pick<MetaMachine, 'points' | 'cluster' | 'onAccess' | 'onCluster'>
+  readonly replicator: Pick<Replicator, 'propose' | 'barrier' | 'status' | 'clusterIncarnation'>
+  /** The node has the wrong key and must stop. */
+  fatal(reason: Error): void
+}
+
+/** `given` and `recorded` are check values. */
+export function wrongMasterKey(given: string, recorded: string, ifLost: string): StoreError {
+  const facts = `its check value is ${given}, and the cluster's is ${recorded}`
+  return new StoreError(
+    'UNAUTHENTICATED',
+    `the master key is wrong: ${facts}. Give the cluster's key; if that is lost, ${ifLost}`,
+  )
+}
+
+export function replaceAdvice(recorded: string): string {
+  return `start all meta nodes with a new key and --replace-master-key ${recorded}`
+}
+
+export class MasterKeyGuard {
+  readonly #env: Pick<Env, 'clock' | 'log' | 'security'>
+  readonly #parts: Parts
+  /** Undefined if the node has no master key. */
+  readonly #check: string | undefined
+  /** Set from the moment a step is due until it ends. */
+  #timer: Timer | undefined
+  #stopped = false
+
+  constructor(env: Pick<Env, 'clock' | 'log' | 'security'>, parts: Parts) {
+    this.#env = env
+    this.#parts = parts
+    const { security } = env
+    this.#check = security?.masterKey && masterKeyCheck(security.crypto, security.masterKey)
+  }
+
+  /** Call once the state is open. Throws UNAUTHENTICATED if the state records another key. */
+  start(): void {
+    if (this.#check === undefined) return
+    const wrong = this.#mismatch()
+    if (wrong !== undefined) throw wrong
+    this.#parts.machine.onAccess(() => this.#schedule(0))
+    this.#parts.machine.onCluster(() => this.#schedule(0))
+    this.#schedule(0)
+  }
+
+  stop(): void {
+    this.#stopped = true
+    this.#timer?.cancel()
+  }
+
+  get #recorded(): string {
+    return this.#parts.machine.points.access().masterKeyCheck
+  }
+
+  #mismatch(): StoreError | undefined {
+    const recorded = this.#recorded
+    if (['', this.#check, this.#env.security?.replacesMasterKey].includes(recorded)) return undefined
+    return wrongMasterKey(this.#check ?? '', recorded, replaceAdvice(recorded))
+  }
+
+  /** Steps repeat until the state records this node's key. */
+  #schedule(delayMs: number): void {
+    const version = this.#parts.machine.cluster()?.version ?? 0
+    if (this.#stopped || this.#timer !== undefined || version < securityVersion || this.#recorded === this.#check)
+      return
+    this.#timer = this.#env.clock.after(delayMs, () => {
+      this.#step()
+        .catch((error: unknown) => {
+          this.#env.log.debug('master key not confirmed', {
+            reason: asStoreError(error, 'check the master key').message,
+          })
+        })
+        .finally(() => {
+          this.#timer = undefined
+          this.#schedule(retryMs)
+        })
+    })
+  }
+
+  async #step(): Promise<void> {
+    const { machine, replicator } = this.#parts
+    if (this.#mismatch() !== undefined) {
+      // A new member may be replaying entries from before the key was replaced.
+      await replicator.barrier()
+      const wrong = this.#mismatch()
+      if (wrong === undefined || this.#stopped) return
+      this.stop()
+      return this.#parts.fatal(wrong)
+    }
+    // After a recovery, the command that records it comes first (docs/RULES.md, rule 2).
+    const isRecovering = (machine.cluster()?.incarnation ?? 0) < replicator.clusterIncarnation()
+    if (replicator.status().role !== 'leader' || isRecovering) return
+    const replaces = this.#env.security?.replacesMasterKey ?? ''
+    const command: Command = {
+      kind: 'recordMasterKey',
+      nowMs: this.#env.clock.wallMs(),
+      check: this.#check ?? '',
+      replaces,
+    }
+    const reply = await replicator.propose(encodeCommand(command))
+    if (reply.ok) this.#env.log.info('master key recorded', { check: command.check })
+  }
+}

@@ -196,6 +196,14 @@ export const metaOptions: readonly ConfigOption[] = [
     ),
     leader: true,
   },
+  {
+    name: 'replace-master-key',
+    type: 'text',
+    fallback: undefined,
+    value: 'CHECK',
+    doc: 'let the given master key replace the lost or leaked one that has this check value',
+    leader: true,
+  },
   ...leaderOptions.map((option) => ({ ...option, leader: true })),
 ]
 

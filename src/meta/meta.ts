@@ -19,6 +19,7 @@ import { serveBackups } from './recovery/backup.ts'
 import { clusterClock } from './common/cluster-clock.ts'
 import { createCalls } from './rpc/handlers.ts'
 import { readIdentity } from './common/identity.ts'
+import { MasterKeyGuard } from './state/key-check.ts'
 import { type ClusterFacts, createMachine, type MetaMachine } from './state/machine.ts'
 import type { NodeStores } from './wal/backend.ts'
 import { createReplicator, type RaftReplicator } from './raft/host.ts'
@@ -75,6 +76,7 @@ class Node implements MetaNode {
   readonly #replicator: RaftReplicator
   readonly #control: Control
   readonly #security: ClusterSecurity
+  readonly #masterKey: MasterKeyGuard
   #guard: Guard | undefined
   readonly #witness: boolean
   readonly #minZones: number
@@ -108,6 +110,7 @@ class Node implements MetaNode {
       for (const handler of this.#fatalHandlers) handler(reason)
     }
     this.#replicator.onFatal(fatal)
+    this.#masterKey = new MasterKeyGuard(this.#env, { machine: this.#machine, replicator: this.#replicator, fatal })
     this.#security = new ClusterSecurity(env, config, {
       machine: this.#machine,
       replicator: this.#replicator,
@@ -147,6 +150,7 @@ class Node implements MetaNode {
 
   async #openState(): Promise<void> {
     await this.#machine.open()
+    this.#masterKey.start()
     const version = this.#machine.cluster()?.version
     if (version !== undefined) this.#replicator.setVersion(version)
   }
@@ -154,6 +158,7 @@ class Node implements MetaNode {
   async stop(): Promise<void> {
     this.#stopping = true
     this.#security.stop()
+    this.#masterKey.stop()
     this.#stopBackups()
     await this.#drain()
     await this.#control.stop()

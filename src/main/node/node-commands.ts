@@ -156,6 +156,7 @@ function addRecover(meta: Command): void {
     .option('--data <dir>', 'data directory of the surviving node, which must be stopped')
     .option('--id <m>', 'name of the surviving node')
     .option('--drop-damaged', 'drop unreadable records; use only if there is no other copy')
+    .option('--master-key-file <file>', 'check this master key against the state (default: HOLDFAST_MASTER_KEY)')
     .option('--yes', 'recover (default: only show the state and what would be lost)')
     .option('--json', 'print one JSON document on stdout')
     .option('--verbose', 'show the causes of an error')

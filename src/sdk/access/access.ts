@@ -18,6 +18,7 @@ import type { Credentials, SecurityMode } from '../../model/security.ts'
 import type { Entropy } from '../../ports/entropy.ts'
 import type { Env } from '../../ports/env.ts'
 import { type holdfast, v1 } from '../../wire/messages.ts'
+import { withVersionErrors } from '../admin/admin.ts'
 import type {
   Access,
   CallerIdentity,
@@ -33,7 +34,8 @@ import { checkText } from '../call/validate.ts'
 import type { MetaCaller } from '../meta/calls.ts'
 import { createSecurity } from './security.ts'
 
-export function createAccess(env: Env, meta: MetaCaller): Access {
+export function createAccess(env: Env, caller: MetaCaller): Access {
+  const meta = withVersionErrors(caller)
   const users = createUsers(env, meta)
   return {
     users,

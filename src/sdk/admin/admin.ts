@@ -47,7 +47,7 @@ function isUnknownCall({ code, message }: StoreError): boolean {
 }
 
 /** Reports INCOMPATIBLE_VERSION when the leader is too old to know a call. */
-function withVersionErrors(meta: MetaCaller): MetaCaller {
+export function withVersionErrors(meta: MetaCaller): MetaCaller {
   return {
     call: async (kind, request, options) => {
       try {

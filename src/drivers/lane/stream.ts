@@ -48,6 +48,8 @@ export class LaneStream implements FrameStream<LaneFrame> {
   #queue: Queued[] = []
   #ending = false
   #dropped = false
+  /** The connection ended while paused. TLS reports that even before the frames that `reader` holds are delivered. */
+  #isCloseDue = false
   #probes: NodeJS.Timeout | undefined
   /** The last probe is still unsent. This keeps probes from piling up for a peer that does not read. */
   #probing = false
@@ -89,7 +91,8 @@ export class LaneStream implements FrameStream<LaneFrame> {
     socket.on('error', () => undefined) // 'close' follows
     socket.once('close', () => {
       clearInterval(this.#probes)
-      this.#ends.closed()
+      this.#isCloseDue = !this.#isServer && socket.readableEnded && this.reader.paused
+      if (!this.#isCloseDue) this.#ends.closed()
     })
   }
 
@@ -142,6 +145,7 @@ export class LaneStream implements FrameStream<LaneFrame> {
     clearInterval(this.#probes)
     this.reader.drop()
     this.#socket?.resume() // what still arrives is thrown away
+    if (this.#isCloseDue) queueMicrotask(() => this.#closeIfRead())
   }
 
   pause(): void {
@@ -167,7 +171,16 @@ export class LaneStream implements FrameStream<LaneFrame> {
 
   resume(): void {
     this.reader.resume()
-    if (!this.reader.paused) this.#socket?.resume()
+    if (this.reader.paused) return
+    if (this.#isCloseDue) queueMicrotask(() => this.#closeIfRead())
+    else this.#socket?.resume()
+  }
+
+  /** Runs outside of any delivery, because a handler may resume the stream while frames are still held. */
+  #closeIfRead(): void {
+    if (!this.#isCloseDue || (this.reader.paused && !this.#dropped)) return
+    this.#isCloseDue = false
+    this.#ends.closed()
   }
 }
 

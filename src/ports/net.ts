@@ -4,7 +4,7 @@
  * Messages arrive unchanged (TCP and gRPC check them; the data path adds end-to-end checksums) and in order per stream.
  * They may be lost, or duplicated by retries, and a failure does not show whether the peer acted.
  * Errors are StoreErrors: UNAVAILABLE for an unreachable peer or broken connection, TIMEOUT at the deadline, CANCELLED
- * by the signal, or whatever the peer threw.
+ * by the signal, TLS_FAILED for a peer that is not trusted, or whatever the peer threw.
  */
 
 import type { StoreError } from '../model/errors.ts'

@@ -8,6 +8,7 @@
 
 import type { Http2Server, Http2Session } from 'node:http2'
 import type { Socket } from 'node:net'
+import type { StoreError } from '../../model/errors.ts'
 import { answerToHttp1 } from '../grpc/compat.ts'
 import { encodeWelcome } from '../lane/frames.ts'
 import { type LaneHandler, startLane } from '../lane/server.ts'
@@ -24,6 +25,8 @@ const connectionsMax = 4096
 export interface FrontOptions {
   /** Without it the port speaks only plain text. */
   readonly security?: ServerSecurity | undefined
+  /** Called once for each connection that is refused for plain text or a bad certificate. No handler sees its calls. */
+  readonly onRefused?: ((peer: string, error: StoreError) => void) | undefined
   /** The node's HTTP port, which is suggested to HTTP/1.1 clients of this port. */
   readonly httpPort?: number
   /** False: bulk comes by gRPC only; for tests and comparisons. */
@@ -48,7 +51,7 @@ export class Front {
     server: Http2Server,
     lanes: ReadonlyMap<string, LaneHandler>,
     onBroken: (error: Error) => void,
-    { security, httpPort, lane, unauthenticated }: FrontOptions,
+    { security, onRefused, httpPort, lane, unauthenticated }: FrontOptions,
   ) {
     const limits = { ...unauthenticatedLimits, ...unauthenticated }
     const protocols = lane === false ? [alpn.http2] : [alpn.lane, alpn.http2]
@@ -56,7 +59,7 @@ export class Front {
     this.#lanes = lanes
     this.#httpPort = httpPort
     this.#handshakeMs = limits.handshakeMs
-    this.#tls = security && new TlsFront({ security, protocols, limits, onBroken })
+    this.#tls = security && new TlsFront({ security, protocols, limits, onBroken, onRefused })
     this.#listeners = server.listeners('connection')
     server.maxConnections = connectionsMax + (security === undefined ? 0 : limits.connections)
     if (security === undefined && lane === false) return

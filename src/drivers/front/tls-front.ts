@@ -24,6 +24,7 @@ export interface TlsFrontOptions {
   readonly limits: UnauthenticatedLimits
   /** Told why a connection failed or was closed. */
   readonly onBroken: (error: Error) => void
+  readonly onRefused: ((peer: string, error: StoreError) => void) | undefined
 }
 
 function contextOptions({ ca, own }: TlsMaterial): SecureContextOptions {
@@ -77,8 +78,13 @@ export class TlsFront {
   plain(connection: Connection): void {
     connection.transport = 'plain'
     if (!this.isRequired) return
-    const advice = "give the client the cluster's CA file and an access key (HOLDFAST_CA; clients after 0.2.0)"
-    connection.refusal = new StoreError('UNAUTHENTICATED', `this node requires TLS: ${advice}`)
+    const advice = "connect with the cluster's CA file and an access key, from a client newer than 0.2.0"
+    this.#refuse(connection, `this node requires TLS: ${advice}`)
+  }
+
+  #refuse(connection: Connection, reason: string): void {
+    connection.refusal = new StoreError('UNAUTHENTICATED', reason)
+    this.#options.onRefused?.(connection.peer, connection.refusal)
   }
 
   /** Runs the handshake, whose first bytes were put back into the socket. Calls `secured` if it succeeds. */
@@ -145,7 +151,7 @@ export class TlsFront {
     const peer = Peer.of(socket)
     const problem = peer?.problem(material, 'the node')
     if (problem === undefined) connection.certificate = peer
-    else connection.refusal = new StoreError('UNAUTHENTICATED', `the client's certificate ${problem}`)
+    else this.#refuse(connection, `the client's certificate ${problem}`)
     const identity = connection.certificate?.identity()
     const node = identity?.cluster === material.own?.identity.cluster ? identity : undefined
     const authenticated = (): void => {

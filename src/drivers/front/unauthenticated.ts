@@ -2,7 +2,7 @@
  * Limits the connections whose caller is not authenticated yet: their number, streams, bytes and time.
  *
  * A full server never turns a new connection away, because that would let anyone lock clients out. It closes the oldest
- * connection of the host that uses the most, so a flood from one host displaces only that host's own connections.
+ * connection, and prefers a host that uses much of the limit, so that a flood from one host displaces only itself.
  */
 
 import { StoreError } from '../../model/errors.ts'
@@ -41,6 +41,9 @@ export const unauthenticatedLimits: UnauthenticatedLimits = {
 
 /** Bytes outside of streams, such as pings, are noticed by polling. */
 const pollMs = 100
+
+/** A host that uses more than this part of a limit loses its connections first. */
+const floodShare = 1 / 8
 
 const resources = ['connections', 'streams', 'bytes'] as const
 type Resource = (typeof resources)[number]
@@ -113,8 +116,13 @@ export class Unauthenticated {
       host.used += entry[resource]
       hosts.set(connection.host, host)
     }
-    const heaviest = [...hosts.values()].reduce((most, host) => (host.used > most.used ? host : most))
-    this.#close(heaviest.oldest, `the limit on ${resource} was reached`)
+    // In the order of their oldest connections.
+    const users = [...hosts.values()]
+    const heaviest = users.reduce((most, host) => (host.used > most.used ? host : most))
+    // In a flood from many hosts, a client with a few connections could be the heaviest.
+    const [oldest = heaviest] = users
+    const host = heaviest.used > this.#limits[resource] * floodShare ? heaviest : oldest
+    this.#close(host.oldest, `the limit on ${resource} was reached`)
   }
 
   #poll(): void {

@@ -1,7 +1,7 @@
 /**
  * Operations on sockets that Node offers only for some of them.
  *
- * `readInto` relies on undocumented Node behaviour, tested in test/drivers/lane. If that changes, it uses 'data' events,
+ * `readInto` relies on undocumented Node behaviour, tested in test/drivers. If that changes, it uses 'data' events,
  * which cost one more copy.
  */
 

@@ -79,10 +79,12 @@ export class Peer {
       if (material.ca === undefined || this.#trustedUntilMs(material) > 0) return this.#outOfDate(code, judge)
     } else if (code === 'INVALID_PURPOSE') {
       return 'does not allow this use: it needs the extended key usages serverAuth and clientAuth'
+    } else if (code === 'UNABLE_TO_GET_ISSUER_CERT') {
+      return `leads to an intermediate CA whose root ${judge} does not trust; add the root CA to its CA file`
     } else if (!/ISSUER|SELF_SIGNED|SIGNATURE|UNTRUSTED/.test(code)) return `is not valid (${printable(code)})`
     const trusted = material.ca === undefined ? "the system's CAs" : 'its CA file'
     const issuer = printable(String(this.leaf.issuer))
-    return `is signed by a CA that ${judge} does not trust (issuer "${issuer}" is not among ${trusted}); use the CA file and certificates of the same cluster`
+    return `is signed by a CA that ${judge} does not trust (issuer "${issuer}" is not in ${trusted}); use the CA file and certificates of the same cluster`
   }
 
   #outOfDate(code: string, judge: string): string {

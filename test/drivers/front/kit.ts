@@ -9,18 +9,24 @@ import { createTextMetrics } from '../../../src/drivers/telemetry/metrics-text.t
 import type { ServerSecurity, TlsMaterial } from '../../../src/drivers/tls/types.ts'
 import { StoreError } from '../../../src/model/errors.ts'
 import type { Credentials, SecurityMode } from '../../../src/model/security.ts'
-import type { CallContext, Duplex, Method, NetClient } from '../../../src/ports/net.ts'
+import type { BulkCodec, CallContext, Duplex, Method, NetClient } from '../../../src/ports/net.ts'
 import { silentLog } from '../../support/fakes/sinks.ts'
-import { bulkMethod, bytesMethod } from '../grpc/kit.ts'
+import { bytesMethod } from '../grpc/kit.ts'
 
 export const ways = ['unary', 'bare', 'lane'] as const
 export type Way = (typeof ways)[number]
 const services = ['Meta', 'Storage', 'Raft', 'NodeControl'] as const
 type Service = (typeof services)[number]
 
+const bulk: BulkCodec<Uint8Array> = {
+  split: (bytes) => (bytes.length < 1024 ? undefined : { request: 1, bytes }),
+  join: ({ bytes }) => bytes,
+}
+
 export function methodOf(way: Way, service: Service = 'Meta'): Method<Uint8Array, Uint8Array> {
   const path = `/holdfast.v1.${service}/${way}`
-  return way === 'lane' ? bulkMethod(path) : bytesMethod(path, way === 'unary' ? 'unary' : 'stream')
+  const method = bytesMethod(path, way === 'unary' ? 'unary' : 'stream')
+  return way === 'lane' ? { ...method, bulk: { request: bulk, reply: bulk } } : method
 }
 
 export class TestSecurity implements ServerSecurity {

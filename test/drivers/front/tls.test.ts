@@ -5,10 +5,11 @@ import { randomBytes } from 'node:crypto'
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net'
 import { connect as connectTls, createServer as createTlsServer } from 'node:tls'
 import { Client, credentials, type ServiceError } from '@grpc/grpc-js'
-import { splitAddress } from '../../../src/drivers/net/sockets.ts'
+import { readInto, splitAddress } from '../../../src/drivers/net/sockets.ts'
 import type { TlsMaterial } from '../../../src/drivers/tls/types.ts'
+import type { Duplex } from '../../../src/ports/net.ts'
 import { expired, type TestAuthority, testAuthority } from '../../support/certificates.ts'
-import { until } from '../grpc/kit.ts'
+import { bulkMethod, until } from '../grpc/kit.ts'
 import { echo, failureOf, hold, methodOf, Network, TestSecurity, ways } from './kit.ts'
 
 const key = { accessKeyId: 'HFKEY', secretAccessKey: 'good' }
@@ -36,10 +37,12 @@ describe('TLS in the network drivers', () => {
     return `127.0.0.1:${(server.address() as AddressInfo).port}`
   }
 
-  /** A proxy to `address` that records both directions. */
-  async function capture(address: string): Promise<{ address: string; bytes(): Buffer }> {
+  /** A proxy to `address` that records both directions. `holdReplies` delays the node's bytes until it closes. */
+  async function capture(address: string): Promise<{ address: string; bytes(): Buffer; holdReplies(): void }> {
     const sides: Buffer[][] = []
+    const clients: Socket[] = []
     const proxy = createServer((near) => {
+      clients.push(near)
       const far = network.own(connect(splitAddress(address)))
       for (const [from, to] of [
         [near, far],
@@ -50,7 +53,11 @@ describe('TLS in the network drivers', () => {
         from.on('data', (bytes: Buffer) => pieces.push(bytes)).pipe(to)
       }
     })
-    return { address: await listen(proxy), bytes: () => Buffer.concat(sides.flat()) }
+    return {
+      address: await listen(proxy),
+      bytes: () => Buffer.concat(sides.flat()),
+      holdReplies: () => clients.at(-1)?.cork(),
+    }
   }
 
   for (const way of ways) {
@@ -93,7 +100,9 @@ describe('TLS in the network drivers', () => {
       })
 
       it('name what is wrong with the certificate of the client (security rule 10)', async () => {
-        const { address, calls } = await network.serve({ security: new TestSecurity(meta, 'permissive') })
+        const reported: string[] = []
+        const onRefused = (_peer: string, error: Error): void => void reported.push(error.message)
+        const { address, calls } = await network.serve({ security: new TestSecurity(meta, 'permissive'), onRefused })
         const cases: [TlsMaterial, RegExp][] = [
           [await foreign.material('meta', 'm2'), /signed by a CA that the node does not trust/],
           [await foreign.material('meta', 'm2', expired()), /signed by a CA that the node does not trust/],
@@ -104,6 +113,7 @@ describe('TLS in the network drivers', () => {
           const error = await failureOf(echo(network.client({ ca: ca.ca, own }), address, method))
           assert.equal(error.code, 'UNAUTHENTICATED', error.message)
           assert.match(error.message, cause)
+          assert.match(reported.at(-1) ?? '', cause)
         }
         assert.equal(calls.length, 0)
       })
@@ -282,6 +292,17 @@ describe('TLS in the network drivers', () => {
     }
   })
 
+  it('reads a TLS socket directly into given memory on this version of Node', async () => {
+    const address = await listen(
+      createTlsServer(await ca.issue('meta', 'm1'), (socket) => network.own(socket).pipe(socket)),
+    )
+    const socket = network.own(connectTls({ ...splitAddress(address), ca: ca.ca }))
+    await new Promise((resolve) => socket.once('secureConnect', resolve))
+    const memory = Buffer.alloc(5)
+    await new Promise((resolve) => readInto(socket, { next: () => memory, got: resolve, take: resolve }).end('hello'))
+    assert.equal(memory.toString(), 'hello')
+  })
+
   it('delivers nothing on a paused lane, and everything in order afterwards', async () => {
     const { address } = await network.serve({ security: new TestSecurity(meta) })
     const stream = network.client(storage).open(address, methodOf('lane'))
@@ -303,6 +324,43 @@ describe('TLS in the network drivers', () => {
     await until(() => length === bytes.length, 'all bytes are back')
     assert.equal(whilePaused, 0)
     assert.ok(bytes.equals(Buffer.concat(pieces)))
+  })
+
+  it('keeps the replies of a finished lane for a paused client', async () => {
+    const { address, calls } = await network.serve({ security: new TestSecurity(meta) })
+    const proxy = await capture(address)
+    const held = hold(network.client(storage), proxy.address, methodOf('lane'))
+    await held.echo()
+    // The replies and the end of the connection then arrive in one read.
+    proxy.holdReplies()
+    let replies = 0
+    held.stream.onMessage(() => {
+      if (++replies === 1) held.stream.pause()
+    })
+    for (let count = 0; count < 3; count++) held.stream.send(Buffer.from('hello'))
+    held.stream.end()
+    await until(() => replies === 1 && calls[0]?.signal.aborted === true, 'the connection is closed')
+    held.stream.resume()
+    assert.deepEqual([await held.closed, replies], [undefined, 3])
+  })
+
+  it('stops reading a lane that its handler has paused', async () => {
+    const { server, address } = await network.serve({ security: new TestSecurity(meta) })
+    const sink = bulkMethod('/holdfast.v1.Meta/Sink')
+    let served: Duplex<Uint8Array, Uint8Array> | undefined
+    server.stream(sink, (stream) => {
+      served = stream
+      stream.onMessage(() => stream.pause())
+    })
+    const stream = network.client(storage).open(address, sink)
+    stream.send(Buffer.alloc(8_000_000))
+    await until(() => (served?.traffic().receivedBytes ?? 0) > 0, 'the handler has paused')
+    await echo(network.client(storage), address, methodOf('lane'), Buffer.alloc(8_000_000))
+    assert.ok((served?.traffic().receivedBytes ?? 0) < 1_000_000)
+    // The node does not read the cancellation either, so only the reset ends the stream.
+    const closed = new Promise((resolve) => served?.onClose(resolve))
+    stream.destroy()
+    await closed
   })
 
   describe('open connections', () => {
@@ -344,7 +402,7 @@ describe('TLS in the network drivers', () => {
     })
 
     it('are closed when a certificate expires, or a client stops allowing plain text (security rule 10)', async () => {
-      const soon = { notAfterMs: Date.now() + 2000 }
+      const soon = { notAfterMs: Date.now() + 3_600_000 }
       const lasting = await network.serve({ security: new TestSecurity(meta) })
       const expiring = await network.serve({ security: new TestSecurity(await ca.material('meta', 'm2', soon)) })
       const held = [
@@ -356,6 +414,9 @@ describe('TLS in the network drivers', () => {
       const plain = hold(client, (await network.serve()).address, methodOf('bare'))
       await plain.echo()
       isAllowed = false
+      const { now } = Date
+      Date.now = () => now() + 2 * 3_600_000
+      network.onStop(() => (Date.now = now))
       assert.equal((await plain.closed)?.code, 'UNAVAILABLE')
       for (const one of held) await one.closed()
     })

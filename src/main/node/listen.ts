@@ -43,6 +43,8 @@ async function bindPair(
   })
   const server = createGrpcServer({
     ...(security && { security }),
+    onRefused: (from, { code }) =>
+      env.security?.audit.record({ who: 'unknown', call: 'connect', from, result: code }, true),
     log: env.log,
     metrics: env.metrics,
     ready: () => notReady() === undefined,

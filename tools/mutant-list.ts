@@ -1,5 +1,6 @@
 /** The mutants. Each removes one safety rule by patching the compiled code, in a copy that `npm run mutants` makes. */
 
+import { capabilities } from './mutant-capabilities.ts'
 import { engine } from './mutant-engine.ts'
 import { incidents, repair } from './mutant-repair.ts'
 import { type Finder, type Mutant, mutant } from './mutant.ts'
@@ -405,4 +406,5 @@ export const mutants: readonly Mutant[] = [
   ...repair,
   ...incidents,
   ...clients,
+  ...capabilities,
 ]

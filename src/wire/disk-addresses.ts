@@ -52,6 +52,37 @@ function precedesCapability(bytes: Uint8Array, reader: protobuf.Reader, end: num
   return found === at
 }
 
+/** Capabilities that arrive together share a small slab, because a backing store for each costs several microseconds. */
+const slabBytes = 4096
+let slab = new ArrayBuffer(slabBytes)
+let slabUsed = 0
+
+/** Copies a capability, so that a cached manifest does not retain the message buffer. */
+function keep(capability: Uint8Array): Uint8Array {
+  if (slabUsed + capability.length > slabBytes) {
+    slab = new ArrayBuffer(slabBytes)
+    slabUsed = 0
+  }
+  const copy = new Uint8Array(slab, slabUsed, capability.length)
+  copy.set(capability)
+  slabUsed += capability.length
+  return copy
+}
+
+/** Field by field, because the generated constructor copies properties several times slower. */
+function withCapability(codec: Codec, shared: DiskAddress, capability: Uint8Array): DiskAddress {
+  const address = new codec() as DiskAddress
+  address.disk = shared.disk
+  address.node = shared.node
+  address.addresses = shared.addresses
+  address.zone = shared.zone
+  address.health = shared.health
+  address.generation = shared.generation
+  address.addressProblem = shared.addressProblem
+  address.capability = capability
+  return address
+}
+
 /** Installs the cache in the generated codec. */
 export function cacheDiskAddresses(codec: Codec): void {
   const known: (Known | undefined)[] = Array.from({ length: slots })
@@ -82,9 +113,6 @@ export function cacheDiskAddresses(codec: Codec): void {
     }
     reader.pos = pos + entry.bytes.length
     reader.uint32()
-    const { disk, node, addresses, zone, health, generation, addressProblem } = entry.address
-    // A copy, so that a cached manifest does not retain the message buffer.
-    const capability = new Uint8Array(reader.bytes())
-    return new codec({ disk, node, addresses, zone, health, generation, addressProblem, capability }) as DiskAddress
+    return withCapability(codec, entry.address, keep(reader.bytes()))
   }
 }

@@ -7,7 +7,8 @@ const tagBytes = 16
 
 export const nodeCrypto: Crypto = {
   sha256: (data) => createHash('sha256').update(data).digest(),
-  hmac: (key, data) => createHmac('sha256', key).update(data).digest(),
+  // Through a string, because the separate backing store of `digest()` costs as much as the HMAC of a capability.
+  hmac: (key, data) => Buffer.from(createHmac('sha256', key).update(data).digest('binary'), 'binary'),
   deriveKey: (key, purpose) => new Uint8Array(hkdfSync('sha256', key, '', purpose, 32)),
   equal: (a, b) => a.length === b.length && timingSafeEqual(a, b),
   encrypt: (key, nonce, plain, associated) => {

@@ -28,7 +28,8 @@ export class CapabilityIssuer {
     const known = this.#keys.get(period)?.get(node)
     if (known !== undefined) return known
     this.#clusterKey ??= this.#crypto.deriveKey(this.#masterKey, `holdfast capabilities ${this.#clusterId()}`)
-    const key = deriveNodeKey(this.#crypto, this.#clusterKey, period, node)
+    // A copy, because the result may be a view on a pool of buffers.
+    const key = new Uint8Array(deriveNodeKey(this.#crypto, this.#clusterKey, period, node))
     if (++this.#cachedKeys > cachedKeysMax) {
       this.#keys.clear()
       this.#cachedKeys = 1

@@ -5,19 +5,52 @@
  * capabilities are cached, so that one HMAC serves a whole page or lease. Keys are never written to disk.
  */
 
-import { equalBytes } from '../../base/bytes.ts'
-import { type Capability, expiryOf, verifyCapability } from '../../core/capability/format.ts'
+import { equalBytes, getU32, viewOf } from '../../base/bytes.ts'
+import { type Capability, capabilityBytesMax, expiryOf, verifyCapability } from '../../core/capability/format.ts'
 import { periodOf } from '../../core/capability/keys.ts'
 import type { Clock } from '../../ports/clock.ts'
 import type { Crypto } from '../../ports/crypto.ts'
 import type { holdfast } from '../../wire/messages.ts'
 
-/** Size of the direct-mapped cache. Capabilities of the largest size fill it with about 20 MiB. */
-const cacheSlots = 512
-
 interface Verified {
   readonly bytes: Uint8Array
   readonly capability: Capability
+}
+
+/** A direct-mapped cache of verified capabilities, whose bytes lie in one fixed buffer. */
+class VerifiedCache {
+  readonly slotBytes: number
+  readonly #crypto: Crypto
+  readonly #memory: Uint8Array
+  readonly #slots: (Verified | undefined)[]
+
+  constructor(crypto: Crypto, slots: number, slotBytes: number) {
+    this.slotBytes = slotBytes
+    this.#crypto = crypto
+    this.#memory = new Uint8Array(slots * slotBytes)
+    this.#slots = Array.from({ length: slots })
+  }
+
+  /** The signature ends the capability, and its bytes are evenly distributed. */
+  #slotOf(bytes: Uint8Array): number {
+    return getU32(bytes, bytes.length - 4) % this.#slots.length
+  }
+
+  get(bytes: Uint8Array): Capability | undefined {
+    const known = this.#slots[this.#slotOf(bytes)]
+    return known !== undefined && this.#crypto.equal(known.bytes, bytes) ? known.capability : undefined
+  }
+
+  set(bytes: Uint8Array, capability: Capability): void {
+    const slot = this.#slotOf(bytes)
+    const copy = viewOf(this.#memory, slot * this.slotBytes, bytes.length)
+    copy.set(bytes)
+    this.#slots[slot] = { bytes: copy, capability }
+  }
+
+  clear(): void {
+    this.#slots.fill(undefined)
+  }
 }
 
 /** `no-key`: this node has not received the key yet. `expired`: its key is gone. `invalid`: malformed or forged. */
@@ -28,7 +61,9 @@ export class CapabilityVerifier {
   readonly #clock: Clock
   /** By period. */
   #keys = new Map<number, Uint8Array>()
-  readonly #cache: (Verified | undefined)[] = Array.from({ length: cacheSlots })
+  /** For leases and small objects, and for pages of scattered ids. Together they take about 20 MiB at most. */
+  readonly #short: VerifiedCache
+  readonly #long: VerifiedCache
   /** Cluster time minus monotonic time. */
   #offsetMs = 0
   epoch = 0
@@ -36,6 +71,8 @@ export class CapabilityVerifier {
   constructor(crypto: Crypto, clock: Clock) {
     this.#crypto = crypto
     this.#clock = clock
+    this.#short = new VerifiedCache(crypto, 16_384, 192)
+    this.#long = new VerifiedCache(crypto, 128, capabilityBytesMax)
   }
 
   update({ keys, epoch, timeMs }: holdfast.v1.StorageSecurity): void {
@@ -48,7 +85,8 @@ export class CapabilityVerifier {
     }
     if (keys.every(isKnown)) return
     this.#keys = new Map(keys.map(({ period, key }) => [period, new Uint8Array(key)]))
-    this.#cache.fill(undefined)
+    this.#short.clear()
+    this.#long.clear()
   }
 
   /** The cluster's time. */
@@ -60,15 +98,14 @@ export class CapabilityVerifier {
   verify(bytes: Uint8Array): Capability | Unverified {
     const expiresMs = expiryOf(bytes)
     if (expiresMs === undefined) return 'invalid'
-    // The signature ends the capability, and its bytes are evenly distributed.
-    const slot = ((bytes[bytes.length - 1] as number) * 256 + (bytes[bytes.length - 2] as number)) % cacheSlots
-    const known = this.#cache[slot]
-    if (known !== undefined && this.#crypto.equal(known.bytes, bytes)) return known.capability
+    const cache = bytes.length <= this.#short.slotBytes ? this.#short : this.#long
+    const known = cache.get(bytes)
+    if (known !== undefined) return known
     const key = this.#keys.get(periodOf(expiresMs))
     if (key === undefined) return this.#keys.size > 0 && expiresMs <= this.nowMs() ? 'expired' : 'no-key'
     const capability = verifyCapability(this.#crypto, key, bytes)
     if (capability === undefined) return 'invalid'
-    this.#cache[slot] = { bytes: new Uint8Array(bytes), capability }
+    cache.set(bytes, capability)
     return capability
   }
 }

@@ -82,7 +82,7 @@ export class Console {
       login: isOpen ? undefined : new Login(cluster, transport, everyMs),
       drills: drills === undefined ? undefined : new DrillManager(drills),
       readOnly: isOpen && cluster.readOnly,
-      open: { feeds: 0, transfers: 0 },
+      open: { feeds: 0, transfers: [] },
     }
     const allRights = { name: '', actions: Object.keys(clusterActions) }
     this.#visitor = isOpen ? new Caller(cluster.store, allRights, everyMs) : undefined

@@ -84,6 +84,8 @@ export interface ObjectPage {
 export interface NodePreview {
   /** The impact of losing the node, in one sentence. */
   readonly impact: string
+  /** False once a drain has finished. */
+  readonly isNeeded: boolean
 }
 
 export interface NodeOutcome {

@@ -31,9 +31,9 @@ describe('console: actions', () => {
 
   afterEach(() => kit.console.close())
 
-  async function download(key: string, signal = new AbortController().signal): Promise<WebDownload> {
+  async function download(key: string): Promise<WebDownload> {
     const url = `/api/download?${new URLSearchParams({ bucket: 'abc', key })}`
-    return (await kit.ask('GET', url, { ...admin, signal })) as WebDownload
+    return (await kit.ask('GET', url, { ...admin, signal: new AbortController().signal })) as WebDownload
   }
 
   it('sends a stored HTML file as an attachment that cannot run', async () => {
@@ -66,12 +66,21 @@ describe('console: actions', () => {
     expect((await download('a')).status).to.equal(500)
   })
 
-  it('runs 16 transfers, and frees the slot and the read of one that is abandoned', async () => {
-    const requests = Array.from({ length: 16 }, () => new AbortController())
-    for (const { signal } of requests) await download('a', signal)
-    expect([(await download('a')).status, reads]).to.deep.equal([503, 16])
+  it('runs 6 transfers of a user and 16 in total, and frees the slot and the read of an abandoned one', async () => {
+    const requests: AbortController[] = []
+    const start = async (session: RequestParts): Promise<number> => {
+      const request = new AbortController()
+      requests.push(request)
+      return (await kit.page('GET', '/api/download?bucket=abc&key=a', { ...session, signal: request.signal })).status
+    }
+    const running: number[] = []
+    for (const session of [admin, await kit.login('ann'), await kit.login('bob')]) {
+      for (let i = 0; i < 7; i++) await start(session)
+      running.push(reads)
+    }
+    expect([running, await start(admin)]).to.deep.equal([[6, 12, 16], 503])
     requests[0]?.abort()
-    expect([(await download('a')).status, reads]).to.deep.equal([200, 16])
+    expect([await start(admin), reads]).to.deep.equal([200, 16])
   })
 
   it('replaces an object only on request', async () => {

@@ -53,7 +53,8 @@ export function setQuota(store: Store, input: Input, limits: CallLimits): Promis
 }
 
 export async function previewNode(store: Store, input: Input, limits: CallLimits): Promise<NodePreview> {
-  return { impact: showImpact(await store.admin.nodes.impact(input.text('node'), limits)) }
+  const impact = await store.admin.nodes.impact(input.text('node'), limits)
+  return { impact: showImpact(impact), isNeeded: impact.chunks > 0 || impact.lost > 0 }
 }
 
 export async function maintainNode(store: Store, input: Input, limits: CallLimits): Promise<NodeOutcome> {

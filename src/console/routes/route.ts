@@ -29,8 +29,8 @@ export interface Shared {
   readonly drills: DrillManager | undefined
   /** True if the routes that are not `public` are refused. */
   readonly readOnly: boolean
-  /** Open event streams, and uploads and downloads in progress. */
-  readonly open: { feeds: number; transfers: number }
+  /** The number of event streams, and the user of each upload and download in progress. */
+  readonly open: { feeds: number; readonly transfers: string[] }
 }
 
 export interface Context<C = Caller> {

@@ -7,20 +7,24 @@ import type { Context } from './route.ts'
 
 /** Bounds the memory of all sessions' clients together. */
 const transfersMax = 16
+/** Leaves slots for other users. A browser makes no more connections than this. */
+const userTransfersMax = 6
 
 /** Takes a transfer slot until the request ends. Returns the signal for the transfer. */
 function beginTransfer({ request, caller, shared: { open } }: Context): AbortSignal {
   request.signal.throwIfAborted()
   caller.signal.throwIfAborted()
-  if (open.transfers >= transfersMax) {
-    throw new StoreError('OVERLOADED', `the console is running ${transfersMax} transfers already: try again`)
+  const { name } = caller.rights
+  const own = name === '' ? 0 : open.transfers.filter((user) => user === name).length
+  if (open.transfers.length >= transfersMax || own >= userTransfersMax) {
+    throw new StoreError('OVERLOADED', 'the console is running too many transfers: try again when one has ended')
   }
-  open.transfers++
+  open.transfers.push(name)
   const stopped = new AbortController()
   const stop = (): void => stopped.abort(caller.signal.reason ?? request.signal.reason)
   caller.signal.addEventListener('abort', stop)
   request.signal.addEventListener('abort', () => {
-    open.transfers--
+    open.transfers.splice(open.transfers.indexOf(name), 1)
     caller.signal.removeEventListener('abort', stop)
     stop()
   })

@@ -9,6 +9,8 @@ import { Action, Field, type Step, type Values } from './forms.tsx'
 
 type Node = NonNullable<LiveState['status']>['nodes'][number]
 
+const drainCheckMs = 15_000
+
 function Impact({ node }: { readonly node: string }): VNode {
   const { value, error } = useQuery<NodePreview>(withQuery('/api/node/impact', { node }))
   return (
@@ -18,6 +20,12 @@ function Impact({ node }: { readonly node: string }): VNode {
       {value !== undefined && <p>{value.impact.replace(/^it/, 'It')}.</p>}
     </div>
   )
+}
+
+/** Chunk counts cannot show the end of a drain, because unneeded replicas stay on disk for a while. */
+function Draining({ node, nowMs }: { readonly node: string; readonly nowMs: number }): VNode {
+  const { value } = useQuery<NodePreview>(withQuery('/api/node/impact', { node }), Math.floor(nowMs / drainCheckMs))
+  return <>{value?.isNeeded === false ? 'drained' : 'draining'}</>
 }
 
 async function direct(path: string, values: Values): Promise<Step | undefined> {
@@ -71,7 +79,7 @@ export function Nodes({ state }: { readonly state: LiveState | undefined }): VNo
       </span>,
       node.zone,
       node.health,
-      node.mode,
+      node.mode === 'draining' ? <Draining key="mode" node={node.id} nowMs={state?.statusMs ?? 0} /> : node.mode,
       node.disks.some(({ heard }) => heard)
         ? showCount(node.disks.reduce((sum, { chunks }) => sum + chunks, 0))
         : 'unknown',

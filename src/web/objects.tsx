@@ -127,12 +127,15 @@ function Listing({ bucket, prefix, search, uploads }: ListingProps): VNode {
   return (
     <>
       <h1 tabIndex={-1}>Objects</h1>
-      <Breadcrumbs bucket={bucket} at={prefix} />
+      <Breadcrumbs bucket={bucket} at={prefix + search} />
       <div class="toolbar">
         <Search bucket={bucket} folder={prefix} search={search} />
-        {canChange && <UploadButton onFiles={(files) => uploads.add(bucket, prefix, files)} />}
+        {canChange && search === '' && <UploadButton onFiles={(files) => uploads.add(bucket, prefix, files)} />}
       </div>
       <Pending value={value} error={error} />
+      {error?.includes('s3:ListBucket') === true && (
+        <p class="note">If your grant covers only a prefix, search for that prefix.</p>
+      )}
       {value !== undefined && (
         <Panel title={showName(title)} wide>
           {value.entries.length === 0 ? (

@@ -83,6 +83,27 @@ describe('real processes: the console of a secure cluster', () => {
     expect((await ask('GET', '/api/state', cookie)).status).to.equal(401)
   })
 
+  it('keeps a user with a grant on a prefix inside that prefix', async () => {
+    await store.buckets.create('shared')
+    await store.put('shared', 'other/file', 'x')
+    const cookie = await cookieOf(await store.access.users.add('bob'))
+    await store.access.grant('bob', 'write', 'shared/bob/')
+    const statuses: number[] = []
+    for (const folder of ['bob/', 'other/']) {
+      const query = `bucket=shared&prefix=${folder}&key=${folder}file`
+      for (const [method, path] of [
+        ['PUT', 'upload'],
+        ['GET', 'objects'],
+        ['GET', 'download'],
+      ] as const) {
+        const answer = await ask(method, `/api/${path}?${query}&replace=true`, cookie)
+        await answer.arrayBuffer()
+        statuses.push(answer.status)
+      }
+    }
+    expect(statuses).to.deep.equal([200, 200, 200, 403, 403, 403])
+  })
+
   it('refuses to take logins in plain text beyond loopback', async () => {
     // The check comes before the console listens. The port is taken, so a console without the check could not start.
     const { port } = new URL(file.console ?? '')
@@ -260,6 +281,7 @@ describe('real processes: the console of a secure cluster', () => {
       expect(await mode()).to.equal('active')
       await confirm()
       expect(await mode()).to.equal('draining')
+      await page.getByRole('cell', { name: 'draining' }).waitFor()
       await store.admin.nodes.activate(node)
     })
 

@@ -86,7 +86,8 @@ function Keys({ user: { name: user, keys }, reload }: UserProps): VNode {
     key: accessKeyId,
     text: (
       <>
-        <code>{accessKeyId}</code>{' '}
+        <code>{accessKeyId}</code>
+        <br />
         <span class="note">
           created {showTime(createdMs)} UTC
           {expiresMs !== null && `, ${expiresMs > Date.now() ? 'expires' : 'expired'} ${showTime(expiresMs)} UTC`}

@@ -86,7 +86,7 @@ function planOf(args: readonly string[]): Plan {
 }
 
 async function startStores(scratch: string, plan: Plan): Promise<BenchStore[]> {
-  const stores = [await startHoldfast(join(scratch, 'holdfast'), plan.profile)]
+  const stores = [await startHoldfast(join(scratch, 'holdfast'), { profile: plan.profile })]
   if (plan.stores.has('floors')) {
     for (const space of ['recycled', 'fresh'] as const) {
       for (const transport of ['grpc', 'tcp'] as const) {

@@ -5,11 +5,10 @@ import { prefixOf } from '../../src/cli/bench/bench.ts'
 import type { LoopFigures } from '../../src/cli/bench/closed-loop.ts'
 import { type CommitOperation, connect, type Store } from '../../src/main/index.ts'
 import { pause } from './figures.ts'
-import { type BenchCluster, cliPath, outputOf, startCluster, stopAtEnd } from './processes.ts'
+import { type BenchCluster, outputOf, startCluster, stopAtEnd } from './processes.ts'
 import { type BenchStore, figuresOf, type Figures, type Work } from './store.ts'
 import { ProcessWatch } from './watch.ts'
 
-const port = '17400'
 /** The grace period of deleted chunks. It is short, so that their space is reused within the run. */
 const grace = '1s'
 /** The bucket of `holdfast bench`. */
@@ -18,8 +17,8 @@ const deletesAtOnce = 128
 /** Limits the wait for deletion, which takes too long for many small objects. */
 const emptyMs = 60_000
 
-function argumentsOf(work: Work, meta: string): string[] {
-  const args = ['bench', work.kind, '--meta', meta, '--json', '--no-floors', '--keep', '--time', `${work.seconds}s`]
+function argumentsOf(work: Work, dir: string): string[] {
+  const args = ['bench', work.kind, '--dir', dir, '--json', '--no-floors', '--keep', '--time', `${work.seconds}s`]
   args.push('--size', `${work.bytes}`, '--parallel', `${work.inFlight}`, '--write', work.write)
   if (work.chunks) args.push('--chunks')
   else if (work.kind === 'get') args.push('--cold')
@@ -49,13 +48,12 @@ export async function measureCluster(
   work: Work,
   nodeArgs: readonly string[] = [],
 ): Promise<Figures> {
-  const meta = cluster.file.meta.map((node) => node.address).join(',')
   const watch = new ProcessWatch({
     storage: cluster.file.storage.map((node) => node.pid),
     meta: cluster.file.meta.map((node) => node.pid),
   })
   try {
-    const client = spawn(process.execPath, [...nodeArgs, cliPath, ...argumentsOf(work, meta)], {
+    const client = spawn(process.execPath, [...nodeArgs, cluster.cli, ...argumentsOf(work, cluster.directory)], {
       stdio: ['ignore', 'pipe', 'inherit'],
     })
     const { runs } = JSON.parse(await outputOf(client)) as { runs: [LoopFigures] }
@@ -65,17 +63,28 @@ export async function measureCluster(
   }
 }
 
+export interface HoldfastOptions {
+  /** The name in the results. */
+  readonly name?: string
+  readonly port?: number
+  readonly secure?: boolean
+  /** The built `cli.js` of another checkout. */
+  readonly cli?: string
+  /** A directory for CPU profiles of the client. */
+  readonly profile?: string | undefined
+}
+
 /** Three storage nodes, so that each holds a replica of everything, as with the baselines and peers. */
-export async function startHoldfast(directory: string, profile: string | undefined): Promise<BenchStore> {
-  const cluster = await startCluster(directory, ['--port', port, '--storage', '3', '--zones', '3'], {
-    HOLDFAST_GC_GRACE: grace,
-  })
+export async function startHoldfast(directory: string, options: HoldfastOptions): Promise<BenchStore> {
+  const { name = 'holdfast', port = 17_400, secure = false, cli, profile } = options
+  const args = ['--port', `${port}`, '--storage', '3', '--zones', '3', ...(secure ? ['--secure'] : [])]
+  const cluster = await startCluster(directory, args, { HOLDFAST_GC_GRACE: grace }, cli)
   const nodeArgs = profile === undefined ? [] : ['--cpu-prof', '--cpu-prof-dir', profile]
-  const store = await connect({ meta: cluster.file.meta.map((node) => node.address) })
+  const store = await connect({ dir: directory })
   stopAtEnd(() => store.close())
   const run = async (work: Work): Promise<Figures> => {
     if (work.kind === 'put') await recycle(store, work.bytes)
     return measureCluster(cluster, work, nodeArgs)
   }
-  return { name: 'holdfast', can: () => true, run }
+  return { name, can: () => true, run }
 }

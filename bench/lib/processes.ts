@@ -7,6 +7,9 @@ import { join, resolve } from 'node:path'
 import type { ClusterFile } from '../../src/main/local/cluster-file.ts'
 
 export interface BenchCluster {
+  readonly directory: string
+  /** The program that runs the cluster. */
+  readonly cli: string
   readonly file: ClusterFile
   readonly process: ChildProcess
   stop(): Promise<void>
@@ -63,8 +66,9 @@ export async function startCluster(
   directory: string,
   args: readonly string[] = [],
   env: Readonly<Record<string, string>> = {},
+  cli: string = cliPath,
 ): Promise<BenchCluster> {
-  const child = spawn(process.execPath, [cliPath, 'up', '--dir', directory, ...args], {
+  const child = spawn(process.execPath, [cli, 'up', '--dir', directory, ...args], {
     stdio: ['ignore', 'pipe', 'inherit'],
     env: { ...process.env, ...env },
   })
@@ -79,7 +83,7 @@ export async function startCluster(
     child.once('exit', (code) => reject(new Error(`holdfast up ended with ${code}: ${output}`)))
   })
   const file = JSON.parse(await readFile(join(directory, 'cluster.json'), 'utf8')) as ClusterFile
-  return { file, process: child, stop }
+  return { directory, cli, file, process: child, stop }
 }
 
 /** Sends `signal` to a child that still runs and waits for its end. */

@@ -1,0 +1,62 @@
+/**
+ * The cost of TLS and authorization: a cluster in mode `required` against an open one and against bare Node.js TLS.
+ *
+ * Usage: npm run bench -- security [--rounds 5] [--seconds 3] [--before CHECKOUT]
+ * All stores stay up and take turns in each round, and the medians are reported. `--before` adds an open cluster of
+ * another built checkout, which shows whether mode `off` has become slower.
+ */
+
+import { tmpdir } from 'node:os'
+import { join, resolve } from 'node:path'
+import { parseArgs } from 'node:util'
+import { runTlsLoad, runTlsServer, startBareTls } from './lib/bare-tls.ts'
+import { circumstances, say, writeResults } from './lib/figures.ts'
+import { startHoldfast } from './lib/holdfast-store.ts'
+import { runInScratch } from './lib/processes.ts'
+import { measureRows, type Row, showRows } from './lib/rows.ts'
+import type { Work } from './lib/store.ts'
+import { countOf } from './lib/words.ts'
+
+const loads = [
+  { bytes: 4 << 10, inFlight: 64 },
+  { bytes: 4 << 20, inFlight: 16 },
+] as const
+const warmSeconds = 6
+
+async function main(): Promise<never> {
+  const { values } = parseArgs({
+    options: {
+      rounds: { type: 'string', default: '5' },
+      seconds: { type: 'string', default: '3' },
+      before: { type: 'string' },
+    },
+  })
+  const rounds = countOf('--rounds', values.rounds)
+  const seconds = countOf('--seconds', values.seconds)
+  return runInScratch(tmpdir(), async (scratch) => {
+    const stores = [
+      await startHoldfast(join(scratch, 'required'), { name: 'required', port: 17_400, secure: true }),
+      await startHoldfast(join(scratch, 'off'), { name: 'off', port: 17_600 }),
+      await startBareTls(),
+    ]
+    if (values.before !== undefined) {
+      const cli = resolve(values.before, 'dist/src/main/cli.js')
+      stores.push(await startHoldfast(join(scratch, 'before'), { name: 'off, before', port: 17_800, cli }))
+    }
+    const rows: Row[] = []
+    for (const load of loads) {
+      for (const kind of ['put', 'get'] as const) {
+        const work: Work = { ...load, kind, seconds, write: 'all', chunks: false }
+        const measured = await measureRows(stores, work, rounds, warmSeconds)
+        rows.push(...measured)
+        process.stdout.write(`${showRows(measured)}\n`)
+      }
+    }
+    say(`results in ${writeResults('security', { ...circumstances(), rounds, rows })}`)
+  })
+}
+
+const [role, task = ''] = process.argv.slice(2)
+if (role === '--tls-server') runTlsServer()
+else if (role === '--tls-load') await runTlsLoad(task)
+else await main()

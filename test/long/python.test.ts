@@ -1,5 +1,5 @@
 /**
- * A Python client with grpcio finds every service by reflection and fetches the status. It uses the system's grpcio or
+ * A Python client with grpcio finds every service by reflection, and puts and gets an object. It uses the system's grpcio or
  * installs one into a virtual environment. If neither works, the test is not defined and a notice is printed.
  */
 
@@ -29,23 +29,43 @@ if (python === undefined) {
   process.stdout.write('no Python with grpcio here, and none could be installed: its case is not defined\n')
 }
 
-if (python !== undefined) {
-  describe('long: a Python client with only the .proto files', () => {
+for (const secure of python === undefined ? [] : [false, true]) {
+  describe(`long: a Python client on ${secure ? 'a secure' : 'an open'} cluster`, () => {
     let cluster: TestCluster
 
     before(async () => {
-      cluster = await TestCluster.start({ meta: 1, storage: 3, zones: 3 })
+      cluster = await TestCluster.start({ meta: 1, storage: 3, zones: 3, secure })
     })
 
     after(async () => {
       await cluster?.stop()
     })
 
-    it('finds the services by reflection and asks for the status', async () => {
+    function runClient(variables: Record<string, string>): ReturnType<typeof runCommand> {
       const script = resolve(process.cwd(), 'test/foreign/client.py')
-      const { code, output } = await runCommand(python, [script, cluster.meta[0] ?? ''])
+      const assignments = Object.entries(variables).map(([name, value]) => `${name}=${value}`)
+      return runCommand('env', [...assignments, python ?? '', script, cluster.meta[0] ?? ''])
+    }
+
+    it('finds the services by reflection, and stores an object that the SDK reads', async () => {
+      const { code, output } = await runClient(cluster.clientEnvironment)
       expect(code, output).to.equal(0)
       expect(output).to.match(/^ok /m)
+      const store = await cluster.connect()
+      try {
+        expect(await (await store.get('python', 'greeting')).text()).to.equal('hello from Python')
+      } finally {
+        await store.close()
+      }
+    })
+
+    if (!secure) return
+    it('gets UNAUTHENTICATED with a wrong secret, and in plain text', async () => {
+      for (const variables of [{ ...cluster.clientEnvironment, HOLDFAST_SECRET_KEY: 'x'.repeat(40) }, {}]) {
+        const { code, output } = await runClient(variables)
+        expect(code, output).to.equal(1)
+        expect(output).to.include('StatusCode.UNAUTHENTICATED')
+      }
     })
   })
 }

@@ -40,15 +40,17 @@ export class ComposeProject {
   readonly directory: string
   /** Maps each published port of the file to this project's port. */
   readonly #ports = new Map<number, number>()
+  readonly #override: string | undefined
 
-  private constructor(compose: ComposeCommand, directory: string) {
+  private constructor(compose: ComposeCommand, directory: string, override: string | undefined) {
+    this.#override = override
     this.#compose = compose
     this.directory = directory
   }
 
-  /** Nothing is started yet. */
-  static async create(compose: ComposeCommand): Promise<ComposeProject> {
-    const project = new ComposeProject(compose, await mkdtemp(join(tmpdir(), 'holdfast-compose-')))
+  /** Nothing is started yet. `override` is a second compose file that is merged into the first. */
+  static async create(compose: ComposeCommand, override?: string): Promise<ComposeProject> {
+    const project = new ComposeProject(compose, await mkdtemp(join(tmpdir(), 'holdfast-compose-')), override)
     await project.#write()
     return project
   }
@@ -68,10 +70,13 @@ export class ComposeProject {
       // The HTTP port of a node is 1000 above its port.
       if (!this.#ports.has(Number(port) - 1000)) this.#ports.set(Number(port), await freePort())
     }
-    const own = text
-      .replaceAll(/127\.0\.0\.1:(\d+)/g, (_, port: string) => this.at(Number(port)))
-      .replaceAll(/^( +image:) (?:.*\/)?(\w+).*$/gm, `$1 ${this.name}-$2`)
-    await writeFile(this.file, own)
+    const own = (original: string): string =>
+      original
+        .replaceAll(/127\.0\.0\.1:(\d+)/g, (_, port: string) => this.at(Number(port)))
+        .replaceAll(/^( +image:) (?:.*\/)?(\w+).*$/gm, `$1 ${this.name}-$2`)
+    await writeFile(this.file, own(text))
+    if (this.#override !== undefined)
+      await writeFile(`${this.file}.override`, own(await readFile(this.#override, 'utf8')))
   }
 
   /** The host address of the port that the file publishes as `port`. */
@@ -83,6 +88,7 @@ export class ComposeProject {
   async run(...words: string[]): Promise<string> {
     const [program, ...args] = this.#compose
     const place = ['--project-name', this.name, '--project-directory', process.cwd(), '--file', this.file]
+    if (this.#override !== undefined) place.push('--file', `${this.file}.override`)
     return await ok(program, [...args, ...place, ...words])
   }
 

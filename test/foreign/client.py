@@ -48,9 +48,9 @@ def meta(rpc, **fields):
     return call(leader, meta_pool, "holdfast.v1.Meta", rpc, key, fields)
 
 
-def storage(disk, rpc, **fields):
+def storage(target, rpc, **fields):
     """A storage node never gets the access key. The request carries a capability instead."""
-    channel = channel_to(disk.addresses[0])
+    channel = channel_to(target.addresses[0])
     pool = descriptor_pool.DescriptorPool(ProtoReflectionDescriptorDatabase(channel))
     return call(channel, pool, "holdfast.v1.Storage", rpc, [], fields)
 

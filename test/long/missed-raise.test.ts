@@ -4,6 +4,7 @@
  */
 
 import { expect } from 'chai'
+import { newestVersion } from '../../src/model/version.ts'
 import { TestCluster } from '../support/cluster.ts'
 import { cliPath, until } from '../support/processes.ts'
 import { release010 } from '../support/released.ts'
@@ -37,7 +38,7 @@ describe('real processes: the 0.1 binary after a missed cluster version upgrade'
     await until('status says what to do', async () => {
       const { codes } = await cluster.status()
       const summary = codes.find(({ code }) => code === 'META_DOWN')?.summary ?? ''
-      if (summary.includes(`the binary on ${id} is too old for version 2: upgrade it`)) return true
+      if (summary.includes(`the binary on ${id} is too old for version ${newestVersion}: upgrade it`)) return true
       throw new Error(summary)
     })
   }

@@ -10,6 +10,7 @@ import { equalBytes, toHex } from '../../base/bytes.ts'
 import { type SpanDigest, SpanDigester } from '../../core/chunk/span-digest.ts'
 import { isStoreError, StoreError } from '../../model/errors.ts'
 import type { ChunkId } from '../../model/ids.ts'
+import { newestVersion } from '../../model/version.ts'
 import type { Clock, Timer } from '../../ports/clock.ts'
 import type { Duplex, NetClient, NetServer } from '../../ports/net.ts'
 import type { holdfast } from '../../wire/messages.ts'
@@ -219,7 +220,7 @@ export class Agent {
         incarnation: this.#incarnation,
         disks: this.#reports(),
         termSeen: this.#options.memory.termSeen,
-        versionMax: 2,
+        versionMax: newestVersion,
       },
     })
     // An unanswered attach times out.

@@ -4,11 +4,9 @@
  */
 
 import type { DrillPhase, LoadSlice, ScenarioSummary, TimelinePoint } from '../drills/types.ts'
-import type { NewKey, PolicyEntry, UserEntry } from '../sdk/api/access-types.ts'
-import type { ClusterStatus, QuotaEntry, ServiceStatus, StatusMeta } from '../sdk/api/admin-types.ts'
+import type { PolicyEntry, UserEntry } from '../sdk/api/access-types.ts'
+import type { ClusterStatus, ServiceStatus, StatusMeta } from '../sdk/api/admin-types.ts'
 import type { BucketEntry, ChunkEntry, ListEntry, ObjectDetails } from '../sdk/api/types.ts'
-
-export type { NewKey, PolicyEntry, QuotaEntry, UserEntry }
 
 /** What the page may offer to its visitor. */
 export interface SessionView {

@@ -62,6 +62,8 @@ export const layers: Readonly<Record<string, Layer>> = {
       'console/protocol.ts',
       'cli/format.ts',
       'sdk/api/types.ts',
+      'sdk/api/access-types.ts',
+      'sdk/api/admin-types.ts',
       'sdk/api/incident-types.ts',
       'drills/types.ts',
       'drills/report.ts',

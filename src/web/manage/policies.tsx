@@ -1,7 +1,7 @@
 /** The policies of the Access view, with an editor for their JSON documents. */
 
 import type { VNode } from 'preact'
-import type { PolicyEntry } from '../../console/protocol.ts'
+import type { PolicyEntry } from '../../sdk/api/access-types.ts'
 import { change, useQuery, withQuery } from '../api.ts'
 import { Panel, Pending, showCount, Table } from '../labels.tsx'
 import { useRights } from '../session.ts'

@@ -2,7 +2,7 @@
 
 import type { VNode } from 'preact'
 import { showBytes } from '../../cli/format.ts'
-import type { QuotaEntry } from '../../console/protocol.ts'
+import type { QuotaEntry } from '../../sdk/api/admin-types.ts'
 import { change, useQuery } from '../api.ts'
 import { Panel, Pending, showCount, showShare, Table } from '../labels.tsx'
 import { Action, Field, useReload } from './forms.tsx'

@@ -2,7 +2,8 @@
 
 import type { ComponentChildren, VNode } from 'preact'
 import { showName, showTime } from '../../cli/format.ts'
-import type { AccessPage, NewKey, PolicyEntry, UserEntry } from '../../console/protocol.ts'
+import type { AccessPage } from '../../console/protocol.ts'
+import type { NewKey, PolicyEntry, UserEntry } from '../../sdk/api/access-types.ts'
 import { change, postJson, useQuery } from '../api.ts'
 import { Panel, Pending, showCount, Table } from '../labels.tsx'
 import { linkTo } from '../route.ts'

@@ -171,12 +171,14 @@ async function raiseVersion(
   // Wait for the topology, or storage nodes would be missing from the version check.
   await deps.control.loadedLeader()
   const status = versionStatus(deps)
-  const version = wanted === 0 ? newestVersion : wanted
+  const [active, possible] = [status.version ?? 0, status.possible ?? 0]
+  // While some nodes lack the newest version, an earlier one may still be possible.
+  const version = wanted !== 0 ? wanted : possible > active ? possible : newestVersion
   const doing = `raise the cluster version to ${version}`
   if (version > newestVersion) {
     throw new StoreError('INVALID_ARGUMENT', `${doing}: this binary supports versions up to ${newestVersion}`)
   }
-  if (version <= (status.version ?? 0)) return status
+  if (version <= active) return status
   const old = (status.nodes ?? []).filter((node) => (node.versionMax ?? 0) < version)
   if (old.length > 0) {
     const named = old.map(({ id, kind, versionMax }) =>

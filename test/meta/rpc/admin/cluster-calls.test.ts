@@ -1,6 +1,7 @@
 /** Calls of cluster version 2: sessions, quotas, members, versions, deletes, reads of followers, and a full metadata disk. */
 
 import { expect } from 'chai'
+import { newestVersion } from '../../../../src/model/version.ts'
 import { leaseSpan } from '../../../../src/model/ids.ts'
 import { metaMethods as meta } from '../../../../src/wire/methods.ts'
 import type { holdfast } from '../../../../src/wire/messages.ts'
@@ -170,12 +171,12 @@ describe('meta service, version 2', () => {
         'storage n1 2',
         'storage n2 0',
       ])
-      const refused = await kit.refused(meta.raiseVersion, { version: 0 })
+      const refused = await kit.refused(meta.raiseVersion, { version: 2 })
       expect(refused.code).to.equal('CONDITION_FAILED')
       expect(refused.message).to.contain(
         'meta m2 supports 1, meta m3 has not reported its version, storage n2 has not reported its version',
       )
-      expect((await kit.refused(meta.raiseVersion, { version: 3 })).code).to.equal('INVALID_ARGUMENT')
+      expect((await kit.refused(meta.raiseVersion, { version: newestVersion + 1 })).code).to.equal('INVALID_ARGUMENT')
       kit.peerVersions.m2 = 2
       kit.peerVersions.m3 = 2
       kit.control.versions.pop()
@@ -184,6 +185,15 @@ describe('meta service, version 2', () => {
       expect(await kit.call(meta.raiseVersion, { version: 0 })).to.include({ version: 2, possible: 2 })
       expect(await kit.call(meta.raiseVersion, { version: 1 })).to.include({ version: 2 })
       await kit.call(meta.openSession, { session: id(7) })
+    })
+
+    it('are raised from 2 to 3 once the last node supports it', async () => {
+      await kit.log.command({ kind: 'raiseVersion', version: 2 })
+      Object.assign(kit.peerVersions, { m1: 3, m2: 3, m3: 3 })
+      expect((await kit.refused(meta.raiseVersion, { version: 0 })).message).to.contain('to 3: storage n1 supports 2:')
+      kit.control.versions = [{ id: 'n1', versionMax: 3 }]
+      expect(await kit.call(meta.raiseVersion, { version: 0 })).to.include({ version: 3, possible: 3 })
+      expect(await kit.call(meta.listUsers, {})).to.deep.include({ users: [] })
     })
 
     it('are not raised by a new leader before it knows the storage nodes', async () => {

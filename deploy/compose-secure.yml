@@ -3,6 +3,7 @@
 #   docker compose -f docker-compose.yml -f deploy/compose-secure.yml up --build --detach
 
 x-node: &node
+  image: holdfast_secure
   depends_on:
     certificates:
       condition: service_completed_successfully
@@ -21,8 +22,8 @@ x-meta: &meta
 
 services:
   certificates:
-    # It runs first, so it needs an image of its own: container engines refuse concurrent builds of one name.
-    image: holdfast_certificates
+    # It runs first, so it builds the image for the others.
+    image: holdfast_secure
     build:
       context: .
       dockerfile: deploy/Dockerfile
@@ -43,6 +44,8 @@ services:
       - console-certs:/nodes/console
   m1:
     <<: *meta
+    # docker-compose.yml has m1 build an image too, and container engines refuse concurrent builds of one name.
+    image: holdfast
     volumes: ["m1-certs:/certs:ro"]
   m2:
     <<: *meta

@@ -51,7 +51,7 @@ describe('real processes: a secure cluster', () => {
     dir = join(home, '.holdfast')
     mkdirSync(join(home, 'tree'))
     for (const name of ['a', 'b', 'c']) writeFileSync(join(home, 'tree', name), `content of ${name}`)
-    up = await startUp(dir, ['--secure', '--meta', '1', '--storage', '2', '--console', 'off'])
+    up = await startUp(dir, ['--secure', '--meta', '1', '--storage', '2', '--console', '0'])
     file = readClusterFile(dir) as ClusterFile
     remote = { HOLDFAST_META: file.meta[0]?.address ?? '', HOLDFAST_CA: file.security?.ca ?? '' }
     admin = await connect({ dir, securityFromEnvironment: false })
@@ -74,6 +74,11 @@ describe('real processes: a secure cluster', () => {
     for (const path of [adminKey, masterKey, join(dir, 'cluster.json'), ...keys]) {
       expect(statSync(path).mode & 0o777, path).to.equal(0o600)
     }
+  })
+
+  it('serves a console that needs a login', async () => {
+    const { console: url } = JSON.parse(readFileSync(join(dir, 'cluster.json'), 'utf8')) as ClusterFile
+    expect((await fetch(`${url}api/buckets`)).status).to.equal(401)
   })
 
   it('puts, gets and syncs with the key in its directory', async () => {
@@ -99,6 +104,18 @@ describe('real processes: a secure cluster', () => {
   it('stops a recursive command at the first denial', async () => {
     const reader = await admin.access.users.add('reader', { policies: ['readonly'] })
     expectRefusal(await run('sync ./tree photos/more', keyVariables(reader)), /s3:PutObject/)
+  })
+
+  it('copies trees for users who may not list the whole bucket', async () => {
+    const [limited, writer] = await Promise.all([
+      admin.access.users.add('limited'),
+      admin.access.users.add('writer', { policies: ['writeonly'] }),
+    ])
+    await admin.access.grant('limited', 'write', 'photos/mine/')
+    await Promise.all([
+      ok('sync ./tree photos/mine', keyVariables(limited)),
+      ok('cp -r ./tree photos/dropped', keyVariables(writer)),
+    ])
   })
 
   it('refuses each bad credential with exit code 7 and one line', async () => {

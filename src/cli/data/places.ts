@@ -9,7 +9,7 @@ import { existsSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { securityOfFlags } from '../../config/client-security.ts'
 import { isStoreError, StoreError } from '../../model/errors.ts'
-import { checkKey } from '../../model/names.ts'
+import { checkKey, keyBytesMax } from '../../model/names.ts'
 import type { Store } from '../../sdk/api/types.ts'
 import {
   type CommonOptions,
@@ -121,12 +121,17 @@ export interface Stores {
   readonly isWithin: boolean
 }
 
-/** Throws NOT_FOUND for a missing bucket, once instead of once for every file. */
+/**
+ * Throws NOT_FOUND for a missing bucket, once instead of once for every file. A user who may not list the place passes,
+ * because the transfer itself may need no list.
+ */
 export async function checkBucket(run: Run, store: Store, place: RemotePlace): Promise<void> {
-  const { bucket } = place
-  const entries = store.list(bucket, { ...run.limits, after: '\u{10ffff}' })
+  const { bucket, key } = place
+  // A key of the maximum length leaves no room for a slash.
+  const prefix = Buffer.byteLength(place.prefix) > keyBytesMax ? key : place.prefix
+  const entries = store.list(bucket, { ...run.limits, prefix, after: '\u{10ffff}' })
   await suggestBucket({ ...run, store }, bucket, () => entries.next()).catch((error: unknown) => {
-    throw hintIfMissing(error, place)
+    if (!isStoreError(error) || error.code !== 'PERMISSION_DENIED') throw hintIfMissing(error, place)
   })
   await entries.return()
 }

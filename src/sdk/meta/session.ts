@@ -72,6 +72,12 @@ function shortReason(error: StoreError): string {
   return error.message.replace(/^\/\S+ at \S+: /, '')
 }
 
+/** Users see a TLS error as it is, so it names the node instead of the method. */
+function named(error: StoreError, address: string): StoreError {
+  if (error.code !== 'TLS_FAILED') return error
+  return new StoreError('TLS_FAILED', `meta node ${address}: ${shortReason(error)}`, { cause: error })
+}
+
 /** The result of a call that is not retried. `unknown`: an earlier attempt may have been executed. */
 function settle<K extends SessionCall>(
   error: StoreError,
@@ -195,7 +201,7 @@ export class MetaClient implements MetaCaller {
       this.#retries.succeeded()
       return { ok: true, reply }
     } catch (error) {
-      const failure = asStoreError(error, kind)
+      const failure = named(asStoreError(error, kind), link.address)
       if (link.answered) this.#everAnswered = true
       if (failure.code === 'NOT_LEADER' || failure.code === 'NO_QUORUM') this.#refusedMs = this.#running.monotonicMs()
       return { ok: false, error: failure }

@@ -61,6 +61,19 @@ async function ensureMasterKey(plan: UpPlan, environment: Environment): Promise<
   return masterKey
 }
 
+function subjectsOf({ meta, storage }: UpPlan): Subject[] {
+  const subjectOf = (role: NodeRole, { id, address }: { id: string; address: string }): Subject => ({
+    role,
+    node: id,
+    hosts: [hostOf(address), 'localhost'],
+  })
+  return [
+    ...meta.map((node) => subjectOf('meta', node)),
+    ...storage.map((node) => subjectOf('storage', node)),
+    { role: 'meta', node: supervisor, hosts: [] },
+  ]
+}
+
 /** False if the certificate is missing, unusable, from another CA, near its end, or lacks a host. */
 async function isCurrent(directory: string, { role, node, hosts }: Subject): Promise<boolean> {
   const files = nodeFiles(directory, role, node)
@@ -82,16 +95,7 @@ async function ensureCertificates(plan: UpPlan, notes: string[]): Promise<void> 
     await initCertificates(certificates, { withMasterKey: false })
     if (plan.wasSecure) notes.push(`${ca} was missing, so there is a new CA: give it to the cluster's clients`)
   }
-  const subjectOf = (role: NodeRole, { id, address }: { id: string; address: string }): Subject => ({
-    role,
-    node: id,
-    hosts: [hostOf(address), 'localhost'],
-  })
-  for (const subject of [
-    ...plan.meta.map((node) => subjectOf('meta', node)),
-    ...plan.storage.map((node) => subjectOf('storage', node)),
-    { role: 'meta', node: supervisor, hosts: [] } as const,
-  ]) {
+  for (const subject of subjectsOf(plan)) {
     if (await isCurrent(certificates, subject)) continue
     const { cert } = nodeFiles(certificates, subject.role, subject.node)
     if (existsSync(cert)) notes.push(`renewed the certificate ${cert}`)
@@ -120,6 +124,24 @@ export async function prepareSecurity(plan: UpPlan, environment: Environment): P
     ...(plan.secure ? securityFlags(plan.dir, role, node) : []),
   ]
   return { ...plan, notes, securityFlagsOf }
+}
+
+/**
+ * Gives each node whose certificate was revoked a new key and certificate. The old ones stay revoked, and a removed
+ * node stays removed. Resolves to the ids of these nodes.
+ */
+export async function renewRevoked({ access }: Store, plan: UpPlan, signal: AbortSignal): Promise<string[]> {
+  const { certificates } = securityFiles(plan.dir)
+  const { revoked } = await access.security.status({ signal })
+  const renewed: string[] = []
+  for (const subject of subjectsOf(plan)) {
+    const entry = revoked.find(({ role, node }) => role === subject.role && node === subject.node)
+    const files = nodeFiles(certificates, subject.role, subject.node)
+    if (entry === undefined || ((await loadMaterial(files)).own?.identity.notBeforeMs ?? 0) > entry.revokedMs) continue
+    await issueNodeFiles(certificates, subject, { replace: true })
+    renewed.push(subject.node)
+  }
+  return renewed
 }
 
 /** The entry `security` of cluster.json. */

@@ -25,7 +25,7 @@ import { makeDirectory } from '../process/directories.ts'
 import { consolePorts, type ConsoleServer, type SecureCluster, serveConsole } from '../commands/console.ts'
 import { openStore } from '../open-store.ts'
 import { NodeProcess } from './node-process.ts'
-import { adminUser, ensureAdmin, prepareSecurity, securityEntry, supervisorSecurity } from './secure.ts'
+import { adminUser, ensureAdmin, prepareSecurity, renewRevoked, securityEntry, supervisorSecurity } from './secure.ts'
 import { stopSignal } from '../process/stop-signal.ts'
 import { typedCommand } from '../process/typed-command.ts'
 import {
@@ -114,10 +114,15 @@ class LocalCluster {
    */
   async ready(store: Store, signal: AbortSignal, readyMs: number): Promise<void> {
     const startMs = performance.now()
+    let mayBeRevoked = this.#plan.wasSecure === true
     for (;;) {
       const status = await store.admin.status({ timeoutMs: 2000, signal }).catch(throwIfRefused)
       if (signal.aborted) return
       if (status !== undefined) this.#checkVersion(status.clusterVersion)
+      if (status !== undefined && mayBeRevoked) {
+        mayBeRevoked = false
+        await this.#replaceRevoked(store, signal)
+      }
       const sinceMs = performance.now() - startMs
       const complete = status !== undefined && (await this.#addNew(store, status, signal, sinceMs))
       this.#checkDead(status, sinceMs)
@@ -142,11 +147,23 @@ class LocalCluster {
     }
   }
 
+  /** The nodes restart, because a connection keeps the certificate with which it was opened. */
+  async #replaceRevoked(store: Store, signal: AbortSignal): Promise<void> {
+    const renewed = await renewRevoked(store, this.#plan, signal)
+    for (const child of this.children.filter(({ id }) => renewed.includes(id))) {
+      child.signal('SIGTERM')
+      await child.ended
+      child.restart()
+      this.save()
+      this.#say(`the certificate of ${child.kind} node ${child.id} was revoked: the node has a new one now`)
+    }
+  }
+
   /** An older cluster cannot store users. It has not recorded the mode either, so it can still be opened as before. */
   #checkVersion(version: number): void {
     if (!this.#secure || this.#plan.clusterId === '' || version >= securityVersion) return
     this.#secure = false
-    const steps = 'start it without --secure, run "holdfast upgrade", and then restart it with --secure'
+    const steps = 'start it without --secure, run "holdfast upgrade --yes", and then restart it with --secure'
     throw new StoreError(
       'CONDITION_FAILED',
       `the cluster in ${this.#plan.dir} has version ${version}, and --secure needs ${securityVersion}: ${steps}`,
@@ -391,15 +408,15 @@ export async function runUp(
   const store = await openStore({ meta, ...supervisorSecurity(plan) }, { retryMs: readyMs, sessions: false })
   try {
     await cluster.ready(store, controller.signal, readyMs)
-    await cluster.admitAdmin(store, controller.signal).catch((error: unknown) => {
-      if (!controller.signal.aborted) throw error
-    })
+    await cluster.admitAdmin(store, controller.signal)
   } catch (error) {
-    await cluster.stop()
-    await store.close()
-    throw asStoreError(error, 'start the cluster')
+    if (!controller.signal.aborted) {
+      await cluster.stop()
+      await store.close()
+      throw asStoreError(error, 'start the cluster')
+    }
   }
-  // A console without a login would give every visitor the rights of this process.
+  // Visitors of a secure cluster log in. `store` would give them the rights of this process.
   const page = await openConsole(ports, plan.secure ? { meta, ca: securityEntry(plan.dir).ca } : store, say)
   cluster.console = page?.url
   cluster.save()

@@ -89,7 +89,7 @@ export class BareConnections {
 
   #acquire(address: string, path: string, flow: Flow): Connection {
     const role = this.#dialer && roleFor(path)
-    const key = `${flow} ${role} ${address}`
+    const key = `${flow} ${role} ${address} ${this.#dialer?.certificateId}`
     const known = this.#connections.get(key)
     if (known !== undefined && known.session?.closed !== true && known.session?.destroyed !== true) {
       known.uses++

@@ -82,7 +82,7 @@ export class ChannelPool {
   /** A channel for calls of `path`. The caller must `release` it. */
   acquire(address: string, path: string): Channel {
     const role = this.#dialer && roleFor(path)
-    const key = role === undefined ? address : `${role} ${address}`
+    const key = role === undefined ? address : `${role} ${address} ${this.#dialer?.certificateId}`
     let channel = this.#channels.get(key)
     if (channel === undefined) {
       channel = this.#create(key, { address, role, protocols: [alpn.http2] })

@@ -145,6 +145,15 @@ export class Dialer {
     this.#timeoutMs = timeoutMs
   }
 
+  /**
+   * Changes when the own certificate is replaced. Pools include it in their keys, because a connection keeps the
+   * certificate of its handshake, which the cluster may have revoked.
+   */
+  get certificateId(): string {
+    const identity = this.#security.material().own?.identity
+    return identity === undefined ? '' : `${identity.notBeforeMs}-${identity.notAfterMs}`
+  }
+
   /** The metadata with the access key for a call of `path`. Throws UNAUTHENTICATED if no header can hold the key. */
   keyHeaders(path: string): Readonly<Record<string, string>> | undefined {
     const { credentials } = this.#security

@@ -1,0 +1,138 @@
+/**
+ * Who may make each RPC in mode `required`. test/long/access.test.ts checks it on real nodes. The expectations are
+ * not derived from the call table. Each request is harmless: an allowed one changes no object, user or node.
+ */
+
+import type { Method } from '../../../src/ports/net.ts'
+import * as methods from '../../../src/wire/methods.ts'
+
+export type AnyMethod = Method<unknown, unknown, unknown, unknown>
+
+/** Every RPC that src/wire/methods.ts exports, in whichever table, by `Service/Name`. */
+export const rpcs: ReadonlyMap<string, AnyMethod> = new Map(
+  Object.values(methods)
+    .flatMap((table) => Object.values(table) as AnyMethod[])
+    .map((method) => [method.path.replace('/holdfast.v1.', ''), method]),
+)
+
+const policies = ['admin', 'operator', 'monitor', 'readwrite', 'readonly', 'writeonly'] as const
+export const users = [...policies, 'no policy'] as const
+export const nodes = ['meta', 'storage', 'gateway'] as const
+export const badKeys = ['wrong key', 'expired key', 'revoked key'] as const
+export const badCertificates = ['wrong CA', 'expired certificate', 'revoked certificate'] as const
+export const callerKinds = [...users, ...nodes, ...badKeys, ...badCertificates, 'none', 'plain text'] as const
+export type CallerKind = (typeof callerKinds)[number]
+
+const admins: readonly CallerKind[] = ['admin', 'meta']
+const operators: readonly CallerKind[] = [...admins, 'operator']
+const monitors: readonly CallerKind[] = [...operators, 'monitor', 'gateway']
+const owners: readonly CallerKind[] = [...admins, 'readwrite', 'gateway']
+const readers: readonly CallerKind[] = [...owners, 'readonly']
+const writers: readonly CallerKind[] = [...owners, 'writeonly']
+const clients: readonly CallerKind[] = [...users, 'meta', 'gateway']
+
+/** The callers that are allowed, and the request. A function gets the node id of the caller's certificate. */
+export type Entry = readonly [allowed: readonly CallerKind[], request: object | ((node: string) => object)]
+
+const object = { bucket: 'missing', key: 'k' }
+const put = { put: { ...object, copies: 1, write: 'one' } }
+const id = 'ab'.repeat(16)
+
+/** By `Service/Name`. */
+export const matrix: Readonly<Record<string, readonly Entry[]>> = {
+  'Meta/CreateBucket': [[owners, { name: 'missing' }]],
+  'Meta/DeleteBucket': [[owners, { name: 'missing' }]],
+  'Meta/ListBuckets': [[clients, {}]],
+  'Meta/GrantLease': [[writers, {}]],
+  'Meta/RenewLease': [[writers, {}]],
+  'Meta/ReleaseLease': [[writers, {}]],
+  'Meta/Place': [[writers, {}]],
+  'Meta/StagePage': [[writers, {}]],
+  'Meta/Commit': [
+    [writers, { commitId: id, operations: [put] }],
+    [owners, { commitId: id, operations: [{ delete: object }] }],
+    [owners, { commitId: id, operations: [{ copy: { ...object, fromBucket: 'missing', fromKey: 'from' } }] }],
+  ],
+  'Meta/CheckCommit': [[writers, { operations: [put] }]],
+  'Meta/OpenObject': [[readers, object]],
+  // Without a handle, the id can only name an upload of the caller.
+  'Meta/ManifestPage': [[clients, { manifest: id }]],
+  'Meta/ListObjects': [[readers, { bucket: 'missing' }]],
+  'Meta/CommitChunks': [[admins, {}]],
+  'Meta/StatChunk': [[admins, {}]],
+  'Meta/UnpinChunk': [[admins, {}]],
+  'Meta/ReportReplica': [[clients, {}]],
+  'Meta/Status': [[monitors, {}]],
+  'Meta/OpenSession': [[clients, {}]],
+  'Meta/KeepSession': [[clients, {}]],
+  'Meta/CloseSession': [[clients, {}]],
+  'Meta/SetQuota': [[admins, { bucket: 'missing' }]],
+  'Meta/ListQuotas': [[admins, {}]],
+  'Meta/AddMetaMember': [[operators, {}]],
+  'Meta/RemoveMetaMember': [[operators, {}]],
+  'Meta/TransferLeadership': [[operators, { to: 'not a node' }]],
+  'Meta/VersionStatus': [[monitors, {}]],
+  'Meta/RaiseVersion': [[operators, {}]],
+  'Meta/DeletesStatus': [[monitors, {}]],
+  'Meta/ResumeDeletes': [[operators, {}]],
+  'Meta/ScrubStatus': [[monitors, {}]],
+  'Meta/DirectScrub': [[operators, {}]],
+  'Meta/RepairStatus': [[monitors, {}]],
+  'Meta/PauseRepair': [[operators, { forMs: 1 }]],
+  'Meta/ResumeRepair': [[operators, {}]],
+  'Meta/SetRepair': [[operators, { preset: 'unknown' }]],
+  'Meta/WhyChunk': [[monitors, {}]],
+  'Meta/DirectNode': [
+    [operators, { action: 'drain' }],
+    [monitors, { action: 'show' }],
+  ],
+  'Meta/Balance': [
+    [operators, { change: true, tolerance: 99 }],
+    [monitors, {}],
+  ],
+  'Meta/CheckChunks': [[operators, {}]],
+  'Meta/CheckObjects': [[admins, {}]],
+  'Meta/Incidents': [[monitors, {}]],
+  'Meta/DiskGenerations': [[clients, {}]],
+  'Meta/WhoAmI': [[clients, {}]],
+  'Meta/CreateUser': [[admins, {}]],
+  'Meta/DeleteUser': [[admins, {}]],
+  'Meta/ListUsers': [[admins, {}]],
+  'Meta/CreateKey': [[admins, {}]],
+  'Meta/RevokeKey': [[admins, {}]],
+  'Meta/PutPolicy': [[admins, {}]],
+  'Meta/GetPolicy': [[admins, {}]],
+  'Meta/DeletePolicy': [[admins, {}]],
+  'Meta/ListPolicies': [[admins, {}]],
+  'Meta/AttachPolicy': [[admins, {}]],
+  'Meta/SetGrant': [[admins, {}]],
+  'Meta/CheckPolicy': [[admins, {}]],
+  'Meta/SecurityStatus': [[monitors, {}]],
+  'Meta/SetSecurityMode': [[admins, {}]],
+  'Meta/RevokeCertificate': [[admins, {}]],
+  // The test also sends each request above on this stream.
+  'Meta/Session': [[clients, { call: 1, whoAmI: {} }]],
+  'Meta/Backup': [[admins, {}]],
+
+  'Raft/Messages': [[['meta'], (from) => ({ from })]],
+  'Raft/Snapshot': [[['meta'], (from) => ({ from })]],
+  'Raft/Hello': [[['meta'], (from) => ({ from })]],
+  'Raft/Form': [[['meta'], (from) => ({ from })]],
+  'NodeControl/Attach': [[['storage'], (node) => ({ register: { node } })]],
+
+  // Only a capability opens a chunk, and no caller here has one.
+  'Storage/Chunks': [
+    [[], { request: 1, get: { id: 1, disk: 1 } }],
+    [[], { request: 1, putBegin: { id: 1, disk: 1, length: 1 } }],
+  ],
+  'Storage/PutChunk': [[[], { begin: { id: 1, disk: 1, length: 1 }, data: new Uint8Array(1) }]],
+  'Storage/GetChunk': [[[], { id: 1, disk: 1 }]],
+  'Storage/Identify': [[[...users, ...nodes, ...badKeys, 'revoked certificate', 'none'], {}]],
+}
+
+/** How a caller is refused: as one who is known but not allowed, or as one who is unknown to the service. */
+export function refusalOf(rpc: string, caller: CallerKind): 'PERMISSION_DENIED' | 'UNAUTHENTICATED' {
+  if (rpc.startsWith('Storage/')) return 'UNAUTHENTICATED'
+  const known: readonly CallerKind[] = rpc.startsWith('Meta/') ? [...users, ...nodes] : nodes
+  return known.includes(caller) ? 'PERMISSION_DENIED' : 'UNAUTHENTICATED'
+}

@@ -22,7 +22,16 @@ import { runInside } from '../support/commands.ts'
 import { silentLog } from '../support/fakes/sinks.ts'
 import { codeOf } from '../support/outcomes.ts'
 import { until } from '../support/processes.ts'
-import { type AnyMethod, type CallerKind, callerKinds, matrix, nodes, refusalOf, rpcs, users } from '../meta/access/matrix.ts'
+import {
+  type AnyMethod,
+  type CallerKind,
+  callerKinds,
+  matrix,
+  nodes,
+  refusalOf,
+  rpcs,
+  users,
+} from '../meta/access/matrix.ts'
 
 const timeoutMs = 20_000
 /** The node id in the certificates of the callers. It is no member of the cluster. */

@@ -1,3 +1,5 @@
+/** A new RPC fails here until the matrix says who may call it. */
+
 import { expect } from 'chai'
 import { matrix, rpcs } from './matrix.ts'
 

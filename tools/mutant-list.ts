@@ -1,5 +1,6 @@
 /** The mutants. Each removes one safety rule by patching the compiled code, in a copy that `npm run mutants` makes. */
 
+import { access } from './mutant-access.ts'
 import { capabilities } from './mutant-capabilities.ts'
 import { engine } from './mutant-engine.ts'
 import { incidents, repair } from './mutant-repair.ts'
@@ -406,5 +407,6 @@ export const mutants: readonly Mutant[] = [
   ...repair,
   ...incidents,
   ...clients,
+  ...access,
   ...capabilities,
 ]

@@ -83,7 +83,9 @@ export const runbooks: readonly Runbook[] = [
   ['security **', { by: 'test/long/securing.test.ts' }],
   ['cert revoke **', { by: 'test/long/node-certificates.test.ts' }],
   ...['cert', 'user', 'grant'].map((name): Runbook => [`${name} **`, { by: 'test/long/securing.test.ts' }]),
-  ...['key **', 'policy **', 'whoami'].map((pattern): Runbook => [pattern, { by: 'test/cli/access/access.test.ts' }]),
+  ...['key **', 'policy **', 'grant', 'whoami'].map(
+    (pattern): Runbook => [pattern, { by: 'test/cli/access/access.test.ts' }],
+  ),
   ['storage --config **', { by: 'test/long/securing.test.ts' }],
   ['profile **', { by: 'test/cli/shell/profiles.test.ts' }],
   ['status --profile *', { by: 'test/cli/shell/profiles.test.ts' }],

@@ -86,6 +86,7 @@ export const runbooks: readonly Runbook[] = [
   ...['key **', 'policy **', 'grant', 'whoami'].map(
     (pattern): Runbook => [pattern, { by: 'test/cli/access/access.test.ts' }],
   ),
+  ['grant', { by: 'test/long/securing.test.ts' }],
   ['storage --config **', { by: 'test/long/securing.test.ts' }],
   ['profile **', { by: 'test/cli/shell/profiles.test.ts' }],
   ['status --profile *', { by: 'test/cli/shell/profiles.test.ts' }],

@@ -6,7 +6,7 @@
  */
 
 import { StoreError } from '../model/errors.ts'
-import type { Credentials } from '../model/security.ts'
+import type { Credentials } from '../model/access/security.ts'
 
 export interface ClientCertificate {
   /** A path or PEM text. */

@@ -1,7 +1,7 @@
 /** The security options of a node, checked against each other. They hold paths only: secrets.ts reads the secrets. */
 
 import { quote } from '../model/names.ts'
-import { type SecurityMode, securityModes } from '../model/security.ts'
+import { type SecurityMode, securityModes } from '../model/access/security.ts'
 import { type ConfigValues, invalidValue, switchOf, textOf } from './values.ts'
 
 export interface SecurityConfig {

@@ -4,7 +4,7 @@
  */
 
 import { setMaxListeners } from 'node:events'
-import type { ClusterAction } from '../model/actions.ts'
+import type { ClusterAction } from '../model/access/actions.ts'
 import { StoreError } from '../model/errors.ts'
 import type { Store } from '../sdk/api/types.ts'
 import { Watcher } from './watcher.ts'

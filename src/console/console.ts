@@ -6,7 +6,7 @@
  */
 
 import type { DrillRunner } from '../drills/types.ts'
-import { type ClusterAction, clusterActions } from '../model/actions.ts'
+import { type ClusterAction, clusterActions } from '../model/access/actions.ts'
 import { asStoreError, StoreError } from '../model/errors.ts'
 import { quote } from '../model/names.ts'
 import type { WebAnswer, WebRequest } from '../ports/web.ts'

@@ -1,7 +1,7 @@
 /** The HTTP side of login sessions: the cookie, and the limit on failed logins. */
 
 import { asStoreError, type ErrorCode, StoreError } from '../model/errors.ts'
-import type { Credentials } from '../model/security.ts'
+import type { Credentials } from '../model/access/security.ts'
 import type { WebPage, WebRequest } from '../ports/web.ts'
 import { json, refusal } from './answers.ts'
 import type { Caller } from './caller.ts'

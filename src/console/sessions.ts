@@ -9,7 +9,7 @@
 import { createHash, randomBytes } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { isStoreError, StoreError } from '../model/errors.ts'
-import type { Credentials } from '../model/security.ts'
+import type { Credentials } from '../model/access/security.ts'
 import type { Store } from '../sdk/api/types.ts'
 import { Caller } from './caller.ts'
 

@@ -6,7 +6,7 @@ import type { Hasher } from './hasher.ts'
 import type { Log } from './log.ts'
 import type { Metrics } from './metrics.ts'
 import type { NetClient } from './net.ts'
-import type { NodeSecurity } from './security.ts'
+import type { NodeSecurity } from './security/node-security.ts'
 import type { Tracer } from './tracer.ts'
 
 export interface Env {

@@ -8,7 +8,7 @@
  */
 
 import type { StoreError } from '../model/errors.ts'
-import type { Credentials, NodeIdentity } from '../model/security.ts'
+import type { Credentials, NodeIdentity } from '../model/access/security.ts'
 
 /** Bytes of one operation on a stream. */
 export interface BulkData {

@@ -1,8 +1,8 @@
 /** The security metrics that every node exports. */
 
-import { securityModes } from '../model/security.ts'
+import { securityModes } from '../model/access/security.ts'
 import type { Metrics, Sample } from '../ports/metrics.ts'
-import type { AuditLog, NodeSecurity } from '../ports/security.ts'
+import type { AuditLog, NodeSecurity } from '../ports/security/node-security.ts'
 
 const denials = ['UNAUTHENTICATED', 'PERMISSION_DENIED']
 

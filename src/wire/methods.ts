@@ -1,7 +1,7 @@
 /** A typed descriptor for every RPC. test/wire/methods.test.ts compares them with the .proto files. */
 
 import protobuf from 'protobufjs/minimal.js'
-import type { MetaPermission, Permission } from '../model/actions.ts'
+import type { MetaPermission, Permission } from '../model/access/actions.ts'
 import { asStoreError, type Outcome, StoreError } from '../model/errors.ts'
 import { limits } from '../model/limits.ts'
 import type { Method } from '../ports/net.ts'

@@ -2,7 +2,7 @@
 
 import { validateHeaderValue } from 'node:http'
 import { expect } from 'chai'
-import { clusterActions } from '../../src/model/actions.ts'
+import { clusterActions } from '../../src/model/access/actions.ts'
 import { StoreError } from '../../src/model/errors.ts'
 import type { WebDownload } from '../../src/ports/web.ts'
 import { LoginKit, type RequestParts } from '../support/console.ts'

@@ -9,7 +9,7 @@ import {
 } from '../../src/drivers/tls/issue.ts'
 import { loadMaterial } from '../../src/drivers/tls/material.ts'
 import type { TlsMaterial } from '../../src/drivers/tls/types.ts'
-import type { NodeRole } from '../../src/model/security.ts'
+import type { NodeRole } from '../../src/model/access/security.ts'
 
 export type TestRequest = Partial<Omit<CertificateRequest, 'role' | 'node'>>
 

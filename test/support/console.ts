@@ -4,7 +4,7 @@ import { Readable } from 'node:stream'
 import { Console, type ConsoleOptions } from '../../src/console/console.ts'
 import type { DrillRunner } from '../../src/drills/types.ts'
 import { StoreError } from '../../src/model/errors.ts'
-import type { Credentials } from '../../src/model/security.ts'
+import type { Credentials } from '../../src/model/access/security.ts'
 import type { WebAnswer, WebPage, WebRequest } from '../../src/ports/web.ts'
 import type { Store } from '../../src/sdk/api/types.ts'
 

@@ -14,7 +14,7 @@ import {
 } from '../../config/client-security.ts'
 import { readSmallFile } from '../../config/small-file.ts'
 import { StoreError } from '../../model/errors.ts'
-import type { Credentials } from '../../model/security.ts'
+import type { Credentials } from '../../model/access/security.ts'
 import { environmentOf, type Surroundings } from '../context.ts'
 
 export interface ProfileSecurityFlags extends SecurityFlags {

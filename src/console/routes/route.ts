@@ -1,6 +1,6 @@
 /** The form of a row in the console's route table. */
 
-import type { ClusterAction, DataAction } from '../../model/actions.ts'
+import type { ClusterAction, DataAction } from '../../model/access/actions.ts'
 import { StoreError } from '../../model/errors.ts'
 import type { WebAnswer, WebRequest } from '../../ports/web.ts'
 import type { CallLimits, Store } from '../../sdk/api/types.ts'

@@ -3,7 +3,7 @@
  * loads unchanged. Any other name is refused, because a misspelt Deny would protect nothing.
  */
 
-import { clusterActions } from '../../model/actions.ts'
+import { clusterActions } from '../../model/access/actions.ts'
 
 function words(prefix: string, text: string): string[] {
   return text

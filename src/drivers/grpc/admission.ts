@@ -2,7 +2,7 @@
 
 import type { IncomingHttpHeaders, ServerHttp2Stream } from 'node:http2'
 import type { StoreError } from '../../model/errors.ts'
-import { accessKeyHeader, type Credentials, secretKeyHeader } from '../../model/security.ts'
+import { accessKeyHeader, type Credentials, secretKeyHeader } from '../../model/access/security.ts'
 import type { Connection } from '../front/connection.ts'
 import { headersOf, statusOf } from './status.ts'
 

@@ -18,7 +18,7 @@ import {
 import type { Socket } from 'node:net'
 import { Metadata, status as Status } from '@grpc/grpc-js'
 import { StoreError } from '../../model/errors.ts'
-import { secretKeyHeader } from '../../model/security.ts'
+import { secretKeyHeader } from '../../model/access/security.ts'
 import type { DuplexEnd } from '../net/duplex.ts'
 import { type Dialer, type DialOutcome, roleFor } from '../tls/dialer.ts'
 import { alpn } from '../tls/peer.ts'

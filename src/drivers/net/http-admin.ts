@@ -9,7 +9,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { TLSSocket } from 'node:tls'
 import { utf8 } from '../../base/bytes.ts'
-import type { AuditLog } from '../../ports/security.ts'
+import type { AuditLog } from '../../ports/security/node-security.ts'
 import { nodeCrypto } from '../system/crypto.ts'
 import type { ServerSecurity } from '../tls/types.ts'
 import { type HttpServer, type HttpUse, listenHttp } from './http-listen.ts'

@@ -33,7 +33,10 @@ export async function listenHttp(
 ): Promise<HttpServer> {
   // Node enforces both timeouts only when it checks its connections, by default every 30 s.
   const connectionsCheckingInterval = Math.ceil(requestMs / 10)
-  const server = create({ requestTimeout: requestMs, headersTimeout: requestMs, connectionsCheckingInterval }, onRequest)
+  const server = create(
+    { requestTimeout: requestMs, headersTimeout: requestMs, connectionsCheckingInterval },
+    onRequest,
+  )
   server.maxConnections = connectionsMax
   server.on('clientError', (_error, socket) => socket.destroy())
   await new Promise<void>((resolve, reject) => {

@@ -1,7 +1,7 @@
 /** The Crypto port over node:crypto. */
 
 import { createCipheriv, createDecipheriv, createHash, createHmac, hkdfSync, timingSafeEqual } from 'node:crypto'
-import type { Crypto } from '../../ports/crypto.ts'
+import type { Crypto } from '../../ports/security/crypto.ts'
 
 const tagBytes = 16
 

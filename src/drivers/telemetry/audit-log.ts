@@ -8,7 +8,7 @@
 
 import type { Clock, Timer } from '../../ports/clock.ts'
 import type { LogFields } from '../../ports/log.ts'
-import type { AuditEntry, AuditLog } from '../../ports/security.ts'
+import type { AuditEntry, AuditLog } from '../../ports/security/node-security.ts'
 
 export const auditWindowMs = 10_000
 /** Distinct entries per window. Further ones are counted by caller, call and result only. */

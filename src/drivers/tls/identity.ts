@@ -2,7 +2,7 @@
 
 import type { X509Certificate } from 'node:crypto'
 import { isNodeId } from '../../model/ids.ts'
-import { type NodeIdentity, type NodeRole, nodeRoles } from '../../model/security.ts'
+import { type NodeIdentity, type NodeRole, nodeRoles } from '../../model/access/security.ts'
 
 export interface Validity {
   readonly notBeforeMs: number

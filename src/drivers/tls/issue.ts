@@ -11,7 +11,7 @@ import type * as X509 from '@peculiar/x509'
 import { StoreError } from '../../model/errors.ts'
 import { isNodeId } from '../../model/ids.ts'
 import { quote } from '../../model/names.ts'
-import type { NodeRole } from '../../model/security.ts'
+import type { NodeRole } from '../../model/access/security.ts'
 import { identityUri, isClusterName, urisOf, type Validity, validityOf } from './identity.ts'
 
 /** PEM texts. */

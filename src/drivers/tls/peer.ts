@@ -2,7 +2,7 @@
 
 import { X509Certificate } from 'node:crypto'
 import type { DetailedPeerCertificate, TLSSocket } from 'node:tls'
-import type { NodeIdentity } from '../../model/security.ts'
+import type { NodeIdentity } from '../../model/access/security.ts'
 import { formatTime, identityOf, validityOf } from './identity.ts'
 import type { TlsMaterial } from './types.ts'
 

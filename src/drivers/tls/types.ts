@@ -1,6 +1,6 @@
 /** The TLS settings of servers and clients. Drivers read them for each new connection, so that a reload takes effect. */
 
-import type { Credentials, NodeIdentity, SecurityMode } from '../../model/security.ts'
+import type { Credentials, NodeIdentity, SecurityMode } from '../../model/access/security.ts'
 
 /** Checked PEM texts. A reload makes a new object, so drivers may cache a secure context by object identity. */
 export interface TlsMaterial {

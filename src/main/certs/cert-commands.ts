@@ -5,7 +5,7 @@ import { type CommonOptions, runWithStore, type Surroundings, withCommon } from 
 import { examples } from '../../cli/format.ts'
 import { StoreError } from '../../model/errors.ts'
 import { quote } from '../../model/names.ts'
-import { type NodeRole, nodeRoles } from '../../model/security.ts'
+import { type NodeRole, nodeRoles } from '../../model/access/security.ts'
 import type { InitFlags, IssueFlags, ShowFlags } from './offline-commands.ts'
 
 function roleOf(text: string): NodeRole {

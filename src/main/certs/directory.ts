@@ -21,7 +21,7 @@ import {
 } from '../../drivers/tls/issue.ts'
 import { parseCertificates, parsePrivateKey, readPem, refused } from '../../drivers/tls/pem.ts'
 import { isStoreError, StoreError } from '../../model/errors.ts'
-import type { NodeRole } from '../../model/security.ts'
+import type { NodeRole } from '../../model/access/security.ts'
 import { makeDirectory } from '../process/directories.ts'
 
 /** Absolute paths. */

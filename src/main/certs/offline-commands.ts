@@ -14,7 +14,7 @@ import { nameOf } from '../../drivers/tls/material.ts'
 import { parseCertificates, readPem } from '../../drivers/tls/pem.ts'
 import { StoreError } from '../../model/errors.ts'
 import { quote } from '../../model/names.ts'
-import type { NodeRole } from '../../model/security.ts'
+import type { NodeRole } from '../../model/access/security.ts'
 import { authorityFiles, initCertificates, issueNodeFiles, nodeFiles, rotateAuthority } from './directory.ts'
 
 export interface ShowFlags {

@@ -8,7 +8,7 @@ import { basename, join, resolve } from 'node:path'
 import { checkedCredentials, type StoredSecurity } from '../../config/client-security.ts'
 import { isMissingFile, readSmallFile } from '../../config/small-file.ts'
 import { StoreError } from '../../model/errors.ts'
-import type { Credentials } from '../../model/security.ts'
+import type { Credentials } from '../../model/access/security.ts'
 import type { ClusterSecurity } from './cluster-file.ts'
 
 export interface SecurityFiles {

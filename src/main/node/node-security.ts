@@ -10,9 +10,9 @@ import { type AuditSink, createAuditLog } from '../../drivers/telemetry/audit-lo
 import { watchMaterial } from '../../drivers/tls/reloading-material.ts'
 import type { ClientSecurity, ServerSecurity } from '../../drivers/tls/types.ts'
 import { StoreError } from '../../model/errors.ts'
-import type { SecurityMode } from '../../model/security.ts'
+import type { SecurityMode } from '../../model/access/security.ts'
 import type { Env } from '../../ports/env.ts'
-import type { NodeSecurity } from '../../ports/security.ts'
+import type { NodeSecurity } from '../../ports/security/node-security.ts'
 import { findMarker, storeMarker } from './security-marker.ts'
 
 export interface SecuritySetup {

@@ -1,9 +1,9 @@
 /** Writes the audit entries of the Meta service: admin calls and denials always, data calls on request. */
 
-import { clusterActions, type MetaPermission } from '../../model/actions.ts'
+import { clusterActions, type MetaPermission } from '../../model/access/actions.ts'
 import type { ErrorCode } from '../../model/errors.ts'
 import { formatTrace } from '../../model/ids.ts'
-import type { AuditLog } from '../../ports/security.ts'
+import type { AuditLog } from '../../ports/security/node-security.ts'
 import type { Principal } from './principal.ts'
 import type { Need } from './rights.ts'
 

@@ -5,7 +5,7 @@
  */
 
 import { isAccessKeyId } from '../../model/access/rules.ts'
-import type { ClusterAction, DataAction } from '../../model/actions.ts'
+import type { ClusterAction, DataAction } from '../../model/access/actions.ts'
 import { formatChunkId } from '../../model/ids.ts'
 import { limits } from '../../model/limits.ts'
 import { checkBucketName, checkKey, keyBytesMax } from '../../model/names.ts'

@@ -7,7 +7,7 @@
 
 import { toHex, utf8 } from '../../base/bytes.ts'
 import { StoreError } from '../../model/errors.ts'
-import type { NodeSecurity } from '../../ports/security.ts'
+import type { NodeSecurity } from '../../ports/security/node-security.ts'
 import { hexId } from '../../wire/checks.ts'
 import type { MetaPoints } from '../state/queries.ts'
 import { ManifestHandles, type OpenedManifest, parseHandle } from './manifest-handles.ts'

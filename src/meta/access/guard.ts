@@ -7,12 +7,12 @@
  */
 
 import { keys } from '../../core/meta/schema/keys.ts'
-import type { ClusterAction, MetaPermission } from '../../model/actions.ts'
+import type { ClusterAction, MetaPermission } from '../../model/access/actions.ts'
 import { asStoreError, type ErrorCode, isStoreError, StoreError } from '../../model/errors.ts'
 import { formatChunkId } from '../../model/ids.ts'
 import type { Clock, Timer } from '../../ports/clock.ts'
 import type { CallContext } from '../../ports/net.ts'
-import type { NodeSecurity } from '../../ports/security.ts'
+import type { NodeSecurity } from '../../ports/security/node-security.ts'
 import type { Replicator } from '../common/types.ts'
 import type { Caller } from '../rpc/callers.ts'
 import { bucketNotFound, MissingBucket } from '../rpc/data/suggest.ts'

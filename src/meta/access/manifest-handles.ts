@@ -6,7 +6,7 @@
 
 import { toHex, utf8 } from '../../base/bytes.ts'
 import { StoreError } from '../../model/errors.ts'
-import type { NodeSecurity } from '../../ports/security.ts'
+import type { NodeSecurity } from '../../ports/security/node-security.ts'
 
 const handlePattern = /^([0-9a-f]{32})\.[0-9a-f]{32}\.([^/]+)\/(.+)$/s
 const macBytes = 16

@@ -1,7 +1,7 @@
 /** Who makes a call to the Meta service. */
 
 import type { NodeId } from '../../model/ids.ts'
-import type { NodeRole } from '../../model/security.ts'
+import type { NodeRole } from '../../model/access/security.ts'
 
 interface Authenticated {
   /** When the key or certificate expires, in milliseconds since 1970 UTC. Infinite for a key without an expiry. */

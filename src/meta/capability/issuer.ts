@@ -3,7 +3,7 @@
 import { type Capability, encodeCapability, signCapability } from '../../core/capability/format.ts'
 import { deriveNodeKey, periodOf } from '../../core/capability/keys.ts'
 import type { ClusterId, NodeId } from '../../model/ids.ts'
-import type { Crypto } from '../../ports/crypto.ts'
+import type { Crypto } from '../../ports/security/crypto.ts'
 
 /** Enough for two periods of the largest cluster. */
 const cachedKeysMax = 8192

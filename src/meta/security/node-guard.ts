@@ -8,10 +8,10 @@
 import { isStoreError, StoreError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 import { quote } from '../../model/names.ts'
-import type { NodeIdentity, NodeRole } from '../../model/security.ts'
+import type { NodeIdentity, NodeRole } from '../../model/access/security.ts'
 import type { Env } from '../../ports/env.ts'
 import type { CallContext, Duplex, NetServer } from '../../ports/net.ts'
-import type { NodeSecurity } from '../../ports/security.ts'
+import type { NodeSecurity } from '../../ports/security/node-security.ts'
 import { raftMethods } from '../../wire/methods.ts'
 import { hostOf } from '../access/authenticate.ts'
 

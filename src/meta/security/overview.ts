@@ -3,7 +3,7 @@
 import { isBeyondLoopback } from '../../core/health/addresses.ts'
 import type { HealthFinding } from '../../model/health-codes.ts'
 import type { NodeId } from '../../model/ids.ts'
-import { type SecurityMode, securityModes } from '../../model/security.ts'
+import { type SecurityMode, securityModes } from '../../model/access/security.ts'
 import { shortList } from '../../model/short-list.ts'
 import type { AnonymousCaller } from '../access/anonymous-callers.ts'
 import type { Leadership } from '../control/leadership.ts'

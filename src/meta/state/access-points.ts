@@ -21,7 +21,7 @@ import { keys } from '../../core/meta/schema/keys.ts'
 import { type Grant, isAccessKeyId, isBuiltInPolicy } from '../../model/access/rules.ts'
 import { isStoreError } from '../../model/errors.ts'
 import type { LeaseId, NodeId } from '../../model/ids.ts'
-import type { NodeRole } from '../../model/security.ts'
+import type { NodeRole } from '../../model/access/security.ts'
 
 export interface AccessPoints {
   /** The access epoch, the recorded mode and the master key's check value. Defaults if nothing is recorded. */

@@ -5,7 +5,7 @@
 
 import { type Command, encodeCommand } from '../../core/meta/schema/commands.ts'
 import { asStoreError, StoreError } from '../../model/errors.ts'
-import { securityVersion } from '../../model/security.ts'
+import { securityVersion } from '../../model/access/security.ts'
 import type { Timer } from '../../ports/clock.ts'
 import type { Env } from '../../ports/env.ts'
 import type { Replicator } from '../common/types.ts'

@@ -5,8 +5,8 @@
 
 import { concatBytes, emptyBytes, toHex, utf8 } from '../../base/bytes.ts'
 import type { KeyRecord } from '../../core/meta/schema/access-records.ts'
-import type { Credentials } from '../../model/security.ts'
-import type { Crypto } from '../../ports/crypto.ts'
+import type { Credentials } from '../../model/access/security.ts'
+import type { Crypto } from '../../ports/security/crypto.ts'
 import type { Entropy } from '../../ports/entropy.ts'
 
 const nonceBytes = 12

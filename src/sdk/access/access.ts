@@ -14,7 +14,7 @@ import {
   userNotFound,
 } from '../../model/access/rules.ts'
 import { StoreError } from '../../model/errors.ts'
-import type { Credentials, SecurityMode } from '../../model/security.ts'
+import type { Credentials, SecurityMode } from '../../model/access/security.ts'
 import type { Entropy } from '../../ports/entropy.ts'
 import type { Env } from '../../ports/env.ts'
 import { type holdfast, v1 } from '../../wire/messages.ts'

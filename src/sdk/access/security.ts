@@ -1,6 +1,6 @@
 /** Implements `store.access.security`: the security mode and revoked certificates. The leader validates the requests. */
 
-import type { NodeRole, SecurityMode } from '../../model/security.ts'
+import type { NodeRole, SecurityMode } from '../../model/access/security.ts'
 import type { Env } from '../../ports/env.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import type { Security, SecurityStatus } from '../api/access-types.ts'

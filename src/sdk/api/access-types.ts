@@ -1,7 +1,7 @@
 /** The public types of `store.access`: users, access keys, policies and the security mode (docs/SECURITY.md). */
 
 import type { Grant, GrantLevel } from '../../model/access/rules.ts'
-import type { Credentials, NodeRole, SecurityMode } from '../../model/security.ts'
+import type { Credentials, NodeRole, SecurityMode } from '../../model/access/security.ts'
 import type { CallLimits } from './call-limits.ts'
 
 export type { Credentials, Grant, GrantLevel, NodeRole, SecurityMode }

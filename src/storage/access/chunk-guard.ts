@@ -10,7 +10,7 @@ import { StoreError } from '../../model/errors.ts'
 import { type ChunkId, formatChunkId, formatTrace } from '../../model/ids.ts'
 import type { Clock } from '../../ports/clock.ts'
 import type { CallContext } from '../../ports/net.ts'
-import type { NodeSecurity } from '../../ports/security.ts'
+import type { NodeSecurity } from '../../ports/security/node-security.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import { CapabilityVerifier } from './verifier.ts'
 

@@ -9,7 +9,7 @@ import { equalBytes, getU32, viewOf } from '../../base/bytes.ts'
 import { type Capability, capabilityBytesMax, expiryOf, verifyCapability } from '../../core/capability/format.ts'
 import { periodOf } from '../../core/capability/keys.ts'
 import type { Clock } from '../../ports/clock.ts'
-import type { Crypto } from '../../ports/crypto.ts'
+import type { Crypto } from '../../ports/security/crypto.ts'
 import type { holdfast } from '../../wire/messages.ts'
 
 interface Verified {

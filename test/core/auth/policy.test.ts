@@ -6,7 +6,7 @@ import { readJson } from '../../../src/core/auth/json.ts'
 import { parsePolicy } from '../../../src/core/auth/policy.ts'
 import { knownActions } from '../../../src/core/auth/vocabulary.ts'
 import { accessLimits } from '../../../src/model/access/rules.ts'
-import { dataActions } from '../../../src/model/actions.ts'
+import { dataActions } from '../../../src/model/access/actions.ts'
 import { isStoreError } from '../../../src/model/errors.ts'
 import { allow, allows, pick, policyOf } from './kit.ts'
 

@@ -6,7 +6,7 @@ import { builtInPolicy, grantPolicy } from '../../../src/core/auth/built-in.ts'
 import type { Policy } from '../../../src/core/auth/policy.ts'
 import { mayPutAnywhere, maySeeBucket } from '../../../src/core/auth/reach.ts'
 import { builtInPolicyNames, type GrantLevel } from '../../../src/model/access/rules.ts'
-import { clusterActions, dataActions } from '../../../src/model/actions.ts'
+import { clusterActions, dataActions } from '../../../src/model/access/actions.ts'
 import { allow, allows, arn, deny, pick, policyOf, textOf } from './kit.ts'
 
 const actions = [...dataActions, ...Object.keys(clusterActions)]

@@ -16,7 +16,7 @@ import { dataBytesMax, encodeHello, FrameReader, headBytes, putHead } from '../.
 import { splitAddress } from '../../../src/drivers/net/sockets.ts'
 import type { TlsMaterial } from '../../../src/drivers/tls/types.ts'
 import { limits } from '../../../src/model/limits.ts'
-import { accessKeyHeader, secretKeyHeader } from '../../../src/model/security.ts'
+import { accessKeyHeader, secretKeyHeader } from '../../../src/model/access/security.ts'
 import { silentLog } from '../../support/fakes/sinks.ts'
 import { type TestAuthority, testAuthority } from '../../support/certificates.ts'
 import { until } from '../grpc/kit.ts'

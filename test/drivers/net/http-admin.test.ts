@@ -11,8 +11,8 @@ import { type HttpServer, listenHttp } from '../../../src/drivers/net/http-liste
 import { createHttpOrHttps } from '../../../src/drivers/net/http-or-https.ts'
 import type { TlsMaterial } from '../../../src/drivers/tls/types.ts'
 import { metricTable } from '../../../src/model/metrics.ts'
-import { nodeRoles } from '../../../src/model/security.ts'
-import type { AuditEntry } from '../../../src/ports/security.ts'
+import { nodeRoles } from '../../../src/model/access/security.ts'
+import type { AuditEntry } from '../../../src/ports/security/node-security.ts'
 import { expired, type TestAuthority, testAuthority } from '../../support/certificates.ts'
 import { codeOf } from '../../support/outcomes.ts'
 

@@ -2,7 +2,7 @@
 
 import { expect } from 'chai'
 import type { StoreError } from '../../../src/model/errors.ts'
-import type { NodeIdentity, NodeRole } from '../../../src/model/security.ts'
+import type { NodeIdentity, NodeRole } from '../../../src/model/access/security.ts'
 import { metaMethods } from '../../../src/wire/methods.ts'
 import { codeOf } from '../../support/outcomes.ts'
 import { id, TestSession } from '../kit.ts'

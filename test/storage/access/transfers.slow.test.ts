@@ -3,7 +3,7 @@
 import { expect } from 'chai'
 import { capabilityLifeMs } from '../../../src/core/capability/keys.ts'
 import type { StoreError } from '../../../src/model/errors.ts'
-import type { Credentials } from '../../../src/model/security.ts'
+import type { Credentials } from '../../../src/model/access/security.ts'
 import type { GrantLevel } from '../../../src/sdk/api/access-types.ts'
 import type { Store } from '../../../src/sdk/api/types.ts'
 import { type ClientOptions, createClient } from '../../../src/sdk/client.ts'

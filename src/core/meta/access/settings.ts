@@ -8,7 +8,7 @@
 import { accessLimits } from '../../../model/access/rules.ts'
 import { isNodeId, type NodeId } from '../../../model/ids.ts'
 import { quote } from '../../../model/names.ts'
-import { type NodeRole, securityVersion } from '../../../model/security.ts'
+import { type NodeRole, securityVersion } from '../../../model/access/security.ts'
 import { demand, refuse } from '../refuse.ts'
 import { accessDefault, type AccessRecord, accessRecord, revocationsRecord } from '../schema/access-records.ts'
 import { keys } from '../schema/keys.ts'

@@ -6,7 +6,7 @@
  */
 
 import { type ChunkId, formatChunkId, type LeaseId, leaseSpan } from '../../../model/ids.ts'
-import { securityVersion } from '../../../model/security.ts'
+import { securityVersion } from '../../../model/access/security.ts'
 import { leaseOwnerRecord } from '../schema/access-records.ts'
 import type { Reply } from '../schema/commands.ts'
 import { keys } from '../schema/keys.ts'

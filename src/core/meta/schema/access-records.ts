@@ -2,7 +2,7 @@
 
 import { bool, bytes, fixed, list, oneOf, struct, text, type TypeOf, uint } from '../../../base/schema.ts'
 import { grantLevels } from '../../../model/access/rules.ts'
-import { nodeRoles } from '../../../model/security.ts'
+import { nodeRoles } from '../../../model/access/security.ts'
 
 /** If absent, `accessDefault` applies. */
 export const accessRecord = struct({

@@ -24,7 +24,7 @@ import type { ErrorCode } from '../../../model/errors.ts'
 import { diskStates, incidentKinds, modeStates, repairPresets, writeConcerns } from '../../../model/states.ts'
 import type { ChunkId, DiskNumber, NodeId } from '../../../model/ids.ts'
 import { grantLevels } from '../../../model/access/rules.ts'
-import { nodeRoles, securityVersion } from '../../../model/security.ts'
+import { nodeRoles, securityVersion } from '../../../model/access/security.ts'
 import { keyFields } from './access-records.ts'
 import { hexId, root, serviceLevel, userMetadata } from './records.ts'
 

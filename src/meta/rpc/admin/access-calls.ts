@@ -24,7 +24,7 @@ import {
   userNotFound,
 } from '../../../model/access/rules.ts'
 import { StoreError } from '../../../model/errors.ts'
-import { securityVersion } from '../../../model/security.ts'
+import { securityVersion } from '../../../model/access/security.ts'
 import type { Env } from '../../../ports/env.ts'
 import { safeCounter } from '../../../wire/checks.ts'
 import type { holdfast } from '../../../wire/messages.ts'

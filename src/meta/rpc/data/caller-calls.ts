@@ -1,6 +1,6 @@
 /** The calls that any authenticated client may make. */
 
-import { clusterActions } from '../../../model/actions.ts'
+import { clusterActions } from '../../../model/access/actions.ts'
 import type { HandlerDeps, MetaCalls } from '../deps.ts'
 import { requireLeader } from '../propose.ts'
 

@@ -1,6 +1,6 @@
 /** The security modes, and the identities of nodes and users (docs/SECURITY.md). */
 
-import type { NodeId } from './ids.ts'
+import type { NodeId } from '../ids.ts'
 
 /**
  * `off`: plain text, and every caller may do everything. `permissive`: TLS and plain text on one port, and credentials

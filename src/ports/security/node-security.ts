@@ -1,6 +1,6 @@
 /** What a meta or storage node needs to authenticate callers. src/main builds it from the node's options and files. */
 
-import type { NodeIdentity, SecurityMode } from '../model/security.ts'
+import type { NodeIdentity, SecurityMode } from '../../model/access/security.ts'
 import type { Crypto } from './crypto.ts'
 
 /** One line of the audit log. No field ever holds a secret. */

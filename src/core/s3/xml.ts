@@ -1,0 +1,41 @@
+/** XML as the operations see it: a tree to read, and functions that write escaped text. */
+
+/** A parsed element. Names have no namespace prefix. */
+export interface XmlElement {
+  readonly name: string
+  readonly attributes: Readonly<Record<string, string>>
+  readonly children: readonly XmlElement[]
+  /** Its own text, not trimmed. */
+  readonly text: string
+}
+
+/** Markup that is already escaped. Only this file makes it, so a user's text cannot become markup. */
+export interface Xml {
+  readonly markup: string
+}
+
+/** Undefined leaves the element out. */
+export type XmlContent = string | number | boolean | Xml | readonly (Xml | undefined)[] | undefined
+
+const entities: Readonly<Record<string, string>> = { '&': '&amp;', '<': '&lt;', '>': '&gt;', '"': '&quot;' }
+
+function escaped(text: string): string {
+  return text.replaceAll(/[&<>"]|[^\t\n -\uffff]/g, (one) => entities[one] ?? `&#x${one.charCodeAt(0).toString(16)};`)
+}
+
+function markupOf(content: NonNullable<XmlContent>): string {
+  if (typeof content !== 'object') return escaped(String(content))
+  return 'markup' in content ? content.markup : content.map((child) => child?.markup ?? '').join('')
+}
+
+export function element(name: string, content: XmlContent, attributes?: Readonly<Record<string, string>>): Xml {
+  if (content === undefined) return { markup: '' }
+  const pairs = attributes === undefined ? [] : Object.entries(attributes)
+  const head = name + pairs.map(([key, value]) => ` ${key}="${escaped(value)}"`).join('')
+  return { markup: `<${head}>${markupOf(content)}</${name}>` }
+}
+
+/** The root element of an answer. */
+export function root(name: string, content: NonNullable<XmlContent>): Xml {
+  return element(name, content, { xmlns: 'http://s3.amazonaws.com/doc/2006-03-01/' })
+}

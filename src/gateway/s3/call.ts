@@ -1,0 +1,95 @@
+/** What the S3 server gives an operation, and what the operation returns. */
+
+import type { Context } from '../../core/auth/request.ts'
+import type { Xml, XmlElement } from '../../core/s3/xml.ts'
+import type { Checksum, ChecksumAlgorithm, Owner } from '../../model/objects/attributes.ts'
+import type { BucketDetails } from '../../sdk/api/bucket-types.ts'
+import type { ObjectHead } from '../../sdk/api/object-types.ts'
+import type { Store } from '../../sdk/api/types.ts'
+
+/** A request's body, decoded from aws-chunked. Call `stream`, `bytes` or `xml`, once, after authorizing. */
+export interface Payload {
+  /** The decoded size. Undefined if the request does not state it. */
+  readonly size: number | undefined
+  /** The algorithm of the checksum that the request brings in a header or trailer. */
+  readonly algorithm: ChecksumAlgorithm | undefined
+  /**
+   * Yields the bytes, and throws an S3Error instead of ending if the length, a signature or a digest is wrong.
+   * `algorithm` is computed also if the request brings no checksum.
+   */
+  stream(algorithm?: ChecksumAlgorithm): AsyncIterable<Uint8Array>
+  /** Available once the stream has ended. `md5` is hex. */
+  digests(): { readonly md5: string; readonly checksum: Checksum | undefined }
+  bytes(bytesMax: number): Promise<Uint8Array>
+  /** Throws MalformedXML unless the body is a document with this root. */
+  xml(root: string): Promise<XmlElement>
+}
+
+/** What a request wants to do. The bucket and key default to the request's own. */
+export interface Intent {
+  readonly action: string
+  readonly bucket?: string
+  readonly key?: string
+  /** The existing object, for its owner, ACL and tags. */
+  readonly object?: Pick<ObjectHead, 'owner' | 'acl' | 'tags'> | undefined
+  /** Condition keys that the server cannot take from the headers and the query. */
+  readonly context?: Context
+}
+
+/** Decides what one caller may do. */
+export interface Authorizer {
+  /** Undefined for an anonymous request. */
+  readonly user: Owner | undefined
+  /** A bucket's owner and settings, from a cache. Throws NoSuchBucket. Default: the request's bucket. */
+  bucket(name?: string): Promise<BucketDetails>
+  /** Throws AccessDenied, or NoSuchBucket. */
+  authorize(intent: Intent): Promise<void>
+  allows(intent: Intent): Promise<boolean>
+  /** Drops the cached settings of the request's bucket. Call it after changing them. */
+  bucketChanged(): void
+  findUser(name: string): Promise<Owner | undefined>
+}
+
+export interface S3Call extends Authorizer {
+  readonly id: string
+  readonly method: string
+  /** Decoded. Empty if the request names none. */
+  readonly bucketName: string
+  readonly key: string
+  readonly query: ReadonlyMap<string, string>
+  /** Names in lower case. Values hold one byte in each character. `x-amz-*` parameters of a presigned URL are included. */
+  readonly headers: Readonly<Record<string, string | undefined>>
+  /** The scheme and host that the client used. */
+  readonly origin: string
+  /** The client used HTTPS, to the gateway or to a trusted proxy. */
+  readonly isTls: boolean
+  readonly nowMs: number
+  readonly payload: Payload
+  readonly signal: AbortSignal
+  /** Has the gateway's rights, not the caller's: authorize first. */
+  readonly store: Store
+}
+
+export interface S3Response {
+  /** Default 200. */
+  readonly status?: number
+  /** Undefined values are left out. */
+  readonly headers?: Readonly<Record<string, string | undefined>>
+  /** For HEAD, only the length is used. A stream that fails destroys the connection. */
+  readonly body?: Xml | string | { readonly length: number; readonly pieces: AsyncIterable<Uint8Array> }
+}
+
+export interface Operation {
+  /** As in the S3 API, such as `PutObject`. */
+  readonly name: string
+  readonly method: 'GET' | 'HEAD' | 'PUT' | 'POST' | 'DELETE'
+  readonly target: 'service' | 'bucket' | 'object'
+  /** The query parameter that selects it, such as `tagging`. */
+  readonly subresource?: string
+  /** Chooses between operations that are otherwise alike. One with a matching `when` wins. */
+  readonly when?: (call: Pick<S3Call, 'headers' | 'query'>) => boolean
+  /** If it takes 10 s, the server sends 200 and spaces until the result or the error follows. */
+  readonly keepsAlive?: boolean
+  /** May throw an S3Error, or a StoreError, which the server translates. */
+  run(call: S3Call): Promise<S3Response>
+}

@@ -1,0 +1,75 @@
+/** The settings of a bucket. All of them need cluster version 3. */
+
+import type { AclGrant, RetentionMode, Tags } from './attributes.ts'
+
+export interface ObjectLockConfig {
+  /** Applies to new versions without a retention of their own. It has `days` or `years`. */
+  readonly defaultRetention?: { readonly mode: RetentionMode; readonly days?: number; readonly years?: number }
+}
+
+/** A rule applies to the objects that meet all of these. */
+export interface LifecycleFilter {
+  readonly prefix?: string
+  readonly tags?: Tags
+  readonly sizeAbove?: number
+  readonly sizeBelow?: number
+}
+
+export interface LifecycleRule {
+  readonly id: string
+  readonly enabled: boolean
+  readonly filter: LifecycleFilter
+  /** S3 has an older syntax with the prefix outside a filter. A rule is returned in the syntax that it came in. */
+  readonly legacyPrefix?: boolean
+  /** The current version expires after this many days, or at `expireAtMs`. */
+  readonly expireDays?: number
+  readonly expireAtMs?: number
+  /** Removes delete markers that have no older version. */
+  readonly expireDeleteMarkers?: boolean
+  /** A version expires this many days after it was replaced, except for the newest `noncurrentKept`. */
+  readonly noncurrentDays?: number
+  readonly noncurrentKept?: number
+  readonly abortUploadDays?: number
+}
+
+export interface CorsRule {
+  readonly id?: string
+  readonly origins: readonly string[]
+  readonly methods: readonly string[]
+  readonly headers: readonly string[]
+  readonly exposeHeaders: readonly string[]
+  readonly maxAgeSeconds?: number
+}
+
+export interface PublicAccessBlock {
+  readonly blockPublicAcls: boolean
+  readonly ignorePublicAcls: boolean
+  readonly blockPublicPolicy: boolean
+  readonly restrictPublicBuckets: boolean
+}
+
+export type ObjectOwnership = 'BucketOwnerEnforced' | 'BucketOwnerPreferred' | 'ObjectWriter'
+
+/** An absent setting is not configured. */
+export interface BucketConfig {
+  /** Once set, it cannot be removed. */
+  readonly versioning?: 'Enabled' | 'Suspended'
+  /** Needs versioning to be enabled. Once set, it cannot be removed, and versioning cannot be suspended. */
+  readonly objectLock?: ObjectLockConfig
+  /** New objects are encrypted under the cluster's master key, unless their writer brings a key. */
+  readonly encryption?: 'cluster'
+  readonly lifecycle?: readonly LifecycleRule[]
+  /** A bucket policy, as JSON text. */
+  readonly policy?: string
+  /** Absent: the owner has full control. */
+  readonly acl?: readonly AclGrant[]
+  readonly ownership?: ObjectOwnership
+  readonly publicAccessBlock?: PublicAccessBlock
+  readonly cors?: readonly CorsRule[]
+  readonly tags?: Tags
+  /** The location constraint that the bucket was created with. */
+  readonly region?: string
+}
+
+/** Settings to replace. `null` removes one. */
+export type BucketChange = { readonly [Name in keyof BucketConfig]?: BucketConfig[Name] | null }

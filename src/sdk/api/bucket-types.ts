@@ -1,0 +1,21 @@
+/** The public types for the owners and settings of buckets. They need cluster version 3. */
+
+import type { Owner } from '../../model/objects/attributes.ts'
+import type { BucketConfig } from '../../model/objects/bucket-config.ts'
+import type { CallLimits } from './call-limits.ts'
+
+export type * from '../../model/objects/bucket-config.ts'
+
+export interface BucketDetails {
+  readonly name: string
+  readonly createdMs: number
+  /** Undefined if the bucket was created without a user's key. */
+  readonly owner?: Owner | undefined
+  readonly config: BucketConfig
+}
+
+export interface CreateBucketOptions extends CallLimits {
+  /** Default: the caller. Only a gateway, or any caller in mode `off`, may name another. */
+  readonly owner?: Owner | undefined
+  readonly config?: BucketConfig | undefined
+}

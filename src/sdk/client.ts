@@ -6,11 +6,9 @@
  * Invariant: after `close` nothing of the client runs, and its writer lease is released or left to expire.
  */
 
-import { toHex } from '../base/bytes.ts'
 import { StoreError } from '../model/errors.ts'
 import { limits } from '../model/limits.ts'
 import type { Env } from '../ports/env.ts'
-import { v1 } from '../wire/messages.ts'
 import { createAccess } from './access/access.ts'
 import { createAdmin } from './admin/admin.ts'
 import { FollowerReadClient } from './meta/follower-reads.ts'
@@ -21,18 +19,18 @@ import { ChunkStreams } from './transport/chunk-streams.ts'
 import { createChunks } from './chunks.ts'
 import { contentTag } from './write/content-tag.ts'
 import { ClientSession } from './meta/client-session.ts'
-import { present } from './call/required-fields.ts'
-import { bucketOf } from './entries.ts'
+import { createBuckets } from './buckets.ts'
+import { createUploads } from './uploads/uploads.ts'
 import { Leases } from './write/leases.ts'
-import { type MetaCaller, routeCalls } from './meta/calls.ts'
+import { routeCalls } from './meta/calls.ts'
 import { MetaClient, metaTimesDefault } from './meta/session.ts'
 import { Objects } from './objects.ts'
-import { checkAddress, checkBucket } from './call/validate.ts'
+import { checkAddress } from './call/validate.ts'
 import { Placements } from './write/placements.ts'
 import { PutLimiter } from './write/put-limiter.ts'
 import { Scope, sleep, within } from './call/scope.ts'
 import { Traces } from './call/trace.ts'
-import type { Buckets, Store } from './api/types.ts'
+import type { Store } from './api/types.ts'
 import { stragglerMs, WritePolicy } from './write/write-policy.ts'
 import { testWrites } from './admin/write-test.ts'
 
@@ -123,17 +121,23 @@ export function createClient(env: Env, options: ClientOptions): Store {
   }
 
   return {
-    put: objects.put.bind(objects),
-    get: objects.get.bind(objects),
+    put: objects.put.bind(objects) as Store['put'],
+    get: objects.get.bind(objects) as Store['get'],
+    head: notYet,
+    update: notYet,
+    remove: notYet,
+    listPage: notYet,
+    listVersions: notYet,
     stat: objects.stat.bind(objects),
     delete: objects.delete.bind(objects),
     // `bind` keeps only the last overload.
     list: objects.list.bind(objects) as Store['list'],
-    copy: objects.copy.bind(objects),
+    copy: objects.copy.bind(objects) as Store['copy'],
     commit: objects.commit.bind(objects),
     contentTag: (body, limited = {}) =>
       within(env.clock, limited, 'read the content', (signal) => contentTag(upload, body, signal)),
     buckets: createBuckets(env, deps.traces, meta),
+    uploads: createUploads(deps),
     chunks: createChunks(deps),
     admin: { ...createAdmin(env, meta, options.meta), testWrites: (limited = {}) => testWrites(deps, limited) },
     access: createAccess(env, meta),
@@ -166,29 +170,6 @@ function readsOf({ reads = 'leader' }: ClientOptions): 'leader' | 'any' {
   throw new StoreError('INVALID_ARGUMENT', `reads ${JSON.stringify(reads)} is unknown: use leader or any`)
 }
 
-function createBuckets({ clock, entropy }: Env, traces: Traces, meta: MetaCaller): Buckets {
-  return {
-    create: (name, options = {}) =>
-      traces.within(clock, options, 'make bucket', { bucket: name }, async (call) => {
-        checkBucket(name)
-        const commitId = toHex(entropy.bytes(16))
-        const reply = await meta.call('createBucket', { name, commitId }, call)
-        return bucketOf(present(reply.bucket, 'bucket'))
-      }),
-    delete: (name, options = {}) =>
-      traces.within(clock, options, 'remove bucket', { bucket: name }, async (call) => {
-        checkBucket(name)
-        await meta.call(
-          'deleteBucket',
-          { name },
-          // An earlier attempt or another client already removed the bucket.
-          { ...call, afterUnknown: (error) => (error.code === 'NOT_FOUND' ? new v1.Empty() : undefined) },
-        )
-      }),
-    list: (options = {}) =>
-      traces.within(clock, options, 'list buckets', {}, async (call) => {
-        const reply = await meta.call('listBuckets', {}, call)
-        return reply.buckets.map(bucketOf)
-      }),
-  }
+function notYet(): Promise<never> {
+  return Promise.reject(new StoreError('INCOMPATIBLE_VERSION', 'this call is not implemented'))
 }

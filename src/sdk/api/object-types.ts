@@ -32,6 +32,7 @@ export interface VersionFacts {
   readonly s3Etag: string
   /** Undefined in a bucket that never had versioning. */
   readonly versionId?: string | undefined
+  readonly encryption?: 'cluster' | 'customer' | undefined
 }
 
 /** An object's record, without its chunks. Sizes are those of the plain text. */

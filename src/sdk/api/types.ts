@@ -7,8 +7,28 @@
 
 import type { Access } from './access-types.ts'
 import type { Admin } from './admin-types.ts'
+import type { BucketChange, BucketDetails, CreateBucketOptions } from './bucket-types.ts'
 import type { CallLimits } from './call-limits.ts'
+import type {
+  AttributeOptions,
+  DigestOptions,
+  HeadOptions,
+  ObjectHead,
+  Owner,
+  Page,
+  PageEntry,
+  PageOptions,
+  Removed,
+  RemoveOptions,
+  RemoveTarget,
+  UpdateOptions,
+  VersionEntry,
+  VersionFacts,
+  VersionPageOptions,
+} from './object-types.ts'
+import type { Uploads } from './upload-types.ts'
 import type { ByteRange } from '../../core/object/range.ts'
+import type { StoreError } from '../../model/errors.ts'
 import type { ParkReason, RepairClass, ReplicaState, WriteConcern } from '../../model/states.ts'
 
 export type { ByteRange } from '../../core/object/range.ts'
@@ -61,6 +81,8 @@ export interface Conditions {
   readonly ifAbsent?: boolean | undefined
   /** The key must exist with this etag or this version. */
   readonly ifMatch?: string | number | undefined
+  /** The key must have this S3 ETag, or any with `*`. NOT_FOUND if the key is missing. Needs cluster version 3. */
+  readonly ifS3Match?: string | undefined
 }
 
 export interface PutOptions extends CallLimits, Conditions {
@@ -101,7 +123,7 @@ export interface ObjectEntry {
 }
 
 /** The result of a put or a copy. */
-export interface PutResult extends ObjectEntry {
+export interface PutResult extends ObjectEntry, Partial<VersionFacts> {
   /** The fewest durable replicas of any of its chunks. Absent when no new chunk was stored. */
   readonly durable?: number
   /**
@@ -110,6 +132,28 @@ export interface PutResult extends ObjectEntry {
    */
   readonly zones?: number
 }
+
+/** A `PutResult` as the store returns it, always with an S3 ETag. */
+export type WriteResult = PutResult & VersionFacts
+
+/** The version that a copy reads. */
+export interface CopySource {
+  readonly bucket: string
+  readonly key: string
+  /** Default: the current version. */
+  readonly versionId?: string | undefined
+  /** The source must have this S3 ETag. */
+  readonly ifMatch?: string | undefined
+  /** The key of a source with `customer` encryption. */
+  readonly customerKey?: Uint8Array | undefined
+}
+
+/** What is given replaces the source's value. The ACL, owner, retention and legal hold are never inherited. */
+export interface CopyOptions
+  extends CallLimits,
+    Conditions,
+    AttributeOptions,
+    Pick<PutOptions, 'contentType' | 'metadata'> {}
 
 /** Identifies content: two objects with the same tag have the same bytes. */
 export interface ContentTag {
@@ -146,6 +190,8 @@ export interface BucketEntry {
   readonly createdMs: number
   readonly objects: number
   readonly bytes: number
+  /** Undefined if the bucket was created without a user's key. */
+  readonly owner?: Owner | undefined
 }
 
 export interface ReplicaEntry {
@@ -198,13 +244,22 @@ export interface StoredObject extends ObjectEntry {
   text(): Promise<string>
 }
 
+/** A `StoredObject` as the store returns it. */
+export interface StoredVersion extends StoredObject {
+  readonly head: ObjectHead
+  /** Another range of the same version, without a new lookup. Both ends are inclusive. */
+  range(first: number, last?: number): StoredVersion
+}
+
 /** One operation of an atomic commit. */
 export type CommitOperation =
   | {
       readonly put: { readonly bucket: string; readonly key: string; readonly body: Body } & Omit<
         PutOptions,
         keyof CallLimits
-      >
+      > &
+        AttributeOptions &
+        DigestOptions
     }
   | { readonly delete: { readonly bucket: string; readonly key: string } & Pick<Conditions, 'ifMatch'> }
   | {
@@ -258,7 +313,11 @@ export interface ChunkExplained extends Omit<ChunkDetails, 'replicas'> {
 }
 
 export interface Buckets {
-  create(name: string, options?: CallLimits): Promise<BucketEntry>
+  create(name: string, options?: CreateBucketOptions): Promise<BucketEntry>
+  /** The bucket's owner and settings. */
+  get(name: string, options?: CallLimits): Promise<BucketDetails>
+  /** Replaces the given settings and keeps the others. */
+  configure(name: string, change: BucketChange, options?: CallLimits): Promise<BucketDetails>
   /** CONDITION_FAILED while it has objects. */
   delete(name: string, options?: CallLimits): Promise<void>
   list(options?: CallLimits): Promise<BucketEntry[]>
@@ -266,8 +325,23 @@ export interface Buckets {
 
 /** A connection to one cluster. */
 export interface Store {
-  put(bucket: string, key: string, body: Body, options?: PutOptions): Promise<PutResult>
-  get(bucket: string, key: string, options?: GetOptions): Promise<StoredObject>
+  put(
+    bucket: string,
+    key: string,
+    body: Body,
+    options?: PutOptions & AttributeOptions & DigestOptions,
+  ): Promise<WriteResult>
+  get(bucket: string, key: string, options?: GetOptions & HeadOptions): Promise<StoredVersion>
+  /** Reads one record, without the chunks. It needs no customer key, but checks one that is given. */
+  head(bucket: string, key: string, options?: HeadOptions): Promise<ObjectHead>
+  /** Changes the tags, ACL, retention or legal hold of a version. */
+  update(bucket: string, key: string, options: UpdateOptions): Promise<ObjectHead>
+  /** Deletes up to 1,000 keys or versions. Returns one outcome for each, in order. A missing one counts as deleted. */
+  remove(bucket: string, targets: readonly RemoveTarget[], options?: RemoveOptions): Promise<(Removed | StoreError)[]>
+  /** One page of the current objects, in byte order of their keys. */
+  listPage(bucket: string, options?: PageOptions): Promise<Page<PageEntry>>
+  /** One page of versions and delete markers: keys in byte order, and the newest version of each key first. */
+  listVersions(bucket: string, options?: VersionPageOptions): Promise<Page<VersionEntry>>
   stat(bucket: string, key: string, options?: CallLimits): Promise<ObjectDetails>
   delete(bucket: string, key: string, options?: CallLimits & Pick<Conditions, 'ifMatch'>): Promise<void>
   /**
@@ -277,12 +351,12 @@ export interface Store {
    */
   list(bucket: string, options?: FlatListOptions): AsyncGenerator<FlatListEntry, void, void>
   list(bucket: string, options: ListOptions): AsyncGenerator<ListEntry, void, void>
-  /** Copies by reference: no data is moved. */
+  /** Copies by reference. Data is moved only if the copy is encrypted differently from its source. */
   copy(
-    from: { readonly bucket: string; readonly key: string },
+    from: CopySource,
     to: { readonly bucket: string; readonly key: string },
-    options?: CallLimits & Conditions,
-  ): Promise<PutResult>
+    options?: CopyOptions,
+  ): Promise<WriteResult>
   /** Computes locally the size and etag that a put of `body` by this client would return. */
   contentTag(body: Body, options?: CallLimits): Promise<ContentTag>
   /**
@@ -291,6 +365,8 @@ export interface Store {
    */
   commit(operations: readonly CommitOperation[], options?: CallLimits): Promise<(PutResult | undefined)[]>
   readonly buckets: Buckets
+  /** Multipart uploads. */
+  readonly uploads: Uploads
   readonly chunks: Chunks
   readonly admin: Admin
   /** Users, access keys, policies and the security mode. */

@@ -41,6 +41,13 @@ export type OperationName =
   | 'make bucket'
   | 'remove bucket'
   | 'list buckets'
+  | 'head'
+  | 'update'
+  | 'list versions'
+  | `${'get' | 'configure'} bucket`
+  | `${'create' | 'get' | 'complete' | 'abort'} upload`
+  | `list ${'uploads' | 'parts'}`
+  | 'put part'
   | `chunk ${'put' | 'get' | 'stat' | 'why' | 'rm'}`
 
 export interface Subject {

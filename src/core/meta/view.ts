@@ -62,7 +62,7 @@ export function readApplied(reader: StateReader): AppliedRecord {
  * outcome, and those that authorize a call.
  */
 const hotPrefixes: readonly boolean[] = Array.from({ length: 256 }, (_, byte) =>
-  'CbklnqXUKPVO'.includes(String.fromCharCode(byte)),
+  'CbklnqXUKPVOB'.includes(String.fromCharCode(byte)),
 )
 const hotMax = 4096
 
@@ -111,8 +111,8 @@ export class StateView {
     return this.#applied
   }
 
-  /** The record under `key`, whose name is `name`. */
-  get<T>(key: Uint8Array, name: string, schema: Schema<T>): T | undefined {
+  /** The record under `key`, whose name is `name`. `absent` is returned and cached in place of a missing record. */
+  get<T>(key: Uint8Array, name: string, schema: Schema<T>, absent?: T): T | undefined {
     const hot = isHot(key)
     if (hot) {
       const known = this.#hot.get(name)
@@ -120,9 +120,8 @@ export class StateView {
     }
     const write = this.#written.get(name)
     const bytes = write === undefined ? this.#reader.getSync(key, name) : write.type === 'put' ? write.value : undefined
-    if (bytes === undefined) return undefined
-    const value = decode(schema, bytes)
-    if (hot) this.#hot.set(name, value)
+    const value = bytes === undefined ? absent : decode(schema, bytes)
+    if (hot && value !== undefined) this.#hot.set(name, value)
     return value
   }
 
@@ -244,10 +243,15 @@ export class Transaction {
     return this.#get(key, this.#nameOf(key), schema)
   }
 
-  #get<T>(key: Uint8Array, name: string, schema: Schema<T>): T | undefined {
+  /** For a hot record that is often missing. Every reader of its key must give the same `absent`. */
+  getOr<T>(key: Uint8Array, schema: Schema<T>, absent: T): T {
+    return this.#get(key, this.#nameOf(key), schema, absent) ?? absent
+  }
+
+  #get<T>(key: Uint8Array, name: string, schema: Schema<T>, absent?: T): T | undefined {
     const slot = this.#slots.find(name)
     if (slot !== undefined) return slot.value as T | undefined
-    const value = this.#view.get(key, name, schema)
+    const value = this.#view.get(key, name, schema, absent)
     this.#slots.add({ key, name, schema, value, written: false })
     return value
   }

@@ -17,6 +17,12 @@ import {
   type UserRecord,
   userRecord,
 } from '../../core/meta/schema/access-records.ts'
+import {
+  bucketKeys,
+  type BucketSettings,
+  bucketSettingsRecord,
+  noSettings,
+} from '../../core/meta/schema/bucket-settings.ts'
 import { keys } from '../../core/meta/schema/keys.ts'
 import { type Grant, isAccessKeyId, isBuiltInPolicy } from '../../model/access/rules.ts'
 import { isStoreError } from '../../model/errors.ts'
@@ -38,6 +44,8 @@ export interface AccessPoints {
   revokedMs(role: NodeRole, node: NodeId): number | undefined
   /** The `owner` of `grantOwnedLease`. Undefined for a lease that has none or is unknown. */
   leaseOwner(lease: LeaseId): string | undefined
+  /** `noSettings` if the bucket has none or does not exist. */
+  bucketSettings(bucket: string): BucketSettings
 }
 
 /** Reads through the cache of decoded records. `absent` is cached in place of a missing record. */
@@ -86,5 +94,6 @@ export function createAccessPoints(read: CachedRead): AccessPoints {
     revocations,
     revokedMs: (role, node) => revocations().find((one) => one.role === role && one.node === node)?.revokedMs,
     leaseOwner: (lease) => read(keys.leaseOwner(lease), leaseOwnerRecord)?.owner,
+    bucketSettings: (bucket) => read(bucketKeys.settings(bucket), bucketSettingsRecord, noSettings) ?? noSettings,
   }
 }

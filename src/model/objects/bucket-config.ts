@@ -48,7 +48,8 @@ export interface PublicAccessBlock {
   readonly restrictPublicBuckets: boolean
 }
 
-export type ObjectOwnership = 'BucketOwnerEnforced' | 'BucketOwnerPreferred' | 'ObjectWriter'
+export const objectOwnerships = ['BucketOwnerEnforced', 'BucketOwnerPreferred', 'ObjectWriter'] as const
+export type ObjectOwnership = (typeof objectOwnerships)[number]
 
 /** An absent setting is not configured. */
 export interface BucketConfig {
@@ -73,3 +74,22 @@ export interface BucketConfig {
 
 /** Settings to replace. `null` removes one. */
 export type BucketChange = { readonly [Name in keyof BucketConfig]?: BucketConfig[Name] | null }
+
+/** Settings that are stored as JSON. Both lists are stored by position, so names may only be appended. */
+export const documentNames = ['lifecycle', 'cors', 'tags', 'region'] as const
+export type DocumentName = (typeof documentNames)[number]
+
+export const settingNames = [
+  'versioning',
+  'objectLock',
+  'encryption',
+  'policy',
+  'acl',
+  'ownership',
+  'publicAccessBlock',
+  'lifecycle',
+  'cors',
+  'tags',
+  'region',
+] as const
+export type SettingName = (typeof settingNames)[number]

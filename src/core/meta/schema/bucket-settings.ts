@@ -1,0 +1,120 @@
+/**
+ * The owner and the settings of a bucket (cluster version 3).
+ *
+ * | key | value |
+ * | --- | --- |
+ * | `B`, bucket name | the settings that `apply` and authorization read |
+ * | `F`, position in `documentNames` u8, bucket name | a setting that only clients and controllers read, as JSON |
+ * | `F`, 255, user name or `*` | the number of buckets whose owner, ACL or policy may let that user put |
+ */
+
+import { concatBytes, utf8 } from '../../../base/bytes.ts'
+import { bool, list, oneOf, type Schema, struct, text, type TypeOf, uint } from '../../../base/schema.ts'
+import {
+  type AclGrant,
+  aclGroups,
+  aclPermissions,
+  type Owner,
+  retentionModes,
+} from '../../../model/objects/attributes.ts'
+import {
+  documentNames,
+  type DocumentName,
+  objectOwnerships,
+  settingNames,
+} from '../../../model/objects/bucket-config.ts'
+import { hexId } from './records.ts'
+
+function optional<T>(item: Schema<T>): Schema<T | undefined> {
+  return {
+    write: (writer, value) => {
+      bool.write(writer, value !== undefined)
+      if (value !== undefined) item.write(writer, value)
+    },
+    read: (reader) => (bool.read(reader) ? item.read(reader) : undefined),
+  }
+}
+
+const owner: Schema<Owner> = struct({ name: text, number: uint })
+const group = oneOf(aclGroups)
+
+const grantee: Schema<AclGrant['grantee']> = {
+  write: (writer, value) => {
+    bool.write(writer, typeof value === 'string')
+    if (typeof value === 'string') group.write(writer, value)
+    else owner.write(writer, value)
+  },
+  read: (reader) => (bool.read(reader) ? group.read(reader) : owner.read(reader)),
+}
+
+/** Apply does not parse a policy, so the leader adds what apply must know about it. */
+const storedPolicy = struct({
+  document: text,
+  isPublic: bool,
+  /** The names of the users whom it may allow to put, or `*`. */
+  writers: list(text),
+})
+export type StoredPolicy = TypeOf<typeof storedPolicy>
+
+const settingFields = {
+  versioning: optional(oneOf(['Enabled', 'Suspended'] as const)),
+  objectLock: optional(
+    struct({
+      defaultRetention: optional(struct({ mode: oneOf(retentionModes), days: optional(uint), years: optional(uint) })),
+    }),
+  ),
+  encryption: optional(oneOf(['cluster'] as const)),
+  policy: optional(storedPolicy),
+  acl: optional(list(struct({ grantee, permission: oneOf(aclPermissions) }))),
+  ownership: optional(oneOf(objectOwnerships)),
+  publicAccessBlock: optional(
+    struct({ blockPublicAcls: bool, ignorePublicAcls: bool, blockPublicPolicy: bool, restrictPublicBuckets: bool }),
+  ),
+}
+
+/** If absent, `noSettings` applies. */
+export const bucketSettingsRecord = struct({ owner: optional(owner), ...settingFields })
+export type BucketSettings = TypeOf<typeof bucketSettingsRecord>
+export const noSettings: BucketSettings = {
+  owner: undefined,
+  versioning: undefined,
+  objectLock: undefined,
+  encryption: undefined,
+  policy: undefined,
+  acl: undefined,
+  ownership: undefined,
+  publicAccessBlock: undefined,
+}
+
+export const documentRecord = struct({ json: text })
+export const writerRecord = struct({ buckets: uint })
+
+/** A setting that is neither set, a document nor removed stays as it is. */
+const settingsChange = struct({
+  set: struct(settingFields),
+  documents: list(struct({ name: oneOf(documentNames), json: text })),
+  removed: list(oneOf(settingNames)),
+})
+export type SettingsChange = TypeOf<typeof settingsChange>
+
+export const bucketCommands = {
+  /** Like `createBucket`, with an owner and settings. */
+  createOwnedBucket: {
+    tag: 120,
+    body: struct({ nowMs: uint, name: text, commitId: hexId, owner: optional(owner), change: settingsChange }),
+  },
+  configureBucket: { tag: 121, body: struct({ nowMs: uint, name: text, change: settingsChange }) },
+}
+
+function keyOf(prefix: readonly number[], name: string): Uint8Array {
+  return concatBytes([Uint8Array.from(prefix), utf8(name)])
+}
+
+const [settingsPrefix, otherPrefix] = [0x42, 0x46]
+
+export const bucketKeys = {
+  settings: (bucket: string): Uint8Array => keyOf([settingsPrefix], bucket),
+  document: (name: DocumentName, bucket: string): Uint8Array =>
+    keyOf([otherPrefix, documentNames.indexOf(name)], bucket),
+  writer: (user: string): Uint8Array => keyOf([otherPrefix, 0xff], user),
+} as const

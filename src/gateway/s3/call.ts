@@ -50,6 +50,16 @@ export interface Authorizer {
   findUser(name: string): Promise<Owner | undefined>
 }
 
+/** A POST form whose fields have been read. */
+export interface Form {
+  /** Names in lower case. */
+  readonly fields: ReadonlyMap<string, string>
+  readonly key: string
+  /** The headers of the equivalent put. They give the condition keys, and the digests that `content` must have. */
+  readonly headers: Readonly<Record<string, string | undefined>>
+  readonly content: AsyncIterable<Uint8Array>
+}
+
 export interface S3Call extends Authorizer {
   readonly id: string
   readonly method: string
@@ -68,6 +78,13 @@ export interface S3Call extends Authorizer {
   readonly signal: AbortSignal
   /** Has the gateway's rights, not the caller's: authorize first. */
   readonly store: Store
+  /** The region that the gateway reports. Requests may be signed for any. */
+  readonly region: string
+  /**
+   * Checks the SigV4 or SigV2 signature of a form's `policy` field, but not the policy's conditions. Returns the call of
+   * the signer, whose payload is the form's content. A form without a signature is anonymous.
+   */
+  asForm(form: Form): Promise<S3Call>
 }
 
 export interface S3Response {
@@ -82,7 +99,8 @@ export interface S3Response {
 export interface Operation {
   /** As in the S3 API, such as `PutObject`. */
   readonly name: string
-  readonly method: 'GET' | 'HEAD' | 'PUT' | 'POST' | 'DELETE'
+  /** An OPTIONS call is anonymous, and its subresources are ignored: a preflight has the URL of the real request. */
+  readonly method: 'GET' | 'HEAD' | 'PUT' | 'POST' | 'DELETE' | 'OPTIONS'
   readonly target: 'service' | 'bucket' | 'object'
   /** The query parameter that selects it, such as `tagging`. */
   readonly subresource?: string
@@ -93,3 +111,8 @@ export interface Operation {
   /** May throw an S3Error, or a StoreError, which the server translates. */
   run(call: S3Call): Promise<S3Response>
 }
+
+/** Gives further headers for the answer or error of a request that has an `Origin`. The call may be unauthenticated. */
+export type CorsHook = (
+  call: Pick<S3Call, 'method' | 'bucketName' | 'headers' | 'bucket'>,
+) => Promise<Readonly<Record<string, string | undefined>> | undefined>

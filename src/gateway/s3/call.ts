@@ -73,8 +73,12 @@ export interface S3Call extends Authorizer {
   readonly origin: string
   /** The client used HTTPS, to the gateway or to a trusted proxy. */
   readonly isTls: boolean
+  /** The client's address, also behind a trusted proxy, is a loopback address. */
+  readonly isLoopback: boolean
   readonly nowMs: number
   readonly payload: Payload
+  /** Bytes that do not come from the request, such as those of a copy source, as a payload that sums them. */
+  payloadOf(pieces: AsyncIterable<Uint8Array>): Pick<Payload, 'stream' | 'digests'>
   readonly signal: AbortSignal
   /** Has the gateway's rights, not the caller's: authorize first. */
   readonly store: Store

@@ -416,3 +416,45 @@ export function union<Variants extends Record<string, { tag: number; body: Schem
 function kindOf(kind: string, body: Schema<unknown>): Schema<unknown> {
   return { write: body.write, read: (reader) => ({ kind, ...(body.read(reader) as object) }) }
 }
+
+export type Sparse<Fields extends AnyFields> = { readonly [K in keyof Fields]?: TypeOf<Fields[K]> | undefined }
+
+/** Optional fields: a bit mask of those that are present, then their values. At most 30, and only ever appended to. */
+export function sparse<Fields extends AnyFields>(fields: Fields): Schema<Sparse<Fields>> {
+  const entries = Object.entries(fields)
+  return {
+    write: (writer, value) => {
+      writer.varint(entries.reduce((mask, [name], i) => (value[name] === undefined ? mask : mask | (1 << i)), 0))
+      for (const [name, schema] of entries) if (value[name] !== undefined) schema.write(writer, value[name])
+    },
+    read: (reader) => {
+      const mask = reader.varint()
+      if (mask >= 1 << entries.length) throw new SchemaError('unknown optional field')
+      const value: Record<string, unknown> = {}
+      for (const [i, [name, schema]] of entries.entries()) if (mask & (1 << i)) value[name] = schema.read(reader)
+      return value as Sparse<Fields>
+    },
+  }
+}
+
+/**
+ * Extends `first` with optional fields. A value without any of them keeps its old encoding. Only for the last part of a
+ * top-level value.
+ */
+export function trailing<First extends object, Fields extends AnyFields>(
+  first: Schema<First>,
+  fields: Fields,
+): Schema<First & Sparse<Fields>> {
+  const later = sparse(fields)
+  const names = Object.keys(fields)
+  return {
+    write: (writer, value) => {
+      first.write(writer, value)
+      if (names.some((name) => value[name] !== undefined)) later.write(writer, value)
+    },
+    read: (reader) => {
+      const value = first.read(reader)
+      return (reader.remaining === 0 ? value : Object.assign(value, later.read(reader))) as First & Sparse<Fields>
+    },
+  }
+}

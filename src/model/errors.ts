@@ -64,6 +64,41 @@ export const errorTable = {
 
 export type ErrorCode = keyof typeof errorTable
 
+/** Reasons tell the cases of one code apart. */
+export const errorReasons = [
+  'no-bucket',
+  'no-key',
+  'no-version',
+  'no-upload',
+  'delete-marker',
+  'not-empty',
+  'locked',
+  'no-lock-config',
+  'bucket-state',
+  'invalid-part',
+  'part-order',
+  'part-too-small',
+  'key-required',
+  'wrong-key',
+  'encryption-required',
+  'invalid-tag',
+  'acls-disabled',
+  'acl-in-use',
+  'public-blocked',
+  'malformed-policy',
+  'no-master-key',
+] as const
+export type ErrorReason = (typeof errorReasons)[number]
+
+/** The details for a reason and a version id that were sent or stored as text. An unknown reason is left out. */
+export function reasonDetails(sent: { readonly reason: string; readonly versionId: string }): ErrorDetails {
+  const reason = errorReasons.find((known) => known === sent.reason)
+  return {
+    ...(reason === undefined ? {} : { reason }),
+    ...(sent.versionId === '' ? {} : { versionId: sent.versionId }),
+  }
+}
+
 /** Details that a caller can act on. Each field names the codes that set it. */
 export interface ErrorDetails {
   /** NOT_LEADER: where the leader is, as `host:port` addresses to try in order. */
@@ -72,6 +107,10 @@ export interface ErrorDetails {
   readonly retryAfterMs?: number
   /** NOT_FOUND: a similar name that exists. */
   readonly suggestion?: string
+  /** Which case of the code this is. Nodes of version 0.2 send none. */
+  readonly reason?: ErrorReason
+  /** With the reason `delete-marker`: the version id of the marker. */
+  readonly versionId?: string
   /** UNAVAILABLE: this process lacks a resource to connect, such as file descriptors. The node is not at fault. */
   readonly isLocal?: boolean
   /** Trace id of the failed operation, as it appears in node logs. */

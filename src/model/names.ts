@@ -1,8 +1,9 @@
 /**
  * Rules for bucket names and object keys, checked at both ends: in the SDK for a quick answer, in meta for truth.
  *
- * A key may be any valid Unicode of 1 to 1,024 UTF-8 bytes, except what would not survive a file system or a shell
- * unchanged: NUL, an empty path segment (`//`, a leading or trailing `/`), and the segments `.` and `..`.
+ * A key may be any valid Unicode of 1 to 1,024 UTF-8 bytes without NUL. The strict rule also refuses what would not
+ * survive a file system unchanged: an empty path segment (`//`, a leading or trailing `/`), and the segments `.` and
+ * `..`. It applies below cluster version 3, and wherever a key becomes a file name.
  * Keys are compared by their UTF-8 bytes; no normalization is done, so two spellings of an accent are two keys.
  */
 
@@ -23,7 +24,7 @@ export function checkBucketName(name: string): void {
 /** Fast path for common keys. Every key that matches is valid. */
 const plainKey = /^[\w=+@-][\w=+@.-]*(?:\/[\w=+@-][\w=+@.-]*)*$/
 
-/** Throws INVALID_ARGUMENT unless `key` fits the rules above. */
+/** Throws INVALID_ARGUMENT unless `key` is valid at cluster version 3. */
 export function checkKey(key: string): void {
   if (key.length <= keyBytesMax && plainKey.test(key)) return
   if (key === '') throw new StoreError('INVALID_ARGUMENT', 'object name is empty: give a name after the bucket')
@@ -37,6 +38,17 @@ export function checkKey(key: string): void {
   if (key.includes('\0')) {
     throw new StoreError('INVALID_ARGUMENT', `object name ${quote(key)} has a NUL character: remove it`)
   }
+}
+
+/** True if no segment of the key is empty, `.` or `..`. */
+export function isCleanPath(key: string): boolean {
+  return !/(?:^|\/)\.{0,2}(?:\/|$)/.test(key)
+}
+
+/** Throws INVALID_ARGUMENT unless `key` fits the strict rule. */
+export function checkStrictKey(key: string): void {
+  if (key.length <= keyBytesMax && plainKey.test(key)) return
+  checkKey(key)
   for (const segment of key.split('/')) {
     if (segment === '') {
       throw new StoreError(

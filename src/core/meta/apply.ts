@@ -7,7 +7,7 @@
 
 import { unreachable } from '../../base/assert.ts'
 import { SchemaError } from '../../base/schema.ts'
-import { type ErrorCode, isStoreError } from '../../model/errors.ts'
+import { type ErrorCode, isStoreError, type StoreError } from '../../model/errors.ts'
 import { executeAccessCommand } from './access/execute.ts'
 import { createBucket, deleteBucket } from './objects/buckets.ts'
 import { unpinChunk } from './replicas/chunks.ts'
@@ -38,6 +38,8 @@ import {
 } from './replicas/nodes.ts'
 import { copiesRead, noteIncident, noteService, openIncident, trackIncidents } from './replicas/incidents.ts'
 import { setQuota } from './objects/quotas.ts'
+import { removeObjects } from './objects/remove.ts'
+import { updateObject } from './objects/update.ts'
 import { demand, refuse } from './refuse.ts'
 import { pauseRepair, resumeRepair, setBalance, setRepair } from './replicas/repair.ts'
 import { decodeReply, encodeReply, isSessionCommand, type SessionCommand } from './schema/replies.ts'
@@ -75,8 +77,8 @@ export function applyEntry(view: StateView, entry: EntryPosition, command: Comma
 
 const transientRefusals: ReadonlySet<ErrorCode> = new Set<ErrorCode>(['OVERLOADED', 'NO_SPACE'])
 
-function refusal(error: { code: Extract<Reply, { ok: false }>['code']; message: string }): Reply {
-  return { ok: false, code: error.code, message: error.message }
+function refusal({ code, message, details: { reason, versionId } }: StoreError): Reply {
+  return { ok: false, code, message, ...(reason && { reason }), ...(versionId !== undefined && { versionId }) }
 }
 
 /** Applies a session call exactly once. The session and the reply are stored even if the call is refused. */
@@ -102,7 +104,7 @@ function applyInSession(view: StateView, entry: EntryPosition, body: Extract<Com
   }
   // A transient refusal is not stored: nothing was applied, and a retry may succeed.
   const transient = !reply.ok && transientRefusals.has(reply.code)
-  settleCall(tx, body, session, transient ? undefined : encodeReply(command, reply))
+  settleCall(tx, body, session, transient ? undefined : encodeReply(command, reply, tx.cluster().version))
   tx.commit()
   return { reply, effects: tx.effects }
 }
@@ -154,7 +156,12 @@ function execute(tx: Transaction, command: Command): Reply {
     case 'renewLease':
       return renewLease(tx, command.id, command.ttlMs)
     case 'commit':
+    case 'commitObjects':
       return commit(tx, command)
+    case 'updateObject':
+      return updateObject(tx, command)
+    case 'removeObjects':
+      return removeObjects(tx, command)
     case 'commitChunks':
       return commitChunks(tx, command)
     case 'registerNode':
@@ -175,6 +182,9 @@ type KindWithResult =
   | 'grantOwnedLease'
   | 'renewLease'
   | 'commit'
+  | 'commitObjects'
+  | 'updateObject'
+  | 'removeObjects'
   | 'commitChunks'
   | 'registerNode'
   | 'openSession'

@@ -4,12 +4,15 @@
  */
 
 import { assert } from '../../base/assert.ts'
-import { type ErrorCode, StoreError } from '../../model/errors.ts'
+import { type ErrorCode, type ErrorReason, reasonDetails, StoreError } from '../../model/errors.ts'
 import type { Transaction } from './view.ts'
 
 /** Refuses the command; `message` says what failed, why, and what to do. */
-export function refuse(code: ErrorCode, message: string): never {
-  throw new StoreError(code, message, { outcome: 'definite' })
+export function refuse(code: ErrorCode, message: string, reason?: ErrorReason, versionId = ''): never {
+  throw new StoreError(code, message, {
+    outcome: 'definite',
+    details: reasonDetails({ reason: reason ?? '', versionId }),
+  })
 }
 
 /** Refuses with INVALID_ARGUMENT unless `condition` holds. */

@@ -7,7 +7,14 @@
 
 import type { OutgoingHttpHeaders } from 'node:http2'
 import { type Metadata, Metadata as GrpcMetadata, status as Status } from '@grpc/grpc-js'
-import { type ErrorCode, errorTable, isErrorCode, StoreError, type StoreErrorOptions } from '../../model/errors.ts'
+import {
+  type ErrorCode,
+  errorTable,
+  isErrorCode,
+  reasonDetails,
+  StoreError,
+  type StoreErrorOptions,
+} from '../../model/errors.ts'
 import { v1 } from '../../wire/messages.ts'
 
 const trailerName = 'holdfast-error-bin'
@@ -40,6 +47,8 @@ export function detailOf(error: StoreError): Buffer {
     leader: [...(error.details.leader ?? [])],
     retryAfterMs: error.details.retryAfterMs ?? 0,
     suggestion: shortened(error.details.suggestion ?? ''),
+    reason: error.details.reason ?? '',
+    versionId: error.details.versionId ?? '',
   }).finish()
   return Buffer.from(detail.buffer, detail.byteOffset, detail.byteLength)
 }
@@ -71,6 +80,7 @@ export function errorOfDetail(bytes: Uint8Array): StoreError | undefined {
         ...(detail.leader.length > 0 ? { leader: [...detail.leader] } : {}),
         ...(detail.retryAfterMs > 0 ? { retryAfterMs: detail.retryAfterMs } : {}),
         ...(detail.suggestion !== '' ? { suggestion: detail.suggestion } : {}),
+        ...reasonDetails(detail),
       },
     })
   } catch {

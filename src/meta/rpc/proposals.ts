@@ -55,6 +55,7 @@ function grows(command: Command): boolean {
     case 'commitChunks':
       return true
     case 'commit':
+    case 'commitObjects':
       return command.operations.some((operation) => operation.kind !== 'delete')
     default:
       return false

@@ -3,8 +3,8 @@
  * that it is applied exactly once (docs/RULES.md, rule 14).
  */
 
-import { type Command, encodeCommand, type Reply } from '../../core/meta/schema/commands.ts'
-import { isStoreError, StoreError } from '../../model/errors.ts'
+import { type Command, encodeCommand, isCommit, type Reply } from '../../core/meta/schema/commands.ts'
+import { isStoreError, reasonDetails, StoreError } from '../../model/errors.ts'
 import { hexId, safeCounter } from '../../wire/checks.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import type { Caller } from './callers.ts'
@@ -82,7 +82,8 @@ export async function proposeTo(
   if (reply.code === 'NOT_FOUND') await suggestBucket(deps.machine.queries, changesOf(command))
   // The outcome of an expired session's calls is unknown.
   if (reply.code === 'SESSION_EXPIRED') throw new StoreError(reply.code, reply.message)
-  throw new StoreError(reply.code, reply.message, { outcome: 'definite' })
+  const details = reasonDetails({ reason: reply.reason ?? '', versionId: reply.versionId ?? '' })
+  throw new StoreError(reply.code, reply.message, { outcome: 'definite', details })
 }
 
 type Named = { readonly bucket: string; readonly fromBucket?: string }
@@ -100,8 +101,9 @@ export async function suggestBucket(queries: MetaQueries, changes: readonly Name
 /** The parts of the command that name buckets. */
 function changesOf(command: Command): readonly Named[] {
   if (command.kind === 'deleteBucket') return [{ bucket: command.name }]
-  if (command.kind === 'setQuota') return [command]
-  return command.kind === 'commit' ? command.operations : []
+  if (command.kind === 'setQuota' || command.kind === 'removeObjects') return [command]
+  if (command.kind === 'updateObject') return [command.update]
+  return isCommit(command) ? command.operations : []
 }
 
 export async function finish(written: Promise<Accepted>): Promise<holdfast.v1.Empty.$Properties> {

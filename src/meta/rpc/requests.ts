@@ -233,9 +233,6 @@ function toPut(put: holdfast.v1.PutObject, sumInto: SumInto): Operation {
   const chunks = put.chunks.map(toChunk)
   const etag = new EtagBuilder()
   for (const { length, root } of chunks) etag.add(length, root)
-  if (utf8(put.contentType).length > contentTypeBytesMax) {
-    throw new StoreError('INVALID_ARGUMENT', `field content_type is too long: use at most ${contentTypeBytesMax} bytes`)
-  }
   return {
     kind: 'put',
     bucket: put.bucket,
@@ -246,14 +243,21 @@ function toPut(put: holdfast.v1.PutObject, sumInto: SumInto): Operation {
     stagedPages: safeCounter(put.stagedPages, 'staged_pages', manifestPagesMax),
     copies: bounded(put.copies, 'copies', 1, limits.replicasMax),
     concern: nameOf(put.write, writeConcerns, 'write'),
-    contentType: put.contentType === '' ? 'application/octet-stream' : put.contentType,
+    contentType: toContentType(put.contentType),
     metadata: userMetadataOf(toMetadata(put.metadata)),
     condition: toCondition(put.condition),
   }
 }
 
+export function toContentType(contentType: string): string {
+  if (utf8(contentType).length > contentTypeBytesMax) {
+    throw new StoreError('INVALID_ARGUMENT', `field content_type is too long: use at most ${contentTypeBytesMax} bytes`)
+  }
+  return contentType === '' ? 'application/octet-stream' : contentType
+}
+
 /** Sorted by name, so that the same metadata is the same command. */
-function toMetadata(metadata: Readonly<Record<string, string>>): { name: string; value: string }[] {
+export function toMetadata(metadata: Readonly<Record<string, string>>): { name: string; value: string }[] {
   const pairs = Object.entries(metadata).map(([name, value]) => ({ name, value }))
   // Check the count first, since sorting very many is slow. One name may be empty.
   boundedCount(pairs, 'metadata', 0, limits.userMetadataBytesMax + 1)

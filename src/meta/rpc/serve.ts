@@ -71,6 +71,9 @@ const clientCalls: ReadonlySet<SessionCall> = new Set<SessionCall>([
   'openObject',
   'manifestPage',
   'listObjects',
+  'listVersions',
+  'updateObject',
+  'removeObjects',
   'commitChunks',
   'statChunk',
   'unpinChunk',
@@ -304,5 +307,7 @@ function errorDetail(error: StoreError): holdfast.v1.ErrorDetail.$Properties {
     leader: [...(error.details.leader ?? [])],
     retryAfterMs: error.details.retryAfterMs ?? 0,
     suggestion: error.details.suggestion ?? '',
+    reason: error.details.reason ?? '',
+    versionId: error.details.versionId ?? '',
   }
 }

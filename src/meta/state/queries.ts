@@ -9,6 +9,7 @@ import { decode, type Schema } from '../../base/schema.ts'
 import { type UserRecord, userRecord } from '../../core/meta/schema/access-records.ts'
 import { keyAfterPrefix, keyParts, keys, prefixEnd } from '../../core/meta/schema/keys.ts'
 import { manifestIdsOf } from '../../core/meta/objects/commit.ts'
+import { findVersion, type Version } from '../../core/meta/objects/versions.ts'
 import {
   type AppliedRecord,
   appliedRecord,
@@ -24,6 +25,10 @@ import {
   diskRecord,
   type FindingRecord,
   findingRecord,
+  type HistoryHead,
+  historyHead,
+  type HistoryRecord,
+  historyRecord,
   type IncidentRecord,
   incidentRecord,
   type IncidentsRecord,
@@ -74,6 +79,8 @@ export interface MetaPoints extends AccessPoints {
   losses(): number
   bucket(name: string): BucketRecord | undefined
   object(bucketNumber: number, key: string): ObjectRecord | undefined
+  /** The version or delete marker with this id. For an empty id, the latest. */
+  version(bucketNumber: number, key: string, versionId: string): Version | undefined
   manifest(id: string): ManifestRecord | undefined
   page(manifest: string, page: number): readonly PageChunk[] | undefined
   chunk(id: ChunkId): ChunkRecord | undefined
@@ -108,6 +115,7 @@ export function createPoints(
     losses: () => one(keys.losses(), lossesRecord)?.count ?? 0,
     bucket: (name) => often(keys.bucket(name), bucketRecord),
     object: (bucketNumber, key) => one(keys.object(bucketNumber, key), objectRecord),
+    version: (bucketNumber, key, versionId) => findVersion({ get: one }, bucketNumber, key, versionId),
     manifest: (id) => one(keys.manifest(id), manifestRecord),
     page: (manifest, page) => one(keys.page(manifest, page), pageRecord),
     chunk: (id) => one(keys.chunk(id), chunkRecord),
@@ -141,6 +149,14 @@ export interface MetaQueries {
     fromKey: Uint8Array,
     limit: number,
   ): Promise<{ key: string; record: ObjectRecord }[]>
+  /** Like `objects`, for older versions and delete markers. Those of one key come newest first. */
+  history(
+    bucketNumber: number,
+    prefix: Uint8Array,
+    fromKey: Uint8Array,
+    limit: number,
+  ): Promise<{ key: string; record: HistoryRecord }[]>
+  historyHead(bucketNumber: number, key: string): Promise<HistoryHead | undefined>
   manifest(id: string): Promise<ManifestRecord | undefined>
   /** The manifests created by the commit that still exist. */
   manifestsOf(commitId: CommitId): Promise<{ id: string; record: ManifestRecord }[]>
@@ -216,6 +232,7 @@ type Single =
   | 'applied'
   | 'bucket'
   | 'object'
+  | 'historyHead'
   | 'manifest'
   | 'manifestsOf'
   | 'page'
@@ -241,6 +258,7 @@ function singleQueries(current: () => KvReader): Pick<MetaQueries, Single> {
     applied: () => one(keys.applied(), appliedRecord),
     bucket: (name) => one(keys.bucket(name), bucketRecord),
     object: (bucketNumber, key) => one(keys.object(bucketNumber, key), objectRecord),
+    historyHead: (bucketNumber, key) => one(keys.historyHead(bucketNumber, key), historyHead),
     manifest: (id) => one(keys.manifest(id), manifestRecord),
     manifestsOf: async (commitId) => {
       const ids = manifestIdsOf(commitId)
@@ -308,9 +326,14 @@ function scanQueries(current: () => KvReader): Omit<MetaQueries, Single> {
         record: decode(bucketRecord, entry.value),
       })),
     objects: (bucketNumber, prefix, fromKey, limit) =>
-      scan(objectRange(bucketNumber, prefix, fromKey, limit), (entry) => ({
+      scan(objectRange(keys.object(bucketNumber, ''), prefix, fromKey, limit), (entry) => ({
         key: keyParts.objectKey(entry.key),
         record: decode(objectRecord, entry.value),
+      })),
+    history: (bucketNumber, prefix, fromKey, limit) =>
+      scan(objectRange(keys.historyStart(bucketNumber), prefix, fromKey, limit), (entry) => ({
+        key: keyParts.historyKey(entry.key),
+        record: decode(historyRecord, entry.value),
       })),
     nodes: () =>
       scan({ gte: keys.node(''), lt: prefixEnd('n') }, (entry) => ({
@@ -387,8 +410,7 @@ const densityMin = 4
 const scanMin = 4
 const firstId = '0'.repeat(32)
 
-function objectRange(bucketNumber: number, prefix: Uint8Array, fromKey: Uint8Array, limit: number): KvRange {
-  const head = keys.object(bucketNumber, '')
+function objectRange(head: Uint8Array, prefix: Uint8Array, fromKey: Uint8Array, limit: number): KvRange {
   const join = (tail: Uint8Array): Uint8Array => {
     const out = new Uint8Array(head.length + tail.length)
     out.set(head)

@@ -5,7 +5,8 @@ export const s3Version = 3
 
 export const checksumAlgorithms = ['CRC32', 'CRC32C', 'CRC64NVME', 'SHA1', 'SHA256'] as const
 export type ChecksumAlgorithm = (typeof checksumAlgorithms)[number]
-export type ChecksumType = 'FULL_OBJECT' | 'COMPOSITE'
+export const checksumTypes = ['FULL_OBJECT', 'COMPOSITE'] as const
+export type ChecksumType = (typeof checksumTypes)[number]
 
 /** An S3 checksum. The store keeps it as given; it verifies bytes with its own block checksums. */
 export interface Checksum {
@@ -65,3 +66,50 @@ export interface Digests {
 
 /** The version id of an object that was written while versioning was not enabled. */
 export const nullVersionId = 'null'
+
+/** The limits of attributes. Those of tags and grants are the same as in S3. */
+export const attributeLimits = {
+  headersMax: 16,
+  /** Names and values together. */
+  headerBytesMax: 8192,
+  tagsMax: 10,
+  tagNameCharactersMax: 128,
+  tagValueCharactersMax: 256,
+  grantsMax: 100,
+  ownerNameBytesMax: 128,
+  checksumCharactersMax: 64,
+  encryptionDataBytesMax: 256,
+  /** Keys or versions in one call that removes them. */
+  removeTargetsMax: 1000,
+} as const
+
+export const encryptionKinds = ['cluster', 'customer'] as const
+export type EncryptionKind = (typeof encryptionKinds)[number]
+
+/**
+ * The S3 ETag of an object that was stored without one, from its native etag in hex and its plain size. The suffix stops
+ * S3 clients from checking it as an MD5. Clients keep ETags, so this must never change.
+ */
+export function nativeS3Etag(etag: string, size: number): string {
+  return `${etag}${size.toString(16).padStart(16, '0')}-1`
+}
+
+/** True for `null` and for the ids that the store makes: a Raft index as 16 hex digits. */
+export function isVersionId(text: string): boolean {
+  return text === nullVersionId || /^00[01][0-9a-f]{13}$/.test(text)
+}
+
+/** How the chunks of an object are encrypted. */
+export interface StoredEncryption {
+  readonly kind: EncryptionKind
+  readonly plainSize: number
+  /** What a reader needs to get the object's key. The store does not interpret it. */
+  readonly data: Uint8Array
+}
+
+/** All attributes that the store keeps with a version. */
+export interface StoredAttributes extends ObjectAttributes, Digests {
+  readonly encryption?: StoredEncryption | undefined
+  /** The number of parts, if a multipart upload made the object. */
+  readonly parts?: number | undefined
+}

@@ -1,6 +1,6 @@
 /** Encodes errors as the real driver does (ErrorDetail), so that only bytes pass between simulated processes. */
 
-import { asStoreError, isErrorCode, StoreError } from '../../model/errors.ts'
+import { asStoreError, isErrorCode, reasonDetails, StoreError } from '../../model/errors.ts'
 import { v1 } from '../../wire/messages.ts'
 
 export function encodeError(thrown: unknown, doing: string): Uint8Array {
@@ -12,6 +12,8 @@ export function encodeError(thrown: unknown, doing: string): Uint8Array {
     leader: [...(error.details.leader ?? [])],
     retryAfterMs: error.details.retryAfterMs ?? 0,
     suggestion: error.details.suggestion ?? '',
+    reason: error.details.reason ?? '',
+    versionId: error.details.versionId ?? '',
   }).finish()
 }
 
@@ -24,6 +26,7 @@ export function decodeError(bytes: Uint8Array): StoreError {
       ...(detail.leader.length > 0 ? { leader: detail.leader } : {}),
       ...(detail.retryAfterMs > 0 ? { retryAfterMs: detail.retryAfterMs } : {}),
       ...(detail.suggestion !== '' ? { suggestion: detail.suggestion } : {}),
+      ...reasonDetails(detail),
     },
   })
 }

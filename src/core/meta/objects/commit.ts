@@ -7,86 +7,112 @@
  */
 
 import { assert } from '../../../base/assert.ts'
-import { fromHex, toHex } from '../../../base/bytes.ts'
-import { checkBucketName, checkKey, quote } from '../../../model/names.ts'
+import { checkBucketName, quote } from '../../../model/names.ts'
 import { limits } from '../../../model/limits.ts'
 import type { CommitId, LeaseId } from '../../../model/ids.ts'
-import type { CommittedChunk, CommittedObject, Operation, Reply } from '../schema/commands.ts'
+import type { CommittedChunk, Operation, Reply } from '../schema/commands.ts'
+import type { StoredAttributes } from '../schema/attributes.ts'
+import type { OperationOptions } from '../schema/object-commands.ts'
 import { takeChunk } from './acks.ts'
-import { type Changed, count, mustBucket, Totals } from './buckets.ts'
-import { keys } from '../schema/keys.ts'
+import { count, mustBucket, Totals } from './buckets.ts'
+import {
+  checkCondition,
+  checkKeyAt,
+  checkNewAttributes,
+  committedObject,
+  deleteCurrent,
+  openSlot,
+  putCurrent,
+  release,
+  settingsOf,
+  type Written,
+} from './current.ts'
 import { openLease } from './leases.ts'
 import { checkCopies } from './losses.ts'
+import { bareManifest, closeUpload, getManifest, hasManifest, putManifest, takePage } from './manifests.ts'
 import {
-  bareManifest,
-  closeUpload,
-  getManifest,
-  hasManifest,
-  putManifest,
-  releaseManifest,
-  takePage,
-} from './manifests.ts'
-import { fingerprintOf, fingerprintOfChunks, keepOutcome, knownOutcome, otherCommit } from './outcomes.ts'
+  committedReply,
+  fingerprintOf,
+  fingerprintOfChunks,
+  keepOutcome,
+  knownOutcome,
+  repeatedReply,
+} from './outcomes.ts'
 import { bytesLeft, checkQuotas } from './quotas.ts'
-import { type ObjectRecord, objectRecord } from '../schema/records.ts'
+import {
+  checkVersionId,
+  findVersion,
+  hasS3Etag,
+  type KeySlot,
+  mustHaveContent,
+  refuseMissing,
+  replacedBy,
+  shownVersionId,
+  versionIdOf,
+} from './versions.ts'
+import type { ObjectRecord } from '../schema/records.ts'
 import { demand, expectLost, refuse } from '../refuse.ts'
 import type { Transaction } from '../view.ts'
 
 type Put = Extract<Operation, { kind: 'put' }>
 type Copy = Extract<Operation, { kind: 'copy' }>
 
-/** The body of a `commit` command. */
+/** The body of a `commit` or `commitObjects` command. */
 interface CommitBody {
   readonly commitId: CommitId
   readonly lease: LeaseId
   readonly operations: readonly Operation[]
+  readonly options?: readonly OperationOptions[]
 }
 
 /** What an operation does to its key, whether its bytes are stored yet or not. */
-export type Change =
+export type Change = (
   | Pick<Put, 'kind' | 'bucket' | 'key' | 'condition' | 'size'>
   | Exclude<Operation, { readonly kind: 'put' }>
+) & { readonly options?: OperationOptions | undefined }
 
 /** One operation with what the state before the commit says of its key. */
 interface Planned<T extends Change = Operation> {
   readonly operation: T
-  readonly bucket: Changed
-  /** Key of the object's record. */
-  readonly at: Uint8Array
-  readonly before: ObjectRecord | undefined
-  /** The object a copy copies. */
+  readonly options: OperationOptions
+  readonly slot: KeySlot
+  /** The version that a copy copies. */
   readonly source: ObjectRecord | undefined
 }
+
+const noOptions: OperationOptions = {}
 
 /** Makes all operations visible, or none. A repeated commit id gets the original reply. */
 export function commit(tx: Transaction, body: CommitBody): Reply {
   const { commitId, operations } = body
   const fingerprint = fingerprintOf(operations)
   const known = knownOutcome(tx, commitId, fingerprint)
-  if (known !== undefined) {
-    // The fingerprint is a short checksum and can collide.
-    if (known.objects.length !== operations.length) otherCommit(commitId)
-    const objects = known.objects.map((object, i) => {
-      const operation = operations[i]
-      assert(operation !== undefined, 'each object has its operation')
-      return named(operation, object, object.removed)
-    })
-    return { ok: true, kind: 'committed', objects, durable: known.durable }
-  }
-  checkShape(body)
+  if (known !== undefined) return repeatedReply(commitId, known, operations)
+  checkShape(tx, body)
   const totals = new Totals(tx)
-  const planned = operations.map((operation) => plan(tx, totals, operation))
+  const planned = operations.map((operation, i) => plan(tx, totals, operation, body.options?.[i]))
   let durable = Number.MAX_SAFE_INTEGER
   const results = planned.map((one, i) => {
     const taken = store(tx, body, one, i)
     durable = Math.min(durable, taken.durable)
-    return taken.object
+    return taken.written
   })
-  checkQuotas(tx, totals.write(tx))
-  for (const { before: old } of planned) if (old !== undefined && hasManifest(old)) releaseManifest(tx, old.manifest)
+  const usage = totals.write(tx)
+  if (grows(operations)) checkQuotas(tx, usage)
+  for (const { destroyed } of results) release(tx, destroyed)
   if (durable === Number.MAX_SAFE_INTEGER) durable = 0
-  keepOutcome(tx, commitId, fingerprint, durable, results)
-  return { ok: true, kind: 'committed', objects: results, durable }
+  const reply = committedReply(
+    results.map(({ object }) => object),
+    durable,
+    results.map(({ facts }) => facts),
+  )
+  keepOutcome(tx, commitId, fingerprint, durable, reply.objects, reply)
+  return reply
+}
+
+/** A delete marker counts as an object, but no quota refuses a commit that only deletes. */
+function grows(changes: readonly Change[]): boolean {
+  return changes.some(({ kind }) => kind !== 'delete')
 }
 
 /**
@@ -95,15 +121,17 @@ export function commit(tx: Transaction, body: CommitBody): Reply {
  */
 export function dryRunCommit(tx: Transaction, changes: readonly Change[]): number {
   const totals = new Totals(tx)
-  for (const { operation, bucket, before, source } of changes.map((change) => plan(tx, totals, change))) {
-    count(bucket, before, operation.kind === 'put' ? operation : source)
+  for (const { key } of changes) checkKeyAt(tx, key)
+  for (const { operation, slot, source } of changes.map((change) => plan(tx, totals, change, change.options))) {
+    const marker = slot.settings.versioning === undefined ? undefined : { size: 0 }
+    count(slot.bucket, replacedBy(tx, slot), operation.kind === 'put' ? operation : (source ?? marker))
   }
   const before = totals.write(tx)
-  checkQuotas(tx, before)
+  if (grows(changes)) checkQuotas(tx, before)
   return bytesLeft(tx, before)
 }
 
-function checkShape(body: CommitBody): void {
+function checkShape(tx: Transaction, body: CommitBody): void {
   const { operations } = body
   demand(operations.length >= 1, 'the commit has no operation: send at least one')
   demand(
@@ -114,7 +142,7 @@ function checkShape(body: CommitBody): void {
   let chunks = 0
   for (const operation of operations) {
     checkBucketName(operation.bucket)
-    checkKey(operation.key)
+    checkKeyAt(tx, operation.key)
     const name = `${operation.bucket}/${operation.key}`
     if (seen?.has(name) === true) {
       refuse('INVALID_ARGUMENT', `the commit names ${quote(name)} twice: send one operation for each key`)
@@ -149,92 +177,89 @@ function checkPut(put: Put, operations: number): void {
   }
 }
 
-function plan<T extends Change>(tx: Transaction, totals: Totals, operation: T): Planned<T> {
-  const bucket = totals.bucket(tx, operation.bucket)
-  const at = keys.object(bucket.before.number, operation.key)
-  const before = tx.get(at, objectRecord)
-  checkCondition(operation, before)
-  if (operation.kind === 'delete' && before === undefined) refuseMissing(operation.bucket, operation.key)
-  return { operation, bucket, at, before, source: operation.kind === 'copy' ? sourceOf(tx, operation) : undefined }
+function plan<T extends Change>(tx: Transaction, totals: Totals, operation: T, options = noOptions): Planned<T> {
+  const slot = openSlot(tx, totals, operation)
+  checkCondition(slot, operation.condition, options.ifS3Match)
+  const source = operation.kind === 'copy' ? sourceOf(tx, operation, options) : undefined
+  if (operation.kind !== 'delete') {
+    const attributes = source === undefined ? options.attributes : copiedAttributes(source, options)
+    checkNewAttributes(tx, operation.bucket, attributes, slot.settings)
+  } else if (slot.current === undefined) refuseMissing(operation.bucket, operation.key)
+  return { operation, options, slot, source }
 }
 
-function sourceOf(tx: Transaction, copy: Copy): ObjectRecord {
-  checkKey(copy.fromKey)
-  const bucket = mustBucket(tx, copy.fromBucket)
-  return tx.get(keys.object(bucket.number, copy.fromKey), objectRecord) ?? refuseMissing(copy.fromBucket, copy.fromKey)
-}
-
-function refuseMissing(bucket: string, key: string): never {
-  refuse('NOT_FOUND', `object ${quote(`${bucket}/${key}`)} does not exist: check the name`)
-}
-
-function checkCondition(operation: Change, before: ObjectRecord | undefined): void {
-  const { ifAbsent, ifMatch } = operation.condition
-  if (!ifAbsent && ifMatch === '') return
-  const name = quote(`${operation.bucket}/${operation.key}`)
-  if (ifAbsent && before !== undefined) {
-    refuse('CONDITION_FAILED', `object ${name} exists at version ${before.version}: the if-absent condition failed`)
+function sourceOf(tx: Transaction, { fromBucket, fromKey }: Copy, options: OperationOptions): ObjectRecord {
+  const { fromVersionId = '', fromIfMatch = '*' } = options
+  checkKeyAt(tx, fromKey)
+  checkVersionId(fromVersionId)
+  const found = findVersion(tx, mustBucket(tx, fromBucket).number, fromKey, fromVersionId)
+  const { object } = mustHaveContent(found, fromBucket, fromKey, fromVersionId)
+  if (!hasS3Etag(object, fromIfMatch)) {
+    const name = quote(`${fromBucket}/${fromKey}`)
+    refuse('CONDITION_FAILED', `the source ${name} has another S3 ETag: the if-match condition failed`)
   }
-  if (ifMatch === '') return
-  const version = /^v([0-9]{1,16})$/.exec(ifMatch)?.[1]
-  const etag = version === undefined ? fromHex(ifMatch) : undefined
-  demand(
-    version !== undefined || etag?.length === 8,
-    `condition if-match ${quote(ifMatch)} is not an etag: use 16 hex digits, or "v" and a version`,
-  )
-  if (before === undefined) refuse('CONDITION_FAILED', `object ${name} does not exist: the if-match condition failed`)
-  const holds =
-    version === undefined ? toHex(before.etag) === ifMatch.toLowerCase() : before.version === Number(version)
-  if (!holds) {
-    const now = `version ${before.version} with etag ${toHex(before.etag)}`
-    refuse('CONDITION_FAILED', `object ${name} is ${now}: the if-match condition failed`)
+  return object
+}
+
+/** A copy inherits what describes the content. It never inherits rights or locks. */
+function copiedAttributes(source: ObjectRecord, { attributes: given }: OperationOptions): StoredAttributes | undefined {
+  const old = source.attributes
+  if (old === undefined && given === undefined) return undefined
+  return {
+    ...given,
+    s3Etag: given?.s3Etag ?? old?.s3Etag,
+    checksum: given?.checksum ?? old?.checksum,
+    headers: given?.headers ?? old?.headers,
+    tags: given?.tags ?? old?.tags,
+    encryption: old?.encryption,
+    parts: old?.parts,
   }
 }
 
 interface Stored {
-  readonly object: CommittedObject
+  readonly written: Written
   /** Fewest valid replicas among its chunks; MAX_SAFE_INTEGER if it has none. */
   readonly durable: number
 }
 
 function store(tx: Transaction, body: CommitBody, planned: Planned, position: number): Stored {
-  const { operation, bucket, at, before, source } = planned
+  const { operation, options, slot, source } = planned
+  if (operation.kind === 'put') {
+    const { record, durable } = storePut(tx, body, operation, position)
+    const { attributes } = options
+    demand(
+      (attributes?.encryption?.plainSize ?? 0) <= record.size,
+      'the plain text is longer than its chunks: send its size',
+    )
+    return { written: putCurrent(tx, slot, attributes === undefined ? record : { ...record, attributes }), durable }
+  }
+  const durable = Number.MAX_SAFE_INTEGER
   if (operation.kind === 'delete') {
-    assert(before !== undefined, 'a delete was planned on an object')
-    tx.del(at)
-    count(bucket, before, undefined)
-    return { object: named(operation, before, true), durable: Number.MAX_SAFE_INTEGER }
+    assert(slot.current !== undefined, 'a delete was planned on an object')
+    const { marker, destroyed } = deleteCurrent(tx, slot, body.commitId, options.attributes?.owner)
+    const facts = marker && { versionId: versionIdOf(marker) }
+    return { written: { object: committedObject(slot, slot.current, true), facts, destroyed }, durable }
   }
-  const made =
-    operation.kind === 'put'
-      ? storePut(tx, body, operation, position)
-      : { record: copyOf(tx, source, body.commitId), durable: Number.MAX_SAFE_INTEGER }
-  tx.put(at, objectRecord, made.record)
-  count(bucket, before, made.record)
-  return { object: named(operation, made.record, false), durable: made.durable }
-}
-
-function named(
-  operation: Operation,
-  facts: Omit<CommittedObject, 'bucket' | 'key' | 'removed'>,
-  removed: boolean,
-): CommittedObject {
-  return {
-    bucket: operation.bucket,
-    key: operation.key,
-    size: facts.size,
-    etag: facts.etag,
-    version: facts.version,
-    modifiedMs: facts.modifiedMs,
-    contentType: facts.contentType,
-    chunks: facts.chunks,
-    removed,
-  }
-}
-
-function copyOf(tx: Transaction, source: ObjectRecord | undefined, commitId: CommitId): ObjectRecord {
   assert(source !== undefined, 'a copy was planned with its source')
-  const copy = { ...source, version: tx.index, modifiedMs: tx.nowMs, commitId }
+  const written = putCurrent(tx, slot, copyOf(tx, source, options, body.commitId))
+  const sourceVersionId = shownVersionId(settingsOf(tx, operation.fromBucket), source)
+  if (sourceVersionId === undefined) return { written, durable }
+  return { written: { ...written, facts: { ...written.facts, sourceVersionId } }, durable }
+}
+
+function copyOf(tx: Transaction, source: ObjectRecord, options: OperationOptions, commitId: CommitId): ObjectRecord {
+  const copy: ObjectRecord = {
+    manifest: source.manifest,
+    size: source.size,
+    etag: source.etag,
+    version: tx.index,
+    modifiedMs: tx.nowMs,
+    contentType: options.contentType ?? source.contentType,
+    metadata: options.metadata ?? source.metadata,
+    chunks: source.chunks,
+    commitId,
+    attributes: copiedAttributes(source, options),
+  }
   if (!hasManifest(source)) return copy
   const manifest = getManifest(tx, source.manifest)
   if (manifest?.state !== 'committed') {

@@ -7,7 +7,8 @@
 import { encode, fixed, list, oneOf, struct, text, uint } from '../../../base/schema.ts'
 import { crc32c } from '../../../base/crc32c.ts'
 import type { ChunkId, CommitId } from '../../../model/ids.ts'
-import type { CommittedObject, Operation } from '../schema/commands.ts'
+import type { VersionFacts } from '../schema/attributes.ts'
+import type { Accepted, CommittedObject, Operation } from '../schema/commands.ts'
 import { keys } from '../schema/keys.ts'
 import { type OutcomeRecord, outcomeOrderRecord, outcomeRecord } from '../schema/records.ts'
 import { expectLost, refuse } from '../refuse.ts'
@@ -54,6 +55,30 @@ export function knownOutcome(tx: Transaction, commitId: CommitId, fingerprint: n
   return outcome
 }
 
+type Committed = Extract<Accepted, { kind: 'committed' }>
+
+/** The reply has facts only if an object has some, so that other commits store what older members store. */
+export function committedReply(
+  objects: readonly CommittedObject[],
+  durable: number,
+  facts: readonly (VersionFacts | undefined)[] = [],
+): Committed {
+  if (facts.every((one) => one === undefined)) return { ok: true, kind: 'committed', objects, durable }
+  return { ok: true, kind: 'committed', objects, durable, facts: facts.map((one) => one ?? {}) }
+}
+
+/** Rebuilds the reply to a repeated command, which supplies the names. */
+export function repeatedReply(
+  commitId: CommitId,
+  known: OutcomeRecord,
+  names: readonly { readonly bucket: string; readonly key: string }[],
+): Committed {
+  // The fingerprint is a short checksum and can collide.
+  if (known.objects.length !== names.length) otherCommit(commitId)
+  const objects = names.map(({ bucket, key }, i) => ({ bucket, key, ...(known.objects[i] ?? otherCommit(commitId)) }))
+  return committedReply(objects, known.durable, known.facts)
+}
+
 /** Stores a commit's reply and evicts old ones. */
 export function keepOutcome(
   tx: Transaction,
@@ -61,6 +86,7 @@ export function keepOutcome(
   fingerprint: number,
   durable: number,
   objects: readonly CommittedObject[],
+  { facts, removals }: Pick<OutcomeRecord, 'facts' | 'removals'> = {},
 ): void {
   forgetOld(tx, 2)
   const sequence = tx.counters.outcomesTo
@@ -68,6 +94,8 @@ export function keepOutcome(
     durable,
     fingerprint,
     objects,
+    facts,
+    removals,
   })
   tx.put(keys.outcomeOrder(sequence), outcomeOrderRecord, { commitId, timeMs: tx.nowMs })
   tx.count({ outcomesTo: sequence + 1 })

@@ -20,12 +20,14 @@ import {
   uint,
   union,
 } from '../../../base/schema.ts'
-import type { ErrorCode } from '../../../model/errors.ts'
+import type { ErrorCode, ErrorReason } from '../../../model/errors.ts'
 import { diskStates, incidentKinds, modeStates, repairPresets, writeConcerns } from '../../../model/states.ts'
 import type { ChunkId, DiskNumber, NodeId } from '../../../model/ids.ts'
 import { grantLevels } from '../../../model/access/rules.ts'
 import { nodeRoles, securityVersion } from '../../../model/access/security.ts'
 import { keyFields } from './access-records.ts'
+import type { Removal, VersionFacts } from './attributes.ts'
+import { objectCommands, operationOptions } from './object-commands.ts'
 import { hexId, root, serviceLevel, userMetadata } from './records.ts'
 
 /** A replica as a storage node acknowledged it. */
@@ -266,14 +268,36 @@ export const command = union({
   noteService: { tag: 64, body: struct({ ...now, level: serviceLevel }) },
 
   // Cluster version 3.
+  /** Like `commit`, with one entry of `options` for each operation. */
+  commitObjects: {
+    tag: 100,
+    body: struct({
+      ...now,
+      commitId: hexId,
+      lease: uint,
+      operations: list(operation),
+      options: list(operationOptions),
+    }),
+  },
+  ...objectCommands,
   ...accessCommands,
   /** Like `grantLease`, and records the principal that may use the lease. */
   grantOwnedLease: { tag: 82, body: struct({ ...now, ttlMs: uint, owner: text }) },
 })
 export type Command = TypeOf<typeof command>
+export type CommitCommand = Extract<Command, { kind: 'commit' | 'commitObjects' }>
 export type AccessCommand = Extract<Command, { kind: keyof typeof accessCommands }>
 
-const versionThree: ReadonlySet<string> = new Set([...Object.keys(accessCommands), 'grantOwnedLease'])
+const versionThree: ReadonlySet<string> = new Set([
+  ...Object.keys(accessCommands),
+  ...Object.keys(objectCommands),
+  'commitObjects',
+  'grantOwnedLease',
+])
+
+export function isCommit(value: Command): value is CommitCommand {
+  return value.kind === 'commit' || value.kind === 'commitObjects'
+}
 
 export function isAccessCommand(value: Command): value is AccessCommand {
   return Object.hasOwn(accessCommands, value.kind)
@@ -331,6 +355,8 @@ export interface Refusal {
   readonly code: ErrorCode
   readonly message: string
   readonly suggestion?: string
+  readonly reason?: ErrorReason
+  readonly versionId?: string
 }
 
 export interface CommittedObject {
@@ -363,7 +389,10 @@ export type Accepted =
       readonly kind: 'committed'
       readonly objects: readonly CommittedObject[]
       readonly durable: number
+      /** One for each object, if any of them has a version id or attributes. */
+      readonly facts?: readonly VersionFacts[] | undefined
     }
+  | { readonly ok: true; readonly kind: 'removed'; readonly removals: readonly Removal[] }
   | {
       readonly ok: true
       readonly kind: 'registered'

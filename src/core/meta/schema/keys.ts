@@ -9,6 +9,8 @@
  * | `L` | - | number of disk losses |
  * | `b` | bucket name | bucket |
  * | `o` | bucket number u32, object key | object |
+ * | `W` | bucket number u32, object key, NUL, inverted sequence u64 | older version or delete marker, newest first |
+ * | `h` | bucket number u32, object key | the newest of those, and the null version among them |
  * | `m` | manifest id (16) | manifest |
  * | `p` | manifest id (16), page u32 | chunks of the page |
  * | `c` | chunk u64 | chunk |
@@ -88,11 +90,22 @@ function ofText(prefix: string, text: string): Uint8Array {
   return key
 }
 
-function objectKey(bucket: number, name: string): Uint8Array {
+/** `more` bytes are left free after the name. */
+function objectKey(prefix: string, bucket: number, name: string, more = 0): Uint8Array {
   const bytes = utf8(name)
-  const key = start('o', 4 + bytes.length)
+  const key = start(prefix, 4 + bytes.length + more)
   putU32(key, 1, bucket)
   key.set(bytes, 5)
+  return key
+}
+
+/** The NUL and the sequence that end a key of the history. No object key has a NUL, so keys sort as their names do. */
+const historyTail = 9
+
+function historyKey(bucket: number, name: string, sequence: number): Uint8Array {
+  const key = objectKey('W', bucket, name, historyTail)
+  key[key.length - historyTail] = 0
+  putU64(key, key.length - 8, Number.MAX_SAFE_INTEGER - sequence)
   return key
 }
 
@@ -136,7 +149,11 @@ export const keys = {
   cluster: (): Uint8Array => start('C', 0),
   losses: (): Uint8Array => start('L', 0),
   bucket: (name: string): Uint8Array => ofText('b', name),
-  object: objectKey,
+  object: (bucket: number, name: string): Uint8Array => objectKey('o', bucket, name),
+  history: historyKey,
+  /** The part that all keys of a bucket's history begin with. */
+  historyStart: (bucket: number): Uint8Array => objectKey('W', bucket, ''),
+  historyHead: (bucket: number, name: string): Uint8Array => objectKey('h', bucket, name),
   manifest: (id: string): Uint8Array => ofId('m', id),
   page: pageKey,
   chunk: (id: ChunkId): Uint8Array => ofU64('c', id),
@@ -195,6 +212,7 @@ export const keyParts = {
   bucketName: (key: Uint8Array): string => new TextDecoder().decode(key.subarray(1)),
   accessName: (key: Uint8Array): string => keyDecoder.decode(key.subarray(1)),
   objectKey: (key: Uint8Array): string => keyDecoder.decode(key.subarray(5)),
+  historyKey: (key: Uint8Array): string => keyDecoder.decode(key.subarray(5, -historyTail)),
   diskChunk: (key: Uint8Array): { disk: DiskNumber; chunk: ChunkId } => ({
     disk: getU32(key, 1),
     chunk: getU64(key, 5),

@@ -17,10 +17,12 @@ import {
   type Schema,
   struct,
   text,
+  trailing,
   type TypeOf,
   uint,
 } from '../../../base/schema.ts'
 import { diskStates, healthStates, incidentKinds, modeStates, repairPresets } from '../../../model/states.ts'
+import { removal, storedAttributes, versionFacts } from './attributes.ts'
 
 /** 16 bytes on disk, 32 hex digits in code. */
 export const hexId: Schema<string> = hex(16)
@@ -130,7 +132,7 @@ export const userMetadata: Schema<UserMetadata> = {
   },
 }
 
-export const objectRecord = struct({
+const firstObject = struct({
   /** Manifest id. An object without chunks has a manifest with no page, or (since cluster version 2) none: all zero. */
   manifest: hexId,
   size: uint,
@@ -144,7 +146,31 @@ export const objectRecord = struct({
   /** The commit that made this version, for idempotence. */
   commitId: hexId,
 })
+/** The optional fields exist since cluster version 3. `size` is that of the chunks, also if they are encrypted. */
+export const objectRecord = trailing(firstObject, {
+  attributes: storedAttributes,
+  /** It was written while versioning was enabled, and its sequence is its version id. Otherwise it is the null version. */
+  hasId: bool,
+  /** The Raft index at which it was written, if `version` has risen since. */
+  sequence: uint,
+})
 export type ObjectRecord = TypeOf<typeof objectRecord>
+
+/** An older version or a delete marker, since cluster version 3 (../objects/versions.ts). */
+export const historyRecord = struct({
+  /** The sequences of its neighbours in the key's history; 0: none. */
+  newer: uint,
+  older: uint,
+  /** When it stopped being the latest version. 0 for a delete marker that is the latest. */
+  replacedMs: uint,
+  isMarker: bool,
+  object: objectRecord,
+})
+export type HistoryRecord = TypeOf<typeof historyRecord>
+
+/** Exists while a key has a history. `nullSequence` is 0 unless the null version is in it. */
+export const historyHead = struct({ newest: uint, nullSequence: uint })
+export type HistoryHead = TypeOf<typeof historyHead>
 
 const manifestStates = ['staging', 'committed', 'dropping'] as const
 
@@ -270,12 +296,14 @@ export const outcomeObject = struct({
   removed: bool,
 })
 
-export const outcomeRecord = struct({
+const firstOutcome = struct({
   durable: uint,
   /** CRC-32C of the operations' kinds, names, sizes and etags. */
   fingerprint: uint,
   objects: list(outcomeObject),
 })
+/** Since cluster version 3: `facts` has one entry for each object, and `removals` one for each target. */
+export const outcomeRecord = trailing(firstOutcome, { facts: list(versionFacts), removals: list(removal) })
 export type OutcomeRecord = TypeOf<typeof outcomeRecord>
 
 export const outcomeOrderRecord = struct({ commitId: hexId, timeMs: uint })

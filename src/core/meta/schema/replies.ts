@@ -1,14 +1,16 @@
 /**
  * Replies as stored by client sessions. Object names are omitted, because the repeated command supplies them, so a
- * reply's size depends only on its number of operations. A refusal stores only its code, so that binaries which word it
+ * reply's size depends only on its number of operations. A refusal stores no message, so that binaries which word it
  * differently store the same bytes (docs/RULES.md, rule 15).
  */
 
 import { assert } from '../../../base/assert.ts'
-import { decode, encode, list, oneOf, struct, text, type TypeOf, uint, union } from '../../../base/schema.ts'
-import { type ErrorCode, errorTable } from '../../../model/errors.ts'
+import { decode, encode, list, oneOf, struct, text, trailing, type TypeOf, uint, union } from '../../../base/schema.ts'
+import { type ErrorCode, errorTable, reasonDetails } from '../../../model/errors.ts'
 import { quote } from '../../../model/names.ts'
-import type { Command, Operation, Reply } from './commands.ts'
+import { s3Version } from '../../../model/objects/attributes.ts'
+import { removal, versionFacts } from './attributes.ts'
+import { type Command, isCommit, type Refusal, type Reply } from './commands.ts'
 import { outcomeObject } from './records.ts'
 import { refuse } from '../refuse.ts'
 
@@ -19,10 +21,16 @@ const answer = union({
   done: { tag: 1, body: struct({}) },
   bucket: { tag: 2, body: struct({ name: text, createdMs: uint }) },
   lease: { tag: 3, body: struct({ id: uint, count: uint, expiresMs: uint }) },
-  committed: { tag: 4, body: struct({ durable: uint, objects: list(outcomeObject) }) },
+  committed: {
+    tag: 4,
+    body: trailing(struct({ durable: uint, objects: list(outcomeObject) }), { facts: list(versionFacts) }),
+  },
   /** Read only: states written before the 0.2.0 release also contain the message. */
   refusedInWords: { tag: 5, body: struct({ code, message: text }) },
   refused: { tag: 6, body: struct({ code }) },
+  // Cluster version 3.
+  refusedWithReason: { tag: 100, body: struct({ code, reason: text, versionId: text }) },
+  removed: { tag: 101, body: struct({ removals: list(removal) }) },
 })
 
 /** The kinds of commands that a client session may carry; only ever appended to. */
@@ -51,6 +59,9 @@ const sessionKinds = [
   'setSecurityMode',
   'revokeCertificate',
   'grantOwnedLease',
+  'commitObjects',
+  'updateObject',
+  'removeObjects',
 ] as const
 export type SessionKind = (typeof sessionKinds)[number]
 export type SessionCommand = Extract<Command, { kind: SessionKind }>
@@ -61,12 +72,17 @@ export function isSessionCommand(command: Command): command is SessionCommand {
 
 const keptReply = struct({ asked: oneOf(sessionKinds), answer })
 
-export function encodeReply(asked: SessionCommand, reply: Reply): Uint8Array {
-  return encode(keptReply, { asked: asked.kind, answer: kept(reply) })
+/** `version` is the cluster version. Below 3 a refusal's reason is not stored, because older members know none. */
+export function encodeReply(asked: SessionCommand, reply: Reply, version: number = s3Version): Uint8Array {
+  return encode(keptReply, { asked: asked.kind, answer: kept(reply, version) })
 }
 
-function kept(reply: Reply): TypeOf<typeof answer> {
-  if (!reply.ok) return { kind: 'refused', code: reply.code }
+function kept(reply: Reply, version: number): TypeOf<typeof answer> {
+  if (!reply.ok) {
+    const { reason, versionId = '' } = reply
+    if (reason === undefined || version < s3Version) return { kind: 'refused', code: reply.code }
+    return { kind: 'refusedWithReason', code: reply.code, reason, versionId }
+  }
   assert(reply.kind !== 'registered' && reply.kind !== 'session', `a client session answers no ${reply.kind}`)
   return reply
 }
@@ -75,25 +91,39 @@ function kept(reply: Reply): TypeOf<typeof answer> {
 export function decodeReply(stored: Uint8Array, asked: SessionCommand): Reply {
   const known = decode(keptReply, stored)
   const { answer: reply } = known
-  const operations = asked.kind === 'commit' ? asked.operations : []
+  const names = namesOf(asked)
   const same =
     known.asked === asked.kind &&
-    (reply.kind !== 'committed' || asked.kind !== 'commit' || reply.objects.length === operations.length)
+    (reply.kind !== 'committed' || reply.objects.length === names.length) &&
+    (reply.kind !== 'removed' || asked.kind !== 'removeObjects' || reply.removals.length === asked.targets.length)
   if (!same)
     refuse(
       'CONFLICT',
       `this sequence number was already used for a ${known.asked} call: use a new number for each call`,
     )
   if (reply.kind === 'refused' || reply.kind === 'refusedInWords') return refusedBefore(asked, codeOf(reply.code))
+  if (reply.kind === 'refusedWithReason')
+    return { ...refusedBefore(asked, codeOf(reply.code)), ...reasonDetails(reply) }
   if (reply.kind !== 'committed') return { ok: true, ...reply }
   const objects = reply.objects.map((object, i) => {
-    const { bucket, key } = operations[i] as Operation
+    const { bucket, key } = names[i] as Named
     return { bucket, key, ...object, etag: object.etag.slice() }
   })
-  return { ok: true, kind: 'committed', durable: reply.durable, objects }
+  return { ok: true, kind: 'committed', durable: reply.durable, objects, ...(reply.facts && { facts: reply.facts }) }
 }
 
-function refusedBefore(asked: SessionCommand, why: ErrorCode): Reply {
+interface Named {
+  readonly bucket: string
+  readonly key: string
+}
+
+/** The objects that a `committed` reply to the command describes. */
+function namesOf(asked: SessionCommand): readonly Named[] {
+  if (asked.kind === 'updateObject') return [asked.update]
+  return isCommit(asked) ? asked.operations : []
+}
+
+function refusedBefore(asked: SessionCommand, why: ErrorCode): Refusal {
   const { meaning } = errorTable[why]
   const message = `${describeCall(asked)} was refused before (${meaning}): check the current state and send a new request`
   return { ok: false, code: why, message }
@@ -102,7 +132,7 @@ function refusedBefore(asked: SessionCommand, why: ErrorCode): Reply {
 /** Describes a call for an error message. Which of several operations was refused is not stored. */
 function describeCall(asked: SessionCommand): string {
   if (asked.kind === 'createBucket' || asked.kind === 'deleteBucket') return `${asked.kind} ${quote(asked.name)}`
-  const operations = asked.kind === 'commit' ? asked.operations : []
+  const operations = isCommit(asked) ? asked.operations : []
   const [first] = operations
   if (first === undefined) return asked.kind
   if (operations.length > 1) return `one of the ${operations.length} operations of the commit`

@@ -5,21 +5,24 @@
  * state, usable ones first. A replica on an unreconciled disk is never shown as current.
  */
 
-import { compareBytes, toHex, utf8 } from '../../../base/bytes.ts'
+import { compareBytes, utf8 } from '../../../base/bytes.ts'
 import { isReferenced } from '../../../core/meta/replicas/chunks.ts'
 import { hasManifest } from '../../../core/meta/objects/manifests.ts'
 import { bucketsMax } from '../../../core/meta/objects/buckets.ts'
+import { checkVersionId, mustHaveContent, shownVersionId } from '../../../core/meta/objects/versions.ts'
 import { keyAfterPrefix } from '../../../core/meta/schema/keys.ts'
 import type { ChunkRecord, ObjectRecord, PageChunk, StoredReplicaState } from '../../../core/meta/schema/records.ts'
 import { StoreError } from '../../../model/errors.ts'
 import { type ChunkId, type DiskNumber, formatChunkId } from '../../../model/ids.ts'
 import { limits } from '../../../model/limits.ts'
-import { checkBucketName, checkKey, keyBytesMax, quote } from '../../../model/names.ts'
+import { checkBucketName, checkKey, isCleanPath, keyBytesMax, quote } from '../../../model/names.ts'
 import { type ReplicaState, replicaStates } from '../../../model/states.ts'
 import { hexId, safeCounter } from '../../../wire/checks.ts'
 import type { holdfast } from '../../../wire/messages.ts'
 import type { Caller } from '../callers.ts'
 import { type IndexLookup, mayReturn } from '../../control/repair/lost-chunks.ts'
+import { foldedPrefix } from '../../state/version-list.ts'
+import { openedEntry, s3Entry, toEntry, withoutKey } from './entries.ts'
 import { bucketNotFound } from './suggest.ts'
 import type { MetaPoints, MetaQueries } from '../../state/queries.ts'
 import { chunkId } from '../requests.ts'
@@ -53,46 +56,31 @@ export async function listBuckets(view: MetaQueries): Promise<holdfast.v1.ListBu
   }
 }
 
-/** `bucket` and `metadata` are set only for an object that was opened by name. */
-function toEntry(
-  key: string,
-  record: ObjectRecord,
-  bucket = '',
-  metadata: Record<string, string> = {},
-): holdfast.v1.ObjectEntry.$Properties {
-  // One literal, because V8 is several times slower to build and encode a spread with extra fields.
-  return {
-    bucket,
-    metadata,
-    key,
-    size: record.size,
-    etag: toHex(record.etag),
-    version: record.version,
-    modifiedMs: record.modifiedMs,
-    contentType: record.contentType,
-    chunks: record.chunks,
-  }
-}
-
 /** Returns an object's record and optionally its first page, or `unchanged` if the client has this version. */
 export async function openObject(
   view: ReadView,
   disks: DiskLookup,
   request: holdfast.v1.OpenObjectRequest,
 ): Promise<holdfast.v1.OpenObjectReply.$Properties> {
-  const { bucket: name, key } = request
+  const { bucket: name, key, versionId, head } = request
   const { points } = view
   checkBucketName(name)
   const bucket = points.bucket(name)
   if (bucket === undefined) throw await bucketNotFound(view.queries, name)
   checkKey(key)
-  const record = points.object(bucket.number, key)
-  if (record === undefined) {
-    throw new StoreError('NOT_FOUND', `object ${quote(`${name}/${key}`)} does not exist: check the name`)
+  checkVersionId(versionId)
+  const record = mustHaveContent(points.version(bucket.number, key, versionId), name, key, versionId).object
+  const { attributes } = record
+  const shownId = shownVersionId(points.bucketSettings(name), record)
+  if (head) return { object: openedEntry(request, record, shownId, withoutKey(attributes)) }
+  if (attributes?.encryption !== undefined && !request.canDecrypt) {
+    const advice = 'read it with a client of version 0.3 or later, or through S3'
+    throw new StoreError('INVALID_ARGUMENT', `object ${quote(`${name}/${key}`)} is encrypted: ${advice}`, {
+      details: { reason: 'key-required' },
+    })
   }
   if (record.version === request.knownVersion && record.manifest === request.knownManifest) return { unchanged: true }
-  const metadata = Object.fromEntries(record.metadata.pairs().map((pair) => [pair.name, pair.value]))
-  const object = toEntry(key, record, name, metadata)
+  const object = openedEntry(request, record, shownId, attributes)
   const chunks = chunksOf(points, record, request.withChunks)
   if (chunks === undefined) {
     throw new StoreError('DATA_LOST', `the manifest of ${quote(`${name}/${key}`)} is lost: upload the object again`)
@@ -211,25 +199,30 @@ export async function listObjects(
   request: holdfast.v1.ListObjectsRequest,
   caller?: Pick<Caller, 'check'>,
 ): Promise<holdfast.v1.ListObjectsReply.$Properties> {
-  checkBucketName(request.bucket)
-  const bucket = await view.bucket(request.bucket)
-  if (bucket === undefined) throw await bucketNotFound(view, request.bucket)
-  for (const [field, value] of Object.entries({ prefix: request.prefix, after: request.after })) {
-    if (utf8(value).length > keyBytesMax) {
-      throw new StoreError('INVALID_ARGUMENT', `field ${field} is too long: use at most ${keyBytesMax} bytes`)
-    }
-  }
-  if (utf8(request.delimiter).length > 8) {
-    throw new StoreError('INVALID_ARGUMENT', 'field delimiter is too long: use "/" or none')
-  }
-  const wanted = safeCounter(request.limit, 'limit', limits.listPageMax)
-  const limit = wanted === 0 ? limits.listPageMax : wanted
-  const walk = new ListWalk(view, bucket.number, request.prefix, request.delimiter)
+  const { bucket, limit } = await checkListing(view, request)
+  const walk = new ListWalk(view, bucket, request)
   const entries = await walk.take(startKey(request), limit + 1, caller)
   const applied = await view.applied()
   const more = entries.length > limit
   const page = more ? entries.slice(0, limit) : entries
   return { entries: page, next: more ? (page.at(-1)?.key ?? '') : '', index: applied?.index ?? 0 }
+}
+
+/** Validates a request for a page. Resolves to the bucket's number and the size of the page. */
+export async function checkListing(
+  view: MetaQueries,
+  request: Pick<holdfast.v1.ListObjectsRequest, 'bucket' | 'prefix' | 'after' | 'delimiter' | 'limit'>,
+): Promise<{ readonly bucket: number; readonly limit: number }> {
+  checkBucketName(request.bucket)
+  const bucket = await view.bucket(request.bucket)
+  if (bucket === undefined) throw await bucketNotFound(view, request.bucket)
+  for (const field of ['prefix', 'after', 'delimiter'] as const) {
+    if (utf8(request[field]).length > keyBytesMax) {
+      throw new StoreError('INVALID_ARGUMENT', `field ${field} is too long: use at most ${keyBytesMax} bytes`)
+    }
+  }
+  const wanted = safeCounter(request.limit, 'limit', limits.listPageMax)
+  return { bucket: bucket.number, limit: wanted === 0 ? limits.listPageMax : wanted }
 }
 
 /** The first key to read: past `after`, and past all its keys if it is a folded prefix. */
@@ -240,27 +233,29 @@ function startKey(request: holdfast.v1.ListObjectsRequest): Uint8Array | undefin
   // A delimiter of several characters may begin in the prefix: then nothing was folded at it.
   const isBeyond = after.length >= prefix.length + delimiter.length
   const folded = delimiter !== '' && isBeyond && after.startsWith(prefix) && after.endsWith(delimiter)
-  const next = folded ? keyAfterPrefix(utf8(after)) : utf8(`${after}\0`)
+  const skipped = request.s3 ? foldedPrefix(after, prefix, delimiter) : folded ? after : undefined
+  const next = skipped === undefined ? utf8(`${after}\0`) : keyAfterPrefix(utf8(skipped))
   if (next === undefined) return undefined
   return compareBytes(next, start) < 0 ? start : next
 }
 
-/** Iterates over a bucket's keys, and skips each folded prefix with one seek. */
+/**
+ * Iterates over a bucket's keys, and skips each folded prefix with one seek. A client that does not ask for any keys
+ * may use them as file names, so it gets only clean paths.
+ */
 class ListWalk {
   readonly #view: MetaQueries
   readonly #bucket: number
-  readonly #prefix: string
+  readonly #request: holdfast.v1.ListObjectsRequest
   readonly #prefixBytes: Uint8Array
-  readonly #delimiter: string
   /** Batch size while folding. Resets to 1 after a prefix, since another is likely, and doubles otherwise. */
   #batch = 1
 
-  constructor(view: MetaQueries, bucket: number, prefix: string, delimiter: string) {
+  constructor(view: MetaQueries, bucket: number, request: holdfast.v1.ListObjectsRequest) {
     this.#view = view
     this.#bucket = bucket
-    this.#prefix = prefix
-    this.#prefixBytes = utf8(prefix)
-    this.#delimiter = delimiter
+    this.#request = request
+    this.#prefixBytes = utf8(request.prefix)
   }
 
   async take(
@@ -283,25 +278,20 @@ class ListWalk {
     count: number,
     out: holdfast.v1.ObjectEntry.$Properties[],
   ): Promise<Uint8Array | undefined> {
-    const batch = this.#delimiter === '' ? count : Math.min(count, this.#batch)
+    const { prefix, delimiter, anyKeys, s3 } = this.#request
+    const batch = delimiter === '' ? count : Math.min(count, this.#batch)
     const objects = await this.#view.objects(this.#bucket, this.#prefixBytes, from, batch)
     for (const { key, record } of objects) {
-      const folded = this.#folded(key)
+      const folded = foldedPrefix(key, prefix, delimiter)
       if (folded !== undefined) {
-        out.push({ key: folded, isPrefix: true })
+        if (anyKeys || isCleanPath(`${folded}x`)) out.push({ key: folded, isPrefix: true })
         this.#batch = 1
         return keyAfterPrefix(utf8(folded))
       }
-      out.push(toEntry(key, record))
+      if (anyKeys || isCleanPath(key)) out.push(s3 ? s3Entry(key, record) : toEntry(key, record))
     }
     this.#batch = Math.min(2 * this.#batch, foldingBatch)
     const last = objects.at(-1)
     return last === undefined || objects.length < batch ? undefined : utf8(`${last.key}\0`)
-  }
-
-  #folded(key: string): string | undefined {
-    if (this.#delimiter === '') return undefined
-    const at = key.indexOf(this.#delimiter, this.#prefix.length)
-    return at < 0 ? undefined : key.slice(0, at + this.#delimiter.length)
   }
 }

@@ -5,7 +5,7 @@
  */
 
 import { copiesNeeded, isValidReplica } from '../../../core/meta/objects/acks.ts'
-import type { Command, Operation } from '../../../core/meta/schema/commands.ts'
+import type { CommitCommand, Operation } from '../../../core/meta/schema/commands.ts'
 import { isRecountDue } from '../../../core/meta/objects/losses.ts'
 import type { ChunkRecord } from '../../../core/meta/schema/records.ts'
 import type { HandlerDeps } from '../deps.ts'
@@ -18,7 +18,7 @@ type Put = Extract<Operation, { kind: 'put' }>
 export type Staged = Pick<Put, 'copies' | 'concern'> & { readonly manifest: string }
 
 /** The commit's staged put, if any. It is always the only operation. */
-export function stagedPut({ operations }: Extract<Command, { kind: 'commit' }>): Put | undefined {
+export function stagedPut({ operations }: CommitCommand): Put | undefined {
   const [operation] = operations
   return operation?.kind === 'put' && operation.stagedPages > 0 ? operation : undefined
 }

@@ -17,7 +17,7 @@ export class MissingBucket extends StoreError {
     const hint =
       suggestion === undefined ? 'create it with "mb", or list buckets with "ls"' : `did you mean ${quote(suggestion)}?`
     super('NOT_FOUND', `bucket ${quote(bucket)} does not exist: ${hint}`, {
-      details: suggestion === undefined ? {} : { suggestion },
+      details: suggestion === undefined ? { reason: 'no-bucket' } : { reason: 'no-bucket', suggestion },
     })
     this.bucket = bucket
   }

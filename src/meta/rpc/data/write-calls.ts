@@ -5,20 +5,20 @@
  * client. Both happen outside `apply`, so the commands keep their format and members of older versions apply them alike.
  */
 
-import { toHex } from '../../../base/bytes.ts'
-import type { Command, CommittedChunk, Operation } from '../../../core/meta/schema/commands.ts'
+import type { Command, CommitCommand as Commit, CommittedChunk, Operation } from '../../../core/meta/schema/commands.ts'
 import { isStoreError, StoreError } from '../../../model/errors.ts'
 import type { holdfast } from '../../../wire/messages.ts'
 import type { Caller } from '../callers.ts'
 import { acknowledgedZones, leastZones, type WritePolicy, zoneRefusal } from './commit-zones.ts'
 import type { HandlerDeps, MetaCalls, Ticket } from '../deps.ts'
 import { type Accepted, finish, proposeTo, unexpected } from '../propose.ts'
+import { committedEntry } from './entries.ts'
+import { toOptions } from './object-requests.ts'
 import { stagedPut } from './recount.ts'
 import { toCommit, toCommitChunks, toStagePage } from '../requests.ts'
 import { StagedUploads } from './staged-uploads.ts'
 
-type Commit = Extract<Command, { kind: 'commit' }>
-type Write = Extract<Command, { kind: 'commit' | 'stagePage' | 'commitChunks' }>
+type Write = Extract<Command, { kind: 'stagePage' | 'commitChunks' }> | Commit
 type Put = Extract<Operation, { kind: 'put' }>
 type CommitReply = holdfast.v1.CommitReply.$Properties
 
@@ -32,7 +32,7 @@ export function createWriteCalls(deps: HandlerDeps): Pick<MetaCalls, 'stagePage'
       return finish(proposeUnless(deps, checkZones(deps, [command]), command, ticket, caller))
     },
     commit: async (request, ticket, caller) => {
-      const command = toCommit(request, env.clock.wallMs(), sumInto)
+      const command = withOptions(toCommit(request, env.clock.wallMs(), sumInto), request, caller)
       const staged = stagedPut(command)
       if (staged !== undefined) return commitStaged(deps, uploads, { command, put: staged }, ticket, caller)
       const puts = command.operations.filter((operation) => operation.kind === 'put')
@@ -55,6 +55,13 @@ export function createWriteCalls(deps: HandlerDeps): Pick<MetaCalls, 'stagePage'
       return { durable: reply.durable }
     },
   }
+}
+
+/** A commit that uses nothing of cluster version 3 stays the command that older members know. */
+function withOptions(command: Commit, { operations }: holdfast.v1.CommitRequest, caller: Caller): Commit {
+  const options = operations.map((operation) => toOptions(operation, caller))
+  if (options.every((one) => one === undefined)) return command
+  return { ...command, kind: 'commitObjects', options: options.map((one) => one ?? {}) }
 }
 
 async function commitStaged(
@@ -120,15 +127,6 @@ function toCommitReply(reply: Accepted, zones: number[]): CommitReply {
   return {
     durable: reply.durable,
     zones,
-    objects: reply.objects.map((object) => ({
-      bucket: object.bucket,
-      key: object.key,
-      size: object.size,
-      etag: toHex(object.etag),
-      version: object.version,
-      modifiedMs: object.modifiedMs,
-      contentType: object.contentType,
-      chunks: object.chunks,
-    })),
+    objects: reply.objects.map((object, i) => committedEntry(object, reply.facts?.[i])),
   }
 }

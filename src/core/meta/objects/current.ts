@@ -1,0 +1,190 @@
+/**
+ * Changes the current version of a key. Every command that writes or deletes an object goes through here, so that
+ * conditions, versioning and the bucket's defaults apply to all of them, whichever client sent them.
+ */
+
+import { fromHex, toHex } from '../../../base/bytes.ts'
+import type { CommitId } from '../../../model/ids.ts'
+import { checkKey, checkStrictKey, quote } from '../../../model/names.ts'
+import { type Owner, s3Version } from '../../../model/objects/attributes.ts'
+import { getBucketSettings } from '../access/bucket-settings.ts'
+import { demand, refuse } from '../refuse.ts'
+import type { StoredAttributes, VersionFacts } from '../schema/attributes.ts'
+import { type BucketSettings, noSettings } from '../schema/bucket-settings.ts'
+import type { CommittedObject, Operation } from '../schema/commands.ts'
+import { keys } from '../schema/keys.ts'
+import { type ObjectRecord, objectRecord, userMetadataOf } from '../schema/records.ts'
+import type { Transaction } from '../view.ts'
+import { Totals } from './buckets.ts'
+import { checkLockRequest, defaultRetention } from './lock.ts'
+import { bareManifest, hasManifest, releaseManifest } from './manifests.ts'
+import { checkQuotas } from './quotas.ts'
+import {
+  addVersion,
+  destroyVersion,
+  findVersion,
+  hasS3Etag,
+  type KeySlot,
+  plainSizeOf,
+  refuseMissing,
+  sequenceOf,
+  shownVersionId,
+} from './versions.ts'
+
+export interface Named {
+  readonly bucket: string
+  readonly key: string
+}
+
+/** The result of a change. `facts` is undefined if the reply needs none. */
+export interface Written {
+  readonly object: CommittedObject
+  readonly facts: VersionFacts | undefined
+  /** The version that the change destroyed. Pass it to `release` once the command has taken its new references. */
+  readonly destroyed: ObjectRecord | undefined
+}
+
+/** Refuses a key that the active cluster version does not allow. */
+export function checkKeyAt(tx: Transaction, key: string): void {
+  if (tx.cluster().version < s3Version) checkStrictKey(key)
+  else checkKey(key)
+}
+
+export function settingsOf(tx: Transaction, bucket: string): BucketSettings {
+  return tx.cluster().version < s3Version ? noSettings : getBucketSettings(tx, bucket)
+}
+
+/** Throws NOT_FOUND if the bucket does not exist. */
+export function openSlot(tx: Transaction, totals: Totals, { bucket: name, key }: Named): KeySlot {
+  const bucket = totals.bucket(tx, name)
+  const at = keys.object(bucket.before.number, key)
+  return { bucket, settings: settingsOf(tx, name), key, at, current: tx.get(at, objectRecord) }
+}
+
+/** A key whose latest version is a delete marker counts as absent. */
+export function checkCondition(slot: KeySlot, { ifAbsent, ifMatch }: Operation['condition'], ifS3Match = ''): void {
+  if (!ifAbsent && ifMatch === '' && ifS3Match === '') return
+  const before = slot.current
+  const name = quote(`${slot.bucket.name}/${slot.key}`)
+  if (ifAbsent && before !== undefined) {
+    refuse('CONDITION_FAILED', `object ${name} exists at version ${before.version}: the if-absent condition failed`)
+  }
+  if (ifS3Match !== '' && !hasS3Etag(before ?? refuseMissing(slot.bucket.name, slot.key), ifS3Match)) {
+    refuse('CONDITION_FAILED', `object ${name} has another S3 ETag: the if-match condition failed`)
+  }
+  if (ifMatch === '') return
+  const version = /^v([0-9]{1,16})$/.exec(ifMatch)?.[1]
+  const etag = version === undefined ? fromHex(ifMatch) : undefined
+  demand(
+    version !== undefined || etag?.length === 8,
+    `condition if-match ${quote(ifMatch)} is not an etag: use 16 hex digits, or "v" and a version`,
+  )
+  if (before === undefined) refuse('CONDITION_FAILED', `object ${name} does not exist: the if-match condition failed`)
+  const holds =
+    version === undefined ? toHex(before.etag) === ifMatch.toLowerCase() : before.version === Number(version)
+  if (!holds) {
+    const now = `version ${before.version} with etag ${toHex(before.etag)}`
+    refuse('CONDITION_FAILED', `object ${name} is ${now}: the if-match condition failed`)
+  }
+}
+
+/** Refuses attributes that the bucket's lock and encryption settings do not allow for a new version. */
+export function checkNewAttributes(
+  tx: Transaction,
+  bucket: string,
+  attributes: StoredAttributes | undefined,
+  settings: BucketSettings = settingsOf(tx, bucket),
+): void {
+  if (attributes !== undefined) checkLockRequest(tx, bucket, settings, attributes)
+  if (settings.encryption !== undefined && attributes?.encryption === undefined) {
+    const advice = 'write it with a client of version 0.3 or later, or through S3'
+    refuse('INVALID_ARGUMENT', `bucket ${bucket} takes only encrypted objects: ${advice}`, 'encryption-required')
+  }
+}
+
+/** Makes `record` the current version, with the bucket's default retention unless it has one. */
+export function putCurrent(tx: Transaction, slot: KeySlot, record: ObjectRecord): Written {
+  const retention = record.attributes?.retention === undefined ? defaultRetention(tx, slot.settings) : undefined
+  const made = retention === undefined ? record : { ...record, attributes: { ...record.attributes, retention } }
+  const { stored, destroyed } = addVersion(tx, slot, made, false)
+  return { object: committedObject(slot, stored, false), facts: factsOf(slot, stored), destroyed }
+}
+
+const noMetadata = userMetadataOf([])
+
+/** Deletes the current version, if any. A bucket with versioning keeps it and gets a delete marker, which is returned. */
+export function deleteCurrent(
+  tx: Transaction,
+  slot: KeySlot,
+  commitId: CommitId,
+  owner: Owner | undefined,
+): { readonly marker: ObjectRecord | undefined; readonly destroyed: ObjectRecord | undefined } {
+  const { current } = slot
+  if (slot.settings.versioning === undefined) {
+    if (current !== undefined) destroyVersion(tx, slot, current, false)
+    return { marker: undefined, destroyed: current }
+  }
+  // One entry gives a key one sequence, so a key that a command names twice gets one marker.
+  const latest = findVersion(tx, slot.bucket.before.number, slot.key, '')
+  if (latest?.isMarker === true && sequenceOf(latest.object) === tx.index) {
+    return { marker: latest.object, destroyed: undefined }
+  }
+  const made: ObjectRecord = {
+    manifest: bareManifest(tx, commitId),
+    size: 0,
+    etag: new Uint8Array(8),
+    version: tx.index,
+    modifiedMs: tx.nowMs,
+    contentType: '',
+    metadata: noMetadata,
+    chunks: 0,
+    commitId,
+    attributes: owner && { owner },
+  }
+  const { stored, destroyed } = addVersion(tx, slot, made, true)
+  return { marker: stored, destroyed }
+}
+
+/** Drops a destroyed version's reference to its manifest. */
+export function release(tx: Transaction, destroyed: ObjectRecord | undefined): void {
+  if (destroyed !== undefined && hasManifest(destroyed)) releaseManifest(tx, destroyed.manifest)
+}
+
+/**
+ * Makes `record` the current version of a key, for a command that writes one object. It checks the conditions and the
+ * quotas, and writes `totals`. The caller has taken the record's reference to its manifest.
+ */
+export function makeCurrent(
+  tx: Transaction,
+  target: Named & { readonly condition: Operation['condition']; readonly ifS3Match?: string | undefined },
+  record: ObjectRecord,
+  totals: Totals = new Totals(tx),
+): Omit<Written, 'destroyed'> {
+  const slot = openSlot(tx, totals, target)
+  checkCondition(slot, target.condition, target.ifS3Match)
+  const { object, facts, destroyed } = putCurrent(tx, slot, record)
+  checkQuotas(tx, totals.write(tx))
+  release(tx, destroyed)
+  return { object, facts }
+}
+
+export function committedObject(slot: KeySlot, record: ObjectRecord, removed: boolean): CommittedObject {
+  return {
+    bucket: slot.bucket.name,
+    key: slot.key,
+    size: plainSizeOf(record),
+    etag: record.etag,
+    version: record.version,
+    modifiedMs: record.modifiedMs,
+    contentType: record.contentType,
+    chunks: record.chunks,
+    removed,
+  }
+}
+
+export function factsOf(slot: KeySlot, record: ObjectRecord): VersionFacts | undefined {
+  const versionId = shownVersionId(slot.settings, record)
+  if (versionId === undefined && record.attributes === undefined) return undefined
+  const { s3Etag, checksum, encryption } = record.attributes ?? {}
+  return { versionId, s3Etag, checksum, encryption: encryption?.kind }
+}

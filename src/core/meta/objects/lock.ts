@@ -1,0 +1,81 @@
+/**
+ * Object lock (docs/RULES.md, rule 22). It is decided by committed time, so all members agree and no client's clock counts.
+ *
+ * Invariants: a version under a legal hold or a retention is never destroyed, and a retention in force is never weakened.
+ * The one exception is a GOVERNANCE retention, for a command that asks to bypass it.
+ */
+
+import { quote } from '../../../model/names.ts'
+import type { Retention } from '../../../model/objects/attributes.ts'
+import { refuse } from '../refuse.ts'
+import type { BucketSettings } from '../schema/bucket-settings.ts'
+import type { ObjectRecord } from '../schema/records.ts'
+import type { Transaction } from '../view.ts'
+
+const dayMs = 86_400_000
+
+/** The retention, if it binds this command. */
+function binding(tx: Transaction, object: ObjectRecord, bypassGovernance: boolean): Retention | undefined {
+  const retention = object.attributes?.retention
+  if (retention === undefined || retention.untilMs <= tx.nowMs) return undefined
+  return bypassGovernance && retention.mode === 'GOVERNANCE' ? undefined : retention
+}
+
+function refuseRetained(key: string, { mode, untilMs }: Retention): never {
+  const until = new Date(untilMs).toISOString()
+  const advice = mode === 'GOVERNANCE' ? 'wait, or bypass the retention' : 'wait until then'
+  refuse(
+    'CONDITION_FAILED',
+    `this version of ${quote(key)} is under ${mode} retention until ${until}: ${advice}`,
+    'locked',
+  )
+}
+
+/** Refuses the command unless the version may be destroyed now. */
+export function checkUnlocked(tx: Transaction, key: string, object: ObjectRecord, bypassGovernance: boolean): void {
+  if (object.attributes?.legalHold === true) {
+    refuse('CONDITION_FAILED', `this version of ${quote(key)} is under a legal hold: lift the hold first`, 'locked')
+  }
+  const retention = binding(tx, object, bypassGovernance)
+  if (retention !== undefined) refuseRetained(key, retention)
+}
+
+/** Refuses the command unless `next` may replace the version's retention. Undefined removes it. */
+export function checkRetentionChange(
+  tx: Transaction,
+  key: string,
+  object: ObjectRecord,
+  next: Retention | undefined,
+  bypassGovernance: boolean,
+): void {
+  const retention = binding(tx, object, bypassGovernance)
+  if (retention === undefined) return
+  if (next?.mode !== retention.mode || next.untilMs < retention.untilMs) refuseRetained(key, retention)
+}
+
+export function requireLock(bucket: string, settings: BucketSettings): void {
+  if (settings.objectLock !== undefined) return
+  refuse('INVALID_ARGUMENT', `bucket ${bucket} has no object lock: enable it first`, 'no-lock-config')
+}
+
+/** Refuses a retention or a legal hold that a version of this bucket cannot be given now. */
+export function checkLockRequest(
+  tx: Transaction,
+  bucket: string,
+  settings: BucketSettings,
+  { retention, legalHold }: { readonly retention?: Retention | undefined; readonly legalHold?: boolean | undefined },
+): void {
+  if (retention !== undefined || legalHold !== undefined) requireLock(bucket, settings)
+  if (retention !== undefined && retention.untilMs <= tx.nowMs) {
+    refuse('INVALID_ARGUMENT', 'the retention ends in the past: give a date in the future')
+  }
+}
+
+/** The retention of a new version that brings none. */
+export function defaultRetention(tx: Transaction, settings: BucketSettings): Retention | undefined {
+  const rule = settings.objectLock?.defaultRetention
+  if (rule === undefined) return undefined
+  const until = new Date(tx.nowMs + (rule.days ?? 0) * dayMs)
+  until.setUTCFullYear(until.getUTCFullYear() + (rule.years ?? 0))
+  return { mode: rule.mode, untilMs: until.getTime() }
+}

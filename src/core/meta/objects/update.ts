@@ -1,0 +1,42 @@
+/** Changes the tags, ACL, retention or legal hold of a version. */
+
+import { crc32c } from '../../../base/crc32c.ts'
+import { encode } from '../../../base/schema.ts'
+import { checkKey } from '../../../model/names.ts'
+import type { Command, Reply } from '../schema/commands.ts'
+import { objectUpdate } from '../schema/object-commands.ts'
+import type { Transaction } from '../view.ts'
+import { Totals } from './buckets.ts'
+import { committedObject, factsOf, openSlot } from './current.ts'
+import { checkLockRequest, checkRetentionChange, requireLock } from './lock.ts'
+import { committedReply, keepOutcome, knownOutcome, repeatedReply } from './outcomes.ts'
+import { checkVersionId, findVersion, mustHaveContent, rewriteVersion } from './versions.ts'
+
+/** Idempotent by commit id, so that a late retry does not undo a newer change. */
+export function updateObject(tx: Transaction, body: Extract<Command, { kind: 'updateObject' }>): Reply {
+  const { commitId, update, bypassGovernance } = body
+  const { bucket, key, versionId, change, removesRetention } = update
+  const fingerprint = crc32c(encode(objectUpdate, update))
+  const known = knownOutcome(tx, commitId, fingerprint)
+  if (known !== undefined) return repeatedReply(commitId, known, [update])
+  checkKey(key)
+  checkVersionId(versionId)
+  const slot = openSlot(tx, new Totals(tx), update)
+  if (removesRetention) requireLock(bucket, slot.settings)
+  checkLockRequest(tx, bucket, slot.settings, change)
+  const { object } = mustHaveContent(findVersion(tx, slot.bucket.before.number, key, versionId), bucket, key, versionId)
+  const before = object.attributes
+  const retention = removesRetention ? undefined : (change.retention ?? before?.retention)
+  checkRetentionChange(tx, key, object, retention, bypassGovernance)
+  const attributes = {
+    ...before,
+    tags: change.tags ?? before?.tags,
+    acl: change.acl ?? before?.acl,
+    legalHold: change.legalHold ?? before?.legalHold,
+    retention,
+  }
+  const stored = rewriteVersion(tx, slot, { ...object, attributes })
+  const reply = committedReply([committedObject(slot, stored, false)], 0, [factsOf(slot, stored)])
+  keepOutcome(tx, commitId, fingerprint, 0, reply.objects, reply)
+  return reply
+}

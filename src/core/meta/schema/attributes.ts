@@ -1,0 +1,73 @@
+/** The stored form of object attributes, and of the parts of replies that show them (cluster version 3). */
+
+import { bool, bytes, list, oneOf, type Schema, sparse, struct, text, type TypeOf, uint } from '../../../base/schema.ts'
+import {
+  type AclGrant,
+  aclGroups,
+  aclPermissions,
+  checksumAlgorithms,
+  checksumTypes,
+  encryptionKinds,
+  type Owner,
+  retentionModes,
+  type StoredAttributes,
+} from '../../../model/objects/attributes.ts'
+
+export type { StoredAttributes } from '../../../model/objects/attributes.ts'
+
+const pairs = list(struct({ name: text, value: text }))
+
+/** Sorted by name, so that equal maps have equal bytes. */
+export const textMap: Schema<Readonly<Record<string, string>>> = {
+  write: (writer, map) => {
+    const named = Object.entries(map).map(([name, value]) => ({ name, value }))
+    pairs.write(
+      writer,
+      named.sort((a, b) => (a.name < b.name ? -1 : 1)),
+    )
+  },
+  read: (reader) => Object.fromEntries(pairs.read(reader).map(({ name, value }) => [name, value])),
+}
+
+export const owner: Schema<Owner> = struct({ name: text, number: uint })
+const group = oneOf(aclGroups)
+
+const grantee: Schema<AclGrant['grantee']> = {
+  write: (writer, value) => {
+    bool.write(writer, typeof value === 'string')
+    if (typeof value === 'string') group.write(writer, value)
+    else owner.write(writer, value)
+  },
+  read: (reader) => (bool.read(reader) ? group.read(reader) : owner.read(reader)),
+}
+
+export const acl: Schema<readonly AclGrant[]> = list(struct({ grantee, permission: oneOf(aclPermissions) }))
+export const retention = struct({ mode: oneOf(retentionModes), untilMs: uint })
+export const checksum = struct({ algorithm: oneOf(checksumAlgorithms), type: oneOf(checksumTypes), value: text })
+
+export const storedAttributes: Schema<StoredAttributes> = sparse({
+  s3Etag: text,
+  checksum,
+  headers: textMap,
+  tags: textMap,
+  owner,
+  acl,
+  retention,
+  legalHold: bool,
+  encryption: struct({ kind: oneOf(encryptionKinds), plainSize: uint, data: bytes }),
+  parts: uint,
+})
+
+/** What the reply to a write says about a version, beside its native fields. */
+export const versionFacts = sparse({
+  versionId: text,
+  sourceVersionId: text,
+  s3Etag: text,
+  checksum,
+  encryption: oneOf(encryptionKinds),
+})
+export type VersionFacts = TypeOf<typeof versionFacts>
+
+/** The outcome of removing one key or version. `code` and `reason` are set if that was refused. */
+export const removal = sparse({ versionId: text, isMarker: bool, code: text, reason: text })
+export type Removal = TypeOf<typeof removal>

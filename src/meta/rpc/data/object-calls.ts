@@ -1,0 +1,89 @@
+/** The calls for versions and attributes: ListVersions, UpdateObject and RemoveObjects. */
+
+import { checkVersionId, shownVersionId } from '../../../core/meta/objects/versions.ts'
+import type { Removal } from '../../../core/meta/schema/attributes.ts'
+import { errorTable, isErrorCode } from '../../../model/errors.ts'
+import { quote } from '../../../model/names.ts'
+import { s3Version } from '../../../model/objects/attributes.ts'
+import type { holdfast } from '../../../wire/messages.ts'
+import type { ListImage } from '../../state/list-images.ts'
+import type { MetaQueries } from '../../state/queries.ts'
+import { listFoldedVersions } from '../../state/version-list.ts'
+import type { Caller } from '../callers.ts'
+import type { HandlerDeps, MetaCalls } from '../deps.ts'
+import { requireVersion } from '../proposals.ts'
+import { proposeTo, requireLeader, unexpected } from '../propose.ts'
+import { committedEntry, openedEntry, s3Entry, withoutKey } from './entries.ts'
+import { toRemoveObjects, toUpdateObject } from './object-requests.ts'
+import { checkListing } from './reads.ts'
+
+/** `newestImage` opens a snapshot that includes everything acknowledged before the call. */
+export function createObjectCalls(
+  deps: HandlerDeps,
+  newestImage: (caller: Caller) => Promise<ListImage>,
+): Pick<MetaCalls, 'listVersions' | 'updateObject' | 'removeObjects'> {
+  const { env, machine } = deps
+  return {
+    listVersions: async (request, _ticket, caller) => {
+      requireLeader(deps)
+      const image = await newestImage(caller)
+      try {
+        requireVersion(s3Version, machine.cluster()?.version)
+        return await versionPage(image.queries, request, caller)
+      } catch (error) {
+        // This node may have stepped down and installed a snapshot, which closes this one.
+        requireLeader(deps)
+        throw error
+      } finally {
+        image.done(false)
+      }
+    },
+    updateObject: async (request, ticket, caller) => {
+      const reply = await proposeTo(deps, toUpdateObject(request, env.clock.wallMs()), ticket, caller)
+      if (reply.kind !== 'committed' || reply.objects[0] === undefined) throw unexpected(reply)
+      const { points } = machine
+      const bucket = points.bucket(request.bucket)
+      const record = bucket && points.version(bucket.number, request.key, reply.facts?.[0]?.versionId ?? '')?.object
+      if (record?.version !== reply.objects[0].version) {
+        return { object: committedEntry(reply.objects[0], reply.facts?.[0]) }
+      }
+      const versionId = shownVersionId(points.bucketSettings(request.bucket), record)
+      return { object: openedEntry(request, record, versionId, withoutKey(record.attributes)) }
+    },
+    removeObjects: async (request, ticket, caller) => {
+      const reply = await proposeTo(deps, toRemoveObjects(request, env.clock.wallMs(), caller), ticket, caller)
+      if (reply.kind !== 'removed') throw unexpected(reply)
+      return { outcomes: reply.removals.map((removal, i) => toOutcome(removal, request.targets[i]?.key ?? '')) }
+    },
+  }
+}
+
+async function versionPage(
+  queries: MetaQueries,
+  request: holdfast.v1.ListVersionsRequest,
+  caller: Caller,
+): Promise<holdfast.v1.ListVersionsReply.$Properties> {
+  const { prefix, after, afterVersionId, delimiter } = request
+  const { bucket, limit } = await checkListing(queries, request)
+  checkVersionId(afterVersionId)
+  const range = { prefix, after, afterVersionId, limit: limit + 1 }
+  const listed = await listFoldedVersions(queries, bucket, range, delimiter, () => caller.check())
+  const entries = listed.slice(0, limit).map((one): holdfast.v1.ObjectEntry.$Properties => {
+    if ('isPrefix' in one) return one
+    const { versionId, isMarker: isDeleteMarker, replacedMs } = one
+    return Object.assign(s3Entry(one.key, one.object), { versionId, isDeleteMarker, replacedMs })
+  })
+  const last = listed.length > limit ? entries.at(-1) : undefined
+  return { entries, next: last?.key ?? '', nextVersionId: last?.versionId ?? '' }
+}
+
+/** The state keeps no message for a refused target, so that binaries which word it differently store the same bytes. */
+function toOutcome(removal: Removal, key: string): holdfast.v1.RemoveOutcome.$Properties {
+  const { versionId = '', isMarker = false, code, reason = '' } = removal
+  if (code === undefined) return { versionId, deleteMarker: isMarker }
+  const why =
+    reason === 'locked'
+      ? 'the version is under a retention or a legal hold'
+      : errorTable[isErrorCode(code) ? code : 'INTERNAL'].meaning
+  return { error: { code, reason, definite: true, message: `remove ${quote(key).toWellFormed()}: ${why}` } }
+}

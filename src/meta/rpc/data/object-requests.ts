@@ -1,0 +1,146 @@
+/** Validates the parts of requests that need cluster version 3, and converts them for commands. */
+
+import { checkVersionId } from '../../../core/meta/objects/versions.ts'
+import type { StoredAttributes } from '../../../core/meta/schema/attributes.ts'
+import type { Command } from '../../../core/meta/schema/commands.ts'
+import type { OperationOptions, RemoveTarget } from '../../../core/meta/schema/object-commands.ts'
+import { userMetadataOf } from '../../../core/meta/schema/records.ts'
+import { StoreError } from '../../../model/errors.ts'
+import { checkBucketName, checkKey, keyBytesMax } from '../../../model/names.ts'
+import { attributeLimits, type Owner } from '../../../model/objects/attributes.ts'
+import {
+  aclFromWire,
+  attributesFromWire,
+  legalHoldFromWire,
+  ownerFromWire,
+  retentionFromWire,
+  tagsFromWire,
+} from '../../../wire/attributes.ts'
+import { hexId, safeCounter } from '../../../wire/checks.ts'
+import type { holdfast } from '../../../wire/messages.ts'
+import type { Caller } from '../callers.ts'
+import { boundedCount, toContentType, toMetadata } from '../requests.ts'
+
+type Calling = Pick<Caller, 'principal'>
+
+/** Longer than any ETag or version id, so that a value which is cut here stays wrong. */
+const tokenCharactersMax = 64
+
+/** Cuts text that is only compared, to keep the log entry small. */
+function cut(text: string, characters: number): string {
+  return text.length <= characters ? text : text.slice(0, characters).toWellFormed()
+}
+
+function optionalToken(text: string | undefined): string | undefined {
+  return text === undefined || text === '' ? undefined : cut(text, tokenCharactersMax)
+}
+
+/** A user owns what it writes. Gateways and callers without credentials may name any owner. */
+function ownerFor(named: Owner | undefined, { principal }: Calling): Owner | undefined {
+  if (principal.kind !== 'user') return named
+  if (named !== undefined && (named.number !== principal.number || named.name !== principal.name)) {
+    throw new StoreError('PERMISSION_DENIED', 'a user cannot give an object to another: leave the owner out')
+  }
+  return { name: principal.name, number: principal.number }
+}
+
+/** Adds the owner to the attributes of a new version. */
+export function withOwner(attributes: StoredAttributes | undefined, caller: Calling): StoredAttributes | undefined {
+  const owner = ownerFor(attributes?.owner, caller)
+  return owner === attributes?.owner ? attributes : { ...attributes, owner }
+}
+
+/** Only a multipart upload sets the number of parts. */
+function newAttributes(
+  sent: holdfast.v1.ObjectAttributes | null | undefined,
+  caller: Calling,
+): StoredAttributes | undefined {
+  const attributes = attributesFromWire(sent)
+  return withOwner(attributes?.parts === undefined ? attributes : { ...attributes, parts: undefined }, caller)
+}
+
+/** Undefined if the operation uses nothing of cluster version 3. */
+export function toOptions(operation: holdfast.v1.ObjectOperation, caller: Calling): OperationOptions | undefined {
+  const { put, copy } = operation
+  const ifS3Match = optionalToken((put ?? operation.delete ?? copy)?.condition?.ifS3Match)
+  const attributes = newAttributes((put ?? copy)?.attributes, caller)
+  if (!copy) return ifS3Match === undefined && attributes === undefined ? undefined : { ifS3Match, attributes }
+  if (attributes?.encryption !== undefined) {
+    throw new StoreError(
+      'INVALID_ARGUMENT',
+      'a copy keeps the encryption of its source: read and put the object instead',
+    )
+  }
+  checkVersionId(copy.fromVersionId)
+  const options: OperationOptions = {
+    ifS3Match,
+    attributes,
+    fromVersionId: optionalToken(copy.fromVersionId),
+    fromIfMatch: optionalToken(copy.fromIfMatch),
+    contentType: copy.contentType === '' ? undefined : toContentType(copy.contentType),
+    metadata: copy.metadata ? userMetadataOf(toMetadata(copy.metadata.entries ?? {})) : undefined,
+  }
+  return Object.values(options).some((value) => value !== undefined) ? options : undefined
+}
+
+export function toUpdateObject(
+  request: holdfast.v1.UpdateObjectRequest,
+  nowMs: number,
+): Extract<Command, { kind: 'updateObject' }> {
+  const { bucket, key, versionId, retention, bypassGovernance } = request
+  checkBucketName(bucket)
+  checkKey(key)
+  checkVersionId(versionId)
+  const removesRetention = retention?.mode === ''
+  const change = {
+    tags: tagsFromWire(request.tags),
+    acl: aclFromWire(request.acl),
+    retention: removesRetention ? undefined : retentionFromWire(retention),
+    legalHold: legalHoldFromWire(request.legalHold),
+  }
+  if (!removesRetention && Object.values(change).every((value) => value === undefined)) {
+    throw new StoreError(
+      'INVALID_ARGUMENT',
+      'the update changes nothing: give tags, an ACL, a retention or a legal hold',
+    )
+  }
+  const update = { bucket, key, versionId, change, removesRetention }
+  return { kind: 'updateObject', nowMs, commitId: hexId(request.commitId, 'commit_id'), update, bypassGovernance }
+}
+
+export function toRemoveObjects(
+  request: holdfast.v1.RemoveObjectsRequest,
+  nowMs: number,
+  caller: Calling,
+): Extract<Command, { kind: 'removeObjects' }> {
+  checkBucketName(request.bucket)
+  boundedCount(request.targets, 'targets', 1, attributeLimits.removeTargetsMax)
+  const owner = ownerFor(ownerFromWire(request.owner), caller)
+  return {
+    kind: 'removeObjects',
+    nowMs,
+    commitId: hexId(request.commitId, 'commit_id'),
+    bucket: request.bucket,
+    targets: request.targets.map(toTarget),
+    bypassGovernance: request.bypassGovernance,
+    owner: owner === undefined ? [] : [owner],
+  }
+}
+
+/** An invalid key or version id is left to `apply`, where it fails only its own target. */
+function toTarget(target: holdfast.v1.RemoveTarget): RemoveTarget {
+  return {
+    key: cut(target.key, keyBytesMax + 1),
+    versionId: cut(target.versionId, tokenCharactersMax),
+    condition: {
+      ifMatch: optionalToken(target.ifMatch),
+      ifSize: optionalCounter(target.ifSize, 'if_size'),
+      ifModifiedMs: optionalCounter(target.ifModifiedMs, 'if_modified_ms'),
+    },
+  }
+}
+
+function optionalCounter(values: readonly number[], field: string): number | undefined {
+  boundedCount(values, field, 0, 1)
+  return values[0] === undefined ? undefined : safeCounter(values[0], field)
+}

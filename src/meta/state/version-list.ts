@@ -1,0 +1,188 @@
+/**
+ * Lists the versions and delete markers of a bucket: keys in byte order, and the versions of a key newest first. It
+ * merges the current objects with the histories, so `queries` should be one snapshot.
+ */
+
+import { compareBytes, utf8 } from '../../base/bytes.ts'
+import { sequenceOf, type Version, versionIdOf } from '../../core/meta/objects/versions.ts'
+import { keyAfterPrefix, keys } from '../../core/meta/schema/keys.ts'
+import { nullVersionId } from '../../model/objects/attributes.ts'
+import type { MetaQueries } from './queries.ts'
+
+export interface ListedVersion extends Version {
+  readonly key: string
+  readonly versionId: string
+}
+
+export interface CommonPrefix {
+  readonly key: string
+  readonly isPrefix: true
+}
+
+export interface VersionRange {
+  readonly prefix?: string | undefined
+  /** Only keys after this one. With `afterVersionId`, also its versions that are older than that one. */
+  readonly after?: string | undefined
+  readonly afterVersionId?: string | undefined
+  readonly limit: number
+}
+
+const batchMax = 1024
+
+/** The common prefix that `key` is folded into, if any. */
+export function foldedPrefix(key: string, prefix: string, delimiter: string): string | undefined {
+  const at = delimiter === '' || !key.startsWith(prefix) ? -1 : key.indexOf(delimiter, prefix.length)
+  return at < 0 ? undefined : key.slice(0, at + delimiter.length)
+}
+
+/** At most `limit` versions and markers. Fewer means that there are no more. */
+export async function listVersions(
+  queries: MetaQueries,
+  bucket: number,
+  range: VersionRange,
+): Promise<ListedVersion[]> {
+  const entries = await listFoldedVersions(queries, bucket, range, '')
+  return entries.filter((entry) => 'object' in entry)
+}
+
+/** Like `listVersions`, with keys folded at the delimiter. `check` is called for each entry and may throw. */
+export async function listFoldedVersions(
+  queries: MetaQueries,
+  bucket: number,
+  range: VersionRange,
+  delimiter: string,
+  check?: () => void,
+): Promise<(ListedVersion | CommonPrefix)[]> {
+  const { prefix = '', limit } = range
+  // A NUL would match the separator inside the keys of a history.
+  if (prefix.includes('\0')) return []
+  const [current, history] = await openCursors(queries, bucket, range, delimiter)
+  const out: (ListedVersion | CommonPrefix)[] = []
+  while (out.length < limit) {
+    check?.()
+    const first = current.head ?? (await current.fill())
+    const second = history.head ?? (await history.fill())
+    const entry = earlier(first, second)
+    if (entry === undefined) break
+    const folded = foldedPrefix(entry.key, prefix, delimiter)
+    out.push(folded === undefined ? entry : { key: folded, isPrefix: true })
+    if (folded === undefined) (entry === first ? current : history).advance()
+    else for (const cursor of [current, history]) cursor.skip(folded)
+  }
+  return out
+}
+
+/** A key's current version comes before its history. */
+function earlier(current: ListedVersion | undefined, old: ListedVersion | undefined): ListedVersion | undefined {
+  if (current === undefined || old === undefined) return current ?? old
+  return current.key === old.key || compareBytes(utf8(current.key), utf8(old.key)) < 0 ? current : old
+}
+
+/** The smallest name that is greater than `key`. No key has a NUL. */
+function nameAfter(key: string): Uint8Array {
+  return utf8(`${key}\u0001`)
+}
+
+/** The position of the versions of `key` that are older than `sequence`. */
+function olderThan(key: string, sequence: number): Uint8Array {
+  return sequence === 0 ? nameAfter(key) : keys.history(0, key, sequence - 1).subarray(keys.historyStart(0).length)
+}
+
+async function openCursors(
+  queries: MetaQueries,
+  bucket: number,
+  range: VersionRange,
+  delimiter: string,
+): Promise<[current: Cursor, history: Cursor]> {
+  const prefix = utf8(range.prefix ?? '')
+  const [currentFrom, historyFrom] = (await startOf(queries, bucket, range, delimiter)).map((from) =>
+    from !== undefined && compareBytes(from, prefix) < 0 ? prefix : from,
+  )
+  const batch = delimiter === '' ? Math.min(range.limit, batchMax) : 1
+  const current = new Cursor(currentFrom, batch, async (from, limit) =>
+    (await queries.objects(bucket, prefix, from, limit)).map(({ key, record }) =>
+      listed(key, { object: record, isMarker: false, replacedMs: 0 }),
+    ),
+  )
+  const history = new Cursor(historyFrom, batch, async (from, limit) =>
+    (await queries.history(bucket, prefix, from, limit)).map(({ key, record }) => listed(key, record)),
+  )
+  return [current, history]
+}
+
+function listed(key: string, { object, isMarker, replacedMs }: Version): ListedVersion {
+  return { key, versionId: versionIdOf(object), object, isMarker, replacedMs }
+}
+
+/**
+ * Where the current objects and the histories begin. The version `afterVersionId` may be gone: an id is a position
+ * anyway. A null version that is gone has none, so its key is listed from the start and no version is missed.
+ */
+async function startOf(
+  queries: MetaQueries,
+  bucket: number,
+  { prefix = '', after: given = '', afterVersionId = '' }: VersionRange,
+  delimiter: string,
+): Promise<(Uint8Array | undefined)[]> {
+  const [after = ''] = given.split('\0', 1)
+  const folded = foldedPrefix(after, prefix, delimiter)
+  if (folded !== undefined || afterVersionId === '') {
+    const from = folded === undefined ? nameAfter(after) : keyAfterPrefix(utf8(folded))
+    return [from, from]
+  }
+  const current = await queries.object(bucket, after)
+  let sequence = Number.parseInt(afterVersionId, 16)
+  if (current !== undefined && versionIdOf(current) === afterVersionId) sequence = sequenceOf(current)
+  else if (afterVersionId === nullVersionId) {
+    sequence = (await queries.historyHead(bucket, after))?.nullSequence || Number.MAX_SAFE_INTEGER
+  }
+  const isOlder = current !== undefined && sequenceOf(current) < sequence
+  return [isOlder ? utf8(after) : nameAfter(after), olderThan(after, sequence)]
+}
+
+type Read = (from: Uint8Array, limit: number) => Promise<ListedVersion[]>
+
+/** Reads one range in batches. They double while all is used, and shrink to 1 after a skip, since another is likely. */
+class Cursor {
+  readonly #read: Read
+  /** Where the next batch begins; undefined at the end. */
+  #from: Uint8Array | undefined
+  #batch: number
+  #entries: ListedVersion[] = []
+  #at = 0
+
+  constructor(from: Uint8Array | undefined, batch: number, read: Read) {
+    this.#from = from
+    this.#batch = batch
+    this.#read = read
+  }
+
+  /** Undefined when the batch is used up. */
+  get head(): ListedVersion | undefined {
+    return this.#entries[this.#at]
+  }
+
+  /** Reads the next batch and returns its first entry. */
+  async fill(): Promise<ListedVersion | undefined> {
+    if (this.#from === undefined) return undefined
+    this.#entries = await this.#read(this.#from, this.#batch)
+    this.#at = 0
+    // Among current objects too, this position lies between the last key and the next.
+    const last = this.#entries[this.#batch - 1]
+    this.#from = last && olderThan(last.key, sequenceOf(last.object))
+    this.#batch = Math.min(2 * this.#batch, batchMax)
+    return this.head
+  }
+
+  advance(): void {
+    this.#at++
+  }
+
+  /** Skips all keys with the prefix. No entry before them may be left. */
+  skip(prefix: string): void {
+    while (this.head?.key.startsWith(prefix) === true) this.#at++
+    if (this.head !== undefined || this.#from === undefined) return
+    this.#from = keyAfterPrefix(utf8(prefix))
+    this.#batch = 1
+  }
+}

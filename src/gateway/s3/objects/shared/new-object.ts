@@ -1,0 +1,68 @@
+/** Authorizes the creation of an object, and reads its attributes from the request's headers. */
+
+import { S3Error } from '../../../../core/s3/errors.ts'
+import type { RequestHeaders } from '../../../../core/s3/objects/header-text.ts'
+import { lockContext, lockOfHeaders } from '../../../../core/s3/objects/lock.ts'
+import { type Described, describedBy } from '../../../../core/s3/objects/metadata.ts'
+import { tagContext, tagsOfHeader } from '../../../../core/s3/objects/tags.ts'
+import type { BucketDetails } from '../../../../sdk/api/bucket-types.ts'
+import type { AclGrant, AttributeOptions, Owner } from '../../../../sdk/api/object-types.ts'
+import type { S3Call } from '../../call.ts'
+import { encryptionOf } from './encryption.ts'
+import { aclOfHeaders, checkAclAllowed } from './request-acl.ts'
+
+/** Options for `store.put`, `store.copy` and `store.uploads.create`. */
+export type NewObject = AttributeOptions & Described
+
+function refuseUnsupported(headers: RequestHeaders): void {
+  if ((headers['x-amz-storage-class'] || 'STANDARD') !== 'STANDARD') {
+    throw new S3Error('InvalidStorageClass', 'The storage class you specified is not valid: use STANDARD')
+  }
+  if (headers['x-amz-website-redirect-location']) {
+    throw new S3Error('NotImplemented', 'The header x-amz-website-redirect-location is not supported')
+  }
+}
+
+/** Undefined stands for the bucket's owner. */
+function ownerOf(user: Owner | undefined, bucket: BucketDetails, headers: RequestHeaders): Owner | undefined {
+  const { ownership } = bucket.config
+  const isGivenAway =
+    ownership === 'BucketOwnerEnforced' ||
+    (ownership === 'BucketOwnerPreferred' && headers['x-amz-acl'] === 'bucket-owner-full-control')
+  return isGivenAway ? bucket.owner : user
+}
+
+/** True if the ACL lets in anyone but these owners. */
+function shares(acl: readonly AclGrant[], owners: readonly (Owner | undefined)[]): boolean {
+  return acl.some(({ grantee }) => typeof grantee === 'string' || !owners.some((one) => one?.number === grantee.number))
+}
+
+/**
+ * Needs `s3:PutObject`. Tags, a lock and an ACL that shares the object each need their own action too. A policy's
+ * refusal comes before that of an unsupported value, as in S3.
+ */
+export async function authorizeNewObject(
+  call: S3Call,
+  tags = tagsOfHeader(call.headers['x-amz-tagging']),
+): Promise<NewObject> {
+  const { headers } = call
+  const lock = lockOfHeaders(headers, call.nowMs)
+  const context = { ...tagContext(tags), ...lockContext(lock, call.nowMs) }
+  await call.authorize({ action: 's3:PutObject', context })
+
+  refuseUnsupported(headers)
+  const encryption = encryptionOf(call)
+  const bucket = await call.bucket()
+  const owner = ownerOf(call.user, bucket, headers)
+  const acl = await aclOfHeaders(call, headers, owner ?? bucket.owner, bucket.owner)
+  if (acl !== undefined) checkAclAllowed(bucket.config, headers, acl)
+
+  const further = [
+    acl !== undefined && shares(acl, [owner, bucket.owner]) && 's3:PutObjectAcl',
+    Object.keys(tags ?? {}).length > 0 && 's3:PutObjectTagging',
+    lock.retention !== undefined && 's3:PutObjectRetention',
+    lock.legalHold !== undefined && 's3:PutObjectLegalHold',
+  ]
+  for (const action of further) if (action) await call.authorize({ action, context })
+  return { ...describedBy(headers), ...lock, tags, owner, acl, encryption }
+}

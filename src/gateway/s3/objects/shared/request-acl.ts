@@ -1,0 +1,71 @@
+/** The ACL that a request asks for, with its users looked up and the bucket's restrictions applied. */
+
+import { S3Error } from '../../../../core/s3/errors.ts'
+import {
+  cannedAcl,
+  grantsOfHeaders,
+  grantsOfXml,
+  isPublicAcl,
+  type NamedGrant,
+} from '../../../../core/s3/objects/acl.ts'
+import type { RequestHeaders } from '../../../../core/s3/objects/header-text.ts'
+import type { XmlElement } from '../../../../core/s3/xml.ts'
+import type { BucketConfig } from '../../../../sdk/api/bucket-types.ts'
+import type { AclGrant, Owner } from '../../../../sdk/api/object-types.ts'
+import type { Authorizer, S3Call } from '../../call.ts'
+
+type Users = Pick<Authorizer, 'findUser'>
+
+async function resolved(users: Users, grants: readonly NamedGrant[]): Promise<AclGrant[]> {
+  const acl: AclGrant[] = []
+  for (const { grantee, permission } of grants) {
+    const found = typeof grantee === 'string' ? grantee : await users.findUser(grantee.name)
+    if (found === undefined) throw new S3Error('InvalidArgument', 'Invalid id: a grantee is not a user')
+    acl.push({ grantee: found, permission })
+  }
+  return acl
+}
+
+/** From `x-amz-acl` or `x-amz-grant-*`. Undefined if the request has neither. */
+export async function aclOfHeaders(
+  users: Users,
+  headers: RequestHeaders,
+  owner: Owner | undefined,
+  bucketOwner: Owner | undefined = owner,
+): Promise<AclGrant[] | undefined> {
+  const canned = headers['x-amz-acl'] || undefined
+  const grants = grantsOfHeaders(headers)
+  if (grants === undefined) return canned === undefined ? undefined : cannedAcl(canned, owner, bucketOwner)
+  if (canned === undefined) return resolved(users, grants)
+  throw new S3Error('InvalidRequest', 'Specifying both canned ACLs and header grants is not allowed')
+}
+
+/** The ACL of PutObjectAcl or PutBucketAcl, from the headers or else from the body. */
+export async function aclOfRequest(
+  call: S3Call,
+  owner: Owner | undefined,
+  bucketOwner: Owner | undefined = owner,
+  readDocument = (): Promise<XmlElement> => call.payload.xml('AccessControlPolicy'),
+): Promise<AclGrant[]> {
+  const acl = await aclOfHeaders(call, call.headers, owner, bucketOwner)
+  if (acl !== undefined) {
+    if ((call.payload.size ?? 0) === 0) return acl
+    throw new S3Error('InvalidRequest', 'Give the ACL in the headers or in the body, not in both')
+  }
+  if (call.payload.size === 0) throw new S3Error('MissingSecurityHeader', 'The request has no ACL: give x-amz-acl')
+  const document = grantsOfXml(await readDocument())
+  if (owner !== undefined && (document.owner ?? owner.name) !== owner.name) {
+    throw new S3Error('AccessDenied', 'An ACL cannot change the owner')
+  }
+  return resolved(call, document.grants)
+}
+
+/** Throws if the bucket's ownership setting or public access block refuses the ACL that came with these headers. */
+export function checkAclAllowed(config: BucketConfig, headers: RequestHeaders, acl: readonly AclGrant[]): void {
+  if (config.ownership === 'BucketOwnerEnforced' && headers['x-amz-acl'] !== 'bucket-owner-full-control') {
+    throw new S3Error('AccessControlListNotSupported', 'The bucket does not allow ACLs')
+  }
+  if (config.publicAccessBlock?.blockPublicAcls === true && isPublicAcl(acl)) {
+    throw new S3Error('AccessDenied', 'The public access block of the bucket refuses public ACLs')
+  }
+}

@@ -9,7 +9,7 @@ import { existsSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { securityOfFlags } from '../../config/client-security.ts'
 import { isStoreError, StoreError } from '../../model/errors.ts'
-import { checkKey, keyBytesMax } from '../../model/names.ts'
+import { checkStrictKey, keyBytesMax } from '../../model/names.ts'
 import type { Store } from '../../sdk/api/types.ts'
 import {
   type CommonOptions,
@@ -66,7 +66,7 @@ export function remotePlace(text: string): RemotePlace {
   }
   const { bucket, key } = parseTarget(rest)
   const directory = key.replace(/\/+$/, '')
-  if (directory !== '') checkKey(directory)
+  if (directory !== '') checkStrictKey(directory)
   return { kind: 'remote', text, meta, bucket, key, prefix: directory === '' ? '' : `${directory}/` }
 }
 

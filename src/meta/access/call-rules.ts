@@ -8,6 +8,7 @@ import { isAccessKeyId } from '../../model/access/rules.ts'
 import type { ClusterAction, DataAction } from '../../model/access/actions.ts'
 import { formatChunkId } from '../../model/ids.ts'
 import { limits } from '../../model/limits.ts'
+import { hideUpdated, removeNeeds, updateNeeds, versionListNeeds } from './object-rules.ts'
 import { checkBucketName, checkKey, keyBytesMax } from '../../model/names.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import type { metaCalls } from '../../wire/methods.ts'
@@ -184,6 +185,9 @@ export const callRules: CallRules = {
       return reply
     },
   },
+  listVersions: { needs: versionListNeeds },
+  updateObject: { needs: updateNeeds, request: withCommitId, reply: hideUpdated },
+  removeObjects: { needs: removeNeeds, request: withCommitId },
   commitChunks: {
     lease: ({ lease }) => lease,
     request: withCommitId,

@@ -31,6 +31,7 @@ import {
   type ReadView,
   statChunk,
 } from './data/reads.ts'
+import { createObjectCalls } from './data/object-calls.ts'
 import { recordDisks } from './data/record-disks.ts'
 import {
   chunkId,
@@ -77,6 +78,7 @@ export function createCalls(deps: HandlerDeps): MetaCalls {
     ...createAccessCalls(deps),
     ...createSecurityCalls(deps),
     ...createCallerCalls(deps),
+    ...createObjectCalls(deps, (caller) => newestImage(deps, caller)),
     ...readCalls(deps),
     ...createWriteCalls(deps),
     createBucket: async (request, ticket, caller) => {

@@ -11,7 +11,7 @@ import type { Stats } from 'node:fs'
 import { chmod, lstat, mkdir, rename, stat, utimes } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { StoreError } from '../../../model/errors.ts'
-import { checkKey } from '../../../model/names.ts'
+import { checkStrictKey } from '../../../model/names.ts'
 import { fileError, makeDirectory } from './files.ts'
 import { type Attributes, utimesValue } from './attributes.ts'
 import { forEachBounded, Spool, uninterrupted } from '../transfer/bounded.ts'
@@ -146,7 +146,7 @@ export class DirectoryWriter {
 
   /** Downloads one file; it gets its name in a later commit. A dry run only checks the place. Throws IO and NO_SPACE. */
   async write(name: string, size: number, pieces: AsyncIterable<Uint8Array>, attributes: Attributes): Promise<void> {
-    checkKey(name)
+    checkStrictKey(name)
     const path = joinPath(this.root, name)
     try {
       const { directory, blockedBy } = await this.#reach(parentOf(name))

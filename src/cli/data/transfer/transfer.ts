@@ -11,7 +11,7 @@
 import { dirname } from 'node:path'
 import { assert } from '../../../base/assert.ts'
 import { StoreError } from '../../../model/errors.ts'
-import { checkKey, quote } from '../../../model/names.ts'
+import { checkStrictKey, quote } from '../../../model/names.ts'
 import type { PutOptions, PutResult, StoredObject } from '../../../sdk/api/types.ts'
 import type { Run } from '../../context.ts'
 import { Failures } from '../../failures.ts'
@@ -344,7 +344,7 @@ export class Transfer {
       return { ...source, size: object.size, object }
     }
     const key = target.prefix + checkedUtf8(name)
-    checkKey(key)
+    checkStrictKey(key)
     const to = { store: stores.to, bucket: target.bucket, key, options, progress: this.#progress }
     if (dryRun) await checkConditions(stores.to, to, options)
     else if (source.kind === 'file') {

@@ -23,6 +23,12 @@ export function exactBytes(value: Uint8Array, field: string, length: number): Ui
   return value
 }
 
+export function boundedCount(values: readonly unknown[], field: string, min: number, max: number): void {
+  if (values.length < min || values.length > max) {
+    throw new StoreError('INVALID_ARGUMENT', `field ${field} has ${values.length} entries: expected ${min} to ${max}`)
+  }
+}
+
 export function hexId(value: string, field: string): string {
   if (!isHexId(value)) throw new StoreError('INVALID_ARGUMENT', `field ${field} is not an id of 32 hex digits`)
   return value

@@ -3,7 +3,7 @@
  * whatever depends on the state. Byte fields are views on the request's frame until the command is encoded.
  */
 
-import { fromHex, utf8 } from '../../base/bytes.ts'
+import { fromHex } from '../../base/bytes.ts'
 import type { Command, CommittedChunk, Operation } from '../../core/meta/schema/commands.ts'
 import { manifestPagesMax } from '../../core/meta/objects/manifests.ts'
 import type { Change } from '../../core/meta/objects/commit.ts'
@@ -16,12 +16,15 @@ import { isNodeId } from '../../model/ids.ts'
 import { limits } from '../../model/limits.ts'
 import { checkBucketName, checkKey, quote } from '../../model/names.ts'
 import { repairPresets, writeConcerns } from '../../model/states.ts'
-import { exactBytes, hexId, nameOf, safeCounter } from '../../wire/checks.ts'
+import { boundedCount, exactBytes, hexId, nameOf, safeCounter } from '../../wire/checks.ts'
 import type { holdfast } from '../../wire/messages.ts'
+import { anonymous } from '../access/principal.ts'
+import { toContentType, toMetadata, toOptions } from './data/object-requests.ts'
+
+export { boundedCount }
 
 type Of<Kind extends Command['kind']> = Extract<Command, { kind: Kind }>
 
-const contentTypeBytesMax = 255
 /** Disk numbers are parts of keys, and must fit 32 bits. */
 const diskNumberMax = 0xffff_fffe
 
@@ -37,12 +40,6 @@ function bounded(value: number, field: string, min: number, max: number): number
     throw new StoreError('INVALID_ARGUMENT', `field ${field} is ${value}: expected ${min} to ${max}`)
   }
   return value
-}
-
-export function boundedCount(values: readonly unknown[], field: string, min: number, max: number): void {
-  if (values.length < min || values.length > max) {
-    throw new StoreError('INVALID_ARGUMENT', `field ${field} has ${values.length} entries: expected ${min} to ${max}`)
-  }
 }
 
 /** Validates a duration that an operator chose, with an error meant for people. */
@@ -186,10 +183,12 @@ export function toCommit(request: holdfast.v1.CommitRequest, nowMs: number, sumI
 export function toChanges(request: holdfast.v1.CheckCommitRequest): readonly Change[] {
   boundedCount(request.operations, 'operations', 1, limits.commitObjectsMax)
   return request.operations.map((operation) => {
-    if (!operation.put) return toRemovalOrCopy(operation)
+    // The owner does not decide whether a commit passes.
+    const options = toOptions(operation, { principal: anonymous })
+    if (!operation.put) return { ...toRemovalOrCopy(operation), options }
     const { bucket, key, size, condition } = operation.put
     checkNames(bucket, key)
-    return { kind: 'put', bucket, key, size: safeCounter(size, 'size'), condition: toCondition(condition) }
+    return { kind: 'put', bucket, key, size: safeCounter(size, 'size'), condition: toCondition(condition), options }
   })
 }
 
@@ -247,27 +246,6 @@ function toPut(put: holdfast.v1.PutObject, sumInto: SumInto): Operation {
     metadata: userMetadataOf(toMetadata(put.metadata)),
     condition: toCondition(put.condition),
   }
-}
-
-export function toContentType(contentType: string): string {
-  if (utf8(contentType).length > contentTypeBytesMax) {
-    throw new StoreError('INVALID_ARGUMENT', `field content_type is too long: use at most ${contentTypeBytesMax} bytes`)
-  }
-  return contentType === '' ? 'application/octet-stream' : contentType
-}
-
-/** Sorted by name, so that the same metadata is the same command. */
-export function toMetadata(metadata: Readonly<Record<string, string>>): { name: string; value: string }[] {
-  const pairs = Object.entries(metadata).map(([name, value]) => ({ name, value }))
-  // Check the count first, since sorting very many is slow. One name may be empty.
-  boundedCount(pairs, 'metadata', 0, limits.userMetadataBytesMax + 1)
-  pairs.sort((a, b) => (a.name < b.name ? -1 : 1))
-  const length = pairs.reduce((sum, { name, value }) => sum + utf8(name).length + utf8(value).length, 0)
-  if (length > limits.userMetadataBytesMax) {
-    const rule = `use at most ${limits.userMetadataBytesMax} bytes of names and values`
-    throw new StoreError('INVALID_ARGUMENT', `field metadata has ${length} bytes: ${rule}`)
-  }
-  return pairs
 }
 
 /** An unset message field is null, whatever its type says. */

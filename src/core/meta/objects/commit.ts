@@ -8,6 +8,7 @@
 
 import { assert } from '../../../base/assert.ts'
 import { checkBucketName, quote } from '../../../model/names.ts'
+import { s3Version } from '../../../model/objects/attributes.ts'
 import { limits } from '../../../model/limits.ts'
 import type { CommitId, LeaseId } from '../../../model/ids.ts'
 import type { CommittedChunk, Operation, Reply } from '../schema/commands.ts'
@@ -121,6 +122,13 @@ function grows(changes: readonly Change[]): boolean {
  */
 export function dryRunCommit(tx: Transaction, changes: readonly Change[]): number {
   const totals = new Totals(tx)
+  const { version } = tx.cluster()
+  if (version < s3Version && changes.some(({ options }) => options !== undefined)) {
+    refuse(
+      'INCOMPATIBLE_VERSION',
+      `the cluster runs version ${version}, object attributes need ${s3Version}: run "holdfast upgrade"`,
+    )
+  }
   for (const { key } of changes) checkKeyAt(tx, key)
   for (const { operation, slot, source } of changes.map((change) => plan(tx, totals, change, change.options))) {
     const marker = slot.settings.versioning === undefined ? undefined : { size: 0 }

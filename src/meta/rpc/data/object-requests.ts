@@ -1,11 +1,13 @@
-/** Validates the parts of requests that need cluster version 3, and converts them for commands. */
+/** Validates what requests say about objects beside their chunks, and converts it for commands. */
 
+import { utf8 } from '../../../base/bytes.ts'
 import { checkVersionId } from '../../../core/meta/objects/versions.ts'
 import type { StoredAttributes } from '../../../core/meta/schema/attributes.ts'
 import type { Command } from '../../../core/meta/schema/commands.ts'
 import type { OperationOptions, RemoveTarget } from '../../../core/meta/schema/object-commands.ts'
 import { userMetadataOf } from '../../../core/meta/schema/records.ts'
 import { StoreError } from '../../../model/errors.ts'
+import { limits } from '../../../model/limits.ts'
 import { checkBucketName, checkKey, keyBytesMax } from '../../../model/names.ts'
 import { attributeLimits, type Owner } from '../../../model/objects/attributes.ts'
 import {
@@ -16,13 +18,13 @@ import {
   retentionFromWire,
   tagsFromWire,
 } from '../../../wire/attributes.ts'
-import { hexId, safeCounter } from '../../../wire/checks.ts'
+import { boundedCount, hexId, safeCounter } from '../../../wire/checks.ts'
 import type { holdfast } from '../../../wire/messages.ts'
 import type { Caller } from '../callers.ts'
-import { boundedCount, toContentType, toMetadata } from '../requests.ts'
 
 type Calling = Pick<Caller, 'principal'>
 
+const contentTypeBytesMax = 255
 /** Longer than any ETag or version id, so that a value which is cut here stays wrong. */
 const tokenCharactersMax = 64
 
@@ -33,6 +35,27 @@ function cut(text: string, characters: number): string {
 
 function optionalToken(text: string | undefined): string | undefined {
   return text === undefined || text === '' ? undefined : cut(text, tokenCharactersMax)
+}
+
+export function toContentType(contentType: string): string {
+  if (utf8(contentType).length > contentTypeBytesMax) {
+    throw new StoreError('INVALID_ARGUMENT', `field content_type is too long: use at most ${contentTypeBytesMax} bytes`)
+  }
+  return contentType === '' ? 'application/octet-stream' : contentType
+}
+
+/** Sorted by name, so that the same metadata is the same command. */
+export function toMetadata(metadata: Readonly<Record<string, string>>): { name: string; value: string }[] {
+  const pairs = Object.entries(metadata).map(([name, value]) => ({ name, value }))
+  // Check the count first, since sorting very many is slow. One name may be empty.
+  boundedCount(pairs, 'metadata', 0, limits.userMetadataBytesMax + 1)
+  pairs.sort((a, b) => (a.name < b.name ? -1 : 1))
+  const length = pairs.reduce((sum, { name, value }) => sum + utf8(name).length + utf8(value).length, 0)
+  if (length > limits.userMetadataBytesMax) {
+    const rule = `use at most ${limits.userMetadataBytesMax} bytes of names and values`
+    throw new StoreError('INVALID_ARGUMENT', `field metadata has ${length} bytes: ${rule}`)
+  }
+  return pairs
 }
 
 /** A user owns what it writes. Gateways and callers without credentials may name any owner. */

@@ -3,7 +3,7 @@
 import type { Command } from 'commander'
 import { errorTable } from '../../model/errors.ts'
 import { lostAdvice } from '../../model/lost.ts'
-import type { BadCopy, Fsck } from '../../sdk/api/maintenance-types.ts'
+import type { BadCopy, ChunkObject, Fsck } from '../../sdk/api/maintenance-types.ts'
 import { type CommonOptions, ExitWith, type Run, runWithStore, type Surroundings, withCommon } from '../context.ts'
 import { examples, plural, showBytes, showName, showTime, table } from '../format.ts'
 
@@ -23,9 +23,13 @@ function shown<T>(all: readonly T[], noun: string, row: (one: T) => string[], co
   return ['', table(columns, all.slice(0, rowsMax).map(row)), ...more]
 }
 
+function showObject({ bucket, key, versionId }: ChunkObject): string {
+  return showName(`${bucket}/${key}`) + (versionId === undefined ? '' : ` (old version ${versionId})`)
+}
+
 function showObjects([first, ...others]: BadCopy['objects']): string {
   if (first === undefined) return '-'
-  const name = showName(`${first.bucket}/${first.key}`)
+  const name = showObject(first)
   return others.length === 0 ? name : `${name} and ${others.length} more`
 }
 
@@ -47,8 +51,8 @@ export function showFsck(found: Fsck): string {
     ...shown(
       found.lostRanges,
       'range',
-      ({ bucket, key, range, sinceMs, chunkCount, chunks: [first = ''] }) => [
-        showName(`${bucket}/${key}`),
+      ({ range, sinceMs, chunkCount, chunks: [first = ''], ...object }) => [
+        showObject(object),
         `${range[0]}-${range[1]}`,
         sinceMs === null ? '?' : showTime(sinceMs),
         chunkCount === 1 ? first : `${first} and ${chunkCount - 1} more`,

@@ -97,17 +97,17 @@ class ChunkReferences {
     return objects
   }
 
-  add({ chunk, bucket, key, version }: holdfast.v1.ChunkUse): void {
+  add({ chunk, bucket, key, version, versionId }: holdfast.v1.ChunkUse): void {
     const objects = this.#objects.get(chunk)
     const last = objects?.at(-1)
     // An object may reference the chunk more than once.
-    if (objects === undefined || (last?.bucket === bucket && last.key === key)) return
+    if (objects === undefined || (last?.bucket === bucket && last.key === key && last.version === version)) return
     if (this.#count >= problemsMax) {
       this.more = true
       return
     }
     this.#count++
-    objects.push({ bucket, key, version })
+    objects.push({ bucket, key, version, ...(versionId && { versionId }) })
   }
 }
 
@@ -124,7 +124,7 @@ class Ranges {
   /** Chunks listed beyond the first of each range, in total. Capped because a range can be arbitrarily long. */
   #furtherChunks = 0
 
-  add({ bucket, key, version, offset, length, sinceMs, chunk }: holdfast.v1.ObjectDamage): void {
+  add({ bucket, key, version, versionId, offset, length, sinceMs, chunk }: holdfast.v1.ObjectDamage): void {
     if (this.chunks.size < problemsMax) this.chunks.add(chunk)
     const last = this.list.at(-1)
     const end = offset + length - 1
@@ -144,6 +144,7 @@ class Ranges {
       return
     }
     const chunks = [formatChunkId(chunk)]
-    this.list.push({ bucket, key, version, range: [offset, end], sinceMs: sinceMs || null, chunkCount: 1, chunks })
+    const object = { bucket, key, version, ...(versionId && { versionId }) }
+    this.list.push({ ...object, range: [offset, end], sinceMs: sinceMs || null, chunkCount: 1, chunks })
   }
 }

@@ -91,6 +91,8 @@ export interface LostRange {
   readonly bucket: string
   readonly key: string
   readonly version: number
+  /** Set if this is an older version, not the current one. */
+  readonly versionId?: string
   /** First and last byte. */
   readonly range: readonly [number, number]
   /** When the last disk with a replica became unavailable; null when unknown. */
@@ -116,6 +118,8 @@ export interface ChunkObject {
   readonly bucket: string
   readonly key: string
   readonly version: number
+  /** Set if this is an older version, not the current one. */
+  readonly versionId?: string
 }
 
 export interface Fsck {

@@ -58,8 +58,12 @@ export function sequenceOf(object: ObjectRecord): number {
   return object.sequence ?? object.version
 }
 
+export function versionIdAt(sequence: number): string {
+  return sequence.toString(16).padStart(16, '0')
+}
+
 export function versionIdOf(object: ObjectRecord): string {
-  return object.hasId === true ? sequenceOf(object).toString(16).padStart(16, '0') : nullVersionId
+  return object.hasId === true ? versionIdAt(sequenceOf(object)) : nullVersionId
 }
 
 /** The version id that replies show: none in a bucket that never had versioning. */

@@ -9,8 +9,9 @@ import { isReferenced } from '../../../core/meta/replicas/chunks.ts'
 import { concerns } from '../../../core/meta/replicas/incidents.ts'
 import type { ChunkRecord, IncidentRecord, ObjectRecord } from '../../../core/meta/schema/records.ts'
 import { hasManifest } from '../../../core/meta/objects/manifests.ts'
+import { sequenceOf, versionIdAt } from '../../../core/meta/objects/versions.ts'
 import type { ChunkId, DiskNumber } from '../../../model/ids.ts'
-import { utf8 } from '../../../base/bytes.ts'
+import { listVersions, type ListedVersion } from '../../state/version-list.ts'
 import { isStoreError, StoreError } from '../../../model/errors.ts'
 import type { holdfast } from '../../../wire/messages.ts'
 import type { Caller } from '../../rpc/callers.ts'
@@ -233,7 +234,7 @@ async function readCopies(
   return { copies, unread, bad }
 }
 
-/** Checks the objects after the cursor, or the next pages of a large object. */
+/** Checks the objects and their older versions after the cursor, or the next pages of a large object. */
 export async function checkObjects(
   parts: FsckParts,
   place: holdfast.v1.FsckPlace | null | undefined,
@@ -247,8 +248,11 @@ export async function checkObjects(
   if (bucket === undefined) return {}
   const { name, record } = bucket
   const within = name === from && place !== null && place !== undefined ? place : undefined
-  const startKey = within === undefined ? new Uint8Array(0) : utf8(within.page > 0 ? within.key : `${within.key}\0`)
-  const objects = await context.queries.objects(record.number, new Uint8Array(0), startKey, objectsMax)
+  // A version that is checked in part comes again.
+  const afterVersionId = within?.version ? versionIdAt(within.version + (within.page > 0 ? 1 : 0)) : ''
+  const range = { after: within?.key, afterVersionId, limit: objectsMax }
+  const objects = await listVersions(context.queries, record.number, range)
+  const placeOf = ({ key, object }: ListedVersion) => ({ bucket: name, key, version: sequenceOf(object) })
   const walk = { ...parts, named: new Set(place?.named) }
   const damage: holdfast.v1.ObjectDamage.$Properties[] = []
   const uses: holdfast.v1.ChunkUse.$Properties[] = []
@@ -258,40 +262,45 @@ export async function checkObjects(
     caller?.check()
     const before = objects[checked - 1]
     if (chunks >= chunksMax && before !== undefined) {
-      return { objects: checked, damage, uses, next: { bucket: name, key: before.key } }
+      return { objects: checked, damage, uses, next: placeOf(before) }
     }
     const group = smallOnes(objects, checked)
     const reads = await Promise.all(
-      group.map(({ key, record: object }) => {
-        const goesOn = within !== undefined && within.key === key && within.version === object.version
+      group.map(({ key, object }) => {
+        const goesOn = within !== undefined && within.key === key && within.version === sequenceOf(object)
         return checkObject(walk, object, goesOn ? within : { page: 0, offset: 0 })
       }),
     )
-    for (const [i, { key, record: object }] of group.entries()) {
+    for (const [i, listed] of group.entries()) {
       const read = reads[i]
       if (read === undefined) continue
-      const { version } = object
-      for (const range of read.damage) damage.push({ ...range, bucket: name, key, version })
-      for (const chunk of read.named) uses.push({ chunk, bucket: name, key, version })
+      const { key, object, replacedMs } = listed
+      const found = {
+        bucket: name,
+        key,
+        version: object.version,
+        ...(replacedMs > 0 && { versionId: listed.versionId }),
+      }
+      for (const lost of read.damage) damage.push({ ...lost, ...found })
+      for (const chunk of read.named) uses.push({ chunk, ...found })
       chunks += read.chunks
-      if (read.next !== undefined)
-        return { objects: checked, damage, uses, next: { bucket: name, key, version, ...read.next } }
+      if (read.next !== undefined) return { objects: checked, damage, uses, next: { ...placeOf(listed), ...read.next } }
       checked++
     }
   }
   const last = objects.at(-1)
   if (last !== undefined && objects.length === objectsMax) {
-    return { objects: checked, damage, uses, next: { bucket: name, key: last.key } }
+    return { objects: checked, damage, uses, next: placeOf(last) }
   }
   // The next bucket begins after this name.
   return { objects: checked, damage, uses, next: { bucket: `${name}\0` } }
 }
 
 /** The next batch of objects to check concurrently, at least one. Each needs three sequential lookups. */
-function smallOnes<T extends { readonly record: ObjectRecord }>(objects: readonly T[], at: number): readonly T[] {
+function smallOnes(objects: readonly ListedVersion[], at: number): readonly ListedVersion[] {
   let end = at
   for (let chunks = 0; end < objects.length; end++) {
-    chunks += Math.max(1, objects[end]?.record.chunks ?? 0)
+    chunks += Math.max(1, objects[end]?.object.chunks ?? 0)
     if (chunks > togetherChunks && end > at) break
   }
   return objects.slice(at, end)

@@ -49,6 +49,7 @@ export function requireVersion(needed: number, version: number | undefined): voi
 function grows(command: Command): boolean {
   switch (command.kind) {
     case 'createBucket':
+    case 'createOwnedBucket':
     case 'grantLease':
     case 'grantOwnedLease':
     case 'stagePage':

@@ -100,7 +100,7 @@ export async function suggestBucket(queries: MetaQueries, changes: readonly Name
 
 /** The parts of the command that name buckets. */
 function changesOf(command: Command): readonly Named[] {
-  if (command.kind === 'deleteBucket') return [{ bucket: command.name }]
+  if (command.kind === 'deleteBucket' || command.kind === 'configureBucket') return [{ bucket: command.name }]
   if (command.kind === 'setQuota' || command.kind === 'removeObjects') return [command]
   if (command.kind === 'updateObject') return [command.update]
   return isCommit(command) ? command.operations : []

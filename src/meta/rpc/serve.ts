@@ -62,6 +62,8 @@ const clientCalls: ReadonlySet<SessionCall> = new Set<SessionCall>([
   'createBucket',
   'deleteBucket',
   'listBuckets',
+  'createConfiguredBucket',
+  'configureBucket',
   'grantLease',
   'renewLease',
   'place',

@@ -110,7 +110,7 @@ export function createPoints(
     return record
   }
   return {
-    ...createAccessPoints(often),
+    ...createAccessPoints(often, one),
     cluster: () => often(keys.cluster(), clusterRecord),
     losses: () => one(keys.losses(), lossesRecord)?.count ?? 0,
     bucket: (name) => often(keys.bucket(name), bucketRecord),

@@ -44,6 +44,8 @@ export interface MetaCaller {
 const onceKinds: ReadonlySet<SessionCall> = new Set<SessionCall>([
   'createBucket',
   'deleteBucket',
+  'createConfiguredBucket',
+  'configureBucket',
   'grantLease',
   'renewLease',
   'releaseLease',

@@ -23,6 +23,7 @@ import {
 import type { ErrorCode, ErrorReason } from '../../../model/errors.ts'
 import { diskStates, incidentKinds, modeStates, repairPresets, writeConcerns } from '../../../model/states.ts'
 import type { ChunkId, DiskNumber, NodeId } from '../../../model/ids.ts'
+import { bucketCommands } from './bucket-settings.ts'
 import { grantLevels } from '../../../model/access/rules.ts'
 import { nodeRoles, securityVersion } from '../../../model/access/security.ts'
 import { keyFields } from './access-records.ts'
@@ -115,6 +116,7 @@ const accessCommands = {
   recordMasterKey: { tag: 80, body: struct({ ...now, check: text, replaces: text }) },
   /** Rejects the node's certificates that were issued up to the command's time. */
   revokeCertificate: { tag: 81, body: struct({ ...now, role: oneOf(nodeRoles), node: text }) },
+  ...bucketCommands,
 }
 
 export const command = union({

@@ -56,6 +56,8 @@ const sessionKinds = [
   'attachPolicy',
   'detachPolicy',
   'setGrant',
+  'createOwnedBucket',
+  'configureBucket',
   'setSecurityMode',
   'revokeCertificate',
   'grantOwnedLease',

@@ -1,28 +1,44 @@
 /** Bucket operations. */
 
 import { toHex } from '../base/bytes.ts'
-import { StoreError } from '../model/errors.ts'
+import type { Owner } from '../model/objects/attributes.ts'
+import { checkBucketChange, checkOwner } from '../model/objects/check-settings.ts'
 import type { Env } from '../ports/env.ts'
-import { v1 } from '../wire/messages.ts'
-import type { Buckets } from './api/types.ts'
+import { type holdfast, v1 } from '../wire/messages.ts'
+import { withVersionErrors } from './admin/admin.ts'
+import type { BucketChange, BucketConfig, BucketDetails, SettingName } from './api/bucket-types.ts'
+import type { BucketEntry, Buckets } from './api/types.ts'
 import { present } from './call/required-fields.ts'
 import type { Traces } from './call/trace.ts'
 import { checkBucket } from './call/validate.ts'
 import { bucketOf } from './entries.ts'
 import type { MetaCaller } from './meta/calls.ts'
 
-const notYet = (): Promise<never> => Promise.reject(new StoreError('INCOMPATIBLE_VERSION', 'not implemented'))
-
 export function createBuckets({ clock, entropy }: Env, traces: Traces, meta: MetaCaller): Buckets {
+  const newer = withVersionErrors(meta)
   return {
-    get: notYet,
-    configure: notYet,
     create: (name, options = {}) =>
       traces.within(clock, options, 'make bucket', { bucket: name }, async (call) => {
         checkBucket(name)
-        const commitId = toHex(entropy.bytes(16))
-        const reply = await meta.call('createBucket', { name, commitId }, call)
-        return bucketOf(present(reply.bucket, 'bucket'))
+        const { owner, config = {} } = options
+        if (owner !== undefined) checkOwner(owner)
+        const request = { name, commitId: toHex(entropy.bytes(16)) }
+        const json = changeJson(config)
+        // A call of its own, because an older meta node would ignore new fields.
+        const reply = await (owner === undefined && json === '{}'
+          ? meta.call('createBucket', request, call)
+          : newer.call('createConfiguredBucket', { ...request, ...(owner && { owner }), config: json }, call))
+        return bucketEntryOf(present(reply.bucket, 'bucket'))
+      }),
+    get: (name, options = {}) =>
+      traces.within(clock, options, 'get bucket', { bucket: name }, async (call) => {
+        checkBucket(name)
+        return detailsOf(await newer.call('getBucket', { name }, call))
+      }),
+    configure: (name, change, options = {}) =>
+      traces.within(clock, options, 'configure bucket', { bucket: name }, async (call) => {
+        checkBucket(name)
+        return detailsOf(await newer.call('configureBucket', { name, change: changeJson(change) }, call))
       }),
     delete: (name, options = {}) =>
       traces.within(clock, options, 'remove bucket', { bucket: name }, async (call) => {
@@ -37,7 +53,30 @@ export function createBuckets({ clock, entropy }: Env, traces: Traces, meta: Met
     list: (options = {}) =>
       traces.within(clock, options, 'list buckets', {}, async (call) => {
         const reply = await meta.call('listBuckets', {}, call)
-        return reply.buckets.map(bucketOf)
+        return reply.buckets.map(bucketEntryOf)
       }),
+  }
+}
+
+function changeJson(change: BucketChange): string {
+  checkBucketChange(change)
+  return JSON.stringify(change)
+}
+
+export function userIdOf({ name, number }: holdfast.v1.UserId.$Properties): Owner {
+  return { name: name ?? '', number: number ?? 0 }
+}
+
+export function bucketEntryOf(entry: holdfast.v1.BucketEntry): BucketEntry {
+  return { ...bucketOf(entry), ...(entry.owner && { owner: userIdOf(entry.owner) }) }
+}
+
+function detailsOf({ name, createdMs, owner, config, hidden }: holdfast.v1.BucketDetails): BucketDetails {
+  return {
+    name,
+    createdMs,
+    ...(owner && { owner: userIdOf(owner) }),
+    config: JSON.parse(config) as BucketConfig,
+    ...(hidden.length > 0 && { hidden: hidden as SettingName[] }),
   }
 }

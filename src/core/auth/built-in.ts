@@ -1,9 +1,10 @@
 /** The policies that ship with Holdfast, and the policies that grants stand for. */
 
 import { type BuiltInPolicyName, formatPlace, type Grant } from '../../model/access/rules.ts'
+import { isStoreError } from '../../model/errors.ts'
 import type { JsonObject } from './json.ts'
 import { escapePattern } from './pattern.ts'
-import { compilePolicy, type Policy } from './policy.ts'
+import { compilePolicy, parsePolicy, type Policy } from './policy.ts'
 import { bucketResource, objectResource } from './request.ts'
 
 function allow(actions: readonly string[], resource: string | readonly string[]): JsonObject {
@@ -21,6 +22,8 @@ const builtInActions: Readonly<Record<BuiltInPolicyName, readonly string[]>> = {
   monitor: ['holdfast:Monitor'],
   // Quotas, CheckObjects, Backup and Chunks would reveal names or bytes.
   operator: ['holdfast:Monitor', 'holdfast:Operate', 'holdfast:Membership'],
+  // Ownership gives the other rights. ListAllMyBuckets would show the buckets of others.
+  ownbuckets: ['s3:CreateBucket'],
   readonly: ['s3:Get*', 's3:List*'],
   readwrite: ['s3:*'],
   writeonly: upload,
@@ -36,6 +39,16 @@ export function builtInPolicy(name: BuiltInPolicyName): Policy {
   const policy = compiled.get(name) ?? compilePolicy(name, builtInDocument(name))
   compiled.set(name, policy)
   return policy
+}
+
+/** A policy that a recovery dropped, or that only a newer binary can parse, denies everything: it may have held a Deny. */
+export function parseStoredPolicy(name: string, document: string): Policy {
+  try {
+    return parsePolicy(name, document)
+  } catch (error) {
+    if (!isStoreError(error)) throw error
+    return compilePolicy(name, { Statement: { Sid: 'PolicyIsUnreadable', Effect: 'Deny', Action: '*', Resource: '*' } })
+  }
 }
 
 const list = ['s3:ListBucket', 's3:ListBucketVersions', 's3:ListBucketMultipartUploads']

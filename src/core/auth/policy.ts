@@ -26,6 +26,8 @@ export interface Statement {
 export interface Policy {
   readonly name: string
   readonly statements: readonly Statement[]
+  /** A condition or variable uses the tags of the existing object, so a decision must look the object up. */
+  readonly readsObjectTags: boolean
 }
 
 const currentVersion = '2012-10-17'
@@ -39,8 +41,8 @@ export function parsePolicy(name: string, document: string): Policy {
   return compilePolicy(name, readJson(document))
 }
 
-/** Like `parsePolicy`, for a document that is already read. */
-export function compilePolicy(name: string, document: Json): Policy {
+/** Like `parsePolicy`, for a document that is already read. The caller parses the statements' `further` elements. */
+export function compilePolicy(name: string, document: Json, further: readonly string[] = []): Policy {
   const top = 'the top level'
   const { Version: version, Id: id, Statement: body } = elementsOf(document, top, ['Version', 'Id', 'Statement'])
   if (version !== undefined && version !== currentVersion && version !== firstVersion) {
@@ -51,7 +53,9 @@ export function compilePolicy(name: string, document: Json): Policy {
   if (version === firstVersion && JSON.stringify(body).includes('${')) {
     refusePolicy('Version', `version ${firstVersion} has no variables: write "${currentVersion}"`)
   }
-  return { name, statements: itemsOf(body, 'Statement').map(([value, place]) => parseStatement(value, place)) }
+  const known = [...statementElements, ...further]
+  const statements = itemsOf(body, 'Statement').map(([value, at]) => parseStatement(elementsOf(value, at, known), at))
+  return { name, statements, readsObjectTags: /s3:ExistingObjectTag\//i.test(JSON.stringify(body)) }
 }
 
 function elementsOf(value: Json, place: string, known: readonly string[]): JsonObject {
@@ -80,8 +84,7 @@ function eitherOf(source: JsonObject, name: string, place: string): { negated: b
   return { negated: plain === undefined, items: items.map(([value, at]) => [textAt(value, at), at]) }
 }
 
-function parseStatement(value: Json, place: string): Statement {
-  const source = elementsOf(value, place, statementElements)
+function parseStatement(source: JsonObject, place: string): Statement {
   const { Sid: sid, Effect: effect, Condition: condition } = source
   if (sid !== undefined) textAt(sid, `${place}.Sid`)
   if (effect !== 'Allow' && effect !== 'Deny') refusePolicy(`${place}.Effect`, 'expected "Allow" or "Deny"')

@@ -46,3 +46,14 @@ export function contextOf({ user, sourceIp, isTls, nowMs }: CallFacts): Context 
     'aws:EpochTime': String(Math.floor(nowMs / 1000)),
   }
 }
+
+/** The keys that describe a retention which a request sets. */
+export function retentionContext(untilMs: number, nowMs: number): Context {
+  return {
+    's3:object-lock-retain-until-date': formatDate(Math.min(untilMs, lastDateMs)),
+    's3:object-lock-remaining-retention-days': String(Math.ceil((untilMs - nowMs) / 86_400_000)),
+  }
+}
+
+/** The last second that has a year of four digits. */
+const lastDateMs = 253_402_300_799_000

@@ -17,7 +17,7 @@ import type { CallContext } from '../../ports/net.ts'
 import type { NodeSecurity } from '../../ports/security/node-security.ts'
 import type { AccessPoints } from '../state/access-points.ts'
 import type { NodePrincipal, UserPrincipal } from './principal.ts'
-import { Rights } from './rights.ts'
+import { Rights, type SharedRights } from './rights.ts'
 
 const cachedMs = 1_000
 /** Compared in place of the hash of a key that does not exist. */
@@ -38,6 +38,7 @@ interface Parts {
   readonly clock: Clock
   readonly security: Pick<NodeSecurity, 'crypto'>
   readonly machine: { readonly points: AccessPoints }
+  readonly shared: SharedRights
 }
 
 /** The IP address of `host:port`, without brackets or the prefix of an IPv4-mapped address. */
@@ -149,6 +150,6 @@ export class Authenticator {
   #withRights(principal: Identified['principal'], policies: readonly Policy[], nowMs: number): Identified {
     const user = principal.kind === 'user' ? principal : undefined
     const context = contextOf({ user, sourceIp: hostOf(this.#context.peer), isTls: true, nowMs })
-    return { principal, rights: new Rights(policies, context) }
+    return { principal, rights: new Rights(principal, policies, context, this.#parts.shared) }
   }
 }

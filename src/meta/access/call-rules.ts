@@ -5,7 +5,7 @@
  */
 
 import { isAccessKeyId } from '../../model/access/rules.ts'
-import type { ClusterAction, DataAction } from '../../model/access/actions.ts'
+import type { ClusterAction, S3Action } from '../../model/access/actions.ts'
 import { formatChunkId } from '../../model/ids.ts'
 import { limits } from '../../model/limits.ts'
 import { hideUpdated, removeNeeds, updateNeeds, versionListNeeds } from './object-rules.ts'
@@ -13,9 +13,10 @@ import { checkBucketName, checkKey, keyBytesMax } from '../../model/names.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import type { metaCalls } from '../../wire/methods.ts'
 import { boundedCount } from '../rpc/requests.ts'
+import { configureNeeds, createConfiguredNeeds, createNeed, hideSettings, readNeeds } from './bucket-rules.ts'
 import type { CallerScope } from './caller-scope.ts'
 import { parseHandle } from './manifest-handles.ts'
-import { type Need, onBucket, onCluster, onListing, onObject } from './rights.ts'
+import { asGateway, type Need, onBucket, onCluster, onListing, onObject } from './rights.ts'
 
 export interface CallRule<Request, Reply> {
   /** Replaces the row's permission. All needs must be allowed. Throws INVALID_ARGUMENT for a malformed name. */
@@ -32,6 +33,8 @@ export interface CallRule<Request, Reply> {
   readonly subject?: (request: Request) => string
   /** An admin call that changes nothing although its action could. Its repeats are coalesced in the audit log. */
   readonly readsOnly?: true
+  /** A call that the audit log records like an admin call, although it needs no cluster action. */
+  readonly isAudited?: true
 }
 
 type Table = typeof metaCalls
@@ -40,18 +43,18 @@ type RuleOf<Name extends keyof Table> = CallRule<
   Parameters<Table[Name]['encodeReply']>[0]
 >
 type CallRules = {
-  readonly [Name in keyof Table]: Table[Name]['permission'] extends DataAction | 'per-object'
+  readonly [Name in keyof Table]: Table[Name]['permission'] extends S3Action | 'per-object'
     ? RuleOf<Name> & Required<Pick<RuleOf<Name>, 'needs'>>
     : RuleOf<Name>
 }
 
-function bucketNeed(action: DataAction, bucket: string): Need {
+function bucketNeed(action: S3Action, bucket: string): Need {
   checkBucketName(bucket)
   return onBucket(action, bucket)
 }
 
 /** Names are checked first, because a bucket name with a slash would look like a key of another bucket. */
-function objectNeed(action: DataAction, bucket: string, key: string): Need {
+function objectNeed(action: S3Action, bucket: string, key: string): Need {
   checkBucketName(bucket)
   checkKey(key)
   return onObject(action, bucket, key)
@@ -64,7 +67,7 @@ interface Target {
 }
 
 /** `ifMatch` tests the content of the object, so it needs the right to see the object's etag, as in S3. */
-function changeNeeds(action: DataAction, { bucket, key, condition }: Target): Need[] {
+function changeNeeds(action: S3Action, { bucket, key, condition }: Target): Need[] {
   const change = objectNeed(action, bucket, key)
   return (condition?.ifMatch ?? '') === '' ? [change] : [change, toSee(bucket, key)]
 }
@@ -147,7 +150,16 @@ const keySubject = (id = ''): string => `key/${isAccessKeyId(id) ? id : '?'}`
 const byPermission = {}
 
 export const callRules: CallRules = {
-  createBucket: { needs: ({ name }) => [bucketNeed('s3:CreateBucket', name)], request: withCommitId },
+  createBucket: { needs: ({ name }) => [createNeed(name)], request: withCommitId },
+  createConfiguredBucket: { needs: createConfiguredNeeds, request: withCommitId, isAudited: true },
+  getBucket: { needs: readNeeds, reply: hideSettings },
+  configureBucket: { needs: configureNeeds, reply: hideSettings, isAudited: true },
+  getSigningKey: { subject: ({ name }) => keySubject(name), readsOnly: true, isAudited: true },
+  findUser: {
+    needs: () => [{ ...onCluster('holdfast:ReadAccess'), otherwise: asGateway }],
+    subject: ({ name }) => `user/${name}`,
+  },
+  listUserBuckets: byPermission,
   deleteBucket: { needs: ({ name }) => [bucketNeed('s3:DeleteBucket', name)] },
   listBuckets: { reply: hideBuckets, showsRights: true },
   grantLease: byPermission,

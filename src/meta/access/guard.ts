@@ -26,7 +26,7 @@ import type { CallRule } from './call-rules.ts'
 import { CallerScope, Scopes } from './caller-scope.ts'
 import { Freshness } from './freshness.ts'
 import { anonymous, ownerOf, type Principal } from './principal.ts'
-import { denial, type Need, onCluster } from './rights.ts'
+import { asGateway, denial, type Need, onCluster, type SharedRights } from './rights.ts'
 
 /** Calls that may wait for a barrier. Callers without a valid credential have their own, smaller share. */
 const waitingMax = { identified: 4_096, unknown: 256 }
@@ -61,12 +61,14 @@ export class Guard {
   readonly anonymous: AnonymousCallers = new AnonymousCallers()
   readonly freshness: Freshness
   readonly scopes: Scopes
+  readonly shared: SharedRights
   readonly #waiting = { identified: 0, unknown: 0 }
 
   constructor(deps: GuardDeps) {
     this.deps = deps
     this.freshness = new Freshness(deps.clock, () => deps.replicator.barrier())
     this.scopes = new Scopes(deps.security, deps.machine.points)
+    this.shared = { ...deps.machine.points, objectFacts: () => undefined }
   }
 
   open(context: CallContext): ConnectionGuard {
@@ -101,7 +103,7 @@ export class ConnectionGuard {
     this.#guard = guard
     this.#context = context
     this.#host = hostOf(context.peer)
-    this.#authenticator = new Authenticator(guard.deps, context)
+    this.#authenticator = new Authenticator({ ...guard.deps, shared: guard.shared }, context)
   }
 
   /** True if the caller showed no credentials although the mode requires them. */
@@ -122,7 +124,8 @@ export class ConnectionGuard {
   /** Decides a call, runs `proceed` if it is allowed, and audits it. May throw instead of rejecting. */
   run<Request, Reply>(call: GuardedCall<Request, Reply>, proceed: Proceed<Request, Reply>): Promise<Reply> {
     const { security, clock } = this.#guard.deps
-    if (this.#isUnchecked) {
+    // Secrets stay protected during a migration.
+    if (this.#isUnchecked && (call.method.permission !== 'gateway' || security.mode() === 'off')) {
       if (security.mode() === 'permissive') {
         this.#guard.anonymous.count(this.#host, clock.wallMs())
         this.#context.tls?.authenticated()
@@ -199,7 +202,7 @@ export class ConnectionGuard {
     work: () => Promise<Reply>,
   ): Promise<Reply> {
     const { audit } = this.#guard.deps.security
-    const always = audit.recordsData || isAdmin(call.method.permission)
+    const always = audit.recordsData || call.rule.isAudited === true || isAdmin(call.method.permission)
     if (!always && principal.kind === 'anonymous') return work()
     const record = (result: ErrorCode | 'ok'): void => recordCall(audit, this.#describe(call, principal), result)
     return work().then(
@@ -266,6 +269,7 @@ export class ConnectionGuard {
 const anyPut: Need = { action: 's3:PutObject', resource: '*' }
 
 function needsOf<Request, Reply>({ method, rule, request }: GuardedCall<Request, Reply>): readonly Need[] {
+  if (method.permission === 'gateway') return [asGateway]
   return rule.needs?.(request) ?? (isAdmin(method.permission) ? [onCluster(method.permission as ClusterAction)] : [])
 }
 

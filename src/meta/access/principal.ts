@@ -1,6 +1,7 @@
 /** Who makes a call to the Meta service. */
 
 import type { NodeId } from '../../model/ids.ts'
+import type { Owner } from '../../model/objects/attributes.ts'
 import type { NodeRole } from '../../model/access/security.ts'
 
 interface Authenticated {
@@ -36,4 +37,9 @@ export const anonymous: AnonymousPrincipal = { kind: 'anonymous' }
 /** The name under which a principal owns ids. It survives a change of keys, and a re-created user gets another one. */
 export function ownerOf(principal: UserPrincipal | NodePrincipal): string {
   return principal.kind === 'user' ? `user:${principal.number}` : `${principal.role}:${principal.node}`
+}
+
+/** The caller as the owner of a bucket or an object. Undefined unless it is a user. */
+export function userOf(principal: Principal): Owner | undefined {
+  return principal.kind === 'user' ? { name: principal.name, number: principal.number } : undefined
 }

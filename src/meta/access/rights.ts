@@ -1,34 +1,55 @@
-/** What a call needs, and whether a caller's policies allow it (core/auth decides). */
+/** What a call needs, and whether its caller has that right (core/auth decides). */
 
-import { evaluate } from '../../core/auth/evaluate.ts'
+import { decide, type ObjectFacts, seesBucket, type Subject } from '../../core/auth/decide.ts'
+import type { BucketRules } from '../../core/auth/ownership.ts'
 import type { Policy } from '../../core/auth/policy.ts'
-import { mayPutAnywhere, maySeeBucket } from '../../core/auth/reach.ts'
+import { mayPutAnywhere } from '../../core/auth/reach.ts'
 import { arnPrefix, bucketResource, clusterResource, type Context, objectResource } from '../../core/auth/request.ts'
-import type { ClusterAction, DataAction } from '../../model/access/actions.ts'
+import { isSameUser } from '../../model/access/acl.ts'
+import type { ClusterAction, S3Action } from '../../model/access/actions.ts'
 import { StoreError } from '../../model/errors.ts'
 import { limits } from '../../model/limits.ts'
 import { quote } from '../../model/names.ts'
-import type { NodePrincipal, UserPrincipal } from './principal.ts'
+import type { Owner } from '../../model/objects/attributes.ts'
+import { type NodePrincipal, type UserPrincipal, userOf } from './principal.ts'
 
 export interface Need {
-  readonly action: DataAction | ClusterAction
+  /** `gateway`: a certificate of that role, which no policy can replace. */
+  readonly action: S3Action | ClusterAction | 'gateway'
   readonly resource: string
+  /** The bucket whose owner, policy and ACL apply. */
+  readonly bucket?: string
+  /** The bucket is being created, so the caller counts as its owner. */
+  readonly isNewBucket?: boolean
+  /** The existing object whose owner, ACL and tags apply. */
+  readonly object?: { readonly key: string; readonly versionId: string } | undefined
   /** Condition keys that belong to this request. */
   readonly context?: Context
+  /** With `gateway`: this user needs no certificate. */
+  readonly unlessUser?: Owner
   /** A right that is enough too. */
-  readonly otherwise?: Need
+  readonly otherwise?: Need | undefined
 }
+
+export const asGateway: Need = { action: 'gateway', resource: clusterResource }
 
 export function onCluster(action: ClusterAction): Need {
   return { action, resource: clusterResource }
 }
 
-export function onBucket(action: DataAction, bucket: string): Need {
-  return { action, resource: bucketResource(bucket) }
+export function onBucket(action: S3Action, bucket: string): Need {
+  return { action, resource: bucketResource(bucket), bucket }
 }
 
-export function onObject(action: DataAction, bucket: string, key: string): Need {
-  return { action, resource: objectResource(bucket, key) }
+/** For an action that does not depend on an existing object, such as a put. */
+export function onKey(action: S3Action, bucket: string, key: string): Need {
+  return { action, resource: objectResource(bucket, key), bucket }
+}
+
+/** An empty `versionId` names the current version. */
+export function onObject(action: S3Action, bucket: string, key: string, versionId = ''): Need {
+  const need = { action, resource: objectResource(bucket, key), bucket, object: { key, versionId } }
+  return versionId === '' ? need : { ...need, context: { 's3:VersionId': versionId } }
 }
 
 /** `limit` 0: the largest page. */
@@ -38,39 +59,80 @@ export function onListing(bucket: string, prefix: string, delimiter = '', limit 
     's3:delimiter': delimiter,
     's3:max-keys': String(limit === 0 ? limits.listPageMax : limit),
   }
-  return { action: 's3:ListBucket', resource: bucketResource(bucket), context }
+  return { action: 's3:ListBucket', resource: bucketResource(bucket), bucket, context }
+}
+
+/** What buckets and objects say about access, read from the current state. */
+export interface SharedRights {
+  bucketRules(bucket: string): BucketRules
+  objectFacts(bucket: string, key: string, versionId: string): ObjectFacts | undefined
+  /** True if the owner, policy or ACL of some bucket may allow this user to put. */
+  isBucketWriter(user: string): boolean
 }
 
 export class Rights {
-  readonly #policies: readonly Policy[]
+  readonly #subject: Subject
+  readonly #isGateway: boolean
   readonly #context: Context
-  #mayWrite: boolean | undefined
+  readonly #shared: SharedRights
+  #mayWrite = false
+  /** Counts the lookups of objects, so that the guard can tell whether a decision depended on one. */
+  objectsRead = 0
 
-  constructor(policies: readonly Policy[], context: Context) {
-    this.#policies = policies
+  constructor(
+    caller: UserPrincipal | NodePrincipal,
+    policies: readonly Policy[],
+    context: Context,
+    shared: SharedRights,
+  ) {
+    this.#subject = { user: userOf(caller), policies }
+    this.#isGateway = caller.kind === 'node' && caller.role === 'gateway'
     this.#context = context
+    this.#shared = shared
   }
 
-  allows({ action, resource, context: own, otherwise }: Need): boolean {
-    const context = own === undefined ? this.#context : { ...this.#context, ...own }
-    if (evaluate(this.#policies, { action, resource, context }).reason === 'allowed') return true
-    return otherwise !== undefined && this.allows(otherwise)
+  allows(need: Need): boolean {
+    return this.#allowsItself(need) || (need.otherwise !== undefined && this.allows(need.otherwise))
   }
 
-  /** True if the caller may take a lease and write chunks. */
+  #allowsItself(need: Need): boolean {
+    const { action, resource, context: own, bucket, object } = need
+    const { user } = this.#subject
+    if (action === 'gateway') return this.#isGateway || isSameUser(user, need.unlessUser)
+    const request = { action, resource, context: own === undefined ? this.#context : { ...this.#context, ...own } }
+    // Bucket policies do not bind nodes: a gateway applies them to its own clients.
+    if (bucket === undefined || user === undefined) return decide(this.#subject, request, {})
+    if (need.isNewBucket === true) return decide(this.#subject, request, { bucket: { owner: user } })
+    const find = (): ObjectFacts | undefined => {
+      this.objectsRead++
+      return object && this.#shared.objectFacts(bucket, object.key, object.versionId)
+    }
+    return decide(this.#subject, request, { bucket: this.#shared.bucketRules(bucket), object: object && find })
+  }
+
+  /** True if the caller may take a lease and write chunks. A new bucket can make it true without a new epoch. */
   mayWrite(): boolean {
-    this.#mayWrite ??= mayPutAnywhere(this.#policies, this.#context) || this.allows(onCluster('holdfast:Chunks'))
+    const { user, policies } = this.#subject
+    this.#mayWrite ||=
+      mayPutAnywhere(policies, this.#context) ||
+      this.allows(onCluster('holdfast:Chunks')) ||
+      (user !== undefined && this.#shared.isBucketWriter(user.name))
     return this.#mayWrite
   }
 
   /** True if lists and hints may show the bucket's name. */
   seesBucket(name: string): boolean {
-    return maySeeBucket(this.#policies, name, this.#context)
+    return seesBucket(this.#subject, name, this.#shared.bucketRules(name), this.#context)
   }
 }
 
 /** The message repeats only what the caller sent. */
-export function denial(principal: UserPrincipal | NodePrincipal, { action, resource, context }: Need): StoreError {
+export function denial(principal: UserPrincipal | NodePrincipal, need: Need): StoreError {
+  const { action, resource, context } = need
+  if (action === 'gateway') {
+    const what = need.unlessUser === undefined ? 'make this call' : 'name another user as the owner'
+    return new StoreError('PERMISSION_DENIED', `only a gateway, with its certificate, may ${what}`)
+  }
   const prefix = context?.['s3:prefix']
   const name = resource.slice(arnPrefix.length) + (typeof prefix === 'string' && prefix !== '' ? `/${prefix}` : '')
   const what = resource === clusterResource ? action : `${action} on ${quote(name)}`

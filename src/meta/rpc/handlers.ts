@@ -38,7 +38,6 @@ import {
   diskNumber,
   toChanges,
   toCloseSession,
-  toCreateBucket,
   toDeleteBucket,
   toExpireLease,
   toGrantLease,
@@ -51,7 +50,9 @@ import { composeStatus } from './admin/status.ts'
 import { createMaintenanceCalls } from './admin/maintenance-calls.ts'
 import { createAccessCalls } from './admin/access-calls.ts'
 import { createSecurityCalls } from './admin/security-calls.ts'
+import { createBucketCalls } from './data/bucket-calls.ts'
 import { createCallerCalls } from './data/caller-calls.ts'
+import { createGatewayCalls } from './data/gateway-calls.ts'
 import { createWriteCalls } from './data/write-calls.ts'
 
 /** Reads are answered by every node from this cluster version on. */
@@ -71,6 +72,7 @@ export function createCalls(deps: HandlerDeps): MetaCalls {
   const now = (): number => env.clock.wallMs()
   const write = (command: Command, ticket?: Ticket, caller?: Caller): Promise<Accepted> =>
     proposeTo(deps, command, ticket, caller)
+  const barrier = (caller: Caller): Promise<void> => linearizable(deps, caller)
   const reports = new ReportLimit(env.clock)
   return {
     ...createAdminCalls(deps),
@@ -81,11 +83,8 @@ export function createCalls(deps: HandlerDeps): MetaCalls {
     ...createObjectCalls(deps, (caller) => newestImage(deps, caller)),
     ...readCalls(deps),
     ...createWriteCalls(deps),
-    createBucket: async (request, ticket, caller) => {
-      const reply = await write(toCreateBucket(request, now()), ticket, caller)
-      if (reply.kind !== 'bucket') throw unexpected(reply)
-      return { bucket: { name: reply.name, createdMs: reply.createdMs, objects: 0, bytes: 0 } }
-    },
+    ...createBucketCalls(deps, barrier),
+    ...createGatewayCalls(deps, { barrier, listBuckets: (caller) => bucketList(deps, caller) }),
     deleteBucket: (request, ticket, caller) => finish(write(toDeleteBucket(request, now()), ticket, caller)),
     grantLease: async (request, ticket, caller) => {
       if ((control.current?.leases.openCount ?? 0) >= leasesMax) throw tooManyLeases()
@@ -134,10 +133,7 @@ function readCalls(deps: HandlerDeps): ReadCalls {
   const view: ReadView = { points, queries }
   return {
     checkCommit: (request, _ticket, caller) => checkCommit(deps, request, caller),
-    listBuckets: async (_request, _ticket, caller) => {
-      const image = await newestImage(deps, caller)
-      return listBuckets(image.queries).finally(() => image.done(false))
-    },
+    listBuckets: (_request, _ticket, caller) => bucketList(deps, caller),
     openObject: async (request, _ticket, caller) => {
       await linearizable(deps, caller)
       return openObject(view, await disksOf(deps, caller), request)
@@ -223,6 +219,16 @@ async function disksOf(deps: HandlerDeps, caller: Caller): Promise<DiskLookup> {
     }
   }
   return recordDisks(deps.machine.points)
+}
+
+async function bucketList(deps: HandlerDeps, caller: Caller): Promise<holdfast.v1.ListBucketsReply.$Properties> {
+  const image = await newestImage(deps, caller)
+  const { buckets } = await listBuckets(image.queries).finally(() => image.done(false))
+  const withOwner = (bucket: holdfast.v1.BucketEntry.$Properties): holdfast.v1.BucketEntry.$Properties => {
+    const { owner } = deps.machine.points.bucketSettings(bucket.name ?? '')
+    return owner === undefined ? bucket : { ...bucket, owner }
+  }
+  return { buckets: (buckets ?? []).map(withOwner) }
 }
 
 /** A snapshot that includes everything acknowledged before the call. */

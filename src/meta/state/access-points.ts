@@ -1,8 +1,10 @@
 /** Synchronous reads of users, keys, policies and security settings. A record that was read once comes from memory. */
 
 import type { Schema } from '../../base/schema.ts'
-import { builtInPolicy, grantPolicy } from '../../core/auth/built-in.ts'
-import { compilePolicy, parsePolicy, type Policy } from '../../core/auth/policy.ts'
+import { everyone, parseStoredBucketPolicy } from '../../core/auth/bucket-policy.ts'
+import { builtInPolicy, grantPolicy, parseStoredPolicy } from '../../core/auth/built-in.ts'
+import type { BucketRules } from '../../core/auth/ownership.ts'
+import type { Policy } from '../../core/auth/policy.ts'
 import {
   accessDefault,
   type AccessRecord,
@@ -21,12 +23,14 @@ import {
   bucketKeys,
   type BucketSettings,
   bucketSettingsRecord,
+  documentRecord,
   noSettings,
+  writerRecord,
 } from '../../core/meta/schema/bucket-settings.ts'
 import { keys } from '../../core/meta/schema/keys.ts'
 import { type Grant, isAccessKeyId, isBuiltInPolicy } from '../../model/access/rules.ts'
-import { isStoreError } from '../../model/errors.ts'
 import type { LeaseId, NodeId } from '../../model/ids.ts'
+import type { DocumentName } from '../../model/objects/bucket-config.ts'
 import type { NodeRole } from '../../model/access/security.ts'
 
 export interface AccessPoints {
@@ -46,6 +50,12 @@ export interface AccessPoints {
   leaseOwner(lease: LeaseId): string | undefined
   /** `noSettings` if the bucket has none or does not exist. */
   bucketSettings(bucket: string): BucketSettings
+  /** A setting that is stored as JSON. */
+  bucketDocument(name: DocumentName, bucket: string): string | undefined
+  /** `bucketSettings`, ready for the evaluator. The policy is parsed once. */
+  bucketRules(bucket: string): BucketRules
+  /** True if the owner, policy or ACL of some bucket may allow this user to put. */
+  isBucketWriter(user: string): boolean
 }
 
 /** Reads through the cache of decoded records. `absent` is cached in place of a missing record. */
@@ -59,28 +69,30 @@ function once(record: PolicyRecord | Grant, parse: () => Policy): Policy {
   return policy
 }
 
-/** Stands for a policy that a recovery dropped or that only a newer binary can parse. It may have held a Deny. */
-function unreadable(name: string): Policy {
-  return compilePolicy(name, { Statement: { Sid: 'PolicyIsUnreadable', Effect: 'Deny', Action: '*', Resource: '*' } })
-}
+const parsedRules = new WeakMap<BucketSettings, BucketRules>()
 
-function parseStored(name: string, { document }: PolicyRecord): Policy {
-  try {
-    return parsePolicy(name, document)
-  } catch (error) {
-    if (!isStoreError(error)) throw error
-    return unreadable(name)
+function rulesOf(bucket: string, settings: BucketSettings): BucketRules {
+  let rules = parsedRules.get(settings)
+  if (rules === undefined) {
+    rules = { ...settings, policy: settings.policy && parseStoredBucketPolicy(bucket, settings.policy.document) }
+    parsedRules.set(settings, rules)
   }
+  return rules
 }
 
-export function createAccessPoints(read: CachedRead): AccessPoints {
+/** `readOnce` is for records that `apply` does not keep up to date in the cache. */
+export function createAccessPoints(read: CachedRead, readOnce: CachedRead): AccessPoints {
+  const bucketSettings = (bucket: string): BucketSettings =>
+    read(bucketKeys.settings(bucket), bucketSettingsRecord, noSettings) ?? noSettings
   const accessKey = keys.access()
   const policy = (name: string): PolicyRecord | undefined => read(keys.policy(name), policyRecord)
   const revocations = (): readonly Revocation[] => read(keys.revocations(), revocationsRecord, []) ?? []
   const named = (name: string): Policy => {
     if (isBuiltInPolicy(name)) return builtInPolicy(name)
     const record = policy(name)
-    return record === undefined ? unreadable(name) : once(record, () => parseStored(name, record))
+    return record === undefined
+      ? parseStoredPolicy(name, '')
+      : once(record, () => parseStoredPolicy(name, record.document))
   }
   return {
     access: () => read(accessKey, accessRecord, accessDefault) ?? accessDefault,
@@ -94,6 +106,10 @@ export function createAccessPoints(read: CachedRead): AccessPoints {
     revocations,
     revokedMs: (role, node) => revocations().find((one) => one.role === role && one.node === node)?.revokedMs,
     leaseOwner: (lease) => read(keys.leaseOwner(lease), leaseOwnerRecord)?.owner,
-    bucketSettings: (bucket) => read(bucketKeys.settings(bucket), bucketSettingsRecord, noSettings) ?? noSettings,
+    bucketSettings,
+    bucketDocument: (name, bucket) => readOnce(bucketKeys.document(name, bucket), documentRecord)?.json,
+    bucketRules: (bucket) => rulesOf(bucket, bucketSettings(bucket)),
+    isBucketWriter: (user) =>
+      [user, everyone].some((one) => readOnce(bucketKeys.writer(one), writerRecord) !== undefined),
   }
 }

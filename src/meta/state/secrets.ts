@@ -3,7 +3,7 @@
  * S3 signatures, which need the secret itself. Only these forms are proposed, so the log never holds a secret in clear.
  */
 
-import { concatBytes, emptyBytes, toHex, utf8 } from '../../base/bytes.ts'
+import { concatBytes, emptyBytes, fromUtf8, toHex, utf8 } from '../../base/bytes.ts'
 import type { KeyRecord } from '../../core/meta/schema/access-records.ts'
 import type { Credentials } from '../../model/access/security.ts'
 import type { Crypto } from '../../ports/security/crypto.ts'
@@ -28,4 +28,16 @@ export function protectSecret(
   const nonce = entropy.bytes(nonceBytes)
   const sealed = crypto.encrypt(crypto.deriveKey(masterKey, 'holdfast access keys'), nonce, secret, utf8(accessKeyId))
   return { secretHash, sealedSecret: concatBytes([nonce, sealed]), masterKeyCheck: masterKeyCheck(crypto, masterKey) }
+}
+
+/** Undefined if the key was added without a master key, or under another one. */
+export function revealSecret(
+  { crypto, masterKey }: { readonly crypto: Crypto; readonly masterKey: Uint8Array | undefined },
+  accessKeyId: string,
+  { sealedSecret }: Pick<KeyRecord, 'sealedSecret'>,
+): string | undefined {
+  if (masterKey === undefined || sealedSecret.length === 0) return undefined
+  const [nonce, sealed] = [sealedSecret.subarray(0, nonceBytes), sealedSecret.subarray(nonceBytes)]
+  const secret = crypto.decrypt(crypto.deriveKey(masterKey, 'holdfast access keys'), nonce, sealed, utf8(accessKeyId))
+  return secret && fromUtf8(secret)
 }

@@ -25,14 +25,16 @@ export const clusterActions = {
 } as const
 
 export type DataAction = (typeof dataActions)[number]
+/** Any action of S3, spelt as in core/auth/vocabulary.ts. */
+export type S3Action = `s3:${string}`
 export type ClusterAction = keyof typeof clusterActions
 
 /**
  * Who may make a call of the Meta service. An action needs that action. `per-object`: the request names what it needs,
  * such as each operation of a commit. `writer`: any caller who may put an object somewhere. `authenticated`: any user,
- * meta node or gateway.
+ * meta node or gateway. `gateway`: only a certificate of that role, except in mode `off`.
  */
-export type MetaPermission = DataAction | ClusterAction | 'per-object' | 'writer' | 'authenticated'
+export type MetaPermission = S3Action | ClusterAction | 'per-object' | 'writer' | 'authenticated' | 'gateway'
 
 /**
  * Who may make a call of any service. `capability`: the request carries one. `meta-node`, `storage-node`: a certificate

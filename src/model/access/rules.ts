@@ -20,7 +20,15 @@ export const accessLimits = {
 } as const
 
 /** Part of cluster version 3: the state machine accepts these names without a record. */
-export const builtInPolicyNames = ['admin', 'monitor', 'operator', 'readonly', 'readwrite', 'writeonly'] as const
+export const builtInPolicyNames = [
+  'admin',
+  'monitor',
+  'operator',
+  'ownbuckets',
+  'readonly',
+  'readwrite',
+  'writeonly',
+] as const
 export type BuiltInPolicyName = (typeof builtInPolicyNames)[number]
 
 export function isBuiltInPolicy(name: string): name is BuiltInPolicyName {
@@ -44,8 +52,12 @@ function invalid(message: string): never {
 }
 
 /** The characters that AWS IAM allows. None of them is a wildcard or a path separator. */
+export function isAccessName(name: string): boolean {
+  return /^[A-Za-z0-9][\w+=,.@-]{0,63}$/.test(name)
+}
+
 export function checkAccessName(name: string, of: 'user' | 'policy'): void {
-  if (/^[A-Za-z0-9][\w+=,.@-]{0,63}$/.test(name)) return
+  if (isAccessName(name)) return
   invalid(
     `${of} name ${quote(name)} is not valid: use 1 to 64 letters, digits and _+=,.@-, starting with a letter or digit`,
   )

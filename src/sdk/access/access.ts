@@ -13,7 +13,7 @@ import {
   type GrantLevel,
   userNotFound,
 } from '../../model/access/rules.ts'
-import { StoreError } from '../../model/errors.ts'
+import { isStoreError, StoreError } from '../../model/errors.ts'
 import type { Credentials, SecurityMode } from '../../model/access/security.ts'
 import type { Entropy } from '../../ports/entropy.ts'
 import type { Env } from '../../ports/env.ts'
@@ -29,9 +29,11 @@ import type {
   UserEntry,
   Users,
 } from '../api/access-types.ts'
+import { userIdOf } from '../buckets.ts'
 import { within } from '../call/scope.ts'
 import { checkText } from '../call/validate.ts'
 import type { MetaCaller } from '../meta/calls.ts'
+import { createGatewayCalls } from './gateway.ts'
 import { createSecurity } from './security.ts'
 
 export function createAccess(env: Env, caller: MetaCaller): Access {
@@ -42,6 +44,7 @@ export function createAccess(env: Env, caller: MetaCaller): Access {
     keys: createKeys(env, meta, users),
     policies: createPolicies(env, meta),
     security: createSecurity(env, meta),
+    gateway: createGatewayCalls(env, meta),
     grant: (user, level, place, options = {}) =>
       within(env.clock, options, 'grant', async (signal) => {
         checkName(user, 'user')
@@ -131,6 +134,14 @@ function createUsers({ clock, entropy }: Env, meta: MetaCaller): Users {
         const key = newKey(entropy, options)
         await meta.call('createUser', { name, key, policies: [...policies] }, { signal })
         return { name, accessKeyId: key.id, secretAccessKey: key.secret }
+      }),
+    find: (name, options = {}) =>
+      within(clock, options, 'find the user', async (signal) => {
+        checkName(name, 'user')
+        return meta.call('findUser', { name }, { signal }).then(userIdOf, (error: unknown) => {
+          if (isStoreError(error) && error.code === 'NOT_FOUND') return undefined
+          throw error
+        })
       }),
     list: (options = {}) =>
       within(clock, options, 'list users', async (signal) => {

@@ -2,6 +2,8 @@
 
 import type { Grant, GrantLevel } from '../../model/access/rules.ts'
 import type { Credentials, NodeRole, SecurityMode } from '../../model/access/security.ts'
+import type { Owner } from '../../model/objects/attributes.ts'
+import type { BucketDetails } from './bucket-types.ts'
 import type { CallLimits } from './call-limits.ts'
 
 export type { Credentials, Grant, GrantLevel, NodeRole, SecurityMode }
@@ -42,6 +44,8 @@ export interface Users {
   /** Adds a user with one access key. Without policies or grants, the user has no rights. */
   add(name: string, options?: KeyOptions & { readonly policies?: readonly string[] | undefined }): Promise<NewKey>
   list(options?: CallLimits): Promise<UserEntry[]>
+  /** The user as an owner or as the grantee of an ACL. Undefined if there is no such user. */
+  find(name: string, options?: CallLimits): Promise<Owner | undefined>
   /** Removes the user and revokes its keys. Its objects stay. */
   remove(name: string, options?: CallLimits): Promise<void>
 }
@@ -138,12 +142,36 @@ export interface Security {
   revokeCertificate(role: NodeRole, node: string, options?: CallLimits): Promise<void>
 }
 
+/** An access key with its secret, its user and the user's rights. */
+export interface SigningKey {
+  readonly secretAccessKey: string
+  /** Null if the key does not expire. */
+  readonly expiresMs: number | null
+  readonly user: Owner
+  /** The document of a built-in policy is empty. */
+  readonly policies: readonly { readonly name: string; readonly document: string }[]
+  readonly grants: readonly Grant[]
+}
+
+/** For the S3 gateway. Unless the security mode is `off`, these calls need a gateway's certificate. */
+export interface GatewayCalls {
+  /** NOT_FOUND for an unknown key, and CONDITION_FAILED for one that cannot sign. */
+  signingKey(accessKeyId: string, options?: CallLimits): Promise<SigningKey>
+  /** The buckets that a client of the gateway may see. */
+  bucketsOf(
+    user: Owner,
+    client: { readonly sourceIp?: string | undefined; readonly isTls: boolean },
+    options?: CallLimits,
+  ): Promise<Pick<BucketDetails, 'name' | 'createdMs' | 'owner'>[]>
+}
+
 /** Changes need cluster version 3. */
 export interface Access {
   readonly users: Users
   readonly keys: Keys
   readonly policies: Policies
   readonly security: Security
+  readonly gateway: GatewayCalls
   /** Gives `user` rights on `BUCKET[/PREFIX]`, replacing an earlier grant there. `none` removes it, or is NOT_FOUND. */
   grant(user: string, level: GrantLevel | 'none', place: string, options?: CallLimits): Promise<void>
   whoAmI(options?: CallLimits): Promise<CallerIdentity>

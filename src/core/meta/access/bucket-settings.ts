@@ -1,9 +1,143 @@
-/** The owner and the settings of a bucket. */
+/**
+ * The owner and the settings of a bucket.
+ *
+ * Invariants: versioning and object lock are never removed, and a bucket with object lock has versioning enabled. A
+ * bucket with `BucketOwnerEnforced` grants nothing by ACL. Settings exist only while their bucket does.
+ */
 
-import { bucketKeys, type BucketSettings, bucketSettingsRecord, noSettings } from '../schema/bucket-settings.ts'
+import { grantsOthers, includesPermission, isPublicAcl, isPublicGrant } from '../../../model/access/acl.ts'
+import type { Owner } from '../../../model/objects/attributes.ts'
+import { documentNames, type SettingName } from '../../../model/objects/bucket-config.ts'
+import { refuse } from '../refuse.ts'
+import {
+  bucketKeys,
+  type BucketSettings,
+  bucketSettingsRecord,
+  documentRecord,
+  noSettings,
+  type SettingsChange,
+  writerRecord,
+} from '../schema/bucket-settings.ts'
 import type { Transaction } from '../view.ts'
+import { getAccess, raiseEpoch } from './settings.ts'
 
 /** Comes from memory after the first read, also for a bucket without settings. */
 export function getBucketSettings(tx: Transaction, bucket: string): BucketSettings {
   return tx.getOr(bucketKeys.settings(bucket), bucketSettingsRecord, noSettings)
+}
+
+export function initSettings(tx: Transaction, bucket: string, owner: Owner | undefined, change: SettingsChange): void {
+  storeChange(tx, bucket, { ...noSettings, owner }, change)
+}
+
+const accessSettings = ['policy', 'acl', 'ownership', 'publicAccessBlock'] as const
+
+export function changeSettings(tx: Transaction, bucket: string, change: SettingsChange): void {
+  const before = getBucketSettings(tx, bucket)
+  const after = storeChange(tx, bucket, before, change)
+  if (accessSettings.some((name) => before[name] !== after[name])) raiseEpoch(tx)
+}
+
+/** Writes nothing for a bucket without settings, so that older binaries apply the same command alike. */
+export function removeSettings(tx: Transaction, bucket: string): void {
+  const before = getBucketSettings(tx, bucket)
+  if (before === noSettings) return
+  countWriters(tx, before, noSettings)
+  tx.del(bucketKeys.settings(bucket))
+  for (const name of documentNames) tx.del(bucketKeys.document(name, bucket))
+}
+
+function storeChange(tx: Transaction, bucket: string, before: BucketSettings, change: SettingsChange): BucketSettings {
+  const { set, removed, documents } = change
+  const next = <Name extends keyof typeof set & SettingName>(name: Name): (typeof set)[Name] =>
+    removed.includes(name) ? undefined : (set[name] ?? (before as typeof set)[name])
+  const after: BucketSettings = {
+    owner: before.owner,
+    versioning: next('versioning'),
+    objectLock: next('objectLock'),
+    encryption: next('encryption'),
+    policy: next('policy'),
+    acl: next('acl'),
+    ownership: next('ownership'),
+    publicAccessBlock: next('publicAccessBlock'),
+  }
+  checkVersioning(bucket, before, after)
+  checkSharing(bucket, set, after)
+  if (set.encryption !== undefined && getAccess(tx).masterKeyCheck === '') {
+    refuse(
+      'CONDITION_FAILED',
+      'encryption needs a master key: start the meta nodes with --master-key-file',
+      'no-master-key',
+    )
+  }
+  countWriters(tx, getBucketSettings(tx, bucket), after)
+  tx.put(bucketKeys.settings(bucket), bucketSettingsRecord, after)
+  for (const name of documentNames) if (removed.includes(name)) tx.del(bucketKeys.document(name, bucket))
+  for (const { name, json } of documents) tx.put(bucketKeys.document(name, bucket), documentRecord, { json })
+  return after
+}
+
+function checkVersioning(bucket: string, before: BucketSettings, after: BucketSettings): void {
+  const fail = (why: string): never => refuse('CONDITION_FAILED', `bucket ${bucket} ${why}`, 'bucket-state')
+  if (before.versioning !== undefined && after.versioning === undefined) {
+    fail('has versioning, which cannot be removed: suspend it instead')
+  }
+  if (before.objectLock !== undefined && after.objectLock === undefined) {
+    fail('has object lock, which cannot be removed: set it without a default retention instead')
+  }
+  if (after.objectLock === undefined || after.versioning === 'Enabled') return
+  fail(
+    before.objectLock === undefined
+      ? 'needs versioning for object lock: enable versioning first'
+      : 'has object lock, so its versioning cannot be suspended',
+  )
+}
+
+/** As in Amazon S3, the public access block refuses new public settings and leaves existing ones in place. */
+function checkSharing(bucket: string, set: SettingsChange['set'], after: BucketSettings): void {
+  if (after.ownership === 'BucketOwnerEnforced' && grantsOthers(after.acl, after.owner)) {
+    if (set.ownership === undefined) {
+      refuse('CONDITION_FAILED', `bucket ${bucket} does not allow ACLs: use a bucket policy`, 'acls-disabled')
+    }
+    const advice = 'make its ACL private first'
+    refuse(
+      'CONDITION_FAILED',
+      `bucket ${bucket} has an ACL, which BucketOwnerEnforced forbids: ${advice}`,
+      'acl-in-use',
+    )
+  }
+  const block = after.publicAccessBlock
+  const isBlocked =
+    (block?.blockPublicAcls === true && isPublicAcl(set.acl)) ||
+    (block?.blockPublicPolicy === true && set.policy?.isPublic === true)
+  if (isBlocked) {
+    refuse(
+      'PERMISSION_DENIED',
+      `bucket ${bucket} blocks public access: change its public access block first`,
+      'public-blocked',
+    )
+  }
+}
+
+/** The users whom these settings may allow to put, and so to take a writer lease. `*` stands for all. */
+function writersOf({ owner, acl = [], policy }: BucketSettings): Set<string> {
+  const writers = new Set(policy?.writers)
+  if (owner !== undefined) writers.add(owner.name)
+  for (const grant of acl) {
+    if (!includesPermission(grant, 'WRITE')) continue
+    if (typeof grant.grantee === 'object') writers.add(grant.grantee.name)
+    else if (isPublicGrant(grant)) writers.add('*')
+  }
+  return writers
+}
+
+function countWriters(tx: Transaction, before: BucketSettings, after: BucketSettings): void {
+  const [old, current] = [writersOf(before), writersOf(after)]
+  for (const user of new Set([...old, ...current])) {
+    if (old.has(user) === current.has(user)) continue
+    const key = bucketKeys.writer(user)
+    const buckets = (tx.get(key, writerRecord)?.buckets ?? 0) + (current.has(user) ? 1 : -1)
+    if (buckets > 0) tx.put(key, writerRecord, { buckets })
+    else tx.del(key)
+  }
 }

@@ -1,8 +1,10 @@
-/** Dispatches the commands for users, keys, policies and security settings. Their only reply is `done`. */
+/** Dispatches the commands for users, keys, policies, security and bucket settings. Their only reply is `done`. */
 
 import { unreachable } from '../../../base/assert.ts'
+import { createOwnedBucket, mustBucket } from '../objects/buckets.ts'
 import type { AccessCommand } from '../schema/commands.ts'
 import type { Transaction } from '../view.ts'
+import { changeSettings } from './bucket-settings.ts'
 import { attachPolicy, deletePolicy, detachPolicy, putPolicy } from './policies.ts'
 import { recordMasterKey, revokeCertificate, setSecurityMode } from './settings.ts'
 import { createKey, createUser, deleteUser, revokeKey, setGrant } from './users.ts'
@@ -33,6 +35,11 @@ export function executeAccessCommand(tx: Transaction, command: AccessCommand): v
       return recordMasterKey(tx, command.check, command.replaces)
     case 'revokeCertificate':
       return revokeCertificate(tx, command.role, command.node)
+    case 'createOwnedBucket':
+      return createOwnedBucket(tx, command)
+    case 'configureBucket':
+      mustBucket(tx, command.name)
+      return changeSettings(tx, command.name, command.change)
     default:
       unreachable(command)
   }

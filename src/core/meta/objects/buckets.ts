@@ -2,7 +2,8 @@
 
 import { checkBucketName } from '../../../model/names.ts'
 import type { CommitId } from '../../../model/ids.ts'
-import type { Reply } from '../schema/commands.ts'
+import { initSettings, removeSettings } from '../access/bucket-settings.ts'
+import type { Command, Reply } from '../schema/commands.ts'
 import { keys } from '../schema/keys.ts'
 import { type BucketRecord, bucketRecord, clusterRecord, type ObjectRecord } from '../schema/records.ts'
 import { refuse, totalLeft } from '../refuse.ts'
@@ -23,6 +24,8 @@ export function createBucket(tx: Transaction, name: string, commitId: CommitId):
   if (cluster.buckets >= bucketsMax) {
     refuse('OVERLOADED', `the cluster has ${bucketsMax} buckets: remove one, or use prefixes in one bucket`)
   }
+  // A recovery may have dropped an earlier bucket of this name and kept its settings.
+  if (cluster.incarnation > 1) removeSettings(tx, name)
   tx.put(keys.bucket(name), bucketRecord, {
     number: cluster.nextBucket,
     createdMs: tx.nowMs,
@@ -40,6 +43,12 @@ export function createBucket(tx: Transaction, name: string, commitId: CommitId):
   return { ok: true, kind: 'bucket', name, createdMs: tx.nowMs }
 }
 
+export function createOwnedBucket(tx: Transaction, body: Extract<Command, { kind: 'createOwnedBucket' }>): void {
+  const isNew = tx.get(keys.bucket(body.name), bucketRecord) === undefined
+  createBucket(tx, body.name, body.commitId)
+  if (isNew) initSettings(tx, body.name, body.owner, body.change)
+}
+
 export function deleteBucket(tx: Transaction, name: string): void {
   const bucket = mustBucket(tx, name)
   if (bucket.objects > 0) {
@@ -48,6 +57,7 @@ export function deleteBucket(tx: Transaction, name: string): void {
   tx.del(keys.bucket(name))
   const cluster = tx.cluster()
   tx.put(keys.cluster(), clusterRecord, { ...cluster, buckets: cluster.buckets - 1 })
+  removeSettings(tx, name)
 }
 
 /** Throws NOT_FOUND if the bucket does not exist. */

@@ -1,0 +1,139 @@
+/**
+ * Bucket policies: policies whose statements name their principals and apply to one bucket.
+ *
+ * A principal is `*`, a user's name, `arn:aws:iam::ACCOUNT:user/NAME` or `arn:aws:iam::NAME:root`. Holdfast has no
+ * accounts: ACCOUNT is ignored, and each user counts as an account of its own.
+ */
+
+import { checkPolicySize, isAccessName } from '../../model/access/rules.ts'
+import { isStoreError } from '../../model/errors.ts'
+import { quote } from '../../model/names.ts'
+import { isObject, itemsOf, type Json, type JsonObject, readJson, refusePolicy } from './json.ts'
+import { matches, matchesSomeUnder } from './pattern.ts'
+import { compilePolicy, type Policy, type Statement } from './policy.ts'
+import { bucketResource } from './request.ts'
+
+export const everyone = '*'
+
+export interface BucketStatement extends Statement {
+  /** User names, or `everyone`. */
+  readonly principals: ReadonlySet<string>
+  /** True for NotPrincipal. */
+  readonly exceptPrincipals: boolean
+}
+
+export interface BucketPolicy extends Policy {
+  readonly statements: readonly BucketStatement[]
+  /** It allows something to everyone, without limiting that to fixed users or networks. */
+  readonly isPublic: boolean
+}
+
+const policyName = 'bucket policy'
+
+/** Throws INVALID_ARGUMENT. */
+export function parseBucketPolicy(bucket: string, document: string): BucketPolicy {
+  checkPolicySize(document)
+  const json = readJson(document)
+  const body = isObject(json) ? json['Statement'] : undefined
+  const sources = body === undefined ? [] : itemsOf(body, 'Statement')
+  const { statements: plain, readsObjectTags } = compilePolicy(policyName, json, ['Principal', 'NotPrincipal'])
+  const statements = plain.map((statement, i) => {
+    const place = sources[i]?.[1] ?? 'Statement'
+    checkScope(statement, bucket, place)
+    return { ...statement, ...parsePrincipals(statement, place) }
+  })
+  return { name: policyName, statements, readsObjectTags, isPublic: statements.some(isPublic) }
+}
+
+/** A stored policy that only a newer binary can parse may hold a Deny, so it denies everything. */
+export function parseStoredBucketPolicy(bucket: string, document: string): BucketPolicy {
+  try {
+    return parseBucketPolicy(bucket, document)
+  } catch (error) {
+    if (!isStoreError(error)) throw error
+    const Statement = { Sid: 'PolicyIsUnreadable', Effect: 'Deny', Principal: everyone, Action: 's3:*', Resource: '*' }
+    return parseBucketPolicy(bucket, JSON.stringify({ Statement }))
+  }
+}
+
+/** `user` is undefined for an anonymous caller. */
+export function namesCaller({ principals, exceptPrincipals }: BucketStatement, user: string | undefined): boolean {
+  return (principals.has(everyone) || (user !== undefined && principals.has(user))) !== exceptPrincipals
+}
+
+/** The principals that the policy may allow to put an object. */
+export function writersOf({ statements }: BucketPolicy): string[] {
+  const allows = statements.filter(({ effect, actions }) => effect === 'Allow' && actions.has('s3:PutObject'))
+  return [...new Set(allows.flatMap(({ principals }) => [...principals]))]
+}
+
+function checkScope({ source, resources }: Statement, bucket: string, place: string): void {
+  for (const [action, at] of itemsOf(source['Action'] ?? source['NotAction'] ?? null, `${place}.Action`)) {
+    if (typeof action === 'string' && action.toLowerCase().startsWith('holdfast:')) {
+      refusePolicy(at, 'a bucket policy can only name s3: actions')
+    }
+  }
+  const own = bucketResource(bucket)
+  for (const pattern of resources) {
+    // A variable can stand for any text.
+    const variableAt = pattern.findIndex((part) => typeof part === 'object')
+    const widest = variableAt < 0 ? pattern : ([...pattern.slice(0, variableAt), 0] as const)
+    if (matches(widest, own, {}) || matchesSomeUnder(widest, `${own}/`, {})) continue
+    refusePolicy(place, `a resource is outside the bucket: use ${own} or ${own}/KEY`)
+  }
+}
+
+function parsePrincipals({ source, effect }: Statement, place: string): Omit<BucketStatement, keyof Statement> {
+  const { Principal: plain, NotPrincipal: negated } = source
+  if ((plain === undefined) === (negated === undefined)) {
+    refusePolicy(place, 'a statement needs exactly one of Principal and NotPrincipal')
+  }
+  const exceptPrincipals = plain === undefined
+  if (exceptPrincipals && effect === 'Allow') refusePolicy(place, 'NotPrincipal needs "Effect": "Deny"')
+  const at = `${place}.${exceptPrincipals ? 'Not' : ''}Principal`
+  const value = plain ?? negated ?? null
+  const items = isObject(value) ? typedPrincipals(value, at) : itemsOf(value, at)
+  return { principals: new Set(items.map(([item, where]) => parsePrincipal(item, where))), exceptPrincipals }
+}
+
+function typedPrincipals(types: JsonObject, place: string): (readonly [Json, string])[] {
+  const entries = Object.entries(types)
+  if (entries.length === 0) refusePolicy(place, 'no principal is named: write {"AWS": "USER"} or "*"')
+  return entries.flatMap(([type, value]) => {
+    if (type !== 'AWS' && type !== 'CanonicalUser') {
+      refusePolicy(place, `principal type ${quote(type)} is not supported: use AWS or CanonicalUser`)
+    }
+    return itemsOf(value ?? null, `${place}.${type}`)
+  })
+}
+
+function parsePrincipal(value: Json, place: string): string {
+  if (typeof value !== 'string') refusePolicy(place, 'expected a string')
+  if (value === everyone) return everyone
+  const [, account, user] = /^arn:aws:iam::([^:*]*):(?:root|user\/(?:[^*]*\/)?([^/]+))$/.exec(value) ?? []
+  const name = user ?? account ?? value
+  if (isAccessName(name)) return name
+  return refusePolicy(place, `principal ${quote(value)} is unknown: use "*", a user's name or arn:aws:iam:::user/NAME`)
+}
+
+function isPublic({ effect, principals, source }: BucketStatement): boolean {
+  if (effect !== 'Allow' || !principals.has(everyone)) return false
+  const operators = isObject(source['Condition']) ? Object.entries(source['Condition']) : []
+  return !operators.some(
+    ([operator, keys]) =>
+      isObject(keys) && Object.entries(keys).some(([key, values]) => fixesCallers(operator, key, values ?? null)),
+  )
+}
+
+/** As in Amazon S3, a range wider than /8 (IPv4) or /32 (IPv6) counts as public. */
+function fixesCallers(operator: string, key: string, values: Json): boolean {
+  const listed = itemsOf(values, key).map(([value]) => (typeof value === 'string' ? value : '*'))
+  if (operator === 'IpAddress' && key.toLowerCase() === 'aws:sourceip') {
+    return listed.every((range) => {
+      const least = /^::ffff:/i.test(range) ? 104 : range.includes(':') ? 32 : 8
+      return Number(range.split('/')[1] ?? 128) >= least
+    })
+  }
+  const namesUsers = /^String(Equals|Like)$/.test(operator) && /^aws:user(id|name)$/i.test(key)
+  return namesUsers && listed.every((value) => !/[*?$]/.test(value))
+}

@@ -1,0 +1,92 @@
+/**
+ * The one decision about a data request, for native calls and for the S3 gateway (docs/operating/users.md).
+ *
+ * A Deny in one of the user's policies or in the bucket policy wins. Otherwise one of these must allow: the user's
+ * policies and grants, the bucket policy, ownership, or an ACL.
+ */
+
+import { isSameUser } from '../../model/access/acl.ts'
+import type { ObjectAttributes, Owner, Tags } from '../../model/objects/attributes.ts'
+import { type BucketPolicy, namesCaller } from './bucket-policy.ts'
+import { evaluate, isAllowed } from './evaluate.ts'
+import { type BucketRules, ownershipAllows } from './ownership.ts'
+import type { Policy } from './policy.ts'
+import { maySeeBucket } from './reach.ts'
+import { type AccessRequest, clusterResource, type Context } from './request.ts'
+
+export interface Subject {
+  /** Undefined for an anonymous caller. */
+  readonly user: Owner | undefined
+  readonly policies: readonly Policy[]
+}
+
+export type ObjectFacts = Pick<ObjectAttributes, 'owner' | 'acl' | 'tags'>
+
+export interface Target {
+  /** Undefined if the request is not about an existing bucket. */
+  readonly bucket?: BucketRules | undefined
+  /** Looks up the existing object. Called only if the decision depends on it. */
+  readonly object?: (() => ObjectFacts | undefined) | undefined
+}
+
+const policyActions: ReadonlySet<string> = new Set([
+  's3:GetBucketPolicy',
+  's3:PutBucketPolicy',
+  's3:DeleteBucketPolicy',
+])
+
+export function decide(subject: Subject, asked: AccessRequest, { bucket, object }: Target): boolean {
+  const needsTags = bucket?.policy?.readsObjectTags === true || subject.policies.some((one) => one.readsObjectTags)
+  const request = needsTags ? withTags(asked, object?.()?.tags) : asked
+  const own = evaluate(subject.policies, request).reason
+  if (own === 'explicit-deny') return false
+  if (bucket === undefined) return own === 'allowed'
+  if (bucket.policy !== undefined) {
+    const shared = evaluate([policyFor(bucket.policy, subject.user)], request).reason
+    if (shared === 'explicit-deny' && !mayRepair(subject, request, bucket)) return false
+    if (shared === 'allowed' && !isRestricted(bucket)) return true
+  }
+  return own === 'allowed' || ownershipAllows(subject.user, request.action, bucket, object)
+}
+
+/** The condition keys that hold tags, such as `s3:RequestObjectTag/NAME`. */
+export function tagContext(kind: 'Existing' | 'Request', tags: Tags): Context {
+  const values = Object.entries(tags).map(([name, value]) => [`s3:${kind}ObjectTag/${name}`, value] as const)
+  return { ...Object.fromEntries(values), ...(kind === 'Request' && { 's3:RequestObjectTagKeys': Object.keys(tags) }) }
+}
+
+function withTags(request: AccessRequest, tags: Tags | undefined): AccessRequest {
+  return tags === undefined ? request : { ...request, context: { ...request.context, ...tagContext('Existing', tags) } }
+}
+
+function policyFor(policy: BucketPolicy, user: Owner | undefined): Policy {
+  return { ...policy, statements: policy.statements.filter((statement) => namesCaller(statement, user?.name)) }
+}
+
+function isRestricted({ policy, publicAccessBlock }: BucketRules): boolean {
+  return policy?.isPublic === true && publicAccessBlock?.restrictPublicBuckets === true
+}
+
+/** A bucket policy cannot stop the owner or an administrator from replacing it. */
+function mayRepair({ user, policies }: Subject, { action, context }: AccessRequest, bucket: BucketRules): boolean {
+  if (!policyActions.has(action)) return false
+  return (
+    isSameUser(user, bucket.owner) ||
+    isAllowed(policies, { action: 'holdfast:ManageAccess', resource: clusterResource, context })
+  )
+}
+
+/**
+ * True if lists and hints may show the bucket's name: the user owns it, its own policies reach it, or the bucket's
+ * policy or ACL gives it a right by name. A bucket that is open to everyone is not listed for everyone.
+ */
+export function seesBucket({ user, policies }: Subject, name: string, bucket: BucketRules, context: Context): boolean {
+  if (user !== undefined && isSameUser(user, bucket.owner)) return true
+  if (maySeeBucket(policies, name, context)) return true
+  if (user === undefined) return false
+  const isNamedInAcl = bucket.acl?.some(({ grantee }) => typeof grantee === 'object' && isSameUser(grantee, user))
+  const isNamedInPolicy = bucket.policy?.statements.some(
+    ({ effect, principals }) => effect === 'Allow' && principals.has(user.name),
+  )
+  return isNamedInAcl === true || (isNamedInPolicy === true && !isRestricted(bucket))
+}

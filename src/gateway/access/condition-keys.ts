@@ -1,0 +1,68 @@
+/** The values of the condition keys that an S3 request brings in its headers and its query. */
+
+import { parseDate } from '../../core/auth/dates.ts'
+import { tagContext } from '../../core/auth/decide.ts'
+import { type Context, contextOf, retentionContext } from '../../core/auth/request.ts'
+import { knownConditionKeys } from '../../core/auth/vocabulary.ts'
+import type { Owner } from '../../model/objects/attributes.ts'
+import type { S3Call } from '../s3/call.ts'
+
+export interface RequestFacts extends Pick<S3Call, 'bucketName' | 'key' | 'headers' | 'query' | 'isTls' | 'nowMs'> {
+  /** The client's IP address, without a port. */
+  readonly sourceIp: string | undefined
+  /** Undefined for an anonymous request. */
+  readonly signature?:
+    | { readonly version: 2 | 4; readonly place: 'header' | 'query' | 'form'; readonly ageMs?: number | undefined }
+    | undefined
+}
+
+/** Each condition key with the header that it holds. */
+const headerKeys: readonly (readonly [string, string])[] = [
+  ...knownConditionKeys.filter((key) => key.startsWith('s3:x-amz-')).map((key) => [key, key.slice(3)] as const),
+  ['aws:Referer', 'referer'],
+  ['aws:UserAgent', 'user-agent'],
+  ['s3:if-match', 'if-match'],
+  ['s3:if-none-match', 'if-none-match'],
+  ['s3:object-lock-mode', 'x-amz-object-lock-mode'],
+  ['s3:object-lock-legal-hold', 'x-amz-object-lock-legal-hold'],
+]
+
+const authTypes = { header: 'REST-HEADER', query: 'REST-QUERY-STRING', form: 'POST' } as const
+
+export function requestContext(request: RequestFacts, user: Owner | undefined): Context {
+  const { headers, query, signature, nowMs } = request
+  const context: Record<string, Context[string]> = contextOf({ ...request, user })
+  for (const [key, header] of headerKeys) if (headers[header] !== undefined) context[key] = headers[header]
+  const source = headers['x-amz-copy-source']
+  if (source !== undefined) context['s3:x-amz-copy-source'] = plainSource(source)
+  const tagging = headers['x-amz-tagging']
+  if (tagging !== undefined)
+    Object.assign(context, tagContext('Request', Object.fromEntries(new URLSearchParams(tagging))))
+  const untilMs = parseDate(headers['x-amz-object-lock-retain-until-date'] ?? '')
+  if (!Number.isNaN(untilMs)) Object.assign(context, retentionContext(untilMs, nowMs))
+  context['s3:VersionId'] = query.get('versionId')
+  if (signature === undefined) return context
+  context['s3:authType'] = authTypes[signature.place]
+  context['s3:signatureversion'] = signature.version === 4 ? 'AWS4-HMAC-SHA256' : 'AWS'
+  context['s3:signatureAge'] = signature.ageMs?.toFixed(0)
+  return context
+}
+
+/** The keys of a listing. An absent prefix is the empty one, as in a native listing. */
+export function listingContext({ query }: RequestFacts): Context {
+  const limit = Number(query.get('max-keys') ?? query.get('max-uploads') ?? 1000)
+  return {
+    's3:prefix': query.get('prefix') ?? '',
+    's3:delimiter': query.get('delimiter') ?? '',
+    's3:max-keys': String(limit),
+  }
+}
+
+/** One spelling for each source, so that an escape or a leading slash cannot evade a Deny. */
+function plainSource(source: string): string {
+  try {
+    return decodeURIComponent(source).replace(/^\//, '')
+  } catch {
+    return source
+  }
+}

@@ -1,0 +1,180 @@
+/**
+ * The gateway's view of keys, rights and bucket settings. It decides with the same function as the meta nodes, from
+ * values that are at most a second old, and reloads them before it denies.
+ */
+
+import { parseStoredBucketPolicy } from '../../core/auth/bucket-policy.ts'
+import { builtInPolicy, grantPolicy, parseStoredPolicy } from '../../core/auth/built-in.ts'
+import { decide } from '../../core/auth/decide.ts'
+import type { BucketRules } from '../../core/auth/ownership.ts'
+import type { Policy } from '../../core/auth/policy.ts'
+import { allBucketsResource, bucketResource, type Context, objectResource } from '../../core/auth/request.ts'
+import { S3Error } from '../../core/s3/errors.ts'
+import { isAccessKeyId, isAccessName, isBuiltInPolicy } from '../../model/access/rules.ts'
+import { isStoreError } from '../../model/errors.ts'
+import { checkBucketName } from '../../model/names.ts'
+import type { Owner } from '../../model/objects/attributes.ts'
+import type { Clock } from '../../ports/clock.ts'
+import type { BucketDetails } from '../../sdk/api/bucket-types.ts'
+import type { Store } from '../../sdk/api/types.ts'
+import type { Authorizer, Intent } from '../s3/call.ts'
+import { listingContext, requestContext, type RequestFacts } from './condition-keys.ts'
+import { RecentValues } from './recent-values.ts'
+
+/** An access key that can sign, with its user and the user's rights. */
+export interface Signer {
+  readonly accessKeyId: string
+  readonly secret: string
+  readonly user: Owner
+  readonly expiresMs: number
+  readonly policies: readonly Policy[]
+  /** The text that `policies` was parsed from. */
+  readonly rightsText: string
+}
+
+interface KnownBucket {
+  readonly details: BucketDetails
+  readonly rules: BucketRules
+}
+
+export interface AuthorizerRequest extends RequestFacts {
+  /** The key whose signature was verified. Undefined for an anonymous request. */
+  readonly signer: Signer | undefined
+}
+
+export interface RequestAuthorizer extends Authorizer {
+  /** The buckets that the caller owns or has rights on. Throws AccessDenied for an anonymous caller. */
+  visibleBuckets(): Promise<Pick<BucketDetails, 'name' | 'createdMs' | 'owner'>[]>
+}
+
+type AccessStore = Pick<Store, 'access' | 'buckets'>
+
+export class GatewayAccess {
+  readonly #store: AccessStore
+  readonly #clock: Clock
+  readonly #signers: RecentValues<Signer>
+  readonly #buckets: RecentValues<KnownBucket>
+
+  constructor(store: AccessStore, clock: Clock) {
+    this.#store = store
+    this.#clock = clock
+    this.#signers = new RecentValues(clock, (id, earlier) => loadSigner(store, id, earlier))
+    this.#buckets = new RecentValues(clock, (name, earlier) => loadBucket(store, name, earlier))
+  }
+
+  /** Throws InvalidAccessKeyId for a key that is unknown, expired or unable to sign. */
+  async findSigner(accessKeyId: string): Promise<Signer> {
+    const signer = isAccessKeyId(accessKeyId) ? (await this.#signers.get(accessKeyId)).value : undefined
+    if (signer === undefined) throw new S3Error('InvalidAccessKeyId', 'The access key is unknown or revoked.')
+    if (this.#clock.wallMs() >= signer.expiresMs) throw new S3Error('InvalidAccessKeyId', 'The access key has expired.')
+    return signer
+  }
+
+  authorizer(request: AuthorizerRequest): RequestAuthorizer {
+    const { signer, bucketName } = request
+    let context: Context | undefined
+    const allows = (intent: Intent): Promise<boolean> =>
+      this.#allows(request, (context ??= requestContext(request, signer?.user)), intent)
+    return {
+      user: signer?.user,
+      bucket: async (name = bucketName) => (await this.#bucket(name, 'get')).details,
+      allows,
+      authorize: async (intent) => {
+        if (!(await allows(intent))) throw denied(signer, intent.action)
+      },
+      bucketChanged: () => this.#buckets.drop(bucketName),
+      findUser: async (name) => (isAccessName(name) ? this.#store.access.users.find(name) : undefined),
+      visibleBuckets: async () => {
+        if (signer === undefined) throw denied(signer, 's3:ListAllMyBuckets')
+        return this.#store.access.gateway.bucketsOf(signer.user, request)
+      },
+    }
+  }
+
+  async #allows(request: AuthorizerRequest, shared: Context, intent: Intent): Promise<boolean> {
+    const { action, bucket: name = request.bucketName, key = request.key } = intent
+    const isListing = action.startsWith('s3:ListBucket')
+    const context = { ...shared, ...(isListing && listingContext(request)), ...intent.context }
+    const asked = { action, resource: resourceOf(action, name, key), context }
+    const needsBucket = action !== 's3:CreateBucket' && action !== 's3:ListAllMyBuckets'
+    const decideBy = (signer: Signer | undefined, bucket: KnownBucket | undefined): boolean =>
+      decide(signer ?? nobody, asked, { bucket: bucket?.rules, object: () => intent.object })
+    const { signer } = request
+    if (decideBy(signer, needsBucket ? await this.#bucket(name, 'get') : undefined)) return true
+    const [current, bucket] = await Promise.all([
+      signer && this.#signers.reload(signer.accessKeyId),
+      needsBucket ? this.#bucket(name, 'reload') : undefined,
+    ])
+    // The id may now belong to another key, which has not signed this request.
+    const isSameKey = current?.value?.secret === signer?.secret && current?.value?.user.number === signer?.user.number
+    return isSameKey && decideBy(current?.value, bucket)
+  }
+
+  async #bucket(name: string, how: 'get' | 'reload'): Promise<KnownBucket> {
+    const known = isBucketName(name) ? (await this.#buckets[how](name)).value : undefined
+    if (known !== undefined) return known
+    throw new S3Error('NoSuchBucket', 'The specified bucket does not exist.', { fields: { BucketName: name } })
+  }
+}
+
+const nobody = { user: undefined, policies: [] }
+
+/** Actions on an object, as opposed to those on its bucket. */
+const objectAction = /^s3:((Get|Put|Delete|Restore)Object|AbortMultipartUpload|ListMultipartUploadParts|Bypass)/
+
+function resourceOf(action: string, bucket: string, key: string): string {
+  if (action === 's3:ListAllMyBuckets') return allBucketsResource
+  return objectAction.test(action) ? objectResource(bucket, key) : bucketResource(bucket)
+}
+
+function denied(signer: Signer | undefined, action: string): S3Error {
+  const who = signer === undefined ? 'An anonymous caller' : `User ${signer.user.name}`
+  return new S3Error('AccessDenied', `Access Denied. ${who} is not allowed ${action} here.`)
+}
+
+function isBucketName(name: string): boolean {
+  try {
+    checkBucketName(name)
+    return true
+  } catch {
+    return false
+  }
+}
+
+function missing(error: unknown): undefined {
+  if (isStoreError(error) && error.code === 'NOT_FOUND') return undefined
+  throw error
+}
+
+async function loadSigner(store: AccessStore, id: string, earlier: Signer | undefined): Promise<Signer | undefined> {
+  const key = await store.access.gateway.signingKey(id).catch((error: unknown) => {
+    if (!isStoreError(error) || error.code !== 'CONDITION_FAILED') return missing(error)
+    throw new S3Error('InvalidAccessKeyId', error.message)
+  })
+  if (key === undefined) return undefined
+  const rightsText = JSON.stringify([key.policies, key.grants])
+  const policies =
+    rightsText === earlier?.rightsText
+      ? earlier.policies
+      : [
+          ...key.policies.map(({ name, document }) =>
+            isBuiltInPolicy(name) ? builtInPolicy(name) : parseStoredPolicy(name, document),
+          ),
+          ...key.grants.map(grantPolicy),
+        ]
+  const expiresMs = key.expiresMs ?? Number.POSITIVE_INFINITY
+  return { accessKeyId: id, secret: key.secretAccessKey, user: key.user, expiresMs, policies, rightsText }
+}
+
+async function loadBucket(store: AccessStore, name: string, earlier?: KnownBucket): Promise<KnownBucket | undefined> {
+  const details = await store.buckets.get(name).catch(missing)
+  if (details === undefined) return undefined
+  if (details.hidden !== undefined) {
+    // Deciding without the bucket's policy would ignore its Deny statements.
+    throw new S3Error('InternalError', 'The gateway may not read bucket settings. Give it a gateway certificate.')
+  }
+  const { policy: text, acl, ownership, publicAccessBlock } = details.config
+  const isParsed = text === earlier?.details.config.policy
+  const policy = text === undefined ? undefined : isParsed ? earlier?.rules.policy : parseStoredBucketPolicy(name, text)
+  return { details, rules: { owner: details.owner, policy, acl, ownership, publicAccessBlock } }
+}

@@ -1,0 +1,118 @@
+/** The calls that create buckets, and read and change their settings. */
+
+import { everyone, parseBucketPolicy, writersOf } from '../../../core/auth/bucket-policy.ts'
+import { noSettings, type SettingsChange, type StoredPolicy } from '../../../core/meta/schema/bucket-settings.ts'
+import type { Command } from '../../../core/meta/schema/commands.ts'
+import { asStoreError, StoreError } from '../../../model/errors.ts'
+import { checkBucketName } from '../../../model/names.ts'
+import { type Owner, s3Version } from '../../../model/objects/attributes.ts'
+import { type BucketChange, documentNames, settingNames } from '../../../model/objects/bucket-config.ts'
+import { checkOwner, parseBucketChange } from '../../../model/objects/check-settings.ts'
+import type { holdfast } from '../../../wire/messages.ts'
+import { userOf } from '../../access/principal.ts'
+import type { Caller } from '../callers.ts'
+import type { HandlerDeps, MetaCalls, Ticket } from '../deps.ts'
+import { proposeTo } from '../propose.ts'
+import { toCreateBucket } from '../requests.ts'
+import { bucketNotFound } from './suggest.ts'
+
+/** A policy that names more writers is counted as open to all, which bounds the records that one change writes. */
+const writersMax = 256
+
+type Creation = Extract<Command, { kind: 'createBucket' | 'createOwnedBucket' }>
+type BucketCalls = Pick<MetaCalls, 'createBucket' | 'createConfiguredBucket' | 'getBucket' | 'configureBucket'>
+
+/** `barrier` resolves when everything acknowledged before the call is applied locally. */
+export function createBucketCalls(deps: HandlerDeps, barrier: (caller: Caller) => Promise<void>): BucketCalls {
+  const now = (): number => deps.env.clock.wallMs()
+  const create = async (command: Creation, ticket: Ticket | undefined, caller: Caller) => {
+    const { name, nowMs } = command
+    const reply = await proposeTo(deps, command, ticket, caller)
+    const createdMs = reply.kind === 'bucket' ? reply.createdMs : (deps.machine.points.bucket(name)?.createdMs ?? nowMs)
+    const owner = command.kind === 'createOwnedBucket' ? command.owner : undefined
+    return { bucket: { name, createdMs, objects: 0, bytes: 0, ...(owner && { owner }) } }
+  }
+  return {
+    createBucket: async (request, ticket, caller) => {
+      const plain = toCreateBucket(request, now())
+      const owner = (deps.machine.cluster()?.version ?? 0) < s3Version ? undefined : userOf(caller.principal)
+      if (owner === undefined) return create(plain, ticket, caller)
+      return create({ ...plain, kind: 'createOwnedBucket', owner, change: toChange(plain.name, {}) }, ticket, caller)
+    },
+    createConfiguredBucket: async (request, ticket, caller) => {
+      const plain = toCreateBucket(request, now())
+      const owner = request.owner ? toOwner(request.owner) : userOf(caller.principal)
+      const config = parseBucketChange(request.config)
+      // As in Amazon S3, object lock on a new bucket enables versioning.
+      const change = toChange(plain.name, config.objectLock ? { versioning: 'Enabled', ...config } : config)
+      return create({ ...plain, kind: 'createOwnedBucket', owner, change }, ticket, caller)
+    },
+    getBucket: async ({ name }, _ticket, caller) => {
+      checkBucketName(name)
+      await barrier(caller)
+      return describeBucket(deps, name)
+    },
+    configureBucket: async ({ name, change }, ticket, caller) => {
+      checkBucketName(name)
+      const command = {
+        kind: 'configureBucket',
+        nowMs: now(),
+        name,
+        change: toChange(name, parseBucketChange(change)),
+      } as const
+      await proposeTo(deps, command, ticket, caller)
+      return describeBucket(deps, name)
+    },
+  }
+}
+
+function toOwner({ name, number }: holdfast.v1.UserId.$Properties): Owner {
+  const owner = { name, number }
+  checkOwner(owner)
+  return owner
+}
+
+function toChange(bucket: string, change: BucketChange): SettingsChange {
+  const { objectLock: lock, policy } = change
+  const retention = lock?.defaultRetention
+  return {
+    set: {
+      versioning: change.versioning ?? undefined,
+      objectLock: lock
+        ? { defaultRetention: retention && { mode: retention.mode, days: retention.days, years: retention.years } }
+        : undefined,
+      encryption: change.encryption ?? undefined,
+      policy: typeof policy === 'string' ? toPolicy(bucket, policy) : undefined,
+      acl: change.acl ?? undefined,
+      ownership: change.ownership ?? undefined,
+      publicAccessBlock: change.publicAccessBlock ?? undefined,
+    },
+    documents: documentNames.flatMap((name) => (change[name] ? [{ name, json: JSON.stringify(change[name]) }] : [])),
+    removed: settingNames.filter((name) => change[name] === null),
+  }
+}
+
+function toPolicy(bucket: string, document: string): StoredPolicy {
+  try {
+    const policy = parseBucketPolicy(bucket, document)
+    const writers = writersOf(policy)
+    return { document, isPublic: policy.isPublic, writers: writers.length > writersMax ? [everyone] : writers }
+  } catch (error) {
+    const { code, message } = asStoreError(error, 'read the policy')
+    throw new StoreError(code, message, { details: { reason: 'malformed-policy' } })
+  }
+}
+
+/** The reads are synchronous, so they see one state. */
+async function describeBucket({ machine }: HandlerDeps, name: string): Promise<holdfast.v1.BucketDetails.$Properties> {
+  const bucket = machine.points.bucket(name)
+  if (bucket === undefined) throw await bucketNotFound(machine.queries, name)
+  const stored = machine.points.bucketSettings(name)
+  const { owner, policy, ...settings } = stored
+  const config: Record<string, unknown> = { ...settings, policy: policy?.document }
+  for (const setting of stored === noSettings ? [] : documentNames) {
+    const json = machine.points.bucketDocument(setting, name)
+    if (json !== undefined) config[setting] = JSON.parse(json)
+  }
+  return { name, createdMs: bucket.createdMs, ...(owner && { owner }), config: JSON.stringify(config) }
+}

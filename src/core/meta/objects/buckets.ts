@@ -52,7 +52,7 @@ export function createOwnedBucket(tx: Transaction, body: Extract<Command, { kind
 export function deleteBucket(tx: Transaction, name: string): void {
   const bucket = mustBucket(tx, name)
   if (bucket.objects > 0) {
-    refuse('CONDITION_FAILED', `bucket ${name} has ${bucket.objects} objects: remove them first`)
+    refuse('CONDITION_FAILED', `bucket ${name} has ${bucket.objects} objects: remove them first`, 'not-empty')
   }
   tx.del(keys.bucket(name))
   const cluster = tx.cluster()
@@ -64,7 +64,7 @@ export function deleteBucket(tx: Transaction, name: string): void {
 export function mustBucket(tx: Transaction, name: string, at: Uint8Array = keys.bucket(name)): BucketRecord {
   checkBucketName(name)
   const bucket = tx.get(at, bucketRecord)
-  if (bucket === undefined) refuse('NOT_FOUND', `bucket ${name} does not exist: make it first`)
+  if (bucket === undefined) refuse('NOT_FOUND', `bucket ${name} does not exist: make it first`, 'no-bucket')
   return bucket
 }
 

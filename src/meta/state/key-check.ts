@@ -1,6 +1,8 @@
 /**
  * Makes sure that all meta nodes use one master key. The first leader that has a key records its check value. A node
  * with another key would issue capabilities that no storage node accepts, so it does not start, or it stops.
+ *
+ * In mode `off` only the first access key records it. Until then nothing depends on the master key, and a restore needs none.
  */
 
 import { type Command, encodeCommand } from '../../core/meta/schema/commands.ts'
@@ -80,6 +82,7 @@ export class MasterKeyGuard {
     const version = this.#parts.machine.cluster()?.version ?? 0
     if (this.#stopped || this.#timer !== undefined || version < securityVersion || this.#recorded === this.#check)
       return
+    if (this.#recorded === '' && this.#env.security?.configured === 'off') return
     this.#timer = this.#env.clock.after(delayMs, () => {
       this.#step()
         .catch((error: unknown) => {

@@ -91,10 +91,17 @@ describe('stored secrets and the master key', () => {
     }
   })
 
+  it('does not tie an open cluster without access keys to its master key', async () => {
+    await (await restart(masterKey)).store.buckets.create('photos')
+    await (await restart(masterKey)).store.buckets.create('videos')
+    expect(await (await restart(otherKey)).store.buckets.list()).to.have.length(2)
+    expect(recorded() ?? '').to.equal('')
+  })
+
   it('does not start with another master key, unless told to replace the recorded one (security rule 9)', async () => {
     await restart(masterKey)
-    const check = await until('the master key is recorded', () => recorded())
     const old = await local!.store.access.users.add('ann')
+    const check = await until('the master key is recorded', () => recorded())
     const wrong = await refusal(otherKey)
     expect(wrong.code).to.equal('UNAUTHENTICATED')
     expect(wrong.message)

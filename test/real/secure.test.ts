@@ -106,7 +106,7 @@ describe('real processes: a secure cluster', () => {
     expectRefusal(await run('sync ./tree photos/more', keyVariables(reader)), /s3:PutObject/)
   })
 
-  it('copies trees for users who may not list the whole bucket', async () => {
+  it('copies and searches trees for users who may not list the whole bucket', async () => {
     const [limited, writer] = await Promise.all([
       admin.access.users.add('limited'),
       admin.access.users.add('writer', { policies: ['writeonly'] }),
@@ -116,6 +116,7 @@ describe('real processes: a secure cluster', () => {
       ok('sync ./tree photos/mine', keyVariables(limited)),
       ok('cp -r ./tree photos/dropped', keyVariables(writer)),
     ])
+    expect(await ok('find photos/mine', keyVariables(limited))).to.contain('photos/mine/a\n')
   })
 
   it('refuses each bad credential with exit code 7 and one line', async () => {

@@ -3,7 +3,7 @@
  */
 
 import type { Command } from 'commander'
-import { StoreError } from '../../model/errors.ts'
+import { isStoreError, StoreError } from '../../model/errors.ts'
 import type { ObjectEntry } from '../../sdk/api/types.ts'
 import {
   type CommonOptions,
@@ -39,12 +39,31 @@ interface Found {
   readonly object: ObjectEntry
 }
 
+const isDenied = (error: unknown): boolean => isStoreError(error) && error.code === 'PERMISSION_DENIED'
+
+/** Undefined if the object does not exist, or the user may neither get nor list it, as with a grant on `key/`. */
+async function visibleObject(run: Run, bucket: string, key: string): Promise<ObjectEntry | undefined> {
+  try {
+    return await run.store.get(bucket, key, run.limits).catch(ignoreNotFound)
+  } catch (error) {
+    if (!isDenied(error)) throw error
+  }
+  try {
+    for await (const first of run.store.list(bucket, { ...run.limits, prefix: key })) {
+      return first.key === key ? first : undefined
+    }
+  } catch (error) {
+    if (!isDenied(error)) throw error
+  }
+  return undefined
+}
+
 /** The object that `place` names, if there is one, and the objects below it. */
 async function* objectsAt(run: Run, place: RemotePlace, filter: Filter): AsyncGenerator<Found, void, void> {
   const { bucket, key, prefix } = place
   const name = key.slice(key.lastIndexOf('/') + 1)
   if (key !== prefix && name !== '' && filter.selects(name)) {
-    const found = await run.store.get(bucket, key, run.limits).catch(ignoreNotFound)
+    const found = await visibleObject(run, bucket, key)
     if (found !== undefined) {
       const { size, etag, version, modifiedMs, contentType, chunks } = found
       yield { name, object: { bucket, key, size, etag, version, modifiedMs, contentType, chunks } }

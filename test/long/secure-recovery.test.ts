@@ -21,9 +21,11 @@ describe('real processes: recovery in mode required', () => {
   let backup: string
   let rightKey: string[]
   let otherKey: string[]
+  /** The incarnation of `meta recover`. It is random, and the backup is older. */
+  let seen = '1'
 
-  async function read(credentials: Credentials): Promise<void> {
-    const store = await cluster.connect({ credentials })
+  async function read(credentials: Credentials, meta = cluster.meta): Promise<void> {
+    const store = await cluster.connect({ credentials, meta })
     try {
       expect(sha256(await (await store.get('photos', 'cat')).bytes())).to.equal(sha256(bytes))
     } finally {
@@ -55,7 +57,7 @@ describe('real processes: recovery in mode required', () => {
 
   const restore = (): string[] => {
     const { directory, listen } = cluster.node('m1')
-    return ['restore', backup, '--data', directory, '--id', 'm1', '--listen', listen]
+    return ['restore', backup, '--data', directory, '--id', 'm1', '--listen', listen, '--seen', seen]
   }
 
   before(async () => {
@@ -73,6 +75,20 @@ describe('real processes: recovery in mode required', () => {
   })
 
   after(async () => await cluster?.stop())
+
+  it('a copy that is restored beside the cluster reads its chunks (security rule 9)', async () => {
+    const { directory, listen } = await cluster.newMeta('m9')
+    const place = ['--data', directory, '--id', 'm9', '--listen', listen]
+    expect((await runCli(['restore', backup, ...place, '--copy', ...rightKey])).code).to.equal(0)
+    cluster.startNode('m9')
+    try {
+      await cluster.untilReady('m9')
+      await read(ann, [listen])
+    } finally {
+      await cluster.kill('m9')
+      cluster.nodes.splice(cluster.nodes.indexOf(cluster.node('m9')), 1)
+    }
+  })
 
   it('a member with a wrong or missing master key says so and ends (security rule 9)', async () => {
     await cluster.untilAgreed()
@@ -103,6 +119,7 @@ describe('real processes: recovery in mode required', () => {
     const recovered = await runCli(recover)
     expect(recovered.stderr).to.match(/warning: the master key is missing/)
     expect(recovered.stdout).to.match(/^recovered.*stays required/s)
+    seen = /, incarnation (\d+)/.exec(recovered.stdout)?.[1] ?? ''
     cluster.startNode('m1')
     await untilServing()
   })

@@ -27,7 +27,8 @@ export function capabilityHooks(
   const issuer = new CapabilityIssuer(security.crypto, security.masterKey, () => {
     const clusterId = machine.points.cluster()?.clusterId
     assert(clusterId !== undefined, 'chunks, leases and storage nodes exist only in a founded cluster')
-    return clusterId
+    // A restored copy reads from the storage nodes of its original, which know only that cluster's keys.
+    return machine.points.access().copyOf || clusterId
   })
   return {
     calls: (calls) => withCapabilities(calls, { issuer, clock, queries: machine.queries }),

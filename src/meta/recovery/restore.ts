@@ -10,7 +10,7 @@
 
 import { toHex } from '../../base/bytes.ts'
 import { decode, encode } from '../../base/schema.ts'
-import type { AccessRecord } from '../../core/meta/schema/access-records.ts'
+import { type AccessRecord, accessRecord } from '../../core/meta/schema/access-records.ts'
 import { type BackupHead, BackupReader } from '../../core/meta/schema/backup-format.ts'
 import { keys, prefixEnd } from '../../core/meta/schema/keys.ts'
 import { leaseRecord, nodeRecord } from '../../core/meta/schema/records.ts'
@@ -146,7 +146,13 @@ async function restoreState(
     if (kv.getSync(keys.cluster()) === undefined) throw damaged('it has no cluster record')
     await endLeases(kv)
     const index = await applyIdGap(kv, gap, clusterId)
-    return { index, storage: await storageIn(kv), access: createPoints((key) => kv.getSync(key)).access() }
+    const access = createPoints((key) => kv.getSync(key)).access()
+    // Without a master key there are no capabilities, and an older cluster version has no such record.
+    if (clusterId !== head.clusterId && access.masterKeyCheck !== '') {
+      const value = encode(accessRecord, { ...access, copyOf: access.copyOf || head.clusterId })
+      await kv.batch([{ type: 'put', key: keys.access(), value }], { sync: true })
+    }
+    return { index, storage: await storageIn(kv), access }
   } finally {
     await kv.close()
   }

@@ -15,6 +15,8 @@ export const accessRecord = struct({
   nextUser: uint,
   users: uint,
   policies: uint,
+  /** In a restored copy: the id of the cluster whose storage nodes hold the chunks. Otherwise empty. */
+  copyOf: text,
 })
 export type AccessRecord = TypeOf<typeof accessRecord>
 export const accessDefault: AccessRecord = {
@@ -24,6 +26,7 @@ export const accessDefault: AccessRecord = {
   nextUser: 1,
   users: 0,
   policies: 0,
+  copyOf: '',
 }
 
 export const userRecord = struct({

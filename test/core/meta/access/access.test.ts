@@ -98,7 +98,7 @@ describe('access commands', () => {
     })
     for (const body of [setGrant(['write'], 'a'), ...story.slice(-3).map(([one]) => one)]) world.ok(body)
     expect(Object.fromEntries([...records()].map(([name, value]) => [name.charAt(0), toHex(value)]))).to.deep.equal({
-      X: `030110${'61'.repeat(16)}020101`,
+      X: `030110${'61'.repeat(16)}02010100`,
       U: '01c0843d01036b696401017001010670686f746f730161',
       K: `03616e6ec0843d00${'01'.repeat(32)}010910${'61'.repeat(16)}`,
       P: '027b7d01',

@@ -7,6 +7,7 @@ import { parseBoolean } from '../config/units.ts'
 import type { Env } from '../ports/env.ts'
 import type { LogFields } from '../ports/log.ts'
 import { createNodeClock } from '../drivers/system/clock.ts'
+import { nodeCrypto } from '../drivers/system/crypto.ts'
 import { createNodeEntropy } from '../drivers/system/entropy.ts'
 import { createGrpcClient } from '../drivers/grpc/client.ts'
 import { createXxHasher } from '../drivers/system/hasher.ts'
@@ -51,6 +52,7 @@ export async function createNodeEnv(options: NodeEnvOptions = {}): Promise<NodeE
   return {
     clock: createNodeClock(),
     entropy: createNodeEntropy(),
+    crypto: nodeCrypto,
     hasher: await createXxHasher(),
     net: createGrpcClient(dialing),
     log,

@@ -16,6 +16,11 @@ export interface StoreOptions {
   readonly reads?: 'leader' | 'any' | undefined
   /** The client's zone. Reads prefer replicas in this zone. */
   readonly zone?: string | undefined
+  /**
+   * Bounds the memory of chunks that are being gathered from streams, for a server with many slow uploads. Chunks get
+   * smaller as it runs low, so etags may differ from `contentTag`. Default: each stream may hold one full chunk.
+   */
+  readonly gatherBytes?: number | undefined
   /** Lowest level that is logged to stderr. Default error. */
   readonly logLevel?: 'debug' | 'info' | 'warn' | 'error' | undefined
 }
@@ -33,6 +38,6 @@ export async function loadClientSecurity(settings: SecuritySettings): Promise<Cl
 export async function openStore(connection: Connection, options: StoreOptions = {}): Promise<Store> {
   const clientSecurity = await loadClientSecurity(connection)
   const env = await createNodeEnv({ level: options.logLevel ?? 'error', clientSecurity })
-  const { retryMs, sessions, reads, zone } = options
-  return createClient(env, { meta: connection.meta, retryMs, sessions, reads, zone })
+  const { retryMs, sessions, reads, zone, gatherBytes } = options
+  return createClient(env, { meta: connection.meta, retryMs, sessions, reads, zone, gatherBytes })
 }

@@ -6,6 +6,7 @@ import type { Hasher } from './hasher.ts'
 import type { Log } from './log.ts'
 import type { Metrics } from './metrics.ts'
 import type { NetClient } from './net.ts'
+import type { Crypto } from './security/crypto.ts'
 import type { NodeSecurity } from './security/node-security.ts'
 import type { Tracer } from './tracer.ts'
 
@@ -16,6 +17,8 @@ export interface Env {
   readonly net: NetClient
   readonly log: Log
   readonly metrics: Metrics
+  /** A client needs it for encrypted objects and MD5. */
+  readonly crypto?: Crypto | undefined
   /** Present in every node process. A client has none, and a simulated node without it is in mode `off`. */
   readonly security?: NodeSecurity | undefined
   /** Present only when traces are recorded. */

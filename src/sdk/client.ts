@@ -21,11 +21,15 @@ import { contentTag } from './write/content-tag.ts'
 import { ClientSession } from './meta/client-session.ts'
 import { createBuckets } from './buckets.ts'
 import { createUploads } from './uploads/uploads.ts'
+import { createVersionCalls } from './versions.ts'
+import { GatherBudget } from './body/gather-budget.ts'
+import { ClusterVersion } from './meta/cluster-version.ts'
+import { Commits } from './write/commits.ts'
 import { Leases } from './write/leases.ts'
 import { routeCalls } from './meta/calls.ts'
 import { MetaClient, metaTimesDefault } from './meta/session.ts'
 import { Objects } from './objects.ts'
-import { checkAddress } from './call/validate.ts'
+import { checkAddress, checkWholeNumber } from './call/validate.ts'
 import { Placements } from './write/placements.ts'
 import { PutLimiter } from './write/put-limiter.ts'
 import { Scope, sleep, within } from './call/scope.ts'
@@ -63,6 +67,8 @@ export interface ClientOptions {
   readonly reads?: 'leader' | 'any' | undefined
   /** The client's zone. Replicas in it are read first. Default: unknown. */
   readonly zone?: string | undefined
+  /** Bounds the memory of chunks that are being gathered from streams (body/gather-budget.ts). Default: no bound. */
+  readonly gatherBytes?: number | undefined
 }
 
 /** Opens a client. Nothing is sent before the first call. Throws INVALID_ARGUMENT. */
@@ -88,6 +94,8 @@ export function createClient(env: Env, options: ClientOptions): Store {
   const shared = { env, meta, streams, retryMs }
   const upload = {
     ...shared,
+    version: new ClusterVersion(meta),
+    gathering: gatheringOf(options),
     leases,
     placements,
     writes,
@@ -98,7 +106,12 @@ export function createClient(env: Env, options: ClientOptions): Store {
     chunkBytes,
     background,
   }
-  const deps = { traces: new Traces(env), upload, download: { ...shared, budget: new ByteBudget(downloadBytesMax) } }
+  const deps = {
+    traces: new Traces(env),
+    upload,
+    commits: new Commits(upload),
+    download: { ...shared, budget: new ByteBudget(downloadBytesMax) },
+  }
   const objects = new Objects(deps)
   let closing: Promise<void> | undefined
 
@@ -121,18 +134,15 @@ export function createClient(env: Env, options: ClientOptions): Store {
   }
 
   return {
-    put: objects.put.bind(objects) as Store['put'],
-    get: objects.get.bind(objects) as Store['get'],
-    head: notYet,
-    update: notYet,
-    remove: notYet,
-    listPage: notYet,
-    listVersions: notYet,
+    put: objects.put.bind(objects),
+    get: objects.get.bind(objects),
+    head: objects.head.bind(objects),
+    ...createVersionCalls(deps),
     stat: objects.stat.bind(objects),
     delete: objects.delete.bind(objects),
     // `bind` keeps only the last overload.
     list: objects.list.bind(objects) as Store['list'],
-    copy: objects.copy.bind(objects) as Store['copy'],
+    copy: objects.copy.bind(objects),
     commit: objects.commit.bind(objects),
     contentTag: (body, limited = {}) =>
       within(env.clock, limited, 'read the content', (signal) => contentTag(upload, body, signal)),
@@ -165,11 +175,13 @@ function chunkBytesOf({ chunkBytes = limits.chunkBytesDefault }: ClientOptions):
   )
 }
 
+function gatheringOf({ gatherBytes }: ClientOptions): GatherBudget | undefined {
+  if (gatherBytes === undefined) return undefined
+  checkWholeNumber(gatherBytes, 'gatherBytes')
+  return new GatherBudget(gatherBytes)
+}
+
 function readsOf({ reads = 'leader' }: ClientOptions): 'leader' | 'any' {
   if (reads === 'leader' || reads === 'any') return reads
   throw new StoreError('INVALID_ARGUMENT', `reads ${JSON.stringify(reads)} is unknown: use leader or any`)
-}
-
-function notYet(): Promise<never> {
-  return Promise.reject(new StoreError('INCOMPATIBLE_VERSION', 'this call is not implemented'))
 }

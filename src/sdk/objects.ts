@@ -4,24 +4,20 @@
  */
 
 import { Semaphore } from '../base/async/semaphore.ts'
-import { fromUtf8 } from '../base/bytes.ts'
-import { spanOfRange } from '../core/object/range.ts'
 import { asStoreError, type ErrorCode, StoreError } from '../model/errors.ts'
+import { quote } from '../model/names.ts'
 import type { holdfast } from '../wire/messages.ts'
-import { Commits } from './write/commits.ts'
-import {
-  chunksOfPage,
-  download,
-  type DownloadDeps,
-  downloadWhole,
-  openedBytes,
-  type OpenedObject,
-  type Reading,
-} from './read/download.ts'
+import type { Commits } from './write/commits.ts'
+import { chunksOfPage, type DownloadDeps, openedBytes, type OpenedObject } from './read/download.ts'
+import { OpenedVersion } from './read/opened-version.ts'
+import { copyObject } from './copy.ts'
+import { headOf } from './attributes/from-wire.ts'
+import { cryptoOf, dataKeyOf } from './encryption/keys.ts'
+import type { AttributeOptions, DigestOptions, HeadOptions, ObjectHead } from './api/object-types.ts'
 import { present } from './call/required-fields.ts'
 import { chunksOf, objectOf } from './entries.ts'
 import type { MetaRequestOf } from './meta/calls.ts'
-import { checkBucket, checkObjectName, checkText } from './call/validate.ts'
+import { checkBucket, checkFilledText, checkObjectName, checkText } from './call/validate.ts'
 import { TtlCache } from './meta/ttl-cache.ts'
 import { abortReason, limited } from './call/scope.ts'
 import type {
@@ -30,6 +26,8 @@ import type {
   ChunkEntry,
   CommitOperation,
   Conditions,
+  CopyOptions,
+  CopySource,
   FlatListEntry,
   FlatListOptions,
   GetOptions,
@@ -38,7 +36,8 @@ import type {
   ObjectDetails,
   PutOptions,
   PutResult,
-  StoredObject,
+  StoredVersion,
+  WriteResult,
 } from './api/types.ts'
 import type { Call, OperationName, Subject, Traces } from './call/trace.ts'
 import type { UploadDeps } from './write/upload.ts'
@@ -47,12 +46,13 @@ export interface ObjectDeps {
   readonly traces: Traces
   readonly upload: UploadDeps
   readonly download: DownloadDeps
+  readonly commits: Commits
 }
 
 /** Opens in flight. Together with commits they stay below meta's limit of 1,024 concurrent calls per client. */
 const opensMax = 384
 /** Allows for reading 1,000 records from a busy disk. The keepalive detects a silent node much sooner. */
-const listMs = 15_000
+export const listMs = 15_000
 
 interface ObjectName {
   readonly bucket: string
@@ -66,19 +66,6 @@ function checkedName(value: ObjectName): ObjectName {
   return place
 }
 
-/** Throws INVALID_ARGUMENT when `bytes` are not UTF-8 or too long for a string. */
-export function textOf(bytes: Uint8Array, doing: string): string {
-  let text: string | undefined
-  try {
-    text = fromUtf8(bytes)
-  } catch (error) {
-    const why = `${bytes.length} bytes of text are more than a string can hold: read them with stream() or bytes()`
-    throw new StoreError('INVALID_ARGUMENT', `${doing}: ${why}`, { cause: error })
-  }
-  if (text === undefined) throw new StoreError('INVALID_ARGUMENT', `${doing}: the bytes are not UTF-8 text`)
-  return text
-}
-
 export class Objects {
   readonly #deps: ObjectDeps
   readonly #commits: Commits
@@ -88,7 +75,7 @@ export class Objects {
 
   constructor(deps: ObjectDeps) {
     this.#deps = deps
-    this.#commits = new Commits(deps.upload)
+    this.#commits = deps.commits
     this.#opened = new TtlCache(deps.upload.env.clock, openedBytes)
   }
 
@@ -112,28 +99,62 @@ export class Objects {
     })
   }
 
-  async put(bucket: string, key: string, body: Body, options: PutOptions = {}): Promise<PutResult> {
+  async put(
+    bucket: string,
+    key: string,
+    body: Body,
+    options: PutOptions & AttributeOptions & DigestOptions = {},
+  ): Promise<WriteResult> {
     return this.#within(options, 'put', { bucket, key }, async (call) => {
-      const { replicas, write, contentType, metadata, size, onProgress, ifAbsent, ifMatch } = options
-      const content = { body, size, contentType, metadata, onProgress }
-      const put = { bucket, key, replicas, write, ifAbsent, ifMatch, ...content }
-      const [result] = await this.#commits.run([{ put }], call)
-      return present(result, 'objects')
+      const { replicas, write, contentType, metadata, size, onProgress, ifAbsent, ifMatch, ifS3Match } = options
+      const { headers, tags, owner, acl, retention, legalHold, encryption, md5, digests } = options
+      const put = {
+        bucket,
+        key,
+        replicas,
+        write,
+        ifAbsent,
+        ifMatch,
+        ifS3Match,
+        body,
+        size,
+        contentType,
+        metadata,
+        onProgress,
+        headers,
+        tags,
+        owner,
+        acl,
+        retention,
+        legalHold,
+        encryption,
+        md5,
+        digests,
+      }
+      return this.#commitOne({ put }, call)
     })
+  }
+
+  async #commitOne(operation: CommitOperation, call: Call): Promise<WriteResult> {
+    const [result] = await this.#commits.run([operation], call)
+    return present(result, 'objects')
   }
 
   async commit(operations: readonly CommitOperation[], options: CallLimits = {}): Promise<(PutResult | undefined)[]> {
     return this.#within(options, 'commit', {}, (call) => this.#commits.run(operations, call))
   }
 
-  async copy(from: ObjectName, to: ObjectName, options: CallLimits & Conditions = {}): Promise<PutResult> {
-    const { ifAbsent, ifMatch } = options
+  async copy(from: CopySource, to: ObjectName, options: CopyOptions = {}): Promise<WriteResult> {
     return this.#within(options, 'copy', {}, async (call) => {
       checkedName(from)
       checkedName(to)
-      const copy = { fromBucket: from.bucket, fromKey: from.key, bucket: to.bucket, key: to.key, ifAbsent, ifMatch }
-      const [result] = await this.#commits.run([{ copy }], call)
-      return present(result, 'objects')
+      const { versionId, customerKey } = from
+      const steps = {
+        env: this.#deps.upload.env,
+        open: () => this.#openVersion(from, { versionId, customerKey, signal: call.signal }, call),
+        commit: (operation: CommitOperation) => this.#commitOne(operation, call),
+      }
+      return copyObject(steps, from, to, options)
     })
   }
 
@@ -152,64 +173,84 @@ export class Objects {
     }
   }
 
-  /** Opens the current version, from the cache if meta reports it unchanged. */
-  async #openCached({ bucket, key }: ObjectName, call: Call): Promise<OpenedObject> {
+  async #requireVersions(versionId: string, call: Call): Promise<void> {
+    checkFilledText(versionId, 'the version id')
+    await this.#deps.upload.version.requireS3('a version id', call)
+  }
+
+  /** Opens a version, from the cache if meta reports it unchanged. A change of its attributes raises its `version`. */
+  async #openCached({ bucket, key }: ObjectName, versionId: string | undefined, call: Call): Promise<OpenedObject> {
     checkObjectName(bucket, key)
-    const name = `${bucket}/${key}`
+    if (versionId !== undefined) await this.#requireVersions(versionId, call)
+    const name = versionId === undefined ? `${bucket}/${key}` : `${bucket}/${key}\0${versionId}`
     const known = this.#opened.get(name)
     const knownVersion = known?.record.version ?? 0
     const knownManifest = known?.manifest.manifest ?? ''
-    const request = { bucket, key, withChunks: true, knownVersion, knownManifest }
+    const request = {
+      bucket,
+      key,
+      withChunks: true,
+      knownVersion,
+      knownManifest,
+      versionId: versionId ?? '',
+      canDecrypt: true,
+    }
     const reply = await this.#open(request, call)
     if (reply.unchanged && known !== undefined) return known
     const entry = present(reply.object, 'object')
     const record = objectOf(entry, bucket)
     const opened: OpenedObject = {
       record,
-      metadata: { ...entry.metadata },
+      entry,
       manifest: {
         manifest: reply.manifest,
         pages: record.size === 0 ? 0 : Math.max(1, reply.pages),
         first: chunksOfPage(this.#deps.download, reply.manifest, 0, reply.first),
         chunkBytes: reply.chunkBytes,
+        hasParts: (entry.attributes?.parts ?? 0) > 0,
       },
     }
     this.#opened.set(name, opened)
     return opened
   }
 
-  async get(bucket: string, key: string, options: GetOptions = {}): Promise<StoredObject> {
-    return this.#within(options, 'get', { bucket, key }, async (call) => {
-      const { record, metadata, manifest } = await this.#openCached({ bucket, key }, call)
-      const span = spanOfRange(record.size, options.range)
-      const { signal, timeoutMs } = options
-      const { env, meta, streams, retryMs, budget } = this.#deps.download
-      const begin = (): Reading => ({ env, meta, streams, retryMs, budget, trace: call.trace.part('read') })
-      const bytes = (): Promise<Uint8Array> => downloadWhole(begin, manifest, span, options)
-      // Field by field, because V8 is several times slower for a spread followed by more fields.
-      const { size, etag, version, modifiedMs, contentType, chunks } = record
-      return {
-        bucket,
-        key,
-        size,
-        etag,
-        version,
-        modifiedMs,
-        contentType,
-        chunks,
-        metadata: { ...metadata },
-        length: span.end - span.start,
-        stream: ({ lend = false } = {}) => download(begin, manifest, span, { lend, signal, timeoutMs }),
-        bytes,
-        text: async () => textOf(await bytes(), `get ${bucket}/${key}`),
-      }
+  async #openVersion(name: ObjectName, options: GetOptions & HeadOptions, call: Call): Promise<OpenedVersion> {
+    let opened = await this.#openCached(name, options.versionId, call)
+    const dataKey = this.#dataKeyOf(name, opened.entry, options.customerKey)
+    if (dataKey !== undefined) {
+      const key = { cipher: cryptoOf(this.#deps.upload.env), dataKey, size: opened.record.size }
+      opened = { ...opened, manifest: { ...opened.manifest, key } }
+    }
+    const { signal, timeoutMs } = options
+    return new OpenedVersion({ deps: this.#deps.download, trace: call.trace, opened, signal, timeoutMs }, options.range)
+  }
+
+  #dataKeyOf(name: ObjectName, entry: holdfast.v1.ObjectEntry, customerKey?: Uint8Array): Uint8Array | undefined {
+    const stored = entry.attributes?.encryption
+    if (!stored && customerKey === undefined) return undefined
+    return dataKeyOf(this.#deps.upload.env, stored, customerKey, `object ${quote(`${name.bucket}/${name.key}`)}`)
+  }
+
+  async get(bucket: string, key: string, options: GetOptions & HeadOptions = {}): Promise<StoredVersion> {
+    return this.#within(options, 'get', { bucket, key }, (call) => this.#openVersion({ bucket, key }, options, call))
+  }
+
+  async head(bucket: string, key: string, options: HeadOptions = {}): Promise<ObjectHead> {
+    return this.#within(options, 'head', { bucket, key }, async (call) => {
+      const { versionId, customerKey } = options
+      checkObjectName(bucket, key)
+      if (versionId !== undefined) await this.#requireVersions(versionId, call)
+      const reply = await this.#open({ bucket, key, versionId: versionId ?? '', head: true }, call)
+      const entry = present(reply.object, 'object')
+      if (customerKey !== undefined) this.#dataKeyOf({ bucket, key }, entry, customerKey)
+      return headOf(entry, bucket)
     })
   }
 
   async stat(bucket: string, key: string, options: CallLimits = {}): Promise<ObjectDetails> {
     return this.#within(options, 'stat', { bucket, key }, async (call) => {
       checkObjectName(bucket, key)
-      const reply = await this.#open({ bucket, key, withChunks: true }, call)
+      const reply = await this.#open({ bucket, key, withChunks: true, canDecrypt: true }, call)
       const entry = present(reply.object, 'object')
       const chunks: ChunkEntry[] = chunksOf(reply.first)
       for (let page = 1; page < reply.pages; page++) {
@@ -231,7 +272,7 @@ export class Objects {
     let after = options.after ?? ''
     let index = 0
     for (;;) {
-      const request = { bucket, prefix, after, delimiter, limit: 0, index, goesOn: true }
+      const request = { bucket, prefix, after, delimiter, limit: 0, index, goesOn: true, anyKeys: true }
       const page = await this.#within(options, 'list', { bucket }, (call) =>
         this.#deps.upload.meta.call('listObjects', request, { ...call, attemptMs: listMs }),
       )

@@ -7,6 +7,7 @@ const tagBytes = 16
 
 export const nodeCrypto: Crypto = {
   sha256: (data) => createHash('sha256').update(data).digest(),
+  md5: () => createHash('md5'),
   // Through a string, because the separate backing store of `digest()` costs as much as the HMAC of a capability.
   hmac: (key, data) => Buffer.from(createHmac('sha256', key).update(data).digest('binary'), 'binary'),
   deriveKey: (key, purpose) => new Uint8Array(hkdfSync('sha256', key, '', purpose, 32)),

@@ -33,7 +33,8 @@ export function wrongMasterKey(given: string, recorded: string, ifLost: string):
 }
 
 export function replaceAdvice(recorded: string): string {
-  return `start all meta nodes with a new key and --replace-master-key ${recorded}`
+  const loss = 'which makes objects that are encrypted under the old key unreadable'
+  return `start all meta nodes with a new key and --replace-master-key ${recorded}, ${loss}`
 }
 
 export class MasterKeyGuard {

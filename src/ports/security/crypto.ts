@@ -1,6 +1,14 @@
+/** An incremental hash. `digest` ends it. */
+export interface Hash {
+  update(data: Uint8Array): unknown
+  digest(): Uint8Array
+}
+
 /** Cryptographic primitives. All are synchronous and deterministic: the caller takes nonces from `Entropy`. */
 export interface Crypto {
   sha256(data: Uint8Array): Uint8Array
+  /** Only for the ETags that S3 clients expect. */
+  md5(): Hash
   /** HMAC-SHA-256. */
   hmac(key: Uint8Array, data: Uint8Array): Uint8Array
   /** Derives a 32-byte key for one purpose with HKDF-SHA-256. */

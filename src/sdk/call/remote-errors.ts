@@ -1,6 +1,6 @@
 /** Converts errors in replies to StoreErrors. An unknown code from a newer node becomes INTERNAL and is not retried. */
 
-import { type ErrorCode, isErrorCode, StoreError } from '../../model/errors.ts'
+import { type ErrorCode, isErrorCode, reasonDetails, StoreError } from '../../model/errors.ts'
 import type { holdfast } from '../../wire/messages.ts'
 
 function known(code: string, message: string): { code: ErrorCode; message: string } {
@@ -17,6 +17,7 @@ export function errorOfDetail(detail: holdfast.v1.ErrorDetail): StoreError {
       ...(detail.leader.length > 0 ? { leader: detail.leader } : {}),
       ...(detail.retryAfterMs > 0 ? { retryAfterMs: detail.retryAfterMs } : {}),
       ...(detail.suggestion === '' ? {} : { suggestion: detail.suggestion }),
+      ...reasonDetails(detail),
     },
   })
 }

@@ -13,28 +13,40 @@ import { safeCounter } from '../../wire/checks.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import { isBody } from '../write/body.ts'
 import type { CommitOperation, Conditions, PutOptions } from '../api/types.ts'
+import { checkAttributes, checkDigestOptions } from '../attributes/check.ts'
+import type { Secret } from '../encryption/keys.ts'
+import { checkRecord, checkText, kindOf } from './shapes.ts'
+
+export { checkText, checkWholeNumber } from './shapes.ts'
+
+/** Holds the fields that `Store.copy` adds to a copy operation. They need cluster version 3. */
+export const copyFields: unique symbol = Symbol('copy fields')
+
+/** Makes a put one part of a multipart upload. */
+export const partFields: unique symbol = Symbol('part fields')
+
+export interface PartFields {
+  readonly uploadId: string
+  readonly number: number
+  readonly secret: Secret | undefined
+}
+
+export type PutOperation = Extract<CommitOperation, { put: unknown }> & { readonly [partFields]?: PartFields }
+
+/** The `part` field of a put on the wire, to be spread into it. */
+export function wirePart(operation: PutOperation): { readonly part: Omit<PartFields, 'secret'> } | undefined {
+  const part = operation[partFields]
+  return part && { part: { uploadId: part.uploadId, number: part.number } }
+}
+
+export type CopyOperation = Extract<CommitOperation, { copy: unknown }> & {
+  readonly [copyFields]?: holdfast.v1.CopyObject.$Properties | undefined
+}
 
 const operationKinds = ['put', 'delete', 'copy'] as const
 
 function refuse(message: string): never {
   throw new StoreError('INVALID_ARGUMENT', message)
-}
-
-function kindOf(value: unknown): string {
-  if (value === null) return 'null'
-  return Array.isArray(value) ? 'a list' : value === undefined ? 'nothing' : `a value of type ${typeof value}`
-}
-
-/** Throws INVALID_ARGUMENT unless `value` is a well-formed string. */
-export function checkText(value: unknown, what: string): asserts value is string {
-  if (typeof value !== 'string') refuse(`${what} is ${kindOf(value)}: give a string`)
-  if (!value.isWellFormed()) refuse(`${what} has half a surrogate pair: use valid Unicode`)
-}
-
-function checkRecord(value: unknown, what: string): asserts value is Record<string, unknown> {
-  if (typeof value !== 'object' || value === null || Array.isArray(value)) {
-    refuse(`${what} is ${kindOf(value)}: give an object`)
-  }
 }
 
 export function checkBucket(bucket: unknown): asserts bucket is string {
@@ -53,11 +65,6 @@ export function checkAddress(address: unknown, what = 'the address'): asserts ad
   if (!isAddress(address)) refuse(`${what} ${JSON.stringify(address.slice(0, 80))} is not host:port`)
 }
 
-/** Throws INVALID_ARGUMENT unless `value` is a non-negative safe integer. */
-export function checkWholeNumber(value: unknown, what: string): asserts value is number {
-  if (!Number.isSafeInteger(value) || (value as number) < 0) refuse(`${what} ${String(value)} is not a whole number`)
-}
-
 /** Validates the write options shared by objects and chunks, and applies their defaults. */
 export function checkedWrite(options: Pick<PutOptions, 'replicas' | 'write'>): {
   copies: number
@@ -74,7 +81,7 @@ export function checkedWrite(options: Pick<PutOptions, 'replicas' | 'write'>): {
   return { copies, concern }
 }
 
-function checkMetadata(metadata: unknown): void {
+export function checkMetadata(metadata: unknown): void {
   checkRecord(metadata, 'metadata')
   let bytes = 0
   for (const [name, value] of Object.entries(metadata)) {
@@ -89,7 +96,7 @@ function checkMetadata(metadata: unknown): void {
 
 /** Converts conditions to the wire format, where a leading "v" distinguishes a version from an etag. */
 export function conditionOf(conditions: Conditions): holdfast.v1.Condition.$Properties {
-  const { ifAbsent, ifMatch } = conditions
+  const { ifAbsent, ifMatch, ifS3Match } = conditions
   let match = ''
   if (typeof ifMatch === 'number') match = `v${safeCounter(ifMatch, 'ifMatch')}`
   else if (ifMatch !== undefined) {
@@ -101,7 +108,16 @@ export function conditionOf(conditions: Conditions): holdfast.v1.Condition.$Prop
         `if-match ${JSON.stringify(ifMatch)} is neither an etag of 16 hex digits nor a version`,
       )
   }
-  return { ifAbsent: ifAbsent === true, ifMatch: match }
+  if (ifS3Match === undefined) return { ifAbsent: ifAbsent === true, ifMatch: match }
+  checkFilledText(ifS3Match, 'ifS3Match')
+  return { ifAbsent: ifAbsent === true, ifMatch: match, ifS3Match }
+}
+
+/** For an optional field that the wire format would take as absent if it were empty. */
+export function checkFilledText(value: unknown, what: string): void {
+  if (value === undefined) return
+  checkText(value, what)
+  if (value === '') refuse(`${what} is empty: give a value, or leave it out`)
 }
 
 /** Converts a delete or copy to the wire format. */
@@ -113,15 +129,18 @@ export function removalOrCopyOf(
     return { delete: { bucket, key, condition: conditionOf(operation.delete) } }
   }
   const { fromBucket, fromKey, bucket, key } = operation.copy
-  return { copy: { fromBucket, fromKey, bucket, key, condition: conditionOf(operation.copy) } }
+  const more = (operation as CopyOperation)[copyFields]
+  return { copy: { fromBucket, fromKey, bucket, key, condition: conditionOf(operation.copy), ...more } }
 }
 
 function checkPut(put: Extract<CommitOperation, { put: unknown }>['put']): void {
   checkObjectName(put.bucket, put.key)
-  checkedWrite(put)
   conditionOf(put)
   checkMetadata(put.metadata ?? {})
   if (put.contentType !== undefined) checkText(put.contentType, 'the content type')
+  checkAttributes(put)
+  checkedWrite(put)
+  checkDigestOptions(put)
   if (put.size !== undefined && !(Number.isSafeInteger(put.size) && put.size >= 0)) {
     refuse(`size ${String(put.size)} is not a number of bytes`)
   }

@@ -49,6 +49,7 @@ const onceKinds: ReadonlySet<SessionCall> = new Set<SessionCall>([
   'grantLease',
   'renewLease',
   'releaseLease',
+  'updateObject',
   'unpinChunk',
   'setQuota',
   'createUser',
@@ -77,7 +78,12 @@ const readKinds: ReadonlySet<SessionCall> = new Set<SessionCall>([
  */
 function isRefusable(request: holdfast.v1.CommitRequest.$Properties): boolean {
   return (request.operations ?? []).some(
-    ({ put }) => put === null || put === undefined || put.condition?.ifAbsent === true || put.condition?.ifMatch !== '',
+    ({ put }) =>
+      put === null ||
+      put === undefined ||
+      put.condition?.ifAbsent === true ||
+      put.condition?.ifMatch !== '' ||
+      Boolean(put.condition.ifS3Match),
   )
 }
 

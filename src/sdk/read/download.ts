@@ -12,6 +12,7 @@
 import { onAbort } from '../../base/async/on-abort.ts'
 import { pieceMemory, allocateUninitialized } from '../../wire/byte-pool.ts'
 import { sliceOfChunk, type Span } from '../../core/object/range.ts'
+import { plainLength } from '../../core/object/encrypted-size.ts'
 import { asStoreError, StoreError } from '../../model/errors.ts'
 import { limits } from '../../model/limits.ts'
 import type { holdfast } from '../../wire/messages.ts'
@@ -21,6 +22,7 @@ import { locateAll } from './chunk-source.ts'
 import { changedIfGone, locatedBytes, type LocatedChunk } from './read-failures.ts'
 import { limited, Scope, throwIfAborted, withSignal } from '../call/scope.ts'
 import type { OperationTrace } from '../call/trace.ts'
+import { blocksOfSlice, type ObjectKey, SpanDecryptor } from '../encryption/decrypt.ts'
 import type { CallLimits, ObjectEntry, StreamOptions } from '../api/types.ts'
 
 /** Read-ahead limits of one read. */
@@ -46,18 +48,29 @@ export interface OpenedManifest {
   readonly first: readonly LocatedChunk[]
   /** Length of every chunk but the last; 0 when unknown, as from an older version. */
   readonly chunkBytes: number
+  /** A multipart upload made the object, so meta can find the page of a byte. */
+  readonly hasParts?: boolean
+  /** Set to read an encrypted object. Spans and offsets are then those of its plain text. */
+  readonly key?: ObjectKey
 }
 
 export interface OpenedObject {
   readonly record: ObjectEntry
-  readonly metadata: Readonly<Record<string, string>>
   readonly manifest: OpenedManifest
+  /** The record as meta sent it. */
+  readonly entry: holdfast.v1.ObjectEntry
 }
 
 /** Approximate size in memory. */
-export function openedBytes({ metadata, manifest }: OpenedObject): number {
-  let bytes = 512 + locatedBytes * manifest.first.length
-  for (const [name, value] of Object.entries(metadata)) bytes += 2 * (name.length + value.length)
+export function openedBytes({ entry, manifest }: OpenedObject): number {
+  const { headers, tags, acl } = entry.attributes ?? {}
+  const texts = textBytes(entry.metadata) + textBytes(headers?.entries) + textBytes(tags?.entries)
+  return 512 + locatedBytes * manifest.first.length + texts + 256 * (acl?.grants.length ?? 0)
+}
+
+function textBytes(map: Readonly<Record<string, string>> = {}): number {
+  let bytes = 0
+  for (const [name, value] of Object.entries(map)) bytes += 2 * (name.length + value.length)
   return bytes
 }
 
@@ -74,9 +87,24 @@ export function chunksOfPage(
   )
 }
 
-/** The page that holds byte `at`, or page 0 if the chunk length is unknown. */
-function pageOf({ chunkBytes, pages }: OpenedManifest, at: number): number {
-  return chunkBytes === 0 ? 0 : Math.min(pages - 1, Math.floor(at / (limits.pageChunksMax * chunkBytes)))
+/** The bytes of the object that a chunk of `length` holds. */
+function lengthIn({ key }: OpenedManifest, length: number): number {
+  return key === undefined ? length : plainLength(length)
+}
+
+/** A chunk of the manifest, and the offset in the object at which it begins. */
+interface ManifestPlace {
+  readonly page: number
+  readonly chunk: number
+  readonly offset: number
+}
+
+/** A place at or shortly before byte `at`. It is the start if the chunk lengths are unknown. */
+async function seek(_deps: Reading, opened: OpenedManifest, at: number, _signal: AbortSignal): Promise<ManifestPlace> {
+  const { pages, chunkBytes } = opened
+  const pageBytes = limits.pageChunksMax * lengthIn(opened, chunkBytes)
+  const page = pageBytes === 0 ? 0 : Math.min(pages - 1, Math.floor(at / pageBytes))
+  return { page, chunk: 0, offset: page * pageBytes }
 }
 
 /** Rejects with CHANGED. */
@@ -98,15 +126,18 @@ class Slice {
   #held: number
   /** Total length of the slice. */
   readonly bytes: number
+  /** Offset in the object. */
+  readonly at: number
   #done = false
   #error: StoreError | undefined
   #wake: (() => void) | undefined
 
   /** Takes ownership of `held` bytes of the budget. */
-  constructor(budget: ByteBudget, held: number, bytes: number) {
+  constructor(budget: ByteBudget, held: number, bytes: number, at: number) {
     this.#budget = budget
     this.#held = held
     this.bytes = bytes
+    this.at = at
   }
 
   push(bytes: Uint8Array): void {
@@ -196,7 +227,7 @@ class ReadAhead {
     if (!admitted && !isHead) return false
     const partEnd = Math.floor(wanted.from / limits.blockBytes) * limits.blockBytes + partBytes
     const to = admitted ? wanted.to : Math.min(wanted.to, partEnd)
-    const slice = new Slice(this.#deps.budget, admitted ? bytes : 0, to - wanted.from)
+    const slice = new Slice(this.#deps.budget, admitted ? bytes : 0, to - wanted.from, wanted.at)
     this.#slices.push(slice)
     this.#bytes += slice.bytes
     readChunk(this.#deps, wanted.chunk, wanted.from, to, (piece) => slice.push(piece), this.#signal).then(
@@ -293,10 +324,11 @@ async function* downloadAhead(
     scope.close()
     deps.trace.over()
   }
+  const decryptor = opened.key && new SpanDecryptor(opened.key, span)
   let given = 0
   try {
     for (let head = await ahead.head(); head !== undefined; head = await ahead.head()) {
-      for await (const piece of head.read()) {
+      for await (const piece of decryptor?.plain(head.read(), head.bytes, head.at) ?? head.read()) {
         given += piece.length
         yield piece
         if (options.lend === true) pieceMemory.giveBack(piece)
@@ -349,8 +381,17 @@ export async function downloadWhole(
   callLimits: CallLimits,
 ): Promise<Uint8Array> {
   const out = allocateOutput(span.end - span.start)
-  const deps = begin()
   let given = 0
+  if (opened.key !== undefined) {
+    // Blocks are decrypted in order, so that their sequence is checked.
+    const { signal, timeoutMs } = callLimits
+    for await (const piece of download(begin, opened, span, { signal, timeoutMs })) {
+      out.set(piece, given)
+      given += piece.length
+    }
+    return out
+  }
+  const deps = begin()
   const read = ({ chunk, from, to, at }: WantedSlice, signal: AbortSignal): Promise<void> => {
     let next = at - span.start
     const place = (piece: Uint8Array): void => {
@@ -409,7 +450,8 @@ function checkGiven(given: number, span: Span): void {
 /** The single slice of a `span` that lies within the first chunk, as for most small objects. */
 function onlySlice(opened: OpenedManifest, span: Span): WantedSlice | undefined {
   const [chunk] = opened.first
-  if (chunk === undefined || span.end > chunk.length || span.start >= span.end) return undefined
+  if (chunk === undefined || opened.key !== undefined) return undefined
+  if (span.end > chunk.length || span.start >= span.end) return undefined
   return { chunk, from: span.start, to: span.end, at: span.start }
 }
 
@@ -421,18 +463,23 @@ async function* slicesOf(
   signal: AbortSignal,
 ): AsyncGenerator<WantedSlice, void, void> {
   if (span.start >= span.end) return
-  let page = pageOf(opened, span.start)
-  let offset = page * limits.pageChunksMax * opened.chunkBytes
+  const start = await seek(deps, opened, span.start, signal)
+  let { page, offset } = start
   let chunks = page === 0 ? opened.first : await fetchPage(deps, opened.manifest, page, signal)
+  if (start.chunk > 0) chunks = chunks.slice(start.chunk)
   for (;;) {
-    const pageEnd = chunks.reduce((at, chunk) => at + chunk.length, offset)
+    const pageEnd = chunks.reduce((at, chunk) => at + lengthIn(opened, chunk.length), offset)
     const isLast = pageEnd >= span.end || ++page >= opened.pages
     const next = isLast ? undefined : fetchPage(deps, opened.manifest, page, signal)
     next?.catch(() => undefined) // thrown where it is awaited
     for (const chunk of chunks) {
-      const slice = sliceOfChunk(span, offset, chunk.length)
-      if (slice !== undefined) yield { chunk, ...slice, at: offset + slice.from }
-      offset += chunk.length
+      const length = lengthIn(opened, chunk.length)
+      const slice = sliceOfChunk(span, offset, length)
+      if (slice !== undefined) {
+        const { from, to, at } = opened.key ? blocksOfSlice(slice, chunk.length) : { ...slice, at: slice.from }
+        yield { chunk, from, to, at: offset + at }
+      }
+      offset += length
     }
     if (next === undefined) return
     chunks = await next

@@ -24,7 +24,7 @@ export interface ChunkSource {
   /** The next chunk, full except for the last; undefined at the end. */
   next(): Promise<Piece | undefined>
   /** Releases the underlying stream, even if it is partly read. */
-  close(reason?: Error): Promise<void>
+  close(): Promise<void>
 }
 
 /**
@@ -249,13 +249,15 @@ class ChunkBuffer {
   }
 }
 
+/** Given the wanted size of the next chunk of a stream, returns the size to gather. */
+type Allow = (wanted: number) => number
+
 /** Collects the output of `read` into chunk buffers. `close` is told whether a read is still pending. */
 function gather(
   read: ReadInto,
   close: (waiting: boolean) => Promise<void>,
   pool: BufferPool,
-  chunkBytes: number,
-  size: number | undefined,
+  { chunkBytes, size, allow }: { chunkBytes: number; size: number | undefined; allow: Allow | undefined },
 ): ChunkSource {
   let offset = 0
   let ended = false
@@ -265,7 +267,8 @@ function gather(
       if (ended) return undefined
       const beyond = size !== undefined && offset >= size
       const expected = size === undefined ? offset > 0 : !beyond
-      const chunk = new ChunkBuffer(pool, nextChunkBytes(offset, size, chunkBytes), expected)
+      const wanted = nextChunkBytes(offset, size, chunkBytes)
+      const chunk = new ChunkBuffer(pool, beyond || allow === undefined ? wanted : allow(wanted), expected)
       const roomFor: RoomFor = (bytes) => chunk.roomFor(bytes)
       // One byte beyond the declared size is enough to reject the body.
       while (!ended && !chunk.isFull && !(beyond && chunk.length > 0)) {
@@ -362,7 +365,13 @@ function readFill(source: FillSource): ReadInto {
 }
 
 /** Opens the body for one pass. Throws INVALID_ARGUMENT for an invalid body, and IO if the caller's code fails. */
-export function openBody(body: Body, pool: BufferPool, chunkBytes: number, size: number | undefined): ChunkSource {
+export function openBody(
+  body: Body,
+  pool: BufferPool,
+  chunkBytes: number,
+  size: number | undefined,
+  allow?: Allow,
+): ChunkSource {
   let stream: unknown
   try {
     // An untyped function may return anything.
@@ -376,7 +385,7 @@ export function openBody(body: Body, pool: BufferPool, chunkBytes: number, size:
         read(roomFor).catch((error: unknown) => {
           throw sourceError(error, stream)
         })
-      return gather(readWrappingErrors, close, pool, chunkBytes, size)
+      return gather(readWrappingErrors, close, pool, { chunkBytes, size, allow })
     }
   } catch (error) {
     throw sourceError(error, stream)

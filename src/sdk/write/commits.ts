@@ -13,16 +13,35 @@ import type { holdfast } from '../../wire/messages.ts'
 import { closeUnread, holdBody, isInMemory, isReplayable } from './body.ts'
 import { present } from '../call/required-fields.ts'
 import { objectOf } from '../entries.ts'
-import type { Leases, LeaseUse } from './leases.ts'
-import { checkedWrite, checkOperations, conditionOf, removalOrCopyOf } from '../call/validate.ts'
-import { Preflight } from './preflight.ts'
+import type { LeaseUse } from './leases.ts'
+import type { Digests } from '../api/object-types.ts'
+import { factsOf } from '../attributes/from-wire.ts'
+import { hasAttributes, wireAttributes, type WireEncryption } from '../attributes/to-wire.ts'
+import { PutBody } from '../body/put-body.ts'
+import { dataKeyOf, newDataKey, type Secret, wireEncryption } from '../encryption/keys.ts'
+import {
+  checkedWrite,
+  checkOperations,
+  conditionOf,
+  copyFields,
+  type CopyOperation,
+  partFields,
+  type PutOperation,
+  removalOrCopyOf,
+  wirePart,
+} from '../call/validate.ts'
+import { type Planned, Preflight, requiresEncryption } from './preflight.ts'
 import type { PutSlot } from './put-limiter.ts'
 import { SharedCommits } from './shared-commits.ts'
-import type { CommitOperation, PutResult } from '../api/types.ts'
+import type { CommitOperation, Conditions, WriteResult } from '../api/types.ts'
 import type { Call } from '../call/trace.ts'
 import {
   chunksOfPut,
+  endUploads,
+  neverBegun,
+  openLease,
   restartIfFenced,
+  stagedCommitLimit,
   tooManyTogether,
   Upload,
   type UploadDeps,
@@ -32,18 +51,51 @@ import {
 
 /** Commits in flight. Meta accepts 1,024 concurrent calls per client, and other calls need some of them. */
 const commitsMax = 512
-/**
- * If replicas were lost during an upload, meta recounts its staged pages before the commit. Above `quickPages` pages
- * the default attempt timeout is too short, so the commit gets `pageMs` per page.
- */
-const pageMs = 40
-const quickPages = 100
-
-type PutOperation = Extract<CommitOperation, { readonly put: unknown }>
 
 /** True for a put with no data. A put with a declared size takes the normal path, which checks the size. */
 function isEmpty({ put: { body, size } }: PutOperation): boolean {
   return isInMemory(body) && (body as string | Uint8Array).length === 0 && size === undefined
+}
+
+/** One attempt of a put. */
+interface Attempt {
+  readonly body: PutBody
+  readonly secret: Secret | undefined
+  upload?: Uploaded
+  /** Set when the body is stored, if the put has any. */
+  attributes?: holdfast.v1.ObjectAttributes.$Properties
+}
+
+type Attempts = ReadonlyMap<CommitOperation, Attempt>
+
+interface Part {
+  readonly uploadId: string
+  readonly number: number
+  readonly customerKey: Uint8Array | undefined
+  /** Reads the encryption of the upload from meta. */
+  encryption(): Promise<holdfast.v1.ObjectEncryption | null | undefined>
+}
+
+interface Storing {
+  readonly commitId: string
+  readonly operations: readonly CommitOperation[]
+  readonly attempts: Attempts
+  readonly lease: LeaseUse | undefined
+  readonly slot: PutSlot
+}
+
+type Answer = Pick<holdfast.v1.CommitReply, 'objects' | 'durable' | 'zones'>
+
+function uploadsOf(attempts: Attempts): Uploaded[] {
+  return [...attempts.values()].flatMap(({ upload }) => upload ?? [])
+}
+
+/** True if the operation uses a field that needs cluster version 3. */
+function needsS3(operation: CommitOperation): boolean {
+  if ('delete' in operation) return (operation.delete as Conditions).ifS3Match !== undefined
+  if ('copy' in operation) return (operation.copy.ifS3Match ?? (operation as CopyOperation)[copyFields]) !== undefined
+  const { put } = operation
+  return hasAttributes(put) || put.md5 === true || (put.digests ?? put.ifS3Match) !== undefined
 }
 
 export class Commits {
@@ -63,130 +115,163 @@ export class Commits {
   }
 
   /** Returns one result per operation, in order; undefined for a delete. */
-  async run(operations: readonly CommitOperation[], call: Call): Promise<(PutResult | undefined)[]> {
+  async run(operations: readonly CommitOperation[], call: Call): Promise<(WriteResult | undefined)[]> {
     try {
-      return await this.#commitChecked(operations, call)
+      return resultsOf(operations, await this.#commitChecked(operations, call))
     } finally {
       if (Array.isArray(operations)) for (const operation of operations) closeUnread(bodyOf(operation))
     }
   }
 
-  async #commitChecked(operations: readonly CommitOperation[], call: Call): Promise<(PutResult | undefined)[]> {
-    checkOperations(operations)
-    const bodies = operations.flatMap((operation) => ('put' in operation ? [operation.put.body] : []))
-    bodies.forEach(holdBody)
-    const slot = await this.#deps.turns.begin(bodies, call.signal).catch(neverBegun)
-    this.#running++
+  /** Stores a body as a part of a multipart upload, encrypted with the upload's key. Always closes the body. */
+  async runPart(put: PutOperation['put'], part: Part, call: Call): Promise<holdfast.v1.ObjectEntry> {
+    const { uploadId, number, customerKey } = part
     try {
-      const commit = (): Promise<(PutResult | undefined)[]> => this.#commitOnce(operations, call, slot)
-      return await (bodies.every(isReplayable) ? restartIfFenced(this.#deps.env, commit) : commit())
+      checkOperations([{ put }])
+      holdBody(put.body)
+      await this.#deps.version.requireS3('a multipart upload', call)
+      const dataKey = dataKeyOf(this.#deps.env, await part.encryption().catch(neverBegun), customerKey, 'the upload')
+      const secret: Secret | undefined = dataKey && { encryption: customerKey ? { customerKey } : 'cluster', dataKey }
+      const operation: PutOperation = { put, [partFields]: { uploadId, number, secret } }
+      return present((await this.#commitChecked([operation], call)).objects[0], 'objects')
     } finally {
+      closeUnread(put.body)
+    }
+  }
+
+  async #commitChecked(operations: readonly CommitOperation[], call: Call): Promise<Answer> {
+    checkOperations(operations)
+    const puts = operations.filter((operation) => 'put' in operation)
+    const given = puts.map(({ put }) => put.body)
+    given.forEach(holdBody)
+    if (operations.some(needsS3)) await this.#deps.version.requireS3('an option of this call', call)
+    const slot = await this.#deps.turns.begin(given, call.signal).catch(neverBegun)
+    const bodies = new Map(puts.map((operation) => [operation, new PutBody(this.#deps, operation.put)]))
+    this.#running++
+    const once = (): Promise<Answer> => this.#commitOnce(operations, bodies, call, slot)
+    const commit = given.every(isReplayable) ? () => restartIfFenced(this.#deps.env, once) : once
+    try {
+      return await commit()
+    } catch (error) {
+      const canRestart = puts.length > 0 && [...bodies.values()].every((body) => body.canRestart)
+      if (!requiresEncryption(error) || !canRestart || (error as StoreError).outcome !== 'definite') throw error
+      return await commit()
+    } finally {
+      for (const body of bodies.values()) body.close()
       this.#running--
       slot.end()
     }
   }
 
+  /** Chooses each put's encryption: its own, or else its bucket's. */
+  async #attempts(bodies: ReadonlyMap<PutOperation, PutBody>, call: Call): Promise<Attempts> {
+    const attempts = new Map<CommitOperation, Attempt>()
+    for (const [operation, body] of bodies) {
+      const part = operation[partFields]
+      if (part !== undefined) {
+        attempts.set(operation, { body, secret: part.secret })
+        continue
+      }
+      let { encryption } = operation.put
+      if (encryption === undefined && this.#preflight.mayEncrypt(operation.put.bucket)) {
+        if (await this.#preflight.encrypts(operation, call).catch(neverBegun)) encryption = 'cluster'
+      }
+      attempts.set(operation, { body, secret: encryption && { encryption, dataKey: newDataKey(this.#deps.env) } })
+    }
+    return attempts
+  }
+
+  #encryptionOf(attempt: Attempt | undefined, plainSize: number): WireEncryption | undefined {
+    const secret = attempt?.secret
+    return secret && wireEncryption(this.#deps.env, secret.encryption, secret.dataKey, plainSize)
+  }
+
   async #commitOnce(
     operations: readonly CommitOperation[],
+    bodies: ReadonlyMap<PutOperation, PutBody>,
     call: Call,
     slot: PutSlot,
-  ): Promise<(PutResult | undefined)[]> {
+  ): Promise<Answer> {
     const { env, leases, chunkBytes } = this.#deps
     const commitId = toHex(env.entropy.bytes(16))
-    const puts = operations.filter((operation) => 'put' in operation)
-    const isAlone = operations.length === 1
+    const puts = [...bodies.keys()]
     const sizes = puts.map(({ put }) => chunksOfPut(put, chunkBytes))
-    if (!isAlone && sum(sizes, 0) > limits.pageChunksMax) throw tooManyTogether(chunkBytes)
+    if (operations.length > 1 && sum(sizes, 0) > limits.pageChunksMax) throw tooManyTogether(chunkBytes)
+    const attempts = await this.#attempts(bodies, call)
     const ids = Math.min(limits.pageChunksMax, sum(sizes, limits.pageChunksMax))
     const lease = puts.every(isEmpty) ? undefined : await openLease(leases, ids, call.signal)
-    const uploads = new Map<CommitOperation, Uploaded>()
-    let committed = false
     /** Definite before the commit is sent and after it is rejected: nothing is visible then. */
     let outcome: Outcome = 'definite'
     let failure: StoreError | undefined
     try {
-      let room = limits.pageChunksMax
-      for (const operation of puts) {
-        const { put } = operation
-        const chunksMax = isAlone ? undefined : room
-        if (isEmpty(operation)) {
-          uploads.set(operation, this.#nothing)
-          continue
-        }
-        const upload = await Upload.run(
-          this.#deps,
-          put.body,
-          {
-            commitId,
-            size: put.size,
-            chunksMax,
-            admit: (bytes) => this.#preflight.admit(operation, bytes, operations, call),
-            sourced: (chunk) => slot.sourced(chunk),
-            onProgress: put.onProgress,
-            ...checkedWrite(put),
-            ...call,
-          },
-          present(lease, 'lease'),
-        )
-        uploads.set(operation, upload)
-        room -= upload.named.length
-      }
-      const reply = await this.#sendCommit(operations, uploads, commitId, call, (now) => {
+      await this.#storeBodies({ commitId, operations, attempts, lease, slot }, call)
+      return await this.#sendCommit(operations, attempts, commitId, call, (now) => {
         outcome = now
       })
-      committed = true
-      return resultsOf(operations, reply)
     } catch (error) {
-      this.#preflight.failed(operations)
+      this.#preflight.failed(operations, error)
       failure = asStoreError(error, 'commit')
       // The abort reason may be an unrelated failure, so its outcome does not describe this commit.
       if (outcome === 'definite' || call.signal.aborted) failure = withOutcome(failure, outcome)
       throw failure
     } finally {
-      if (lease !== undefined) await this.#endUploads([...uploads.values()], lease, committed, failure)
+      if (lease !== undefined) await endUploads(this.#deps, uploadsOf(attempts), lease, failure)
     }
   }
 
-  /** After a commit, stragglers continue in the background for up to two seconds and keep the lease open. */
-  async #endUploads(
-    uploads: readonly Uploaded[],
-    lease: LeaseUse,
-    committed: boolean,
-    failure: StoreError | undefined,
-  ): Promise<void> {
-    const ends = Promise.all(uploads.map((upload) => upload.close(committed ? undefined : failure)))
-    const finished = ends.then(
-      () => lease.close(!committed),
-      () => lease.close(true),
-    )
-    if (!committed) await finished
-    else this.#deps.background(finished)
+  async #storeBodies({ commitId, operations, attempts, lease, slot }: Storing, call: Call): Promise<void> {
+    const planned: Planned = { operations, encryptionOf: (put) => this.#encryptionOf(attempts.get(put), 0) }
+    let room = limits.pageChunksMax
+    for (const [operation, attempt] of attempts as ReadonlyMap<PutOperation, Attempt>) {
+      const { put } = operation
+      const { body, secret } = attempt
+      attempt.upload = isEmpty(operation)
+        ? this.#nothing
+        : await Upload.run(
+            this.#deps,
+            body.open(secret && { dataKey: secret.dataKey, part: operation[partFields]?.number ?? 0 }),
+            {
+              commitId,
+              chunksMax: operations.length === 1 ? undefined : room,
+              admit: (bytes) => this.#preflight.admit(operation, bytes, planned, call),
+              sourced: (chunk) => slot.sourced(chunk),
+              onProgress: put.onProgress,
+              ...checkedWrite(put),
+              ...call,
+            },
+            present(lease, 'lease'),
+          )
+      room -= attempt.upload.named.length
+      const hasDigests = put.md5 === true || put.digests !== undefined
+      if (!hasDigests && secret === undefined && !hasAttributes(put)) continue
+      const digests: Digests = hasDigests ? await body.digests(call.signal) : {}
+      attempt.attributes = wireAttributes(put, digests, this.#encryptionOf(attempt, body.size))
+    }
   }
 
   async #sendCommit(
     operations: readonly CommitOperation[],
-    uploads: ReadonlyMap<CommitOperation, Uploaded>,
+    attempts: Attempts,
     commitId: string,
     call: Call,
     tell: (outcome: Outcome) => void,
-  ): Promise<Pick<holdfast.v1.CommitReply, 'objects' | 'durable' | 'zones'>> {
-    const all = [...uploads.values()]
+  ): Promise<Answer> {
+    const all = uploadsOf(attempts)
     const upload = all.find(({ lease }) => lease > 0) ?? all[0]
     const put = this.#running > 1 && upload !== undefined ? this.#sharablePut(operations, upload) : undefined
     if (put !== undefined && upload !== undefined) {
       const { bucket, key } = put.put
-      const operation = (): holdfast.v1.ObjectOperation.$Properties => wireOperation(put, upload)
+      const operation = (): holdfast.v1.ObjectOperation.$Properties => wireOperation(put, attempts.get(put))
       const reply = await this.#shared.commit({ bucket, key, upload, call, operation, sent: () => tell('unknown') })
       if (reply !== undefined) return reply
       tell('definite')
     }
-    const pages = upload?.stagedPages ?? 0
-    const attemptLimit = pages > quickPages ? { attemptMs: pages * pageMs } : {}
+    const attemptLimit = stagedCommitLimit(upload?.stagedPages ?? 0)
     const send = async (): Promise<holdfast.v1.CommitReply> => {
       const request = {
         commitId,
         lease: upload?.lease ?? 0,
-        operations: operations.map((operation) => wireOperation(operation, uploads.get(operation))),
+        operations: operations.map((operation) => wireOperation(operation, attempts.get(operation))),
       }
       const release = await this.#slots.acquire(1, call.signal)
       tell('unknown')
@@ -211,8 +296,9 @@ export class Commits {
     const [operation] = operations
     if (operations.length !== 1 || operation === undefined || !('put' in operation)) return undefined
     if (upload.stagedPages > 0 || upload.named.length > 1 || this.#deps.env.tracer !== undefined) return undefined
-    const { ifAbsent, ifMatch } = operation.put
-    return ifAbsent === true || ifMatch !== undefined ? undefined : operation
+    if (partFields in operation) return undefined
+    const { ifAbsent, ifMatch, ifS3Match } = operation.put
+    return ifAbsent === true || (ifMatch ?? ifS3Match) !== undefined ? undefined : operation
   }
 }
 
@@ -221,54 +307,41 @@ function bodyOf(operation: unknown): unknown {
   return (operation as { readonly put?: { readonly body?: unknown } | null } | null | undefined)?.put?.body
 }
 
-/** A put that is cancelled while queued has sent nothing. */
-function neverBegun(error: unknown): never {
-  throw withOutcome(asStoreError(error, 'commit'), 'definite')
-}
-
 function sum(counts: readonly (number | undefined)[], unknown: number): number {
   return counts.reduce<number>((total, count = unknown) => total + count, 0)
 }
 
-/** Reserves the ids of one upload. A failure is definite, because nothing was written yet. */
-async function openLease(leases: Leases, ids: number, signal: AbortSignal): Promise<LeaseUse> {
-  try {
-    return await leases.open(signal, ids)
-  } catch (error) {
-    throw withOutcome(asStoreError(error, 'open a writer lease'), 'definite')
-  }
-}
-
 function wireOperation(
   operation: CommitOperation,
-  upload: Uploaded | undefined,
+  attempt: Attempt | undefined,
 ): holdfast.v1.ObjectOperation.$Properties {
   if (!('put' in operation)) return removalOrCopyOf(operation)
   const { bucket, key, contentType, metadata } = operation.put
   const { copies, concern } = checkedWrite(operation.put)
-  const { size, etag, chunks, stagedPages } = present(upload, 'upload').content()
-  return {
-    put: {
-      bucket,
-      key,
-      size,
-      etag,
-      chunks,
-      stagedPages,
-      copies,
-      write: concern,
-      contentType: contentType ?? '',
-      metadata: { ...metadata },
-      condition: conditionOf(operation.put),
-    },
+  const { size, etag, chunks, stagedPages } = present(attempt?.upload, 'upload').content()
+  const put: holdfast.v1.PutObject.$Properties = {
+    bucket,
+    key,
+    size,
+    etag,
+    chunks,
+    stagedPages,
+    copies,
+    write: concern,
+    contentType: contentType ?? '',
+    metadata: { ...metadata },
+    condition: conditionOf(operation.put),
   }
+  if (attempt?.attributes !== undefined) put.attributes = attempt.attributes
+  return { put: Object.assign(put, wirePart(operation)) }
 }
 
-function resultsOf(operations: readonly CommitOperation[], reply: holdfast.v1.CommitReply): (PutResult | undefined)[] {
+function resultsOf(operations: readonly CommitOperation[], reply: Answer): (WriteResult | undefined)[] {
   return operations.map((operation, at) => {
     if ('delete' in operation) return undefined
     const { bucket } = 'put' in operation ? operation.put : operation.copy
-    const entry = objectOf(present(reply.objects[at], 'objects'), bucket)
+    const object = present(reply.objects[at], 'objects')
+    const entry = Object.assign(objectOf(object, bucket), factsOf(object))
     if (!('put' in operation) || entry.chunks === 0) return entry
     const zones = reply.zones[at] ?? 0
     return zones === 0 ? { ...entry, durable: reply.durable } : { ...entry, durable: reply.durable, zones }

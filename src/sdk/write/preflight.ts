@@ -3,25 +3,38 @@
  *
  * This only avoids wasted transfers; the commit still decides. Small puts skip the check while the last reply for their
  * bucket leaves enough quota. That reply is discarded when a commit fails.
+ *
+ * It also finds the buckets that require encryption. Only a bucket that has refused a put for that reason is asked about.
  */
 
-import { asStoreError } from '../../model/errors.ts'
+import { asStoreError, isStoreError } from '../../model/errors.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import { sizeOfBody } from './body.ts'
 import type { MetaCaller } from '../meta/calls.ts'
-import { conditionOf, removalOrCopyOf } from '../call/validate.ts'
+import { conditionOf, type PutOperation, removalOrCopyOf, wirePart } from '../call/validate.ts'
 import type { Call } from '../call/trace.ts'
 import type { CommitOperation } from '../api/types.ts'
+import type { WireEncryption } from '../attributes/to-wire.ts'
 
 const bucketsMax = 1024
 
-type PutOperation = Extract<CommitOperation, { readonly put: unknown }>
+/** The operations of a commit, with the encryption of those puts that have one. */
+export interface Planned {
+  readonly operations: readonly CommitOperation[]
+  encryptionOf(put: PutOperation): WireEncryption | undefined
+}
+
+export function requiresEncryption(error: unknown): boolean {
+  return isStoreError(error) && error.details.reason === 'encryption-required'
+}
 
 export class Preflight {
   readonly #meta: MetaCaller
   readonly #chunkBytes: number
   /** Bytes that small puts may write without another check, by bucket. */
   readonly #left = new Map<string, number>()
+  /** Buckets that may require encryption. */
+  readonly #mayEncrypt = new Set<string>()
 
   constructor(meta: MetaCaller, chunkBytes: number) {
     this.#meta = meta
@@ -30,22 +43,19 @@ export class Preflight {
 
   /**
    * Returns the size that the put may reach. Called before its first byte is sent, and again whenever `bytes` exceeds
-   * the last result. Rejects with the error that the commit of `operations` would get.
+   * the last result. Rejects with the error that the commit would get.
    */
-  async admit(
-    operation: PutOperation,
-    bytes: number,
-    operations: readonly CommitOperation[],
-    call: Call,
-  ): Promise<number> {
+  async admit(operation: PutOperation, bytes: number, planned: Planned, call: Call): Promise<number> {
     const { bucket } = operation.put
-    const size = Math.max(bytes, announced(operation))
+    const size = Math.max(bytes, announced(operation) ?? 0)
+    // A stream cannot start over after its first chunk, so one that may be longer is always checked.
+    const mayGrow = announced(operation) === undefined && bytes >= this.#chunkBytes
     const left = this.#left.get(bucket) ?? -1
-    if (size <= this.#chunkBytes && size <= left) {
+    if (size <= this.#chunkBytes && size <= left && !mayGrow) {
       this.#left.set(bucket, left - size)
       return size
     }
-    const changes = operations.map((one) => toChange(one, one === operation ? size : undefined))
+    const changes = planned.operations.map((one) => toChange(one, one === operation ? size : undefined, planned))
     const more = await this.#ask(changes, call)
     if (this.#left.size >= bucketsMax) this.#left.clear()
     this.#left.set(bucket, more)
@@ -53,8 +63,30 @@ export class Preflight {
   }
 
   /** Discards the cached quotas of a failed commit, because they may be stale. */
-  failed(operations: readonly CommitOperation[]): void {
-    for (const operation of operations) if ('put' in operation) this.#left.delete(operation.put.bucket)
+  failed(operations: readonly CommitOperation[], error: unknown): void {
+    if (this.#mayEncrypt.size >= bucketsMax) this.#mayEncrypt.clear()
+    for (const operation of operations) {
+      if (!('put' in operation)) continue
+      this.#left.delete(operation.put.bucket)
+      if (requiresEncryption(error)) this.#mayEncrypt.add(operation.put.bucket)
+    }
+  }
+
+  mayEncrypt(bucket: string): boolean {
+    return this.#mayEncrypt.has(bucket)
+  }
+
+  /** True if the bucket refuses a put in plain text now. The commit reports any other refusal. */
+  async encrypts({ put: { bucket, key } }: PutOperation, call: Call): Promise<boolean> {
+    try {
+      await this.#ask([{ put: { bucket, key } }], call)
+    } catch (error) {
+      if (requiresEncryption(error)) return true
+      if (asStoreError(error, 'check a commit').outcome === 'unknown') throw error
+      return false
+    }
+    this.#mayEncrypt.delete(bucket)
+    return false
   }
 
   /** Returns the bytes by which the puts could grow before exceeding a quota. */
@@ -69,12 +101,24 @@ export class Preflight {
   }
 }
 
-function announced({ put }: PutOperation): number {
-  return put.size ?? sizeOfBody(put.body) ?? 0
+function announced({ put }: PutOperation): number | undefined {
+  return put.size ?? sizeOfBody(put.body)
 }
 
-function toChange(operation: CommitOperation, size: number | undefined): holdfast.v1.ObjectOperation.$Properties {
+function toChange(
+  operation: CommitOperation,
+  size: number | undefined,
+  planned: Planned,
+): holdfast.v1.ObjectOperation.$Properties {
   if (!('put' in operation)) return removalOrCopyOf(operation)
   const { bucket, key } = operation.put
-  return { put: { bucket, key, size: size ?? announced(operation), condition: conditionOf(operation.put) } }
+  const put = {
+    bucket,
+    key,
+    size: size ?? announced(operation) ?? 0,
+    condition: conditionOf(operation.put),
+    ...wirePart(operation),
+  }
+  const encryption = planned.encryptionOf(operation)
+  return { put: encryption === undefined ? put : { ...put, attributes: { encryption } } }
 }

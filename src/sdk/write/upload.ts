@@ -12,11 +12,14 @@
 import { toHex } from '../../base/bytes.ts'
 import { blockSumsOf, chunkRoot } from '../../core/chunk/sums.ts'
 import { EtagBuilder } from '../../core/object/sums.ts'
-import { asStoreError, StoreError } from '../../model/errors.ts'
+import { plainLength } from '../../core/object/encrypted-size.ts'
+import { asStoreError, StoreError, withOutcome } from '../../model/errors.ts'
 import { limits } from '../../model/limits.ts'
 import type { WriteConcern } from '../../model/states.ts'
 import type { Env } from '../../ports/env.ts'
-import { type BufferPool, type ChunkSource, isInMemory, openBody, type Piece, sizeOfBody } from './body.ts'
+import { type Piece, sizeOfBody } from './body.ts'
+import type { BodyDeps, StoredBytes } from '../body/put-body.ts'
+import type { ClusterVersion } from '../meta/cluster-version.ts'
 import type { ByteBudget } from '../call/byte-budget.ts'
 import { ChunkWrite, neededAcks, type WriteDeps } from './chunk-write.ts'
 import { retryFenced, type Stored, storedBy } from './fenced.ts'
@@ -41,16 +44,22 @@ const chargeMin = 16 * 1024
  */
 const heldByCallerPart = 1 / 2
 
-export interface UploadDeps extends WriteDeps {
+/**
+ * If replicas were lost during an upload, meta recounts its staged pages before the commit. Above `quickPages` pages
+ * the default attempt timeout is too short, so the commit gets `pageMs` per page.
+ */
+const pageMs = 40
+const quickPages = 100
+
+export interface UploadDeps extends WriteDeps, Omit<BodyDeps, 'env'> {
   readonly meta: MetaCaller
+  readonly version: ClusterVersion
   readonly leases: Leases
   /** Bytes of chunks in flight, across all uploads. */
   readonly budget: ByteBudget
   /** Bytes of chunks that wait only for stragglers, across all uploads. */
   readonly stragglers: ByteBudget
-  readonly pool: BufferPool
   readonly turns: PutLimiter
-  readonly chunkBytes: number
   /** Tracks work that continues after a call returns. `Store.close` waits for it. */
   readonly background: (work: Promise<void>) => void
 }
@@ -59,7 +68,6 @@ export interface UploadOptions {
   readonly commitId: string
   readonly copies: number
   readonly concern: WriteConcern
-  readonly size: number | undefined
   /** More chunks are rejected. Without a limit, large manifests are staged in pages. */
   readonly chunksMax: number | undefined
   readonly signal: AbortSignal
@@ -104,6 +112,39 @@ export async function restartIfFenced<T>({ log }: Pick<Env, 'log'>, store: () =>
   }
 }
 
+export function stagedCommitLimit(pages: number): { readonly attemptMs?: number } {
+  return pages > quickPages ? { attemptMs: pages * pageMs } : {}
+}
+
+/** A put that fails before it begins has sent nothing. */
+export function neverBegun(error: unknown): never {
+  throw withOutcome(asStoreError(error, 'commit'), 'definite')
+}
+
+/** Reserves the ids of one upload. A failure is definite, because nothing was written yet. */
+export async function openLease(leases: Leases, ids: number, signal: AbortSignal): Promise<LeaseUse> {
+  try {
+    return await leases.open(signal, ids)
+  } catch (error) {
+    throw withOutcome(asStoreError(error, 'open a writer lease'), 'definite')
+  }
+}
+
+/** After a commit, stragglers continue in the background for up to two seconds and keep the lease open. */
+export async function endUploads(
+  { background }: UploadDeps,
+  uploads: readonly Uploaded[],
+  lease: LeaseUse,
+  failure: StoreError | undefined,
+): Promise<void> {
+  const finished = Promise.all(uploads.map((upload) => upload.close(failure))).then(
+    () => lease.close(failure !== undefined),
+    () => lease.close(true),
+  )
+  if (failure !== undefined) await finished
+  else background(finished)
+}
+
 /** Only a single-operation commit can stage its manifest. */
 export function tooManyTogether(chunkBytes: number): StoreError {
   const most = limits.pageChunksMax * chunkBytes
@@ -137,6 +178,7 @@ export class Upload {
   readonly #etag = new EtagBuilder()
   readonly #running = new Set<ChunkWrite>()
   readonly #startMs: number
+  readonly #source: StoredBytes
   #page: ChunkWrite[] = []
   #staged = 0
   #stagedChunks = 0
@@ -150,19 +192,20 @@ export class Upload {
   /** Called when the last running write ends. */
   #onQuiet: (() => void) | undefined
 
-  private constructor(deps: UploadDeps, options: UploadOptions, lease: LeaseUse) {
+  private constructor(deps: UploadDeps, source: StoredBytes, options: UploadOptions, lease: LeaseUse) {
     this.#deps = deps
     this.#options = options
+    this.#source = source
     this.#lease = lease
     this.#scope = new Scope(deps.env.clock, { signal: options.signal }, 'put')
     this.#startMs = deps.env.clock.monotonicMs()
   }
 
   /** Stores the whole body; resolves when every chunk meets its concern. Call `close` in any case afterwards. */
-  static async run(deps: UploadDeps, body: Body, options: UploadOptions, lease: LeaseUse): Promise<Upload> {
-    const upload = new Upload(deps, options, lease)
+  static async run(deps: UploadDeps, source: StoredBytes, options: UploadOptions, lease: LeaseUse): Promise<Upload> {
+    const upload = new Upload(deps, source, options, lease)
     try {
-      await upload.#store(body)
+      await upload.#store()
       return upload
     } catch (error) {
       const failure = asStoreError(error, 'put')
@@ -171,40 +214,12 @@ export class Upload {
     }
   }
 
-  async #store(body: Body): Promise<void> {
-    const size = this.#options.size ?? sizeOfBody(body)
-    const source = openBody(body, this.#deps.pool, this.#deps.chunkBytes, size)
-    let failure: Error | undefined
-    try {
-      await this.#storeAll(source, isInMemory(body) && this.#options.concern === 'all' ? heldByCallerPart : 1)
-    } catch (error) {
-      failure = error as Error
-      throw error
-    } finally {
-      // Not awaited: a source that hangs on close must not delay the result.
-      source
-        .close(failure)
-        .catch((error: unknown) => this.#deps.env.log.debug('body not closed', { reason: String(error) }))
-    }
-  }
-
-  /** Rejects a body that differs from its declared size, as soon as it is too large or when it ends (`more` is 0). */
-  #checkSize(more: number): void {
-    const { size } = this.#options
-    const given = this.#etag.size + more
-    if (size === undefined || given === size || (more > 0 && given < size)) return
-    const gave = more > 0 ? `${given} bytes or more` : `${given} bytes`
-    throw new StoreError(
-      'INVALID_ARGUMENT',
-      `put: the body gave ${gave} but ${size} were announced: nothing was stored`,
-    )
-  }
-
-  /** `part`: budget charge per byte. */
-  async #storeAll(source: ChunkSource, part: number): Promise<void> {
+  async #store(): Promise<void> {
+    const source = this.#source
+    // Budget charge per byte.
+    const part = source.isHeldByCaller && this.#options.concern === 'all' ? heldByCallerPart : 1
     for (;;) {
       const piece = await withSignal(this.#options.sourced(source.next()), this.#scope.signal)
-      this.#checkSize(piece?.bytes.length ?? 0)
       if (piece === undefined) break
       if (this.#page.length === this.#options.chunksMax) throw tooManyTogether(this.#deps.chunkBytes)
       const bytes = this.#etag.size + piece.bytes.length
@@ -262,7 +277,7 @@ export class Upload {
   #follow(write: ChunkWrite, piece: Piece, release: () => void): void {
     write.met
       .then(() => {
-        this.#stored += write.length
+        this.#stored += this.#source.isEncrypted ? plainLength(write.length) : write.length
         this.#reportProgress()
       })
       .catch((error: unknown) => this.#scope.abort(asStoreError(error, 'put')))

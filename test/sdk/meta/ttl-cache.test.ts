@@ -3,13 +3,14 @@
 import { expect } from 'chai'
 import { openedBytes, type OpenedObject } from '../../../src/sdk/read/download.ts'
 import { TtlCache } from '../../../src/sdk/meta/ttl-cache.ts'
+import { v1 } from '../../../src/wire/messages.ts'
 import { ManualClock } from '../../support/fakes/manual-clock.ts'
 
 function opened(version: number, chunks: number): OpenedObject {
   const chunk = { id: 1, length: 1, root: new Uint8Array(8), candidates: [] }
   return {
     record: { bucket: 'b', key: 'k', size: 1, etag: '', version, modifiedMs: 0, contentType: '', chunks },
-    metadata: {},
+    entry: new v1.ObjectEntry(),
     manifest: { manifest: 'm', pages: 1, first: Array.from({ length: chunks }, () => chunk), chunkBytes: 0 },
   }
 }

@@ -2,7 +2,7 @@
 
 import { expect } from 'chai'
 import { isStoreError } from '../../../src/model/errors.ts'
-import { textOf } from '../../../src/sdk/objects.ts'
+import { textOf } from '../../../src/sdk/read/opened-version.ts'
 
 function refusalOf(bytes: Uint8Array): string {
   try {

@@ -130,6 +130,7 @@ export class SecureCluster implements SimContext {
       clock: simClock(this.world, host),
       entropy: simEntropy(this.random.fork(`${host.id} entropy ${host.incarnation}`)),
       hasher: simHasher,
+      crypto: nodeCrypto,
       net: this.net.client(host),
       log: simLog(this.world, host.id, (event) => this.logs.push(event)),
       metrics: simMetrics,

@@ -29,6 +29,7 @@ export function createCallerCalls(deps: HandlerDeps): Pick<MetaCalls, 'diskGener
             : '',
       mode: deps.env.security?.mode() ?? 'off',
       actions: Object.keys(clusterActions),
+      clusterVersion: deps.machine.cluster()?.version ?? 0,
     }),
   }
 }

@@ -1,0 +1,34 @@
+/**
+ * Bounds the memory of chunks that are being gathered from streams. Nobody waits for it, so stalled bodies cannot starve
+ * others: as it runs low, chunks get smaller.
+ *
+ * Invariant: the total is at most the budget plus `smallestBytes` for each stream.
+ */
+
+import { limits } from '../../model/limits.ts'
+
+const smallestBytes = 2 * limits.blockBytes
+/** One chunk takes at most this share of what is free. */
+const share = 1 / 8
+
+export class GatherBudget {
+  #free: number
+
+  constructor(bytes: number) {
+    this.#free = bytes
+  }
+
+  /** Returns `wanted`, or a smaller whole number of blocks. Release that many bytes afterwards. */
+  reserve(wanted: number): number {
+    let bytes = wanted
+    while (bytes > smallestBytes && bytes > this.#free * share) {
+      bytes = Math.max(smallestBytes, Math.floor(bytes / 4 / limits.blockBytes) * limits.blockBytes)
+    }
+    this.#free -= bytes
+    return bytes
+  }
+
+  release(bytes: number): void {
+    this.#free += bytes
+  }
+}

@@ -1,0 +1,43 @@
+/**
+ * Confirms the cluster version before a call sends new fields, because a leader of version 0.2 would drop them without an
+ * error. A version is raised only when all nodes support it, and is never lowered, so one confirmation lasts.
+ */
+
+import { asStoreError, StoreError, withOutcome } from '../../model/errors.ts'
+import { s3Version } from '../../model/objects/attributes.ts'
+import type { Call } from '../call/trace.ts'
+import type { MetaCaller } from './calls.ts'
+
+export class ClusterVersion {
+  readonly #meta: MetaCaller
+  #hasS3 = false
+
+  constructor(meta: MetaCaller) {
+    this.#meta = meta
+  }
+
+  /** Rejects with INCOMPATIBLE_VERSION below cluster version 3. `feature` names what needs it. */
+  async requireS3(feature: string, call: Call): Promise<void> {
+    if (this.#hasS3) return
+    if (!(await this.#ask(call))) {
+      const advice = 'update all nodes, then run `holdfast upgrade`'
+      throw new StoreError('INCOMPATIBLE_VERSION', `${feature} needs cluster version ${s3Version}: ${advice}`)
+    }
+    this.#hasS3 = true
+  }
+
+  async #ask(call: Call): Promise<boolean> {
+    const hasS3 = async (): Promise<boolean> => (await this.#meta.call('whoAmI', {}, call)).clusterVersion >= s3Version
+    try {
+      if (await hasS3()) return true
+      // A follower may lag. Only the leader answers this call, so the next one goes there too.
+      await this.#meta.call('diskGenerations', {}, call)
+      return await hasS3()
+    } catch (error) {
+      const failure = asStoreError(error, 'read the cluster version')
+      // An older node does not know these calls.
+      if (failure.code === 'INVALID_ARGUMENT') return false
+      throw withOutcome(failure, 'definite')
+    }
+  }
+}

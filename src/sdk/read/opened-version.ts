@@ -1,0 +1,85 @@
+/** What a get returns: one range of an opened version. */
+
+import { fromUtf8 } from '../../base/bytes.ts'
+import { type ByteRange, spanOfRange } from '../../core/object/range.ts'
+import { StoreError } from '../../model/errors.ts'
+import type { ObjectHead } from '../api/object-types.ts'
+import type { CallLimits, StoredVersion } from '../api/types.ts'
+import { headOf } from '../attributes/from-wire.ts'
+import type { OperationTrace } from '../call/trace.ts'
+import { download, type DownloadDeps, downloadWhole, type OpenedObject, type Reading } from './download.ts'
+
+/** Throws INVALID_ARGUMENT when `bytes` are not UTF-8 or too long for a string. */
+export function textOf(bytes: Uint8Array, doing: string): string {
+  let text: string | undefined
+  try {
+    text = fromUtf8(bytes)
+  } catch (error) {
+    const why = `${bytes.length} bytes of text are more than a string can hold: read them with stream() or bytes()`
+    throw new StoreError('INVALID_ARGUMENT', `${doing}: ${why}`, { cause: error })
+  }
+  if (text === undefined) throw new StoreError('INVALID_ARGUMENT', `${doing}: the bytes are not UTF-8 text`)
+  return text
+}
+
+/** The limits apply to each read. */
+interface Source extends CallLimits {
+  readonly deps: DownloadDeps
+  readonly trace: OperationTrace
+  readonly opened: OpenedObject
+}
+
+export class OpenedVersion implements StoredVersion {
+  readonly #source: Source
+  #head: ObjectHead | undefined
+  readonly bucket: string
+  readonly key: string
+  readonly size: number
+  readonly etag: string
+  readonly version: number
+  readonly modifiedMs: number
+  readonly contentType: string
+  readonly chunks: number
+  readonly metadata: StoredVersion['metadata']
+  readonly length: number
+  // These are closures, because callers may destructure them.
+  readonly stream: StoredVersion['stream']
+  readonly bytes: StoredVersion['bytes']
+  readonly text: StoredVersion['text']
+  readonly range: StoredVersion['range']
+
+  /** Throws INVALID_ARGUMENT for a bad range. */
+  constructor(source: Source, range: ByteRange | undefined) {
+    const { opened, trace, signal, timeoutMs } = source
+    const { record, manifest } = opened
+    const { env, meta, streams, retryMs, budget } = source.deps
+    const span = spanOfRange(record.size, range)
+    const begin = (): Reading => ({ env, meta, streams, retryMs, budget, trace: trace.part('read') })
+    const bytes = (): Promise<Uint8Array> => downloadWhole(begin, manifest, span, source)
+    this.#source = source
+    this.bucket = record.bucket
+    this.key = record.key
+    this.size = record.size
+    this.etag = record.etag
+    this.version = record.version
+    this.modifiedMs = record.modifiedMs
+    this.contentType = record.contentType
+    this.chunks = record.chunks
+    this.metadata = { ...opened.entry.metadata }
+    this.length = span.end - span.start
+    this.stream = ({ lend = false } = {}) => download(begin, manifest, span, { lend, signal, timeoutMs })
+    this.bytes = bytes
+    this.text = async () => textOf(await bytes(), `get ${record.bucket}/${record.key}`)
+    this.range = (first, last = Number.MAX_SAFE_INTEGER) => new OpenedVersion(source, [first, last])
+  }
+
+  /** Built on demand, because most gets do not need it. */
+  get head(): ObjectHead {
+    return (this.#head ??= headOf(this.#source.opened.entry, this.bucket))
+  }
+
+  /** The data key of an encrypted version. Static, so that it is no member of what the caller gets. */
+  static dataKeyOf(version: OpenedVersion): Uint8Array | undefined {
+    return version.#source.opened.manifest.key?.dataKey
+  }
+}

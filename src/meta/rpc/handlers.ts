@@ -32,6 +32,7 @@ import {
   statChunk,
 } from './data/reads.ts'
 import { createObjectCalls } from './data/object-calls.ts'
+import { withObjectKeys } from './data/key-calls.ts'
 import { recordDisks } from './data/record-disks.ts'
 import {
   chunkId,
@@ -68,6 +69,11 @@ const placeListMax = 1_024
 
 /** Every handler rejects with a StoreError. */
 export function createCalls(deps: HandlerDeps): MetaCalls {
+  return withObjectKeys(deps, storedFormCalls(deps))
+}
+
+/** These handlers see data keys only in their stored form. */
+function storedFormCalls(deps: HandlerDeps): MetaCalls {
   const { env, control } = deps
   const now = (): number => env.clock.wallMs()
   const write = (command: Command, ticket?: Ticket, caller?: Caller): Promise<Accepted> =>

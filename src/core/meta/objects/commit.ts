@@ -7,6 +7,7 @@
  */
 
 import { assert } from '../../../base/assert.ts'
+import { toHex } from '../../../base/bytes.ts'
 import { checkBucketName, quote } from '../../../model/names.ts'
 import { s3Version } from '../../../model/objects/attributes.ts'
 import { limits } from '../../../model/limits.ts'
@@ -202,8 +203,12 @@ function sourceOf(tx: Transaction, { fromBucket, fromKey }: Copy, options: Opera
   checkVersionId(fromVersionId)
   const found = findVersion(tx, mustBucket(tx, fromBucket).number, fromKey, fromVersionId)
   const { object } = mustHaveContent(found, fromBucket, fromKey, fromVersionId)
-  if (!hasS3Etag(object, fromIfMatch)) {
-    const name = quote(`${fromBucket}/${fromKey}`)
+  const name = quote(`${fromBucket}/${fromKey}`)
+  if (options.attributes?.encryption !== undefined) {
+    demand(object.attributes?.encryption !== undefined, `the source ${name} is not encrypted: read and put it instead`)
+    // A data key fits only the stored bytes that it came with. Another put of the same text has the same S3 ETag.
+    if (toHex(object.etag) !== fromIfMatch) refuse('CHANGED', `the source ${name} was replaced: copy it again`)
+  } else if (!hasS3Etag(object, fromIfMatch)) {
     refuse('CONDITION_FAILED', `the source ${name} has another S3 ETag: the if-match condition failed`)
   }
   return object
@@ -219,7 +224,7 @@ function copiedAttributes(source: ObjectRecord, { attributes: given }: Operation
     checksum: given?.checksum ?? old?.checksum,
     headers: given?.headers ?? old?.headers,
     tags: given?.tags ?? old?.tags,
-    encryption: old?.encryption,
+    encryption: old?.encryption && { ...(given?.encryption ?? old.encryption), plainSize: old.encryption.plainSize },
     parts: old?.parts,
   }
 }

@@ -88,12 +88,6 @@ export function toOptions(operation: holdfast.v1.ObjectOperation, caller: Callin
   const ifS3Match = optionalToken((put ?? operation.delete ?? copy)?.condition?.ifS3Match)
   const attributes = newAttributes((put ?? copy)?.attributes, caller)
   if (!copy) return ifS3Match === undefined && attributes === undefined ? undefined : { ifS3Match, attributes }
-  if (attributes?.encryption !== undefined) {
-    throw new StoreError(
-      'INVALID_ARGUMENT',
-      'a copy keeps the encryption of its source: read and put the object instead',
-    )
-  }
   checkVersionId(copy.fromVersionId)
   const options: OperationOptions = {
     ifS3Match,

@@ -16,6 +16,7 @@ import { StoreError } from '../../../model/errors.ts'
 import { type ChunkId, type DiskNumber, formatChunkId } from '../../../model/ids.ts'
 import { limits } from '../../../model/limits.ts'
 import { checkBucketName, checkKey, isCleanPath, keyBytesMax, quote } from '../../../model/names.ts'
+import { nullVersionId } from '../../../model/objects/attributes.ts'
 import { type ReplicaState, replicaStates } from '../../../model/states.ts'
 import { hexId, safeCounter } from '../../../wire/checks.ts'
 import type { holdfast } from '../../../wire/messages.ts'
@@ -79,7 +80,9 @@ export async function openObject(
       details: { reason: 'key-required' },
     })
   }
-  if (record.version === request.knownVersion && record.manifest === request.knownManifest) return { unchanged: true }
+  const isKnown = record.version === request.knownVersion && record.manifest === request.knownManifest
+  // Enabling versioning gives an object the id `null` without raising its version.
+  if (isKnown && shownId !== nullVersionId) return { unchanged: true }
   const object = openedEntry(request, record, shownId, attributes)
   const chunks = chunksOf(points, record, request.withChunks)
   if (chunks === undefined) {

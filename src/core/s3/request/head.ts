@@ -1,0 +1,151 @@
+/** Reads a request's line and headers: which bucket and key it names, and who sent it over which transport. */
+
+import { utf8Length } from '../../../base/bytes.ts'
+import { keyBytesMax } from '../../../model/names.ts'
+import { S3Error } from '../errors.ts'
+import { decodePath, parseQuery, type QueryPair, rawText } from './uri.ts'
+
+/** Names in lower case. Values hold one byte in each character. */
+export type HeaderValues = Readonly<Record<string, string | undefined>>
+
+export interface RawHead {
+  readonly method: string
+  /** The path and query, still encoded. */
+  readonly target: string
+  /** Names and values in turn. */
+  readonly rawHeaders: readonly string[]
+  /** The peer's IP address. */
+  readonly from: string
+  readonly isTls: boolean
+}
+
+export interface Site {
+  /** In lower case. `BUCKET.DOMAIN` names a bucket. */
+  readonly domains: readonly string[]
+  readonly isTrustedProxy: (address: string) => boolean
+}
+
+export interface RequestHead {
+  readonly method: string
+  readonly rawPath: string
+  readonly path: string
+  readonly pairs: readonly QueryPair[]
+  readonly query: ReadonlyMap<string, string>
+  /** `host` is the one that the client used. The bucket and the signature are both taken from it. */
+  readonly headers: HeaderValues
+  readonly bucket: string
+  readonly key: string
+  readonly isVirtualHost: boolean
+  readonly sourceIp: string
+  readonly isTls: boolean
+}
+
+const noQuery: ReadonlyMap<string, string> = new Map()
+
+/** Repeated headers are joined with a bare comma, as both signature versions do. */
+function headersOf(raw: readonly string[]): Record<string, string | undefined> {
+  const headers = Object.create(null) as Record<string, string | undefined>
+  for (let at = 0; at < raw.length; at += 2) {
+    const name = (raw[at] as string).toLowerCase()
+    const before = headers[name]
+    headers[name] = before === undefined ? raw[at + 1] : `${before},${raw[at + 1]}`
+  }
+  return headers
+}
+
+/** The longest domain decides, so that `s3.example.com` is not the bucket `s3` of `example.com`. */
+function bucketOfHost(host: string, domains: readonly string[]): string | undefined {
+  if (domains.length === 0) return undefined
+  const name = host.toLowerCase().replace(/\.?(:\d*)?$/, '')
+  let longest = ''
+  for (const domain of domains) {
+    if (domain.length > longest.length && (name === domain || name.endsWith(`.${domain}`))) longest = domain
+  }
+  return longest === '' ? undefined : name.slice(0, -longest.length - 1) || undefined
+}
+
+/** A proxy appends to what the client sent, so only the last value is the proxy's own. */
+function lastOf(list: string | undefined): string | undefined {
+  return list?.slice(list.lastIndexOf(',') + 1).trim() || undefined
+}
+
+/** The nearest address that is not a trusted proxy. The client may have forged those before it. */
+function clientOf(forwardedFor: string | undefined, peer: string, { isTrustedProxy }: Site): string {
+  if (forwardedFor === undefined) return peer
+  const hops = forwardedFor.split(',').map((hop) => hop.trim().replace(/^\[(.*)\](?::\d+)?$|^([\d.]+):\d+$/, '$1$2'))
+  return hops.findLast((hop) => !isTrustedProxy(hop)) ?? hops[0] ?? peer
+}
+
+/** Throws InvalidURI, InvalidArgument or KeyTooLongError. */
+export function readHead({ method, target, rawHeaders, from, isTls }: RawHead, site: Site): RequestHead {
+  const headers = headersOf(rawHeaders)
+  // A client that takes the gateway for a forward proxy sends the whole URL.
+  const local = target.startsWith('/') ? target : target.replace(/^https?:\/\/[^/?]*\/?/i, '/')
+  if (!local.startsWith('/')) throw new S3Error('InvalidURI', "Couldn't parse the specified URI.")
+  const queryAt = local.indexOf('?')
+  const rawPath = queryAt < 0 ? local : local.slice(0, queryAt)
+  const pairs = parseQuery(queryAt < 0 ? '' : local.slice(queryAt + 1))
+  const path = decodePath(rawPath)
+  const isProxied = site.isTrustedProxy(from)
+  if (isProxied) headers['host'] = lastOf(headers['x-forwarded-host']) ?? headers['host']
+  const scheme = isProxied ? lastOf(headers['x-forwarded-proto']) : undefined
+  const hosted = bucketOfHost(headers['host'] ?? '', site.domains)
+  const keyAt = hosted === undefined ? path.indexOf('/', 1) : 0
+  const bucket = hosted ?? (keyAt < 0 ? path.slice(1) : path.slice(1, keyAt))
+  const key = keyAt < 0 ? '' : path.slice(keyAt + 1)
+  if (bucket === '' && key !== '') throw new S3Error('InvalidURI', 'The path has a key but no bucket.')
+  if (key.length * 3 > keyBytesMax && utf8Length(key) > keyBytesMax) {
+    const fields = { Size: String(utf8Length(key)), MaxSizeAllowed: String(keyBytesMax) }
+    throw new S3Error('KeyTooLongError', 'Your key is too long', { fields })
+  }
+  return {
+    method,
+    rawPath,
+    path,
+    pairs,
+    query: pairs.length === 0 ? noQuery : queryOf(pairs),
+    headers,
+    bucket,
+    key,
+    isVirtualHost: hosted !== undefined,
+    sourceIp: isProxied ? clientOf(headers['x-forwarded-for'], from, site) : from,
+    isTls: scheme === undefined ? isTls : scheme.toLowerCase() === 'https',
+  }
+}
+
+/** SigV4 sorts the values of a repeated parameter, so their order is not signed and must not decide anything. */
+function queryOf(pairs: readonly QueryPair[]): ReadonlyMap<string, string> {
+  const query = new Map<string, string>()
+  for (const [name, value] of pairs) {
+    if ((query.get(name) ?? value) !== value) {
+      throw new S3Error('InvalidArgument', 'A query parameter has several values.', { fields: { ArgumentName: name } })
+    }
+    query.set(name, value)
+  }
+  return query
+}
+
+/** False for a value that could end its header line, or that HTTP cannot carry. */
+export function isHeaderValue(value: string): boolean {
+  return !/[^\t -~\u0080-\u00ff]/.test(value)
+}
+
+export function isHeaderName(name: string): boolean {
+  return /^[\w!#$%&'*+.^`|~-]+$/.test(name)
+}
+
+/** The headers, and the `x-amz-*` parameters that stand for headers in a presigned URL. A real header wins. */
+export function withQueryHeaders({ headers, pairs }: Pick<RequestHead, 'headers' | 'pairs'>): HeaderValues {
+  let all: Record<string, string | undefined> | undefined
+  for (const [given, text] of pairs) {
+    if (!/^x-amz-/i.test(given)) continue
+    const [name, value] = [given.toLowerCase(), rawText(text)]
+    if (!isHeaderName(name) || !isHeaderValue(value)) {
+      const fields = { ArgumentName: given }
+      throw new S3Error('InvalidArgument', 'A query parameter cannot be used as a header.', { fields })
+    }
+    all ??= Object.assign(Object.create(null) as Record<string, string | undefined>, headers)
+    all[name] ??= value
+  }
+  return all ?? headers
+}

@@ -1,0 +1,25 @@
+/** What a request says about its sender. It is proved once the key's secret has been looked up. */
+
+import { S3Error } from '../errors.ts'
+import type { ChunkVerifier } from '../request/aws-chunked.ts'
+import type { Signer } from './signer.ts'
+
+export interface Claim {
+  readonly accessKeyId: string
+  /** The values of the condition keys `s3:signatureversion` and `s3:authType`. */
+  readonly version: 'AWS' | 'AWS4-HMAC-SHA256'
+  readonly authType: 'REST-HEADER' | 'REST-QUERY-STRING' | 'POST'
+  /** Undefined if the signature does not tell. */
+  readonly signedMs: number | undefined
+  /** Throws SignatureDoesNotMatch. */
+  verify(signer: Signer, secret: string): void
+  /** Only SigV4 can sign chunks. */
+  chunks?(signer: Signer, secret: string): ChunkVerifier
+}
+
+/** `fields` shows what the server signed, because a proxy that rewrites a header is the usual cause. */
+export function mismatch(accessKeyId: string, fields: Readonly<Record<string, string>>): S3Error {
+  const message =
+    'The request signature we calculated does not match the signature you provided. Check your key and signing method.'
+  return new S3Error('SignatureDoesNotMatch', message, { fields: { AWSAccessKeyId: accessKeyId, ...fields } })
+}

@@ -1,0 +1,83 @@
+/** The computations of SigV4 and SigV2, over hash functions that the caller supplies. */
+
+import { utf8 } from '../../../base/bytes.ts'
+import { type QueryPair, uriEncode } from '../request/uri.ts'
+
+/** `latin1` for text that holds one byte in each character. */
+export type TextEncoding = 'latin1' | 'utf8'
+
+export interface RunningHash {
+  update(data: Uint8Array): RunningHash
+  update(data: string, encoding: TextEncoding): RunningHash
+  digest(): Uint8Array
+  digest(encoding: 'hex' | 'base64'): string
+}
+
+/** The part of node:crypto that signatures need. */
+export interface Hashing {
+  createHash(algorithm: 'sha256'): RunningHash
+  createHmac(algorithm: 'sha256' | 'sha1', key: Uint8Array | string): RunningHash
+  timingSafeEqual(a: Uint8Array, b: Uint8Array): boolean
+}
+
+export const v4Algorithm = 'AWS4-HMAC-SHA256'
+export const emptySha256 = 'e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855'
+const keysMax = 1024
+
+export class Signer {
+  readonly hashing: Hashing
+  /** By scope and secret. Deriving a key takes four HMACs, and a client uses it for a day. */
+  readonly #keys = new Map<string, Uint8Array>()
+
+  constructor(hashing: Hashing) {
+    this.hashing = hashing
+  }
+
+  /** `scope` is `DATE/REGION/s3/aws4_request`. */
+  key(secret: string, scope: string): Uint8Array {
+    const name = `${scope}/${secret}`
+    const known = this.#keys.get(name)
+    if (known !== undefined) return known
+    let key = utf8(`AWS4${secret}`)
+    for (const part of scope.split('/')) key = this.hashing.createHmac('sha256', key).update(part, 'utf8').digest()
+    if (this.#keys.size >= keysMax) this.#keys.clear()
+    this.#keys.set(name, key)
+    return key
+  }
+
+  sha256(text: string, encoding: TextEncoding = 'latin1'): string {
+    return this.hashing.createHash('sha256').update(text, encoding).digest('hex')
+  }
+
+  signV4(key: Uint8Array, text: string): string {
+    return this.hashing.createHmac('sha256', key).update(text, 'utf8').digest('hex')
+  }
+
+  signV2(secret: string, text: string, encoding: TextEncoding): string {
+    return this.hashing.createHmac('sha1', secret).update(text, encoding).digest('base64')
+  }
+
+  /** Compares in constant time. */
+  matches(expected: string, given: string): boolean {
+    const [a, b] = [utf8(expected), utf8(given)]
+    return a.length === b.length && this.hashing.timingSafeEqual(a, b)
+  }
+}
+
+function compare(a: string, b: string): number {
+  return a < b ? -1 : Number(a > b)
+}
+
+export function canonicalQuery(pairs: readonly QueryPair[]): string {
+  if (pairs.length === 0) return ''
+  return pairs
+    .map(([name, value]): QueryPair => [uriEncode(name), uriEncode(value)])
+    .sort((a, b) => compare(a[0], b[0]) || compare(a[1], b[1]))
+    .map(([name, value]) => `${name}=${value}`)
+    .join('&')
+}
+
+/** The encodings to try. Node and Python clients send a header as Latin-1, but sign it as UTF-8. */
+export function encodingsOf(text: string): readonly TextEncoding[] {
+  return /[\u0080-\u00ff]/.test(text) ? ['latin1', 'utf8'] : ['latin1']
+}

@@ -1,0 +1,182 @@
+/**
+ * Signature Version 4, in the Authorization header or in a presigned URL. Any region is accepted.
+ *
+ * Invariant: the host and every `x-amz-*` header of an accepted request are signed.
+ */
+
+import { S3Error, type S3ErrorCode } from '../errors.ts'
+import type { ChunkVerifier } from '../request/aws-chunked.ts'
+import { unsignedPayload } from '../request/body-plan.ts'
+import type { RequestHead } from '../request/head.ts'
+import { uriEncode } from '../request/uri.ts'
+import { type Claim, mismatch } from './claim.ts'
+import { canonicalQuery, emptySha256, encodingsOf, type Signer, v4Algorithm } from './signer.ts'
+import { checkedRequestTime, checkExpiry, expiresSecondsMax, formatAmzDate, parseAmzDate, skewMsMax } from './times.ts'
+
+export interface Credential {
+  readonly accessKeyId: string
+  readonly scope: string
+}
+
+interface Signed extends Credential {
+  readonly authType: Claim['authType']
+  readonly amzDate: string
+  readonly signedMs: number
+  readonly signedHeaders: string
+  readonly payloadHash: string
+  readonly signature: string
+}
+
+/** Throws an error with `code` unless `text` is a credential for S3 and for the day of `amzDate`. */
+export function parseCredential(text: string, amzDate: string, code: S3ErrorCode): Credential {
+  const match = /^([^/]+)\/((\d{8})\/[^/]{0,64}\/([^/]{1,64})\/aws4_request)$/.exec(text)
+  if (match === null) {
+    throw new S3Error(code, 'The credential is malformed; expecting "<YOUR-AKID>/YYYYMMDD/REGION/s3/aws4_request".')
+  }
+  if (match[4] !== 's3') {
+    if (code !== 'AuthorizationHeaderMalformed') throw new S3Error(code, 'The credential is not for the service "s3".')
+    throw new S3Error('NotImplemented', `This endpoint serves only s3, not the service "${match[4]}".`)
+  }
+  if (!amzDate.startsWith(match[3] as string)) {
+    throw new S3Error(code, 'Invalid credential date. Date is not the same as X-Amz-Date.')
+  }
+  return { accessKeyId: match[1] as string, scope: match[2] as string }
+}
+
+function canonicalHeaders({ headers }: RequestHead, signedHeaders: string): string {
+  const names = signedHeaders.split(';')
+  let unsigned = names.includes('host') ? undefined : 'host'
+  for (const name in headers) {
+    // The payload hash is signed in a line of its own.
+    if (name.startsWith('x-amz-') && name !== 'x-amz-content-sha256' && !names.includes(name)) unsigned = name
+  }
+  if (unsigned !== undefined) {
+    const message = 'There were headers present in the request which were not signed'
+    throw new S3Error('AccessDenied', message, { fields: { HeadersNotSigned: unsigned } })
+  }
+  let text = ''
+  for (const name of names) {
+    const value = headers[name] ?? ''
+    text += `${name}:${/ {2}|\t/.test(value) ? value.replaceAll(/[ \t]+/g, ' ') : value}\n`
+  }
+  return text
+}
+
+class V4Claim implements Claim {
+  readonly version = v4Algorithm
+  readonly accessKeyId: string
+  readonly authType: Claim['authType']
+  readonly signedMs: number
+  readonly #head: RequestHead
+  readonly #signed: Signed
+
+  constructor(head: RequestHead, signed: Signed) {
+    this.accessKeyId = signed.accessKeyId
+    this.authType = signed.authType
+    this.signedMs = signed.signedMs
+    this.#head = head
+    this.#signed = signed
+  }
+
+  verify(signer: Signer, secret: string): void {
+    const { method, path, rawPath, pairs } = this.#head
+    const { amzDate, scope, signedHeaders, payloadHash, signature } = this.#signed
+    const key = signer.key(secret, scope)
+    const query = canonicalQuery(this.authType === 'REST-HEADER' ? pairs : pairs.filter(([name]) => name !== 'X-Amz-Signature'))
+    const rest = `${query}\n${canonicalHeaders(this.#head, signedHeaders)}\n${signedHeaders}\n${payloadHash}`
+    const canonicalPath = uriEncode(path, true)
+    let shown: Record<string, string> | undefined
+    // Some clients sign the path as they send it. Both spellings name the same key.
+    for (const signedPath of canonicalPath === rawPath ? [rawPath] : [canonicalPath, rawPath]) {
+      const request = `${method}\n${signedPath}\n${rest}`
+      for (const encoding of encodingsOf(request)) {
+        const text = `${v4Algorithm}\n${amzDate}\n${scope}\n${signer.sha256(request, encoding)}`
+        if (signer.matches(signer.signV4(key, text), signature)) return
+        shown ??= { StringToSign: text, SignatureProvided: signature, CanonicalRequest: request }
+      }
+    }
+    throw mismatch(this.accessKeyId, shown ?? {})
+  }
+
+  chunks(signer: Signer, secret: string): ChunkVerifier {
+    const { amzDate, scope } = this.#signed
+    const key = signer.key(secret, scope)
+    let previous = this.#signed.signature
+    let hash = signer.hashing.createHash('sha256')
+    const check = (kind: string, hashes: string, signature: string): void => {
+      const text = `${v4Algorithm}-${kind}\n${amzDate}\n${scope}\n${previous}\n${hashes}`
+      if (!signer.matches(signer.signV4(key, text), signature)) {
+        throw mismatch(this.accessKeyId, { StringToSign: text, SignatureProvided: signature })
+      }
+      previous = signature
+    }
+    return {
+      update: (data) => void hash.update(data),
+      endChunk: (signature) => {
+        check('PAYLOAD', `${emptySha256}\n${hash.digest('hex')}`, signature)
+        hash = signer.hashing.createHash('sha256')
+      },
+      checkTrailer: (text, signature) => check('TRAILER', signer.sha256(text), signature),
+    }
+  }
+}
+
+/** Without the header, only a request without a body has a known hash. curl before version 8 leaves it out. */
+function payloadHashOf({ headers }: RequestHead): string {
+  const hash = headers['x-amz-content-sha256']
+  if (hash !== undefined) return hash
+  if ((headers['content-length'] ?? '0') === '0' && headers['transfer-encoding'] === undefined) return emptySha256
+  throw new S3Error('InvalidRequest', 'Missing required header for this request: x-amz-content-sha256')
+}
+
+export function headerClaimV4(head: RequestHead, authorization: string, nowMs: number): Claim {
+  let credential: string | undefined
+  let signedHeaders: string | undefined
+  let signature: string | undefined
+  for (const part of authorization.slice(v4Algorithm.length).split(/[ ,]+/)) {
+    const value = part.slice(part.indexOf('=') + 1)
+    if (part.startsWith('Credential=')) credential = value
+    else if (part.startsWith('SignedHeaders=')) signedHeaders = value
+    else if (part.startsWith('Signature=')) signature = value
+  }
+  if (!credential || !signedHeaders || !signature) {
+    const message = 'The authorization header is malformed; it needs Credential, SignedHeaders and Signature.'
+    throw new S3Error('AuthorizationHeaderMalformed', message)
+  }
+  const time = head.headers['x-amz-date'] ?? head.headers['date']
+  const signedMs = checkedRequestTime(time, nowMs)
+  const amzDate = time?.length === 16 ? time : formatAmzDate(signedMs)
+  const { accessKeyId, scope } = parseCredential(credential, amzDate, 'AuthorizationHeaderMalformed')
+  const payloadHash = payloadHashOf(head)
+  const authType = 'REST-HEADER'
+  return new V4Claim(head, { accessKeyId, scope, authType, amzDate, signedMs, signedHeaders, payloadHash, signature })
+}
+
+export function queryClaimV4(head: RequestHead, nowMs: number): Claim {
+  const code = 'AuthorizationQueryParametersError'
+  const required = (name: string): string => {
+    const value = head.query.get(`X-Amz-${name}`)
+    if (value) return value
+    throw new S3Error(code, `Query-string authentication version 4 requires the parameter X-Amz-${name}.`)
+  }
+  if (required('Algorithm') !== v4Algorithm) throw new S3Error(code, `X-Amz-Algorithm only supports "${v4Algorithm}"`)
+  const amzDate = required('Date')
+  const signedMs = parseAmzDate(amzDate)
+  if (!(signedMs >= 0)) throw new S3Error(code, 'X-Amz-Date must be in the ISO8601 Long Format "yyyyMMdd\'T\'HHmmss\'Z\'"')
+  const expires = required('Expires')
+  if (!/^\d+$/.test(expires) || Number(expires) > expiresSecondsMax) {
+    throw new S3Error(code, `X-Amz-Expires must be a number of seconds from 0 to ${expiresSecondsMax}, which is a week`)
+  }
+  const signed: Signed = {
+    ...parseCredential(required('Credential'), amzDate, code),
+    authType: 'REST-QUERY-STRING',
+    amzDate,
+    signedMs,
+    signedHeaders: required('SignedHeaders'),
+    payloadHash: head.headers['x-amz-content-sha256'] ?? head.query.get('X-Amz-Content-Sha256') ?? unsignedPayload,
+    signature: required('Signature'),
+  }
+  if (signedMs > nowMs + skewMsMax) throw new S3Error('AccessDenied', 'Request is not valid yet')
+  checkExpiry(signedMs + Number(expires) * 1000, nowMs)
+  return new V4Claim(head, signed)
+}

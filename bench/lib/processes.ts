@@ -68,7 +68,9 @@ export async function startCluster(
   env: Readonly<Record<string, string>> = {},
   cli: string = cliPath,
 ): Promise<BenchCluster> {
-  const child = spawn(process.execPath, [cli, 'up', '--dir', directory, ...args], {
+  // Another build may not know the flag. A later --s3 in `args` overrides it.
+  const noGateway = cli === cliPath ? ['--s3', 'off'] : []
+  const child = spawn(process.execPath, [cli, 'up', '--dir', directory, ...noGateway, ...args], {
     stdio: ['ignore', 'pipe', 'inherit'],
     env: { ...process.env, ...env },
   })

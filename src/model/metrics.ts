@@ -9,7 +9,7 @@
 import { latencyBounds, timelineBounds } from '../base/histogram.ts'
 
 /** The nodes that export a metric. */
-type Source = 'all' | 'meta' | 'leader' | 'storage'
+type Source = 'all' | 'meta' | 'leader' | 'storage' | 'gateway'
 type Kind = 'counter' | 'gauge' | 'histogram'
 
 export interface MetricRow<K extends Kind = Kind> {
@@ -170,6 +170,17 @@ export const metricTable = {
   holdfast_scrub_pass_ratio: gauge('storage', 'Progress of the current scrub pass, 0 to 1.', 'path'),
   holdfast_scrub_passes_total: counter('storage', 'Completed scrub passes.', 'path'),
   holdfast_scrub_read_bytes_total: counter('storage', 'Bytes read from disk by the scrub.', 'path'),
+
+  // The S3 gateway.
+  holdfast_s3_broken_responses_total: counter('gateway', 'Answers that did not reach the client completely.'),
+  holdfast_s3_connections: gauge('gateway', 'Open connections of S3 clients.'),
+  holdfast_s3_errors_total: counter('gateway', 'Requests answered with an error, by its S3 code.', 'code'),
+  holdfast_s3_inflight_requests: gauge('gateway', 'Requests that are not answered completely yet.'),
+  holdfast_s3_ready: gauge('gateway', '1 while the gateway reaches the cluster and is not draining.'),
+  holdfast_s3_received_bytes_total: counter('gateway', 'Bytes of request bodies, without aws-chunked framing.'),
+  holdfast_s3_request_seconds: latency('gateway', 'Time from the headers to the end of the answer.', 'operation'),
+  holdfast_s3_requests_total: counter('gateway', 'Requests by operation and HTTP status.', 'operation', 'status'),
+  holdfast_s3_sent_bytes_total: counter('gateway', 'Bytes of response bodies.'),
 } as const
 
 export type MetricName = keyof typeof metricTable

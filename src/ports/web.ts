@@ -58,3 +58,21 @@ export interface WebFeed {
 export type WebAnswer = WebPage | WebDownload | WebFeed
 
 export type WebHandler = (request: WebRequest) => Promise<WebAnswer>
+
+/** A request as it was sent, for a front end that verifies signatures over its bytes. */
+export interface RawWebRequest extends Pick<WebRequest, 'method' | 'body' | 'from' | 'signal'> {
+  /** The path and query, still encoded. */
+  readonly target: string
+  /** Names and values in turn. Each character is one byte. */
+  readonly rawHeaders: readonly string[]
+  readonly isTls: boolean
+  /** Sends "100 Continue" if the client waits for it. Reading the body does so too. */
+  proceed(): void
+  /** Sets the function to call when `signal` aborts. `isSent` is false if the client did not get the whole answer. */
+  onEnd(listener: (isSent: boolean) => void): void
+}
+
+/** A download whose length is not known. */
+export type WebStream = Omit<WebDownload, 'length'>
+
+export type RawWebHandler = (request: RawWebRequest) => Promise<WebPage | WebDownload | WebStream>

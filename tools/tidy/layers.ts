@@ -53,7 +53,10 @@ export const layers: Readonly<Record<string, Layer>> = {
   sim: { folders: [...ground, 'config/types.ts', 'meta', 'storage', 'sdk'], packages: [] },
   drills: { folders: ['base', 'model', 'ports', 'core', 'sdk'], packages: [] },
   gateway: { folders: [...ground, 'sdk', 'telemetry'], packages: ['node:*', '@fastify/busboy'] },
-  console: { folders: ['base', 'model', 'ports', 'sdk', 'drills', 'cli', 'core/s3/signature/presign.ts'], packages: ['node:*'] },
+  console: {
+    folders: ['base', 'model', 'ports', 'sdk', 'drills', 'cli', 'core/s3/signature/presign.ts'],
+    packages: ['node:*'],
+  },
   cli: {
     folders: ['base', 'model', 'ports', 'config', 'sdk', 'drills', 'core/s3/signature/presign.ts'],
     packages: ['node:*', 'commander', 'string-width'],

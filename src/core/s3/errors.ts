@@ -15,6 +15,7 @@ export const s3Statuses = {
   EntityTooSmall: 400,
   IncompleteBody: 400,
   IncorrectNumberOfFilesInPostRequest: 400,
+  InsufficientStorage: 507,
   InternalError: 500,
   InvalidAccessKeyId: 403,
   InvalidArgument: 400,

@@ -11,16 +11,15 @@ import { TLSSocket } from 'node:tls'
 import { utf8 } from '../../base/bytes.ts'
 import type { AuditLog } from '../../ports/security/node-security.ts'
 import { nodeCrypto } from '../system/crypto.ts'
-import type { ServerSecurity } from '../tls/types.ts'
 import { type HttpServer, type HttpUse, listenHttp } from './http-listen.ts'
-import { createHttpOrHttps } from './http-or-https.ts'
+import { createHttpOrHttps, type OwnCertificate } from './http-or-https.ts'
 
 const connectionsMax = 256
 
 export interface AdminPage {
   /** Why the node is not ready; undefined if it is ready. */
   readonly notReady: () => string | undefined
-  readonly metrics: () => string
+  readonly metrics: () => string | Promise<string>
   /** The node's cluster id for the `clusterHeader` response header; undefined before it has joined one. */
   readonly cluster: () => string | undefined
   /** Undefined in mode `off`. */
@@ -28,7 +27,7 @@ export interface AdminPage {
 }
 
 export interface AdminSecurity {
-  readonly server: Pick<ServerSecurity, 'material'>
+  readonly server: { material(): OwnCertificate }
   readonly metricsToken: string | undefined
   readonly audit: AuditLog | undefined
 }
@@ -38,7 +37,7 @@ export const clusterHeader = 'holdfast-cluster'
 
 interface Reply {
   readonly status: number
-  readonly body: string
+  readonly body: string | Promise<string>
   readonly headers?: Readonly<Record<string, string>>
 }
 
@@ -98,7 +97,12 @@ function serve(page: AdminPage, request: IncomingMessage, response: ServerRespon
   if (cluster !== undefined) response.setHeader(clusterHeader, cluster)
   const { status, body, headers } = replyTo(page, request)
   response.writeHead(status, { 'content-type': 'text/plain; charset=utf-8', connection: 'close', ...headers })
-  response.end(body)
+  if (typeof body === 'string') response.end(body)
+  else
+    body.then(
+      (text) => response.end(text),
+      () => response.destroy(),
+    )
 }
 
 /** Listens on `host`:`port` (port 0: any free one). PORT_IN_USE when it is taken, USAGE when it cannot be used. */

@@ -8,7 +8,7 @@ import { StoreError } from '../../model/errors.ts'
 import type { WebBody } from '../../ports/web.ts'
 
 /** Progress is seen once per write, so a large piece is written in parts. */
-const writeBytesMax = 128 * 1024
+export const writeBytesMax: number = 128 * 1024
 
 export interface BodyTimes {
   /** How long the peer may send or accept nothing. */
@@ -36,8 +36,14 @@ function waitForPeer<T>(work: Promise<T>, ms: number, signal: AbortSignal): Prom
   })
 }
 
-function disconnected(cause: unknown): never {
-  throw new StoreError('CANCELLED', 'the HTTP client disconnected before the end of its request', { cause })
+/** Resolves when the request has more to read, has ended or is destroyed. */
+function waitForInput(request: IncomingMessage, ms: number, signal: AbortSignal): Promise<void> {
+  let wake = (): void => undefined
+  const input = new Promise<void>((resolve) => {
+    wake = resolve
+  })
+  request.on('readable', wake).on('close', wake)
+  return waitForPeer(input, ms, signal).finally(() => request.off('readable', wake).off('close', wake))
 }
 
 /** `onRead` is called before the first read. */
@@ -49,17 +55,15 @@ export function requestBody(
 ): WebBody {
   async function* read(waitMs: () => number): AsyncGenerator<Uint8Array, void, void> {
     onRead()
-    // A refused request still gets a response, so the connection must outlive the loop.
-    const pieces = request.iterator({ destroyOnReturn: false }) as AsyncIterableIterator<Buffer>
-    try {
-      for (;;) {
-        const next = await waitForPeer(pieces.next().catch(disconnected), waitMs(), signal)
-        if (next.done === true) return
-        yield next.value
+    // A small body arrives with its headers, so most requests need no timer and no listener.
+    for (;;) {
+      if (request.readableAborted) {
+        throw new StoreError('CANCELLED', 'the HTTP client disconnected before the end of its request')
       }
-    } finally {
-      // Not awaited: after a stall, it waits behind the pending read.
-      pieces.return?.().catch(() => undefined)
+      const piece = request.read() as Buffer | null
+      if (piece !== null) yield piece
+      else if (request.complete) return
+      else await waitForInput(request, waitMs(), signal)
     }
   }
   return {
@@ -78,17 +82,22 @@ export function requestBody(
   }
 }
 
-/** Sends exactly `length` bytes and ends the response. After a rejection, the caller must destroy the response. */
+export interface OutgoingBody {
+  readonly pieces: AsyncIterable<Uint8Array> | Iterable<Uint8Array>
+  readonly length?: number
+}
+
+/** Sends exactly `length` bytes, if given, and ends the response. After a rejection, the caller must destroy it. */
 export async function sendBody(
   response: ServerResponse,
-  { pieces, length }: { readonly pieces: AsyncIterable<Uint8Array> | Iterable<Uint8Array>; readonly length: number },
+  { pieces, length }: OutgoingBody,
   signal: AbortSignal,
   { stallMs }: BodyTimes,
 ): Promise<void> {
   let sent = 0
   for await (const piece of pieces) {
     sent += piece.length
-    if (sent > length) break
+    if (length !== undefined && sent > length) break
     for (let at = 0; at < piece.length; at += writeBytesMax) {
       const written = new Promise<void>((resolve, reject) => {
         response.write(piece.subarray(at, at + writeBytesMax), (error) => (error ? reject(error) : resolve()))
@@ -96,6 +105,7 @@ export async function sendBody(
       await waitForPeer(written, stallMs, signal)
     }
   }
-  if (sent !== length) throw new StoreError('INTERNAL', `a response of ${length} bytes has a body of another length`)
+  if (length !== undefined && sent !== length)
+    throw new StoreError('INTERNAL', `a response of ${length} bytes has a body of another length`)
   response.end()
 }

@@ -6,18 +6,22 @@
 import { createServer, type RequestListener, type Server, type ServerOptions } from 'node:http'
 import type { Socket } from 'node:net'
 import { createSecureContext, type SecureContext, TLSSocket } from 'node:tls'
-import type { TlsMaterial } from '../tls/types.ts'
 
 /** The first byte of a TLS handshake. No HTTP method starts with it. */
 const tlsHandshake = 0x16
 
+/** PEM texts. It must be the same object until the certificate changes. */
+export interface OwnCertificate {
+  readonly own: { readonly chain: string; readonly key: string } | undefined
+}
+
 /** `material` is read for each connection. A connection lasts at most `options.requestTimeout`. */
 export function createHttpOrHttps(
-  material: () => TlsMaterial,
+  material: () => OwnCertificate,
   options: ServerOptions,
   onRequest: RequestListener,
 ): Server {
-  const contexts = new WeakMap<TlsMaterial, SecureContext>()
+  const contexts = new WeakMap<OwnCertificate, SecureContext>()
   function decrypted(socket: Socket): TLSSocket {
     const current = material()
     const secureContext =

@@ -50,11 +50,35 @@ function create(threshold: number, fields: LogFields, write: (line: string) => v
   }
 }
 
+function writeStderr(fields: LogFields, text: string, lines?: number): void {
+  stderr ??= new LogOutput(process.stderr, (dropped) => droppedNotice(fields, dropped))
+  stderr.write(text, lines)
+}
+
 export function createJsonLog(options: JsonLogOptions): Log {
   const { level, fields = {} } = options
-  const writeStderr = (line: string): void => {
-    stderr ??= new LogOutput(process.stderr, (lines) => droppedNotice(fields, lines))
-    stderr.write(line)
+  return create(logLevels.indexOf(level), fields, options.write ?? ((line) => writeStderr(fields, line)))
+}
+
+/** A pipe keeps a write of this size in one piece, so the lines of several processes do not mix. */
+const batchBytesMax = 4096
+const batchMs = 20
+
+/** A log for an event per request, which writes several lines with one system call. `flush` it before the exit. */
+export function createBatchedLog(fields: LogFields): { readonly log: Log; flush(): void } {
+  let batch = { text: '', bytes: 0, lines: 0 }
+  let timer: NodeJS.Timeout | undefined
+  const flush = (): void => {
+    if (batch.lines > 0) writeStderr(fields, batch.text, batch.lines)
+    batch = { text: '', bytes: 0, lines: 0 }
   }
-  return create(logLevels.indexOf(level), fields, options.write ?? writeStderr)
+  const log = create(0, fields, (line) => {
+    const bytes = Buffer.byteLength(line)
+    if (batch.bytes + bytes > batchBytesMax) flush()
+    if (batch.lines === 0) timer = timer?.refresh() ?? setTimeout(flush, batchMs).unref()
+    batch.text += line
+    batch.bytes += bytes
+    batch.lines++
+  })
+  return { log, flush }
 }

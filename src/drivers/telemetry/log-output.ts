@@ -29,9 +29,9 @@ export class LogOutput {
     return this.#dropped
   }
 
-  write(line: string): void {
-    if (this.#stream.writableLength >= backlogMax) this.#dropped++
-    else this.#send(line, () => this.#dropped++)
+  write(text: string, lines = 1): void {
+    if (this.#stream.writableLength >= backlogMax) this.#dropped += lines
+    else this.#send(text, () => (this.#dropped += lines))
   }
 
   #send(line: string, onFailure: () => void): void {

@@ -71,6 +71,8 @@ export interface S3Call extends Authorizer {
   readonly headers: Readonly<Record<string, string | undefined>>
   /** The scheme and host that the client used. */
   readonly origin: string
+  /** The host names the bucket, and the path only the key. */
+  readonly isVirtualHost?: boolean
   /** The client used HTTPS, to the gateway or to a trusted proxy. */
   readonly isTls: boolean
   /** The client's address, also behind a trusted proxy, is a loopback address. */

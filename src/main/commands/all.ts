@@ -4,12 +4,14 @@ import type { Command } from 'commander'
 import type { Surroundings } from '../../cli/context.ts'
 import { addCertCommands } from '../certs/cert-commands.ts'
 import { addBenchRepair } from '../drill/bench-repair-command.ts'
+import { addGatewayCommand } from '../gateway/command.ts'
 import { addNodeCommands } from '../node/node-commands.ts'
 import { addBackupCommands } from './backup-commands.ts'
 import { addConsoleCommand } from './console-command.ts'
 
 export function addMainCommands(program: Command, surroundings: Surroundings): void {
   addNodeCommands(program)
+  addGatewayCommand(program, surroundings)
   addConsoleCommand(program, surroundings)
   addBackupCommands(program, surroundings)
   addCertCommands(program, surroundings)

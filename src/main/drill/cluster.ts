@@ -23,7 +23,7 @@ import { DrillProxies } from './proxies.ts'
 import { cpuOf, untilReady } from '../local/node-http.ts'
 import { NodeProcess } from '../local/node-process.ts'
 import { findPorts } from '../local/ports.ts'
-import { ensureAdmin, prepareSecurity, securityEntry, supervisorSecurity } from '../local/secure.ts'
+import { adminUser, ensureUser, prepareSecurity, securityEntry, supervisorSecurity } from '../local/secure.ts'
 import { directorySecurity } from '../local/security-files.ts'
 import {
   metaArguments,
@@ -113,7 +113,7 @@ export class DrillCluster implements FaultInjector {
     if (!secure) return { meta }
     const store = await openStore({ meta, ...supervisorSecurity(this.#plan) }, { sessions: false })
     try {
-      await ensureAdmin(store, dir, await store.admin.clusterId({ signal }), signal)
+      await ensureUser(store, adminUser(dir), await store.admin.clusterId({ signal }), signal)
     } finally {
       await store.close()
     }

@@ -38,8 +38,18 @@ export interface ClusterFile {
   readonly storage: readonly ClusterStorage[]
   /** URL of the console, while it runs. */
   readonly console?: string | undefined
+  /** Present if the last start had a gateway. */
+  readonly s3?: ClusterS3 | undefined
   /** Present if the cluster is secure. */
   readonly security?: ClusterSecurity | undefined
+}
+
+/** The S3 gateway, and a key that may use all buckets. */
+export interface ClusterS3 {
+  readonly endpoint: string
+  readonly accessKeyId: string
+  readonly secretAccessKey: string
+  readonly pid: number
 }
 
 /** Absolute paths. */
@@ -70,6 +80,11 @@ function isSecurity(value: unknown): value is ClusterSecurity {
   return typeof value === 'object' && value !== null && typeof (value as Record<string, unknown>)['ca'] === 'string'
 }
 
+function isS3(value: unknown): value is ClusterS3 {
+  const { endpoint, accessKeyId, secretAccessKey, pid } = { ...(value as Record<string, unknown> | undefined) }
+  return [endpoint, accessKeyId, secretAccessKey].every((text) => typeof text === 'string') && typeof pid === 'number'
+}
+
 /** The file's content; undefined when there is none. Throws IO or USAGE when it cannot be used. */
 export function readClusterFile(dir: string): ClusterFile | undefined {
   const path = clusterFilePath(dir)
@@ -81,7 +96,7 @@ export function readClusterFile(dir: string): ClusterFile | undefined {
     throw new StoreError('IO', `read ${path}: ${(error as Error).message}`, { cause: error, outcome: 'definite' })
   }
   const fields = (typeof parsed === 'object' && parsed !== null ? parsed : {}) as Record<string, unknown>
-  const { clusterId, pid, meta, storage, security } = fields
+  const { clusterId, pid, meta, storage, security, s3 } = fields
   if (
     typeof clusterId === 'string' &&
     Array.isArray(meta) &&
@@ -90,7 +105,8 @@ export function readClusterFile(dir: string): ClusterFile | undefined {
     storage.every(isStorage) &&
     (security === undefined || isSecurity(security))
   ) {
-    return { clusterId, ...(typeof pid === 'number' ? { pid } : {}), meta, storage, ...(security && { security }) }
+    const optional = { ...(isS3(s3) && { s3 }), ...(security && { security }) }
+    return { clusterId, ...(typeof pid === 'number' ? { pid } : {}), meta, storage, ...optional }
   }
   throw new StoreError('USAGE', `${path} is not a cluster file: remove it, "holdfast up" writes it again`)
 }
@@ -98,6 +114,8 @@ export function readClusterFile(dir: string): ClusterFile | undefined {
 export function writeClusterFile(dir: string, content: ClusterFile): void {
   const path = clusterFilePath(dir)
   const temporary = `${path}.part-${process.pid}`
-  writeFileSync(temporary, `${JSON.stringify(content, null, 2)}\n`, { mode: content.security ? 0o600 : 0o666 })
+  writeFileSync(temporary, `${JSON.stringify(content, null, 2)}\n`, {
+    mode: content.security || content.s3 ? 0o600 : 0o666,
+  })
   renameSync(temporary, path)
 }

@@ -7,7 +7,15 @@ import { type ChildProcess, spawn } from 'node:child_process'
 import { closeSync, openSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { accessKeyVariable, caVariable, secretKeyVariable } from '../../config/client-security.ts'
+import { masterKeyVariable } from '../../config/secrets.ts'
 import { type NodeKind, nodeSettings } from '../node/node-settings.ts'
+import { reviveSignal } from './cluster-file.ts'
+
+/** A gateway is a client, so it would follow these. It gets its cluster and identity from its flags alone. */
+const hiddenFromGateway = Object.fromEntries(
+  [caVariable, accessKeyVariable, secretKeyVariable, masterKeyVariable].map((name) => [name, undefined]),
+)
 
 export class NodeProcess {
   readonly id: string
@@ -52,7 +60,11 @@ export class NodeProcess {
     const started = spawn(process.execPath, [script, ...this.#args, '--end-with-stdin'], {
       stdio: ['pipe', log, log],
       detached: true,
-      env: { ...process.env, ...nodeSettings(this.kind, process.env) },
+      env: {
+        ...process.env,
+        ...nodeSettings(this.kind, process.env),
+        ...(this.kind === 'gateway' && hiddenFromGateway),
+      },
     })
     closeSync(log)
     started.stdin?.on('error', () => undefined) // the child is gone; its exit says so
@@ -80,6 +92,12 @@ export class NodeProcess {
 
   signal(signal: NodeJS.Signals): void {
     if (this.#alive) this.#child.kill(signal)
+  }
+
+  /** Tells the user that the process, called `name`, has died. */
+  deathLine(name: string): string {
+    const again = `to bring it back, stop and start "holdfast up", or: kill -${reviveSignal.slice(3)} ${process.pid}`
+    return `${name} (pid ${this.lastPid}) died: ${this.exitReason}. It is not restarted automatically; ${again}`
   }
 
   /** The last line of the node's log. */

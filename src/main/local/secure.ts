@@ -19,16 +19,17 @@ import { dayMs } from '../../drivers/tls/issue.ts'
 import { loadMaterial } from '../../drivers/tls/material.ts'
 import { parseCertificates, readPem } from '../../drivers/tls/pem.ts'
 import { StoreError } from '../../model/errors.ts'
-import type { NodeRole } from '../../model/access/security.ts'
+import type { Credentials, NodeRole } from '../../model/access/security.ts'
 import { generateKey } from '../../sdk/access/access.ts'
 import type { Store } from '../../sdk/api/types.ts'
 import { hostOf } from '../../sdk/transport/addresses.ts'
 import { authorityFiles, initCertificates, issueNodeFiles, nodeFiles } from '../certs/directory.ts'
 import type { ClusterSecurity } from './cluster-file.ts'
 import { type AdminKey, readAdminKey, securityFiles } from './security-files.ts'
-import type { UpPlan } from './up-plan.ts'
+import { type UpPlan, upHost } from './up-plan.ts'
 
-export const adminUser = 'admin'
+/** Names the gateway's certificate and log. `s3` is the id of the third storage node. */
+export const gatewayId = 'gateway'
 /** The node name in the meta certificate with which `holdfast up` itself calls the cluster. */
 const supervisor = 'holdfast-up'
 /** Earlier than the warning CERT_EXPIRING, so that a restart always clears that warning. */
@@ -51,9 +52,9 @@ async function ensureMasterKey(plan: UpPlan, environment: Environment): Promise<
   if ([masterKeyVariable, environmentName('master-key-file')].some((name) => (environment[name] ?? '') !== '')) {
     return undefined
   }
-  const { masterKey, adminKey } = securityFiles(plan.dir)
+  const { masterKey, adminKey, s3Key } = securityFiles(plan.dir)
   if (existsSync(masterKey)) return masterKey
-  if (readAdminKey(adminKey)?.clusterId !== undefined) {
+  if ((readAdminKey(adminKey) ?? readAdminKey(s3Key, 's3'))?.clusterId !== undefined) {
     const advice = `restore the file, or set ${masterKeyVariable}`
     throw new StoreError('USAGE', `the cluster's master key ${masterKey} is missing: ${advice}`)
   }
@@ -70,6 +71,7 @@ function subjectsOf({ meta, storage }: UpPlan): Subject[] {
   return [
     ...meta.map((node) => subjectOf('meta', node)),
     ...storage.map((node) => subjectOf('storage', node)),
+    { role: 'gateway', node: gatewayId, hosts: [upHost, 'localhost'] },
     { role: 'meta', node: supervisor, hosts: [] },
   ]
 }
@@ -109,6 +111,13 @@ async function ensureCertificates(plan: UpPlan, notes: string[]): Promise<void> 
 function securityFlags(dir: string, role: NodeRole, node: string): string[] {
   const { ca, cert, key } = nodeFiles(securityFiles(dir).certificates, role, node)
   return ['--security', 'required', '--tls-ca', ca, '--tls-cert', cert, '--tls-key', key]
+}
+
+/** The gateway shows the same certificate to the cluster and to its clients. */
+export function gatewayFlags({ dir, secure }: UpPlan): string[] {
+  if (!secure) return []
+  const { ca, cert, key } = nodeFiles(securityFiles(dir).certificates, 'gateway', gatewayId)
+  return ['--ca', ca, '--cert', cert, '--cert-key', key, '--tls-cert', cert, '--tls-key', key]
 }
 
 /**
@@ -161,32 +170,49 @@ function writeAdminKey(path: string, key: AdminKey): Promise<void> {
   return writeDurably(path, `${JSON.stringify(key, null, 2)}\n`, renameSync)
 }
 
+/** A user whose key `holdfast up` keeps in a file. */
+export interface LocalUser {
+  readonly name: string
+  readonly policy: string
+  readonly keyFile: string
+}
+
+export function adminUser(dir: string): LocalUser {
+  return { name: 'admin', policy: 'admin', keyFile: securityFiles(dir).adminKey }
+}
+
+/** Its key is copied into the settings of other programs, so it cannot manage the cluster. */
+export function s3User(dir: string): LocalUser {
+  return { name: 's3', policy: 'readwrite', keyFile: securityFiles(dir).s3Key }
+}
+
 /**
- * Gives the user `admin` the key in the cluster's directory, creating both if necessary. `store` must have a meta
- * certificate. Resolves to a line for the user, if there is something to say.
+ * Gives the user the key in its file, creating both if necessary. On a secure cluster, `store` must have a meta
+ * certificate. `note` is a line for the operator, if there is something to say.
  */
-export async function ensureAdmin(
+export async function ensureUser(
   { access }: Store,
-  dir: string,
+  { name, policy, keyFile: path }: LocalUser,
   clusterId: string,
   signal: AbortSignal,
-): Promise<string | undefined> {
-  const path = securityFiles(dir).adminKey
-  const { clusterId: acceptedBy, ...credentials }: AdminKey = readAdminKey(path) ?? generateKey(createNodeEntropy())
-  const admin = (await access.users.list({ signal })).find(({ name }) => name === adminUser)
+): Promise<{ readonly credentials: Credentials; readonly note?: string | undefined }> {
+  const { clusterId: acceptedBy, ...credentials }: AdminKey =
+    readAdminKey(path, name) ?? generateKey(createNodeEntropy())
+  const user = (await access.users.list({ signal })).find((one) => one.name === name)
   if (acceptedBy === clusterId) {
-    const hasKey = admin?.keys.some(({ accessKeyId }) => accessKeyId === credentials.accessKeyId) === true
-    if (hasKey && admin?.policies.includes('admin') === true) return undefined
-    const problem = hasKey ? 'no longer has the policy admin' : 'was revoked'
-    return `the admin key in ${path} ${problem}, and stays so: to get a new one, delete the file and restart "holdfast up"`
+    const hasKey = user?.keys.some(({ accessKeyId }) => accessKeyId === credentials.accessKeyId) === true
+    if (hasKey && user?.policies.includes(policy) === true) return { credentials }
+    const problem = hasKey ? `no longer has the policy ${policy}` : 'was revoked'
+    const advice = 'to get a new one, delete the file and restart "holdfast up"'
+    return { credentials, note: `the ${name} key in ${path} ${problem}, and stays so: ${advice}` }
   }
   // The file comes first: a key that only the cluster knows would be lost in a crash.
   await writeAdminKey(path, credentials)
-  if (admin === undefined) await access.users.add(adminUser, { credentials, policies: ['admin'], signal })
+  if (user === undefined) await access.users.add(name, { credentials, policies: [policy], signal })
   else {
-    await access.keys.add(adminUser, { credentials, signal })
-    await access.policies.attach('admin', adminUser, { signal })
+    await access.keys.add(name, { credentials, signal })
+    await access.policies.attach(policy, name, { signal })
   }
   await writeAdminKey(path, { ...credentials, clusterId })
-  return admin && `the existing user ${adminUser} now has the policy admin and the key in ${path}`
+  return { credentials, note: user && `the existing user ${name} now has the policy ${policy} and the key in ${path}` }
 }

@@ -16,6 +16,7 @@ export interface SecurityFiles {
   readonly certificates: string
   readonly masterKey: string
   readonly adminKey: string
+  readonly s3Key: string
 }
 
 export interface AdminKey extends Credentials {
@@ -29,11 +30,12 @@ export function securityFiles(dir: string): SecurityFiles {
     certificates: join(directory, 'certs'),
     masterKey: join(directory, 'master.key'),
     adminKey: join(directory, 'admin-key.json'),
+    s3Key: join(directory, 's3-key.json'),
   }
 }
 
 /** Undefined if there is no such file. Throws UNAUTHENTICATED. */
-export function readAdminKey(path: string): AdminKey | undefined {
+export function readAdminKey(path: string, user = 'admin'): AdminKey | undefined {
   try {
     const { accessKeyId, secretAccessKey, clusterId } = JSON.parse(readSmallFile(path)) as Record<string, unknown>
     const credentials = checkedCredentials(accessKeyId, secretAccessKey, 'accessKeyId', 'secretAccessKey')
@@ -43,7 +45,7 @@ export function readAdminKey(path: string): AdminKey | undefined {
     // The message of a syntax error quotes the file.
     const why = error instanceof SyntaxError ? 'it is not JSON' : (error as Error).message
     const advice = 'use another key, or delete the file and restart "holdfast up"'
-    throw new StoreError('UNAUTHENTICATED', `cannot read the admin key ${path} (${why}): ${advice}`)
+    throw new StoreError('UNAUTHENTICATED', `cannot read the ${user} key ${path} (${why}): ${advice}`)
   }
 }
 

@@ -18,14 +18,16 @@ import {
   type ClusterFile,
   type ClusterMeta,
   clusterDirDefault,
+  clusterFilePath,
   reviveSignal,
   writeClusterFile,
 } from './cluster-file.ts'
 import { makeDirectory } from '../process/directories.ts'
 import { consolePorts, type ConsoleServer, type SecureCluster, serveConsole } from '../commands/console.ts'
 import { openStore } from '../open-store.ts'
+import { gatewayPort, LocalGateway } from './gateway.ts'
 import { NodeProcess } from './node-process.ts'
-import { adminUser, ensureAdmin, prepareSecurity, renewRevoked, securityEntry, supervisorSecurity } from './secure.ts'
+import { adminUser, ensureUser, prepareSecurity, renewRevoked, securityEntry, supervisorSecurity } from './secure.ts'
 import { stopSignal } from '../process/stop-signal.ts'
 import { typedCommand } from '../process/typed-command.ts'
 import {
@@ -55,6 +57,7 @@ function throwIfRefused(error: unknown): undefined {
 class LocalCluster {
   readonly #plan: UpPlan
   readonly #say: (line: string) => void
+  readonly #gateway: LocalGateway
   readonly children: readonly NodeProcess[]
   /** The last known meta members. */
   #meta: readonly ClusterMeta[]
@@ -70,8 +73,10 @@ class LocalCluster {
   readonly #registered = new Set<string>()
 
   /** Starts every node. Throws the filesystem's error if the logs or cluster.json cannot be written. */
-  constructor(plan: UpPlan, say: (line: string) => void) {
+  constructor(plan: UpPlan, gateway: LocalGateway, say: (line: string) => void) {
     this.#plan = plan
+    this.#gateway = gateway
+    gateway.onChange = () => this.save()
     this.#say = say
     this.#meta = plan.meta
     this.#clusterId = plan.clusterId
@@ -95,6 +100,7 @@ class LocalCluster {
       meta: this.#meta.map((node) => ({ ...node, pid: pidOf(node.id) })),
       storage: this.#plan.storage.map((node) => ({ ...node, pid: pidOf(node.id) })),
       ...(this.console === undefined ? {} : { console: this.console }),
+      ...(this.#gateway.entry && { s3: this.#gateway.entry }),
       ...(this.#secure ? { security: securityEntry(this.#plan.dir) } : {}),
     }
   }
@@ -174,9 +180,9 @@ class LocalCluster {
   async admitAdmin(store: Store, signal: AbortSignal): Promise<void> {
     if (!this.#secure || signal.aborted) return
     const { dir } = this.#plan
-    const note = await ensureAdmin(store, dir, this.#clusterId, signal)
+    const { note } = await ensureUser(store, adminUser(dir), this.#clusterId, signal)
     const { ca, adminKey } = securityEntry(dir)
-    this.#say(`the cluster is secure: its CA is ${ca}, and the key of the user ${adminUser} is in ${adminKey}`)
+    this.#say(`the cluster is secure: its CA is ${ca}, and the key of the user admin is in ${adminKey}`)
     if (note !== undefined) this.#say(note)
   }
 
@@ -290,6 +296,7 @@ class LocalCluster {
       this.#say(`${child.kind} node ${child.id} was restarted (pid ${child.pid})`)
       this.#watchExit(child)
     }
+    this.#gateway.revive()
     this.save()
   }
 
@@ -311,20 +318,20 @@ class LocalCluster {
 
   async #ended(child: NodeProcess): Promise<void> {
     if (this.#stopping) return
-    const { id, kind, exitReason: how, lastPid: pidBefore } = child
+    const { id, kind, exitReason: how } = child
+    const died = child.deathLine(`${kind} node ${id}`)
     this.save()
     // A removed meta node often exits before the next membership check, so check now. A signal means it was killed.
     if (kind === 'meta' && !how.startsWith('SIG')) await this.#refreshMembers(verdictMs)
-    if (!this.#stopping && !this.#isRemoved(child)) {
-      const again = `to bring it back, stop and start "holdfast up", or: kill -${reviveSignal.slice(3)} ${process.pid}`
-      this.#say(`${kind} node ${id} (pid ${pidBefore}) died: ${how}. It is not restarted automatically; ${again}`)
-    }
+    if (!this.#stopping && !this.#isRemoved(child)) this.#say(died)
     if (this.children.every(({ alive }) => !alive)) this.#noneLeft()
   }
 
   /** Sends SIGTERM to all nodes, and SIGKILL after ten seconds. */
   async stop(): Promise<void> {
     this.#stopping = true
+    // The requests that the gateway finishes need the nodes.
+    await this.#gateway.stop()
     for (const child of this.children) child.signal('SIGTERM')
     const timer = setTimeout(() => {
       for (const child of this.children) child.signal('SIGKILL')
@@ -335,9 +342,9 @@ class LocalCluster {
   }
 }
 
-function startAll(plan: UpPlan, say: (line: string) => void): LocalCluster {
+function startAll(plan: UpPlan, gateway: LocalGateway, say: (line: string) => void): LocalCluster {
   try {
-    return new LocalCluster(plan, say)
+    return new LocalCluster(plan, gateway, say)
   } catch (error) {
     throw fileError(error, `start the cluster in ${quote(plan.dir)}`)
   }
@@ -357,8 +364,10 @@ function readyLine(dir: string, cluster: ClusterFile, isShared: boolean): string
   const nodes = `${cluster.meta.length - witnesses} meta${beside}, ${cluster.storage.length} storage, ${zones} zones`
   const shared = isShared ? '; the nodes share a filesystem' : ''
   const page = cluster.console === undefined ? '' : `. Watch it at ${cluster.console}`
+  const s3 =
+    cluster.s3 && `. S3 is at ${cluster.s3.endpoint}, and its key is under "s3" in ${clusterFilePath(shownDir)}`
   const holdfast = typedCommand()
-  return `holdfast is ready (${nodes}; data in ${shownDir}; repair waits ${repairWait} here${shared}). Try: "${holdfast} mb photos${at}" and then "echo hello | ${holdfast} put - photos/hello.txt${at}"${page}`
+  return `holdfast is ready (${nodes}; data in ${shownDir}; repair waits ${repairWait} here${shared}). Try: "${holdfast} mb photos${at}" and then "echo hello | ${holdfast} put - photos/hello.txt${at}"${s3 ?? ''}${page}`
 }
 
 export interface UpOutput {
@@ -394,6 +403,7 @@ export async function runUp(
   const planned = await planUp(flags)
   // The first meta node keeps its port, so the console keeps its URL.
   const ports = consolePorts(typeof asked === 'string' ? asked : undefined, plannedPort(planned.meta[0]?.address ?? ''))
+  const s3Port = await gatewayPort(typeof flags['s3'] === 'string' ? flags['s3'] : undefined, planned)
   makeDirectory(join(planned.dir, 'logs'))
   const plan = await prepareSecurity(planned, process.env)
   const meta = plan.meta.map((node) => node.address)
@@ -404,7 +414,8 @@ export async function runUp(
   // Install the handler before cluster.json publishes this pid: an unhandled SIGUSR2 would kill the process.
   let revive = (): void => undefined
   process.on(reviveSignal, () => revive())
-  const cluster = startAll(plan, say)
+  const gateway = new LocalGateway(plan, s3Port, say)
+  const cluster = startAll(plan, gateway, say)
   const store = await openStore({ meta, ...supervisorSecurity(plan) }, { retryMs: readyMs, sessions: false })
   try {
     await cluster.ready(store, controller.signal, readyMs)
@@ -416,6 +427,7 @@ export async function runUp(
       throw asStoreError(error, 'start the cluster')
     }
   }
+  await gateway.start(store, controller.signal)
   // Visitors of a secure cluster log in. `store` would give them the rights of this process.
   const page = await openConsole(ports, plan.secure ? { meta, ca: securityEntry(plan.dir).ca } : store, say)
   cluster.console = page?.url

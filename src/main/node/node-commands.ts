@@ -19,15 +19,12 @@ import { StoreError } from '../../model/errors.ts'
 import { quote } from '../../model/names.ts'
 import { addDrillCommand } from '../drill/command.ts'
 import type { RecoverFlags } from '../commands/recover.ts'
-import { stopSignal } from '../process/stop-signal.ts'
+import { endWithStdin, stopSignal, stopWithStdin } from '../process/stop-signal.ts'
 import type { InspectFlags, RebuildFlags } from '../commands/storage-tools.ts'
 import type { SecurityOptions } from './node-env.ts'
 
-/** Hidden flag of node commands: the node stops when its stdin closes, so that it never outlives `holdfast up`. */
-const endWithStdin = 'end-with-stdin'
 /** Hidden flag for drills: a file that lists the disk faults to inject. */
 const drillFaults = 'drill-faults'
-const stopAtLatestMs = 12_000
 
 function camelCase(name: string): string {
   return name.replace(/-([a-z])/g, (_, letter: string) => letter.toUpperCase())
@@ -87,16 +84,8 @@ function checkWords(command: Command): void {
   throw new StoreError('USAGE', `unknown command ${quote(name)}${hint}: see "holdfast ${command.name()} --help"`)
 }
 
-function stopWithStdin(): void {
-  const stop = (): void => {
-    setTimeout(() => process.exit(1), stopAtLatestMs).unref()
-    process.kill(process.pid, 'SIGTERM')
-  }
-  process.stdin.once('end', stop).once('error', stop).resume()
-}
-
 const upHelp = `
-A node that dies is reported and stays down, so that you can watch the cluster react. To restart dead nodes,
+A node or gateway that dies is reported and stays down, so that you can watch the cluster react. To restart them,
 send SIGUSR2 to this process, whose "pid" is in cluster.json:
   kill -USR2 PID`
 
@@ -114,6 +103,7 @@ function addUp(program: Command): void {
     .option('--secure', 'use TLS and access keys; creates certificates and an admin key, and stays in effect')
     .option('--port <n>', 'first port to try (default: 7400)')
     .option('--console <port>', 'port of the web console, or "off" (default: the first port + 90)')
+    .option('--s3 <port>', 'port of the S3 gateway, or "off" (default: that of the last start, or the first port + 80)')
     .option('--timeout <time>', 'startup timeout (default: 60s)')
     .option('--json', 'when ready, print one JSON document on stdout: the content of cluster.json, plus ready: true')
     .option('--verbose', 'show the causes of an error')
@@ -121,7 +111,9 @@ function addUp(program: Command): void {
     .action(async (given: Record<string, string | boolean | undefined>) => {
       const { json, verbose: _, ...flags } = given
       // Port 0 means any free port.
-      if (flags['console'] !== '0' && parseBoolean(String(flags['console'])) === false) flags['console'] = 'off'
+      for (const name of ['console', 's3']) {
+        if (flags[name] !== '0' && parseBoolean(String(flags[name])) === false) flags[name] = 'off'
+      }
       const [{ runUp }, { upWarnings }] = await Promise.all([import('../local/up.ts'), import('../local/up-plan.ts')])
       for (const warning of upWarnings(flags, process.env)) warn(process, warning)
       if (json === undefined) return runUp(flags, { say: (line) => process.stdout.write(`${line}\n`) })

@@ -4,7 +4,7 @@
  * before every node start.
  */
 
-export type NodeKind = 'meta' | 'storage'
+export type NodeKind = 'meta' | 'storage' | 'gateway'
 
 /**
  * Doubles V8's young generation. A meta leader allocates 36 KB per put, and objects that waited for a sync were

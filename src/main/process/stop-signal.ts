@@ -2,6 +2,18 @@
 
 import { surviveStdoutFailure } from './standard-streams.ts'
 
+/** Hidden flag of servers: the process stops when its stdin closes, so that it never outlives `holdfast up`. */
+export const endWithStdin = 'end-with-stdin'
+const stopAtLatestMs = 12_000
+
+export function stopWithStdin(): void {
+  const stop = (): void => {
+    setTimeout(() => process.exit(1), stopAtLatestMs).unref()
+    process.kill(process.pid, 'SIGTERM')
+  }
+  process.stdin.once('end', stop).once('error', stop).resume()
+}
+
 /**
  * Resolves with the name of the first SIGTERM or SIGINT; a second one ends the process at once. The caller serves until then,
  * so a failure of stdout no longer ends the process.

@@ -27,7 +27,8 @@ function badFraming(why: string): S3Error {
 }
 
 export function badTrailer(): S3Error {
-  const message = 'The request contained trailing data that was not well-formed or did not conform to our published schema.'
+  const message =
+    'The request contained trailing data that was not well-formed or did not conform to our published schema.'
   return new S3Error('MalformedTrailerError', message)
 }
 

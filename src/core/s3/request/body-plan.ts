@@ -48,7 +48,9 @@ function sizeOf(headers: HeaderValues, name: string): number | undefined {
   const text = headers[name]
   if (text === undefined) return undefined
   if (/^\d{1,15}$/.test(text)) return Number(text)
-  throw new S3Error('InvalidArgument', `${name} is not a size.`, { fields: { ArgumentName: name, ArgumentValue: text } })
+  throw new S3Error('InvalidArgument', `${name} is not a size.`, {
+    fields: { ArgumentName: name, ArgumentValue: text },
+  })
 }
 
 type ChecksumPlan = Pick<BodyPlan, 'algorithm' | 'checksum' | 'trailer'>

@@ -6,9 +6,8 @@ import type { Signer } from './signer.ts'
 
 export interface Claim {
   readonly accessKeyId: string
-  /** The values of the condition keys `s3:signatureversion` and `s3:authType`. */
-  readonly version: 'AWS' | 'AWS4-HMAC-SHA256'
-  readonly authType: 'REST-HEADER' | 'REST-QUERY-STRING' | 'POST'
+  readonly version: 2 | 4
+  readonly place: 'header' | 'query' | 'form'
   /** Undefined if the signature does not tell. */
   readonly signedMs: number | undefined
   /** Throws SignatureDoesNotMatch. */

@@ -28,7 +28,8 @@ export interface PresignRequest {
 /** `hashing` is node:crypto. Throws INVALID_ARGUMENT. */
 export function presignUrl(hashing: Hashing, request: PresignRequest): string {
   const { endpoint, method = 'GET', bucket, key, credentials, region = regionDefault, expiresSeconds } = request
-  const [, scheme, name, port] = /^(https?):\/\/([\w.-]+|\[[\da-f:.]+\])(?::(\d+))?\/?$/.exec(endpoint.toLowerCase()) ?? []
+  const [, scheme, name, port] =
+    /^(https?):\/\/([\w.-]+|\[[\da-f:.]+\])(?::(\d+))?\/?$/.exec(endpoint.toLowerCase()) ?? []
   if (name === undefined) {
     throw new StoreError('INVALID_ARGUMENT', `${quote(endpoint)} is not an S3 endpoint: write http[s]://HOST[:PORT]`)
   }

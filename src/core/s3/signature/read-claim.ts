@@ -48,19 +48,20 @@ export function readFormClaim(fields: ReadonlyMap<string, string>): Claim | unde
       if (signer.matches(sign(signer, secret, policy), signature)) return
       throw mismatch(facts.accessKeyId, { StringToSign: policy, SignatureProvided: signature })
     }
-    return { ...facts, authType: 'POST', verify }
+    return { ...facts, place: 'form', verify }
   }
   if (fields.has('x-amz-algorithm') || fields.has('x-amz-credential') || fields.has('x-amz-signature')) {
-    if (required('X-Amz-Algorithm') !== v4Algorithm) throw invalid('X-Amz-Algorithm', `Only ${v4Algorithm} is supported.`)
+    if (required('X-Amz-Algorithm') !== v4Algorithm)
+      throw invalid('X-Amz-Algorithm', `Only ${v4Algorithm} is supported.`)
     const amzDate = required('X-Amz-Date')
     const signedMs = parseAmzDate(amzDate)
     if (!(signedMs >= 0)) throw invalid('X-Amz-Date', 'X-Amz-Date must be formatted via ISO8601 Long format')
     const { accessKeyId, scope } = parseCredential(required('X-Amz-Credential'), amzDate, 'InvalidArgument')
-    return claimOf({ accessKeyId, version: v4Algorithm, signedMs }, required('X-Amz-Signature'), (signer, secret, policy) =>
+    return claimOf({ accessKeyId, version: 4, signedMs }, required('X-Amz-Signature'), (signer, secret, policy) =>
       signer.signV4(signer.key(secret, scope), policy),
     )
   }
   if (!fields.has('awsaccesskeyid') && !fields.has('signature')) return undefined
-  const facts = { accessKeyId: required('AWSAccessKeyId'), version: 'AWS', signedMs: undefined } as const
+  const facts = { accessKeyId: required('AWSAccessKeyId'), version: 2, signedMs: undefined } as const
   return claimOf(facts, required('Signature'), (signer, secret, policy) => signer.signV2(secret, policy, 'utf8'))
 }

@@ -13,7 +13,14 @@ import { type Claim, mismatch } from './claim.ts'
 import { encodingsOf } from './signer.ts'
 import { checkedRequestTime, checkExpiry } from './times.ts'
 
-const overrides = ['cache-control', 'content-disposition', 'content-encoding', 'content-language', 'content-type', 'expires']
+const overrides = [
+  'cache-control',
+  'content-disposition',
+  'content-encoding',
+  'content-language',
+  'content-type',
+  'expires',
+]
 const signedParameters: ReadonlySet<string> = new Set([
   ...subresources,
   ...overrides.map((name) => `response-${name}`),
@@ -35,12 +42,12 @@ function resourcesOf({ rawPath, bucket, key, isVirtualHost, query }: RequestHead
   return paths.map((one) => one + suffix)
 }
 
-type Signed = Pick<Claim, 'accessKeyId' | 'authType' | 'signedMs'> & { readonly signature: string }
+type Signed = Pick<Claim, 'accessKeyId' | 'place' | 'signedMs'> & { readonly signature: string }
 
 function claimOf(head: RequestHead, headers: HeaderValues, date: string, { signature, ...facts }: Signed): Claim {
   return {
     ...facts,
-    version: 'AWS',
+    version: 2,
     verify: (signer, secret) => {
       const amz = Object.keys(headers).filter((name) => name.startsWith('x-amz-'))
       const lines = [head.method, headers['content-md5'] ?? '', headers['content-type'] ?? '', date]
@@ -62,18 +69,20 @@ export function headerClaimV2(head: RequestHead, authorization: string, nowMs: n
   }
   const { 'x-amz-date': amzDate, date } = head.headers
   const signedMs = checkedRequestTime(amzDate ?? date, nowMs)
-  const signed: Signed = { accessKeyId, signature, signedMs, authType: 'REST-HEADER' }
+  const signed: Signed = { accessKeyId, signature, signedMs, place: 'header' }
   return claimOf(head, withQueryHeaders(head), amzDate === undefined ? (date ?? '') : '', signed)
 }
 
 export function queryClaimV2(head: RequestHead, nowMs: number): Claim {
-  const [accessKeyId, signature, expires] = ['AWSAccessKeyId', 'Signature', 'Expires'].map((name) => head.query.get(name))
+  const [accessKeyId, signature, expires] = ['AWSAccessKeyId', 'Signature', 'Expires'].map((name) =>
+    head.query.get(name),
+  )
   if (!accessKeyId || !signature || !expires) {
     const message = 'Query-string authentication requires the Signature, Expires and AWSAccessKeyId parameters'
     throw new S3Error('AccessDenied', message)
   }
   if (!/^-?\d{1,12}$/.test(expires)) throw new S3Error('AccessDenied', 'Invalid date (should be seconds since epoch)')
   checkExpiry(Number(expires) * 1000, nowMs)
-  const signed: Signed = { accessKeyId, signature, signedMs: undefined, authType: 'REST-QUERY-STRING' }
+  const signed: Signed = { accessKeyId, signature, signedMs: undefined, place: 'query' }
   return claimOf(head, withQueryHeaders(head), expires, signed)
 }

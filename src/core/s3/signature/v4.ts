@@ -19,7 +19,7 @@ export interface Credential {
 }
 
 interface Signed extends Credential {
-  readonly authType: Claim['authType']
+  readonly place: Claim['place']
   readonly amzDate: string
   readonly signedMs: number
   readonly signedHeaders: string
@@ -63,16 +63,16 @@ function canonicalHeaders({ headers }: RequestHead, signedHeaders: string): stri
 }
 
 class V4Claim implements Claim {
-  readonly version = v4Algorithm
+  readonly version = 4
   readonly accessKeyId: string
-  readonly authType: Claim['authType']
+  readonly place: Claim['place']
   readonly signedMs: number
   readonly #head: RequestHead
   readonly #signed: Signed
 
   constructor(head: RequestHead, signed: Signed) {
     this.accessKeyId = signed.accessKeyId
-    this.authType = signed.authType
+    this.place = signed.place
     this.signedMs = signed.signedMs
     this.#head = head
     this.#signed = signed
@@ -82,7 +82,7 @@ class V4Claim implements Claim {
     const { method, path, rawPath, pairs } = this.#head
     const { amzDate, scope, signedHeaders, payloadHash, signature } = this.#signed
     const key = signer.key(secret, scope)
-    const query = canonicalQuery(this.authType === 'REST-HEADER' ? pairs : pairs.filter(([name]) => name !== 'X-Amz-Signature'))
+    const query = canonicalQuery(this.place === 'header' ? pairs : pairs.filter(([name]) => name !== 'X-Amz-Signature'))
     const rest = `${query}\n${canonicalHeaders(this.#head, signedHeaders)}\n${signedHeaders}\n${payloadHash}`
     const canonicalPath = uriEncode(path, true)
     let shown: Record<string, string> | undefined
@@ -148,8 +148,8 @@ export function headerClaimV4(head: RequestHead, authorization: string, nowMs: n
   const amzDate = time?.length === 16 ? time : formatAmzDate(signedMs)
   const { accessKeyId, scope } = parseCredential(credential, amzDate, 'AuthorizationHeaderMalformed')
   const payloadHash = payloadHashOf(head)
-  const authType = 'REST-HEADER'
-  return new V4Claim(head, { accessKeyId, scope, authType, amzDate, signedMs, signedHeaders, payloadHash, signature })
+  const place = 'header'
+  return new V4Claim(head, { accessKeyId, scope, place, amzDate, signedMs, signedHeaders, payloadHash, signature })
 }
 
 export function queryClaimV4(head: RequestHead, nowMs: number): Claim {
@@ -162,14 +162,15 @@ export function queryClaimV4(head: RequestHead, nowMs: number): Claim {
   if (required('Algorithm') !== v4Algorithm) throw new S3Error(code, `X-Amz-Algorithm only supports "${v4Algorithm}"`)
   const amzDate = required('Date')
   const signedMs = parseAmzDate(amzDate)
-  if (!(signedMs >= 0)) throw new S3Error(code, 'X-Amz-Date must be in the ISO8601 Long Format "yyyyMMdd\'T\'HHmmss\'Z\'"')
+  if (!(signedMs >= 0))
+    throw new S3Error(code, "X-Amz-Date must be in the ISO8601 Long Format \"yyyyMMdd'T'HHmmss'Z'\"")
   const expires = required('Expires')
   if (!/^\d+$/.test(expires) || Number(expires) > expiresSecondsMax) {
     throw new S3Error(code, `X-Amz-Expires must be a number of seconds from 0 to ${expiresSecondsMax}, which is a week`)
   }
   const signed: Signed = {
     ...parseCredential(required('Credential'), amzDate, code),
-    authType: 'REST-QUERY-STRING',
+    place: 'query',
     amzDate,
     signedMs,
     signedHeaders: required('SignedHeaders'),

@@ -1,0 +1,150 @@
+/** Authenticates a request and builds the call that its operation gets. */
+
+import * as hashing from 'node:crypto'
+import { S3Error } from '../../core/s3/errors.ts'
+import { type HeaderValues, isLoopback, type RequestHead, withQueryHeaders } from '../../core/s3/request/head.ts'
+import type { Claim } from '../../core/s3/signature/claim.ts'
+import { readClaim, readFormClaim } from '../../core/s3/signature/read-claim.ts'
+import { Signer } from '../../core/s3/signature/signer.ts'
+import type { Clock } from '../../ports/clock.ts'
+import type { CreateDigest } from '../../ports/digests.ts'
+import type { RawWebRequest } from '../../ports/web.ts'
+import type { Store } from '../../sdk/api/types.ts'
+import type { GatewayAccess, Signer as SigningKey } from '../access/gateway-access.ts'
+import type { Form, Operation, S3Call } from './call.ts'
+import { type BodyMemory, type BodySource, RequestPayload } from './payload.ts'
+
+/** For XML and policy documents. Objects are streamed, within the budget of the SDK. */
+const bodyMemoryBytes = 32 * 1024 * 1024
+
+export interface CallParts {
+  readonly clock: Clock
+  readonly store: Store
+  readonly access: GatewayAccess
+  readonly createDigest: CreateDigest
+  readonly region: string
+}
+
+/** What is known of a request so far. The access log reads it at the end. */
+export interface Progress {
+  readonly id: string
+  readonly request: RawWebRequest
+  head?: RequestHead
+  operation?: Operation
+  key?: SigningKey
+  payload?: RequestPayload
+}
+
+export interface Caller {
+  readonly claim: Claim
+  readonly key: SigningKey
+}
+
+/** The headers of a form that give digests of its content. Others, such as the length, describe the whole request. */
+function digestHeaders({ headers }: Form): HeaderValues {
+  const isDigest = (name: string): boolean => name === 'content-md5' || name.startsWith('x-amz-checksum-')
+  const digests = Object.fromEntries(Object.entries(headers).filter(([name]) => isDigest(name)))
+  return { ...digests, 'x-amz-sdk-checksum-algorithm': headers['x-amz-checksum-algorithm'] }
+}
+
+export class Calls {
+  readonly #parts: CallParts
+  readonly #signer = new Signer(hashing)
+  readonly #memory: BodyMemory = { freeBytes: bodyMemoryBytes }
+
+  constructor(parts: CallParts) {
+    this.#parts = parts
+  }
+
+  /** Undefined for an anonymous request. A preflight has the URL of the real request, whose signature cannot match. */
+  authenticate(progress: Progress, head: RequestHead): Promise<Caller> | undefined {
+    const claim = head.method === 'OPTIONS' ? undefined : readClaim(head, this.#parts.clock.wallMs())
+    const token = head.headers['x-amz-security-token'] ?? head.query.get('X-Amz-Security-Token')
+    return claim && this.#prove(progress, claim, token ?? head.query.get('x-amz-security-token'))
+  }
+
+  async #prove(progress: Progress, claim: Claim, token: string | undefined): Promise<Caller> {
+    if (token) throw new S3Error('InvalidToken', 'Holdfast issues no session tokens. Send only the access key.')
+    const key = await this.#parts.access.findSigner(claim.accessKeyId)
+    claim.verify(this.#signer, key.secret)
+    progress.key = key
+    return { claim, key }
+  }
+
+  /** The call of a request whose caller is authenticated. */
+  create(progress: Progress, head: RequestHead, operation: Operation, caller: Caller | undefined): S3Call {
+    const { body } = progress.request
+    const headers = withQueryHeaders(head)
+    progress.payload = this.#payload({
+      headers,
+      query: head.query,
+      hasOwnChecksum: operation.name !== 'CompleteMultipartUpload',
+      isFramed: headers['content-length'] !== undefined || headers['transfer-encoding'] !== undefined,
+      open: body.stream,
+      isFromClient: true,
+      chunks: caller && (() => caller.claim.chunks?.(this.#signer, caller.key.secret)),
+    })
+    return this.#call(progress, head, caller, { key: head.key, headers, payload: progress.payload })
+  }
+
+  #payload(source: BodySource): RequestPayload {
+    return new RequestPayload(source, this.#parts.createDigest, this.#memory)
+  }
+
+  #payloadOf(pieces: AsyncIterable<Uint8Array>, headers: HeaderValues): RequestPayload {
+    const query = new Map<string, string>()
+    return this.#payload({
+      headers,
+      query,
+      hasOwnChecksum: true,
+      isFramed: true,
+      open: () => pieces,
+      isFromClient: false,
+      chunks: undefined,
+    })
+  }
+
+  async #formCall(progress: Progress, head: RequestHead, sender: Caller | undefined, form: Form): Promise<S3Call> {
+    const claim = readFormClaim(form.fields)
+    const caller =
+      claim === undefined ? sender : await this.#prove(progress, claim, form.fields.get('x-amz-security-token'))
+    const payload = this.#payloadOf(form.content, digestHeaders(form))
+    progress.head = { ...head, key: form.key }
+    return this.#call(progress, head, caller, { key: form.key, headers: form.headers, payload })
+  }
+
+  #call(
+    progress: Progress,
+    head: RequestHead,
+    caller: Caller | undefined,
+    { key, headers, payload }: Pick<S3Call, 'key' | 'headers' | 'payload'>,
+  ): S3Call {
+    const { clock, access, store, region } = this.#parts
+    const { method, bucket: bucketName, query, sourceIp, isTls } = head
+    const nowMs = clock.wallMs()
+    const claim = caller?.claim
+    const ageMs = claim?.signedMs === undefined ? undefined : Math.max(0, nowMs - claim.signedMs)
+    const signature = claim && { version: claim.version, place: claim.place, ageMs }
+    const facts = { signer: caller?.key, bucketName, key, headers, query, sourceIp, isTls, nowMs, signature }
+    return {
+      id: progress.id,
+      method,
+      bucketName,
+      key,
+      query,
+      headers,
+      origin: `${isTls ? 'https' : 'http'}://${head.headers['host'] ?? ''}`,
+      isVirtualHost: head.isVirtualHost,
+      isTls,
+      isLoopback: isLoopback(sourceIp),
+      nowMs,
+      payload,
+      payloadOf: (pieces) => this.#payloadOf(pieces, {}),
+      signal: progress.request.signal,
+      store,
+      region,
+      asForm: (form) => this.#formCall(progress, head, caller, form),
+      ...access.authorizer(facts),
+    }
+  }
+}

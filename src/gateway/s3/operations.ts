@@ -1,0 +1,16 @@
+/** Every operation that the gateway serves. */
+
+import { bucketOperations } from './buckets/operations.ts'
+import type { CorsHook, Operation } from './call.ts'
+import { listingOperations } from './listing/operations.ts'
+import { multipartOperations } from './multipart/operations.ts'
+import { objectOperations } from './objects/operations.ts'
+
+export const s3Operations: readonly Operation[] = [
+  ...objectOperations,
+  ...listingOperations,
+  ...multipartOperations,
+  ...bucketOperations,
+]
+
+export const s3Cors: CorsHook = async () => undefined

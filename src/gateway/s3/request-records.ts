@@ -1,0 +1,72 @@
+/**
+ * The metrics and the access log of S3 requests.
+ *
+ * Invariant: the log has no query and no header but the user agent, because those carry signatures and keys.
+ */
+
+import type { Histogram } from '../../base/histogram.ts'
+import type { S3ErrorCode } from '../../core/s3/errors.ts'
+import type { Log } from '../../ports/log.ts'
+import type { Metrics } from '../../ports/metrics.ts'
+import type { Progress } from './calls.ts'
+
+export interface Outcome {
+  /** 499 if the client left before there was an answer. */
+  status: number
+  code: S3ErrorCode | undefined
+  sentBytes: number
+}
+
+export class RequestRecords {
+  readonly #metrics: Metrics
+  readonly #accessLog: Log | undefined
+  readonly #series = new Map<string, { readonly latency: Histogram; readonly statuses: Map<number, Metrics> }>()
+
+  constructor(metrics: Metrics, accessLog: Log | undefined) {
+    this.#metrics = metrics
+    this.#accessLog = accessLog
+  }
+
+  record(progress: Progress, { status, code, sentBytes }: Outcome, isSent: boolean, ms: number): void {
+    const { id, request, head, key } = progress
+    const metrics = this.#metrics
+    const operation = progress.operation?.name ?? 'Unknown'
+    const receivedBytes = progress.payload?.receivedBytes ?? 0
+    this.#count(operation, status, ms)
+    if (receivedBytes > 0) metrics.count('holdfast_s3_received_bytes_total', receivedBytes)
+    if (sentBytes > 0) metrics.count('holdfast_s3_sent_bytes_total', sentBytes)
+    if (code !== undefined) metrics.count('holdfast_s3_errors_total', 1, { code })
+    if (!isSent) metrics.count('holdfast_s3_broken_responses_total')
+    this.#accessLog?.info('s3 request', {
+      requestId: id,
+      from: head?.sourceIp ?? request.from,
+      user: key?.user.name,
+      method: request.method,
+      operation,
+      bucket: head?.bucket || undefined,
+      key: head?.key || undefined,
+      status,
+      code,
+      broken: isSent ? undefined : true,
+      receivedBytes,
+      sentBytes,
+      ms: Math.round(ms * 10) / 10,
+      userAgent: head?.headers['user-agent']?.slice(0, 64),
+    })
+  }
+
+  #count(operation: string, status: number, ms: number): void {
+    let series = this.#series.get(operation)
+    if (series === undefined) {
+      series = { latency: this.#metrics.histogram('holdfast_s3_request_seconds', { operation }), statuses: new Map() }
+      this.#series.set(operation, series)
+    }
+    let counter = series.statuses.get(status)
+    if (counter === undefined) {
+      counter = this.#metrics.with({ operation, status: String(status) })
+      series.statuses.set(status, counter)
+    }
+    series.latency.observe(ms / 1000)
+    counter.count('holdfast_s3_requests_total')
+  }
+}

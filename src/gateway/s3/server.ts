@@ -1,0 +1,189 @@
+/**
+ * The path of an S3 request: read its head, authenticate, route, run the operation, and answer.
+ *
+ * Invariants: every answer has a request id. No body is asked for before the operation reads it, which it does after
+ * authorizing. A download starts only when its first piece has been read, so an early failure is a proper error.
+ */
+
+import { toHex } from '../../base/bytes.ts'
+import { S3Error } from '../../core/s3/errors.ts'
+import { type RequestHead, readHead, type Site } from '../../core/s3/request/head.ts'
+import { asStoreError } from '../../model/errors.ts'
+import type { Env } from '../../ports/env.ts'
+import type { Log } from '../../ports/log.ts'
+import type { RawWebRequest, WebDownload, WebPage, WebStream } from '../../ports/web.ts'
+import { addHeaders, answerOf, errorXml, xmlType } from './answers.ts'
+import type { CorsHook, Operation, S3Call, S3Response } from './call.ts'
+import { type CallParts, Calls, type Progress } from './calls.ts'
+import { type Outcome, RequestRecords } from './request-records.ts'
+import { Router } from './router.ts'
+import { spacesUntil, within } from './slow-answer.ts'
+import { asS3Error } from './store-errors.ts'
+
+type Answer = WebPage | WebDownload | WebStream
+
+export interface S3ServerParts extends CallParts, Pick<Env, 'entropy' | 'log' | 'metrics'> {
+  readonly site: Site
+  readonly operations: readonly Operation[]
+  readonly cors: CorsHook
+  readonly accessLog: Log | undefined
+  /** How long an operation with `keepsAlive` may be silent. Default 10 s. */
+  readonly silenceMs?: number | undefined
+}
+
+interface Served extends Progress, Outcome {
+  /** The source of a download, which is closed when the request ends. */
+  source?: AsyncIterator<Uint8Array>
+}
+
+/** An outage fails every request, so only this many failures a second are logged with their cause. */
+const failuresLoggedMax = 10
+const clientLeft = 499
+
+export class S3Server {
+  readonly #parts: S3ServerParts
+  readonly #calls: Calls
+  readonly #router: Router
+  readonly #records: RequestRecords
+  readonly #idPrefix: string
+  #requests = 0
+  #failures = { second: 0, count: 0 }
+  inFlight = 0
+
+  constructor(parts: S3ServerParts) {
+    this.#parts = parts
+    this.#calls = new Calls(parts)
+    this.#router = new Router(parts.operations)
+    this.#records = new RequestRecords(parts.metrics, parts.accessLog)
+    this.#idPrefix = toHex(parts.entropy.bytes(4)).toUpperCase()
+  }
+
+  /** Never rejects. */
+  async answer(request: RawWebRequest): Promise<Answer> {
+    const served = this.#begin(request)
+    let answer: Answer
+    try {
+      const head = readHead(request, this.#parts.site)
+      served.head = head
+      const caller = await this.#calls.authenticate(served, head)
+      const operation = this.#router.route(head)
+      served.operation = operation
+      const call = this.#calls.create(served, head, operation, caller)
+      if (call.headers['x-amz-expected-bucket-owner'] !== undefined) await checkOwner(call)
+      const work = operation.run(call)
+      const response = await (operation.keepsAlive === true ? this.#unlessSlow(served, work) : work)
+      answer = response === undefined ? this.#slowAnswer(served, work) : answerOf(response, this.#headers(served))
+      if (isDownload(answer) && request.method !== 'HEAD') answer = await this.#started(served, answer)
+      request.proceed()
+    } catch (error) {
+      const failure = this.#failure(served, error)
+      const { status, headers } = failure
+      answer = answerOf({ status, headers, body: errorXml(failure, placeOf(served)) }, this.#headers(served))
+    }
+    if (served.head?.headers['origin'] !== undefined) answer = await this.#withCors(served.head, answer)
+    served.status = answer.status
+    if ('body' in answer && request.method !== 'HEAD') served.sentBytes = answer.body.length
+    return answer
+  }
+
+  #begin(request: RawWebRequest): Served {
+    const { clock } = this.#parts
+    const id = this.#idPrefix + (++this.#requests).toString(16).toUpperCase().padStart(8, '0')
+    const served: Served = { id, request, status: clientLeft, code: undefined, sentBytes: 0 }
+    const startMs = clock.monotonicMs()
+    this.inFlight++
+    request.onEnd((isSent) => {
+      this.inFlight--
+      served.source?.return?.().catch(() => undefined)
+      this.#records.record(served, served, isSent, clock.monotonicMs() - startMs)
+    })
+    return served
+  }
+
+  #headers({ id, head }: Served): Record<string, string> {
+    const isBucket = head !== undefined && head.bucket !== '' && head.key === ''
+    return isBucket ? { 'x-amz-request-id': id, 'x-amz-bucket-region': this.#parts.region } : { 'x-amz-request-id': id }
+  }
+
+  get #silenceMs(): number {
+    return this.#parts.silenceMs ?? 10_000
+  }
+
+  /** Undefined once the client has waited too long. A client that is still sending does not wait. */
+  async #unlessSlow(served: Served, work: Promise<S3Response>): Promise<S3Response | undefined> {
+    for (;;) {
+      const response = await within(this.#parts.clock, this.#silenceMs, work)
+      if (response !== undefined || served.payload?.isPending !== true) return response
+    }
+  }
+
+  #slowAnswer(served: Served, work: Promise<S3Response>): WebStream {
+    const markup = work.then(
+      ({ body }) => (typeof body === 'object' && 'markup' in body ? body.markup : ''),
+      (error: unknown) => errorXml(this.#failure(served, error), placeOf(served)).markup,
+    )
+    const pieces = spacesUntil(this.#parts.clock, this.#silenceMs / 2, markup)
+    return { status: 200, headers: { ...this.#headers(served), 'content-type': xmlType }, pieces }
+  }
+
+  async #started(served: Served, download: WebDownload): Promise<WebDownload> {
+    const source = download.pieces[Symbol.asyncIterator]()
+    served.source = source
+    let first: IteratorResult<Uint8Array> | undefined = await source.next()
+    // The request may have ended before it had a source to close.
+    if (served.request.signal.aborted) await source.return?.()
+    const next = async (): Promise<IteratorResult<Uint8Array>> => {
+      try {
+        const step = first ?? (await source.next())
+        first = undefined
+        if (step.done !== true) served.sentBytes += step.value.length
+        return step
+      } catch (error) {
+        throw this.#failure(served, error)
+      }
+    }
+    return { ...download, pieces: { [Symbol.asyncIterator]: () => ({ next }) } }
+  }
+
+  async #withCors({ method, bucket: bucketName, headers: given }: RequestHead, answer: Answer): Promise<Answer> {
+    const { cors, access, clock } = this.#parts
+    const facts = { bucketName, key: '', headers: given, query: new Map<string, string>(), isTls: false }
+    const { bucket } = access.authorizer({ ...facts, signer: undefined, sourceIp: undefined, nowMs: clock.wallMs() })
+    const headers = { ...answer.headers }
+    addHeaders(headers, await cors({ method, bucketName, headers: given, bucket }).catch(() => undefined))
+    return { ...answer, headers }
+  }
+
+  #failure(served: Served, error: unknown): S3Error {
+    const failure = asS3Error(error)
+    served.code = failure.code
+    if (failure.status < 500 || failure.code === 'NotImplemented' || served.request.signal.aborted) return failure
+    const second = Math.floor(this.#parts.clock.monotonicMs() / 1000)
+    if (second !== this.#failures.second) this.#failures = { second, count: 0 }
+    if (++this.#failures.count > failuresLoggedMax) return failure
+    const { code, message: reason } = error === failure ? failure : asStoreError(error, 'serve the request')
+    const stack = code === 'INTERNAL' && error instanceof Error ? error.stack : undefined
+    this.#parts.log.warn('s3 request failed', {
+      requestId: served.id,
+      operation: served.operation?.name,
+      code,
+      reason,
+      stack,
+    })
+    return failure
+  }
+}
+
+function isDownload(answer: Answer): answer is WebDownload {
+  return 'length' in answer
+}
+
+function placeOf({ id, head }: Served): Parameters<typeof errorXml>[1] {
+  return { id, bucket: head?.bucket, key: head?.key }
+}
+
+async function checkOwner(call: S3Call): Promise<void> {
+  if (call.bucketName === '' || call.method === 'OPTIONS') return
+  if ((await call.bucket()).owner?.name === call.headers['x-amz-expected-bucket-owner']) return
+  throw new S3Error('AccessDenied', 'Access Denied. The bucket does not have the expected owner.')
+}

@@ -1,0 +1,105 @@
+/**
+ * Runs `holdfast s3`. The ports open before the cluster is reached, so that /livez answers while the gateway waits for
+ * it. On SIGTERM or SIGINT, /readyz fails, the S3 port closes, and the requests in progress finish.
+ */
+
+import { type AdminSecurity, listenAdmin } from '../../drivers/net/http-admin.ts'
+import type { HttpServer } from '../../drivers/net/http-listen.ts'
+import type { OwnCertificate } from '../../drivers/net/http-or-https.ts'
+import { createJsonLog } from '../../drivers/telemetry/log-json.ts'
+import type { WatchedCertificate } from '../../drivers/tls/web-certificate.ts'
+import { isStoreError } from '../../model/errors.ts'
+import type { Log } from '../../ports/log.ts'
+import { adminPortOffset } from '../node/listen.ts'
+import { type Serving, startServing, watchCertificate } from './serving.ts'
+import type { GatewaySettings } from './settings.ts'
+import { startWorkers } from './workers.ts'
+
+/** Attempts to find a free pair for port 0. */
+const pairTries = 20
+const fields = { by: 'gateway' }
+
+export interface GatewayAddresses {
+  readonly endpoint: string
+  /** The URL under which /livez, /readyz and /metrics are. */
+  readonly admin: string | undefined
+}
+
+interface Ports {
+  readonly serving: Serving
+  readonly admin: HttpServer | undefined
+}
+
+function materialOf({ current }: WatchedCertificate): AdminSecurity['server'] {
+  let last: OwnCertificate = { own: undefined }
+  return {
+    material: () => {
+      const { cert: chain, key } = current()
+      if (last.own?.chain !== chain || last.own.key !== key) last = { own: { chain, key } }
+      return last
+    },
+  }
+}
+
+async function bind(settings: GatewaySettings, certificate: WatchedCertificate | undefined, log: Log): Promise<Ports> {
+  const { host, adminPort, workers, metricsToken } = settings
+  let serving: Serving | undefined
+  const page = {
+    notReady: () => (serving === undefined ? 'the gateway is starting' : serving.notReady()),
+    metrics: () => serving?.metrics() ?? '',
+    cluster: () => undefined,
+    security: certificate && { server: materialOf(certificate), metricsToken, audit: undefined },
+  }
+  const beside = settings.port === 0 ? 0 : settings.port + adminPortOffset
+  const admin = adminPort === 'off' ? undefined : await listenAdmin(host, adminPort ?? beside, page)
+  const port = admin !== undefined && adminPort === undefined ? admin.port - adminPortOffset : settings.port
+  try {
+    const own = { ...settings, port }
+    serving = await (workers === 1 ? startServing(own, fields) : startWorkers(own, workers, log))
+    return { serving, admin }
+  } catch (error) {
+    await admin?.close()
+    throw error
+  }
+}
+
+async function bindAny(
+  settings: GatewaySettings,
+  certificate: WatchedCertificate | undefined,
+  log: Log,
+): Promise<Ports> {
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return await bind(settings, certificate, log)
+    } catch (error) {
+      const isTaken = isStoreError(error) && error.code === 'PORT_IN_USE'
+      if (!isTaken || settings.port !== 0 || attempt === pairTries) throw error
+    }
+  }
+}
+
+/** Resolves when the gateway has stopped. Rejects if it cannot listen, or if the cluster cannot serve it. */
+export async function runGateway(
+  settings: GatewaySettings,
+  stopped: Promise<NodeJS.Signals>,
+  onReady: (addresses: GatewayAddresses) => void,
+): Promise<void> {
+  const log = createJsonLog({ level: 'info', fields })
+  const certificate = settings.tls && (await watchCertificate(settings.tls, log))
+  const { serving, admin } = await bindAny(settings, certificate, log)
+  const { host, workers } = settings
+  const origin = `${certificate ? 'https' : 'http'}://${host.includes(':') ? `[${host}]` : host}`
+  const addresses = { endpoint: `${origin}:${serving.port}`, admin: admin && `${origin}:${admin.port}` }
+  try {
+    if ((await Promise.race([serving.ready(settings.waitMs), stopped])) === undefined) {
+      log.info('s3 gateway is ready', { ...addresses, workers })
+      onReady(addresses)
+    }
+    log.info('s3 gateway drains', { why: await stopped })
+  } finally {
+    await serving.stop()
+    await admin?.close()
+    certificate?.close()
+  }
+  log.info('s3 gateway stopped')
+}

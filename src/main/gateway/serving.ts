@@ -1,0 +1,144 @@
+/** One process's share of a gateway: its client of the cluster and its S3 port. */
+
+import { parseRange } from '../../core/auth/ip-address.ts'
+import { S3Error } from '../../core/s3/errors.ts'
+import type { Site } from '../../core/s3/request/head.ts'
+import { listenRawWeb, type WebOptions } from '../../drivers/net/http-web.ts'
+import { createNodeClock } from '../../drivers/system/clock.ts'
+import { createDigests } from '../../drivers/system/digests.ts'
+import { createBatchedLog, createJsonLog } from '../../drivers/telemetry/log-json.ts'
+import { watchMaterial } from '../../drivers/tls/reloading-material.ts'
+import { watchWebCertificate } from '../../drivers/tls/web-certificate.ts'
+import { GatewayAccess } from '../../gateway/access/gateway-access.ts'
+import { errorXml, xmlDeclaration, xmlType } from '../../gateway/s3/answers.ts'
+import { s3Cors, s3Operations } from '../../gateway/s3/operations.ts'
+import { S3Server, type S3ServerParts } from '../../gateway/s3/server.ts'
+import type { Log, LogFields } from '../../ports/log.ts'
+import type { Store } from '../../sdk/api/types.ts'
+import { createClient } from '../../sdk/client.ts'
+import { createNodeEnv, type NodeEnv } from '../compose.ts'
+import { loadClientSecurity } from '../open-store.ts'
+import { ClusterWatch } from './cluster-watch.ts'
+import { withProbes } from './probes.ts'
+import type { ServingSettings } from './settings.ts'
+
+/** Of one process. */
+const connectionsMax = 4096
+const probeMs = 500
+
+/** The S3 port of this process, or of its workers. */
+export interface Serving {
+  readonly port: number
+  /** Resolves when the cluster can serve. Rejects if it cannot, or not within `waitMs`. */
+  ready(waitMs: number | undefined): Promise<void>
+  notReady(): string | undefined
+  metrics(): string | Promise<string>
+  /** Lets the requests in progress finish, and releases everything. */
+  stop(): Promise<void>
+}
+
+/** What tests replace. */
+export type ServingOverrides = Partial<Pick<S3ServerParts, 'operations' | 'silenceMs' | 'accessLog' | 'log'>> &
+  Pick<WebOptions, 'times'>
+
+type Cleanup = () => unknown
+
+function siteOf({ domains, trustedProxies }: ServingSettings): Site {
+  const ranges = trustedProxies.flatMap((text) => parseRange(text) ?? [])
+  return { domains, isTrustedProxy: (address) => ranges.some((contains) => contains(address)) }
+}
+
+/** A gateway runs for longer than its certificate is valid, so it follows the files. */
+async function openEnv({ connection }: ServingSettings, fields: LogFields, cleanups: Cleanup[]): Promise<NodeEnv> {
+  const { ca, certificate } = connection
+  let clientSecurity = await loadClientSecurity(connection)
+  if (certificate !== undefined) {
+    const env = { clock: createNodeClock(), log: createJsonLog({ level: 'info', fields }) }
+    const material = await watchMaterial(env, { ca, ...certificate }, undefined, () => undefined)
+    cleanups.push(() => material.stop())
+    clientSecurity = { material: () => material.current(), allowsPlainText: () => false }
+  }
+  return createNodeEnv({ role: 'gateway', fields, clientSecurity })
+}
+
+/** The certificate for clients. `close` it when the server has stopped. */
+export function watchCertificate(
+  tls: NonNullable<ServingSettings['tls']>,
+  log: Log,
+): ReturnType<typeof watchWebCertificate> {
+  return watchWebCertificate(tls, (reason) =>
+    log.warn('new certificates refused, the old ones stay in use', { reason }),
+  )
+}
+
+async function listen(
+  settings: ServingSettings,
+  fields: LogFields,
+  overrides: ServingOverrides,
+  cleanups: Cleanup[],
+): Promise<Omit<Serving, 'stop'>> {
+  const { connection, region, zone } = settings
+  const env = await openEnv(settings, fields, cleanups)
+  const store: Store = createClient({ ...env, log: overrides.log ?? env.log }, { meta: connection.meta, zone })
+  cleanups.push(() => store.close())
+  const certificate = settings.tls && (await watchCertificate(settings.tls, env.log))
+  const accessLog = settings.hasAccessLog ? createBatchedLog(fields) : undefined
+  cleanups.push(
+    () => certificate?.close(),
+    () => accessLog?.flush(),
+  )
+  const site = siteOf(settings)
+  const access = new GatewayAccess(store, env.clock)
+  const parts = { store, access, site, region, operations: s3Operations, cors: s3Cors, accessLog: accessLog?.log }
+  const s3 = new S3Server({ ...env, ...parts, createDigest: await createDigests(), ...overrides })
+  const watch = new ClusterWatch(env, store)
+  const notReady = (): string | undefined => watch.notReady()
+  const metrics = (): string => env.metrics.render()
+  const handler = withProbes((request) => s3.answer(request), {
+    site,
+    notReady,
+    metrics: settings.showsMetrics ? metrics : undefined,
+    hasBucket: async (name) =>
+      notReady() === undefined &&
+      store.buckets.get(name, { timeoutMs: probeMs }).then(
+        () => true,
+        () => false,
+      ),
+  })
+  const notHttp = new S3Error('BadRequest', 'An error occurred when parsing the HTTP request.')
+  const server = await listenRawWeb(settings.host, settings.port, handler, {
+    purpose: 'S3',
+    connectionsMax,
+    certificate: certificate?.current,
+    times: overrides.times,
+    malformed: { type: xmlType, text: xmlDeclaration + errorXml(notHttp, { id: '' }).markup },
+  })
+  cleanups.push(
+    () => server.drain(settings.drainMs),
+    () => watch.stop(),
+  )
+  env.metrics.onScrape(() => [
+    { name: 'holdfast_s3_connections', value: server.connections() },
+    { name: 'holdfast_s3_inflight_requests', value: s3.inFlight },
+    { name: 'holdfast_s3_ready', value: Number(notReady() === undefined) },
+  ])
+  return { port: server.port, ready: (waitMs) => watch.start(waitMs), notReady, metrics }
+}
+
+/** `fields` go into every log line. Throws PORT_IN_USE or USAGE. */
+export async function startServing(
+  settings: ServingSettings,
+  fields: LogFields,
+  overrides: ServingOverrides = {},
+): Promise<Serving> {
+  const cleanups: Cleanup[] = []
+  const stop = async (): Promise<void> => {
+    for (const cleanup of cleanups.splice(0).reverse()) await cleanup()
+  }
+  try {
+    return { ...(await listen(settings, fields, overrides, cleanups)), stop }
+  } catch (error) {
+    await stop()
+    throw error
+  }
+}

@@ -1,0 +1,140 @@
+/**
+ * Serves one port with several processes. This process hands connections to them in turn, and replaces one that dies.
+ * A worker stops when its channel to this process closes, so none outlives it.
+ */
+
+import cluster, { type Worker } from 'node:cluster'
+import { fileURLToPath } from 'node:url'
+import { mergeMetrics } from '../../drivers/telemetry/merge-metrics.ts'
+import { type ErrorCode, StoreError } from '../../model/errors.ts'
+import type { Log } from '../../ports/log.ts'
+import type { Serving } from './serving.ts'
+import type { ServingSettings } from './settings.ts'
+
+export type WorkerRequest =
+  | { readonly kind: 'listen'; readonly settings: ServingSettings; readonly worker: number }
+  | { readonly kind: 'ready'; readonly waitMs: number | undefined }
+  | { readonly kind: 'metrics' | 'stop' }
+
+export type WorkerMessage =
+  | { readonly kind: 'loaded' }
+  | { readonly kind: 'state'; readonly notReady: string | undefined }
+  | {
+      readonly kind: 'reply'
+      readonly id: number
+      readonly value?: unknown
+      readonly error?: { code: ErrorCode; message: string }
+    }
+
+const restartMs = 1000
+const metricsMs = 2000
+
+class WorkerProcess {
+  readonly #worker: Worker = cluster.fork()
+  readonly #waiting = new Map<number, (message: Extract<WorkerMessage, { kind: 'reply' }>) => void>()
+  /** Messages that arrive before the worker's code has loaded are lost. */
+  readonly #loaded: Promise<void>
+  #requests = 0
+  #isGone = false
+  notReady: string | undefined = 'the gateway is starting'
+  /** Resolves to the exit code or signal. */
+  readonly exited: Promise<string>
+
+  constructor() {
+    this.#worker.on('error', () => undefined) // its exit follows
+    this.exited = new Promise((resolve) => {
+      this.#worker.process.once('close', (code, signal) => {
+        this.#isGone = true
+        this.notReady = 'a worker has died'
+        for (const id of this.#waiting.keys()) this.#fail(id)
+        resolve(signal ?? `exit code ${code}`)
+      })
+    })
+    this.#loaded = new Promise((resolve) => {
+      this.#worker.on('message', (message: WorkerMessage) => {
+        if (message.kind === 'loaded') resolve()
+        else if (message.kind === 'state') this.notReady = message.notReady
+        else this.#waiting.get(message.id)?.(message)
+      })
+      this.#worker.process.once('close', () => resolve())
+    })
+  }
+
+  #fail(id: number): void {
+    this.#waiting.get(id)?.({
+      kind: 'reply',
+      id,
+      error: { code: 'UNAVAILABLE', message: 'a worker of the gateway does not answer' },
+    })
+  }
+
+  async ask(request: WorkerRequest, timeoutMs?: number): Promise<unknown> {
+    await this.#loaded
+    const id = ++this.#requests
+    return new Promise((resolve, reject) => {
+      const timer = timeoutMs === undefined ? undefined : setTimeout(() => this.#fail(id), timeoutMs)
+      this.#waiting.set(id, ({ value, error }) => {
+        clearTimeout(timer)
+        this.#waiting.delete(id)
+        if (error === undefined) resolve(value)
+        else reject(new StoreError(error.code, error.message))
+      })
+      if (this.#isGone) this.#fail(id)
+      else this.#worker.send({ ...request, id })
+    })
+  }
+
+  /** Kills a worker that has not stopped after `timeoutMs`. */
+  async stop(timeoutMs: number): Promise<void> {
+    const timer = setTimeout(() => this.#worker.process.kill('SIGKILL'), timeoutMs)
+    this.ask({ kind: 'stop' }).catch(() => undefined) // it exits without a reply
+    await this.exited
+    clearTimeout(timer)
+  }
+}
+
+/** Throws as `startServing` does. */
+export async function startWorkers(settings: ServingSettings, count: number, log: Log): Promise<Serving> {
+  cluster.setupPrimary({ exec: fileURLToPath(new URL('worker-program.js', import.meta.url)), args: [] })
+  const workers = Array.from({ length: count }, () => new WorkerProcess())
+  let isStopping = false
+  const stop = async (): Promise<void> => {
+    isStopping = true
+    await Promise.all(workers.map((worker) => worker.stop(settings.drainMs + 5000)))
+  }
+  const listen = (worker: WorkerProcess, at: number): Promise<unknown> =>
+    worker.ask({ kind: 'listen', settings, worker: at + 1 })
+  const keepRunning = async (first: WorkerProcess, at: number): Promise<void> => {
+    for (let worker = first; ; ) {
+      const how = await worker.exited
+      if (!isStopping) log.warn('a worker of the s3 gateway died and is replaced', { worker: at + 1, how })
+      await new Promise((resolve) => setTimeout(resolve, restartMs).unref())
+      if (isStopping) return
+      const next = new WorkerProcess()
+      workers[at] = worker = next
+      await listen(next, at)
+        .then(() => next.ask({ kind: 'ready', waitMs: undefined }))
+        .catch(() => next.stop(restartMs))
+    }
+  }
+  const [port] = await Promise.all(workers.map(listen)).catch(async (error: unknown) => {
+    await stop()
+    throw error
+  })
+  return {
+    port: port as number,
+    ready: async (waitMs) => {
+      await Promise.all(workers.map((worker) => worker.ask({ kind: 'ready', waitMs })))
+      workers.forEach((worker, at) => void keepRunning(worker, at).catch(() => undefined))
+    },
+    notReady: () => {
+      if (isStopping) return 'the gateway is stopping'
+      return workers.some(({ notReady }) => notReady === undefined) ? undefined : workers[0]?.notReady
+    },
+    metrics: async () => {
+      const texts = workers.map((worker) => worker.ask({ kind: 'metrics' }, metricsMs).then(String, () => ''))
+      return mergeMetrics(await Promise.all(texts), 'worker')
+    },
+    stop,
+  }
+}

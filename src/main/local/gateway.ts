@@ -1,0 +1,151 @@
+/**
+ * The S3 gateway of `holdfast up`: its port, its process and its key.
+ *
+ * Invariant: only a port that the user named can stop `up`. Any other failure is reported, and the cluster runs.
+ */
+
+import { join } from 'node:path'
+import { asStoreError, StoreError } from '../../model/errors.ts'
+import { quote } from '../../model/names.ts'
+import { s3Version } from '../../model/objects/attributes.ts'
+import type { Store } from '../../sdk/api/types.ts'
+import { adminPortOffset } from '../node/listen.ts'
+import { typedCommand } from '../process/typed-command.ts'
+import { type ClusterS3, readClusterFile } from './cluster-file.ts'
+import { NodeProcess } from './node-process.ts'
+import { findPorts, isPortFree } from './ports.ts'
+import { ensureUser, gatewayFlags, gatewayId, s3User } from './secure.ts'
+import { plannedPort, type UpPlan, upHost } from './up-plan.ts'
+
+/** The gateway of a cluster whose first node is at 7400 is at 7480. */
+const portOffset = 80
+/** Another process can take a port between the check and the gateway's start. */
+const portTries = 3
+const readyMs = 30_000
+const stopMs = 8_000
+
+/** `off`, a port that must be used, or undefined for any. */
+export type GatewayPort = 'off' | number | undefined
+
+function nodePorts({ meta, storage }: UpPlan): Set<number> {
+  return new Set([...meta, ...storage].map(({ address }) => plannedPort(address)))
+}
+
+/** Reads `--s3`. Throws USAGE or PORT_IN_USE. */
+export async function gatewayPort(asked: string | undefined, plan: UpPlan): Promise<GatewayPort> {
+  if (asked === 'off') return asked
+  if (asked === undefined || asked === '0') return undefined
+  const port = /^\d{1,5}$/.test(asked) ? Number(asked) : Number.NaN
+  if (!(port + adminPortOffset <= 65_535)) {
+    throw new StoreError('USAGE', `--s3 ${quote(asked)} is out of bounds: use 0 (any free port) to 64535, or "off"`)
+  }
+  const isOfNode = [-adminPortOffset, 0, adminPortOffset].some((offset) => nodePorts(plan).has(port + offset))
+  if (!isOfNode && (await isPortFree(upHost, port))) return port
+  throw new StoreError('PORT_IN_USE', `port ${port} (or ${port + adminPortOffset}) is taken: give another --s3`)
+}
+
+export class LocalGateway {
+  readonly #plan: UpPlan
+  readonly #asked: GatewayPort
+  readonly #say: (line: string) => void
+  /** The port of the last start, so that clients keep their endpoint. */
+  readonly #portBefore: number | undefined
+  #running: { readonly child: NodeProcess; readonly entry: Omit<ClusterS3, 'pid'> } | undefined
+  #isStopping = false
+  /** Called when `entry` has changed. */
+  onChange: () => void = () => undefined
+
+  /** Create it before cluster.json is written again. */
+  constructor(plan: UpPlan, asked: GatewayPort, say: (line: string) => void) {
+    this.#plan = plan
+    this.#asked = asked
+    this.#say = say
+    const before = readClusterFile(plan.dir)?.s3
+    this.#portBefore = before && plannedPort(before.endpoint)
+  }
+
+  /** The entry `s3` of cluster.json. */
+  get entry(): ClusterS3 | undefined {
+    return this.#running && { ...this.#running.entry, pid: this.#running.child.pid }
+  }
+
+  /** Resolves when the gateway serves, or when it was reported that there is none. */
+  async start(store: Store, signal: AbortSignal): Promise<void> {
+    if (this.#asked === 'off' || signal.aborted) return
+    try {
+      const { clusterVersion, clusterId } = await store.admin.status({ signal })
+      if (clusterVersion < s3Version) {
+        const steps = `run "${typedCommand()} upgrade --yes" and restart "holdfast up"`
+        this.#say(`there is no S3 gateway, because the cluster has version ${clusterVersion}: to get one, ${steps}`)
+        return
+      }
+      const { credentials, note } = await ensureUser(store, s3User(this.#plan.dir), clusterId, signal)
+      if (note !== undefined) this.#say(note)
+      const { child, port } = await this.#startOnFreePort(signal)
+      const endpoint = `${this.#plan.secure ? 'https' : 'http'}://${upHost}:${port}`
+      this.#running = { child, entry: { endpoint, ...credentials } }
+      this.#watch(child)
+    } catch (error) {
+      if (!signal.aborted) this.#say(`there is no S3 gateway: ${asStoreError(error, 'start it').message}`)
+    }
+  }
+
+  async #startOnFreePort(signal: AbortSignal): Promise<{ child: NodeProcess; port: number }> {
+    const plan = this.#plan
+    const taken = nodePorts(plan)
+    const first = this.#portBefore ?? Math.min(plannedPort(plan.meta[0]?.address ?? '') + portOffset, 64_400)
+    for (let attempt = 1; ; attempt++) {
+      const [port = 0] = typeof this.#asked === 'number' ? [this.#asked] : await findPorts(upHost, first, 1, taken)
+      const meta = plan.meta.map(({ address }) => address).join(',')
+      const args = ['s3', '--listen', `${upHost}:${port}`, '--meta', meta, '--drain', '5s', ...gatewayFlags(plan)]
+      const child = new NodeProcess(gatewayId, 'gateway', args, join(plan.dir, 'logs'))
+      if (await isReady(child, port, signal)) return { child, port }
+      await stopProcess(child)
+      const why = child.lastLine().replace(/^holdfast: /, '')
+      if (attempt === portTries || !why.includes('the port is taken')) {
+        throw new StoreError('UNAVAILABLE', `it did not start (${child.exitReason}): ${why || `see ${child.logPath}`}`)
+      }
+      taken.add(port)
+    }
+  }
+
+  #watch(child: NodeProcess): void {
+    const report = (): void => {
+      if (this.#isStopping) return
+      this.onChange()
+      this.#say(child.deathLine('the S3 gateway'))
+    }
+    child.ended.then(report).catch(() => undefined)
+  }
+
+  /** Restarts the gateway if it has died. */
+  revive(): void {
+    const child = this.#running?.child
+    if (child === undefined || child.alive || this.#isStopping) return
+    child.restart()
+    this.#say(`the S3 gateway was restarted (pid ${child.pid})`)
+    this.#watch(child)
+  }
+
+  async stop(): Promise<void> {
+    this.#isStopping = true
+    if (this.#running !== undefined) await stopProcess(this.#running.child)
+  }
+}
+
+async function isReady(child: NodeProcess, port: number, signal: AbortSignal): Promise<boolean> {
+  const url = `http://${upHost}:${port + adminPortOffset}/readyz`
+  for (const endMs = performance.now() + readyMs; child.alive && !signal.aborted && performance.now() < endMs; ) {
+    const response = await fetch(url, { method: 'HEAD', signal: AbortSignal.timeout(1000) }).catch(() => undefined)
+    if (response?.ok === true) return child.alive
+    await new Promise((resolve) => setTimeout(resolve, 50))
+  }
+  return false
+}
+
+async function stopProcess(child: NodeProcess): Promise<void> {
+  child.signal('SIGTERM')
+  const timer = setTimeout(() => child.signal('SIGKILL'), stopMs)
+  await child.ended
+  clearTimeout(timer)
+}

@@ -91,6 +91,8 @@ export interface S3Call extends Authorizer {
    * the signer, whose payload is the form's content. A form without a signature is anonymous.
    */
   asForm(form: Form): Promise<S3Call>
+  /** The buckets that the caller owns or has rights on, by name. Throws AccessDenied for an anonymous caller. */
+  visibleBuckets(): Promise<Pick<BucketDetails, 'name' | 'createdMs' | 'owner'>[]>
 }
 
 export interface S3Response {

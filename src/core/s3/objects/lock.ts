@@ -66,3 +66,7 @@ export function lockContext({ retention, legalHold }: Lock, nowMs: number): Cont
     }),
   }
 }
+
+export function asksToBypass(headers: RequestHeaders): boolean {
+  return headers['x-amz-bypass-governance-retention']?.toLowerCase() === 'true'
+}

@@ -1,0 +1,134 @@
+/** CopyObject. The copy shares the source's chunks, unless it needs another encryption or a new checksum. */
+
+import { S3Error } from '../../../core/s3/errors.ts'
+import { element, root } from '../../../core/s3/xml.ts'
+import { isStoreError } from '../../../model/errors.ts'
+import { checksumAlgorithms } from '../../../model/objects/attributes.ts'
+import type { Checksum, ChecksumAlgorithm, ObjectHead } from '../../../sdk/api/object-types.ts'
+import type { CopyOptions, StoredVersion, WriteResult } from '../../../sdk/api/types.ts'
+import type { S3Call, S3Response } from '../call.ts'
+import {
+  copySourceOf,
+  headIfPresent,
+  intentOf,
+  type Lookup,
+  onOneVersion,
+  openCopySource,
+} from './shared/existing-object.ts'
+import { authorizeNewObject, type NewObject } from './shared/new-object.ts'
+import { checksumXml, isoDate, quoted, writtenHeaders } from './shared/response-headers.ts'
+import { writeConditions } from './shared/write-conditions.ts'
+
+interface Copied {
+  readonly written: WriteResult
+  readonly checksum: Checksum | undefined
+}
+
+function replaces({ headers }: S3Call, header: string): boolean {
+  const directive = headers[header] ?? 'COPY'
+  if (directive !== 'COPY' && directive !== 'REPLACE')
+    throw new S3Error('InvalidArgument', `${header} is COPY or REPLACE`)
+  return directive === 'REPLACE'
+}
+
+function algorithmOf({ headers }: S3Call): ChecksumAlgorithm | undefined {
+  const name = headers['x-amz-checksum-algorithm']?.toUpperCase()
+  const algorithm = checksumAlgorithms.find((one) => one === name)
+  if (name === undefined || algorithm !== undefined) return algorithm
+  throw new S3Error('InvalidRequest', `The checksum algorithm is not supported: use ${checksumAlgorithms.join(', ')}`)
+}
+
+function refuseNoChange(call: S3Call, source: Lookup, wanted: NewObject): void {
+  if (source.bucket !== call.bucketName || source.key !== call.key || source.versionId !== undefined) return
+  const changes = [wanted.encryption, source.customerKey, call.headers['x-amz-storage-class'], algorithmOf(call)]
+  if (replaces(call, 'x-amz-metadata-directive') || changes.some((change) => change !== undefined)) return
+  throw new S3Error(
+    'InvalidRequest',
+    'An object cannot be copied to itself without changing its metadata, storage class or encryption',
+  )
+}
+
+/** Every attribute is given, so the copy has those of the record that was authorized. */
+async function attributesOf(call: S3Call, source: Lookup, head: ObjectHead, wanted: NewObject): Promise<NewObject> {
+  const { contentType, metadata, headers = {} } = replaces(call, 'x-amz-metadata-directive') ? wanted : head
+  if (replaces(call, 'x-amz-tagging-directive') || Object.keys(head.tags ?? {}).length === 0) {
+    return { ...wanted, contentType, metadata, headers, tags: wanted.tags ?? {} }
+  }
+  await call.authorize(intentOf({ ...source, action: 's3:GetObjectTagging' }, head))
+  await authorizeNewObject(call, head.tags)
+  return { ...wanted, contentType, metadata, headers, tags: head.tags }
+}
+
+async function copyBytes(call: S3Call, object: StoredVersion, options: CopyOptions): Promise<Copied> {
+  const body = call.payloadOf(object.stream())
+  const pieces = body.stream(algorithmOf(call) ?? object.head.checksum?.algorithm)
+  const digests = () => ({ s3Etag: body.digests().md5, checksum: body.digests().checksum })
+  const written = await call.store.put(call.bucketName, call.key, pieces, {
+    ...options,
+    size: object.head.size,
+    digests,
+  })
+  return { written, checksum: body.digests().checksum }
+}
+
+/** Undefined if the source was replaced after it was authorized. */
+async function copyByReference(
+  call: S3Call,
+  source: Lookup,
+  head: ObjectHead,
+  options: CopyOptions,
+): Promise<Copied | undefined> {
+  const { bucket, key, versionId, s3Etag, checksum } = head
+  const to = { bucket: call.bucketName, key: call.key }
+  try {
+    return {
+      written: await call.store.copy(
+        { bucket, key, versionId, ifMatch: s3Etag, customerKey: source.customerKey },
+        to,
+        options,
+      ),
+      checksum,
+    }
+  } catch (error) {
+    const mayBeSource = isStoreError(error) && (error.code === 'CONDITION_FAILED' || error.code === 'NOT_FOUND')
+    if (mayBeSource && (await headIfPresent(call, source))?.version !== head.version) return undefined
+    throw error
+  }
+}
+
+export async function copyObject(call: S3Call): Promise<S3Response> {
+  const source = copySourceOf(call)
+  const algorithm = algorithmOf(call)
+  const wanted = await authorizeNewObject(call, replaces(call, 'x-amz-tagging-directive') ? undefined : {})
+  if (call.headers['x-amz-copy-source-range'] !== undefined) {
+    throw new S3Error('InvalidArgument', 'Only UploadPartCopy accepts x-amz-copy-source-range')
+  }
+  return onOneVersion(async () => {
+    const object = await openCopySource(call, source)
+    const { head } = object
+    refuseNoChange(call, source, wanted)
+    const attributes = await attributesOf(call, source, head, wanted)
+    const options = { ...attributes, ...(await writeConditions(call)), signal: call.signal }
+    const needsChecksum =
+      algorithm !== undefined && (algorithm !== head.checksum?.algorithm || head.checksum.type !== 'FULL_OBJECT')
+    // A customer's key is not inherited: without a new one, the copy is stored as the bucket's setting says.
+    const dropsKey = head.encryption === 'customer' && wanted.encryption === undefined
+    const copied =
+      needsChecksum || dropsKey
+        ? await copyBytes(call, object, options)
+        : await copyByReference(call, source, head, options)
+    if (copied === undefined) return undefined
+    const { written, checksum } = copied
+    return {
+      headers: {
+        ...(await writtenHeaders(call, written, attributes.tags)),
+        'x-amz-copy-source-version-id': head.versionId,
+      },
+      body: root('CopyObjectResult', [
+        element('LastModified', isoDate(written.modifiedMs)),
+        element('ETag', quoted(written.s3Etag)),
+        ...checksumXml(checksum),
+      ]),
+    }
+  })
+}

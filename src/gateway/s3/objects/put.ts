@@ -1,0 +1,30 @@
+/** PutObject. */
+
+import { S3Error } from '../../../core/s3/errors.ts'
+import type { S3Call, S3Response } from '../call.ts'
+import { authorizeNewObject } from './shared/new-object.ts'
+import { checksumHeaders, quoted, writtenHeaders } from './shared/response-headers.ts'
+import { writeConditions } from './shared/write-conditions.ts'
+
+export async function putObject(call: S3Call): Promise<S3Response> {
+  const { payload } = call
+  const attributes = await authorizeNewObject(call)
+  if (call.query.has('versionId')) throw new S3Error('InvalidArgument', 'This operation does not accept a version id')
+  const written = await call.store.put(call.bucketName, call.key, payload.stream(), {
+    ...attributes,
+    ...(await writeConditions(call)),
+    size: payload.size,
+    signal: call.signal,
+    digests: () => {
+      const { md5, checksum } = payload.digests()
+      return { s3Etag: md5, checksum }
+    },
+  })
+  return {
+    headers: {
+      etag: quoted(written.s3Etag),
+      ...checksumHeaders(payload.digests().checksum),
+      ...(await writtenHeaders(call, written, attributes.tags)),
+    },
+  }
+}

@@ -1,0 +1,148 @@
+/**
+ * Looks up a version and authorizes the caller with its record. The record that is authorized is the one returned, so a
+ * concurrent write cannot show the caller another version.
+ */
+
+import type { Context } from '../../../../core/auth/request.ts'
+import { S3Error } from '../../../../core/s3/errors.ts'
+import { failedCondition, preconditionFailed } from '../../../../core/s3/objects/conditions.ts'
+import { parseCopySource, type VersionName } from '../../../../core/s3/objects/copy-source.ts'
+import { isStoreError, type StoreError } from '../../../../model/errors.ts'
+import type { ObjectHead } from '../../../../sdk/api/object-types.ts'
+import type { StoredVersion } from '../../../../sdk/api/types.ts'
+import type { Intent, S3Call } from '../../call.ts'
+import { customerKeyOf } from './encryption.ts'
+
+export interface Lookup extends VersionName {
+  /** As for the current version, such as `s3:GetObjectAcl`. */
+  readonly action: string
+  readonly customerKey?: Uint8Array | undefined
+  readonly context?: Context
+}
+
+/** The version that the request's path and query name. */
+export function versionNameOf(call: S3Call): VersionName {
+  const versionId = call.query.get('versionId')
+  if (versionId === '') throw new S3Error('InvalidArgument', 'Version id cannot be the empty string')
+  return { bucket: call.bucketName, key: call.key, versionId }
+}
+
+/** Most actions have another name for a specific version. Those of object lock do not. */
+export function intentOf({ action, bucket, key, versionId, context = {} }: Lookup, object?: Intent['object']): Intent {
+  if (versionId === undefined) return { action, bucket, key, object, context }
+  const named = action.replace(/Object(?=$|Acl|Tagging|Attributes)/, 'ObjectVersion')
+  return { action: named, bucket, key, object, context: { ...context, 's3:VersionId': versionId } }
+}
+
+export function isAbsent(error: unknown): error is StoreError {
+  return isStoreError(error) && ['no-key', 'no-version', 'delete-marker'].includes(error.details.reason ?? '')
+}
+
+/** Does not authorize. */
+export async function headIfPresent(call: S3Call, name: VersionName): Promise<ObjectHead | undefined> {
+  try {
+    return await call.store.head(name.bucket, name.key, { versionId: name.versionId, signal: call.signal })
+  } catch (error) {
+    if (isAbsent(error)) return undefined
+    throw error
+  }
+}
+
+function absenceError({ key, versionId }: VersionName, { details }: StoreError): S3Error {
+  const isMarker = details.reason === 'delete-marker'
+  const headers = isMarker ? { 'x-amz-delete-marker': 'true', 'x-amz-version-id': details.versionId ?? 'null' } : {}
+  if (versionId === undefined) {
+    return new S3Error('NoSuchKey', 'The specified key does not exist', { fields: { Key: key }, headers })
+  }
+  if (!isMarker) {
+    const fields = { Key: key, VersionId: versionId }
+    return new S3Error('NoSuchVersion', 'The specified version does not exist', { fields })
+  }
+  return new S3Error('MethodNotAllowed', 'The specified method is not allowed against a delete marker', {
+    fields: { ResourceType: 'DeleteMarker' },
+    headers: { ...headers, allow: 'DELETE' },
+  })
+}
+
+/** The error for a failed lookup. It tells an unauthorized caller nothing about the object, not even that it exists. */
+async function failure(call: S3Call, lookup: Lookup, error: unknown): Promise<unknown> {
+  if (isAbsent(error)) {
+    const context = { 's3:prefix': lookup.key }
+    await call.authorize({ action: 's3:ListBucket', bucket: lookup.bucket, key: '', context })
+    return absenceError(lookup, error)
+  }
+  if (isStoreError(error) && !error.retryable && error.details.reason !== 'no-bucket') {
+    const head =
+      error.code === 'INVALID_ARGUMENT' && error.details.reason === undefined
+        ? undefined
+        : await headIfPresent(call, lookup)
+    await call.authorize(intentOf(lookup, head))
+  }
+  return error
+}
+
+/** Works without the customer key, but checks one that is given. */
+export async function authorizedHead(call: S3Call, lookup: Lookup): Promise<ObjectHead> {
+  const { bucket, key, versionId, customerKey } = lookup
+  const head = await call.store
+    .head(bucket, key, { versionId, customerKey, signal: call.signal })
+    .catch(async (error) => {
+      throw await failure(call, lookup, error)
+    })
+  await call.authorize(intentOf(lookup, head))
+  return head
+}
+
+/** An object with a customer key needs it, and any other object refuses one. */
+export function checkKeyUse({ encryption }: ObjectHead, customerKey: Uint8Array | undefined): void {
+  if ((encryption === 'customer') === (customerKey !== undefined)) return
+  const problem =
+    customerKey === undefined
+      ? 'is encrypted with a customer-provided key: give the key'
+      : 'has no customer-provided key'
+  throw new S3Error('InvalidRequest', `The object ${problem}`)
+}
+
+export async function authorizedObject(call: S3Call, lookup: Lookup): Promise<StoredVersion> {
+  const { bucket, key, versionId, customerKey } = lookup
+  const object = await call.store
+    .get(bucket, key, { versionId, customerKey, signal: call.signal })
+    .catch(async (error) => {
+      throw await failure(call, lookup, error)
+    })
+  await call.authorize(intentOf(lookup, object.head))
+  checkKeyUse(object.head, customerKey)
+  return object
+}
+
+/** The version that `x-amz-copy-source` names, with its key. */
+export function copySourceOf(call: S3Call): Lookup {
+  const name = parseCopySource(call.headers['x-amz-copy-source'] ?? '')
+  return { ...name, action: 's3:GetObject', customerKey: customerKeyOf(call, 'source') }
+}
+
+/** Opens the source of CopyObject or UploadPartCopy, authorizes reading it, and checks `x-amz-copy-source-if-*`. */
+export async function openCopySource(call: S3Call, source: Lookup = copySourceOf(call)): Promise<StoredVersion> {
+  const object = await authorizedObject(call, source).catch((error: unknown) => {
+    if (!(error instanceof S3Error && error.code === 'MethodNotAllowed')) throw error
+    throw new S3Error('InvalidRequest', 'The source of a copy cannot be the version id of a delete marker')
+  })
+  const failed = failedCondition(call.headers, object.head, 'x-amz-copy-source-')
+  if (failed !== undefined) throw preconditionFailed(`x-amz-copy-source-${failed}`)
+  const expectedOwner = call.headers['x-amz-source-expected-bucket-owner']
+  if (expectedOwner !== undefined && expectedOwner !== (await call.bucket(source.bucket)).owner?.name) {
+    throw new S3Error('AccessDenied', 'The source bucket does not have the expected owner')
+  }
+  return object
+}
+
+const attemptsMax = 5
+
+/** Repeats a step of several calls, which returns undefined if a write replaced the object between them. */
+export async function onOneVersion<Result>(step: () => Promise<Result | undefined>): Promise<Result> {
+  for (let attempt = 0; attempt < attemptsMax; attempt++) {
+    const result = await step()
+    if (result !== undefined) return result
+  }
+  throw new S3Error('SlowDown', 'The object changed repeatedly during the request: try again')
+}

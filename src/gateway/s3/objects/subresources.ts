@@ -1,0 +1,119 @@
+/** The operations on an object's tags, ACL, retention and legal hold. */
+
+import type { Context } from '../../../core/auth/request.ts'
+import { S3Error } from '../../../core/s3/errors.ts'
+import { aclXml } from '../../../core/s3/objects/acl.ts'
+import {
+  asksToBypass,
+  legalHoldOfXml,
+  legalHoldStatus,
+  lockContext,
+  retentionOfXml,
+} from '../../../core/s3/objects/lock.ts'
+import { tagContext, taggingXml, tagsOfXml } from '../../../core/s3/objects/tags.ts'
+import { element, root, type XmlElement } from '../../../core/s3/xml.ts'
+import { isStoreError } from '../../../model/errors.ts'
+import type { ObjectHead, UpdateOptions } from '../../../sdk/api/object-types.ts'
+import type { S3Call, S3Response } from '../call.ts'
+import { authorizedHead, intentOf, isAbsent, onOneVersion, versionNameOf } from './shared/existing-object.ts'
+import { aclOfRequest, checkAclAllowed } from './shared/request-acl.ts'
+import { isoDate, type ResponseHeaders } from './shared/response-headers.ts'
+
+function headFor(call: S3Call, action: string, context: Context = {}): Promise<ObjectHead> {
+  return authorizedHead(call, { ...versionNameOf(call), action, context })
+}
+
+function versionHeader({ versionId }: ObjectHead): ResponseHeaders {
+  return { 'x-amz-version-id': versionId }
+}
+
+/** Changes only the record that was authorized. If a write replaces it first, the new one is authorized in turn. */
+function update(
+  call: S3Call,
+  action: string,
+  context: Context,
+  changeOf: (head: ObjectHead) => UpdateOptions | Promise<UpdateOptions>,
+): Promise<S3Response> {
+  return onOneVersion(async () => {
+    const head = await headFor(call, action, context)
+    const options = { ...(await changeOf(head)), versionId: head.versionId, ifMatch: head.version, signal: call.signal }
+    try {
+      return { headers: versionHeader(await call.store.update(head.bucket, head.key, options)) }
+    } catch (error) {
+      const isChanged = isStoreError(error) && error.code === 'CONDITION_FAILED' && error.details.reason === undefined
+      if (isChanged || isAbsent(error)) return undefined
+      throw error
+    }
+  })
+}
+
+export async function getObjectTagging(call: S3Call): Promise<S3Response> {
+  const head = await headFor(call, 's3:GetObjectTagging')
+  return { headers: versionHeader(head), body: taggingXml(head.tags) }
+}
+
+/** The body is read before authorizing, here and for the lock, because a policy can depend on it. */
+export async function putObjectTagging(call: S3Call): Promise<S3Response> {
+  const tags = tagsOfXml(await call.payload.xml('Tagging'))
+  return update(call, 's3:PutObjectTagging', tagContext(tags), () => ({ tags }))
+}
+
+export async function deleteObjectTagging(call: S3Call): Promise<S3Response> {
+  return { ...(await update(call, 's3:DeleteObjectTagging', {}, () => ({ tags: {} }))), status: 204 }
+}
+
+export async function getObjectAcl(call: S3Call): Promise<S3Response> {
+  const head = await headFor(call, 's3:GetObjectAcl')
+  const { owner, config } = await call.bucket()
+  const body = config.ownership === 'BucketOwnerEnforced' ? aclXml(owner) : aclXml(head.owner ?? owner, head.acl)
+  return { headers: versionHeader(head), body }
+}
+
+export function putObjectAcl(call: S3Call): Promise<S3Response> {
+  // The body can be read only once, but the ACL is built again for the owner of a version that replaced the first.
+  let document: Promise<XmlElement> | undefined
+  const readDocument = (): Promise<XmlElement> => (document ??= call.payload.xml('AccessControlPolicy'))
+  return update(call, 's3:PutObjectAcl', {}, async (head) => {
+    const bucket = await call.bucket()
+    const acl = await aclOfRequest(call, head.owner ?? bucket.owner, bucket.owner, readDocument)
+    checkAclAllowed(bucket.config, call.headers, acl)
+    return { acl }
+  })
+}
+
+/** The error for a version without the setting. It reads the bucket anew, because lock may just have been enabled. */
+async function noLock(call: S3Call): Promise<S3Error> {
+  const { config } = await call.store.buckets.get(call.bucketName, { signal: call.signal })
+  return config.objectLock === undefined
+    ? new S3Error('InvalidRequest', 'Bucket is missing Object Lock Configuration')
+    : new S3Error('NoSuchObjectLockConfiguration', 'The specified object does not have an Object Lock configuration')
+}
+
+export async function getObjectRetention(call: S3Call): Promise<S3Response> {
+  const { retention } = await headFor(call, 's3:GetObjectRetention')
+  if (retention === undefined) throw await noLock(call)
+  return {
+    body: root('Retention', [element('Mode', retention.mode), element('RetainUntilDate', isoDate(retention.untilMs))]),
+  }
+}
+
+export async function putObjectRetention(call: S3Call): Promise<S3Response> {
+  const retention = retentionOfXml(await call.payload.xml('Retention'), call.nowMs)
+  const context = lockContext({ retention }, call.nowMs)
+  const bypass = { ...versionNameOf(call), action: 's3:BypassGovernanceRetention', context }
+  return update(call, 's3:PutObjectRetention', context, async () => ({
+    retention: retention ?? null,
+    bypassGovernance: asksToBypass(call.headers) && (await call.allows(intentOf(bypass))),
+  }))
+}
+
+export async function getObjectLegalHold(call: S3Call): Promise<S3Response> {
+  const { legalHold } = await headFor(call, 's3:GetObjectLegalHold')
+  if (legalHold === undefined) throw await noLock(call)
+  return { body: root('LegalHold', element('Status', legalHoldStatus(legalHold))) }
+}
+
+export async function putObjectLegalHold(call: S3Call): Promise<S3Response> {
+  const legalHold = legalHoldOfXml(await call.payload.xml('LegalHold'))
+  return update(call, 's3:PutObjectLegalHold', lockContext({ legalHold }, call.nowMs), () => ({ legalHold }))
+}

@@ -4,6 +4,7 @@ import { toHex } from '../base/bytes.ts'
 import { asStoreError, StoreError } from '../model/errors.ts'
 import { limits } from '../model/limits.ts'
 import { attributeLimits, nullVersionId } from '../model/objects/attributes.ts'
+import { safeCounter } from '../wire/checks.ts'
 import type { holdfast } from '../wire/messages.ts'
 import type { Page, PageOptions, Removed, RemoveOptions, RemoveTarget, VersionEntry } from './api/object-types.ts'
 import type { CallLimits, Store } from './api/types.ts'
@@ -42,6 +43,7 @@ export function createVersionCalls(deps: ObjectDeps): VersionCalls {
           versionId: versionId ?? '',
           ...wireAttributes(change),
           ...(retention === null && { retention: { mode: '' } }),
+          ifVersion: safeCounter(options.ifMatch ?? 0, 'ifMatch'),
           bypassGovernance: options.bypassGovernance === true,
         }
         return headOf(present((await meta.call('updateObject', request, call)).object, 'object'), bucket)

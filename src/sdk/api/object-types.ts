@@ -59,6 +59,8 @@ export interface HeadOptions extends VersionOptions {
 
 /** Changes a version's attributes. Its version id and time stay, and its native `version` rises. */
 export interface UpdateOptions extends VersionOptions {
+  /** The native `version` that the object must have. CONDITION_FAILED otherwise. */
+  readonly ifMatch?: number | undefined
   readonly tags?: Tags | undefined
   readonly acl?: readonly AclGrant[] | undefined
   /** `null` removes it. */

@@ -2,7 +2,8 @@
 
 import { crc32c } from '../../../base/crc32c.ts'
 import { encode } from '../../../base/schema.ts'
-import { checkKey } from '../../../model/names.ts'
+import { checkKey, quote } from '../../../model/names.ts'
+import { refuse } from '../refuse.ts'
 import type { Command, Reply } from '../schema/commands.ts'
 import { objectUpdate } from '../schema/object-commands.ts'
 import type { Transaction } from '../view.ts'
@@ -25,6 +26,9 @@ export function updateObject(tx: Transaction, body: Extract<Command, { kind: 'up
   if (removesRetention) requireLock(bucket, slot.settings)
   checkLockRequest(tx, bucket, slot.settings, change)
   const { object } = mustHaveContent(findVersion(tx, slot.bucket.before.number, key, versionId), bucket, key, versionId)
+  if (update.ifVersion !== 0 && update.ifVersion !== object.version) {
+    refuse('CONDITION_FAILED', `${quote(key)} has version ${object.version}, not ${update.ifVersion}: read it again`)
+  }
   const before = object.attributes
   const retention = removesRetention ? undefined : (change.retention ?? before?.retention)
   checkRetentionChange(tx, key, object, retention, bypassGovernance)

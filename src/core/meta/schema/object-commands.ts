@@ -22,6 +22,8 @@ export const objectUpdate = struct({
   versionId: text,
   change: sparse({ tags: textMap, acl, retention, legalHold: bool }),
   removesRetention: bool,
+  /** The native version that the object must have. 0: any. */
+  ifVersion: uint,
 })
 
 export const removeTarget = struct({

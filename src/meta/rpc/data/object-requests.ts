@@ -121,7 +121,14 @@ export function toUpdateObject(
       'the update changes nothing: give tags, an ACL, a retention or a legal hold',
     )
   }
-  const update = { bucket, key, versionId, change, removesRetention }
+  const update = {
+    bucket,
+    key,
+    versionId,
+    change,
+    removesRetention,
+    ifVersion: safeCounter(request.ifVersion, 'if_version'),
+  }
   return { kind: 'updateObject', nowMs, commitId: hexId(request.commitId, 'commit_id'), update, bypassGovernance }
 }
 

@@ -32,7 +32,7 @@ const byReason: Readonly<Record<string, Row>> = {
   'invalid-tag': ['InvalidTag'],
   'encryption-required': unavailable,
   'key-required': ['InvalidRequest', 'The object was stored with a customer key. The request must provide that key.'],
-  'wrong-key': ['AccessDenied', 'The provided encryption key is not the one with which the object was stored.'],
+  'wrong-key': ['InvalidRequest', 'The provided encryption key is not the one with which the object was stored.'],
 }
 
 const byCode: Readonly<Record<ErrorCode, Row>> = {

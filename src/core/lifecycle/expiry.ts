@@ -12,6 +12,8 @@ export const calendarDayMs = 86_400_000
 export interface Expiry {
   readonly atMs: number
   readonly ruleId: string
+  /** The number of noncurrent versions that the rule keeps. */
+  readonly kept: number
 }
 
 /** What a filter looks at. A delete marker has the size 0 and no tags. */
@@ -49,7 +51,8 @@ function earliest(
   let first: Expiry | undefined
   for (const rule of rules ?? []) {
     const atMs = rule.enabled && matches(rule.filter, subject) ? timeOf(rule) : undefined
-    if (atMs !== undefined && (first === undefined || atMs < first.atMs)) first = { atMs, ruleId: rule.id }
+    if (atMs === undefined || (first !== undefined && first.atMs <= atMs)) continue
+    first = { atMs, ruleId: rule.id, kept: rule.noncurrentKept ?? 0 }
   }
   return first
 }
@@ -88,4 +91,14 @@ export function uploadExpiry(
   dayMs = calendarDayMs,
 ): Expiry | undefined {
   return earliest(rules, { key, size: 0 }, (rule) => after(createdMs, rule.abortUploadDays, dayMs))
+}
+
+/** The fewest key prefixes that cover all these rules, so that a scan reads each key once. */
+export function prefixesOf(rules: readonly LifecycleRule[]): string[] {
+  const prefixes: string[] = []
+  for (const prefix of rules.map((rule) => rule.filter.prefix ?? '').sort()) {
+    const last = prefixes.at(-1)
+    if (last === undefined || !prefix.startsWith(last)) prefixes.push(prefix)
+  }
+  return prefixes
 }

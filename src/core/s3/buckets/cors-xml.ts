@@ -1,9 +1,9 @@
 /** Reads and writes a CORSConfiguration. */
 
 import type { CorsRule } from '../../../model/objects/bucket-config.ts'
+import { corsMethods } from '../../../model/objects/check-settings.ts'
 import { S3Error } from '../errors.ts'
 import { element, root, type Xml, type XmlElement } from '../xml.ts'
-import { corsMethods } from './cors.ts'
 import { Fields, present } from './fields.ts'
 
 function refuse(values: readonly string[], isWrong: (value: string) => boolean, reason: string): void {
@@ -19,9 +19,13 @@ function readRule(rule: XmlElement): CorsRule {
   const [headers, exposeHeaders] = [list('AllowedHeader'), list('ExposeHeader')]
   if (origins.length === 0) fields.missing('AllowedOrigin')
   if (methods.length === 0) fields.missing('AllowedMethod')
-  refuse(methods, (method) => !corsMethods.includes(method), 'is an unsupported HTTP method in a CORS configuration')
+  refuse(
+    methods,
+    (method) => !corsMethods.some((one) => one === method),
+    'is an unsupported HTTP method in a CORS configuration',
+  )
   refuse([...origins, ...headers], (pattern) => pattern.split('*').length > 2, 'cannot have more than one wildcard')
-  refuse(exposeHeaders, (name) => !/^[\w!#$%&'*+.^`|~-]+$/.test(name), 'is not a header name')
+  refuse(exposeHeaders, (name) => name.includes('*'), 'cannot have a wildcard, because it is an ExposeHeader')
   const optional = present({ id: fields.text('ID'), maxAgeSeconds: fields.integer('MaxAgeSeconds') })
   return { origins, methods, headers, exposeHeaders, ...optional }
 }

@@ -3,8 +3,6 @@
 import type { CorsRule } from '../../../model/objects/bucket-config.ts'
 import { present } from './fields.ts'
 
-export const corsMethods: readonly string[] = ['GET', 'PUT', 'POST', 'DELETE', 'HEAD']
-
 /** Keeps a cache from giving one origin's answer to another. */
 export const corsVary = { vary: 'Origin, Access-Control-Request-Headers, Access-Control-Request-Method' }
 
@@ -28,7 +26,7 @@ function joined(values: readonly string[]): string | undefined {
 }
 
 /** The headers that allow the request. Undefined if no rule does. */
-export function corsHeaders(rules: readonly CorsRule[], request: CorsRequest): Record<string, string> | undefined {
+export function allowingHeaders(rules: readonly CorsRule[], request: CorsRequest): Record<string, string> | undefined {
   const names = (request.headers ?? '').split(',').map((name) => name.trim().toLowerCase())
   const asked = names.filter((name) => name !== '')
   const rule = rules.find(

@@ -1,12 +1,7 @@
 /** Reads the documents of bucket settings strictly: a misspelt element would otherwise widen a rule unnoticed. */
 
-import { S3Error } from '../errors.ts'
+import { malformed } from '../objects/elements.ts'
 import type { XmlElement } from '../xml.ts'
-
-export function malformed(reason: string): S3Error {
-  const message = 'The XML you provided was not well-formed or did not validate against our published schema'
-  return new S3Error('MalformedXML', `${message}: ${reason}.`)
-}
 
 /** The children of an element. Every method throws MalformedXML for a missing, repeated or invalid one. */
 export class Fields<Name extends string> {

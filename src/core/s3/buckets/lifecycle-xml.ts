@@ -6,7 +6,8 @@ import { formatDate, parseDate } from '../../auth/dates.ts'
 import { calendarDayMs } from '../../lifecycle/expiry.ts'
 import { S3Error } from '../errors.ts'
 import { element, root, type Xml, type XmlElement } from '../xml.ts'
-import { Fields, malformed, present } from './fields.ts'
+import { malformed } from '../objects/elements.ts'
+import { Fields, present } from './fields.ts'
 
 const conditionNames = ['Prefix', 'Tag', 'ObjectSizeGreaterThan', 'ObjectSizeLessThan'] as const
 const actionNames = ['Expiration', 'NoncurrentVersionExpiration', 'AbortIncompleteMultipartUpload'] as const

@@ -1,20 +1,18 @@
 /** Reads and writes the small settings of a bucket: versioning, object lock, encryption, ownership, public access. */
 
 import { retentionModes } from '../../../model/objects/attributes.ts'
-import type {
-  BucketConfig,
-  ObjectLockConfig,
-  ObjectOwnership,
-  PublicAccessBlock,
+import {
+  type BucketConfig,
+  type ObjectLockConfig,
+  type ObjectOwnership,
+  objectOwnerships,
+  type PublicAccessBlock,
 } from '../../../model/objects/bucket-config.ts'
+import { bucketLimits } from '../../../model/objects/check-settings.ts'
 import { S3Error } from '../errors.ts'
 import { element, root, type Xml, type XmlElement } from '../xml.ts'
-import { Fields, malformed, present } from './fields.ts'
-
-export const ownerships: readonly ObjectOwnership[] = ['BucketOwnerEnforced', 'BucketOwnerPreferred', 'ObjectWriter']
-
-/** S3 allows a default retention of up to 100 years. */
-const retentionDaysMax = 36_500
+import { malformed } from '../objects/elements.ts'
+import { Fields, present } from './fields.ts'
 
 /** Undefined if the document leaves the status as it is. */
 export function readVersioning(document: XmlElement): BucketConfig['versioning'] {
@@ -43,14 +41,18 @@ export function readObjectLock(document: XmlElement): ObjectLockConfig {
   const [days, years] = [retention.integer('Days'), retention.integer('Years')]
   if ((days === undefined) === (years === undefined)) throw malformed('DefaultRetention needs either Days or Years')
   const total = days ?? (years ?? 0) * 365
-  if (total < 1 || total > retentionDaysMax) {
+  if (total < 1 || total > bucketLimits.retentionYearsMax * 365) {
     throw new S3Error('InvalidRetentionPeriod', 'The default retention period must be from 1 day to 100 years.')
   }
   return { defaultRetention: present({ mode, days, years }) }
 }
 
 export function objectLockXml({ defaultRetention: retention }: ObjectLockConfig): Xml {
-  const period = [element('Mode', retention?.mode), element('Days', retention?.days), element('Years', retention?.years)]
+  const period = [
+    element('Mode', retention?.mode),
+    element('Days', retention?.days),
+    element('Years', retention?.years),
+  ]
   return root('ObjectLockConfiguration', [
     element('ObjectLockEnabled', 'Enabled'),
     retention && element('Rule', element('DefaultRetention', period)),
@@ -66,11 +68,15 @@ export function readEncryption(document: XmlElement): 'cluster' {
   const apply = 'ApplyServerSideEncryptionByDefault'
   const rule = new Fields(onlyRule(document), [apply, 'BucketKeyEnabled', 'BlockedEncryptionTypes'])
   const blocked = rule.one('BlockedEncryptionTypes')
-  if (blocked !== undefined && new Fields(blocked, ['EncryptionType']).texts('EncryptionType').some((type) => type !== 'NONE')) {
+  if (
+    blocked !== undefined &&
+    new Fields(blocked, ['EncryptionType']).texts('EncryptionType').some((type) => type !== 'NONE')
+  ) {
     throw new S3Error('NotImplemented', 'BlockedEncryptionTypes is not implemented. Use a bucket policy.')
   }
   const fields = new Fields(rule.one(apply) ?? rule.missing(apply), ['SSEAlgorithm', 'KMSMasterKeyID'])
-  const algorithm = fields.choice('SSEAlgorithm', ['AES256', 'aws:kms', 'aws:kms:dsse']) ?? fields.missing('SSEAlgorithm')
+  const algorithm =
+    fields.choice('SSEAlgorithm', ['AES256', 'aws:kms', 'aws:kms:dsse']) ?? fields.missing('SSEAlgorithm')
   if (algorithm !== 'AES256' || rule.flag('BucketKeyEnabled') === true) {
     throw new S3Error('NotImplemented', 'KMS and its bucket keys are not implemented. Use AES256 without a bucket key.')
   }
@@ -85,7 +91,7 @@ export function encryptionXml(): Xml {
 
 export function readOwnership(document: XmlElement): ObjectOwnership {
   const rule = new Fields(onlyRule(document), ['ObjectOwnership'])
-  return rule.choice('ObjectOwnership', ownerships) ?? rule.missing('ObjectOwnership')
+  return rule.choice('ObjectOwnership', objectOwnerships) ?? rule.missing('ObjectOwnership')
 }
 
 export function ownershipXml(ownership: ObjectOwnership): Xml {

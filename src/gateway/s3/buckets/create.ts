@@ -1,0 +1,64 @@
+/** CreateBucket. */
+
+import { isDeepStrictEqual } from 'node:util'
+import { checkNewBucketName, settingsOfDocument, settingsOfHeaders } from '../../../core/s3/buckets/creation.ts'
+import { S3Error } from '../../../core/s3/errors.ts'
+import { privateAcl } from '../../../core/s3/objects/acl.ts'
+import { parseXml } from '../../../core/s3/request/xml-reader.ts'
+import { grantsOthers, isSameUser } from '../../../model/access/acl.ts'
+import { isStoreError } from '../../../model/errors.ts'
+import { settingNames } from '../../../model/objects/bucket-config.ts'
+import type { BucketConfig } from '../../../sdk/api/bucket-types.ts'
+import type { S3Call, S3Response } from '../call.ts'
+import { aclOfHeaders } from '../objects/shared/request-acl.ts'
+
+const documentBytesMax = 64 * 1024
+
+async function requestedSettings(call: S3Call): Promise<BucketConfig> {
+  // A policy can restrict the location, so this small body is read before the request is authorized.
+  const body = await call.payload.bytes(documentBytesMax)
+  const described = body.length === 0 ? {} : settingsOfDocument(parseXml(body, 'CreateBucketConfiguration'))
+  await call.authorize({ action: 's3:CreateBucket', context: { 's3:LocationConstraint': described.region } })
+  const config = { ...described, ...settingsOfHeaders(call.headers) }
+  const acl = await aclOfHeaders(call, call.headers, call.user)
+  if (config.ownership === 'BucketOwnerEnforced' && grantsOthers(acl, call.user)) {
+    const message = "Bucket cannot have ACLs set with ObjectOwnership's BucketOwnerEnforced setting."
+    throw new S3Error('InvalidBucketAclWithObjectOwnership', message)
+  }
+  return acl === undefined ? config : { ...config, acl }
+}
+
+/** Creating one's own bucket again succeeds, unless the request asks for a setting that the bucket does not have. */
+async function checkExisting(call: S3Call, wanted: BucketConfig): Promise<void> {
+  const { owner, config } = await call.store.buckets.get(call.bucketName, { signal: call.signal })
+  const fields = { BucketName: call.bucketName }
+  const isOwn = owner === undefined ? await call.allows({ action: 's3:ListBucket' }) : isSameUser(owner, call.user)
+  if (!isOwn) throw new S3Error('BucketAlreadyExists', 'The requested bucket name is not available.', { fields })
+  const actual: BucketConfig = {
+    region: call.region,
+    acl: privateAcl(call.user),
+    ownership: 'ObjectWriter',
+    ...config,
+    // A request cannot ask for a default retention.
+    ...(config.objectLock && { objectLock: {} }),
+  }
+  const other = settingNames.find((name) => name in wanted && !isDeepStrictEqual(wanted[name], actual[name]))
+  if (other === undefined) return
+  const message = `You already own this bucket, and its setting "${other}" differs from the request.`
+  throw new S3Error('BucketAlreadyOwnedByYou', message, { fields })
+}
+
+export async function createBucket(call: S3Call): Promise<S3Response> {
+  checkNewBucketName(call.bucketName)
+  const config = await requestedSettings(call)
+  try {
+    await call.store.buckets.create(call.bucketName, { owner: call.user, config, signal: call.signal })
+  } catch (error) {
+    if (!isStoreError(error) || error.code !== 'ALREADY_EXISTS') throw error
+    call.bucketChanged()
+    await checkExisting(call, config)
+  } finally {
+    call.bucketChanged()
+  }
+  return { headers: { location: `/${call.bucketName}` } }
+}

@@ -1,5 +1,6 @@
 /** Every operation that the gateway serves. */
 
+import { corsHeaders } from './buckets/cors.ts'
 import { bucketOperations } from './buckets/operations.ts'
 import type { CorsHook, Operation } from './call.ts'
 import { listingOperations } from './listing/operations.ts'
@@ -13,4 +14,4 @@ export const s3Operations: readonly Operation[] = [
   ...bucketOperations,
 ]
 
-export const s3Cors: CorsHook = async () => undefined
+export const s3Cors: CorsHook = corsHeaders

@@ -74,7 +74,7 @@ export function createVersionCalls(deps: ObjectDeps): VersionCalls {
   }
 }
 
-function pageRequest(bucket: string, options: PageOptions): holdfast.v1.ListVersionsRequest.$Properties {
+export function pageRequest(bucket: string, options: PageOptions): holdfast.v1.ListVersionsRequest.$Properties {
   const { prefix = '', delimiter = '', after = '', limit = limits.listPageMax } = options
   for (const [name, value] of Object.entries({ prefix, delimiter, after })) checkText(value, name)
   if (!Number.isInteger(limit) || limit < 1 || limit > limits.listPageMax) {

@@ -45,6 +45,8 @@ import { pauseRepair, resumeRepair, setBalance, setRepair } from './replicas/rep
 import { decodeReply, encodeReply, isSessionCommand, type SessionCommand } from './schema/replies.ts'
 import { changeReplicas, deleted, forgetReplicas, reclaim, trim } from './replicas/replicas.ts'
 import { closeSession, expireSessions, findCall, keepSession, openSession, settleCall } from './sessions.ts'
+import { completeUpload } from './uploads/complete.ts'
+import { abortMultipart, createUpload, sweepUploads } from './uploads/uploads.ts'
 import { type StateView, Transaction } from './view.ts'
 
 interface EntryPosition {
@@ -162,6 +164,10 @@ function execute(tx: Transaction, command: Command): Reply {
       return updateObject(tx, command)
     case 'removeObjects':
       return removeObjects(tx, command)
+    case 'createUpload':
+      return createUpload(tx, command)
+    case 'completeUpload':
+      return completeUpload(tx, command)
     case 'commitChunks':
       return commitChunks(tx, command)
     case 'registerNode':
@@ -185,6 +191,8 @@ type KindWithResult =
   | 'commitObjects'
   | 'updateObject'
   | 'removeObjects'
+  | 'createUpload'
+  | 'completeUpload'
   | 'commitChunks'
   | 'registerNode'
   | 'openSession'
@@ -235,6 +243,10 @@ function executeWithoutResult(tx: Transaction, command: CommandWithoutResult): v
       return unpinChunk(tx, command.chunk)
     case 'abortUpload':
       return abortUpload(tx, command.manifest)
+    case 'abortMultipart':
+      return abortMultipart(tx, command)
+    case 'sweepUploads':
+      return sweepUploads(tx, command)
     case 'dropPage':
       return dropPage(tx, command.manifest, command.page)
     case 'reclaim':

@@ -17,6 +17,7 @@ import { configureNeeds, createConfiguredNeeds, createNeed, hideSettings, readNe
 import type { CallerScope } from './caller-scope.ts'
 import { parseHandle } from './manifest-handles.ts'
 import { asGateway, type Need, onBucket, onCluster, onListing, onObject } from './rights.ts'
+import { uploadRules, withManifest } from './upload-rules.ts'
 
 export interface CallRule<Request, Reply> {
   /** Replaces the row's permission. All needs must be allowed. Throws INVALID_ARGUMENT for a malformed name. */
@@ -126,7 +127,7 @@ function listNeeds({ bucket, prefix, delimiter, limit }: holdfast.v1.ListObjects
 }
 
 /** A handle is authorized for its object. Any other id can only name an upload of the caller. */
-function pageNeeds({ manifest }: holdfast.v1.ManifestPageRequest): Need[] {
+function pageNeeds({ manifest }: { readonly manifest: string }): Need[] {
   const opened = parseHandle(manifest)
   return opened === undefined ? [] : [objectNeed('s3:GetObject', opened.bucket, opened.key)]
 }
@@ -200,6 +201,9 @@ export const callRules: CallRules = {
   listVersions: { needs: versionListNeeds },
   updateObject: { needs: updateNeeds, request: withCommitId, reply: hideUpdated },
   removeObjects: { needs: removeNeeds, request: withCommitId },
+  ...uploadRules,
+  manifestParts: { needs: pageNeeds, request: withManifest },
+  seekManifest: { needs: pageNeeds, request: withManifest },
   commitChunks: {
     lease: ({ lease }) => lease,
     request: withCommitId,

@@ -409,6 +409,8 @@ export class Leadership {
       case 'trash':
         this.#garbage.trash(effect.sinceMs)
         return this.#discards.add(effect.manifest)
+      case 'orphanedUploads':
+        return this.#garbage.orphanedUploads.wake()
       case 'lease':
         return this.leases.changed(effect.lease, effect.open, effect.expiresMs)
       case 'deleting':

@@ -54,6 +54,7 @@ import { createSecurityCalls } from './admin/security-calls.ts'
 import { createBucketCalls } from './data/bucket-calls.ts'
 import { createCallerCalls } from './data/caller-calls.ts'
 import { createGatewayCalls } from './data/gateway-calls.ts'
+import { createUploadCalls } from '../uploads/calls.ts'
 import { createWriteCalls } from './data/write-calls.ts'
 
 /** Reads are answered by every node from this cluster version on. */
@@ -91,6 +92,7 @@ function storedFormCalls(deps: HandlerDeps): MetaCalls {
     ...createWriteCalls(deps),
     ...createBucketCalls(deps, barrier),
     ...createGatewayCalls(deps, { barrier, listBuckets: (caller) => bucketList(deps, caller) }),
+    ...createUploadCalls(deps, barrier),
     deleteBucket: (request, ticket, caller) => finish(write(toDeleteBucket(request, now()), ticket, caller)),
     grantLease: async (request, ticket, caller) => {
       if ((control.current?.leases.openCount ?? 0) >= leasesMax) throw tooManyLeases()

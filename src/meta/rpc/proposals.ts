@@ -52,6 +52,7 @@ function grows(command: Command): boolean {
     case 'createOwnedBucket':
     case 'grantLease':
     case 'grantOwnedLease':
+    case 'createUpload':
     case 'stagePage':
     case 'commitChunks':
       return true

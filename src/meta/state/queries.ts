@@ -59,6 +59,8 @@ import {
 import { HotRecords, keyName } from '../../core/meta/view.ts'
 import type { ChunkId, CommitId, DiskNumber, LeaseId, NodeId } from '../../model/ids.ts'
 import type { KvEntry, KvRange } from '../../ports/kv.ts'
+import { compositePage } from '../uploads/composite.ts'
+import { createUploadQueries, type UploadQueries } from '../uploads/queries.ts'
 import { type AccessPoints, createAccessPoints } from './access-points.ts'
 
 /** The reads that queries need. `WriteBackBuffer` and `KvSnapshot` both provide them. */
@@ -133,7 +135,7 @@ export interface DiskEntry {
 }
 
 /** Reads of the state. Byte fields of the answers belong to the caller. */
-export interface MetaQueries {
+export interface MetaQueries extends UploadQueries {
   /** Undefined until the first command was applied. */
   cluster(): Promise<ClusterRecord | undefined>
   /** Undefined until the first entry was applied. */
@@ -160,6 +162,7 @@ export interface MetaQueries {
   manifest(id: string): Promise<ManifestRecord | undefined>
   /** The manifests created by the commit that still exist. */
   manifestsOf(commitId: CommitId): Promise<{ id: string; record: ManifestRecord }[]>
+  /** Unlike `MetaPoints.page`, this also assembles the pages of a composite manifest. */
   page(manifest: string, page: number): Promise<readonly PageChunk[] | undefined>
   chunk(id: ChunkId): Promise<ChunkRecord | undefined>
   /** The chunks of `ids`, in their order. Ids that lie close together are read in one scan. */
@@ -224,7 +227,15 @@ export interface MetaSnapshot extends MetaQueries {
 
 /** `current` is called for each query, because a snapshot install may replace the store. */
 export function createQueries(current: () => KvReader): MetaQueries {
-  return { ...singleQueries(current), ...scanQueries(current) }
+  const single = singleQueries(current)
+  const uploads = createUploadQueries(current)
+  return {
+    ...single,
+    ...scanQueries(current),
+    ...uploads,
+    page: async (manifest, page) =>
+      (await single.page(manifest, page)) ?? compositePage(uploads, single.page, manifest, page),
+  }
 }
 
 type Single =
@@ -312,7 +323,7 @@ function diskEntryOf({ key, value }: KvEntry): DiskEntry {
   return { chunk: keyParts.diskChunk(key).chunk, record: decode(diskChunkRecord, value) }
 }
 
-function scanQueries(current: () => KvReader): Omit<MetaQueries, Single> {
+function scanQueries(current: () => KvReader): Omit<MetaQueries, Single | keyof UploadQueries> {
   async function scan<T>(range: KvRange, take: (entry: KvEntry) => T): Promise<T[]> {
     const out: T[] = []
     for await (const entry of current().iterate(range)) out.push(take(entry))

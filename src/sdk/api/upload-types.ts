@@ -3,7 +3,7 @@
 import type { Checksum, ChecksumAlgorithm, ChecksumType, Digests } from '../../model/objects/attributes.ts'
 import type { CallLimits } from './call-limits.ts'
 import type { AttributeOptions, DigestOptions, ObjectHead, Page, PageOptions, VersionOptions } from './object-types.ts'
-import type { Body, Conditions, PutOptions, PutResult } from './types.ts'
+import type { Body, Conditions, PutOptions, WriteResult } from './types.ts'
 
 export interface UploadName {
   readonly bucket: string
@@ -58,6 +58,8 @@ export interface CompleteOptions extends CallLimits, Conditions {
   readonly digests?: ((parts: readonly PartEntry[], upload: UploadEntry) => Digests) | undefined
   /** The smallest size of every part but the last. */
   readonly partBytesMin?: number | undefined
+  /** Not needed, but checked if it is given. */
+  readonly customerKey?: Uint8Array | undefined
 }
 
 export interface Uploads {
@@ -74,13 +76,13 @@ export interface Uploads {
     upload: UploadName,
     parts: readonly Pick<PartEntry, 'number' | 's3Etag'>[],
     options?: CompleteOptions,
-  ): Promise<PutResult & Digests>
+  ): Promise<WriteResult & Digests>
   abort(upload: UploadName, options?: CallLimits): Promise<void>
   list(
     bucket: string,
     options?: PageOptions & { readonly afterUploadId?: string | undefined },
   ): Promise<Page<UploadEntry>>
-  /** The parts of a completed object, with the offset of each. Empty for an object from a single put. */
+  /** The parts of a completed object, numbered from 1 without gaps. Empty for an object from a single put. */
   partsOf(
     bucket: string,
     key: string,

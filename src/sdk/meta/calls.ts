@@ -51,6 +51,9 @@ const onceKinds: ReadonlySet<SessionCall> = new Set<SessionCall>([
   'releaseLease',
   'updateObject',
   'unpinChunk',
+  'createUpload',
+  'completeUpload',
+  'abortUpload',
   'setQuota',
   'createUser',
   'deleteUser',
@@ -68,6 +71,8 @@ const onceKinds: ReadonlySet<SessionCall> = new Set<SessionCall>([
 const readKinds: ReadonlySet<SessionCall> = new Set<SessionCall>([
   'openObject',
   'manifestPage',
+  'seekManifest',
+  'manifestParts',
   'listBuckets',
   'statChunk',
 ])

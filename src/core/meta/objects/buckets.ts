@@ -7,6 +7,7 @@ import type { Command, Reply } from '../schema/commands.ts'
 import { keys } from '../schema/keys.ts'
 import { type BucketRecord, bucketRecord, clusterRecord, type ObjectRecord } from '../schema/records.ts'
 import { refuse, totalLeft } from '../refuse.ts'
+import { orphanUploads } from '../uploads/open-uploads.ts'
 import type { Transaction } from '../view.ts'
 
 /** Keeps the bucket list within one message. */
@@ -55,6 +56,7 @@ export function deleteBucket(tx: Transaction, name: string): void {
     refuse('CONDITION_FAILED', `bucket ${name} has ${bucket.objects} objects: remove them first`, 'not-empty')
   }
   tx.del(keys.bucket(name))
+  orphanUploads(tx, bucket.number)
   const cluster = tx.cluster()
   tx.put(keys.cluster(), clusterRecord, { ...cluster, buckets: cluster.buckets - 1 })
   removeSettings(tx, name)

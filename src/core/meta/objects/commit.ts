@@ -54,6 +54,7 @@ import {
 } from './versions.ts'
 import type { ObjectRecord } from '../schema/records.ts'
 import { demand, expectLost, refuse } from '../refuse.ts'
+import { addPart, countPart } from '../uploads/parts.ts'
 import type { Transaction } from '../view.ts'
 
 type Put = Extract<Operation, { kind: 'put' }>
@@ -131,7 +132,13 @@ export function dryRunCommit(tx: Transaction, changes: readonly Change[]): numbe
     )
   }
   for (const { key } of changes) checkKeyAt(tx, key)
-  for (const { operation, slot, source } of changes.map((change) => plan(tx, totals, change, change.options))) {
+  for (const { operation, options, slot, source } of changes.map((change) =>
+    plan(tx, totals, change, change.options),
+  )) {
+    if (operation.kind === 'put' && options.part !== undefined) {
+      countPart(tx, slot, options.part, operation.size)
+      continue
+    }
     const marker = slot.settings.versioning === undefined ? undefined : { size: 0 }
     count(slot.bucket, replacedBy(tx, slot), operation.kind === 'put' ? operation : (source ?? marker))
   }
@@ -189,6 +196,8 @@ function checkPut(put: Put, operations: number): void {
 function plan<T extends Change>(tx: Transaction, totals: Totals, operation: T, options = noOptions): Planned<T> {
   const slot = openSlot(tx, totals, operation)
   checkCondition(slot, operation.condition, options.ifS3Match)
+  // The bucket's settings were checked when the part's upload was created.
+  if (operation.kind === 'put' && options.part !== undefined) return { operation, options, slot, source: undefined }
   const source = operation.kind === 'copy' ? sourceOf(tx, operation, options) : undefined
   if (operation.kind !== 'delete') {
     const attributes = source === undefined ? options.attributes : copiedAttributes(source, options)
@@ -239,7 +248,8 @@ function store(tx: Transaction, body: CommitBody, planned: Planned, position: nu
   const { operation, options, slot, source } = planned
   if (operation.kind === 'put') {
     const { record, durable } = storePut(tx, body, operation, position)
-    const { attributes } = options
+    const { attributes, part } = options
+    if (part !== undefined) return { written: addPart(tx, slot, part, { ...record, attributes }), durable }
     demand(
       (attributes?.encryption?.plainSize ?? 0) <= record.size,
       'the plain text is longer than its chunks: send its size',

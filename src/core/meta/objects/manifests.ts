@@ -8,6 +8,9 @@
  * Invariants: every page but the last holds `limits.pageChunksMax` chunks, so a byte's page can be computed from
  * `chunkBytes`. A staging manifest is listed under its lease, and a dropping one under its `trashedMs`. A committed one
  * has at least one reference.
+ *
+ * A composite manifest has a part table (../uploads/table.ts) in place of page records. Readers get its pages from the
+ * manifests of its parts. In the trash, each entry releases one group of its parts.
  */
 
 import { equalBytes } from '../../../base/bytes.ts'
@@ -29,6 +32,8 @@ import {
   trashRecord,
 } from '../schema/records.ts'
 import { demand, expectLost, refuse } from '../refuse.ts'
+import { type PartRecord, type TableRecord, uploadKeys } from '../schema/upload-records.ts'
+import { getGroup, getTable } from '../uploads/table.ts'
 import { noValue, type Transaction } from '../view.ts'
 
 /** Pages of one manifest: 65,536 pages of 512 chunks hold 128 TiB of 4 MiB chunks. */
@@ -223,8 +228,8 @@ export function takePage(
   return { size, durable }
 }
 
-/** Drops one reference. The last one moves the manifest to the trash. */
-export function releaseManifest(tx: Transaction, id: string): void {
+/** Drops one reference. The last one moves the manifest to the trash, where its grace period runs from `sinceMs`. */
+export function releaseManifest(tx: Transaction, id: string, sinceMs: number = tx.nowMs): void {
   const manifest = getManifest(tx, id)
   if (manifest === undefined || manifest.references === 0) {
     expectLost(tx, `manifest ${id} of an object is committed`)
@@ -232,17 +237,24 @@ export function releaseManifest(tx: Transaction, id: string): void {
   }
   const references = manifest.references - 1
   if (references > 0) putManifest(tx, id, { ...manifest, references })
-  else trashManifest(tx, id, manifest)
+  else trashManifest(tx, id, manifest, sinceMs)
 }
 
-function trashManifest(tx: Transaction, id: string, manifest: ManifestRecord): void {
-  if (manifest.pages === 0) {
+/** Drops a part table's reference to a part. */
+export function releasePart(tx: Transaction, part: PartRecord, sinceMs: number): void {
+  if (part.chunks === 0) return
+  tx.del(uploadKeys.partOwner(part.manifest))
+  releaseManifest(tx, part.manifest, sinceMs)
+}
+
+function trashManifest(tx: Transaction, id: string, manifest: ManifestRecord, sinceMs: number): void {
+  if (manifest.pages === 0 && getTable(tx, id) === undefined) {
     tx.del(keys.manifest(id))
     return
   }
-  putManifest(tx, id, { ...manifest, references: 0, state: 'dropping', trashedMs: tx.nowMs })
-  tx.put(keys.trash(tx.nowMs, id), trashRecord, { nextPage: 0 })
-  tx.effect({ kind: 'trash', manifest: id, sinceMs: tx.nowMs })
+  putManifest(tx, id, { ...manifest, references: 0, state: 'dropping', trashedMs: sinceMs })
+  tx.put(keys.trash(sinceMs, id), trashRecord, { nextPage: 0 })
+  tx.effect({ kind: 'trash', manifest: id, sinceMs })
 }
 
 /** Aborts an upload whose lease has expired. Ignored if it is already committed or aborted. */
@@ -253,7 +265,7 @@ export function abortUpload(tx: Transaction, id: string): void {
     refuse('CONDITION_FAILED', `upload ${id} belongs to an open lease: expire the lease first`)
   }
   closeUpload(tx, id, manifest)
-  trashManifest(tx, id, manifest)
+  trashManifest(tx, id, manifest, tx.nowMs)
 }
 
 /** Lists the upload under the lease. */
@@ -268,7 +280,7 @@ export function closeUpload(tx: Transaction, id: string, manifest: ManifestRecor
   countUploads(tx, manifest.lease, -1)
 }
 
-/** Drops the references of one page of a trashed manifest; the last page takes the manifest with it. */
+/** Drops the references of one page or part group of a trashed manifest; the last takes the manifest with it. */
 export function dropPage(tx: Transaction, id: string, page: number): void {
   const manifest = getManifest(tx, id)
   if (manifest === undefined || manifest.state !== 'dropping') return
@@ -277,14 +289,28 @@ export function dropPage(tx: Transaction, id: string, page: number): void {
   if (trash === undefined) expectLost(tx, `manifest ${id} that is dropping is in the trash`)
   if (trash?.nextPage !== page) return
   const chunks = tx.get(keys.page(id, page), pageRecord)
-  if (chunks === undefined) expectLost(tx, `page ${page} of manifest ${id} is there until it is dropped`)
-  for (const chunk of chunks ?? []) dropReference(tx, chunk.id, manifest.trashedMs)
-  tx.del(keys.page(id, page))
-  if (page + 1 < manifest.pages) {
+  const table = chunks === undefined ? getTable(tx, id) : undefined
+  if (table !== undefined) dropGroup(tx, id, table, page, manifest.trashedMs)
+  else {
+    if (chunks === undefined) expectLost(tx, `page ${page} of manifest ${id} is there until it is dropped`)
+    for (const chunk of chunks ?? []) dropReference(tx, chunk.id, manifest.trashedMs)
+    tx.del(keys.page(id, page))
+  }
+  if (page + 1 < (table?.groups.length ?? manifest.pages)) {
     tx.put(trashKey, trashRecord, { nextPage: page + 1 })
     tx.effect({ kind: 'trash', manifest: id, sinceMs: manifest.trashedMs })
     return
   }
   tx.del(trashKey)
   tx.del(keys.manifest(id))
+}
+
+/** The parts get the time of their table, because their readers have had the grace period already. */
+function dropGroup(tx: Transaction, id: string, { groups }: TableRecord, position: number, sinceMs: number): void {
+  const group = groups[position]?.group
+  if (group !== undefined) {
+    for (const part of getGroup(tx, id, group)) releasePart(tx, part, sinceMs)
+    tx.del(uploadKeys.group(id, group))
+  }
+  if (position + 1 >= groups.length) tx.del(uploadKeys.table(id))
 }

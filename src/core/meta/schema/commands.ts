@@ -30,6 +30,7 @@ import { keyFields } from './access-records.ts'
 import type { Removal, VersionFacts } from './attributes.ts'
 import { objectCommands, operationOptions } from './object-commands.ts'
 import { hexId, root, serviceLevel, userMetadata } from './records.ts'
+import { uploadCommands } from './upload-records.ts'
 
 /** A replica as a storage node acknowledged it. */
 const ack = struct({ disk: uint, generation: uint })
@@ -282,6 +283,7 @@ export const command = union({
     }),
   },
   ...objectCommands,
+  ...uploadCommands,
   ...accessCommands,
   /** Like `grantLease`, and records the principal that may use the lease. */
   grantOwnedLease: { tag: 82, body: struct({ ...now, ttlMs: uint, owner: text }) },
@@ -293,6 +295,7 @@ export type AccessCommand = Extract<Command, { kind: keyof typeof accessCommands
 const versionThree: ReadonlySet<string> = new Set([
   ...Object.keys(accessCommands),
   ...Object.keys(objectCommands),
+  ...Object.keys(uploadCommands),
   'commitObjects',
   'grantOwnedLease',
 ])
@@ -417,6 +420,7 @@ export type Effect =
   | { readonly kind: 'node'; readonly node: NodeId }
   | { readonly kind: 'disk'; readonly disk: DiskNumber }
   | { readonly kind: 'cluster' }
+  | { readonly kind: 'orphanedUploads' }
   | { readonly kind: 'repair' }
   | { readonly kind: 'session'; readonly session: string; readonly open: boolean; readonly expiresMs: number }
   | { readonly kind: 'incident'; readonly incident: number }

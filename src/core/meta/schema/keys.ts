@@ -39,6 +39,7 @@
  * | `P` | policy name | policy |
  * | `V` | - | revoked certificates |
  * | `O` | lease u64 | owner of a writer lease |
+ * | `M`, `T`, `N`, `D` | see upload-records.ts | multipart uploads and their parts |
  */
 
 import { allocateBytes, getU32, getU64, putHex, putU32, putU64, toHex, utf8 } from '../../../base/bytes.ts'

@@ -4,7 +4,7 @@ import { bool, list, sparse, struct, text, type TypeOf, uint } from '../../../ba
 import { acl, owner, retention, storedAttributes, textMap } from './attributes.ts'
 import { hexId, userMetadata } from './records.ts'
 
-/** What an operation of `commitObjects` has in addition to one of `commit`. The last four are for copies. */
+/** What an operation of `commitObjects` has in addition to one of `commit`. `from*`, `contentType` and `metadata` are for copies. */
 export const operationOptions = sparse({
   ifS3Match: text,
   attributes: storedAttributes,
@@ -12,6 +12,8 @@ export const operationOptions = sparse({
   fromIfMatch: text,
   contentType: text,
   metadata: userMetadata,
+  /** The put is a part of this multipart upload. */
+  part: struct({ id: hexId, number: uint }),
 })
 export type OperationOptions = TypeOf<typeof operationOptions>
 

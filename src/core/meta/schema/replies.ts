@@ -64,6 +64,9 @@ const sessionKinds = [
   'commitObjects',
   'updateObject',
   'removeObjects',
+  'createUpload',
+  'completeUpload',
+  'abortMultipart',
 ] as const
 export type SessionKind = (typeof sessionKinds)[number]
 export type SessionCommand = Extract<Command, { kind: SessionKind }>
@@ -122,6 +125,7 @@ interface Named {
 /** The objects that a `committed` reply to the command describes. */
 function namesOf(asked: SessionCommand): readonly Named[] {
   if (asked.kind === 'updateObject') return [asked.update]
+  if (asked.kind === 'createUpload' || asked.kind === 'completeUpload') return [asked]
   return isCommit(asked) ? asked.operations : []
 }
 

@@ -8,6 +8,7 @@
 
 import { StoreError } from '../../../model/errors.ts'
 import type { ChunkId } from '../../../model/ids.ts'
+import { OrphanedUploads } from './orphaned-uploads.ts'
 import { Alarm, Worker, type LeaderContext } from '../runtime/leader-context.ts'
 
 /** With 8 replicas each, an entry touches less than 4,096 records. */
@@ -46,6 +47,7 @@ class RangeStart {
 }
 
 export class Garbage {
+  readonly orphanedUploads: OrphanedUploads
   readonly #context: LeaderContext
   readonly #worker: Worker
   readonly #trashWorker: Worker
@@ -57,6 +59,7 @@ export class Garbage {
 
   constructor(context: LeaderContext) {
     this.#context = context
+    this.orphanedUploads = new OrphanedUploads(context)
     this.#worker = new Worker(context, 'reclaim garbage', () => this.#reclaim())
     this.#trashWorker = new Worker(context, 'empty the trash', () => this.#emptyTrash())
     this.#alarm = new Alarm(context, () => this.#worker.kick())
@@ -67,6 +70,7 @@ export class Garbage {
   start(): void {
     this.#worker.kick()
     this.#trashWorker.kick()
+    this.orphanedUploads.wake()
   }
 
   /** A chunk lost its last reference at `sinceMs` (wall). */

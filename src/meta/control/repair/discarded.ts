@@ -2,11 +2,13 @@
  * Finds chunks that only deleted objects or abandoned uploads refer to. Their reference counts drop only after the
  * grace period, but losing them is not data loss.
  *
- * A chunk is discarded only if all its references are found in the trash, because objects can share chunks.
+ * A chunk is discarded only if all its references are found in the trash, because objects can share chunks. A part
+ * of a multipart upload counts as in the trash as soon as its part table is.
  */
 
 import { isReferenced } from '../../../core/meta/replicas/chunks.ts'
 import type { ChunkRecord } from '../../../core/meta/schema/records.ts'
+import { groupOf } from '../../../core/meta/uploads/table.ts'
 import type { ChunkId, CommitId } from '../../../model/ids.ts'
 import type { MetaQueries } from '../../state/queries.ts'
 import { Worker, type LeaderContext } from '../runtime/leader-context.ts'
@@ -69,7 +71,7 @@ class Trash {
     let uploaded = 0
     const named = new Map<ChunkId, number>()
     for (const { id, record } of await manifests) {
-      if (record.state !== 'dropping') continue
+      if (record.state !== 'dropping' && !(await this.#isDiscardedPart(id))) continue
       // Pages are removed in order, so if the first exists, all do.
       const first = await this.#queries.page(id, 0)
       if (first === undefined) continue
@@ -78,6 +80,15 @@ class Trash {
       else for (const { id: chunk } of first) named.set(chunk, (named.get(chunk) ?? 0) + 1)
     }
     return { uploaded, named }
+  }
+
+  /** True if the part's table is in the trash, or if the upload was completed without the part. */
+  async #isDiscardedPart(manifest: string): Promise<boolean> {
+    const owner = await this.#queries.partOwner(manifest)
+    if (owner === undefined) return false
+    if ((await this.#queries.manifest(owner.table))?.state !== 'committed') return true
+    const parts = await this.#queries.partGroup(owner.table, groupOf(owner.number))
+    return parts?.some((part) => part.manifest === manifest) !== true
   }
 }
 

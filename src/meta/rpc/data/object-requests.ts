@@ -8,8 +8,10 @@ import type { OperationOptions, RemoveTarget } from '../../../core/meta/schema/o
 import { userMetadataOf } from '../../../core/meta/schema/records.ts'
 import { StoreError } from '../../../model/errors.ts'
 import { limits } from '../../../model/limits.ts'
+import { isHexId } from '../../../model/ids.ts'
 import { checkBucketName, checkKey, keyBytesMax } from '../../../model/names.ts'
 import { attributeLimits, type Owner } from '../../../model/objects/attributes.ts'
+import { noSuchUpload } from '../../../model/objects/uploads.ts'
 import {
   aclFromWire,
   attributesFromWire,
@@ -33,7 +35,7 @@ function cut(text: string, characters: number): string {
   return text.length <= characters ? text : text.slice(0, characters).toWellFormed()
 }
 
-function optionalToken(text: string | undefined): string | undefined {
+export function optionalToken(text: string | undefined): string | undefined {
   return text === undefined || text === '' ? undefined : cut(text, tokenCharactersMax)
 }
 
@@ -87,6 +89,14 @@ export function toOptions(operation: holdfast.v1.ObjectOperation, caller: Callin
   const { put, copy } = operation
   const ifS3Match = optionalToken((put ?? operation.delete ?? copy)?.condition?.ifS3Match)
   const attributes = newAttributes((put ?? copy)?.attributes, caller)
+  if (put?.part) {
+    if (!isHexId(put.part.uploadId)) throw noSuchUpload(put.bucket, put.key)
+    return {
+      ifS3Match,
+      attributes,
+      part: { id: put.part.uploadId, number: safeCounter(put.part.number, 'part.number') },
+    }
+  }
   if (!copy) return ifS3Match === undefined && attributes === undefined ? undefined : { ifS3Match, attributes }
   checkVersionId(copy.fromVersionId)
   const options: OperationOptions = {

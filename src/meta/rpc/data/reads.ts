@@ -85,11 +85,13 @@ export async function openObject(
   if (isKnown && shownId !== nullVersionId) return { unchanged: true }
   const object = openedEntry(request, record, shownId, attributes)
   const chunks = chunksOf(points, record, request.withChunks)
-  if (chunks === undefined) {
-    throw new StoreError('DATA_LOST', `the manifest of ${quote(`${name}/${key}`)} is lost: upload the object again`)
-  }
+  const lost = (): StoreError =>
+    new StoreError('DATA_LOST', `the manifest of ${quote(`${name}/${key}`)} is lost: upload the object again`)
+  if (chunks === undefined) throw lost()
   const { pages, chunkBytes, page } = chunks
-  const first = await toPage(view, disks, page)
+  const stored = page ?? (await view.queries.page(record.manifest, 0))
+  if (stored === undefined) throw lost()
+  const first = await toPage(view, disks, stored)
   return { object, manifest: record.manifest, pages, first, chunkBytes }
 }
 
@@ -97,8 +99,8 @@ interface FirstChunks {
   readonly pages: number
   /** As in OpenObjectReply. */
   readonly chunkBytes: number
-  /** The first page. Empty unless requested. */
-  readonly page: readonly PageChunk[]
+  /** The first page. Empty unless requested. Undefined if it has no record, as in a composite manifest. */
+  readonly page: readonly PageChunk[] | undefined
 }
 
 /** The manifest's summary and first page. Undefined if the manifest is lost. */
@@ -113,7 +115,7 @@ function chunksOf(points: MetaPoints, record: ObjectRecord, wanted: boolean): Fi
   if (manifest === undefined) return undefined
   const { pages, chunkBytes } = manifest
   const page = wanted && pages > 0 ? points.page(record.manifest, 0) : []
-  return page === undefined ? undefined : { pages, chunkBytes, page }
+  return { pages, chunkBytes, page }
 }
 
 /** True when this node has applied the manifest's commit. */
@@ -135,7 +137,7 @@ export async function manifestPage(
   if (number >= manifest.pages) {
     throw new StoreError('INVALID_ARGUMENT', `manifest ${id} has ${manifest.pages} pages: page ${number} is too high`)
   }
-  const page = view.points.page(id, number)
+  const page = view.points.page(id, number) ?? (await view.queries.page(id, number))
   if (page === undefined) throw gone()
   return toPage(view, disks, page)
 }

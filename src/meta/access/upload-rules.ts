@@ -1,0 +1,51 @@
+/** The rules of the calls on multipart uploads and on the parts of objects. The actions are those that S3 asks for. */
+
+import type { S3Action } from '../../model/access/actions.ts'
+import { StoreError } from '../../model/errors.ts'
+import type { holdfast } from '../../wire/messages.ts'
+import type { CallerScope } from './caller-scope.ts'
+import { parseHandle } from './manifest-handles.ts'
+import { attributeNeeds, objectNeed, toSee, versionListNeeds } from './object-rules.ts'
+import type { Need } from './rights.ts'
+
+function onUpload(action: S3Action, upload: holdfast.v1.UploadName | null): Need {
+  return objectNeed(action, upload?.bucket ?? '', upload?.key ?? '')
+}
+
+/** Only the handle of an opened object names a composite manifest. */
+export function withManifest<Request extends { manifest: string }>(request: Request, scope: CallerScope): Request {
+  if (parseHandle(request.manifest) === undefined) {
+    throw new StoreError('PERMISSION_DENIED', 'the manifest id was not issued for an object: open the object again')
+  }
+  return Object.assign(request, { manifest: scope.manifestOf(request.manifest) })
+}
+
+export const uploadRules = {
+  createUpload: {
+    needs: (request: holdfast.v1.CreateUploadRequest): Need[] => [
+      objectNeed('s3:PutObject', request.bucket, request.key),
+      ...attributeNeeds(request, request.attributes),
+    ],
+    request: (request: holdfast.v1.CreateUploadRequest, scope: CallerScope): holdfast.v1.CreateUploadRequest =>
+      Object.assign(request, { commitId: scope.id(request.commitId, 'commit_id') }),
+  },
+  // The reply holds the key that a writer of parts needs.
+  getUpload: { needs: (upload: holdfast.v1.UploadName): Need[] => [onUpload('s3:PutObject', upload)] },
+  listParts: {
+    needs: ({ upload }: holdfast.v1.ListPartsRequest): Need[] => [onUpload('s3:ListMultipartUploadParts', upload)],
+  },
+  completeUpload: {
+    needs: ({ upload, ifMatch, ifS3Match }: holdfast.v1.CompleteUploadRequest): Need[] => {
+      const write = onUpload('s3:PutObject', upload)
+      return upload && (ifMatch || ifS3Match) ? [write, toSee(upload.bucket, upload.key)] : [write]
+    },
+  },
+  abortUpload: { needs: (upload: holdfast.v1.UploadName): Need[] => [onUpload('s3:AbortMultipartUpload', upload)] },
+  listUploads: {
+    needs: (request: holdfast.v1.ListUploadsRequest): Need[] =>
+      versionListNeeds({ ...request, afterVersionId: '' }).map((need) => ({
+        ...need,
+        action: 's3:ListBucketMultipartUploads',
+      })),
+  },
+}

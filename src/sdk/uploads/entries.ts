@@ -1,0 +1,25 @@
+/** Converts the replies about multipart uploads to the SDK's public types. */
+
+import type { holdfast } from '../../wire/messages.ts'
+import type { PartEntry, UploadEntry } from '../api/upload-types.ts'
+import { checksumOf, encryptionKindOf, ownerOf } from '../attributes/from-wire.ts'
+
+export function uploadOf(
+  bucket: string,
+  { key, uploadId, createdMs, attributes }: holdfast.v1.UploadEntry,
+): UploadEntry {
+  const checksum = checksumOf(attributes?.checksum)
+  return {
+    bucket,
+    key,
+    uploadId,
+    createdMs,
+    owner: ownerOf(attributes?.owner),
+    encryption: encryptionKindOf(attributes?.encryption),
+    checksum: checksum && { algorithm: checksum.algorithm, type: checksum.type },
+  }
+}
+
+export function partOf({ number, size, s3Etag, checksum, modifiedMs }: holdfast.v1.PartEntry): PartEntry {
+  return { number, size, s3Etag, checksum: checksumOf(checksum), modifiedMs }
+}

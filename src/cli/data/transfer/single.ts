@@ -4,7 +4,7 @@ import { lstat, stat } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { assert } from '../../../base/assert.ts'
 import { StoreError } from '../../../model/errors.ts'
-import type { ByteRange, PutOptions, PutResult, StoredObject } from '../../../sdk/api/types.ts'
+import type { ByteRange, PutOptions, PutResult, StoredVersion } from '../../../sdk/api/types.ts'
 import { type Run, suggestBelow, suggestBucket } from '../../context.ts'
 import { makeDirectory, openSource, writeTarget } from '../local/files.ts'
 import { plural, showBytes } from '../../format.ts'
@@ -137,7 +137,7 @@ export async function copyOne(single: Single, source: RemotePlace, target: Remot
     throw new StoreError('USAGE', `${quotePath(source.text)} and ${quotePath(target.text)} are the same object`)
   }
   const advice = `use ${moves ? 'mv' : 'cp'} -r`
-  const open = (): Promise<StoredObject> =>
+  const open = (): Promise<StoredVersion> =>
     withAdvice(single, source, advice, () => stores.from.get(from.bucket, from.key, run.limits))
   let result: PutResult | undefined
   if (dryRun) {
@@ -163,7 +163,11 @@ export async function copyOne(single: Single, source: RemotePlace, target: Remot
     ;[result] = await withAdvice(single, source, advice, () =>
       stores.to.commit([{ copy }, { delete: from }], run.limits),
     )
-  } else result = await withAdvice(single, source, advice, () => stores.to.copy(from, to, options))
+  } else {
+    // The options of a put would replace the source's metadata.
+    const conditions = { ...run.limits, ifAbsent: options.ifAbsent, ifMatch: options.ifMatch }
+    result = await withAdvice(single, source, advice, () => stores.to.copy(from, to, conditions))
+  }
   assert(result !== undefined, 'a copy has a result')
   run.result(result, showStored(result))
 }

@@ -22,6 +22,9 @@ import { ClusterWatch } from './cluster-watch.ts'
 import { withProbes } from './probes.ts'
 import type { ServingSettings } from './settings.ts'
 
+/** Memory for the chunks of uploads that are still arriving. About 17 uploads at once get chunks of full size. */
+const gatherBytes = 96 * 1024 * 1024
+
 /** Of one process. */
 const connectionsMax = 4096
 const probeMs = 500
@@ -79,7 +82,10 @@ async function listen(
 ): Promise<Omit<Serving, 'stop'>> {
   const { connection, region, zone } = settings
   const env = await openEnv(settings, fields, cleanups)
-  const store: Store = createClient({ ...env, log: overrides.log ?? env.log }, { meta: connection.meta, zone })
+  const store: Store = createClient(
+    { ...env, log: overrides.log ?? env.log },
+    { meta: connection.meta, zone, gatherBytes },
+  )
   cleanups.push(() => store.close())
   const certificate = settings.tls && (await watchCertificate(settings.tls, env.log))
   const accessLog = settings.hasAccessLog ? createBatchedLog(fields) : undefined

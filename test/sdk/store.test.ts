@@ -221,7 +221,7 @@ describe('store over a fake cluster', () => {
     })
 
     it('checks names before anything is sent', async () => {
-      expect(await codeOf(store.put('photos', 'a//b', 'x'))).to.equal('INVALID_ARGUMENT')
+      expect(await codeOf(store.put('photos', 'a\0b', 'x'))).to.equal('INVALID_ARGUMENT')
       expect(await codeOf(store.put('P', 'a', 'x'))).to.equal('INVALID_ARGUMENT')
       expect(cluster.meta.calls).to.have.lengthOf(0)
     })

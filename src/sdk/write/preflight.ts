@@ -95,7 +95,8 @@ export class Preflight {
       return (await this.#meta.call('checkCommit', { operations }, call)).bytesLeft
     } catch (error) {
       // An older node does not know this call.
-      if (asStoreError(error, 'check a commit').code === 'INVALID_ARGUMENT') return Number.MAX_SAFE_INTEGER
+      const { code, details } = asStoreError(error, 'check a commit')
+      if (code === 'INVALID_ARGUMENT' && details.reason === undefined) return Number.MAX_SAFE_INTEGER
       throw error
     }
   }

@@ -62,6 +62,18 @@ describe('sync', () => {
     }
   }
 
+  it('compares the content of an object whose etag does not come from its content alone', async () => {
+    const text = 'x'.repeat(100_000)
+    const writer = createClient(here.env, { meta: ['meta:7400'], chunkBytes: 64 * 1024 })
+    await writer.put('photos', 'x/a', text)
+    await writer.close()
+    Object.assign(here.meta.objects.get('photos/x/a')?.entry ?? {}, { attributes: { parts: 2 } })
+    file('from/a', text)
+    expect(await totals(`${dir}/from`, 'photos/x')).to.include({ copied: 0, same: 1 })
+    file('from/a', 'y'.repeat(100_000))
+    expect(await totals(`${dir}/from`, 'photos/x')).to.include({ copied: 1, same: 0 })
+  })
+
   it('syncs a directory to a cluster, skips unchanged files, and syncs it back with modification times', async () => {
     // In byte order "a.txt" sorts between "a-b" and "a/b". Both sides must use that order.
     for (const name of ['a-b', 'a.txt', 'a/b', 'a/ü/c', 'z']) file(`from/${name}`, `content of ${name}`)

@@ -142,7 +142,7 @@ describe('a put that fails before it has read its body', () => {
   it('closes it on an invalid name, a refused lease, or an abort', async () => {
     fresh.cluster.meta.before = ({ grantLease }) => (grantLease ? new StoreError('NO_SPACE', 'full') : undefined)
     expect(await closedBy((body) => fresh.store.put('photos', 'cat', body))).to.deep.equal(each)
-    expect(await closedBy((body) => fresh.store.put('photos', 'a//b', body))).to.deep.equal(each)
+    expect(await closedBy((body) => fresh.store.put('photos', 'a\0b', body))).to.deep.equal(each)
     const signal = AbortSignal.abort()
     expect(await closedBy((body) => fresh.store.put('photos', 'cat', body, { signal }))).to.deep.equal(each)
   })

@@ -5,7 +5,8 @@ import { dirname } from 'node:path'
 import { StoreError } from '../../../model/errors.ts'
 import { limits } from '../../../model/limits.ts'
 import { quote } from '../../../model/names.ts'
-import type { Conditions, PutOptions, PutResult, Store, StoredObject } from '../../../sdk/api/types.ts'
+import { nativeS3Etag } from '../../../model/objects/attributes.ts'
+import type { Conditions, PutOptions, PutResult, Store, StoredObject, StoredVersion } from '../../../sdk/api/types.ts'
 import { fileError, type SourceFile } from '../local/files.ts'
 import type { Progress } from '../../progress.ts'
 import { type Attributes, attributesOfObject, withAttributes } from '../local/attributes.ts'
@@ -55,13 +56,22 @@ export function attributesToRestore(object: StoredObject): Attributes {
   return { mode, modifiedMs }
 }
 
+/**
+ * True if the etag is what `contentTag` gives for the same bytes. That of an encrypted object covers its cipher text. An
+ * object with parts or with its own S3 ETag may have been cut into uneven chunks.
+ */
+export function hasContentEtag({ head }: StoredVersion): boolean {
+  return (head.encryption ?? head.parts) === undefined && head.s3Etag === nativeS3Etag(head.etag, head.size)
+}
+
 /** Copies an object to another cluster, with its content type and metadata. */
-export async function relay(object: StoredObject, to: Destination): Promise<PutResult> {
+export async function relay(object: StoredVersion, to: Destination): Promise<PutResult> {
   const { contentType, size, modifiedMs } = object
   const hasTime = attributesOfObject(object.metadata).modifiedMs !== undefined
   const { metadata } = withAttributes(object.metadata, hasTime ? {} : { modifiedMs })
   const options = { ...to.options, size, contentType, metadata, onProgress: progressOf(to.progress) }
   const result = await to.store.put(to.bucket, to.key, () => object.stream(), options)
+  if (!hasContentEtag(object) || result.encryption !== undefined) return result
   // Objects that were cut into chunks of another size have other etags.
   if (result.etag === object.etag || object.chunks !== Math.ceil(size / limits.chunkBytesDefault)) return result
   throw new StoreError('CORRUPT', `copy ${quote(object.key)}: the copy differs from the source: run the command again`)

@@ -12,7 +12,7 @@ import { dirname } from 'node:path'
 import { assert } from '../../../base/assert.ts'
 import { StoreError } from '../../../model/errors.ts'
 import { checkStrictKey, quote } from '../../../model/names.ts'
-import type { PutOptions, PutResult, StoredObject } from '../../../sdk/api/types.ts'
+import type { PutOptions, PutResult, Store, StoredVersion } from '../../../sdk/api/types.ts'
 import type { Run } from '../../context.ts'
 import { Failures } from '../../failures.ts'
 import { fileError, openSource } from '../local/files.ts'
@@ -29,6 +29,7 @@ import {
   removeEmptyDirectories,
   removeFile,
   upload,
+  hasContentEtag,
 } from './copy.ts'
 import { DirectoryWriter } from '../local/directory-writer.ts'
 import { type Entry, type FileItem, listObjects, type ObjectItem, type Pair, pairs, walk } from './entries.ts'
@@ -79,6 +80,20 @@ function removalOf(item: Item): Removal {
   if (item.kind === 'file') return { kind: 'file', name, path: item.path, root: item.root, stamp: item.stamp }
   const { bucket, key, version } = item.object
   return { kind: 'object', name, bucket, key, version }
+}
+
+/** Reads an object whose own etag says nothing about its content. Undefined for other items, and if it cannot be read. */
+async function contentEtagOf(store: Store, item: Item, signal: AbortSignal): Promise<string | undefined> {
+  if (item.kind === 'file') return undefined
+  try {
+    const object = await store.get(item.object.bucket, item.object.key, { signal })
+    if (hasContentEtag(object)) return undefined
+    return (await store.contentTag(() => object.stream({ lend: true }), { signal })).etag
+  } catch (error) {
+    // The item then counts as different, and the copy replaces it or reports the problem.
+    if (signal.aborted) throw error
+    return undefined
+  }
 }
 
 function isItem(entry: Entry | undefined): entry is Item {
@@ -281,7 +296,12 @@ export class Transfer {
     const etag = await this.#etagOf(target, signal).catch((error: StoreError) => {
       if (error.code !== 'IO') throw error
     })
-    return etag !== undefined && etag === (await this.#etagOf(source, signal))
+    if (etag === undefined) return false
+    const sourceEtag = await this.#etagOf(source, signal)
+    if (etag === sourceEtag) return true
+    const { from, to } = this.#job.stores
+    const targetTag = (await contentEtagOf(to, target, signal)) ?? etag
+    return targetTag === ((await contentEtagOf(from, source, signal)) ?? sourceEtag)
   }
 
   /** A file is read to compute its etag. Sizes and times alone would take a damaged file for a good one. */
@@ -332,7 +352,7 @@ export class Transfer {
   async #copy(source: Item, options: PutOptions): Promise<Item | undefined> {
     const { target, stores, dryRun, verb } = this.#job
     const { name } = source
-    const open = async ({ object }: ObjectItem): Promise<StoredObject | undefined> => {
+    const open = async ({ object }: ObjectItem): Promise<StoredVersion | undefined> => {
       const opening = stores.from.get(object.bucket, object.key, { signal: options.signal })
       return verb === 'sync' ? opening : opening.catch(ignoreNotFound)
     }
@@ -355,7 +375,8 @@ export class Transfer {
         await file.close()
       }
     } else if (stores.isWithin) {
-      await stores.to.copy(source.object, to, options)
+      const { signal, timeoutMs, ifAbsent, ifMatch } = options
+      await stores.to.copy(source.object, to, { signal, timeoutMs, ifAbsent, ifMatch })
       this.#progress.add(source.size)
     } else {
       const object = await open(source)

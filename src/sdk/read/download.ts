@@ -100,8 +100,13 @@ interface ManifestPlace {
 }
 
 /** A place at or shortly before byte `at`. It is the start if the chunk lengths are unknown. */
-async function seek(_deps: Reading, opened: OpenedManifest, at: number, _signal: AbortSignal): Promise<ManifestPlace> {
-  const { pages, chunkBytes } = opened
+async function seek(deps: Reading, opened: OpenedManifest, at: number, signal: AbortSignal): Promise<ManifestPlace> {
+  const { manifest, pages, chunkBytes, first } = opened
+  if (opened.hasParts === true && pages > 1) {
+    const firstPageEnd = first.reduce((end, chunk) => end + lengthIn(opened, chunk.length), 0)
+    if (at < firstPageEnd) return { page: 0, chunk: 0, offset: 0 }
+    return deps.meta.call('seekManifest', { manifest, offset: at }, { signal, trace: deps.trace }).catch(changedIfGone)
+  }
   const pageBytes = limits.pageChunksMax * lengthIn(opened, chunkBytes)
   const page = pageBytes === 0 ? 0 : Math.min(pages - 1, Math.floor(at / pageBytes))
   return { page, chunk: 0, offset: page * pageBytes }

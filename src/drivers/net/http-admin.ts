@@ -12,7 +12,7 @@ import { utf8 } from '../../base/bytes.ts'
 import type { AuditLog } from '../../ports/security/node-security.ts'
 import { nodeCrypto } from '../system/crypto.ts'
 import { type HttpServer, type HttpUse, listenHttp } from './http-listen.ts'
-import { createHttpOrHttps, type OwnCertificate } from './http-or-https.ts'
+import { createHttpOrHttps, type ServerCertificate } from './http-or-https.ts'
 
 const connectionsMax = 256
 
@@ -27,7 +27,7 @@ export interface AdminPage {
 }
 
 export interface AdminSecurity {
-  readonly server: { material(): OwnCertificate }
+  readonly server: { material(): ServerCertificate }
   readonly metricsToken: string | undefined
   readonly audit: AuditLog | undefined
 }

@@ -11,17 +11,17 @@ import { createSecureContext, type SecureContext, TLSSocket } from 'node:tls'
 const tlsHandshake = 0x16
 
 /** PEM texts. It must be the same object until the certificate changes. */
-export interface OwnCertificate {
+export interface ServerCertificate {
   readonly own: { readonly chain: string; readonly key: string } | undefined
 }
 
 /** `material` is read for each connection. A connection lasts at most `options.requestTimeout`. */
 export function createHttpOrHttps(
-  material: () => OwnCertificate,
+  material: () => ServerCertificate,
   options: ServerOptions,
   onRequest: RequestListener,
 ): Server {
-  const contexts = new WeakMap<OwnCertificate, SecureContext>()
+  const contexts = new WeakMap<ServerCertificate, SecureContext>()
   function decrypted(socket: Socket): TLSSocket {
     const current = material()
     const secureContext =

@@ -20,7 +20,7 @@ export function addHeaders(headers: Record<string, string>, given: S3Response['h
     const text = given[name]
     if (text === undefined) continue
     const value = isHeaderValue(text) ? text : rawText(text)
-    if (isHeaderName(name) && (value === text || isHeaderValue(value))) headers[name] = value
+    if (isHeaderName(name) && isHeaderValue(value)) headers[name] = value
     else if (name.startsWith('x-amz-meta-')) missing++
   }
   if (missing > 0) headers['x-amz-missing-meta'] = String(missing + Number(headers['x-amz-missing-meta'] ?? 0))

@@ -5,7 +5,7 @@
 
 import { type AdminSecurity, listenAdmin } from '../../drivers/net/http-admin.ts'
 import type { HttpServer } from '../../drivers/net/http-listen.ts'
-import type { OwnCertificate } from '../../drivers/net/http-or-https.ts'
+import type { ServerCertificate } from '../../drivers/net/http-or-https.ts'
 import { createJsonLog } from '../../drivers/telemetry/log-json.ts'
 import type { WatchedCertificate } from '../../drivers/tls/web-certificate.ts'
 import { isStoreError } from '../../model/errors.ts'
@@ -31,7 +31,7 @@ interface Ports {
 }
 
 function materialOf({ current }: WatchedCertificate): AdminSecurity['server'] {
-  let last: OwnCertificate = { own: undefined }
+  let last: ServerCertificate = { own: undefined }
   return {
     material: () => {
       const { cert: chain, key } = current()

@@ -1,6 +1,6 @@
 /**
  * The admission check that every command passes before it is proposed (docs/RULES.md). It rejects:
- * - commands above the cluster version (rule 15);
+ * - commands and keys above the cluster version (rule 15);
  * - commands that grow the metadata while its disk is almost full (rule 17);
  * - everything after `meta recover` until the recovery is applied, because lost members may already have allocated the
  *   next ids (rules 1 and 2).
@@ -8,6 +8,8 @@
 
 import { type Command, versionOf } from '../../core/meta/schema/commands.ts'
 import { StoreError } from '../../model/errors.ts'
+import { checkStrictKey } from '../../model/names.ts'
+import { s3Version } from '../../model/objects/attributes.ts'
 
 export interface ProposalRules {
   /** The active cluster version. Undefined before the cluster is bootstrapped. */
@@ -19,7 +21,7 @@ export interface ProposalRules {
   readonly own: number
 }
 
-/** Throws INCOMPATIBLE_VERSION, NO_SPACE or UNAVAILABLE (the recovery is not applied yet), all definite. */
+/** Throws INCOMPATIBLE_VERSION, INVALID_ARGUMENT, NO_SPACE or UNAVAILABLE (the recovery is not applied yet), all definite. */
 export function checkProposal(command: Command, rules: ProposalRules): void {
   if (rules.own > rules.told && command.kind !== 'recovered') {
     throw new StoreError('UNAVAILABLE', 'the metadata was recovered and is not available yet: try again in a moment', {
@@ -27,6 +29,9 @@ export function checkProposal(command: Command, rules: ProposalRules): void {
     })
   }
   requireVersion(versionOf(command.kind, rules.told > 1), rules.version)
+  if (command.kind === 'commit' && (rules.version ?? s3Version) < s3Version) {
+    for (const { key } of command.operations) checkStrictKey(key)
+  }
   if (rules.lowSpace && grows(command)) {
     throw new StoreError(
       'NO_SPACE',

@@ -85,6 +85,11 @@ function reworded(reply: Reply): Reply {
   return { ...reply, message: rewordings.reduce((text, [from, to]) => text.replace(from, to), reply.message) }
 }
 
+/** The released build gives no reasons. Version 1 does not store them. */
+function withoutReason(reply: Reply): unknown {
+  return { ...reply, reason: undefined }
+}
+
 describe('cluster version 1', () => {
   let old: Released
 
@@ -97,7 +102,7 @@ describe('cluster version 1', () => {
       fc.property(fc.array(step, { minLength: 20, maxLength: 100, size: 'max' }), (steps) => {
         const world = play(steps)
         const { map, replies } = replay(old, world.log)
-        expect(plain(world.log.map(({ reply }) => reply))).to.deep.equal(plain(replies.map(reworded)))
+        expect(plain(world.log.map(({ reply }) => withoutReason(reply)))).to.deep.equal(plain(replies.map(reworded)))
         expect(rows(world.map)).to.deep.equal(rows(map))
       }),
       { numRuns: 60 },

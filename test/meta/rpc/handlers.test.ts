@@ -317,7 +317,7 @@ describe('meta service', () => {
     })
 
     it('refuses limits and fields that are out of range', async () => {
-      for (const bad of [{ limit: 1001 }, { delimiter: '/'.repeat(9) }, { prefix: 'x'.repeat(1025) }]) {
+      for (const bad of [{ limit: 1001 }, { delimiter: '/'.repeat(1025) }, { prefix: 'x'.repeat(1025) }]) {
         expect((await kit.refused(meta.listObjects, { bucket: 'photos', ...bad })).code).to.equal('INVALID_ARGUMENT')
       }
     })

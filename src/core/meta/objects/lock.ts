@@ -1,5 +1,5 @@
 /**
- * Object lock (docs/RULES.md, rule 22). It is decided by committed time, so all members agree and no client's clock counts.
+ * Object lock (docs/RULES.md, rule 20). It is decided by committed time, so all members agree and no client's clock counts.
  *
  * Invariants: a version under a legal hold or a retention is never destroyed, and a retention in force is never weakened.
  * The one exception is a GOVERNANCE retention, for a command that asks to bypass it.

@@ -1,5 +1,5 @@
 /**
- * The versions of one key (docs/RULES.md, rule 21).
+ * The versions of one key (docs/RULES.md, rule 19).
  *
  * The object record holds the current version, so reads and lists cost the same with versioning. Older versions and all
  * delete markers form the key's history: a list that is linked both ways, because `apply` has only point reads.

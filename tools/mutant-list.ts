@@ -1,6 +1,7 @@
 /** The mutants. Each removes one safety rule by patching the compiled code, in a copy that `npm run mutants` makes. */
 
 import { access } from './mutant-access.ts'
+import { versioning } from './mutant-versions.ts'
 import { capabilities } from './mutant-capabilities.ts'
 import { engine } from './mutant-engine.ts'
 import { incidents, repair } from './mutant-repair.ts'
@@ -320,9 +321,9 @@ const metadata: readonly Mutant[] = [
     'const passed = deps.replicator.barrier();',
     'const passed = Promise.resolve();',
   ]),
-  mutant('if-match is not looked at', 'core/meta/objects/commit.js', { by: 'cluster' }, [
-    'const { ifAbsent, ifMatch } = operation.condition;',
-    "const { ifAbsent } = operation.condition; const ifMatch = '';",
+  mutant('if-match is not looked at', 'core/meta/objects/current.js', { by: 'cluster' }, [
+    'const before = slot.current;',
+    "const before = slot.current; ifMatch = '';",
   ]),
   mutant(
     'a repeated call is carried out again',
@@ -409,4 +410,5 @@ export const mutants: readonly Mutant[] = [
   ...clients,
   ...access,
   ...capabilities,
+  ...versioning,
 ]

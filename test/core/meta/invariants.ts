@@ -8,14 +8,19 @@ import { decode } from '../../../src/base/schema.ts'
 import { getU32, toHex } from '../../../src/base/bytes.ts'
 import { isReferenced, storedRepairClass } from '../../../src/core/meta/replicas/chunks.ts'
 import { hasManifest } from '../../../src/core/meta/objects/manifests.ts'
-import { keyParts } from '../../../src/core/meta/schema/keys.ts'
+import { sequenceOf } from '../../../src/core/meta/objects/versions.ts'
+import { keyParts, keys } from '../../../src/core/meta/schema/keys.ts'
 import {
   bucketRecord,
   type ChunkRecord,
   chunkRecord,
   diskChunkRecord,
+  historyHead,
+  type HistoryRecord,
+  historyRecord,
   leaseRecord,
   manifestRecord,
+  type ObjectRecord,
   objectRecord,
   pageRecord,
 } from '../../../src/core/meta/schema/records.ts'
@@ -46,6 +51,42 @@ export function checkInvariants(world: World): void {
   checkQueues(world, chunks)
   checkManifests(world)
   checkTotals(world, chunks)
+  checkHistories(world)
+}
+
+/** Current versions, older ones and delete markers. */
+function versionsOf(world: World): { readonly key: Uint8Array; readonly object: ObjectRecord }[] {
+  return [
+    ...entriesOf(world, 'o').map(({ key, value }) => ({ key, object: decode(objectRecord, value) })),
+    ...entriesOf(world, 'W').map(({ key, value }) => ({ key, object: decode(historyRecord, value).object })),
+  ]
+}
+
+function checkHistories(world: World): void {
+  const histories = new Map<string, { bucket: number; name: string; records: HistoryRecord[] }>()
+  for (const { key, value } of entriesOf(world, 'W')) {
+    const [bucket, name, record] = [getU32(key, 1), keyParts.historyKey(key), decode(historyRecord, value)]
+    expect(toHex(key)).to.equal(toHex(keys.history(bucket, name, sequenceOf(record.object))))
+    const history = histories.get(`${bucket}/${name}`) ?? { bucket, name, records: [] }
+    history.records.push(record)
+    histories.set(`${bucket}/${name}`, history)
+  }
+  expect(world.count('h'), 'heads of histories').to.equal(histories.size)
+  for (const { bucket, name, records } of histories.values()) {
+    records.sort((a, b) => sequenceOf(b.object) - sequenceOf(a.object))
+    const sequences = records.map(({ object }) => sequenceOf(object))
+    const current = world.get(keys.object(bucket, name), objectRecord)
+    for (const [i, record] of records.entries()) {
+      expect(record, `links of ${name}`).to.include({ newer: sequences[i - 1] ?? 0, older: sequences[i + 1] ?? 0 })
+      expect(record.replacedMs === 0, `the latest of ${name}`).to.equal(i === 0 && current === undefined)
+    }
+    if (current === undefined) expect(records[0]?.isMarker, `${name} is deleted`).to.equal(true)
+    else expect(sequenceOf(current)).to.be.greaterThan(sequences[0] ?? 0)
+    const nulls = records.filter(({ object }) => object.hasId !== true).map(({ object }) => sequenceOf(object))
+    expect(nulls.length + (current && current.hasId !== true ? 1 : 0), `null versions of ${name}`).to.be.at.most(1)
+    const head = { newest: sequences[0], nullSequence: nulls[0] ?? 0 }
+    expect(world.get(keys.historyHead(bucket, name), historyHead)).to.deep.equal(head)
+  }
 }
 
 function checkReferences(world: World, chunks: Map<number, ChunkRecord>): void {
@@ -93,8 +134,7 @@ function checkQueues(world: World, chunks: Map<number, ChunkRecord>): void {
 
 function checkManifests(world: World): void {
   const named = new Map<string, number>()
-  for (const { value } of entriesOf(world, 'o')) {
-    const object = decode(objectRecord, value)
+  for (const { object } of versionsOf(world)) {
     if (!hasManifest(object)) continue
     const { manifest } = object
     named.set(manifest, (named.get(manifest) ?? 0) + 1)
@@ -123,8 +163,8 @@ function checkTotals(world: World, chunks: Map<number, ChunkRecord>): void {
   const byBucket = new Map<number, { objects: number; bytes: number }>()
   let objects = 0
   let bytes = 0
-  for (const { key, value } of entriesOf(world, 'o')) {
-    const { size } = decode(objectRecord, value)
+  for (const { key, object } of versionsOf(world)) {
+    const { size } = object
     const bucket = byBucket.get(getU32(key, 1)) ?? { objects: 0, bytes: 0 }
     byBucket.set(getU32(key, 1), { objects: bucket.objects + 1, bytes: bucket.bytes + size })
     objects++

@@ -1,6 +1,7 @@
 /** fsck on the real state machine and fake nodes: it reports under-replicated, corrupt and lost chunks. */
 
 import { expect } from 'chai'
+import { noSettings } from '../../../../src/core/meta/schema/bucket-settings.ts'
 import type { holdfast } from '../../../../src/wire/messages.ts'
 import { failureOf } from '../../../support/outcomes.ts'
 import { FakeNode, hex } from '../fake-node.ts'
@@ -46,6 +47,23 @@ describe('controllers: fsck', () => {
     ])
     expect(damage[0]?.sinceMs).to.equal((await world.machine.queries.node('s1'))?.sinceMs)
     expect(await world.control.checkChunks(0, false)).to.deep.include({ chunks: 6, lost: 2, short: 0, next: 0 })
+  })
+
+  it('reports the unavailable bytes of older versions, across pages of one key', async () => {
+    await world.propose({ kind: 'raiseVersion', version: 3 })
+    await world.propose({ kind: 'createBucket', name: 'pets', commitId: hex(7) })
+    const change = { set: { ...noSettings, versioning: 'Enabled' as const }, documents: [], removed: [] }
+    await world.propose({ kind: 'configureBucket', name: 'pets', change })
+    const [oldest] = await object('cat', [[1]])
+    const lease = await world.lease()
+    for (let i = 0; i < 520; i++) await world.put({ cat: [] }, lease)
+    await object('cat', [[2]])
+    world.node(1).kill()
+    await world.until('down', async () => (await world.machine.queries.disk(1))?.live === false)
+    const { objects, damage } = await everyObject()
+    expect(objects).to.equal(522)
+    expect(damage.map(({ key, chunk }) => [key, chunk])).to.deep.equal([['cat', oldest]])
+    expect(damage[0]?.versionId).to.match(/^[0-9a-f]{16}$/)
   })
 
   it('does not report chunks as healthy on nodes that died with the previous leader, and detects that within a second', async () => {

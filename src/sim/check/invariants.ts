@@ -4,7 +4,7 @@
  * - A term has at most one leader.
  * - All nodes apply the same entry at an index.
  * - Nodes at the same applied index have the same state digest.
- * - Every chunk of an acknowledged object has an intact replica, unless the object may have been deleted.
+ * - Every chunk of an acknowledged object or version has an intact replica, unless that may have been deleted.
  * - No commit is acknowledged that was applied after its writer lease expired.
  * - A node deletes only replicas that the metadata marks as `deleting` or does not list on that disk.
  *
@@ -13,11 +13,12 @@
 
 import { equalBytes, toHex } from '../../base/bytes.ts'
 import { decode, uint } from '../../base/schema.ts'
-import { decodeCommand } from '../../core/meta/schema/commands.ts'
+import { decodeCommand, isCommit } from '../../core/meta/schema/commands.ts'
 import { keys } from '../../core/meta/schema/keys.ts'
 import { chunkRecord } from '../../core/meta/schema/records.ts'
 import type { Entry } from '../../core/raft/types.ts'
 import type { History, WriteRecord } from './history.ts'
+import { VersionLedger } from './version-ledger.ts'
 
 /** The true contents of a disk, as the oracles and the nemesis see them, regardless of what its node reports. */
 export interface ReplicaDisk {
@@ -43,6 +44,7 @@ export type StatePeek = () => ((key: Uint8Array) => Uint8Array | undefined) | un
 
 /** Checks the invariants of one run. Every method throws on a violation. */
 export class Invariants {
+  readonly ledger: VersionLedger = new VersionLedger()
   readonly #leaders = new Map<number, string>()
   readonly #digests = new Map<number, { readonly digest: number; readonly by: string }>()
   readonly #entries = new Map<number, { readonly entry: Entry; readonly by: string }>()
@@ -99,7 +101,7 @@ export class Invariants {
     if (entry.type !== 'command') return
     const command = decodeCommand(entry.payload)
     if (command.kind === 'expireLease') this.#expired.add(command.id)
-    if (command.kind !== 'commit') return
+    if (!isCommit(command)) return
     if (this.#expired.has(command.lease)) this.#late.set(entry.index, command.lease)
     for (const operation of command.operations) {
       if (operation.kind !== 'put') continue
@@ -173,11 +175,12 @@ export class Invariants {
     }
   }
 
-  /** The newest acknowledged version of each key that no other write may have replaced or deleted. */
+  /** The newest acknowledged version of each key that no other write may have replaced or deleted, and the kept versions. */
   mustBeThere(): AckedObject[] {
-    return [...this.#acked.values()].filter(
+    const current = [...this.#acked.values()].filter(
       (object) => !this.#history.writesOf(object.key).some((write) => mayReplace(write, object)),
     )
+    return [...current, ...this.ledger.mustBeThere()]
   }
 }
 

@@ -26,6 +26,7 @@ import { type LoggedEvent, simEntropy, simHasher, simLog, simMetrics } from '../
 import { ModelStorageHost, RealStorageHost, type StorageHost } from './storage-host.ts'
 import { describeSwarm, drawSwarm, type Swarm, type SwarmOverrides } from './swarm.ts'
 import { Values } from '../clients/values.ts'
+import { VersionClient } from '../clients/version-client.ts'
 import type { SimWorker, WorkloadOptions } from '../clients/workload.ts'
 
 export interface SimOptions extends SwarmOverrides {
@@ -109,9 +110,15 @@ class Simulation implements SimContext {
     this.#storages = Array.from({ length: swarm.storageCount }, (_, i) => this.#storage(i))
     const disks = this.#storages.flatMap((storage) => storage.disks)
     this.invariants = new Invariants(disks, this.#history, () => this.#newest()?.peek())
-    this.#clients = swarm.sdkClients.map(
-      (sdk, i) => new ClientHost(this, `c${i + 1}`, (env, host) => this.#worker(sdk, env, host)),
-    )
+    this.#clients = [
+      ...swarm.sdkClients.map(
+        (sdk, i) => new ClientHost(this, `c${i + 1}`, (env, host) => this.#worker(sdk, env, host)),
+      ),
+      ...Array.from(
+        { length: swarm.versionClients },
+        (_, i) => new ClientHost(this, `v${i + 1}`, (env, host) => this.#versionClient(env, host)),
+      ),
+    ]
     this.#nemesis = new Nemesis({
       world: this.world,
       net: this.net,
@@ -223,6 +230,31 @@ class Simulation implements SimContext {
     return new ModelClient({ ...workload, clock: env.clock, net: env.net, meta })
   }
 
+  #versionClient(env: Env, host: SimProcess): VersionClient {
+    return new VersionClient({
+      ...this.#workload(host),
+      env,
+      meta: this.#metaAddresses,
+      ledger: this.invariants.ledger,
+    })
+  }
+
+  /** Repeats a step of a version client that is exempt from faults, until it succeeds. Skipped in runs without any. */
+  async #probeVersions(what: string, step: (client: VersionClient) => Promise<boolean>): Promise<void> {
+    if (this.#swarm.versionClients === 0) return
+    const host = this.#bystander(`probe: ${what}`)
+    const client = this.#versionClient(this.env(host), host)
+    await this.#during(what, this.#options.healMs, async () => {
+      while (!(await step(client))) {
+        this.world.note('probe', client.trouble)
+        await new Promise<void>((resolve) => {
+          this.world.after(250, 'probe', undefined, resolve)
+        })
+      }
+      await client.close()
+    })
+  }
+
   /** A client that is exempt from faults, for the run's own checks. */
   #probe(): ModelClient {
     const host = this.#bystander('probe')
@@ -273,6 +305,7 @@ class Simulation implements SimContext {
     const probe = this.#probe()
     const made = await this.#during('form the cluster and make a bucket', 60_000, () => probe.makeBucket())
     if (!made) throw new Error('the bucket was not made in a quiet cluster')
+    await this.#probeVersions('make a bucket with versions', (client) => client.makeBucket())
     for (const client of this.#clients) client.start()
     this.world.note('run', this.#plan)
     this.#nemesis.start()
@@ -285,6 +318,7 @@ class Simulation implements SimContext {
     await this.#during('clients come to their end', healMs, () => this.#until(() => this.#clients.every((c) => c.over)))
     await this.#during('the cluster comes back to health', healMs, () => this.#healthy(probe))
     await this.#during('what rotted is found and repaired', healMs, () => this.#scrubbed(probe))
+    await this.#probeVersions('read all versions', (client) => client.readAll())
     await this.#during('all nodes apply the same', healMs, () => this.#until(() => this.#isLevel()))
     checkHistory(this.#history)
   }

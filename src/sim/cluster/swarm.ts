@@ -24,6 +24,8 @@ export interface Swarm {
   readonly storage: StorageKind
   /** For each client, whether it uses the SDK. */
   readonly sdkClients: readonly boolean[]
+  /** Further clients, which use a bucket with versioning and object lock. */
+  readonly versionClients: number
   readonly keyCount: number
   readonly net: NetFaults
   readonly metaTimes: DiskTimes
@@ -66,6 +68,7 @@ export function drawSwarm(random: Seeded, overrides: SwarmOverrides): Swarm {
       { length: overrides.clients ?? clients },
       () => shape.chance(sdkShare) && storage === 'real',
     ),
+    versionClients: storage === 'real' && random.fork('versions').chance(0.5) ? 2 : 0,
     net: {
       delayMinMs: net.between(0.1, 5),
       delayMeanMs: net.between(0.1, 10),
@@ -80,6 +83,6 @@ export function drawSwarm(random: Seeded, overrides: SwarmOverrides): Swarm {
 
 export function describeSwarm(swarm: Swarm): string {
   const sdk = swarm.sdkClients.filter(Boolean).length
-  const clients = `${swarm.sdkClients.length - sdk}+${sdk} clients`
+  const clients = `${swarm.sdkClients.length - sdk}+${sdk}+${swarm.versionClients} clients`
   return `${swarm.metaCount} meta, ${swarm.storageCount} ${swarm.storage} storage of ${swarm.disksPerNode}, ${clients}, ${swarm.keyCount} keys`
 }

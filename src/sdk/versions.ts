@@ -29,7 +29,7 @@ export function createVersionCalls(deps: ObjectDeps): VersionCalls {
       return work(call)
     })
   return {
-    update: (bucket, key, options = {}) =>
+    update: (bucket, key, options) =>
       run(options, 'update', { bucket, key }, async (call) => {
         const { versionId, tags, acl, retention, legalHold } = options
         checkObjectName(bucket, key)

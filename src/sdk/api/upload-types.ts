@@ -3,7 +3,7 @@
 import type { Checksum, ChecksumAlgorithm, ChecksumType, Digests } from '../../model/objects/attributes.ts'
 import type { CallLimits } from './call-limits.ts'
 import type { AttributeOptions, DigestOptions, ObjectHead, Page, PageOptions, VersionOptions } from './object-types.ts'
-import type { Body, Conditions, PutOptions, WriteResult } from './types.ts'
+import type { Body, Conditions, PutOptions, WriteResult } from './put-types.ts'
 
 export interface UploadName {
   readonly bucket: string

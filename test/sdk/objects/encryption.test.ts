@@ -177,7 +177,7 @@ describe('encrypted objects', () => {
         codes.add(code)
         if (code === 'none') expect(await (await store.get(bucket, 'b', { customerKey })).text()).to.equal('same text')
       }
-      expect([...codes]).to.include('none')
+      expect([...codes]).to.have.members(['none', 'CHANGED'])
     }),
   )
 

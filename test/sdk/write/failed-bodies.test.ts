@@ -170,7 +170,7 @@ describe('a put that fails before it has read its body', () => {
   it('handles the error of a file that it never read, which would otherwise crash the process', async () => {
     const body = createReadStream(join(tmpdir(), 'no-such-file-of-holdfast'))
     const closed = new Promise<void>((resolve) => body.once('close', resolve))
-    const failure: unknown = await fresh.store.put('photos', 'a//b', body).catch((error: unknown) => error)
+    const failure: unknown = await fresh.store.put('photos', 'a\0b', body).catch((error: unknown) => error)
     expect(isStoreError(failure) && failure.code).to.equal('INVALID_ARGUMENT')
     await closed
   })

@@ -65,11 +65,11 @@ function written(write: (writer: protobuf.Writer) => protobuf.Writer): Uint8Arra
 }
 
 /** Every RPC names who may call it. */
-interface Guarded<P extends Permission> {
+export interface Guarded<P extends Permission> {
   readonly permission: P
 }
 
-function method<P extends Permission, QIn, QOut, RIn, ROut>(
+export function method<P extends Permission, QIn, QOut, RIn, ROut>(
   path: string,
   kind: 'unary' | 'stream',
   permission: P,

@@ -67,6 +67,7 @@ export const layers: Readonly<Record<string, Layer>> = {
       'model/health-codes.ts',
       'console/protocol.ts',
       'cli/format.ts',
+      'cli/bucket-settings.ts',
       'sdk/api/types.ts',
       'sdk/api/access-types.ts',
       'sdk/api/admin-types.ts',

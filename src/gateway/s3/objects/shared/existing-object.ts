@@ -13,6 +13,9 @@ import type { StoredVersion } from '../../../../sdk/api/types.ts'
 import type { Intent, S3Call } from '../../call.ts'
 import { customerKeyOf } from './encryption.ts'
 
+/** What a lookup needs of its call. The Objects service has no S3 request. */
+export type Reader = Pick<S3Call, 'store' | 'signal' | 'authorize'>
+
 export interface Lookup extends VersionName {
   /** As for the current version, such as `s3:GetObjectAcl`. */
   readonly action: string
@@ -39,7 +42,7 @@ export function isAbsent(error: unknown): error is StoreError {
 }
 
 /** Does not authorize. */
-export async function headIfPresent(call: S3Call, name: VersionName): Promise<ObjectHead | undefined> {
+export async function headIfPresent(call: Reader, name: VersionName): Promise<ObjectHead | undefined> {
   try {
     return await call.store.head(name.bucket, name.key, { versionId: name.versionId, signal: call.signal })
   } catch (error) {
@@ -65,7 +68,7 @@ function absenceError({ key, versionId }: VersionName, { details }: StoreError):
 }
 
 /** The error for a failed lookup. It tells an unauthorized caller nothing about the object, not even that it exists. */
-async function failure(call: S3Call, lookup: Lookup, error: unknown): Promise<unknown> {
+async function failure(call: Reader, lookup: Lookup, error: unknown): Promise<unknown> {
   if (isAbsent(error)) {
     const context = { 's3:prefix': lookup.key }
     await call.authorize({ action: 's3:ListBucket', bucket: lookup.bucket, key: '', context })
@@ -82,7 +85,7 @@ async function failure(call: S3Call, lookup: Lookup, error: unknown): Promise<un
 }
 
 /** Works without the customer key, but checks one that is given. */
-export async function authorizedHead(call: S3Call, lookup: Lookup): Promise<ObjectHead> {
+export async function authorizedHead(call: Reader, lookup: Lookup): Promise<ObjectHead> {
   const { bucket, key, versionId, customerKey } = lookup
   const head = await call.store
     .head(bucket, key, { versionId, customerKey, signal: call.signal })
@@ -103,7 +106,7 @@ export function checkKeyUse({ encryption }: ObjectHead, customerKey: Uint8Array 
   throw new S3Error('InvalidRequest', `The object ${problem}`)
 }
 
-export async function authorizedObject(call: S3Call, lookup: Lookup): Promise<StoredVersion> {
+export async function authorizedObject(call: Reader, lookup: Lookup): Promise<StoredVersion> {
   const { bucket, key, versionId, customerKey } = lookup
   const object = await call.store
     .get(bucket, key, { versionId, customerKey, signal: call.signal })

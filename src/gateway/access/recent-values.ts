@@ -17,7 +17,7 @@ const turnsMax = 8
 const missPauseMs = 20
 const waitingMax = 512
 
-export interface Loaded<T> {
+interface Loaded<T> {
   /** Undefined if the name does not exist. */
   readonly value: T | undefined
   /** When the lookup began, in monotonic time. */

@@ -7,6 +7,7 @@ import { parseBucketChange } from '../../model/objects/check-settings.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import type { CallerScope } from './caller-scope.ts'
 import { asGateway, type Need, onBucket, onListing } from './rights.ts'
+import { aclContext } from './write-context.ts'
 
 /** The actions that read, set and remove each setting. Most are removed with the action that sets them. */
 const settingActions: Readonly<Record<SettingName, readonly [S3Action, S3Action, S3Action?]>> = {
@@ -31,16 +32,18 @@ export function createNeed(name: string): Need {
 }
 
 /** Only a gateway may name an owner other than the caller. */
-export function ownerNeeds(owner: holdfast.v1.UserId.$Properties | null | undefined): Need[] {
+function ownerNeeds(owner: holdfast.v1.UserId.$Properties | null | undefined): Need[] {
   return owner ? [{ ...asGateway, unlessUser: { name: owner.name ?? '', number: owner.number ?? 0 } }] : []
 }
 
 function settingNeeds(name: string, json: string): Need[] {
   checkBucketName(name)
   const change = parseBucketChange(json)
+  const context = change.acl ? aclContext(change.acl) : {}
   return settingNames.flatMap((setting) => {
     const [, put, remove = put] = settingActions[setting]
-    return change[setting] === undefined ? [] : [onBucket(change[setting] === null ? remove : put, name)]
+    if (change[setting] === undefined) return []
+    return [{ ...onBucket(change[setting] === null ? remove : put, name), context }]
   })
 }
 

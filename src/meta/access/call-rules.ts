@@ -7,21 +7,28 @@
 import { isAccessKeyId } from '../../model/access/rules.ts'
 import type { ClusterAction, S3Action } from '../../model/access/actions.ts'
 import { formatChunkId } from '../../model/ids.ts'
-import { limits } from '../../model/limits.ts'
-import { hideUpdated, removeNeeds, updateNeeds, versionListNeeds } from './object-rules.ts'
-import { checkBucketName, checkKey, keyBytesMax } from '../../model/names.ts'
+import {
+  commitNeeds,
+  hideDeleted,
+  hideUpdated,
+  readNeed,
+  removeNeeds,
+  showOpened,
+  updateNeeds,
+  versionListNeeds,
+} from './object-rules.ts'
+import { checkBucketName, keyBytesMax } from '../../model/names.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import type { metaCalls } from '../../wire/methods.ts'
-import { boundedCount } from '../rpc/requests.ts'
 import { configureNeeds, createConfiguredNeeds, createNeed, hideSettings, readNeeds } from './bucket-rules.ts'
 import type { CallerScope } from './caller-scope.ts'
 import { parseHandle } from './manifest-handles.ts'
-import { asGateway, type Need, onBucket, onCluster, onListing, onObject } from './rights.ts'
+import { asGateway, type Need, onBucket, onCluster, onListing } from './rights.ts'
 import { uploadRules, withManifest } from './upload-rules.ts'
 
 export interface CallRule<Request, Reply> {
   /** Replaces the row's permission. All needs must be allowed. Throws INVALID_ARGUMENT for a malformed name. */
-  readonly needs?: (request: Request) => readonly Need[]
+  readonly needs?: (request: Request, nowMs: number) => readonly Need[]
   /** The writer lease that the request uses, which must be the caller's. 0: none. */
   readonly lease?: (request: Request) => number
   /** The request as the handler gets it, with its ids in the caller's namespace. May change it in place. */
@@ -54,58 +61,6 @@ function bucketNeed(action: S3Action, bucket: string): Need {
   return onBucket(action, bucket)
 }
 
-/** Names are checked first, because a bucket name with a slash would look like a key of another bucket. */
-function objectNeed(action: S3Action, bucket: string, key: string): Need {
-  checkBucketName(bucket)
-  checkKey(key)
-  return onObject(action, bucket, key)
-}
-
-interface Target {
-  readonly bucket: string
-  readonly key: string
-  readonly condition: holdfast.v1.Condition | null
-}
-
-/** `ifMatch` tests the content of the object, so it needs the right to see the object's etag, as in S3. */
-function changeNeeds(action: S3Action, { bucket, key, condition }: Target): Need[] {
-  const change = objectNeed(action, bucket, key)
-  return (condition?.ifMatch ?? '') === '' ? [change] : [change, toSee(bucket, key)]
-}
-
-/** Both opening and listing an object show its size, etag and version. */
-function toSee(bucket: string, key: string): Need {
-  return { ...onObject('s3:GetObject', bucket, key), otherwise: onListing(bucket, key) }
-}
-
-function commitNeeds({ operations }: { readonly operations: readonly holdfast.v1.ObjectOperation[] }): Need[] {
-  boundedCount(operations, 'operations', 1, limits.commitObjectsMax)
-  const needs: Need[] = []
-  for (const { put, delete: removal, copy } of operations) {
-    if (put) needs.push(...changeNeeds('s3:PutObject', put))
-    if (removal) needs.push(...changeNeeds('s3:DeleteObject', removal))
-    if (copy)
-      needs.push(objectNeed('s3:GetObject', copy.fromBucket, copy.fromKey), ...changeNeeds('s3:PutObject', copy))
-  }
-  return needs
-}
-
-/** The result of a delete describes the object, which the right to delete does not show. */
-function hideDeleted(
-  reply: holdfast.v1.CommitReply.$Properties,
-  { operations }: holdfast.v1.CommitRequest,
-  { rights }: CallerScope,
-): holdfast.v1.CommitReply.$Properties {
-  if (operations.every(({ put }) => put)) return reply
-  const objects = (reply.objects ?? []).map((object, i) => {
-    const removal = operations[i]?.delete
-    if (!removal) return object
-    const { bucket, key } = removal
-    return rights.allows(toSee(bucket, key)) ? object : { bucket, key }
-  })
-  return { ...reply, objects }
-}
-
 function hideBuckets(
   { buckets }: holdfast.v1.ListBucketsReply.$Properties,
   _request: unknown,
@@ -129,7 +84,7 @@ function listNeeds({ bucket, prefix, delimiter, limit }: holdfast.v1.ListObjects
 /** A handle is authorized for its object. Any other id can only name an upload of the caller. */
 function pageNeeds({ manifest }: { readonly manifest: string }): Need[] {
   const opened = parseHandle(manifest)
-  return opened === undefined ? [] : [objectNeed('s3:GetObject', opened.bucket, opened.key)]
+  return opened === undefined ? [] : [readNeed(opened.bucket, opened.key, opened.versionId)]
 }
 
 function withCommitId<Request extends { commitId: string }>(request: Request, scope: CallerScope): Request {
@@ -171,15 +126,12 @@ export const callRules: CallRules = {
   commit: { needs: commitNeeds, lease: ({ lease }) => lease, request: withCommitId, reply: hideDeleted },
   checkCommit: { needs: commitNeeds },
   openObject: {
-    needs: ({ bucket, key }) => [objectNeed('s3:GetObject', bucket, key)],
+    needs: ({ bucket, key, versionId }) => [readNeed(bucket, key, versionId)],
     request: (request) => {
       const known = parseHandle(request.knownManifest)
       return known === undefined ? request : Object.assign(request, { knownManifest: known.id })
     },
-    reply: (reply, { bucket, key }, scope) => {
-      if (reply.manifest) reply.manifest = scope.handleOf({ id: reply.manifest, bucket, key })
-      return reply
-    },
+    reply: showOpened,
   },
   manifestPage: {
     needs: pageNeeds,

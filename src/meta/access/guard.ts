@@ -10,6 +10,7 @@ import { keys } from '../../core/meta/schema/keys.ts'
 import type { ClusterAction, MetaPermission } from '../../model/access/actions.ts'
 import { asStoreError, type ErrorCode, isStoreError, StoreError } from '../../model/errors.ts'
 import { formatChunkId } from '../../model/ids.ts'
+import { isVersionId } from '../../model/objects/attributes.ts'
 import type { Clock, Timer } from '../../ports/clock.ts'
 import type { CallContext } from '../../ports/net.ts'
 import type { NodeSecurity } from '../../ports/security/node-security.ts'
@@ -68,7 +69,7 @@ export class Guard {
     this.deps = deps
     this.freshness = new Freshness(deps.clock, () => deps.replicator.barrier())
     this.scopes = new Scopes(deps.security, deps.machine.points)
-    this.shared = { ...deps.machine.points, objectFacts: () => undefined }
+    this.shared = sharedRightsOf(deps.machine.points)
   }
 
   open(context: CallContext): ConnectionGuard {
@@ -158,7 +159,7 @@ export class ConnectionGuard {
     return this.#runAllowed(call, identified, proceed)
   }
 
-  /** Why the caller may not make the call. Apart from the lease, it does not depend on what exists. */
+  /** Why the caller may not make the call. Apart from the lease, the error does not show what exists. */
   #objection<Request, Reply>(
     call: GuardedCall<Request, Reply>,
     { principal, rights }: Identified,
@@ -166,7 +167,7 @@ export class ConnectionGuard {
     if (principal.kind === 'node' && principal.role === 'storage') {
       return { error: new StoreError('PERMISSION_DENIED', 'the certificate of a storage node allows no client call') }
     }
-    const need = needsOf(call).find((one) => !rights.allows(one))
+    const need = needsOf(call, this.#guard.deps.clock.wallMs()).find((one) => !rights.allows(one))
     if (need !== undefined) return { error: denial(principal, need), need }
     if (call.method.permission === 'writer' && !rights.mayWrite()) {
       return { error: denial(principal, anyPut), need: anyPut }
@@ -236,7 +237,7 @@ export class ConnectionGuard {
     const { method, rule, trace } = call
     let needs: readonly Need[] = []
     try {
-      needs = needsOf(call)
+      needs = needsOf(call, this.#guard.deps.clock.wallMs())
     } catch {
       // A request with a malformed name is recorded without it.
     }
@@ -266,11 +267,29 @@ export class ConnectionGuard {
   }
 }
 
+function sharedRightsOf(points: GuardDeps['machine']['points']): SharedRights {
+  return {
+    bucketRules: (bucket) => points.bucketRules(bucket),
+    isBucketWriter: (user) => points.isBucketWriter(user),
+    objectFacts: (name, key, versionId) => {
+      const bucket = points.bucket(name)
+      const isValid = bucket !== undefined && (versionId === '' || isVersionId(versionId))
+      const found = isValid ? points.version(bucket.number, key, versionId) : undefined
+      return found?.isMarker === false ? (found.object.attributes ?? {}) : undefined
+    },
+  }
+}
+
 const anyPut: Need = { action: 's3:PutObject', resource: '*' }
 
-function needsOf<Request, Reply>({ method, rule, request }: GuardedCall<Request, Reply>): readonly Need[] {
+function needsOf<Request, Reply>(
+  { method, rule, request }: GuardedCall<Request, Reply>,
+  nowMs: number,
+): readonly Need[] {
   if (method.permission === 'gateway') return [asGateway]
-  return rule.needs?.(request) ?? (isAdmin(method.permission) ? [onCluster(method.permission as ClusterAction)] : [])
+  return (
+    rule.needs?.(request, nowMs) ?? (isAdmin(method.permission) ? [onCluster(method.permission as ClusterAction)] : [])
+  )
 }
 
 /**

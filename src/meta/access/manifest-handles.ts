@@ -1,26 +1,28 @@
 /**
- * The manifest ids that authenticated callers get from OpenObject. A handle is `ID.MAC.BUCKET/KEY`: it proves that the
- * manifest belonged to that object, so each page can be authorized for the object, even after it was overwritten. A
- * handle grants nothing by itself. Every meta node derives the same key, because any of them serves pages.
+ * The manifest ids that authenticated callers get from OpenObject. A handle is `ID.MAC.BUCKET[@VERSION]/KEY`: it proves
+ * that the manifest belonged to that object, so each page can be authorized for the object, even after it was
+ * overwritten. A handle grants nothing by itself. Every meta node derives the same key, because any of them serves pages.
  */
 
 import { toHex, utf8 } from '../../base/bytes.ts'
 import { StoreError } from '../../model/errors.ts'
 import type { NodeSecurity } from '../../ports/security/node-security.ts'
 
-const handlePattern = /^([0-9a-f]{32})\.[0-9a-f]{32}\.([^/]+)\/(.+)$/s
+const handlePattern = /^([0-9a-f]{32})\.[0-9a-f]{32}\.([^/@]+)(?:@([^/]+))?\/(.+)$/s
 const macBytes = 16
 
 export interface OpenedManifest {
   readonly id: string
   readonly bucket: string
   readonly key: string
+  /** Empty for the current version. */
+  readonly versionId: string
 }
 
 /** The parts of a handle, not verified. Undefined for any other text. */
 export function parseHandle(text: string): OpenedManifest | undefined {
-  const [, id, bucket, key] = handlePattern.exec(text) ?? []
-  return id === undefined || bucket === undefined || key === undefined ? undefined : { id, bucket, key }
+  const [, id, bucket, versionId = '', key] = handlePattern.exec(text) ?? []
+  return id === undefined || bucket === undefined || key === undefined ? undefined : { id, bucket, key, versionId }
 }
 
 export class ManifestHandles {
@@ -31,8 +33,8 @@ export class ManifestHandles {
     this.#security = security
   }
 
-  issue({ id, bucket, key }: OpenedManifest): string {
-    const name = `${bucket}/${key}`
+  issue({ id, bucket, key, versionId }: OpenedManifest): string {
+    const name = `${bucket}${versionId === '' ? '' : `@${versionId}`}/${key}`
     const mac = this.#security.crypto.hmac(this.#macKey(), utf8(`${id}.${name}`))
     return `${id}.${toHex(mac.subarray(0, macBytes))}.${name}`
   }

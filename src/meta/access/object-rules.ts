@@ -1,15 +1,17 @@
 /** What the calls on objects need, and what their replies may show. The actions are those that S3 asks for. */
 
-import type { DataAction } from '../../model/access/actions.ts'
+import type { Context } from '../../core/auth/request.ts'
+import type { S3Action } from '../../model/access/actions.ts'
+import { StoreError } from '../../model/errors.ts'
 import { limits } from '../../model/limits.ts'
 import { checkBucketName, checkKey, keyBytesMax } from '../../model/names.ts'
 import { attributeLimits } from '../../model/objects/attributes.ts'
+import { attributesFromWire } from '../../wire/attributes.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import { boundedCount } from '../rpc/requests.ts'
-import { type Need, onListing, onObject as onData, type Rights } from './rights.ts'
-
-type S3Action = `s3:${string}`
-const onObject = (action: S3Action, bucket: string, key: string): Need => onData(action as DataAction, bucket, key)
+import type { CallerScope } from './caller-scope.ts'
+import { type Need, onKey, onListing, onObject, type Rights } from './rights.ts'
+import { attributeContext, type WrittenAttributes } from './write-context.ts'
 
 interface Named {
   readonly bucket: string
@@ -17,10 +19,15 @@ interface Named {
 }
 
 /** Names are checked first, because a bucket name with a slash would look like a key of another bucket. */
-export function objectNeed(action: S3Action, bucket: string, key: string): Need {
+function checkNames(bucket: string, key: string): void {
   checkBucketName(bucket)
   checkKey(key)
-  return onObject(action, bucket, key)
+}
+
+/** For an action that does not depend on the existing object. */
+export function objectNeed(action: S3Action, bucket: string, key: string): Need {
+  checkNames(bucket, key)
+  return onKey(action, bucket, key)
 }
 
 /** Both opening and listing an object show its size, etag and version. */
@@ -29,55 +36,90 @@ export function toSee(bucket: string, key: string): Need {
 }
 
 export function readNeed(bucket: string, key: string, versionId: string): Need {
-  return objectNeed(versionId === '' ? 's3:GetObject' : 's3:GetObjectVersion', bucket, key)
+  checkNames(bucket, key)
+  return onObject(versionId === '' ? 's3:GetObject' : 's3:GetObjectVersion', bucket, key, versionId)
 }
 
 /** A condition on the content needs the right to see the object's etag, as in S3. */
-function changeNeeds(action: S3Action, target: Named & { readonly condition: holdfast.v1.Condition | null }): Need[] {
-  const { bucket, key, condition } = target
-  const change = objectNeed(action, bucket, key)
-  return condition?.ifMatch || condition?.ifS3Match ? [change, toSee(bucket, key)] : [change]
+function conditionNeeds({ bucket, key }: Named, condition: holdfast.v1.Condition | null): Need[] {
+  return condition?.ifMatch || condition?.ifS3Match ? [toSee(bucket, key)] : []
 }
 
-type Attributes = Pick<holdfast.v1.ObjectAttributes.$Properties, 'tags' | 'acl' | 'retention' | 'legalHold'>
-
-/** What setting these attributes needs, on a new object or on the version `versionId`. */
-export function attributeNeeds({ bucket, key }: Named, attributes: Attributes | null, versionId = ''): Need[] {
-  if (!attributes) return []
+function attributeActions(attributes: WrittenAttributes, ofVersion: boolean): S3Action[] {
   const actions: S3Action[] = []
-  if (attributes.tags) actions.push(versionId === '' ? 's3:PutObjectTagging' : 's3:PutObjectVersionTagging')
-  if (attributes.acl) actions.push(versionId === '' ? 's3:PutObjectAcl' : 's3:PutObjectVersionAcl')
+  if (attributes.tags) actions.push(ofVersion ? 's3:PutObjectVersionTagging' : 's3:PutObjectTagging')
+  if (attributes.acl) actions.push(ofVersion ? 's3:PutObjectVersionAcl' : 's3:PutObjectAcl')
   if (attributes.retention) actions.push('s3:PutObjectRetention')
   if (attributes.legalHold) actions.push('s3:PutObjectLegalHold')
-  return actions.map((action) => objectNeed(action, bucket, key))
+  return actions
 }
 
-export function commitNeeds({ operations }: { readonly operations: readonly holdfast.v1.ObjectOperation[] }): Need[] {
+/** What giving these attributes to a new object needs, besides `s3:PutObject`. */
+function attributeNeeds({ bucket, key }: Named, attributes: WrittenAttributes | null): Need[] {
+  return attributes ? attributeActions(attributes, false).map((action) => objectNeed(action, bucket, key)) : []
+}
+
+/** What writing a new object with these attributes needs. `more` holds further condition keys. */
+export function putNeeds(target: Named, attributes: WrittenAttributes | null, nowMs: number, more?: Context): Need[] {
+  const needs = [objectNeed('s3:PutObject', target.bucket, target.key), ...attributeNeeds(target, attributes)]
+  if (!attributes && more === undefined) return needs
+  const context = { ...(attributes && attributeContext(attributes, nowMs)), ...more }
+  return needs.map((need) => ({ ...need, context }))
+}
+
+function conditionContext(condition: holdfast.v1.Condition | null): Context | undefined {
+  if (condition?.ifAbsent === true) return { 's3:if-none-match': '*' }
+  const tag = condition?.ifS3Match || condition?.ifMatch
+  return tag ? { 's3:if-match': tag.slice(0, keyBytesMax) } : undefined
+}
+
+function copyContext(copy: holdfast.v1.CopyObject): Context {
+  return {
+    ...conditionContext(copy.condition),
+    's3:x-amz-copy-source': `${copy.fromBucket}/${copy.fromKey}`,
+    's3:x-amz-metadata-directive': copy.metadata || copy.contentType !== '' ? 'REPLACE' : 'COPY',
+  }
+}
+
+export function commitNeeds(
+  { operations }: { readonly operations: readonly holdfast.v1.ObjectOperation[] },
+  nowMs: number,
+): Need[] {
   boundedCount(operations, 'operations', 1, limits.commitObjectsMax)
   const needs: Need[] = []
   for (const { put, delete: removal, copy } of operations) {
-    if (removal) needs.push(...changeNeeds('s3:DeleteObject', removal))
+    if (put) needs.push(...putNeeds(put, put.attributes, nowMs, conditionContext(put.condition)))
+    if (removal) needs.push(objectNeed('s3:DeleteObject', removal.bucket, removal.key))
     if (copy) needs.push(readNeed(copy.fromBucket, copy.fromKey, copy.fromVersionId))
-    for (const write of [put, copy]) {
-      if (write) needs.push(...changeNeeds('s3:PutObject', write), ...attributeNeeds(write, write.attributes))
-    }
+    if (copy) needs.push(...putNeeds(copy, copy.attributes, nowMs, copyContext(copy)))
+    for (const change of [put, removal, copy]) if (change) needs.push(...conditionNeeds(change, change.condition))
   }
   return needs
 }
 
-export function updateNeeds(request: holdfast.v1.UpdateObjectRequest): Need[] {
+/** A request that changes nothing still shows the object. */
+export function updateNeeds(request: holdfast.v1.UpdateObjectRequest, nowMs: number): Need[] {
   const { bucket, key, versionId, bypassGovernance } = request
-  const needs = attributeNeeds(request, request, versionId)
-  return bypassGovernance ? [...needs, objectNeed('s3:BypassGovernanceRetention', bucket, key)] : needs
+  const read = readNeed(bucket, key, versionId)
+  const actions = attributeActions(request, versionId !== '')
+  if (actions.length === 0) return [read]
+  if (bypassGovernance) actions.push('s3:BypassGovernanceRetention')
+  const context = { ...read.context, ...attributeContext(request, nowMs) }
+  return actions.map((action) => ({ ...read, action, context }))
 }
 
 /** The call is refused as a whole unless every target is allowed. */
 export function removeNeeds({ bucket, targets, bypassGovernance }: holdfast.v1.RemoveObjectsRequest): Need[] {
   boundedCount(targets, 'targets', 1, attributeLimits.removeTargetsMax)
   return targets.flatMap(({ key, versionId, ifMatch, ifSize, ifModifiedMs }) => {
-    const needs = [objectNeed(versionId === '' ? 's3:DeleteObject' : 's3:DeleteObjectVersion', bucket, key)]
-    if (ifMatch !== '' || ifSize.length + ifModifiedMs.length > 0) needs.push(toSee(bucket, key))
-    if (bypassGovernance) needs.push(onObject('s3:BypassGovernanceRetention', bucket, key))
+    const read = readNeed(bucket, key, versionId)
+    const removal = { ...read, object: undefined }
+    const needs: Need[] = [{ ...removal, action: versionId === '' ? 's3:DeleteObject' : 's3:DeleteObjectVersion' }]
+    if (ifMatch !== '' || ifSize.length + ifModifiedMs.length > 0) {
+      const listing = onListing(bucket, key)
+      needs.push({ ...read, otherwise: versionId === '' ? listing : { ...listing, action: 's3:ListBucketVersions' } })
+    }
+    if (bypassGovernance) needs.push({ ...removal, action: 's3:BypassGovernanceRetention' })
     return needs
   })
 }
@@ -86,11 +128,11 @@ export function removeNeeds({ bucket, targets, bypassGovernance }: holdfast.v1.R
 export function versionListNeeds({ bucket, prefix, delimiter, limit }: holdfast.v1.ListVersionsRequest): Need[] {
   checkBucketName(bucket)
   const listing = onListing(bucket, prefix.slice(0, keyBytesMax + 1), delimiter.slice(0, keyBytesMax), limit)
-  return [{ ...listing, action: 's3:ListBucketVersions' as DataAction }]
+  return [{ ...listing, action: 's3:ListBucketVersions' }]
 }
 
 /** Removes the attributes that have rights of their own, unless the caller has those. */
-export function hideAttributes(
+function hideAttributes(
   object: holdfast.v1.ObjectEntry.$Properties | null | undefined,
   { bucket, key, versionId }: Named & { readonly versionId: string },
   rights: Rights,
@@ -98,11 +140,47 @@ export function hideAttributes(
   const attributes = object?.attributes
   if (!attributes) return
   const lacks = (action: S3Action, onVersion = action): boolean =>
-    !rights.allows(onObject(versionId === '' ? action : onVersion, bucket, key))
+    !rights.allows(onObject(versionId === '' ? action : onVersion, bucket, key, versionId))
   if (attributes.tags && lacks('s3:GetObjectTagging', 's3:GetObjectVersionTagging')) delete attributes.tags
   if (attributes.acl && lacks('s3:GetObjectAcl', 's3:GetObjectVersionAcl')) delete attributes.acl
   if (attributes.retention && lacks('s3:GetObjectRetention')) delete attributes.retention
   if (attributes.legalHold && lacks('s3:GetObjectLegalHold')) attributes.legalHold = ''
+}
+
+/** The result of a delete describes the object, which the right to delete does not show. */
+export function hideDeleted(
+  reply: holdfast.v1.CommitReply.$Properties,
+  { operations }: holdfast.v1.CommitRequest,
+  { rights }: CallerScope,
+): holdfast.v1.CommitReply.$Properties {
+  if (operations.every(({ put }) => put)) return reply
+  const objects = (reply.objects ?? []).map((object, i) => {
+    const removal = operations[i]?.delete
+    if (!removal) return object
+    const { bucket, key } = removal
+    return rights.allows(toSee(bucket, key)) ? object : { bucket, key }
+  })
+  return { ...reply, objects }
+}
+
+/** An ACL or a tag that allowed the call may belong to an object that was replaced before the handler read it. */
+export function showOpened(
+  reply: holdfast.v1.OpenObjectReply.$Properties,
+  request: holdfast.v1.OpenObjectRequest,
+  scope: CallerScope,
+): holdfast.v1.OpenObjectReply.$Properties {
+  const { bucket, key, versionId } = request
+  const { rights } = scope
+  if (reply.object && rights.hasReadObjects) {
+    const { owner, acl, tags } = (reply.object.attributes ?? {}) as Partial<holdfast.v1.ObjectAttributes>
+    const facts = attributesFromWire({ ...(owner && { owner }), ...(acl && { acl }), ...(tags && { tags }) }) ?? {}
+    if (!rights.allows({ ...readNeed(bucket, key, versionId), facts })) {
+      throw new StoreError('PERMISSION_DENIED', 'the object was replaced by one that you may not read')
+    }
+  }
+  hideAttributes(reply.object, request, rights)
+  if (reply.manifest) reply.manifest = scope.handleOf({ id: reply.manifest, bucket, key, versionId })
+  return reply
 }
 
 /** The right to change an attribute does not show the object. */

@@ -23,6 +23,8 @@ export interface Need {
   readonly isNewBucket?: boolean
   /** The existing object whose owner, ACL and tags apply. */
   readonly object?: { readonly key: string; readonly versionId: string } | undefined
+  /** Replaces the lookup of `object`. */
+  readonly facts?: ObjectFacts
   /** Condition keys that belong to this request. */
   readonly context?: Context
   /** With `gateway`: this user needs no certificate. */
@@ -76,8 +78,8 @@ export class Rights {
   readonly #context: Context
   readonly #shared: SharedRights
   #mayWrite = false
-  /** Counts the lookups of objects, so that the guard can tell whether a decision depended on one. */
-  objectsRead = 0
+  /** True once a decision has depended on an object's owner, ACL or tags. */
+  hasReadObjects = false
 
   constructor(
     caller: UserPrincipal | NodePrincipal,
@@ -104,8 +106,8 @@ export class Rights {
     if (bucket === undefined || user === undefined) return decide(this.#subject, request, {})
     if (need.isNewBucket === true) return decide(this.#subject, request, { bucket: { owner: user } })
     const find = (): ObjectFacts | undefined => {
-      this.objectsRead++
-      return object && this.#shared.objectFacts(bucket, object.key, object.versionId)
+      this.hasReadObjects = true
+      return need.facts ?? (object && this.#shared.objectFacts(bucket, object.key, object.versionId))
     }
     return decide(this.#subject, request, { bucket: this.#shared.bucketRules(bucket), object: object && find })
   }

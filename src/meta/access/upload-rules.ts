@@ -5,7 +5,7 @@ import { StoreError } from '../../model/errors.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import type { CallerScope } from './caller-scope.ts'
 import { parseHandle } from './manifest-handles.ts'
-import { attributeNeeds, objectNeed, toSee, versionListNeeds } from './object-rules.ts'
+import { objectNeed, putNeeds, toSee, versionListNeeds } from './object-rules.ts'
 import type { Need } from './rights.ts'
 
 function onUpload(action: S3Action, upload: holdfast.v1.UploadName | null): Need {
@@ -22,10 +22,8 @@ export function withManifest<Request extends { manifest: string }>(request: Requ
 
 export const uploadRules = {
   createUpload: {
-    needs: (request: holdfast.v1.CreateUploadRequest): Need[] => [
-      objectNeed('s3:PutObject', request.bucket, request.key),
-      ...attributeNeeds(request, request.attributes),
-    ],
+    needs: (request: holdfast.v1.CreateUploadRequest, nowMs: number): Need[] =>
+      putNeeds(request, request.attributes, nowMs),
     request: (request: holdfast.v1.CreateUploadRequest, scope: CallerScope): holdfast.v1.CreateUploadRequest =>
       Object.assign(request, { commitId: scope.id(request.commitId, 'commit_id') }),
   },

@@ -27,6 +27,7 @@ describe('built-in policies and grants', () => {
       admin: actions.map((action) => action.split(':')[1]).join(' '),
       monitor: 'Monitor',
       operator: 'Monitor Operate Membership',
+      ownbuckets: 'CreateBucket',
       readonly: 'ListAllMyBuckets ListBucket GetObject',
       readwrite: data,
       writeonly: 'PutObject',

@@ -37,12 +37,23 @@ export type Entry = readonly [allowed: readonly CallerKind[], request: object | 
 const object = { bucket: 'missing', key: 'k' }
 const put = { put: { ...object, copies: 1, write: 'one' } }
 const id = 'ab'.repeat(16)
+const stranger = { name: 'stranger', number: 999 }
 
 /** By `Service/Name`. */
 export const matrix: Readonly<Record<string, readonly Entry[]>> = {
   'Meta/CreateBucket': [[owners, { name: 'missing' }]],
   'Meta/DeleteBucket': [[owners, { name: 'missing' }]],
   'Meta/ListBuckets': [[clients, {}]],
+  'Meta/CreateConfiguredBucket': [
+    // Without a commit id, an allowed call creates nothing.
+    [owners, { name: 'missing', config: '{"versioning":"Enabled"}' }],
+    [['gateway'], { name: 'missing', owner: stranger }],
+  ],
+  'Meta/GetBucket': [[readers, { name: 'missing' }]],
+  'Meta/ConfigureBucket': [[owners, { name: 'missing', change: '{"tags":null}' }]],
+  'Meta/GetSigningKey': [[['gateway'], { name: 'missing' }]],
+  'Meta/FindUser': [[[...admins, 'gateway'], { name: 'missing' }]],
+  'Meta/ListUserBuckets': [[['gateway'], { user: stranger }]],
   'Meta/GrantLease': [[writers, {}]],
   'Meta/RenewLease': [[writers, {}]],
   'Meta/ReleaseLease': [[writers, {}]],
@@ -58,6 +69,24 @@ export const matrix: Readonly<Record<string, readonly Entry[]>> = {
   // Without a handle, the id can only name an upload of the caller.
   'Meta/ManifestPage': [[clients, { manifest: id }]],
   'Meta/ListObjects': [[readers, { bucket: 'missing' }]],
+  'Meta/ListVersions': [[readers, { bucket: 'missing' }]],
+  'Meta/UpdateObject': [[owners, { ...object, commitId: id, tags: {} }]],
+  'Meta/RemoveObjects': [[owners, { bucket: 'missing', commitId: id, targets: [{ key: 'k' }] }]],
+  'Meta/CreateUpload': [
+    [writers, { ...object, commitId: id }],
+    [owners, { ...object, commitId: id, attributes: { acl: {} } }],
+  ],
+  'Meta/GetUpload': [[writers, object]],
+  'Meta/ListParts': [[[...readers, 'writeonly'], { upload: object }]],
+  'Meta/CompleteUpload': [
+    [writers, { upload: object }],
+    [owners, { upload: object, ifS3Match: '*' }],
+  ],
+  'Meta/AbortUpload': [[writers, object]],
+  'Meta/ListUploads': [[readers, { bucket: 'missing' }]],
+  // These two need a handle that OpenObject issued, and no caller here has one.
+  'Meta/ManifestParts': [[[], { manifest: `${id}.${id}.missing/k` }]],
+  'Meta/SeekManifest': [[[], { manifest: id }]],
   'Meta/CommitChunks': [[admins, {}]],
   'Meta/StatChunk': [[admins, {}]],
   'Meta/UnpinChunk': [[admins, {}]],

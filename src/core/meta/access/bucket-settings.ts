@@ -5,8 +5,8 @@
  * bucket with `BucketOwnerEnforced` grants nothing by ACL. Settings exist only while their bucket does.
  */
 
-import { grantsOthers, includesPermission, isPublicAcl, isPublicGrant } from '../../../model/access/acl.ts'
-import type { Owner } from '../../../model/objects/attributes.ts'
+import { grantsOthers, includesPermission, isPublicAcl, isPublicGrant, isSameUser } from '../../../model/access/acl.ts'
+import type { ObjectAttributes, Owner } from '../../../model/objects/attributes.ts'
 import { documentNames, type SettingName } from '../../../model/objects/bucket-config.ts'
 import { refuse } from '../refuse.ts'
 import {
@@ -96,9 +96,7 @@ function checkVersioning(bucket: string, before: BucketSettings, after: BucketSe
 /** As in Amazon S3, the public access block refuses new public settings and leaves existing ones in place. */
 function checkSharing(bucket: string, set: SettingsChange['set'], after: BucketSettings): void {
   if (after.ownership === 'BucketOwnerEnforced' && grantsOthers(after.acl, after.owner)) {
-    if (set.ownership === undefined) {
-      refuse('CONDITION_FAILED', `bucket ${bucket} does not allow ACLs: use a bucket policy`, 'acls-disabled')
-    }
+    if (set.ownership === undefined) refuseAcls(bucket)
     const advice = 'make its ACL private first'
     refuse(
       'CONDITION_FAILED',
@@ -110,13 +108,28 @@ function checkSharing(bucket: string, set: SettingsChange['set'], after: BucketS
   const isBlocked =
     (block?.blockPublicAcls === true && isPublicAcl(set.acl)) ||
     (block?.blockPublicPolicy === true && set.policy?.isPublic === true)
-  if (isBlocked) {
-    refuse(
-      'PERMISSION_DENIED',
-      `bucket ${bucket} blocks public access: change its public access block first`,
-      'public-blocked',
-    )
-  }
+  if (isBlocked) refusePublic(bucket)
+}
+
+/** Refuses an ACL for an object that the bucket's ownership setting or its public access block forbids. */
+export function checkObjectAcl(
+  bucket: string,
+  settings: BucketSettings,
+  { acl, owner }: Pick<ObjectAttributes, 'acl' | 'owner'>,
+): void {
+  if (acl === undefined) return
+  const others = acl.filter(({ grantee }) => typeof grantee === 'string' || !isSameUser(grantee, owner))
+  if (settings.ownership === 'BucketOwnerEnforced' && grantsOthers(others, settings.owner)) refuseAcls(bucket)
+  if (settings.publicAccessBlock?.blockPublicAcls === true && isPublicAcl(acl)) refusePublic(bucket)
+}
+
+function refuseAcls(bucket: string): never {
+  refuse('CONDITION_FAILED', `bucket ${bucket} does not allow ACLs: use a bucket policy`, 'acls-disabled')
+}
+
+function refusePublic(bucket: string): never {
+  const advice = 'change its public access block first'
+  refuse('PERMISSION_DENIED', `bucket ${bucket} blocks public access: ${advice}`, 'public-blocked')
 }
 
 /** The users whom these settings may allow to put, and so to take a writer lease. `*` stands for all. */

@@ -35,8 +35,8 @@ export const access: readonly Mutant[] = [
     'this.#shared.handles.isGenuine(given, opened)',
     'true',
   ]),
-  mutant('guard: a copy needs no right on its source', rules, isolation, [
-    "objectNeed('s3:GetObject', copy.fromBucket, copy.fromKey), ",
+  mutant('guard: a copy needs no right on its source', 'meta/access/object-rules.js', isolation, [
+    'readNeed(copy.fromBucket, copy.fromKey, copy.fromVersionId)',
     '',
   ]),
   mutant("guard: a list continues from another user's snapshot", rules, isolation, [

@@ -79,7 +79,6 @@ export const errorReasons = [
   'acl-in-use',
   'public-blocked',
   'malformed-policy',
-  'no-master-key',
   'invalid-part',
   'part-order',
   'part-too-small',

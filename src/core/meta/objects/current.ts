@@ -7,7 +7,7 @@ import { fromHex, toHex } from '../../../base/bytes.ts'
 import type { CommitId } from '../../../model/ids.ts'
 import { checkKey, checkStrictKey, quote } from '../../../model/names.ts'
 import { type Owner, s3Version } from '../../../model/objects/attributes.ts'
-import { getBucketSettings } from '../access/bucket-settings.ts'
+import { checkObjectAcl, getBucketSettings } from '../access/bucket-settings.ts'
 import { demand, refuse } from '../refuse.ts'
 import type { StoredAttributes, VersionFacts } from '../schema/attributes.ts'
 import { type BucketSettings, noSettings } from '../schema/bucket-settings.ts'
@@ -96,6 +96,7 @@ export function checkNewAttributes(
   settings: BucketSettings = settingsOf(tx, bucket),
 ): void {
   if (attributes !== undefined) checkLockRequest(tx, bucket, settings, attributes)
+  if (attributes !== undefined) checkObjectAcl(bucket, settings, attributes)
   if (settings.encryption !== undefined && attributes?.encryption === undefined) {
     const advice = 'write it with a client of version 0.3 or later, or through S3'
     refuse('INVALID_ARGUMENT', `bucket ${bucket} takes only encrypted objects: ${advice}`, 'encryption-required')

@@ -2,7 +2,10 @@
 
 import { crc32c } from '../../../base/crc32c.ts'
 import { encode } from '../../../base/schema.ts'
+import { grantsOthers } from '../../../model/access/acl.ts'
 import { checkKey, quote } from '../../../model/names.ts'
+import { checkObjectAcl } from '../access/bucket-settings.ts'
+import { raiseEpoch } from '../access/settings.ts'
 import { refuse } from '../refuse.ts'
 import type { Command, Reply } from '../schema/commands.ts'
 import { objectUpdate } from '../schema/object-commands.ts'
@@ -30,6 +33,9 @@ export function updateObject(tx: Transaction, body: Extract<Command, { kind: 'up
     refuse('CONDITION_FAILED', `${quote(key)} has version ${object.version}, not ${update.ifVersion}: read it again`)
   }
   const before = object.attributes
+  checkObjectAcl(bucket, slot.settings, { acl: change.acl, owner: before?.owner })
+  // Readers may hold capabilities that the old ACL allowed.
+  if (change.acl !== undefined && grantsOthers(before?.acl, before?.owner)) raiseEpoch(tx)
   const retention = removesRetention ? undefined : (change.retention ?? before?.retention)
   checkRetentionChange(tx, key, object, retention, bypassGovernance)
   const attributes = {

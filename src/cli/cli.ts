@@ -12,6 +12,7 @@ import { addPolicyCommands } from './access/policies.ts'
 import { addSecurityCommands } from './access/security.ts'
 import { addUserCommands } from './access/users.ts'
 import { addBenchCommands } from './bench/bench.ts'
+import { addBucketCommands } from './data/bucket-commands.ts'
 import { addChunkCommands } from './data/chunks.ts'
 import { environmentOf, reportError, type Surroundings, warn } from './context.ts'
 import { addBalanceCommands } from './admin/balance.ts'
@@ -125,6 +126,7 @@ export function createProgram(surroundings: Surroundings, options: CliOptions): 
     })
   addObjectCommands(program, surroundings)
   addSyncCommand(program, surroundings)
+  addBucketCommands(program, surroundings)
   addChunkCommands(program, surroundings)
   addStatusCommands(program, surroundings)
   addDoctorCommand(program, surroundings)

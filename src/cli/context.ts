@@ -277,7 +277,7 @@ export async function suggestBelow<T>(
     return await suggestBucket(run, bucket, work)
   } catch (error) {
     if (!isStoreError(error) || error.code !== 'NOT_FOUND') throw error
-    if (!(await hasBelow(run, bucket, `${key}/`).catch(() => false))) throw error
+    if (!(await hasBelow(run, bucket, key.endsWith('/') ? key : `${key}/`).catch(() => false))) throw error
     throw new StoreError(
       'NOT_FOUND',
       `${quote(`${bucket}/${key}`)} is not an object, but a prefix of other objects: ${advice}`,

@@ -9,6 +9,8 @@ import { masterKeyVariable } from './secrets.ts'
 export type Environment = Readonly<Record<string, string | undefined>>
 
 const prefix = 'HOLDFAST_'
+/** The URL of the S3 gateway, for presigned links. */
+export const s3EndpointVariable = 'HOLDFAST_S3_ENDPOINT'
 /** Variables that are not node options. */
 const otherVariables = [
   'HOLDFAST_LANE',
@@ -17,6 +19,7 @@ const otherVariables = [
   accessKeyVariable,
   secretKeyVariable,
   masterKeyVariable,
+  s3EndpointVariable,
 ]
 /** The tests and benchmarks read these, and the processes that they start inherit them. */
 const developerVariables = ['HOLDFAST_SEED', 'HOLDFAST_BENCH_DIR']

@@ -107,8 +107,8 @@ describe('command line', () => {
       [['bench', 'put', '--size', '4MiB,'], '--size'],
       [['bench', 'meta', '--parallel', '2000'], '--parallel'],
       [['put', 'x', 'PHOTOS/y'], 'bucket name'],
-      [['stat', 'photos/a//b'], 'empty path segment'],
-      [['stat', 'photos/a/../b'], '".."'],
+      [['put', 'x', 'photos/a//b'], 'empty path segment'],
+      [['put', 'x', 'photos/a/../b'], '".."'],
     ]
     for (const [args, expected] of cases) {
       const { code, err, out } = await run(...args)

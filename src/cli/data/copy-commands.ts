@@ -28,11 +28,13 @@ import {
 } from './places.ts'
 import { copyOne, getOne, putOne } from './transfer/single.ts'
 import { Transfer } from './transfer/transfer.ts'
+import { versionIdOption } from './versions.ts'
 
 interface CopyFlags extends PutFlags, FilterFlags {
   readonly recursive?: boolean
   readonly dryRun?: boolean
   readonly range?: string
+  readonly versionId?: string
 }
 
 interface Request {
@@ -144,8 +146,8 @@ async function copyMany(run: Run, stores: Stores, request: Request, filter: Filt
     dryRun,
   })
   await transfer.run()
-  const { copied, failed, deleted } = transfer.totals
-  if (only?.kind === 'remote' && copied + failed === 0)
+  const { copied, failed, skipped, deleted } = transfer.totals
+  if (only?.kind === 'remote' && copied + failed + skipped === 0)
     throw nothingBelow(only.bucket, only.prefix, flags.rules !== undefined)
   if (deleted > 0 && !dryRun) {
     // A moved directory goes too, unless something is left in it.
@@ -173,7 +175,7 @@ async function copySingle(run: Run, stores: Stores, { verb, target, flags }: Req
     )
   }
   const range = flags.range === undefined ? undefined : checkedRange(flags.range)
-  return getOne(single, source, { path: text, isDerived, range }, verb)
+  return getOne(single, source, { path: text, isDerived, range, versionId: flags.versionId }, verb)
 }
 
 /** A shell pattern can name such a link by accident, and `mv` would empty a directory that lies elsewhere. */
@@ -195,6 +197,8 @@ async function checkRequest({ sources, target, flags }: Request, source: Place):
   if (flags.range !== undefined) checkedRange(flags.range)
   if (flags.range !== undefined && isRecursive) throw usage('--range and -r cannot be used together')
   if (flags.range !== undefined && sources.length > 1) throw usage('--range needs a single object')
+  if (flags.versionId !== undefined && (isRecursive || sources.length > 1))
+    throw usage('--version-id needs a single object')
   if (source.kind === 'local' && target.kind === 'local') {
     throw usage('both sides are local: write one of them as bucket/name, or as bucket/ to keep the name')
   }
@@ -275,6 +279,7 @@ function addPutAndGet(program: Command, surroundings: Surroundings): void {
       'download and verify bucket/name to a file, a directory or - for stdout; -r: bucket/prefix to a directory',
     )
     .option('--range <a-b>', 'bytes a to b, both included; "a-" to the end')
+    .addOption(versionIdOption('read this version'))
     .addHelpText(
       'after',
       examples(

@@ -18,10 +18,19 @@ import {
 import { forEachBounded } from './transfer/bounded.ts'
 import { addCopyCommands } from './copy-commands.ts'
 import { checkConditions, ignoreNotFound } from './transfer/copy.ts'
-import { listObjects, nothingBelow } from './transfer/entries.ts'
+import { isSelectedObject, listObjects, nothingBelow } from './transfer/entries.ts'
 import { Filter, type FilterFlags, refuseFilter, withFilter } from './filter.ts'
 import { checkedUtf8 } from './local/names.ts'
 import { addQueryCommands, printJsonList } from './query-commands.ts'
+import {
+  addRevertCommand,
+  hasVersioning,
+  printVersions,
+  removeVersion,
+  statVersion,
+  versionIdOption,
+  versionsBelow,
+} from './versions.ts'
 import { plural, showBytes, showName, showTime, table } from '../format.ts'
 
 const removalsAtOnce = 32
@@ -29,6 +38,7 @@ const dryRunHelp = 'show what would be done, and change nothing'
 
 interface ListFlags extends CommonOptions, FilterFlags {
   readonly recursive?: boolean
+  readonly versions?: boolean
 }
 
 interface ChangeFlags extends CommonOptions {
@@ -38,6 +48,8 @@ interface ChangeFlags extends CommonOptions {
 interface RemoveFlags extends ListFlags, ChangeFlags {
   readonly yes?: boolean
   readonly ifMatch?: string
+  readonly versionId?: string
+  readonly bypassGovernance?: boolean
 }
 
 async function listBuckets(run: Run): Promise<void> {
@@ -59,15 +71,18 @@ async function listPrefix(run: Run, target: string, flags: ListFlags): Promise<v
   const { bucket, key: prefix } = parseTarget(checkedUtf8(target))
   const filter = new Filter(flags)
   const delimiter = flags.recursive === true ? undefined : '/'
-  async function* selected(): AsyncGenerator<ListEntry, void, void> {
-    for await (const entry of run.store.list(bucket, { ...run.limits, prefix, delimiter })) {
+  async function* selected<T extends { readonly key: string }>(all: AsyncIterable<T>): AsyncGenerator<T, void, void> {
+    for await (const entry of all) {
       if (filter.selects(entry.key.slice(prefix.lastIndexOf('/') + 1))) yield entry
     }
   }
-  const entries = selected()
-  await suggestBucket(run, bucket, async () => {
-    if (run.json) await printJsonList(run, entries)
-    else await printList(run, entries)
+  await suggestBucket(run, bucket, () => {
+    if (flags.versions === true) {
+      const versions = selected(versionsBelow(run, bucket, { prefix, delimiter }))
+      return run.json ? printJsonList(run, versions) : printVersions(run, versions)
+    }
+    const entries = selected(run.store.list(bucket, { ...run.limits, prefix, delimiter }))
+    return run.json ? printJsonList(run, entries) : printList(run, entries)
   })
 }
 
@@ -88,8 +103,9 @@ async function printList(run: Run, entries: AsyncIterable<ListEntry>): Promise<v
   await flush()
 }
 
-async function statOne(run: Run, target: string): Promise<void> {
+async function statOne(run: Run, target: string, versionId: string | undefined): Promise<void> {
   const place = parseObject(checkedUtf8(target))
+  if (versionId !== undefined) return statVersion(run, { ...place, versionId })
   const { bucket, key } = place
   const object = await suggestBelow(run, place, 'use ls', () => run.store.stat(bucket, key, run.limits))
   const facts = [
@@ -117,6 +133,7 @@ async function removeOne(run: Run, target: string, flags: RemoveFlags): Promise<
   refuseFilter(flags)
   const place = parseObject(checkedUtf8(target))
   const { bucket, key } = place
+  if (flags.versionId !== undefined) return removeVersion(run, { ...place, versionId: flags.versionId }, flags)
   const options = { ...run.limits, ifMatch: flags.ifMatch }
   if (flags.dryRun === true) {
     await suggestBelow(run, place, 'use rm -r', () => run.store.get(bucket, key, run.limits))
@@ -143,7 +160,7 @@ async function removeTree(run: Run, target: string, flags: RemoveFlags): Promise
   let removed = 0
   await suggestBucket(run, bucket, () =>
     forEachBounded(entries, removalsAtOnce, run.limits.signal, async (entry, signal) => {
-      if (entry.kind !== 'object') return
+      if (!isSelectedObject(entry)) return
       if (!dryRun) await run.store.delete(bucket, entry.object.key, { signal }).catch(ignoreNotFound)
       else if (!run.json) run.print(`delete  ${showName(entry.name)}`)
       removed++
@@ -171,11 +188,18 @@ async function removeBucket(run: Run, bucket: string, { dryRun }: ChangeFlags): 
     for await (const _ of run.store.list(bucket, run.limits)) {
       throw new StoreError('CONDITION_FAILED', `bucket ${bucket} is not empty: remove its objects first`)
     }
+    if (!(await hasVersioning(run, bucket))) return
+    for await (const _ of versionsBelow(run, bucket, { limit: 1 })) {
+      throw new StoreError('CONDITION_FAILED', `bucket ${bucket} is not empty: remove its objects first`)
+    }
   }
   const work = dryRun === true ? checkEmpty : () => run.store.buckets.delete(bucket, run.limits)
-  await suggestBucket(run, bucket, work).catch((error: unknown) => {
+  await suggestBucket(run, bucket, work).catch(async (error: unknown) => {
     if (!isStoreError(error) || error.code !== 'CONDITION_FAILED') throw error
-    throw new StoreError(error.code, `${error.message}, with "holdfast rm -r ${bucket} --yes"`, { cause: error })
+    const isVersioned = await hasVersioning(run, bucket)
+    const advice = `with "holdfast rm -r ${bucket} --yes"`
+    const older = isVersioned ? `, and then each version that "holdfast ls -r --versions ${bucket}" shows` : ''
+    throw new StoreError(error.code, `${error.message}, ${advice}${older}`, { cause: error })
   })
   if (dryRun === true) run.result({ bucket, removed: false, dryRun }, `would remove bucket ${bucket}`)
   else run.result({ bucket, removed: true }, `removed bucket ${bucket}`)
@@ -186,29 +210,40 @@ export function addObjectCommands(program: Command, surroundings: Surroundings):
   withFilter(withCommon(program.command('ls [target]')))
     .description('list buckets, or the objects of bucket[/prefix]')
     .option('-r, --recursive', 'list all objects under the prefix, without grouping by "/"')
+    .option('--versions', 'list every version and delete marker, newest first')
     .action((target: string | undefined, flags: ListFlags) =>
       runWithStore(surroundings, flags, async (run) => {
         if (flags.recursive !== true) refuseFilter(flags)
         if (target !== undefined) return listPrefix(run, target, flags)
         if (flags.rules !== undefined) throw new StoreError('USAGE', '--include and --exclude need a bucket')
+        if (flags.versions === true) throw new StoreError('USAGE', '--versions needs a bucket')
         return listBuckets(run)
       }),
     )
   addQueryCommands(program, surroundings)
   withCommon(program.command('stat <target>'))
     .description('show one object, its chunks and the locations of their replicas')
-    .action((target: string, flags: CommonOptions) => runWithStore(surroundings, flags, (run) => statOne(run, target)))
+    .addOption(versionIdOption('show this version, with its tags and lock but without its chunks'))
+    .action((target: string, flags: CommonOptions & { readonly versionId?: string }) =>
+      runWithStore(surroundings, flags, (run) => statOne(run, target, flags.versionId)),
+    )
   withFilter(withCommon(program.command('rm <target>')))
     .description('remove one object; -r: everything below bucket/prefix')
     .option('-r, --recursive', 'remove a whole prefix')
     .option('--yes', 'with -r: confirm the removal of everything in a bucket')
     .option('--if-match <etag>', 'only when the object has this etag or version')
+    .addOption(versionIdOption('remove this version or delete marker permanently').conflicts(['recursive', 'ifMatch']))
+    .option('--bypass-governance', 'with --version-id: remove a version under GOVERNANCE retention')
     .option('--dry-run', dryRunHelp)
-    .action((target: string, flags: RemoveFlags) =>
-      runWithStore(surroundings, flags, (run) =>
+    .action((target: string, flags: RemoveFlags) => {
+      if (flags.bypassGovernance === true && flags.versionId === undefined) {
+        throw new StoreError('USAGE', '--bypass-governance needs --version-id')
+      }
+      return runWithStore(surroundings, flags, (run) =>
         (flags.recursive === true ? removeTree : removeOne)(run, target, flags),
-      ),
-    )
+      )
+    })
+  addRevertCommand(program, surroundings)
   withCommon(program.command('mb <bucket>'))
     .description('make a bucket')
     .option('--dry-run', dryRunHelp)

@@ -9,7 +9,7 @@ import { existsSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { securityOfFlags } from '../../config/client-security.ts'
 import { isStoreError, StoreError } from '../../model/errors.ts'
-import { checkStrictKey, keyBytesMax } from '../../model/names.ts'
+import { checkKey, checkStrictKey, keyBytesMax } from '../../model/names.ts'
 import type { Store } from '../../sdk/api/types.ts'
 import {
   type CommonOptions,
@@ -66,7 +66,7 @@ export function remotePlace(text: string): RemotePlace {
   }
   const { bucket, key } = parseTarget(rest)
   const directory = key.replace(/\/+$/, '')
-  if (directory !== '') checkStrictKey(directory)
+  if (directory !== '') checkKey(directory)
   return { kind: 'remote', text, meta, bucket, key, prefix: directory === '' ? '' : `${directory}/` }
 }
 
@@ -98,6 +98,15 @@ export function parsePlace(text: string): Place {
     return { ...remotePlace(text), mayBeLocal: true }
   } catch (error) {
     throw withLocalHint(error, text)
+  }
+}
+
+/** The CLI reads any key, but creates only keys that can be file names. Throws INVALID_ARGUMENT. */
+function checkDestination({ prefix, text, mayBeLocal }: RemotePlace): void {
+  try {
+    if (prefix !== '') checkStrictKey(prefix.slice(0, -1))
+  } catch (error) {
+    throw mayBeLocal === true ? withLocalHint(error, text) : error
   }
 }
 
@@ -150,6 +159,7 @@ export async function runWithPlaces(
   sessions: boolean,
   body: (run: Run, stores: Stores) => Promise<void>,
 ): Promise<void> {
+  if (target.kind === 'remote') checkDestination(target)
   const remote = [source, target].filter((place) => place.kind === 'remote')
   const meta = remote.some((place) => place.meta === undefined) ? undefined : remote[0]?.meta
   const other = remote.find((place) => place.meta !== meta)

@@ -18,10 +18,11 @@ import { examples, plural, showBytes, showName } from '../format.ts'
 import { parseSize } from '../admin/cluster.ts'
 import { checkedRange } from '../ranges.ts'
 import { ignoreNotFound } from './transfer/copy.ts'
-import { listObjects, nothingBelow } from './transfer/entries.ts'
+import { isSelectedObject, listObjects, nothingBelow } from './transfer/entries.ts'
 import { compileGlob, Filter, type FilterFlags, withFilter } from './filter.ts'
 import { quotePath } from './local/names.ts'
 import { objectAt, type RemotePlace, remotePlace, runAt } from './places.ts'
+import { versionIdOption } from './versions.ts'
 
 /** Prints a JSON array as its values arrive. */
 export async function printJsonList(run: Run, values: AsyncIterable<unknown>): Promise<void> {
@@ -70,7 +71,7 @@ async function* objectsAt(run: Run, place: RemotePlace, filter: Filter): AsyncGe
     }
   }
   for await (const entry of listObjects(run.store, place, filter, run.limits.signal)) {
-    if (entry.kind === 'object') yield entry
+    if (isSelectedObject(entry)) yield entry
   }
 }
 
@@ -167,19 +168,27 @@ export function addQueryCommands(program: Command, surroundings: Surroundings): 
   withCommon(program.command('cat <object...>'))
     .description('verify objects and write them to stdout, in order')
     .option('--range <a-b>', 'bytes a to b of each object, both included; "a-" to the end')
-    .action(async (words: string[], flags: CommonOptions & { range?: string }) => {
+    .addOption(versionIdOption('read this version of a single object'))
+    .action(async (words: string[], flags: CommonOptions & { range?: string; versionId?: string }) => {
+      const { versionId } = flags
+      if (versionId !== undefined && words.length > 1)
+        throw new StoreError('USAGE', '--version-id needs a single object')
       if (flags.json === true)
         throw new StoreError('USAGE', '--json and cat both want stdout: use "holdfast stat --json"')
       const range = flags.range === undefined ? undefined : checkedRange(flags.range)
       const places = words.map(remotePlace)
       if (places.some(({ meta }) => meta !== places[0]?.meta))
         throw new StoreError('USAGE', 'the objects must be in one cluster')
-      const names = places.map(objectAt)
+      for (const place of places) if (place.key === '') objectAt(place)
       await runAt(surroundings, flags, places[0], async (run) => {
-        for (const name of names) {
+        for (const name of places) {
           const object = await suggestBelow(run, name, 'use ls', () =>
-            run.store.get(name.bucket, name.key, { ...run.limits, range }),
-          )
+            run.store.get(name.bucket, name.key, { ...run.limits, range, versionId }),
+          ).catch((error: StoreError) => {
+            // A key may end with "/". Without such an object, the user meant a directory.
+            if (error.code === 'NOT_FOUND' || error.code === 'INVALID_ARGUMENT') objectAt(name)
+            throw error
+          })
           for await (const piece of object.stream({ lend: true })) await run.surroundings.writeOut(piece)
         }
       })

@@ -42,6 +42,8 @@ export interface ObjectItem {
 export type Entry =
   | FileItem
   | ObjectItem
+  /** An empty object whose key ends with "/", as S3 tools make for a folder. The listed prefix itself has the name "". */
+  | { readonly kind: 'marker'; readonly name: string; readonly object: ObjectEntry; readonly isSelected: boolean }
   /** Listed before its contents; the name ends with "/". */
   | { readonly kind: 'directory'; readonly name: string; readonly path: string }
   | { readonly kind: 'excluded'; readonly name: string }
@@ -161,11 +163,19 @@ export async function* listObjects(
   const keys = new Ancestors()
   for await (const object of store.list(bucket, { prefix, signal })) {
     const name = object.key.slice(prefix.length)
-    if (filter.selects(name)) {
+    // A marker is never `excluded`, because that would hide the names below it from `sync --delete`.
+    if (object.size === 0 && object.key.endsWith('/')) {
+      yield { kind: 'marker', name, object, isSelected: filter.selects(name) }
+    } else if (filter.selects(name)) {
       yield { kind: 'object', name, size: object.size, object, hiddenBy: keys.above(object.key) }
       keys.add(object.key)
     } else yield { kind: 'excluded', name }
   }
+}
+
+/** True for an object that the filter selects, also if it is a folder marker. */
+export function isSelectedObject(entry: Entry): entry is Extract<Entry, { object: ObjectEntry }> {
+  return entry.kind === 'object' || (entry.kind === 'marker' && entry.isSelected)
 }
 
 /** Lists everything below a source. */
@@ -185,7 +195,7 @@ export interface Pair {
 
 /**
  * Joins two listings by name. It leaves out what the destination has at or below a name that the source did not list
- * completely, and the directories that the source has too.
+ * completely, and the directories and folder markers that the source has too.
  */
 export async function* pairs(
   sources: AsyncIterable<Entry>,
@@ -202,10 +212,12 @@ export async function* pairs(
     while (source !== undefined || target !== undefined) {
       const order = compareNames(source, target)
       if (order <= 0 && source !== undefined) {
-        if (!['file', 'object', 'directory'].includes(source.kind)) unknown.add(source.name.replace(/\/$/, ''))
+        if (!['file', 'object', 'directory', 'marker'].includes(source.kind))
+          unknown.add(source.name.replace(/\/$/, ''))
         yield { source, target: order === 0 ? target : undefined }
       } else if (target !== undefined && unknown.above(target.name) === undefined) {
-        const isShared = target.kind === 'directory' && source?.name.startsWith(target.name) === true
+        const isFolder = target.kind === 'directory' || target.kind === 'marker'
+        const isShared = isFolder && source?.name.startsWith(target.name) === true
         if (!isShared) yield { source: undefined, target }
       }
       if (order <= 0) source = await next(left)

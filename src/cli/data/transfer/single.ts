@@ -90,12 +90,13 @@ export interface FileTarget {
   /** The file's name comes from the key. A link there is not followed, and a missing directory is created. */
   readonly isDerived: boolean
   readonly range?: ByteRange | undefined
+  readonly versionId?: string | undefined
 }
 
 /** Reads an object into a file, or to stdout for "-". */
 export async function getOne(single: Single, source: RemotePlace, target: FileTarget, verb: string): Promise<void> {
   const { run, stores, moves, dryRun } = single
-  const { path, isDerived, range } = target
+  const { path, isDerived, range, versionId } = target
   const { bucket, key } = objectAt(source)
   if (run.json && path === '-') throw new StoreError('USAGE', '--json and "-" both want stdout: name a file')
   const there = await (isDerived ? lstat : stat)(encodeName(path)).catch(() => undefined)
@@ -105,7 +106,7 @@ export async function getOne(single: Single, source: RemotePlace, target: FileTa
     throw new StoreError('IO', `write ${quotePath(path)}: ${problem}`, { outcome: 'definite' })
   }
   const object = await withAdvice(single, source, `use ${verb} -r`, () =>
-    stores.from.get(bucket, key, { ...run.limits, range }),
+    stores.from.get(bucket, key, { ...run.limits, range, versionId }),
   )
   const { size, etag, version, length } = object
   const result = { bucket, key, size, etag, version, bytes: length, file: path }

@@ -1,0 +1,51 @@
+/** The settings of a bucket in words, for the CLI and the console's page. */
+
+import type { BucketDetails, LifecycleRule, ObjectLockConfig, SettingName } from '../sdk/api/bucket-types.ts'
+import { plural, showBytes, showTime } from './format.ts'
+
+function describeLock({ defaultRetention: retention }: ObjectLockConfig): string {
+  if (retention === undefined) return 'on, without a default retention'
+  const period = retention.days === undefined ? plural(retention.years ?? 0, 'year') : plural(retention.days, 'day')
+  return `on, ${retention.mode} for ${period} by default`
+}
+
+function describeRule(rule: LifecycleRule): string {
+  const { prefix, tags = {}, sizeAbove, sizeBelow } = rule.filter
+  const after = (days: number): string => `after ${plural(days, 'day')}`
+  const conditions = [
+    prefix && `prefix ${prefix}`,
+    ...Object.entries(tags).map(([name, value]) => `tag ${name}=${value}`),
+    sizeAbove !== undefined && `above ${showBytes(sizeAbove)}`,
+    sizeBelow !== undefined && `below ${showBytes(sizeBelow)}`,
+  ]
+  const actions = [
+    rule.expireDays !== undefined && `expire ${after(rule.expireDays)}`,
+    rule.expireAtMs !== undefined && `expire at ${showTime(rule.expireAtMs)} UTC`,
+    rule.noncurrentDays !== undefined && `remove older versions ${after(rule.noncurrentDays)}`,
+    rule.noncurrentKept !== undefined && `keep the newest ${rule.noncurrentKept} of them`,
+    rule.expireDeleteMarkers && 'remove delete markers without versions',
+    rule.abortUploadDays !== undefined && `abort uploads ${after(rule.abortUploadDays)}`,
+  ]
+  const scope = conditions.filter(Boolean).join(', ') || 'all objects'
+  return `${rule.id}${rule.enabled ? '' : ' (disabled)'}: ${scope}: ${actions.filter(Boolean).join(', ') || 'nothing'}`
+}
+
+/** Pairs of a name and a text. The texts hold users' input. */
+export function describeSettings({ owner, config, hidden = [] }: BucketDetails): [string, string][] {
+  const fact = (label: string, name: SettingName, text: string): [string, string] => [
+    label,
+    hidden.includes(name) ? 'you may not read it' : text,
+  ]
+  return [
+    ['owner', owner?.name ?? 'none'],
+    fact(
+      'versioning',
+      'versioning',
+      config.versioning === undefined ? 'off' : { Enabled: 'on', Suspended: 'suspended' }[config.versioning],
+    ),
+    fact('encryption', 'encryption', config.encryption === undefined ? 'off' : 'on'),
+    fact('object lock', 'objectLock', config.objectLock === undefined ? 'off' : describeLock(config.objectLock)),
+    ...(config.lifecycle?.map(describeRule) ?? ['none']).map((text) => fact('lifecycle', 'lifecycle', text)),
+    fact('policy', 'policy', config.policy === undefined ? 'none' : 'set'),
+  ]
+}

@@ -1,0 +1,144 @@
+/** `holdfast bucket`: shows and changes the settings of a bucket. */
+
+import { createReadStream } from 'node:fs'
+import { Argument, type Command, Option } from 'commander'
+import { StoreError } from '../../model/errors.ts'
+import { retentionModes, type RetentionMode } from '../../model/objects/attributes.ts'
+import { bucketLimits, checkBucketChange } from '../../model/objects/check-settings.ts'
+import type { BucketChange, BucketDetails } from '../../sdk/api/bucket-types.ts'
+import { describeSettings } from '../bucket-settings.ts'
+import { type CommonOptions, type Run, runWithStore, suggestBucket, type Surroundings, withCommon } from '../context.ts'
+import { examples, showName, table } from '../format.ts'
+import { fileError } from './local/files.ts'
+import { encodeName, quotePath } from './local/names.ts'
+
+interface LockFlags extends CommonOptions {
+  readonly mode?: RetentionMode
+  readonly days?: string
+  readonly years?: string
+  readonly yes?: boolean
+}
+
+function show(run: Run, details: BucketDetails): void {
+  const facts = [['bucket', details.name], ...describeSettings(details).map(([name, text]) => [name, showName(text)])]
+  run.result(details, table([], facts))
+}
+
+function read(run: Run, bucket: string): Promise<BucketDetails> {
+  return suggestBucket(run, bucket, () => run.store.buckets.get(bucket, run.limits))
+}
+
+function configure(surroundings: Surroundings, flags: CommonOptions, bucket: string, change: unknown): Promise<void> {
+  checkBucketChange(change)
+  return runWithStore(surroundings, flags, async (run) => {
+    show(run, await suggestBucket(run, bucket, () => run.store.buckets.configure(bucket, change, run.limits)))
+  })
+}
+
+/** Reads a file, or stdin for "-". */
+async function readText({ stdin }: Surroundings, path: string): Promise<string> {
+  const pieces: Buffer[] = []
+  let bytes = 0
+  try {
+    for await (const given of path === '-' ? stdin : (createReadStream(encodeName(path)) as AsyncIterable<Buffer>)) {
+      const piece = Buffer.from(given)
+      bytes += piece.length
+      if (bytes > bucketLimits.settingsBytesMax) {
+        throw new StoreError(
+          'INVALID_ARGUMENT',
+          `${quotePath(path)} is larger than ${bucketLimits.settingsBytesMax} bytes`,
+        )
+      }
+      pieces.push(piece)
+    }
+  } catch (error) {
+    throw fileError(error, `read ${quotePath(path)}`)
+  }
+  return Buffer.concat(pieces).toString()
+}
+
+function parseRules(text: string): unknown {
+  try {
+    const rules: unknown = JSON.parse(text)
+    if (Array.isArray(rules)) return rules
+  } catch {
+    // Reported below.
+  }
+  throw new StoreError('INVALID_ARGUMENT', 'the lifecycle rules are not a JSON list: see "holdfast help files"')
+}
+
+function lockChange({ mode, days, years, yes }: LockFlags): BucketChange {
+  if ((mode === undefined) !== ((days ?? years) === undefined)) {
+    throw new StoreError('USAGE', 'a default retention needs --mode, and --days or --years')
+  }
+  if (yes !== true) {
+    throw new StoreError(
+      'CONDITION_FAILED',
+      'not done: object lock and versioning can never be turned off again: give --yes',
+    )
+  }
+  const period = days === undefined ? { years: Number(years) } : { days: Number(days) }
+  return { versioning: 'Enabled', objectLock: mode === undefined ? {} : { defaultRetention: { mode, ...period } } }
+}
+
+function addDocumentCommand(
+  parent: Command,
+  surroundings: Surroundings,
+  name: 'lifecycle' | 'policy',
+  what: string,
+): void {
+  withCommon(parent.command(`${name} <bucket> [file]`))
+    .description(`print the ${what} as JSON, or set it from a file (- for stdin)`)
+    .option('--remove', `remove the ${what}`)
+    .action(async (bucket: string, file: string | undefined, flags: CommonOptions & { readonly remove?: boolean }) => {
+      if (flags.remove === true && file !== undefined)
+        throw new StoreError('USAGE', 'give a file or --remove, not both')
+      if (flags.remove === true) return configure(surroundings, flags, bucket, { [name]: null })
+      if (file !== undefined) {
+        const text = await readText(surroundings, file)
+        return configure(surroundings, flags, bucket, { [name]: name === 'policy' ? text : parseRules(text) })
+      }
+      return runWithStore(surroundings, flags, async (run) => {
+        const { config, hidden } = await read(run, bucket)
+        if (hidden?.includes(name))
+          throw new StoreError('PERMISSION_DENIED', `you may not read the ${what} of ${bucket}`)
+        const value = config[name]
+        if (value === undefined) throw new StoreError('NOT_FOUND', `bucket ${bucket} has no ${what}`)
+        const document: unknown = typeof value === 'string' ? JSON.parse(value) : value
+        run.result(document, JSON.stringify(document, null, 2))
+      })
+    })
+}
+
+export function addBucketCommands(program: Command, surroundings: Surroundings): void {
+  const parent = program
+    .command('bucket')
+    .description('show and set versioning, encryption, object lock, lifecycle rules and the policy')
+  withCommon(parent.command('show <bucket>'))
+    .description('show the owner and the settings of a bucket')
+    .action((bucket: string, flags: CommonOptions) =>
+      runWithStore(surroundings, flags, async (run) => show(run, await read(run, bucket))),
+    )
+  withCommon(parent.command('versioning <bucket>'))
+    .addArgument(new Argument('<state>').choices(['on', 'suspended']))
+    .description('keep replaced and removed objects as versions; suspending it keeps the existing versions')
+    .action((bucket: string, state: string, flags: CommonOptions) =>
+      configure(surroundings, flags, bucket, { versioning: state === 'on' ? 'Enabled' : 'Suspended' }),
+    )
+  withCommon(parent.command('encryption <bucket>'))
+    .addArgument(new Argument('<state>').choices(['on', 'off']))
+    .description("encrypt new objects under the cluster's master key; stored objects stay as they are")
+    .action((bucket: string, state: string, flags: CommonOptions) =>
+      configure(surroundings, flags, bucket, { encryption: state === 'on' ? 'cluster' : null }),
+    )
+  withCommon(parent.command('lock <bucket>'))
+    .description('turn on object lock and versioning permanently, and replace the default retention')
+    .addOption(new Option('--mode <mode>', 'default retention of new versions (default: none)').choices(retentionModes))
+    .addOption(new Option('--days <n>', 'period of the default retention').conflicts('years'))
+    .option('--years <n>', 'the same in years')
+    .option('--yes', 'confirm that this cannot be undone')
+    .addHelpText('after', examples('holdfast bucket lock backups --mode GOVERNANCE --days 30 --yes'))
+    .action((bucket: string, flags: LockFlags) => configure(surroundings, flags, bucket, lockChange(flags)))
+  addDocumentCommand(parent, surroundings, 'lifecycle', 'lifecycle configuration')
+  addDocumentCommand(parent, surroundings, 'policy', 'bucket policy')
+}

@@ -5,6 +5,7 @@
 
 import { setMaxListeners } from 'node:events'
 import type { ClusterAction } from '../model/access/actions.ts'
+import type { Credentials } from '../model/access/security.ts'
 import { StoreError } from '../model/errors.ts'
 import type { Store } from '../sdk/api/types.ts'
 import { Watcher } from './watcher.ts'
@@ -18,6 +19,8 @@ export interface Rights {
 
 export class Caller {
   readonly store: Store
+  /** The session's key, which signs links. Undefined without a login. */
+  readonly credentials: Credentials | undefined
   readonly #everyMs: number
   readonly #ended = new AbortController()
   #rights: Rights
@@ -26,8 +29,9 @@ export class Caller {
   calls = 0
 
   /** `everyMs` is the status polling interval while a page is open. */
-  constructor(store: Store, rights: Rights, everyMs: number) {
+  constructor(store: Store, rights: Rights, everyMs: number, credentials?: Credentials) {
     this.store = store
+    this.credentials = credentials
     this.#rights = rights
     this.#everyMs = everyMs
     // Each request in progress listens. The server limits their number.

@@ -42,6 +42,8 @@ export interface ConsoleOptions {
   readonly transport: Transport
   /** If undefined, the page offers no drills. */
   readonly drills?: DrillRunner | undefined
+  /** Asked at each use, because the gateway may start later. Without one, the page offers no links. */
+  readonly gateway?: Shared['gateway'] | undefined
   /** The polling interval while a page is open. Default 1 s. */
   readonly everyMs?: number | undefined
 }
@@ -81,6 +83,7 @@ export class Console {
       files,
       login: isOpen ? undefined : new Login(cluster, transport, everyMs),
       drills: drills === undefined ? undefined : new DrillManager(drills),
+      gateway: options.gateway ?? (() => undefined),
       readOnly: isOpen && cluster.readOnly,
       open: { feeds: 0, transfers: [] },
     }

@@ -6,13 +6,18 @@
 import type { DrillPhase, LoadSlice, ScenarioSummary, TimelinePoint } from '../drills/types.ts'
 import type { PolicyEntry, UserEntry } from '../sdk/api/access-types.ts'
 import type { ClusterStatus, ServiceStatus, StatusMeta } from '../sdk/api/admin-types.ts'
+import type { VersionEntry } from '../sdk/api/object-types.ts'
 import type { BucketEntry, ChunkEntry, ListEntry, ObjectDetails } from '../sdk/api/types.ts'
+
+export type { BucketDetails } from '../sdk/api/bucket-types.ts'
 
 /** What the page may offer to its visitor. */
 export interface SessionView {
   readonly hasLogin: boolean
   /** True if the console offers neither changes nor downloads. */
   readonly readOnly: boolean
+  /** Set if the console knows an S3 gateway, and a key to sign links with. */
+  readonly canShare?: true
   /** Null before the login. Without a login, the name is empty and `actions` has every `holdfast:` action. */
   readonly user: { readonly name: string; readonly actions: readonly string[] } | null
 }
@@ -77,6 +82,17 @@ export interface ObjectPage {
   readonly chunks: readonly (ChunkEntry & { readonly repaired: boolean })[]
   readonly from: number
   readonly total: number
+}
+
+/** Versions and delete markers of one key, newest first. */
+export interface VersionsPage {
+  readonly versions: readonly VersionEntry[]
+  readonly more: boolean
+}
+
+export interface SharedLink {
+  readonly url: string
+  readonly expiresMs: number
 }
 
 export interface NodePreview {

@@ -72,7 +72,7 @@ export class Sessions {
       // A cluster that does not check keys would let any text log in.
       if (identity.kind !== 'user') throw new StoreError('UNAUTHENTICATED', 'the cluster did not accept the access key')
       this.#closed.signal.throwIfAborted()
-      return this.#add(new Caller(store, identity, this.#everyMs))
+      return this.#add(new Caller(store, identity, this.#everyMs, credentials))
     } catch (error) {
       await store?.close()
       throw error

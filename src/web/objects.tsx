@@ -10,6 +10,7 @@ import { useReload } from './manage/forms.tsx'
 import { CreateBucket, DeleteBucket, ObjectActions, Search } from './manage/object-actions.tsx'
 import type { UploadQueue } from './manage/upload-queue.ts'
 import { UploadButton } from './manage/uploads.tsx'
+import { BucketSettings, Share, Versions } from './manage/versions.tsx'
 import { useRights } from './session.ts'
 import { linkTo } from './route.ts'
 import { Panel, Pending, StatusIcon, showCount, Table, type Tone, ErrorNote } from './labels.tsx'
@@ -157,8 +158,14 @@ function Listing({ bucket, prefix, search, uploads }: ListingProps): VNode {
               </button>
             </p>
           )}
+          {canChange && search !== '' && value.entries.length === 0 && (
+            <p class="note">
+              If the object was deleted, <a href={linkTo('object', bucket, prefix + search)}>look for its versions</a>.
+            </p>
+          )}
         </Panel>
       )}
+      {canChange && prefix + search === '' && <BucketSettings bucket={bucket} />}
     </>
   )
 }
@@ -221,9 +228,14 @@ function ObjectView({ bucket, name, version }: ObjectViewProps): VNode {
     location.hash = linkTo('objects', bucket, name.slice(0, name.lastIndexOf('/') + 1))
   }
   const [from, setFrom] = useState(0)
+  const [restores, reload] = useReload()
+  const onRestored = (): void => {
+    setFrom(0)
+    reload()
+  }
   const { value, error } = useQuery<ObjectPage>(
     withQuery('/api/object', { bucket, key: name, from: String(from) }),
-    version,
+    `${version} ${restores}`,
   )
   return (
     <>
@@ -232,10 +244,12 @@ function ObjectView({ bucket, name, version }: ObjectViewProps): VNode {
       {canChange && value !== undefined && (
         <div class="toolbar">
           <ObjectActions bucket={bucket} name={name} onDeleted={toFolder} />
+          <Share bucket={bucket} name={name} />
         </div>
       )}
       <Pending value={value} error={error} />
       {value !== undefined && <ObjectDetails page={value} turn={setFrom} />}
+      {canChange && <Versions key={restores} bucket={bucket} name={name} onRestored={onRestored} />}
     </>
   )
 }

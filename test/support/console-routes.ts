@@ -32,6 +32,8 @@ export const expectedRoutes: ReadonlyMap<string, Expected> = new Map([
   ...rows(readers, false, 'GET /api/download'),
   ...rows([...owners, 'writeonly'], false, 'PUT /api/upload'),
   ...rows(owners, false, 'POST /api/object/delete', 'POST /api/bucket/create', 'POST /api/bucket/delete'),
+  ...rows(readers, false, 'GET /api/versions', 'POST /api/object/share', 'GET /api/bucket'),
+  ...rows(owners, false, 'POST /api/object/restore', 'POST /api/bucket/versioning', 'POST /api/bucket/encryption'),
   ...rows(admins, false, 'GET /api/quotas', 'POST /api/quota'),
   ...rows(operators, false, 'GET /api/node/impact'),
   ...rows(operators, false, 'POST /api/node/maintenance', 'POST /api/node/drain', 'POST /api/node/activate'),
@@ -54,6 +56,9 @@ export const sampleInput = {
   place: 'sample',
   accessKeyId: 'HFSAMPLESAMPLESAMPLE',
   scenario: 'sample',
+  versionId: '0000000000009999',
+  state: 'on',
+  seconds: '60',
 }
 
 export function sampleUrl(path: string): string {

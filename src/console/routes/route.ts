@@ -1,6 +1,7 @@
 /** The form of a row in the console's route table. */
 
-import type { ClusterAction, DataAction } from '../../model/access/actions.ts'
+import type { ClusterAction } from '../../model/access/actions.ts'
+import type { Credentials } from '../../model/access/security.ts'
 import { StoreError } from '../../model/errors.ts'
 import type { WebAnswer, WebRequest } from '../../ports/web.ts'
 import type { CallLimits, Store } from '../../sdk/api/types.ts'
@@ -19,6 +20,13 @@ export interface PageFile {
   readonly body: Uint8Array
 }
 
+/** The S3 gateway that presigned links point to. */
+export interface Gateway {
+  readonly endpoint: string
+  /** The key that `holdfast up` made, if it runs the cluster. */
+  readonly credentials?: Credentials | undefined
+}
+
 /** The state that all requests share. */
 export interface Shared {
   /** By path, `/` for the page itself. */
@@ -27,6 +35,7 @@ export interface Shared {
   readonly login: Login | undefined
   /** Undefined if the console offers no drills. */
   readonly drills: DrillManager | undefined
+  readonly gateway: () => Gateway | undefined
   /** True if the routes that are not `public` are refused. */
   readonly readOnly: boolean
   /** The number of event streams, and the user of each upload and download in progress. */
@@ -58,7 +67,7 @@ interface OpenRoute extends Row {
  * `s3:` action depends on the resource, and only the cluster checks it.
  */
 interface GuardedRoute extends Row {
-  readonly permission: 'authenticated' | ClusterAction | DataAction
+  readonly permission: 'authenticated' | ClusterAction | `s3:${string}`
   readonly answer: (context: Context) => WebAnswer | Promise<WebAnswer>
 }
 

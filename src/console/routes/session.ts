@@ -17,9 +17,11 @@ export function pageFile({ request: { path }, shared }: OpenContext): WebPage {
   return { status: 200, headers: { ...safeHeaders, 'content-type': file.type }, body: file.body }
 }
 
-export function showSession({ caller, shared: { login, readOnly } }: OpenContext): WebPage {
+export function showSession({ caller, shared: { login, readOnly, gateway } }: OpenContext): WebPage {
   const user = caller === undefined ? null : { name: caller.rights.name, actions: caller.rights.actions }
-  return json({ hasLogin: login !== undefined, readOnly, user } satisfies SessionView)
+  const known = caller && gateway()
+  const canShare = known !== undefined && !readOnly && (login ?? known.credentials) !== undefined
+  return json({ hasLogin: login !== undefined, readOnly, user, ...(canShare && { canShare }) } satisfies SessionView)
 }
 
 function loginOf({ shared }: OpenContext): Login {

@@ -8,6 +8,7 @@ import { drillReport, drillReportPage, showDrill, startDrill, stopDrill } from '
 import { calling, type Route } from './route.ts'
 import { logIn, logOut, pageFile, showSession } from './session.ts'
 import { download, upload } from './transfers.ts'
+import { listVersions, restoreVersion, setEncryption, setVersioning, shareObject } from './versions.ts'
 
 export const routes: readonly Route[] = [
   { method: 'GET', path: '/', permission: 'open', public: true, answer: pageFile },
@@ -69,6 +70,28 @@ export const routes: readonly Route[] = [
     path: '/api/bucket/delete',
     permission: 's3:DeleteBucket',
     answer: calling((store, input, limits) => store.buckets.delete(input.text('bucket'), limits)),
+  },
+  { method: 'GET', path: '/api/versions', permission: 's3:ListBucketVersions', answer: calling(listVersions) },
+  { method: 'POST', path: '/api/object/restore', permission: 's3:PutObject', answer: calling(restoreVersion) },
+  { method: 'POST', path: '/api/object/share', permission: 's3:GetObject', answer: shareObject },
+  // The cluster leaves out each setting that the user may not read.
+  {
+    method: 'GET',
+    path: '/api/bucket',
+    permission: 's3:GetBucketVersioning',
+    answer: calling((store, input, limits) => store.buckets.get(input.text('bucket'), limits)),
+  },
+  {
+    method: 'POST',
+    path: '/api/bucket/versioning',
+    permission: 's3:PutBucketVersioning',
+    answer: calling(setVersioning),
+  },
+  {
+    method: 'POST',
+    path: '/api/bucket/encryption',
+    permission: 's3:PutEncryptionConfiguration',
+    answer: calling(setEncryption),
   },
 
   {

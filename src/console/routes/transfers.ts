@@ -48,7 +48,10 @@ export async function download(context: Context): Promise<WebDownload> {
   const { input, caller } = context
   const key = input.text('key')
   const signal = beginTransfer(context)
-  const object = await caller.store.get(input.text('bucket'), key, { signal })
+  const object = await caller.store.get(input.text('bucket'), key, {
+    signal,
+    versionId: input.optional('versionId') || undefined,
+  })
   // The buffers are not lent: after an abort, the socket may still be sending one that the client would reuse.
   const rest = object.stream()
   // Read before the headers are sent, so that an unreadable object gets an error status.

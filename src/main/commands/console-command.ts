@@ -14,7 +14,8 @@ import { examples } from '../../cli/format.ts'
 import { securityOfFlags, usesTls } from '../../config/client-security.ts'
 import type { WatchedCertificate } from '../../drivers/tls/web-certificate.ts'
 import { StoreError } from '../../model/errors.ts'
-import type { SecureCluster } from './console.ts'
+import type { Connection } from '../find-cluster.ts'
+import { findGateway } from './share-command.ts'
 
 interface ConsoleFlags extends CommonOptions {
   readonly port?: string
@@ -23,14 +24,13 @@ interface ConsoleFlags extends CommonOptions {
   readonly tlsCert?: string
   readonly tlsKey?: string
   readonly tlsProxy?: boolean
+  readonly s3Endpoint?: string
 }
 
-/** Undefined for a cluster without TLS. A key or certificate that other commands would use is left out. */
-async function findSecureCluster(surroundings: Surroundings, flags: ConsoleFlags): Promise<SecureCluster | undefined> {
+async function connectionOf(surroundings: Surroundings, flags: ConsoleFlags): Promise<Connection> {
   const { findConnection } = await import('../find-cluster.ts')
   const { meta, dir, profile } = flags
-  const found = findConnection({ meta, dir, profile, ...securityOfFlags(flags) }, environmentOf(surroundings))
-  return usesTls(found) ? { meta: found.meta, ca: found.ca } : undefined
+  return findConnection({ meta, dir, profile, ...securityOfFlags(flags) }, environmentOf(surroundings))
 }
 
 async function watchCertificate(
@@ -50,11 +50,15 @@ async function serve(surroundings: Surroundings, flags: ConsoleFlags): Promise<v
   const certificate = await watchCertificate(surroundings, flags)
   let hasEnded = false
   const serving = runWithStore(surroundings, flags, async (run) => {
-    const cluster = (await findSecureCluster(surroundings, flags)) ?? run.store
+    const found = await connectionOf(surroundings, flags)
+    // A key or certificate that other commands would use is left out.
+    const cluster = usesTls(found) ? { meta: found.meta, ca: found.ca } : run.store
     const page = await serveConsole(cluster, {
       ...address,
       certificate: certificate?.current,
       hasTlsProxy: flags.tlsProxy,
+      gateway: () =>
+        findGateway(found.meta, { dir: flags.dir, endpoint: flags.s3Endpoint }, environmentOf(surroundings)),
     })
     run.result({ url: page.url }, `the console is at ${page.url} (Ctrl-C to stop)`)
     const { signal } = run.limits
@@ -83,6 +87,10 @@ export function addConsoleCommand(program: Command, surroundings: Surroundings):
     .option('--tls-cert <file>', 'serve HTTPS with this certificate, which is reloaded when the file changes')
     .option('--tls-key <file>', 'private key of --tls-cert')
     .option('--tls-proxy', 'a reverse proxy in front of the console terminates TLS')
+    .option(
+      '--s3-endpoint <url>',
+      'S3 gateway for share links (default: HOLDFAST_S3_ENDPOINT, then cluster.json under --dir)',
+    )
     .addHelpText(
       'after',
       examples(

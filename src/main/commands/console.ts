@@ -5,7 +5,7 @@ import { fileURLToPath } from 'node:url'
 import { checkedSecurity } from '../../config/client-security.ts'
 import type { HttpServer } from '../../drivers/net/http-listen.ts'
 import { listenWeb, type WebOptions } from '../../drivers/net/http-web.ts'
-import { Console } from '../../console/console.ts'
+import { Console, type ConsoleOptions } from '../../console/console.ts'
 import type { PageFile } from '../../console/routes/route.ts'
 import type { SessionOptions } from '../../console/sessions.ts'
 import { StoreError } from '../../model/errors.ts'
@@ -67,6 +67,7 @@ export interface ConsoleAddress {
   readonly certificate?: WebOptions['certificate']
   /** Browsers come through a reverse proxy that terminates TLS. */
   readonly hasTlsProxy?: boolean | undefined
+  readonly gateway?: ConsoleOptions['gateway']
 }
 
 /** A cluster that uses TLS. It has no credential, because each session brings its own. */
@@ -106,6 +107,7 @@ export async function serveConsole(cluster: Store | SecureCluster, address: Cons
     files: readPage(),
     names: new Set(names.map((name) => name.toLowerCase())),
     transport,
+    gateway: address.gateway,
     // Loopback only: a drill loads this machine.
     drills: isLoopback(host) ? temporaryClusterRunner : undefined,
   })

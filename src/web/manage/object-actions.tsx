@@ -43,7 +43,7 @@ export function ObjectActions({ bucket, name, onDeleted }: ObjectActionsProps): 
         Download
       </a>
       <Action label="Delete" title={`Delete ${showName(name)}`} danger run={run}>
-        <p>The object is deleted from bucket {bucket} permanently.</p>
+        <p>The object is deleted from bucket {bucket} permanently, unless the bucket has versioning.</p>
       </Action>
     </div>
   )

@@ -1,0 +1,105 @@
+/** `holdfast share`: prints a presigned link. The link is computed here, so the gateway need not be reachable. */
+
+import * as nodeCrypto from 'node:crypto'
+import type { Command } from 'commander'
+import {
+  type CommonOptions,
+  environmentOf,
+  parseObject,
+  parseTime,
+  runWithStore,
+  suggestBelow,
+  type Surroundings,
+  withCommon,
+} from '../../cli/context.ts'
+import { checkedUtf8 } from '../../cli/data/local/names.ts'
+import { versionIdOption } from '../../cli/data/versions.ts'
+import { examples } from '../../cli/format.ts'
+import { securityOfFlags } from '../../config/client-security.ts'
+import { type Environment, s3EndpointVariable } from '../../config/environment.ts'
+import type { Gateway } from '../../console/routes/route.ts'
+import { StoreError } from '../../model/errors.ts'
+import { checkKey } from '../../model/names.ts'
+import { clusterDirDefault, readClusterFile } from '../local/cluster-file.ts'
+
+interface ShareFlags extends CommonOptions {
+  readonly expires: string
+  readonly endpoint?: string
+  readonly versionId?: string
+}
+
+const weekMs = 7 * 86_400_000
+
+/** The gateway that `holdfast up` runs in `dir`. With `meta`, only if the directory holds that cluster. */
+export function gatewayIn(dir: string, meta: readonly string[] = []): Gateway | undefined {
+  try {
+    const { s3, meta: nodes = [] } = readClusterFile(dir) ?? {}
+    if (s3 === undefined || !meta.every((address) => nodes.some((node) => node.address === address))) return undefined
+    return { endpoint: s3.endpoint, credentials: { accessKeyId: s3.accessKeyId, secretAccessKey: s3.secretAccessKey } }
+  } catch {
+    // The file of another user must not get in the way of an explicit endpoint.
+    return undefined
+  }
+}
+
+/** The gateway of the cluster at `meta`: from the flag, then the variable, then the directory. */
+export function findGateway(
+  meta: readonly string[],
+  flags: { readonly dir?: string | undefined; readonly endpoint?: string | undefined },
+  environment: Environment,
+): Gateway | undefined {
+  const local = gatewayIn(flags.dir ?? clusterDirDefault, meta)
+  const endpoint = flags.endpoint ?? (environment[s3EndpointVariable] || local?.endpoint)
+  return endpoint === undefined ? undefined : { ...local, endpoint }
+}
+
+async function share(surroundings: Surroundings, target: string, flags: ShareFlags): Promise<void> {
+  const { meta, dir, profile, versionId } = flags
+  const name = parseObject(checkedUtf8(target))
+  checkKey(name.key)
+  const expiresSeconds = Math.ceil(parseTime(flags.expires, '--expires', weekMs) / 1000)
+  const [{ findConnection }, { presignUrl }] = await Promise.all([
+    import('../find-cluster.ts'),
+    import('../../core/s3/signature/presign.ts'),
+  ])
+  const environment = environmentOf(surroundings)
+  const connection = findConnection({ meta, dir, profile, ...securityOfFlags(flags) }, environment)
+  const gateway = findGateway(connection.meta, flags, environment)
+  if (gateway === undefined) {
+    throw new StoreError('USAGE', `no S3 gateway is known: give --endpoint URL, or set ${s3EndpointVariable}`)
+  }
+  const credentials = connection.credentials ?? gateway.credentials
+  if (credentials === undefined) {
+    throw new StoreError(
+      'UNAUTHENTICATED',
+      'a link is signed with an access key: set HOLDFAST_ACCESS_KEY and HOLDFAST_SECRET_KEY, or use a profile',
+    )
+  }
+  const nowMs = Date.now()
+  const query = versionId === undefined ? {} : { versionId }
+  const url = presignUrl(nodeCrypto, { ...name, endpoint: gateway.endpoint, query, credentials, nowMs, expiresSeconds })
+  // A key without a CA may belong to a cluster without TLS, to which a client never sends one.
+  if (connection.credentials === undefined || connection.ca !== undefined) {
+    await runWithStore(surroundings, flags, async (run) => {
+      await suggestBelow(run, name, 'use ls', () => run.store.head(name.bucket, name.key, { ...run.limits, versionId }))
+    })
+  }
+  const result = { ...name, versionId, url, expiresMs: nowMs + expiresSeconds * 1000 }
+  surroundings.stdout.write(`${flags.json === true ? JSON.stringify(result) : url}\n`)
+}
+
+export function addShareCommand(program: Command, surroundings: Surroundings): void {
+  withCommon(program.command('share <object>'))
+    .description('print a link with which anyone can download bucket/name from the S3 gateway until it expires')
+    .option('--expires <time>', 'how long the link works, at most 7d', '1h')
+    .option('--endpoint <url>', `URL of the gateway (default: ${s3EndpointVariable}, then cluster.json under --dir)`)
+    .addOption(versionIdOption('link to this version, not to the current one'))
+    .addHelpText(
+      'after',
+      examples(
+        'holdfast share photos/cat.jpg',
+        'holdfast share photos/cat.jpg --expires 7d --endpoint https://s3.example',
+      ),
+    )
+    .action((target: string, flags: ShareFlags) => share(surroundings, target, flags))
+}

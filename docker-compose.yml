@@ -1,4 +1,4 @@
-# A whole cluster on one machine: 3 meta nodes, 4 storage nodes in 2 zones and the console, one image.
+# A whole cluster on one machine: 3 meta nodes, 4 storage nodes in 2 zones, an S3 gateway and the console, one image.
 # Usage: docs/operating/install.md#docker. With `--profile monitoring`, Prometheus (127.0.0.1:9090) and Grafana
 # (127.0.0.1:3000, no login) monitor it: docs/operating/monitoring.md.
 #
@@ -14,13 +14,18 @@ x-node: &node
   environment: &environment
     # For storage nodes, for the console, and for `holdfast` in any of these containers.
     HOLDFAST_META: m1:7401,m2:7402,m3:7403
+    # For `holdfast share`: the gateway as the host reaches it.
+    HOLDFAST_S3_ENDPOINT: http://127.0.0.1:7480
 
-# Repair waits 5 s, as with `holdfast up`: this cluster is for evaluation. Remove these three settings if restarts
+# Repair waits 5 s, as with `holdfast up`: this cluster is for evaluation. Remove the three 5s settings if restarts
 # should not move data; the defaults wait up to 5 minutes.
 x-meta: &meta
   <<: *node
+  entrypoint: ["with-master-key"]
   environment:
     <<: *environment
+    # Created at the first start. Access keys and encrypted objects are lost without it.
+    HOLDFAST_MASTER_KEY_FILE: /secrets/master.key
     HOLDFAST_REPAIR_WAIT_DEGRADED: 5s
     HOLDFAST_REPAIR_WAIT_AT_RISK: 5s
     HOLDFAST_STOP_GRACE: 5s
@@ -44,6 +49,7 @@ services:
       - 127.0.0.1:8401:8401
     volumes:
       - m1:/data
+      - secrets:/secrets
     healthcheck:
       <<: *health
       test: ["CMD", "answers", "8401", "/readyz"]
@@ -55,6 +61,7 @@ services:
       - 127.0.0.1:8402:8402
     volumes:
       - m2:/data
+      - secrets:/secrets
     healthcheck:
       <<: *health
       test: ["CMD", "answers", "8402", "/readyz"]
@@ -66,6 +73,7 @@ services:
       - 127.0.0.1:8403:8403
     volumes:
       - m3:/data
+      - secrets:/secrets
     healthcheck:
       <<: *health
       test: ["CMD", "answers", "8403", "/readyz"]
@@ -113,6 +121,19 @@ services:
     healthcheck:
       <<: *health
       test: ["CMD", "answers", "8414", "/readyz"]
+  # There is no default key: docker compose exec m1 holdfast user add NAME --policy readwrite
+  gateway:
+    <<: *node
+    command: ["s3", "--listen", "0.0.0.0:7480", "--grpc-listen", "0.0.0.0:7481", "--drain", "10s"]
+    ports:
+      - 127.0.0.1:7480:7480
+      - 127.0.0.1:7481:7481
+      - 127.0.0.1:8480:8480
+    # The service is stateless.
+    tmpfs: /data
+    healthcheck:
+      <<: *health
+      test: ["CMD", "answers", "8480", "/readyz"]
   console:
     <<: *node
     command: ["console", "--listen", "0.0.0.0", "--port", "7490"]
@@ -159,4 +180,5 @@ volumes:
   s2:
   s3:
   s4:
+  secrets:
   prometheus:

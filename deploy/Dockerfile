@@ -31,9 +31,9 @@ COPY bin bin
 COPY docs docs
 COPY proto proto
 COPY package.json ./
-COPY deploy/answers deploy/compose-certificates /usr/local/bin/
-# Runs as user 1000, by number, so that any base image will do. A fresh named volume on /data belongs to it.
-RUN mkdir /data && chown 1000:1000 /data && ln -s /opt/holdfast/bin/holdfast /usr/local/bin/holdfast && chmod +x bin/holdfast dist/src/main/cli.js
+COPY deploy/answers deploy/compose-certificates deploy/with-master-key /usr/local/bin/
+# Runs as user 1000, by number, so that any base image will do. A fresh named volume on /data or /secrets belongs to it.
+RUN mkdir /data /secrets && chown 1000:1000 /data /secrets && ln -s /opt/holdfast/bin/holdfast /usr/local/bin/holdfast && chmod +x bin/holdfast dist/src/main/cli.js
 USER 1000:1000
 VOLUME /data
 ENTRYPOINT ["/usr/local/bin/holdfast"]

@@ -483,3 +483,57 @@ tests:
         exp_samples:
           - labels: 'ALERTS{alertname="HoldfastAccessDenied", alertstate="firing", job="holdfast", severity="warning"}'
             value: 1
+
+  - name: 'a gateway dies'
+    interval: 1m
+    input_series:
+      - series: 'holdfast_raft_is_leader{job="holdfast",instance="m1"}'
+        values: '1+0x400'
+      - series: 'up{job="holdfast",instance="g1",service="s3"}'
+        values: '1+0x9 0+0x20'
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 14m
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 15m
+        exp_samples:
+          - labels: 'ALERTS{alertname="HoldfastGatewayDown", alertstate="firing", job="holdfast", severity="critical"}'
+            value: 1
+
+  - name: 'a gateway loses its cluster'
+    interval: 1m
+    input_series:
+      - series: 'holdfast_raft_is_leader{job="holdfast",instance="m1"}'
+        values: '1+0x400'
+      - series: 'holdfast_s3_ready{job="holdfast",instance="g1"}'
+        values: '1+0x9 0+0x20'
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 14m
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 15m
+        exp_samples:
+          - labels: 'ALERTS{alertname="HoldfastGatewayDown", alertstate="firing", job="holdfast", severity="critical"}'
+            value: 1
+
+  - name: 'S3 requests fail on the server; 404 and 501 do not count'
+    interval: 1m
+    input_series:
+      - series: 'holdfast_raft_is_leader{job="holdfast",instance="m1"}'
+        values: '1+0x400'
+      - series: 'holdfast_s3_requests_total{job="holdfast",instance="g1",operation="GetObject",status="200"}'
+        values: '0+60x60'
+      - series: 'holdfast_s3_requests_total{job="holdfast",instance="g1",operation="GetObject",status="404"}'
+        values: '0+60x60'
+      - series: 'holdfast_s3_requests_total{job="holdfast",instance="g1",operation="GetObject",status="501"}'
+        values: '0+60x60'
+      - series: 'holdfast_s3_requests_total{job="holdfast",instance="g1",operation="GetObject",status="503"}'
+        values: '0+0x19 60+60x40'
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 29m
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 32m
+        exp_samples:
+          - labels: 'ALERTS{alertname="HoldfastGatewayErrors", alertstate="firing", job="holdfast", severity="critical"}'
+            value: 1

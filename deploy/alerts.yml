@@ -245,3 +245,28 @@ groups:
           summary: 'Calls have been denied for 15 minutes'
           description: 'A node or a client has a bad credential or lacks a right, or someone is guessing. The audit log names the caller.'
           runbook: docs/operating/securing.md#refused-nodes-and-clients
+
+  - name: holdfast-s3
+    rules:
+      - alert: HoldfastGatewayDown
+        expr: |
+          count by (job) (up{service="s3"} == 0 or holdfast_s3_ready == 0) > 0
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: '{{ $value }} S3 gateways have been down or not ready for 5 minutes'
+          description: 'Their clients fail unless a load balancer avoids them. /readyz of a running gateway gives the reason.'
+          runbook: docs/operating/monitoring.md#failing-gateways
+
+      - alert: HoldfastGatewayErrors
+        expr: |
+          sum by (job) (rate(holdfast_s3_requests_total{status=~"5..",status!="501"}[5m]))
+            / sum by (job) (rate(holdfast_s3_requests_total[5m])) > 0.05
+        for: 10m
+        labels:
+          severity: critical
+        annotations:
+          summary: 'More than 5% of S3 requests have failed on the server for 10 minutes'
+          description: 'The S3 dashboard shows the error codes. "holdfast status" shows whether the cluster is the cause.'
+          runbook: docs/operating/monitoring.md#failing-gateways

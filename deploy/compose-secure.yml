@@ -13,6 +13,7 @@ x-node: &node
     HOLDFAST_TLS_KEY: /certs/node.key
     # For `holdfast` in the container.
     HOLDFAST_CA: /certs/ca.pem
+    HOLDFAST_S3_ENDPOINT: https://127.0.0.1:7480
 
 x-meta: &meta
   <<: *node
@@ -28,12 +29,13 @@ services:
       context: .
       dockerfile: deploy/Dockerfile
     entrypoint: ["compose-certificates"]
-    command: ["meta/m1", "meta/m2", "meta/m3", "storage/s1", "storage/s2", "storage/s3", "storage/s4"]
+    command: ["meta/m1", "meta/m2", "meta/m3", "storage/s1", "storage/s2", "storage/s3", "storage/s4", "gateway/gateway"]
     user: "0"
     network_mode: none
     tmpfs: /data
     volumes:
       - authority:/authority
+      - secrets:/secrets
       - m1-certs:/nodes/m1
       - m2-certs:/nodes/m2
       - m3-certs:/nodes/m3
@@ -41,6 +43,7 @@ services:
       - s2-certs:/nodes/s2
       - s3-certs:/nodes/s3
       - s4-certs:/nodes/s4
+      - gateway-certs:/nodes/gateway
       - console-certs:/nodes/console
   m1:
     <<: *meta
@@ -65,11 +68,20 @@ services:
   s4:
     <<: *node
     volumes: ["s4-certs:/certs:ro"]
+  gateway:
+    <<: *node
+    # One certificate identifies the gateway to the cluster and to its clients, who trust ca.pem.
+    command: ["s3", "--listen", "0.0.0.0:7480", "--grpc-listen", "0.0.0.0:7481", "--drain", "10s", "--cert", "/certs/node.pem", "--cert-key", "/certs/node.key", "--tls-cert", "/certs/node.pem", "--tls-key", "/certs/node.key"]
+    environment:
+      HOLDFAST_CA: /certs/ca.pem
+      HOLDFAST_S3_ENDPOINT: https://127.0.0.1:7480
+    volumes: ["gateway-certs:/certs:ro"]
   console:
     <<: *node
     command: ["console", "--listen", "0.0.0.0", "--port", "7490", "--tls-cert", "/certs/node.pem", "--tls-key", "/certs/node.key"]
     environment:
       HOLDFAST_CA: /certs/ca.pem
+      HOLDFAST_S3_ENDPOINT: https://127.0.0.1:7480
     volumes: ["console-certs:/certs:ro"]
     healthcheck:
       test: ["CMD", "bash", "-c", "exec 3<>/dev/tcp/127.0.0.1/7490"]
@@ -83,4 +95,5 @@ volumes:
   s2-certs:
   s3-certs:
   s4-certs:
+  gateway-certs:
   console-certs:

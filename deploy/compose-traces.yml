@@ -18,6 +18,7 @@ services:
   s2: *traced
   s3: *traced
   s4: *traced
+  gateway: *traced
   console: *traced
   jaeger:
     image: jaegertracing/jaeger:2.5.0

@@ -1,5 +1,5 @@
 # Prometheus for the cluster of docker-compose.yml (profile `monitoring`). For a cluster of your own, list the HTTP port
-# (gRPC port + 1000) of every meta and storage node. Use one job per cluster: alerts and dashboards identify a cluster by its job.
+# (port + 1000) of every node and S3 gateway. Use one job per cluster: alerts and dashboards identify a cluster by its job.
 
 global:
   scrape_interval: 15s
@@ -13,3 +13,7 @@ scrape_configs:
     static_configs:
       - targets: ['m1:8401', 'm2:8402', 'm3:8403']
       - targets: ['s1:8411', 's2:8412', 's3:8413', 's4:8414']
+      - targets: ['gateway:8480']
+        # HoldfastGatewayDown finds the gateways by this label.
+        labels:
+          service: s3

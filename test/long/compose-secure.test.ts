@@ -20,8 +20,8 @@ if (typeof compose === 'string') {
     async function startAll(): Promise<void> {
       await project.run('up', '--build', '--detach')
       const health = (): Promise<string[]> => project.inspect('{{if .State.Running}}{{.State.Health.Status}}{{end}}')
-      const isHealthy = async (): Promise<boolean> => (await health()).filter((one) => one === 'healthy').length === 8
-      await until('seven nodes and the console are healthy', isHealthy, waitMs)
+      const isHealthy = async (): Promise<boolean> => (await health()).filter((one) => one === 'healthy').length === 9
+      await until('seven nodes, the gateway and the console are healthy', isHealthy, waitMs)
     }
 
     async function cli(...args: string[]): Promise<string> {

@@ -145,7 +145,7 @@ if (typeof compose === 'string') {
         'seven nodes are up',
         async () => {
           const { activeTargets } = await ask<{ activeTargets: { health: string }[] }>('targets')
-          return activeTargets.filter(({ health }) => health === 'up').length === 7
+          return activeTargets.filter(({ health }) => health === 'up').length === 8
         },
         waitMs,
       )

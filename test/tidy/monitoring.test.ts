@@ -25,9 +25,9 @@ describe('dashboards', () => {
     return { file, ...parsed }
   })
 
-  it('are there for the cluster, repair, incidents, Raft and disks', () => {
+  it('are there for the cluster, repair, incidents, Raft, disks and S3', () => {
     expect(dashboards.map(({ uid }) => uid).sort()).to.deep.equal(
-      ['cluster', 'disks', 'incidents', 'raft', 'repair'].map((name) => `holdfast-${name}`),
+      ['cluster', 'disks', 'incidents', 'raft', 'repair', 's3'].map((name) => `holdfast-${name}`),
     )
   })
 
@@ -113,8 +113,8 @@ describe('docker-compose.yml', () => {
     const nodes = [...compose.matchAll(/"--listen", "0\.0\.0\.0:(\d+)", "--advertise", "(\w+):/g)]
     const wanted = nodes.map(([, port, name]) => `${name}:${Number(port) + 1000}`)
     const scraped = [...read('deploy/prometheus.yml').matchAll(/'(\w+:\d+)'/g)].map(([, target]) => target)
-    expect(scraped).to.have.length(7)
-    expect(scraped).to.have.members(wanted)
+    expect(scraped).to.have.length(8)
+    expect(scraped).to.have.members([...wanted, 'gateway:8480'])
     for (const [, path = ''] of compose.matchAll(/- (\.\/\S+?):\//g)) expect(existsSync(path), path).to.equal(true)
   })
 })

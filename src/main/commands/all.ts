@@ -8,11 +8,13 @@ import { addGatewayCommand } from '../gateway/command.ts'
 import { addNodeCommands } from '../node/node-commands.ts'
 import { addBackupCommands } from './backup-commands.ts'
 import { addConsoleCommand } from './console-command.ts'
+import { addShareCommand } from './share-command.ts'
 
 export function addMainCommands(program: Command, surroundings: Surroundings): void {
   addNodeCommands(program)
   addGatewayCommand(program, surroundings)
   addConsoleCommand(program, surroundings)
+  addShareCommand(program, surroundings)
   addBackupCommands(program, surroundings)
   addCertCommands(program, surroundings)
   addBenchRepair(program, surroundings)

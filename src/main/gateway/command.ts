@@ -30,6 +30,7 @@ export function addGatewayCommand(program: Command, surroundings: Surroundings):
   command
     .description('run a stateless S3 gateway; --timeout limits only its wait for the cluster')
     .option('--listen <host:port>', 'listen address; port 0 is any free port', '127.0.0.1:7480')
+    .option('--grpc-listen <host:port>', 'also serve the gRPC Objects service, with the same certificate')
     .option('--tls-cert <file>', 'serve HTTPS with this certificate, which is reloaded when the file changes')
     .option('--tls-key <file>', 'private key of --tls-cert')
     .option('--domain <host,...>', 'also accept virtual-host style, BUCKET.HOST', collect)

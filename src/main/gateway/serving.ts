@@ -19,6 +19,7 @@ import { createClient } from '../../sdk/client.ts'
 import { createNodeEnv, type NodeEnv } from '../compose.ts'
 import { loadClientSecurity } from '../open-store.ts'
 import { ClusterWatch } from './cluster-watch.ts'
+import { listenObjects, type ObjectsPort } from './objects-port.ts'
 import { withProbes } from './probes.ts'
 import type { ServingSettings } from './settings.ts'
 
@@ -119,10 +120,16 @@ async function listen(
     times: overrides.times,
     malformed: { type: xmlType, text: xmlDeclaration + errorXml(notHttp, { id: '' }).markup },
   })
+  let objects: ObjectsPort | undefined
   cleanups.push(
-    () => server.drain(settings.drainMs),
+    () => Promise.all([server.drain(settings.drainMs), objects?.close(settings.drainMs)]),
     () => watch.stop(),
   )
+  if (settings.grpcListen !== undefined) {
+    const ready = (): boolean => notReady() === undefined
+    const { silenceMs } = overrides
+    objects = await listenObjects(settings.grpcListen, certificate, { ...env, store, access, ready, silenceMs })
+  }
   env.metrics.onScrape(() => [
     { name: 'holdfast_s3_connections', value: server.connections() },
     { name: 'holdfast_s3_inflight_requests', value: s3.inFlight },

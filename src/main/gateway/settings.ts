@@ -17,6 +17,7 @@ const workersMax = 64
 
 export interface GatewayFlags extends CommonOptions {
   readonly listen: string
+  readonly grpcListen?: string
   readonly tlsCert?: string
   readonly tlsKey?: string
   readonly domain?: readonly string[]
@@ -35,6 +36,8 @@ export interface ServingSettings {
   readonly connection: Connection
   readonly host: string
   readonly port: number
+  /** The address of the Objects service, if it is served. */
+  readonly grpcListen?: string | undefined
   /** Paths. */
   readonly tls?: WebCertificate | undefined
   readonly domains: readonly string[]
@@ -109,10 +112,13 @@ export function gatewaySettings(flags: GatewayFlags, environment: Environment): 
   if (hasAccessLog === undefined) throw usage('access-log', flags.accessLog, 'use on or off')
   const workers = numberOf('workers', flags.workers, 1, workersMax)
   const isRange = (text: string): boolean => parseRange(text) !== undefined
-  const { adminPort } = flags
+  const { adminPort, grpcListen } = flags
+  if (grpcListen !== undefined && checkAddress(grpcListen).port === 0)
+    throw usage('grpc-listen', grpcListen, 'give a port')
   return {
     host,
     port,
+    grpcListen,
     tls: cert && key ? { cert, key } : undefined,
     domains: listOf('domain', flags.domain, isDomain, 'give a host name without a port, such as s3.example.com'),
     trustedProxies: listOf('trusted-proxy', flags.trustedProxy, isRange, 'give an IP address or a CIDR range'),

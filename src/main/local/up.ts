@@ -24,6 +24,7 @@ import {
 } from './cluster-file.ts'
 import { makeDirectory } from '../process/directories.ts'
 import { consolePorts, type ConsoleServer, type SecureCluster, serveConsole } from '../commands/console.ts'
+import { gatewayIn } from '../commands/share-command.ts'
 import { openStore } from '../open-store.ts'
 import { gatewayPort, LocalGateway } from './gateway.ts'
 import { NodeProcess } from './node-process.ts'
@@ -380,11 +381,12 @@ export interface UpOutput {
 async function openConsole(
   ports: readonly number[],
   cluster: Store | SecureCluster,
+  dir: string,
   say: (line: string) => void,
 ): Promise<ConsoleServer | undefined> {
   if (ports.length === 0) return undefined
   try {
-    return await serveConsole(cluster, { host: upHost, ports })
+    return await serveConsole(cluster, { host: upHost, ports, gateway: () => gatewayIn(dir) })
   } catch (error) {
     say(`there is no console: ${asStoreError(error, 'serve the console').message}`)
     return undefined
@@ -429,7 +431,7 @@ export async function runUp(
   }
   await gateway.start(store, controller.signal)
   // Visitors of a secure cluster log in. `store` would give them the rights of this process.
-  const page = await openConsole(ports, plan.secure ? { meta, ca: securityEntry(plan.dir).ca } : store, say)
+  const page = await openConsole(ports, plan.secure ? { meta, ca: securityEntry(plan.dir).ca } : store, plan.dir, say)
   cluster.console = page?.url
   cluster.save()
   if (!controller.signal.aborted) {

@@ -11,7 +11,7 @@
 import { dirname } from 'node:path'
 import { assert } from '../../../base/assert.ts'
 import { StoreError } from '../../../model/errors.ts'
-import { checkStrictKey, quote } from '../../../model/names.ts'
+import { checkStrictKey, isCleanPath, quote } from '../../../model/names.ts'
 import type { PutOptions, PutResult, Store, StoredVersion } from '../../../sdk/api/types.ts'
 import type { Run } from '../../context.ts'
 import { Failures } from '../../failures.ts'
@@ -75,7 +75,7 @@ type Removal = { readonly name: string } & (
   | { readonly kind: 'directory'; readonly path: string; readonly root: string }
 )
 
-function removalOf(item: Item): Removal {
+function removalOf(item: Item | Extract<Entry, { kind: 'marker' }>): Removal {
   const { name } = item
   if (item.kind === 'file') return { kind: 'file', name, path: item.path, root: item.root, stamp: item.stamp }
   const { bucket, key, version } = item.object
@@ -221,6 +221,7 @@ export class Transfer {
   async #settle({ source, target }: Pair, signal: AbortSignal): Promise<void> {
     if (isItem(source)) return this.#transferItem(source, isItem(target) ? target : undefined, signal)
     if (source?.kind === 'failed') throw source.error
+    if (source?.kind === 'marker' && source.isSelected) this.totals.skipped++
     if (source?.kind === 'skipped') this.#skip(source.path, source.why)
     if (source?.kind === 'temporary') this.#skip(source.path, 'it is the temporary file of a download')
     if (source === undefined && target !== undefined) await this.#settleExtra(target)
@@ -234,7 +235,8 @@ export class Transfer {
     else if (target.kind === 'temporary' && !dryRun) await removeIfLeftover(target.path)
     else if (target.kind === 'directory' && deletesExtra && this.#job.filter.selects(name)) {
       this.#removeLater({ kind: 'directory', name, path: target.path, root: this.#job.target.text })
-    } else if (target.kind === 'file' && target.isLink) this.#skip(target.path, 'a link')
+    } else if (target.kind === 'marker' && deletesExtra && target.isSelected) this.#removeLater(removalOf(target))
+    else if (target.kind === 'file' && target.isLink) this.#skip(target.path, 'a link')
     else if (isItem(target) && deletesExtra) this.#removeLater(removalOf(target))
     else if (isItem(target)) this.totals.extra++
   }
@@ -352,6 +354,13 @@ export class Transfer {
   async #copy(source: Item, options: PutOptions): Promise<Item | undefined> {
     const { target, stores, dryRun, verb } = this.#job
     const { name } = source
+    if (!isCleanPath(name)) {
+      const problem = 'the name has an empty, "." or ".." segment, so it is not copied'
+      throw new StoreError(
+        'INVALID_ARGUMENT',
+        `${problem}: read it with "holdfast cat", or leave it out with --exclude`,
+      )
+    }
     const open = async ({ object }: ObjectItem): Promise<StoredVersion | undefined> => {
       const opening = stores.from.get(object.bucket, object.key, { signal: options.signal })
       return verb === 'sync' ? opening : opening.catch(ignoreNotFound)

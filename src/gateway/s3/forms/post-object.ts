@@ -1,12 +1,13 @@
 /** PostObject: a browser uploads a file with a form. After its policy is checked, the form is run as a PutObject. */
 
-import { fromUtf8, utf8 } from '../../../base/bytes.ts'
+import { fromUtf8, utf8, utf8Length } from '../../../base/bytes.ts'
 import { S3Error } from '../../../core/s3/errors.ts'
 import { checkForm, type FormPolicy, readFormPolicy, type SizeRange } from '../../../core/s3/forms/policy.ts'
 import { tagsOfXml } from '../../../core/s3/objects/tags.ts'
 import { uriEncode } from '../../../core/s3/request/uri.ts'
 import { parseXml } from '../../../core/s3/request/xml-reader.ts'
 import { element } from '../../../core/s3/xml.ts'
+import { keyBytesMax } from '../../../model/names.ts'
 import type { S3Call, S3Response } from '../call.ts'
 import { putObject } from '../objects/put.ts'
 import { FormReader, type FormStart } from './form-reader.ts'
@@ -97,6 +98,7 @@ export async function postObject(request: S3Call): Promise<S3Response> {
   const fields = expanded(await form.start())
   const key = fields.get('key')
   if (!key) throw invalidField('key', "Bucket POST must contain a field named 'key', before the field 'file'.")
+  if (utf8Length(key) > keyBytesMax) throw new S3Error('KeyTooLongError', 'Your key is too long.')
   // The content is read only after `policy` is set.
   const content = sized(form, () => policy)
   const call = await request.asForm({ fields, key, headers: headersOf(request, fields), content })

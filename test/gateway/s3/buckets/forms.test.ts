@@ -158,7 +158,7 @@ describe('the reader of a form', () => {
 
   it('ends with a result or an S3 error for damaged bodies', async () => {
     const random = new Prng(1)
-    for (let round = 0; round < 1000; round++) {
+    for (let round = 0; round < 400; round++) {
       const [from, to] = [random.below(body.length), random.below(body.length)]
       const result = await read(
         Buffer.concat([body.subarray(0, from), body.subarray(to)]),

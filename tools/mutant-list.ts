@@ -4,6 +4,7 @@ import { access } from './mutant-access.ts'
 import { versioning } from './mutant-versions.ts'
 import { capabilities } from './mutant-capabilities.ts'
 import { engine } from './mutant-engine.ts'
+import { lifecycle } from './mutant-lifecycle.ts'
 import { incidents, repair } from './mutant-repair.ts'
 import { type Finder, type Mutant, mutant } from './mutant.ts'
 
@@ -407,6 +408,7 @@ export const mutants: readonly Mutant[] = [
   ...metadata,
   ...repair,
   ...incidents,
+  ...lifecycle,
   ...clients,
   ...access,
   ...capabilities,

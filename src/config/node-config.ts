@@ -122,6 +122,7 @@ export function metaConfig(values: ConfigValues, witness = false): MetaConfig {
       refusalsDown: numberOf(values, 'down-after-refusals'),
     },
     gcGraceMs: numberOf(values, 'gc-grace'),
+    lifecycleDayMs: numberOf(values, 'lifecycle-day'),
   }
 }
 

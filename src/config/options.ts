@@ -132,6 +132,7 @@ const leaderOptions: readonly ConfigOption[] = [
     'consecutive refused connections, 300 ms apart, that mark a storage node down early',
   ),
   duration('gc-grace', '15m', secondMs, 30 * dayMs, 'how long unreferenced chunks are kept for reads in progress'),
+  duration('lifecycle-day', '24h', secondMs, dayMs, 'length of a day in lifecycle rules; shorten it only for tests'),
 ]
 
 /** Options of `holdfast meta` and `holdfast witness`. */

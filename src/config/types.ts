@@ -64,6 +64,8 @@ export interface MetaConfig {
   readonly health: HealthConfig
   /** Unreferenced chunks are kept this long, so that running reads finish. */
   readonly gcGraceMs: number
+  /** The length of a day in lifecycle rules. Default: 24 hours. */
+  readonly lifecycleDayMs?: number
 }
 
 export interface CompactionConfig {

@@ -88,6 +88,7 @@ export const metricTable = {
   holdfast_available_bytes: gauge('leader', 'Space available for new chunks. A shared filesystem counts once.'),
   holdfast_capacity_bytes: gauge('leader', 'Size of the filesystems in service. A shared one counts once.'),
   holdfast_node_address_problems: gauge('leader', 'Running storage nodes whose advertised address is wrong.'),
+  holdfast_lifecycle_expired_total: counter('leader', 'Versions, markers and uploads that rules expired.', 'kind'),
   holdfast_object_bytes: gauge('leader', 'Logical size of all objects, before replication.'),
   holdfast_objects: gauge('leader', 'Number of objects.'),
   holdfast_puts_refused: gauge('leader', '1 while too few nodes or zones can accept new objects.'),

@@ -38,6 +38,7 @@ import {
 } from './replicas/nodes.ts'
 import { copiesRead, noteIncident, noteService, openIncident, trackIncidents } from './replicas/incidents.ts'
 import { setQuota } from './objects/quotas.ts'
+import { expire } from './objects/expire.ts'
 import { removeObjects } from './objects/remove.ts'
 import { updateObject } from './objects/update.ts'
 import { demand, refuse } from './refuse.ts'
@@ -164,6 +165,8 @@ function execute(tx: Transaction, command: Command): Reply {
       return updateObject(tx, command)
     case 'removeObjects':
       return removeObjects(tx, command)
+    case 'expire':
+      return expire(tx, command)
     case 'createUpload':
       return createUpload(tx, command)
     case 'completeUpload':
@@ -191,6 +194,7 @@ type KindWithResult =
   | 'commitObjects'
   | 'updateObject'
   | 'removeObjects'
+  | 'expire'
   | 'createUpload'
   | 'completeUpload'
   | 'commitChunks'

@@ -34,6 +34,7 @@ import { HealthControl } from './nodes/health-control.ts'
 import { latestIncidents } from './incidents/list.ts'
 import { Incidents } from './incidents/incidents.ts'
 import { Leases } from './gc/leases.ts'
+import { Lifecycle } from './lifecycle/lifecycle.ts'
 import { Modes } from './nodes/modes.ts'
 import { Reconcile } from './reconcile/reconcile.ts'
 import { Recompare } from './reconcile/recompare.ts'
@@ -84,6 +85,7 @@ export class Leadership {
   readonly #recompare = new Recompare((session, disk) => this.reconcile.again(session, disk))
   readonly #restart: ClusterRestart
   readonly #garbage: Garbage
+  readonly #lifecycle: Lifecycle
   readonly #discards: Discards
   readonly #scan: DiskScan
   readonly #clientSessions: ClientSessions
@@ -149,6 +151,7 @@ export class Leadership {
       changed: (chunk) => this.repair.changed(chunk),
     })
     this.#garbage = new Garbage(context)
+    this.#lifecycle = new Lifecycle(context)
     this.#discards = new Discards(context, this.repair)
     this.#modes = new Modes(context, this.topology, hasNoTarget)
     this.#scan = this.#makeScan()
@@ -306,6 +309,7 @@ export class Leadership {
     this.health.start()
     new SlowDisks(this.context, this.topology).start()
     this.#garbage.start()
+    this.#lifecycle.start()
     this.#modes.start()
     for (const disk of [...this.topology.disks.values()].sort((a, b) => a.number - b.number)) {
       this.#scan.add(disk.number, !disk.record.live)
@@ -332,6 +336,7 @@ export class Leadership {
     this.context.log.info('deletes go on')
     this.#deletes.resume()
     this.#garbage.start()
+    this.#lifecycle.start()
     this.trim.resume()
     this.leases.wake()
     this.reconcile.resume(this.sessions.all())
@@ -429,6 +434,8 @@ export class Leadership {
       case 'repair':
         this.repair.holds.settingsChanged()
         return this.balance.settingsChanged()
+      case 'lifecycle':
+        return this.#lifecycle.rulesSet(effect.bucket)
       case 'corrupt':
         return this.#corrupt(effect)
     }

@@ -7,6 +7,7 @@
 
 import { decode, type Schema } from '../../base/schema.ts'
 import { type UserRecord, userRecord } from '../../core/meta/schema/access-records.ts'
+import { bucketKeys, type DocumentRecord, documentRecord } from '../../core/meta/schema/bucket-settings.ts'
 import { keyAfterPrefix, keyParts, keys, prefixEnd } from '../../core/meta/schema/keys.ts'
 import { manifestIdsOf } from '../../core/meta/objects/commit.ts'
 import { findVersion, type Version } from '../../core/meta/objects/versions.ts'
@@ -143,6 +144,9 @@ export interface MetaQueries extends UploadQueries {
   bucket(name: string): Promise<BucketRecord | undefined>
   /** All buckets in byte order of their names, from `from` on. */
   buckets(from: string, limit: number): Promise<{ name: string; record: BucketRecord }[]>
+  lifecycleRules(bucket: string): Promise<DocumentRecord | undefined>
+  /** The names of the buckets that have lifecycle rules. */
+  bucketsWithLifecycle(): Promise<string[]>
   object(bucketNumber: number, key: string): Promise<ObjectRecord | undefined>
   /** Objects of a bucket with keys in [fromKey, end of `prefix`), at most `limit`. `fromKey` are key bytes, inclusive. */
   objects(
@@ -242,6 +246,8 @@ type Single =
   | 'cluster'
   | 'applied'
   | 'bucket'
+  | 'lifecycleRules'
+  | 'bucketsWithLifecycle'
   | 'object'
   | 'historyHead'
   | 'manifest'
@@ -268,6 +274,15 @@ function singleQueries(current: () => KvReader): Pick<MetaQueries, Single> {
     cluster: () => one(keys.cluster(), clusterRecord),
     applied: () => one(keys.applied(), appliedRecord),
     bucket: (name) => one(keys.bucket(name), bucketRecord),
+    lifecycleRules: (bucket) => one(bucketKeys.document('lifecycle', bucket), documentRecord),
+    bucketsWithLifecycle: async () => {
+      const gte = bucketKeys.document('lifecycle', '')
+      const names: string[] = []
+      for await (const { key } of current().iterate({ gte, lt: keyAfterPrefix(gte) ?? prefixEnd('F') })) {
+        names.push(String.fromCharCode(...key.subarray(gte.length)))
+      }
+      return names
+    },
     object: (bucketNumber, key) => one(keys.object(bucketNumber, key), objectRecord),
     historyHead: (bucketNumber, key) => one(keys.historyHead(bucketNumber, key), historyHead),
     manifest: (id) => one(keys.manifest(id), manifestRecord),

@@ -73,7 +73,10 @@ function storeChange(tx: Transaction, bucket: string, before: BucketSettings, ch
   countWriters(tx, getBucketSettings(tx, bucket), after)
   tx.put(bucketKeys.settings(bucket), bucketSettingsRecord, after)
   for (const name of documentNames) if (removed.includes(name)) tx.del(bucketKeys.document(name, bucket))
-  for (const { name, json } of documents) tx.put(bucketKeys.document(name, bucket), documentRecord, { json })
+  for (const { name, json } of documents) {
+    tx.put(bucketKeys.document(name, bucket), documentRecord, { json, index: tx.index })
+    if (name === 'lifecycle') tx.effect({ kind: 'lifecycle', bucket })
+  }
   return after
 }
 

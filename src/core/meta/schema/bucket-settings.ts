@@ -86,7 +86,9 @@ export const noSettings: BucketSettings = {
   publicAccessBlock: undefined,
 }
 
-export const documentRecord = struct({ json: text })
+/** `index` is the Raft index at which it was set. */
+export const documentRecord = struct({ json: text, index: uint })
+export type DocumentRecord = TypeOf<typeof documentRecord>
 export const writerRecord = struct({ buckets: uint })
 
 /** A setting that is neither set, a document nor removed stays as it is. */

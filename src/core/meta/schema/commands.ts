@@ -28,6 +28,7 @@ import { grantLevels } from '../../../model/access/rules.ts'
 import { nodeRoles, securityVersion } from '../../../model/access/security.ts'
 import { keyFields } from './access-records.ts'
 import type { Removal, VersionFacts } from './attributes.ts'
+import { lifecycleCommands } from './lifecycle-commands.ts'
 import { objectCommands, operationOptions } from './object-commands.ts'
 import { hexId, root, serviceLevel, userMetadata } from './records.ts'
 import { uploadCommands } from './upload-records.ts'
@@ -283,6 +284,7 @@ export const command = union({
     }),
   },
   ...objectCommands,
+  ...lifecycleCommands,
   ...uploadCommands,
   ...accessCommands,
   /** Like `grantLease`, and records the principal that may use the lease. */
@@ -295,6 +297,7 @@ export type AccessCommand = Extract<Command, { kind: keyof typeof accessCommands
 const versionThree: ReadonlySet<string> = new Set([
   ...Object.keys(accessCommands),
   ...Object.keys(objectCommands),
+  ...Object.keys(lifecycleCommands),
   ...Object.keys(uploadCommands),
   'commitObjects',
   'grantOwnedLease',
@@ -422,6 +425,7 @@ export type Effect =
   | { readonly kind: 'cluster' }
   | { readonly kind: 'orphanedUploads' }
   | { readonly kind: 'repair' }
+  | { readonly kind: 'lifecycle'; readonly bucket: string }
   | { readonly kind: 'session'; readonly session: string; readonly open: boolean; readonly expiresMs: number }
   | { readonly kind: 'incident'; readonly incident: number }
   | { readonly kind: 'corrupt'; readonly chunk: ChunkId; readonly disk: DiskNumber; readonly finding: string }

@@ -1,0 +1,131 @@
+/**
+ * Scans one bucket for what its lifecycle rules have expired. It reads only the prefixes and the kinds of record that
+ * an enabled rule concerns. The steps need not be consistent with each other, because `apply` checks each target again.
+ */
+
+import { concatBytes, utf8 } from '../../../base/bytes.ts'
+import {
+  currentExpiry,
+  type Expiry,
+  type Filtered,
+  markerExpiry,
+  noncurrentExpiry,
+  prefixesOf,
+  uploadExpiry,
+} from '../../../core/lifecycle/expiry.ts'
+import { plainSizeOf, sequenceOf, versionIdOf } from '../../../core/meta/objects/versions.ts'
+import { keys } from '../../../core/meta/schema/keys.ts'
+import type { Expired } from '../../../core/meta/schema/lifecycle-commands.ts'
+import type { HistoryRecord, ObjectRecord } from '../../../core/meta/schema/records.ts'
+import { uploadKeys } from '../../../core/meta/schema/upload-records.ts'
+import type { LifecycleRule } from '../../../model/objects/bucket-config.ts'
+import type { MetaQueries } from '../../state/queries.ts'
+
+/** The records that one step reads. Few, because the node answers no client while it decodes and judges them. */
+const stepRecords = 128
+
+export interface Scan {
+  readonly queries: Pick<MetaQueries, 'objects' | 'history' | 'multipartUploads'>
+  readonly bucketNumber: number
+  readonly rules: readonly LifecycleRule[]
+  readonly nowMs: number
+  readonly dayMs: number
+}
+
+type Steps = AsyncGenerator<Expired[], void, void>
+
+/** `positionOf` gives the bytes of an entry's key that follow the bucket. */
+async function* steps<Entry>(
+  rules: readonly LifecycleRule[],
+  read: (prefix: Uint8Array, from: Uint8Array) => Promise<Entry[]>,
+  positionOf: (entry: Entry) => Uint8Array,
+  judge: (entry: Entry) => Expired | undefined,
+): Steps {
+  for (const prefix of prefixesOf(rules).map(utf8)) {
+    for (let from = prefix; ; ) {
+      const entries = await read(prefix, from)
+      yield entries.flatMap((entry) => judge(entry) ?? [])
+      const last = entries[stepRecords - 1]
+      if (last === undefined) break
+      from = concatBytes([positionOf(last), Uint8Array.of(0)])
+    }
+  }
+}
+
+function isDue(scan: Scan, expiry: Expiry | undefined): expiry is Expiry {
+  return expiry !== undefined && expiry.atMs <= scan.nowMs
+}
+
+function filteredOf(key: string, object: ObjectRecord): Filtered {
+  return { key, size: plainSizeOf(object), tags: object.attributes?.tags }
+}
+
+function expiresCurrent(rule: LifecycleRule): boolean {
+  return rule.expireDays !== undefined || rule.expireAtMs !== undefined
+}
+
+function currentVersions(scan: Scan): Steps {
+  const rules = scan.rules.filter(expiresCurrent)
+  return steps(
+    rules,
+    (prefix, from) => scan.queries.objects(scan.bucketNumber, prefix, from, stepRecords),
+    ({ key }) => utf8(key),
+    ({ key, record }) => {
+      const expiry = currentExpiry(rules, { ...filteredOf(key, record), modifiedMs: record.modifiedMs }, scan.dayMs)
+      return isDue(scan, expiry) ? { kind: 'current', key, version: record.version } : undefined
+    },
+  )
+}
+
+/** Only saves log entries: `apply` enforces the lock. */
+function isLocked({ attributes }: ObjectRecord, nowMs: number): boolean {
+  return attributes?.legalHold === true || (attributes?.retention?.untilMs ?? 0) > nowMs
+}
+
+function history(scan: Scan): Steps {
+  const { bucketNumber, dayMs } = scan
+  const rules = scan.rules.filter(
+    (rule) => expiresCurrent(rule) || rule.expireDeleteMarkers === true || rule.noncurrentDays !== undefined,
+  )
+  /** The noncurrent versions of the last key so far. They come newest first. */
+  let seen = { key: '', count: 0 }
+  const judge = ({ key, record }: { key: string; record: HistoryRecord }): Expired | undefined => {
+    const { object, replacedMs } = record
+    if (replacedMs === 0) {
+      const expiry = record.older === 0 ? markerExpiry(rules, { key, modifiedMs: object.modifiedMs }, dayMs) : undefined
+      return isDue(scan, expiry) ? { kind: 'marker', key, version: object.version } : undefined
+    }
+    if (seen.key !== key) seen = { key, count: 0 }
+    const expiry = noncurrentExpiry(rules, { ...filteredOf(key, object), replacedMs, newer: seen.count++ }, dayMs)
+    if (!isDue(scan, expiry) || isLocked(object, scan.nowMs)) return undefined
+    return { kind: 'noncurrent', key, versionId: versionIdOf(object), version: object.version, kept: expiry.kept }
+  }
+  const headBytes = keys.historyStart(bucketNumber).length
+  return steps(
+    rules,
+    (prefix, from) => scan.queries.history(bucketNumber, prefix, from, stepRecords),
+    ({ key, record }) => keys.history(bucketNumber, key, sequenceOf(record.object)).subarray(headBytes),
+    judge,
+  )
+}
+
+function uploads(scan: Scan): Steps {
+  const { bucketNumber } = scan
+  const rules = scan.rules.filter((rule) => rule.abortUploadDays !== undefined)
+  const headBytes = uploadKeys.uploadsOf(bucketNumber).length
+  return steps(
+    rules,
+    (prefix, from) => scan.queries.multipartUploads(bucketNumber, prefix, from, stepRecords),
+    ({ key, id }) => uploadKeys.upload(bucketNumber, key, id).subarray(headBytes),
+    ({ key, id, record: { createdMs } }) =>
+      isDue(scan, uploadExpiry(rules, { key, createdMs }, scan.dayMs)) ? { kind: 'upload', key, id } : undefined,
+  )
+}
+
+/** Yields the targets of each step, which may be none. */
+export async function* findExpired(scan: Scan): Steps {
+  const enabled = { ...scan, rules: scan.rules.filter((rule) => rule.enabled) }
+  yield* currentVersions(enabled)
+  yield* history(enabled)
+  yield* uploads(enabled)
+}

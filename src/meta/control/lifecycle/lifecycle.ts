@@ -1,0 +1,99 @@
+/**
+ * Carries out the lifecycle rules of all buckets, one bucket at a time.
+ *
+ * Things expire only at midnight, so a bucket is scanned then, when its rules change, and at the start of a term.
+ * Without rules there is no timer and no scan. `apply` enforces what must stay (core/meta/objects/expire.ts).
+ */
+
+import { toHex } from '../../../base/bytes.ts'
+import { calendarDayMs } from '../../../core/lifecycle/expiry.ts'
+import type { Expired } from '../../../core/meta/schema/lifecycle-commands.ts'
+import { s3Version } from '../../../model/objects/attributes.ts'
+import type { LifecycleRule } from '../../../model/objects/bucket-config.ts'
+import { Alarm, type LeaderContext, Worker } from '../runtime/leader-context.ts'
+import { findExpired } from './find-expired.ts'
+
+/** The pause after each step of a scan leaves the node to its clients. */
+const pauseMs = 5
+/** `apply` reads each version that a target's rule keeps. This bounds those reads in one entry. */
+const keptReadsMax = 1024
+
+export class Lifecycle {
+  readonly #context: LeaderContext
+  readonly #dayMs: number
+  readonly #worker: Worker
+  readonly #midnight: Alarm
+  /** The buckets that wait for a scan, in order. */
+  readonly #waiting = new Set<string>()
+  #wantsAll = false
+
+  constructor(context: LeaderContext) {
+    this.#context = context
+    this.#dayMs = context.config.lifecycleDayMs ?? calendarDayMs
+    this.#worker = new Worker(context, 'apply lifecycle rules', () => this.#scanWaiting())
+    this.#midnight = new Alarm(context, () => this.start())
+  }
+
+  /** At the start of a term, and when deletes are no longer held. */
+  start(): void {
+    if (this.#context.version < s3Version) return
+    this.#wantsAll = true
+    this.#worker.kick()
+  }
+
+  rulesSet(bucket: string): void {
+    if (this.#context.deletesHeld) return
+    this.#waiting.add(bucket)
+    this.#worker.kick()
+  }
+
+  async #scanWaiting(): Promise<void> {
+    // `start` resumes this.
+    while (!this.#context.deletesHeld) {
+      if (this.#wantsAll) {
+        for (const name of await this.#context.queries.bucketsWithLifecycle()) this.#waiting.add(name)
+        this.#wantsAll = false
+      }
+      const [bucket] = this.#waiting
+      if (bucket === undefined) return
+      this.#waiting.delete(bucket)
+      try {
+        await this.#scan(bucket)
+      } catch (error) {
+        // The worker tries again, and takes the other buckets first.
+        this.#waiting.add(bucket)
+        throw error
+      }
+    }
+  }
+
+  async #scan(bucket: string): Promise<void> {
+    const context = this.#context
+    const { queries } = context
+    const document = await queries.lifecycleRules(bucket)
+    const record = await queries.bucket(bucket)
+    if (document === undefined || record === undefined) return
+    const [nowMs, dayMs] = [context.env.clock.wallMs(), this.#dayMs]
+    this.#midnight.setEarlier(context.fromWallMs((Math.floor(nowMs / dayMs) + 1) * dayMs) + 1)
+    const rules = JSON.parse(document.json) as readonly LifecycleRule[]
+    for await (const targets of findExpired({ queries, bucketNumber: record.number, rules, nowMs, dayMs })) {
+      const size = Math.floor(keptReadsMax / Math.max(1, ...targets.map((one) => ('kept' in one ? one.kept : 0))))
+      for (let at = 0; at < targets.length; at += size) {
+        await this.#expire(bucket, document.index, targets.slice(at, at + size))
+      }
+      await context.sleep(pauseMs)
+      if (context.deletesHeld || (await queries.lifecycleRules(bucket))?.index !== document.index) return
+    }
+  }
+
+  async #expire(bucket: string, rulesIndex: number, targets: readonly Expired[]): Promise<void> {
+    const { entropy, metrics } = this.#context.env
+    const commitId = toHex(entropy.bytes(16))
+    const reply = await this.#context.propose({ kind: 'expire', commitId, bucket, rulesIndex, targets })
+    // The rules have changed or deletes are held. Either ends the scan after this step.
+    if (!reply.ok || reply.kind !== 'removed') return
+    const expired = targets.filter((_target, at) => reply.removals[at]?.code === undefined)
+    for (const { kind } of expired) metrics.count('holdfast_lifecycle_expired_total', 1, { kind })
+    if (expired.length > 0) this.#context.log.info('lifecycle rules applied', { bucket, expired: expired.length })
+  }
+}

@@ -40,8 +40,8 @@ export const uploadRules = {
   },
   abortUpload: { needs: (upload: holdfast.v1.UploadName): Need[] => [onUpload('s3:AbortMultipartUpload', upload)] },
   listUploads: {
-    needs: (request: holdfast.v1.ListUploadsRequest): Need[] =>
-      versionListNeeds({ ...request, afterVersionId: '' }).map((need) => ({
+    needs: ({ bucket, prefix, delimiter, limit }: holdfast.v1.ListUploadsRequest): Need[] =>
+      versionListNeeds({ bucket, prefix, delimiter, limit, after: '', afterVersionId: '' }).map((need) => ({
         ...need,
         action: 's3:ListBucketMultipartUploads',
       })),

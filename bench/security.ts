@@ -22,6 +22,7 @@ const loads = [
   { bytes: 4 << 20, inFlight: 16 },
 ] as const
 const warmSeconds = 6
+const recycledBytesMin = 1 << 20
 
 async function main(): Promise<never> {
   const { values } = parseArgs({
@@ -35,13 +36,19 @@ async function main(): Promise<never> {
   const seconds = countOf('--seconds', values.seconds)
   return runInScratch(tmpdir(), async (scratch) => {
     const stores = [
-      await startHoldfast(join(scratch, 'required'), { name: 'required', port: 17_400, secure: true }),
-      await startHoldfast(join(scratch, 'off'), { name: 'off', port: 17_600 }),
+      await startHoldfast(join(scratch, 'required'), {
+        name: 'required',
+        port: 17_400,
+        secure: true,
+        recycledBytesMin,
+      }),
+      await startHoldfast(join(scratch, 'off'), { name: 'off', port: 17_600, recycledBytesMin }),
       await startBareTls(),
     ]
     if (values.before !== undefined) {
       const cli = resolve(values.before, 'dist/src/main/cli.js')
-      stores.push(await startHoldfast(join(scratch, 'before'), { name: 'off, before', port: 17_800, cli }))
+      const options = { name: 'off, before', port: 17_800, cli, recycledBytesMin }
+      stores.push(await startHoldfast(join(scratch, 'before'), options))
     }
     const rows: Row[] = []
     for (const load of loads) {

@@ -70,20 +70,22 @@ export interface HoldfastOptions {
   readonly secure?: boolean
   /** The built `cli.js` of another checkout. */
   readonly cli?: string
+  /** Smaller objects are not deleted between runs. That takes long and frees little space. Default 0. */
+  readonly recycledBytesMin?: number
   /** A directory for CPU profiles of the client. */
   readonly profile?: string | undefined
 }
 
 /** Three storage nodes, so that each holds a replica of everything, as with the baselines and peers. */
 export async function startHoldfast(directory: string, options: HoldfastOptions): Promise<BenchStore> {
-  const { name = 'holdfast', port = 17_400, secure = false, cli, profile } = options
+  const { name = 'holdfast', port = 17_400, secure = false, cli, recycledBytesMin = 0, profile } = options
   const args = ['--port', `${port}`, '--storage', '3', '--zones', '3', ...(secure ? ['--secure'] : [])]
   const cluster = await startCluster(directory, args, { HOLDFAST_GC_GRACE: grace }, cli)
   const nodeArgs = profile === undefined ? [] : ['--cpu-prof', '--cpu-prof-dir', profile]
   const store = await connect({ dir: directory })
   stopAtEnd(() => store.close())
   const run = async (work: Work): Promise<Figures> => {
-    if (work.kind === 'put') await recycle(store, work.bytes)
+    if (work.kind === 'put' && work.bytes >= recycledBytesMin) await recycle(store, work.bytes)
     return measureCluster(cluster, work, nodeArgs)
   }
   return { name, can: () => true, run }

@@ -96,9 +96,12 @@ export class GatewayAccess {
     const isListing = action.startsWith('s3:ListBucket')
     const context = { ...shared, ...(isListing && listingContext(request)), ...intent.context }
     const asked = { action, resource: resourceOf(action, name, key), context }
-    const needsBucket = action !== 's3:CreateBucket' && action !== 's3:ListAllMyBuckets'
+    const needsBucket = intent.isNewBucket !== true && action !== 's3:CreateBucket' && action !== 's3:ListAllMyBuckets'
     const decideBy = (signer: Signer | undefined, bucket: KnownBucket | undefined): boolean =>
-      decide(signer ?? nobody, asked, { bucket: bucket?.rules, object: () => intent.object })
+      decide(signer ?? nobody, asked, {
+        bucket: intent.isNewBucket === true ? { owner: signer?.user } : bucket?.rules,
+        object: () => intent.object,
+      })
     const { signer } = request
     if (decideBy(signer, needsBucket ? await this.#bucket(name, 'get') : undefined)) return true
     const [current, bucket] = await Promise.all([

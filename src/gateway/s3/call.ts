@@ -34,6 +34,8 @@ export interface Intent {
   readonly object?: Pick<ObjectHead, 'owner' | 'acl' | 'tags'> | undefined
   /** Condition keys that the server cannot take from the headers and the query. */
   readonly context?: Context
+  /** The action is on the bucket that the caller is about to create and own. */
+  readonly isNewBucket?: boolean
 }
 
 /** Decides what one caller may do. */

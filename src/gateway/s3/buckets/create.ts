@@ -25,6 +25,15 @@ async function requestedSettings(call: S3Call): Promise<BucketConfig> {
     const message = "Bucket cannot have ACLs set with ObjectOwnership's BucketOwnerEnforced setting."
     throw new S3Error('InvalidBucketAclWithObjectOwnership', message)
   }
+  const further = [
+    grantsOthers(acl, call.user) && 's3:PutBucketAcl',
+    config.objectLock && 's3:PutBucketObjectLockConfiguration',
+    config.versioning && 's3:PutBucketVersioning',
+    config.ownership && 's3:PutBucketOwnershipControls',
+    config.tags && 's3:PutBucketTagging',
+  ]
+  // The owner has these rights, unless its policies deny them.
+  for (const action of further) if (action) await call.authorize({ action, isNewBucket: true })
   return acl === undefined ? config : { ...config, acl }
 }
 

@@ -24,6 +24,15 @@ describe('S3 buckets', () => {
     expect(await s3Failure(kit.alt.send(new s3.CreateBucketCommand({ Bucket })))).to.equal('409 BucketAlreadyExists')
   })
 
+  it('cannot be created with a setting that the policies of their creator deny', async () => {
+    const Statement = [{ Effect: 'Deny', Action: 's3:PutBucketAcl', Resource: '*' }]
+    await kit.store.access.policies.put('no-acls', JSON.stringify({ Version: '2012-10-17', Statement }))
+    const client = kit.client(await kit.store.access.users.add('limited', { policies: ['ownbuckets', 'no-acls'] }))
+    const create = (ACL: s3.BucketCannedACL) => client.send(new s3.CreateBucketCommand({ Bucket: 'limited', ACL }))
+    expect(await s3Failure(create('public-read'))).to.equal('403 AccessDenied')
+    await create('private')
+  })
+
   it('need a name that works as a host name', async () => {
     for (const name of ['ab', 'UPPER', '10.0.0.1', 'a.-b', 'a-.b', 'a..b', 'a_b']) {
       expect(await outcome('PUT', `/${name}`), name).to.equal('400 InvalidBucketName')

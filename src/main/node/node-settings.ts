@@ -9,7 +9,8 @@ export type NodeKind = 'meta' | 'storage' | 'gateway'
 /**
  * Doubles V8's young generation. A meta leader allocates 36 KB per put, and objects that waited for a sync were
  * promoted. Puts with 1 KiB of metadata rose from 5,769 to 6,219/s with 64 clients, and from 6,747 to 7,774/s with 256
- * (medians of 7 rounds). Four times the default gained less, because it no longer fits the CPU cache.
+ * (medians of 7 rounds). Four times the default gained less, because it no longer fits the CPU cache. A gateway
+ * keeps the default, because it needs the memory for its connections.
  */
 const v8Flags: readonly string[] = ['--max-semi-space-size=32']
 
@@ -29,7 +30,7 @@ export function nodeSettings(
 ): Record<string, string> {
   const own = (name: string): string[] => [environment[name] ?? ''].filter((value) => value !== '')
   return {
-    NODE_OPTIONS: [...v8Flags, ...own('NODE_OPTIONS')].join(' '),
+    NODE_OPTIONS: [...(kind === 'gateway' ? [] : v8Flags), ...own('NODE_OPTIONS')].join(' '),
     UV_THREADPOOL_SIZE: own('UV_THREADPOOL_SIZE')[0] ?? ioThreads,
     ...(kind === 'storage' ? { GLIBC_TUNABLES: [hugePages, ...own('GLIBC_TUNABLES')].join(':') } : {}),
   }

@@ -53,8 +53,8 @@ function discardRest(request: IncomingMessage): void {
 /** The unanswered requests of each connection. Node does not report the close of a pipelined one. */
 const unanswered = new WeakMap<Duplex, Set<Exchange>>()
 
-export function isAnswering(socket: Duplex): boolean {
-  return (unanswered.get(socket)?.size ?? 0) > 0
+export function lastUnanswered(socket: Duplex): Exchange | undefined {
+  return [...(unanswered.get(socket) ?? [])].at(-1)
 }
 
 function exchangesOf(socket: Duplex): Set<Exchange> {
@@ -113,6 +113,10 @@ export class Exchange implements RawWebRequest {
     this.#listener = listener
   }
 
+  closeAfterAnswer(): void {
+    this.#response.shouldKeepAlive = false
+  }
+
   end(): void {
     if (!this.#siblings.delete(this)) return
     clearTimeout(this.#stallTimer)
@@ -126,7 +130,7 @@ export class Exchange implements RawWebRequest {
     if (this.request.socket.destroyed) return
     try {
       const answer = await handler(this)
-      if (isLast()) response.shouldKeepAlive = false
+      if (isLast()) this.closeAfterAnswer()
       if (!this.signal.aborted) await this.#send(answer)
     } catch {
       // The peer is gone, a download failed, or the handler has a bug; it normally returns errors as responses.

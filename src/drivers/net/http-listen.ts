@@ -38,7 +38,7 @@ export async function listenHttp(
     onRequest,
   )
   server.maxConnections = connectionsMax
-  server.on('clientError', (_error, socket) => socket.destroy())
+  if (server.listenerCount('clientError') === 0) server.on('clientError', (_error, socket) => socket.destroy())
   await new Promise<void>((resolve, reject) => {
     server.once('error', (error: NodeJS.ErrnoException) => {
       const taken = error.code === 'EADDRINUSE'

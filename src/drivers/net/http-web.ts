@@ -10,7 +10,7 @@ import type { SecureVersion } from 'node:tls'
 import { StoreError } from '../../model/errors.ts'
 import type { RawWebHandler, WebAnswer, WebHandler, WebRequest, WebStream } from '../../ports/web.ts'
 import type { BodyTimes } from './http-bodies.ts'
-import { Exchange, isAnswering } from './http-exchange.ts'
+import { Exchange, lastUnanswered } from './http-exchange.ts'
 import { type HttpServer, type HttpUse, listenHttp } from './http-listen.ts'
 
 const handshakeMs = 10_000
@@ -162,8 +162,13 @@ export function listenRawWeb(
     options: { keepAliveTimeout: idleMs, maxHeaderSize: headerBytesMax },
     prepare: (server, serve) => {
       server.on('checkExpectation', serve).on('clientError', ({ code }: NodeJS.ErrnoException, socket) => {
-        if (code?.startsWith('HPE_') !== true || !socket.writable || isAnswering(socket)) return
-        socket.write(`HTTP/1.1 400 Bad Request\r\n${head}\r\n\r\n${malformed.text}`)
+        const isMalformed = code?.startsWith('HPE_') === true && socket.writable
+        const last = lastUnanswered(socket)
+        // The bytes after an overlong body are no request, but the client still needs the answer to that body.
+        if (isMalformed && last?.request.complete === true) return last.closeAfterAnswer()
+        if (isMalformed && last === undefined)
+          socket.write(`HTTP/1.1 400 Bad Request\r\n${head}\r\n\r\n${malformed.text}`)
+        socket.destroy()
       })
     },
   })

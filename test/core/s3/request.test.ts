@@ -150,7 +150,7 @@ describe('aws-chunked', () => {
 
 describe('the XML reader', () => {
   const read = (text: string): string | undefined => refusal(() => parseXml(Buffer.from(text), 'A'))
-  const texts = fc.string({ unit: fc.constantFrom(...' \t\n\r<>&"\']é😀a') })
+  const texts = fc.string({ unit: fc.constantFrom(...Array.from(' \t\n\r<>&"\']é😀a')) })
 
   it('reads back any text that was written, with its spaces', () => {
     fc.assert(

@@ -54,7 +54,10 @@ function requestOf(url: string): RawRequest {
 }
 
 const text = fc.string({
-  unit: fc.oneof(fc.constantFrom(..."/.+ %&=?*'~"), fc.string({ unit: 'binary', minLength: 1, maxLength: 1 })),
+  unit: fc.oneof(
+    fc.constantFrom(...Array.from("/.+ %&=?*'~")),
+    fc.string({ unit: 'binary', minLength: 1, maxLength: 1 }),
+  ),
   maxLength: 12,
 })
 const keys = text.filter((key) => key !== '')
@@ -115,7 +118,7 @@ describe('SigV4 in the header', () => {
     const damage = fc.tuple(
       fc.nat(),
       fc.nat(8),
-      fc.string({ unit: fc.constantFrom(...'/=;:%&0aZ\u00ff'), maxLength: 4 }),
+      fc.string({ unit: fc.constantFrom(...Array.from('/=;:%&0aZ\u00ff')), maxLength: 4 }),
     )
     fc.assert(
       fc.property(damage, ([at, length, inserted]) => {

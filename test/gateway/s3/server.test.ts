@@ -145,6 +145,13 @@ describe('the S3 server', () => {
     expect(stored).to.deep.equal([])
   })
 
+  it('answers an overlong body with its digest error, and closes the connection', async () => {
+    const client = open(`${put('k', 5, 'x-amz-checksum-crc32: y/Q5Jg==\r\n')}123456789`)
+    await client.closed
+    expect(client.got()).to.include('<Code>BadDigest</Code>')
+    expect(stored).to.deep.equal([])
+  })
+
   it('returns the bytes of headers, and leaves out those that would break the answer', async () => {
     const bytes = 'caf\u00c3\u00a9\u00ff'
     const bad = { 'x-amz-meta-break': 'a\r\nSet-Cookie: x', 'x-amz-meta-a b': 'c' }

@@ -8,6 +8,7 @@ import { readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { expect } from 'chai'
 import type { DrillReport } from '../../src/drills/types.ts'
+import type { Credentials } from '../../src/model/access/security.ts'
 import type { ClusterStatus } from '../../src/sdk/api/admin-types.ts'
 import { ComposeProject, findCompose } from '../support/compose-project.ts'
 import { runCli, runCommand, shell, spawnCli, until } from '../support/processes.ts'
@@ -82,6 +83,20 @@ if (typeof compose === 'string') {
       await expectFile()
       expect(await project.run('exec', '-T', 's1', 'holdfast', 'ls', 'compose')).to.match(/ file$/)
       expect(await (await fetch(`http://${project.at(7490)}/`)).text()).to.include('<title>Holdfast')
+    })
+
+    it('serves S3 only with a key that a user has added', async () => {
+      const endpoint = `http://${project.at(7480)}`
+      expect((await fetch(`${endpoint}/compose/file`)).status).to.equal(403)
+      const key = JSON.parse(await cli('user', 'add', 'me', '--policy', 'readwrite', '--json')) as Credentials
+      const env = {
+        HOLDFAST_META: meta,
+        HOLDFAST_ACCESS_KEY: key.accessKeyId,
+        HOLDFAST_SECRET_KEY: key.secretAccessKey,
+      }
+      const { stdout } = await spawnCli(['share', 'compose/file', '--endpoint', endpoint], { env }).ended
+      const bytes = Buffer.from(await (await fetch(stdout.trim())).arrayBuffer())
+      expect(bytes.equals(await readFile(file))).to.equal(true)
     })
 
     it('re-replicates the chunks of a killed container, and restarts a container whose process died', async () => {

@@ -2,6 +2,8 @@
 
 import { createHash, randomBytes } from 'node:crypto'
 import { once } from 'node:events'
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import {
   credentials,
   type Client,
@@ -19,6 +21,7 @@ import type { GatewayAccess } from '../../../src/gateway/access/gateway-access.t
 import { authenticate } from '../../../src/gateway/grpc/caller.ts'
 import { accessKeyHeader, type Credentials, secretKeyHeader } from '../../../src/model/access/security.ts'
 import { objectsMethods } from '../../../src/wire/objects-methods.ts'
+import { testAuthority } from '../../support/certificates.ts'
 import { freePort } from '../../support/processes.ts'
 import { useGateway } from '../../support/s3/gateway.ts'
 
@@ -144,6 +147,23 @@ describe('the Objects service', () => {
     const [stream, done] = startPut(kit.keys.main, other)
     stream.write({ bucket, key: 'stalled', size: 1 })
     expect(await codeOf(done).finally(() => other.close())).to.equal('DEADLINE_EXCEEDED')
+  })
+
+  it('speaks only TLS if the gateway has a certificate', async () => {
+    const { ca, cert, key } = await (await testAuthority()).issue('gateway', 'g1')
+    const tls = { cert: join(kit.cluster.directory, 'g1.pem'), key: join(kit.cluster.directory, 'g1.key') }
+    writeFileSync(tls.cert, cert)
+    writeFileSync(tls.key, key, { mode: 0o600 })
+    const grpcListen = `127.0.0.1:${await freePort()}`
+    await kit.addGateway({ settings: { grpcListen, tls } })
+    const codes = []
+    for (const channel of [credentials.createSsl(Buffer.from(ca)), credentials.createInsecure()]) {
+      const other = new Objects(grpcListen, channel, { 'grpc.ssl_target_name_override': 'localhost' })
+      const [stream, done] = startPut(kit.keys.main, other)
+      stream.end({ bucket, key: 'tls', data: randomBytes(3 << 20), last: true })
+      codes.push(await codeOf(done).finally(() => other.close()))
+    }
+    expect(codes).to.deep.equal(['OK', 'UNAUTHENTICATED'])
   })
 
   it('has a descriptor for every RPC', () => {

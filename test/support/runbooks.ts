@@ -88,6 +88,7 @@ export const runbooks: readonly Runbook[] = [
   ),
   ['grant', { by: 'test/long/securing.test.ts' }],
   ['storage --config **', { by: 'test/long/securing.test.ts' }],
+  ...['s3', 's3 **'].map((pattern): Runbook => [pattern, { by: 'test/long/gateway.test.ts' }]),
   ['profile **', { by: 'test/cli/shell/profiles.test.ts' }],
   ['status --profile *', { by: 'test/cli/shell/profiles.test.ts' }],
   ['completion **', { by: 'test/cli/shell/help.test.ts' }],

@@ -21,12 +21,12 @@ function binding(tx: Transaction, object: ObjectRecord, bypassGovernance: boolea
   return bypassGovernance && retention.mode === 'GOVERNANCE' ? undefined : retention
 }
 
-function refuseRetained(key: string, { mode, untilMs }: Retention): never {
-  const until = new Date(untilMs).toISOString()
-  const advice = mode === 'GOVERNANCE' ? 'wait, or bypass the retention' : 'wait until then'
+function refuseRetained(tx: Transaction, key: string, { mode, untilMs }: Retention): never {
+  const days = Math.ceil((untilMs - tx.nowMs) / dayMs)
+  const advice = mode === 'GOVERNANCE' ? 'wait, or bypass the retention' : 'wait until it ends'
   refuse(
     'CONDITION_FAILED',
-    `this version of ${quote(key)} is under ${mode} retention until ${until}: ${advice}`,
+    `this version of ${quote(key)} is under ${mode} retention for up to ${days} more ${days === 1 ? 'day' : 'days'}: ${advice}`,
     'locked',
   )
 }
@@ -37,7 +37,7 @@ export function checkUnlocked(tx: Transaction, key: string, object: ObjectRecord
     refuse('CONDITION_FAILED', `this version of ${quote(key)} is under a legal hold: lift the hold first`, 'locked')
   }
   const retention = binding(tx, object, bypassGovernance)
-  if (retention !== undefined) refuseRetained(key, retention)
+  if (retention !== undefined) refuseRetained(tx, key, retention)
 }
 
 /** Refuses the command unless `next` may replace the version's retention. Undefined removes it. */
@@ -50,7 +50,7 @@ export function checkRetentionChange(
 ): void {
   const retention = binding(tx, object, bypassGovernance)
   if (retention === undefined) return
-  if (next?.mode !== retention.mode || next.untilMs < retention.untilMs) refuseRetained(key, retention)
+  if (next?.mode !== retention.mode || next.untilMs < retention.untilMs) refuseRetained(tx, key, retention)
 }
 
 export function requireLock(bucket: string, settings: BucketSettings): void {
@@ -75,7 +75,7 @@ export function checkLockRequest(
 export function defaultRetention(tx: Transaction, settings: BucketSettings): Retention | undefined {
   const rule = settings.objectLock?.defaultRetention
   if (rule === undefined) return undefined
-  const until = new Date(tx.nowMs + (rule.days ?? 0) * dayMs)
-  until.setUTCFullYear(until.getUTCFullYear() + (rule.years ?? 0))
-  return { mode: rule.mode, untilMs: until.getTime() }
+  // Counts the most leap days that the years can have, so that the period is never too short.
+  const days = (rule.days ?? 0) + Math.ceil((rule.years ?? 0) * 365.25)
+  return { mode: rule.mode, untilMs: tx.nowMs + days * dayMs }
 }

@@ -121,10 +121,6 @@ export function grantsOfXml(policy: XmlElement): { owner: string | undefined; gr
   return { owner: owner || undefined, grants: bounded(itemsOf(AccessControlList, 'Grant').map(grantOfXml)) }
 }
 
-export function isPublicAcl(acl: readonly AclGrant[]): boolean {
-  return acl.some(({ grantee }) => grantee === 'AllUsers' || grantee === 'AuthenticatedUsers')
-}
-
 function userXml({ name }: Owner): Xml[] {
   return [element('ID', name), element('DisplayName', name)]
 }

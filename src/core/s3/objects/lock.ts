@@ -1,9 +1,8 @@
 /** Reads the retention and legal hold of an object from headers and XML. */
 
 import { type ObjectAttributes, type Retention, retentionModes } from '../../../model/objects/attributes.ts'
-import { calendarDayMs } from '../../lifecycle/expiry.ts'
-import { formatDate, parseDate } from '../../auth/dates.ts'
-import type { Context } from '../../auth/request.ts'
+import { parseDate } from '../../auth/dates.ts'
+import { type Context, retentionContext } from '../../auth/request.ts'
 import { S3Error } from '../errors.ts'
 import type { XmlElement } from '../xml.ts'
 import { fieldsOf, malformed } from './elements.ts'
@@ -59,11 +58,7 @@ export function legalHoldStatus(legalHold: boolean | undefined): string | undefi
 export function lockContext({ retention, legalHold }: Lock, nowMs: number): Context {
   return {
     ...(legalHold !== undefined && { 's3:object-lock-legal-hold': legalHoldStatus(legalHold) }),
-    ...(retention !== undefined && {
-      's3:object-lock-mode': retention.mode,
-      's3:object-lock-retain-until-date': formatDate(retention.untilMs),
-      's3:object-lock-remaining-retention-days': String(Math.ceil((retention.untilMs - nowMs) / calendarDayMs)),
-    }),
+    ...(retention && { 's3:object-lock-mode': retention.mode, ...retentionContext(retention.untilMs, nowMs) }),
   }
 }
 

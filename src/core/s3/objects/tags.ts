@@ -2,7 +2,6 @@
 
 import { compareBytes, utf8 } from '../../../base/bytes.ts'
 import type { Tags } from '../../../model/objects/attributes.ts'
-import type { Context } from '../../auth/request.ts'
 import { S3Error } from '../errors.ts'
 import { element, root, type Xml, type XmlElement } from '../xml.ts'
 import { fieldsOf, itemsOf, malformed } from './elements.ts'
@@ -59,11 +58,4 @@ export function taggingXml(tags: Tags | undefined): Xml {
   const sorted = Object.entries(tags ?? {}).sort(([a], [b]) => compareBytes(utf8(a), utf8(b)))
   const items = sorted.map(([key, value]) => element('Tag', [element('Key', key), element('Value', value)]))
   return root('Tagging', element('TagSet', items))
-}
-
-/** The policy condition keys of a request that sets these tags. */
-export function tagContext(tags: Tags | undefined): Context {
-  if (tags === undefined) return {}
-  const values = Object.entries(tags).map(([key, value]): Pair => [`s3:RequestObjectTag/${key}`, value])
-  return { ...Object.fromEntries(values), 's3:RequestObjectTagKeys': Object.keys(tags) }
 }

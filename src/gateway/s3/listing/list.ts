@@ -32,8 +32,7 @@ async function list<Entry>(
   const encode = keyEncoder(query.get('encoding-type'))
   const prefix = query.get('prefix') ?? ''
   const delimiter = query.get('delimiter') || undefined
-  const context = { 's3:prefix': prefix, 's3:delimiter': query.get('delimiter'), 's3:max-keys': query.get('max-keys') }
-  await call.authorize({ action, context })
+  await call.authorize({ action })
   const { owner, config } = await call.bucket()
   const page: Page<Entry> =
     limit === 0

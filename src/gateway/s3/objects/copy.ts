@@ -49,17 +49,16 @@ function refuseNoChange(call: S3Call, source: Lookup, wanted: NewObject): void {
 }
 
 /** Every attribute is given, so the copy has those of the record that was authorized. */
-async function attributesOf(call: S3Call, source: Lookup, head: ObjectHead, wanted: NewObject): Promise<NewObject> {
+async function authorizeCopy(call: S3Call, source: Lookup, head: ObjectHead): Promise<NewObject> {
+  const keptTags = replaces(call, 'x-amz-tagging-directive') ? undefined : (head.tags ?? {})
+  if (Object.keys(keptTags ?? {}).length > 0)
+    await call.authorize(intentOf({ ...source, action: 's3:GetObjectTagging' }, head))
+  const wanted = await authorizeNewObject(call, keptTags)
   const { contentType, metadata, headers = {} } = replaces(call, 'x-amz-metadata-directive') ? wanted : head
-  if (replaces(call, 'x-amz-tagging-directive') || Object.keys(head.tags ?? {}).length === 0) {
-    return { ...wanted, contentType, metadata, headers, tags: wanted.tags ?? {} }
-  }
-  await call.authorize(intentOf({ ...source, action: 's3:GetObjectTagging' }, head))
-  await authorizeNewObject(call, head.tags)
-  return { ...wanted, contentType, metadata, headers, tags: head.tags }
+  return { ...wanted, contentType, metadata, headers, tags: wanted.tags ?? {} }
 }
 
-async function copyBytes(call: S3Call, object: StoredVersion, options: CopyOptions): Promise<Copied> {
+async function copyAndSum(call: S3Call, object: StoredVersion, options: CopyOptions): Promise<Copied> {
   const body = call.payloadOf(object.stream())
   const pieces = body.stream(algorithmOf(call) ?? object.head.checksum?.algorithm)
   const digests = () => ({ s3Etag: body.digests().md5, checksum: body.digests().checksum })
@@ -72,7 +71,7 @@ async function copyBytes(call: S3Call, object: StoredVersion, options: CopyOptio
 }
 
 /** Undefined if the source was replaced after it was authorized. */
-async function copyByReference(
+async function copyInStore(
   call: S3Call,
   source: Lookup,
   head: ObjectHead,
@@ -81,14 +80,10 @@ async function copyByReference(
   const { bucket, key, versionId, s3Etag, checksum } = head
   const to = { bucket: call.bucketName, key: call.key }
   try {
-    return {
-      written: await call.store.copy(
-        { bucket, key, versionId, ifMatch: s3Etag, customerKey: source.customerKey },
-        to,
-        options,
-      ),
-      checksum,
-    }
+    const from = { bucket, key, versionId, ifMatch: s3Etag, customerKey: source.customerKey }
+    const written = await call.store.copy(from, to, options)
+    // A change of encryption can store the bytes again. The copy then has no parts, and so no composite checksum.
+    return { written, checksum: checksum?.type === 'COMPOSITE' && written.s3Etag !== s3Etag ? undefined : checksum }
   } catch (error) {
     const mayBeSource = isStoreError(error) && (error.code === 'CONDITION_FAILED' || error.code === 'NOT_FOUND')
     if (mayBeSource && (await headIfPresent(call, source))?.version !== head.version) return undefined
@@ -99,24 +94,20 @@ async function copyByReference(
 export async function copyObject(call: S3Call): Promise<S3Response> {
   const source = copySourceOf(call)
   const algorithm = algorithmOf(call)
-  const wanted = await authorizeNewObject(call, replaces(call, 'x-amz-tagging-directive') ? undefined : {})
   if (call.headers['x-amz-copy-source-range'] !== undefined) {
     throw new S3Error('InvalidArgument', 'Only UploadPartCopy accepts x-amz-copy-source-range')
   }
   return onOneVersion(async () => {
     const object = await openCopySource(call, source)
     const { head } = object
-    refuseNoChange(call, source, wanted)
-    const attributes = await attributesOf(call, source, head, wanted)
+    const attributes = await authorizeCopy(call, source, head)
+    refuseNoChange(call, source, attributes)
     const options = { ...attributes, ...(await writeConditions(call)), signal: call.signal }
     const needsChecksum =
       algorithm !== undefined && (algorithm !== head.checksum?.algorithm || head.checksum.type !== 'FULL_OBJECT')
-    // A customer's key is not inherited: without a new one, the copy is stored as the bucket's setting says.
-    const dropsKey = head.encryption === 'customer' && wanted.encryption === undefined
-    const copied =
-      needsChecksum || dropsKey
-        ? await copyBytes(call, object, options)
-        : await copyByReference(call, source, head, options)
+    const copied = needsChecksum
+      ? await copyAndSum(call, object, options)
+      : await copyInStore(call, source, head, options)
     if (copied === undefined) return undefined
     const { written, checksum } = copied
     return {

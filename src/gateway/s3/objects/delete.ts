@@ -13,34 +13,35 @@ import { headIfPresent, intentOf, versionNameOf } from './shared/existing-object
 type Outcome = Removed | StoreError | S3Error
 
 /** Returns whether the delete may bypass a governance retention. Without that right, it can still remove other versions. */
-async function authorizeDelete(call: S3Call, { key, versionId, ifMatch }: DeleteTarget): Promise<boolean> {
+async function authorizeDelete(call: S3Call, target: DeleteTarget): Promise<boolean> {
+  const { key, versionId, ifMatch = '*', ifSize, ifModifiedMs } = target
   const name = { bucket: call.bucketName, key, versionId }
   await call.authorize(intentOf({ ...name, action: 's3:DeleteObject' }))
-  // The outcome tells the caller about the ETag, so S3 asks for the right to read.
-  const head = ifMatch === undefined || ifMatch === '*' ? undefined : await headIfPresent(call, name)
+  // The outcome of a condition tells the caller about the object, so it needs the right to read.
+  const head = ifMatch === '*' && (ifSize ?? ifModifiedMs) === undefined ? undefined : await headIfPresent(call, name)
   if (head !== undefined) await call.authorize(intentOf({ ...name, action: 's3:GetObject' }, head))
   return asksToBypass(call.headers) && call.allows(intentOf({ ...name, action: 's3:BypassGovernanceRetention' }))
 }
 
-/** One outcome for each target, in order. */
+/** The targets are authorized together, so that refusals share one reload of the caller's rights. */
 async function removeAll(
   call: S3Call,
   targets: readonly DeleteTarget[],
 ): Promise<Map<DeleteTarget, Outcome | undefined>> {
-  const outcomes = new Map<DeleteTarget, Outcome | undefined>(targets.map((target) => [target, undefined]))
-  const plain: DeleteTarget[] = []
-  const bypassing: DeleteTarget[] = []
-  for (const target of targets) {
-    try {
-      const group = (await authorizeDelete(call, target)) ? bypassing : plain
-      group.push(target)
-    } catch (error) {
-      if (!(error instanceof S3Error && error.code === 'AccessDenied')) throw error
-      outcomes.set(target, error)
-    }
-  }
-  for (const group of [plain, bypassing].filter(({ length }) => length > 0)) {
-    const options = { bypassGovernance: group === bypassing, owner: call.user, signal: call.signal }
+  const outcomes = new Map<DeleteTarget, Outcome | undefined>()
+  const bypasses = await Promise.all(
+    targets.map((target) =>
+      authorizeDelete(call, target).catch((error: unknown) => {
+        const refusal = asS3Error(error)
+        if (refusal.status >= 500) throw error
+        outcomes.set(target, refusal)
+      }),
+    ),
+  )
+  for (const bypassGovernance of [false, true]) {
+    const group = targets.filter((_, at) => bypasses[at] === bypassGovernance)
+    if (group.length === 0) continue
+    const options = { bypassGovernance, owner: call.user, signal: call.signal }
     const results = await call.store.remove(call.bucketName, group, options)
     for (const [at, target] of group.entries()) outcomes.set(target, results[at])
   }

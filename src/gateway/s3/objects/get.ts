@@ -128,6 +128,8 @@ export async function getObject(call: S3Call): Promise<S3Response> {
   if (part !== undefined) headers['x-amz-mp-parts-count'] = head.parts?.toString()
   if (lookup.versionId === undefined) headers['x-amz-expiration'] = await expirationOf(call, head)
   const pieces =
-    object === undefined || length === 0 ? noPieces() : (isPartial ? object.range(...range) : object).stream()
+    object === undefined || length === 0
+      ? noPieces()
+      : (isPartial ? object.range(...range) : object).stream({ lend: true })
   return { status: isPartial ? 206 : 200, headers, body: { length, pieces } }
 }

@@ -1,5 +1,6 @@
 /** The operations on an object's tags, ACL, retention and legal hold. */
 
+import { tagContext } from '../../../core/auth/decide.ts'
 import type { Context } from '../../../core/auth/request.ts'
 import { S3Error } from '../../../core/s3/errors.ts'
 import { aclXml } from '../../../core/s3/objects/acl.ts'
@@ -10,7 +11,7 @@ import {
   lockContext,
   retentionOfXml,
 } from '../../../core/s3/objects/lock.ts'
-import { tagContext, taggingXml, tagsOfXml } from '../../../core/s3/objects/tags.ts'
+import { taggingXml, tagsOfXml } from '../../../core/s3/objects/tags.ts'
 import { element, root, type XmlElement } from '../../../core/s3/xml.ts'
 import { isStoreError } from '../../../model/errors.ts'
 import type { ObjectHead, UpdateOptions } from '../../../sdk/api/object-types.ts'
@@ -55,7 +56,7 @@ export async function getObjectTagging(call: S3Call): Promise<S3Response> {
 /** The body is read before authorizing, here and for the lock, because a policy can depend on it. */
 export async function putObjectTagging(call: S3Call): Promise<S3Response> {
   const tags = tagsOfXml(await call.payload.xml('Tagging'))
-  return update(call, 's3:PutObjectTagging', tagContext(tags), () => ({ tags }))
+  return update(call, 's3:PutObjectTagging', tagContext('Request', tags), () => ({ tags }))
 }
 
 export async function deleteObjectTagging(call: S3Call): Promise<S3Response> {

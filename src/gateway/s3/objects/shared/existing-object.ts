@@ -75,11 +75,8 @@ async function failure(call: Reader, lookup: Lookup, error: unknown): Promise<un
     return absenceError(lookup, error)
   }
   if (isStoreError(error) && !error.retryable && error.details.reason !== 'no-bucket') {
-    const head =
-      error.code === 'INVALID_ARGUMENT' && error.details.reason === undefined
-        ? undefined
-        : await headIfPresent(call, lookup)
-    await call.authorize(intentOf(lookup, head))
+    // A wrong key is reported only to a reader. An invalid name fails again here, and reveals nothing.
+    await call.authorize(intentOf(lookup, await headIfPresent(call, lookup)))
   }
   return error
 }

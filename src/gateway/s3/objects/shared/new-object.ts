@@ -1,12 +1,15 @@
 /** Authorizes the creation of an object, and reads its attributes from the request's headers. */
 
+import { tagContext } from '../../../../core/auth/decide.ts'
+import type { Context } from '../../../../core/auth/request.ts'
 import { S3Error } from '../../../../core/s3/errors.ts'
 import type { RequestHeaders } from '../../../../core/s3/objects/header-text.ts'
-import { lockContext, lockOfHeaders } from '../../../../core/s3/objects/lock.ts'
+import { lockOfHeaders } from '../../../../core/s3/objects/lock.ts'
 import { type Described, describedBy } from '../../../../core/s3/objects/metadata.ts'
-import { tagContext, tagsOfHeader } from '../../../../core/s3/objects/tags.ts'
+import { tagsOfHeader } from '../../../../core/s3/objects/tags.ts'
+import { isSameUser } from '../../../../model/access/acl.ts'
 import type { BucketDetails } from '../../../../sdk/api/bucket-types.ts'
-import type { AclGrant, AttributeOptions, Owner } from '../../../../sdk/api/object-types.ts'
+import type { AclGrant, AttributeOptions, Owner, Tags } from '../../../../sdk/api/object-types.ts'
 import type { S3Call } from '../../call.ts'
 import { encryptionOf } from './encryption.ts'
 import { aclOfHeaders, checkAclAllowed } from './request-acl.ts'
@@ -34,7 +37,15 @@ function ownerOf(user: Owner | undefined, bucket: BucketDetails, headers: Reques
 
 /** True if the ACL lets in anyone but these owners. */
 function shares(acl: readonly AclGrant[], owners: readonly (Owner | undefined)[]): boolean {
-  return acl.some(({ grantee }) => typeof grantee === 'string' || !owners.some((one) => one?.number === grantee.number))
+  return acl.some(({ grantee }) => typeof grantee === 'string' || !owners.some((one) => isSameUser(one, grantee)))
+}
+
+/** A copy that keeps the tags of its source does not use `x-amz-tagging`, so that header must not satisfy a policy. */
+function storedTagContext(headers: RequestHeaders, tags: Tags | undefined): Context {
+  if (tags === undefined) return {}
+  const unused = Object.keys(tagContext('Request', tagsOfHeader(headers['x-amz-tagging']) ?? {}))
+  const context = Object.fromEntries(unused.map((key) => [key, undefined]))
+  return Object.keys(tags).length === 0 ? context : { ...context, ...tagContext('Request', tags) }
 }
 
 /**
@@ -47,7 +58,7 @@ export async function authorizeNewObject(
 ): Promise<NewObject> {
   const { headers } = call
   const lock = lockOfHeaders(headers, call.nowMs)
-  const context = { ...tagContext(tags), ...lockContext(lock, call.nowMs) }
+  const context = storedTagContext(headers, tags)
   await call.authorize({ action: 's3:PutObject', context })
 
   refuseUnsupported(headers)

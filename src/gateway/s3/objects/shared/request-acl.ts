@@ -1,15 +1,10 @@
 /** The ACL that a request asks for, with its users looked up and the bucket's restrictions applied. */
 
 import { S3Error } from '../../../../core/s3/errors.ts'
-import {
-  cannedAcl,
-  grantsOfHeaders,
-  grantsOfXml,
-  isPublicAcl,
-  type NamedGrant,
-} from '../../../../core/s3/objects/acl.ts'
+import { cannedAcl, grantsOfHeaders, grantsOfXml, type NamedGrant } from '../../../../core/s3/objects/acl.ts'
 import type { RequestHeaders } from '../../../../core/s3/objects/header-text.ts'
 import type { XmlElement } from '../../../../core/s3/xml.ts'
+import { isPublicAcl } from '../../../../model/access/acl.ts'
 import type { BucketConfig } from '../../../../sdk/api/bucket-types.ts'
 import type { AclGrant, Owner } from '../../../../sdk/api/object-types.ts'
 import type { Authorizer, S3Call } from '../../call.ts'

@@ -2,13 +2,14 @@
 
 import { DeleteObjectsCommand, GetObjectCommand } from '@aws-sdk/client-s3'
 import { expect } from 'chai'
+import { silentLog } from '../../../support/fakes/sinks.ts'
 import { until } from '../../../support/processes.ts'
 import { useGateway } from '../../../support/s3/gateway.ts'
 import { type RawReply, s3Failure } from '../../../support/s3/requests.ts'
 import { digest, type Headers, objectRequests, outcome } from './kit.ts'
 
 describe('access to S3 objects', () => {
-  const kit = useGateway()
+  const kit = useGateway({ log: silentLog })
   let Bucket = ''
   beforeEach(async () => {
     Bucket = await kit.bucket()
@@ -131,7 +132,7 @@ describe('access to S3 objects', () => {
   })
 
   it('refuses a customer key that a remote client sent over HTTP', async () => {
-    const { endpoint } = await kit.addGateway({ settings: { trustedProxies: ['127.0.0.1'] } })
+    const { endpoint } = await kit.addGateway({ log: silentLog, settings: { trustedProxies: ['127.0.0.1'] } })
     const through = (scheme: string): Promise<RawReply> => {
       const headers = { ...keyHeaders(1), 'x-forwarded-for': '192.0.2.1', 'x-forwarded-proto': scheme }
       return kit.send({ method: 'PUT', path: `/${Bucket}/a`, headers, body: 'a', endpoint })

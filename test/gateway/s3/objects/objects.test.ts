@@ -15,12 +15,13 @@ import {
 import { expect } from 'chai'
 import { content } from '../../../support/content.ts'
 import { flipByte } from '../../../support/disk/damage.ts'
+import { silentLog } from '../../../support/fakes/sinks.ts'
 import { until } from '../../../support/processes.ts'
 import { useGateway } from '../../../support/s3/gateway.ts'
 import { digest, etagOf, type Headers, objectRequests, outcome } from './kit.ts'
 
 describe('S3 objects', () => {
-  const kit = useGateway()
+  const kit = useGateway({ log: silentLog })
   let Bucket = ''
   beforeEach(async () => {
     Bucket = await kit.bucket()
@@ -172,7 +173,11 @@ describe('S3 objects', () => {
 
   describe('conditional writes', () => {
     it('lets exactly one of many racing puts through several gateways win', async () => {
-      const endpoints = [kit.endpoint, (await kit.addGateway()).endpoint, (await kit.addGateway()).endpoint]
+      const endpoints = [
+        kit.endpoint,
+        (await kit.addGateway({ log: silentLog })).endpoint,
+        (await kit.addGateway({ log: silentLog })).endpoint,
+      ]
       const race = async (round: string, headers: Headers): Promise<void> => {
         const replies = await Promise.all(
           Array.from({ length: 12 }, (_, at) =>

@@ -76,7 +76,9 @@ async function failure(call: Reader, lookup: Lookup, error: unknown): Promise<un
   }
   if (isStoreError(error) && !error.retryable && error.details.reason !== 'no-bucket') {
     // A wrong key is reported only to a reader. An invalid name fails again here, and reveals nothing.
-    await call.authorize(intentOf(lookup, await headIfPresent(call, lookup)))
+    const head = await headIfPresent(call, lookup)
+    await call.authorize(intentOf(lookup, head))
+    if (head !== undefined && lookup.customerKey !== undefined) checkKeyUse(head, lookup.customerKey)
   }
   return error
 }

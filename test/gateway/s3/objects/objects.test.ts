@@ -165,8 +165,9 @@ describe('S3 objects', () => {
         return body
       }
       const body = await corrupt('a', 1, ['s1', 's2'])
-      for (let read = 0; read < 6; read++) expect((await get('a')).bytes.equals(body)).to.equal(true)
+      // Before any read, because the first bad replica starts a scrub, and repair would race with the damage.
       await corrupt('b', 2, ['s1', 's2', 's3'])
+      for (let read = 0; read < 6; read++) expect((await get('a')).bytes.equals(body)).to.equal(true)
       expect(await get('b').then(outcome, () => 'cut off')).to.be.oneOf(['500 InternalError', 'cut off'])
     })
   })

@@ -8,7 +8,7 @@
  * | `F`, 255, user name or `*` | the number of buckets whose owner, ACL or policy may let that user put |
  */
 
-import { concatBytes, utf8 } from '../../../base/bytes.ts'
+import { allocateBytes, utf8 } from '../../../base/bytes.ts'
 import { bool, list, oneOf, type Schema, struct, text, type TypeOf, uint } from '../../../base/schema.ts'
 import {
   type AclGrant,
@@ -108,8 +108,13 @@ export const bucketCommands = {
   configureBucket: { tag: 121, body: struct({ nowMs: uint, name: text, change: settingsChange }) },
 }
 
+/** Every put builds one of these keys. */
 function keyOf(prefix: readonly number[], name: string): Uint8Array {
-  return concatBytes([Uint8Array.from(prefix), utf8(name)])
+  const bytes = utf8(name)
+  const key = allocateBytes(prefix.length + bytes.length)
+  for (let i = 0; i < prefix.length; i++) key[i] = prefix[i] as number
+  key.set(bytes, prefix.length)
+  return key
 }
 
 const [settingsPrefix, otherPrefix] = [0x42, 0x46]

@@ -23,7 +23,8 @@ function shown<T>(all: readonly T[], noun: string, row: (one: T) => string[], co
   return ['', table(columns, all.slice(0, rowsMax).map(row)), ...more]
 }
 
-function showObject({ bucket, key, versionId }: ChunkObject): string {
+function showObject({ bucket, key, versionId, part }: ChunkObject): string {
+  if (part !== undefined) return `${showName(`${bucket}/${key}`)} (part ${part.number} of upload ${part.uploadId})`
   return showName(`${bucket}/${key}`) + (versionId === undefined ? '' : ` (old version ${versionId})`)
 }
 

@@ -76,6 +76,16 @@ function verdictOf({ lost, short, badCopies, lostRanges }: Omit<Fsck, 'verdict'>
   return short > 0 ? 'degraded' : 'whole'
 }
 
+function objectOf({ bucket, key, version, versionId, part }: holdfast.v1.ChunkUse): ChunkObject {
+  const object = { bucket, key, version, ...(versionId && { versionId }) }
+  return part ? { ...object, part: { uploadId: part.uploadId, number: part.number } } : object
+}
+
+function isSameObject(known: ChunkObject | undefined, { bucket, key, version, part }: holdfast.v1.ChunkUse): boolean {
+  if (known?.bucket !== bucket || known.key !== key || known.version !== version) return false
+  return known.part?.uploadId === part?.uploadId && known.part?.number === part?.number
+}
+
 /** Collects the objects that reference chunks with bad replicas. */
 class ChunkReferences {
   more = false
@@ -97,17 +107,17 @@ class ChunkReferences {
     return objects
   }
 
-  add({ chunk, bucket, key, version, versionId }: holdfast.v1.ChunkUse): void {
-    const objects = this.#objects.get(chunk)
+  add(use: holdfast.v1.ChunkUse): void {
+    const objects = this.#objects.get(use.chunk)
     const last = objects?.at(-1)
     // An object may reference the chunk more than once.
-    if (objects === undefined || (last?.bucket === bucket && last.key === key && last.version === version)) return
+    if (objects === undefined || isSameObject(last, use)) return
     if (this.#count >= problemsMax) {
       this.more = true
       return
     }
     this.#count++
-    objects.push({ bucket, key, version, ...(versionId && { versionId }) })
+    objects.push(objectOf(use))
   }
 }
 
@@ -124,11 +134,12 @@ class Ranges {
   /** Chunks listed beyond the first of each range, in total. Capped because a range can be arbitrarily long. */
   #furtherChunks = 0
 
-  add({ bucket, key, version, versionId, offset, length, sinceMs, chunk }: holdfast.v1.ObjectDamage): void {
+  add(damage: holdfast.v1.ObjectDamage): void {
+    const { offset, length, sinceMs, chunk } = damage
     if (this.chunks.size < problemsMax) this.chunks.add(chunk)
     const last = this.list.at(-1)
     const end = offset + length - 1
-    if (last?.bucket === bucket && last.key === key && last.version === version && last.range[1] + 1 === offset) {
+    if (last !== undefined && isSameObject(last, damage) && last.range[1] + 1 === offset) {
       last.range = [last.range[0], end]
       last.sinceMs = Math.max(last.sinceMs ?? 0, sinceMs) || null
       last.chunkCount++
@@ -144,7 +155,6 @@ class Ranges {
       return
     }
     const chunks = [formatChunkId(chunk)]
-    const object = { bucket, key, version, ...(versionId && { versionId }) }
-    this.list.push({ ...object, range: [offset, end], sinceMs: sinceMs || null, chunkCount: 1, chunks })
+    this.list.push({ ...objectOf(damage), range: [offset, end], sinceMs: sinceMs || null, chunkCount: 1, chunks })
   }
 }

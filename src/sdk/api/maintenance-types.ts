@@ -93,6 +93,8 @@ export interface LostRange {
   readonly version: number
   /** Set if this is an older version, not the current one. */
   readonly versionId?: string
+  /** Set if this is a part of an open multipart upload. `version` is then 0. */
+  readonly part?: { readonly uploadId: string; readonly number: number }
   /** First and last byte. */
   readonly range: readonly [number, number]
   /** When the last disk with a replica became unavailable; null when unknown. */
@@ -120,6 +122,8 @@ export interface ChunkObject {
   readonly version: number
   /** Set if this is an older version, not the current one. */
   readonly versionId?: string
+  /** Set if this is a part of an open multipart upload. `version` is then 0. */
+  readonly part?: { readonly uploadId: string; readonly number: number }
 }
 
 export interface Fsck {

@@ -10,12 +10,14 @@ import { concerns } from '../../../core/meta/replicas/incidents.ts'
 import type { ChunkRecord, IncidentRecord, ObjectRecord } from '../../../core/meta/schema/records.ts'
 import { hasManifest } from '../../../core/meta/objects/manifests.ts'
 import { sequenceOf, versionIdAt } from '../../../core/meta/objects/versions.ts'
+import { plainLength } from '../../../core/object/encrypted-size.ts'
 import type { ChunkId, DiskNumber } from '../../../model/ids.ts'
 import { listVersions, type ListedVersion } from '../../state/version-list.ts'
 import { isStoreError, StoreError } from '../../../model/errors.ts'
 import type { holdfast } from '../../../wire/messages.ts'
 import type { Caller } from '../../rpc/callers.ts'
 import { discardedOf } from '../repair/discarded.ts'
+import { firstUploadKey, isUploadPlace, partsFrom, uploadsFrom } from './fsck-uploads.ts'
 import type { ReplicaVerifier } from './replica-verifier.ts'
 import type { HealthControl } from '../nodes/health-control.ts'
 import { mayReturn } from '../repair/lost-chunks.ts'
@@ -30,6 +32,7 @@ import { redundancyOf } from '../repair/redundancy.ts'
 const chunksMax = 2048
 const deepChunksMax = 48
 const objectsMax = 512
+const uploadsMax = 64
 /** Chunks of small objects that are looked up concurrently. */
 const togetherChunks = 64
 const bucketsAtOnce = 1
@@ -248,12 +251,13 @@ export async function checkObjects(
   if (bucket === undefined) return {}
   const { name, record } = bucket
   const within = name === from && place !== null && place !== undefined ? place : undefined
+  const walk = { ...parts, named: new Set(place?.named) }
+  if (within !== undefined && isUploadPlace(within)) return checkUploads(walk, record.number, within)
   // A version that is checked in part comes again.
   const afterVersionId = within?.version ? versionIdAt(within.version + (within.page > 0 ? 1 : 0)) : ''
   const range = { after: within?.key, afterVersionId, limit: objectsMax }
   const objects = await listVersions(context.queries, record.number, range)
   const placeOf = ({ key, object }: ListedVersion) => ({ bucket: name, key, version: sequenceOf(object) })
-  const walk = { ...parts, named: new Set(place?.named) }
   const damage: holdfast.v1.ObjectDamage.$Properties[] = []
   const uses: holdfast.v1.ChunkUse.$Properties[] = []
   let checked = 0
@@ -292,8 +296,48 @@ export async function checkObjects(
   if (last !== undefined && objects.length === objectsMax) {
     return { objects: checked, damage, uses, next: placeOf(last) }
   }
-  // The next bucket begins after this name.
-  return { objects: checked, damage, uses, next: { bucket: `${name}\0` } }
+  const hasUploads = (await uploadsFrom(context.queries, record.number, firstUploadKey, 1)).length > 0
+  return {
+    objects: checked,
+    damage,
+    uses,
+    next: hasUploads ? { bucket: name, key: firstUploadKey } : afterBucket(name),
+  }
+}
+
+/** The next bucket begins after this name. */
+function afterBucket(name: string): holdfast.v1.FsckPlace.$Properties {
+  return { bucket: `${name}\0` }
+}
+
+/** Checks the parts of open uploads from the cursor on. They do not count as objects. */
+async function checkUploads(
+  walk: Walk,
+  bucketNumber: number,
+  place: holdfast.v1.FsckPlace,
+): Promise<holdfast.v1.CheckObjectsReply.$Properties> {
+  const { queries } = walk.context
+  const { bucket } = place
+  const damage: holdfast.v1.ObjectDamage.$Properties[] = []
+  const uses: holdfast.v1.ChunkUse.$Properties[] = []
+  const uploads = await uploadsFrom(queries, bucketNumber, place.key, uploadsMax + 1)
+  let chunks = 0
+  for (const { upload, key, isResumed } of uploads.slice(0, uploadsMax)) {
+    for await (const part of partsFrom(queries, upload.id, isResumed ? place.version : 0)) {
+      walk.caller?.check()
+      const cursor = { bucket, key, version: part.number }
+      if (chunks >= chunksMax) return { damage, uses, next: cursor }
+      const start = isResumed && part.number === place.version ? place : { page: 0, offset: 0 }
+      const read = await checkObject(walk, { ...part, attributes: upload.record.attributes }, start)
+      const found = { bucket, key: upload.key, part: { uploadId: upload.id, number: part.number } }
+      for (const lost of read.damage) damage.push({ ...lost, ...found })
+      for (const chunk of read.named) uses.push({ chunk, ...found })
+      if (read.next !== undefined) return { damage, uses, next: { ...cursor, ...read.next } }
+      chunks += Math.max(1, read.chunks)
+    }
+  }
+  const next = uploads[uploadsMax]
+  return { damage, uses, next: next === undefined ? afterBucket(bucket) : { bucket, key: next.key } }
 }
 
 /** The next batch of objects to check concurrently, at least one. Each needs three sequential lookups. */
@@ -311,6 +355,9 @@ interface Walk extends FsckParts {
   readonly named: ReadonlySet<ChunkId>
 }
 
+/** An object or a part. */
+type Content = Pick<ObjectRecord, 'manifest' | 'chunks' | 'attributes'>
+
 interface PagePlace {
   readonly page: number
   readonly offset: number
@@ -321,11 +368,7 @@ interface ObjectRead extends Omit<PageRead, 'end'> {
   readonly next?: PagePlace
 }
 
-async function checkObject(
-  walk: Walk,
-  object: ObjectRecord,
-  { page: from, offset: start }: PagePlace,
-): Promise<ObjectRead> {
+async function checkObject(walk: Walk, object: Content, { page: from, offset: start }: PagePlace): Promise<ObjectRead> {
   const damage: ObjectRead['damage'] = []
   const named: ChunkId[] = []
   let chunks = 0
@@ -354,7 +397,7 @@ interface PageRead {
   readonly named: readonly ChunkId[]
 }
 
-async function checkPage(walk: Walk, object: ObjectRecord, page: number, from: number): Promise<PageRead> {
+async function checkPage(walk: Walk, object: Content, page: number, from: number): Promise<PageRead> {
   const { context, topology, named } = walk
   // The page is missing if the object was replaced or deleted meanwhile.
   const entries = (await context.queries.page(object.manifest, page)) ?? []
@@ -363,7 +406,8 @@ async function checkPage(walk: Walk, object: ObjectRecord, page: number, from: n
   const failures = await failuresFor(context, topology, records)
   const damage: PageRead['damage'] = []
   let offset = from
-  for (const [i, { id, length }] of entries.entries()) {
+  for (const [i, { id, length: stored }] of entries.entries()) {
+    const length = object.attributes?.encryption === undefined ? stored : plainLength(stored)
     const record = records[i]
     if (record !== undefined && isLost(topology, record)) {
       checkReported(walk, record)

@@ -1,6 +1,7 @@
 /** The mutants. Each removes one safety rule by patching the compiled code, in a copy that `npm run mutants` makes. */
 
 import { access } from './mutant-access.ts'
+import { uploads } from './mutant-uploads.ts'
 import { versioning } from './mutant-versions.ts'
 import { capabilities } from './mutant-capabilities.ts'
 import { engine } from './mutant-engine.ts'
@@ -413,4 +414,5 @@ export const mutants: readonly Mutant[] = [
   ...access,
   ...capabilities,
   ...versioning,
+  ...uploads,
 ]

@@ -4,7 +4,7 @@
  * - A term has at most one leader.
  * - All nodes apply the same entry at an index.
  * - Nodes at the same applied index have the same state digest.
- * - Every chunk of an acknowledged object or version has an intact replica, unless that may have been deleted.
+ * - Every chunk of an acknowledged object, version or part has an intact replica, unless that may have been deleted.
  * - No commit is acknowledged that was applied after its writer lease expired.
  * - A node deletes only replicas that the metadata marks as `deleting` or does not list on that disk.
  *
@@ -18,6 +18,7 @@ import { keys } from '../../core/meta/schema/keys.ts'
 import { chunkRecord } from '../../core/meta/schema/records.ts'
 import type { Entry } from '../../core/raft/types.ts'
 import type { History, WriteRecord } from './history.ts'
+import { UploadLedger } from './upload-ledger.ts'
 import { VersionLedger } from './version-ledger.ts'
 
 /** The true contents of a disk, as the oracles and the nemesis see them, regardless of what its node reports. */
@@ -45,6 +46,7 @@ export type StatePeek = () => ((key: Uint8Array) => Uint8Array | undefined) | un
 /** Checks the invariants of one run. Every method throws on a violation. */
 export class Invariants {
   readonly ledger: VersionLedger = new VersionLedger()
+  readonly uploads: UploadLedger = new UploadLedger()
   readonly #leaders = new Map<number, string>()
   readonly #digests = new Map<number, { readonly digest: number; readonly by: string }>()
   readonly #entries = new Map<number, { readonly entry: Entry; readonly by: string }>()
@@ -180,7 +182,7 @@ export class Invariants {
     const current = [...this.#acked.values()].filter(
       (object) => !this.#history.writesOf(object.key).some((write) => mayReplace(write, object)),
     )
-    return [...current, ...this.ledger.mustBeThere()]
+    return [...current, ...this.ledger.mustBeThere(), ...this.uploads.mustBeThere()]
   }
 }
 

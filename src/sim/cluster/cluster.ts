@@ -25,6 +25,7 @@ import { Seeded } from '../world/seed.ts'
 import { type LoggedEvent, simEntropy, simHasher, simLog, simMetrics } from '../world/sinks.ts'
 import { ModelStorageHost, RealStorageHost, type StorageHost } from './storage-host.ts'
 import { describeSwarm, drawSwarm, type Swarm, type SwarmOverrides } from './swarm.ts'
+import { UploadClient } from '../clients/upload-client.ts'
 import { Values } from '../clients/values.ts'
 import { VersionClient } from '../clients/version-client.ts'
 import type { SimWorker, WorkloadOptions } from '../clients/workload.ts'
@@ -118,6 +119,8 @@ class Simulation implements SimContext {
         { length: swarm.versionClients },
         (_, i) => new ClientHost(this, `v${i + 1}`, (env, host) => this.#versionClient(env, host)),
       ),
+      // It needs cluster version 3, which only runs with version clients have.
+      ...(swarm.versionClients > 0 ? [new ClientHost(this, 'u1', (env, host) => this.#uploadClient(env, host))] : []),
     ]
     this.#nemesis = new Nemesis({
       world: this.world,
@@ -228,6 +231,11 @@ class Simulation implements SimContext {
     const workload = this.#workload(host)
     if (sdk) return new SdkClient({ ...workload, env, meta })
     return new ModelClient({ ...workload, clock: env.clock, net: env.net, meta })
+  }
+
+  #uploadClient(env: Env, host: SimProcess): UploadClient {
+    const ledger = this.invariants.uploads
+    return new UploadClient({ ...this.#workload(host), env, meta: this.#metaAddresses, ledger })
   }
 
   #versionClient(env: Env, host: SimProcess): VersionClient {

@@ -24,6 +24,7 @@ import {
   objectRecord,
   pageRecord,
 } from '../../../src/core/meta/schema/records.ts'
+import { checkUploads } from './uploads/kit.ts'
 import type { World } from './world.ts'
 
 interface Entry {
@@ -49,8 +50,9 @@ export function checkInvariants(world: World): void {
   checkReferences(world, chunks)
   checkMirrors(world, chunks)
   checkQueues(world, chunks)
-  checkManifests(world)
-  checkTotals(world, chunks)
+  const uploads = checkUploads(world)
+  checkManifests(world, uploads.manifests)
+  checkTotals(world, chunks, uploads.open)
   checkHistories(world)
 }
 
@@ -132,8 +134,9 @@ function checkQueues(world: World, chunks: Map<number, ChunkRecord>): void {
   expect(new Set(garbageFound.map((one) => `${one.sinceMs}/${one.chunk}`))).to.deep.equal(garbage)
 }
 
-function checkManifests(world: World): void {
+function checkManifests(world: World, ofUploads: readonly string[]): void {
   const named = new Map<string, number>()
+  for (const manifest of ofUploads) named.set(manifest, (named.get(manifest) ?? 0) + 1)
   for (const { object } of versionsOf(world)) {
     if (!hasManifest(object)) continue
     const { manifest } = object
@@ -159,7 +162,11 @@ function checkManifests(world: World): void {
   }
 }
 
-function checkTotals(world: World, chunks: Map<number, ChunkRecord>): void {
+function checkTotals(
+  world: World,
+  chunks: Map<number, ChunkRecord>,
+  uploads: readonly { bucket: number; bytes: number }[],
+): void {
   const byBucket = new Map<number, { objects: number; bytes: number }>()
   let objects = 0
   let bytes = 0
@@ -169,6 +176,11 @@ function checkTotals(world: World, chunks: Map<number, ChunkRecord>): void {
     byBucket.set(getU32(key, 1), { objects: bucket.objects + 1, bytes: bucket.bytes + size })
     objects++
     bytes += size
+  }
+  for (const upload of uploads) {
+    const bucket = byBucket.get(upload.bucket) ?? { objects: 0, bytes: 0 }
+    byBucket.set(upload.bucket, { ...bucket, bytes: bucket.bytes + upload.bytes })
+    bytes += upload.bytes
   }
   for (const { value } of entriesOf(world, 'b')) {
     const bucket = decode(bucketRecord, value)

@@ -87,10 +87,10 @@ export class SecureCluster implements SimContext {
   readonly #peers = new Map<string, Peer>()
   #failure: unknown
 
-  constructor(mode: SecurityMode, metas = 1) {
+  constructor(mode: SecurityMode, metas = 1, config: Partial<MetaConfig> = {}) {
     this.#mode = mode
     const ids = Array.from({ length: metas }, (_, i) => `m${i + 1}`)
-    this.metas = ids.map((id) => new MetaHost(this, metaConfig(id, ids), times, {}))
+    this.metas = ids.map((id) => new MetaHost(this, { ...metaConfig(id, ids), ...config }, times, {}))
     this.net.handshake = (server, context) => this.#handshake(server, context)
   }
 

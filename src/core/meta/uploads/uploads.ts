@@ -1,5 +1,5 @@
 /**
- * Creates and aborts multipart uploads (docs/RULES.md, rule 23).
+ * Creates and aborts multipart uploads (docs/RULES.md, rule 21).
  *
  * An upload is a record under its key, and a manifest with the upload's id that holds the part table. It has no lease, so
  * it outlives its client. Completing it passes the manifest to the object, and aborting it releases the manifest.

@@ -6,11 +6,11 @@
  */
 
 import { S3Error } from '../../core/s3/errors.ts'
-import type { RequestHead } from '../../core/s3/request/head.ts'
+import { type RequestHead, withQueryHeaders } from '../../core/s3/request/head.ts'
 import { subresources } from '../../core/s3/request/subresources.ts'
 import type { Operation } from './call.ts'
 
-type Routed = Pick<RequestHead, 'method' | 'bucket' | 'key' | 'query' | 'headers'>
+type Routed = Pick<RequestHead, 'method' | 'bucket' | 'key' | 'query' | 'pairs' | 'headers'>
 
 function notImplemented(what: string): S3Error {
   return new S3Error('NotImplemented', `${what} implies functionality that is not implemented.`)
@@ -43,7 +43,9 @@ export class Router {
 
   /** Throws NotImplemented, MethodNotAllowed or InvalidArgument. */
   route(request: Routed): Operation {
-    const { method, query, headers } = request
+    const { method, query } = request
+    // A presigned copy has its source in the query. As a put, it would store an empty object.
+    const headers = withQueryHeaders(request)
     const target = request.key !== '' ? 'object' : request.bucket !== '' ? 'bucket' : 'service'
     const named = method === 'OPTIONS' ? undefined : subresourceOf(request)
     if (method === 'PUT' && named === undefined && query.has('partNumber')) {
@@ -55,7 +57,7 @@ export class Router {
       if (operation.method !== method) continue
       const { subresource, when } = operation
       const isSelected = subresource === named || (named === undefined && query.has(subresource ?? ''))
-      if (isSelected && (when === undefined || when(request))) return operation
+      if (isSelected && (when === undefined || when({ headers, query }))) return operation
     }
     // The APIs of STS and IAM post to the root.
     if (target === 'service' && method === 'POST') throw notImplemented('A POST to the service')

@@ -31,7 +31,9 @@ export const expectedRoutes: ReadonlyMap<string, Expected> = new Map([
   ...rows(readers, true, 'GET /api/objects', 'GET /api/object'),
   ...rows(readers, false, 'GET /api/download'),
   ...rows([...owners, 'writeonly'], false, 'PUT /api/upload'),
-  ...rows(owners, false, 'POST /api/object/delete', 'POST /api/bucket/create', 'POST /api/bucket/delete'),
+  ...rows(owners, false, 'POST /api/object/delete'),
+  // The second request deletes the bucket that the first has made, so its caller is the owner.
+  ...rows([...owners, 'ownbuckets'], false, 'POST /api/bucket/create', 'POST /api/bucket/delete'),
   ...rows(readers, false, 'GET /api/versions', 'POST /api/object/share', 'GET /api/bucket'),
   ...rows(owners, false, 'POST /api/object/restore', 'POST /api/bucket/versioning', 'POST /api/bucket/encryption'),
   ...rows(admins, false, 'GET /api/quotas', 'POST /api/quota'),

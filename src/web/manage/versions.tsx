@@ -80,19 +80,21 @@ export function Versions({
   })
   const last = value.versions.at(-1)?.versionId ?? ''
   return (
-    <Panel title="Versions" wide>
-      <Table label="Versions" head={['Version id', 'Size#', 'Modified (UTC)', 'Actions!']} rows={rows} />
-      {(value.more || starts.length > 1) && (
-        <p class="pages">
-          <button type="button" disabled={starts.length === 1} onClick={() => setStarts(starts.slice(0, -1))}>
-            Newer
-          </button>
-          <button type="button" disabled={!value.more} onClick={() => setStarts([...starts, last])}>
-            Older
-          </button>
-        </p>
-      )}
-    </Panel>
+    <div class="below">
+      <Panel title="Versions" wide>
+        <Table label="Versions" head={['Version id', 'Size#', 'Modified (UTC)', 'Actions!']} rows={rows} />
+        {(value.more || starts.length > 1) && (
+          <p class="pages">
+            <button type="button" disabled={starts.length === 1} onClick={() => setStarts(starts.slice(0, -1))}>
+              Newer
+            </button>
+            <button type="button" disabled={!value.more} onClick={() => setStarts([...starts, last])}>
+              Older
+            </button>
+          </p>
+        )}
+      </Panel>
+    </div>
   )
 }
 
@@ -109,44 +111,46 @@ export function BucketSettings({ bucket }: { readonly bucket: string }): VNode |
       </Action>
     )
   return (
-    <Panel title="Bucket settings" wide>
-      <dl class="facts">
-        {describeSettings(value).map(([name, text]) => (
-          <div key={`${name} ${text}`}>
-            <dt>{name}</dt>
-            <dd>{showName(text)}</dd>
-          </div>
-        ))}
-      </dl>
-      {config.policy !== undefined && <pre tabIndex={0}>{config.policy}</pre>}
-      <div class="toolbar">
-        {config.versioning === 'Enabled'
-          ? toggle(
-              'versioning',
-              'Suspend versioning',
-              'suspended',
-              'New objects get no version id. Existing versions stay.',
-            )
-          : toggle(
-              'versioning',
-              'Turn on versioning',
-              'on',
-              'Replaced and deleted objects stay as versions, and use space.',
-            )}
-        {config.encryption === undefined
-          ? toggle(
-              'encryption',
-              'Turn on encryption',
-              'on',
-              'New objects are encrypted under the master key, and are lost without it.',
-            )
-          : toggle(
-              'encryption',
-              'Turn off encryption',
-              'off',
-              'New objects are not encrypted. Stored objects stay as they are.',
-            )}
-      </div>
-    </Panel>
+    <div class="below">
+      <Panel title="Bucket settings" wide>
+        <dl class="facts">
+          {describeSettings(value).map(([name, text]) => (
+            <div key={`${name} ${text}`}>
+              <dt>{name}</dt>
+              <dd>{showName(text)}</dd>
+            </div>
+          ))}
+        </dl>
+        {config.policy !== undefined && <pre tabIndex={0}>{config.policy}</pre>}
+        <div class="toolbar">
+          {config.versioning === 'Enabled'
+            ? toggle(
+                'versioning',
+                'Suspend versioning',
+                'suspended',
+                'New objects get no version id. Existing versions stay.',
+              )
+            : toggle(
+                'versioning',
+                'Turn on versioning',
+                'on',
+                'Replaced and deleted objects stay as versions, and use space.',
+              )}
+          {config.encryption === undefined
+            ? toggle(
+                'encryption',
+                'Turn on encryption',
+                'on',
+                'New objects are encrypted under the master key, and are lost without it.',
+              )
+            : toggle(
+                'encryption',
+                'Turn off encryption',
+                'off',
+                'New objects are not encrypted. Stored objects stay as they are.',
+              )}
+        </div>
+      </Panel>
+    </div>
   )
 }

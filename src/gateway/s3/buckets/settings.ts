@@ -228,7 +228,10 @@ function operationsOf(setting: Setting): Operation[] {
   })
   if (put !== undefined) {
     add('Put', `s3:Put${action}`, async (call) => {
-      await configure(call, await put(call))
+      const change = await put(call)
+      // The client decides how long its body takes, and the name may belong to another user's bucket by now.
+      await call.authorize({ action: `s3:Put${action}` })
+      await configure(call, change)
       return { status: setting.putStatus ?? 200, headers }
     })
   }

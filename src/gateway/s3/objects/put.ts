@@ -10,12 +10,15 @@ export async function putObject(call: S3Call): Promise<S3Response> {
   const { payload } = call
   const attributes = await authorizeNewObject(call)
   if (call.query.has('versionId')) throw new S3Error('InvalidArgument', 'This operation does not accept a version id')
+  const { createdMs } = await call.bucket()
   const written = await call.store.put(call.bucketName, call.key, payload.stream(), {
     ...attributes,
     ...(await writeConditions(call)),
     size: payload.size,
     signal: call.signal,
-    digests: () => {
+    digests: async () => {
+      // The client decides how long its body takes, and the name may belong to another user's bucket by now.
+      if ((await call.bucket()).createdMs !== createdMs) await authorizeNewObject(call)
       const { md5, checksum } = payload.digests()
       return { s3Etag: md5, checksum }
     },

@@ -202,7 +202,7 @@ export const metaOptions: readonly ConfigOption[] = [
     type: 'text',
     fallback: undefined,
     value: 'CHECK',
-    doc: 'let the given master key replace the lost or leaked one that has this check value',
+    doc: 'let the given master key replace the lost or leaked one that has this check value; objects encrypted under that one become unreadable',
     leader: true,
   },
   ...leaderOptions.map((option) => ({ ...option, leader: true })),

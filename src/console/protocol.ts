@@ -9,8 +9,6 @@ import type { ClusterStatus, ServiceStatus, StatusMeta } from '../sdk/api/admin-
 import type { VersionEntry } from '../sdk/api/object-types.ts'
 import type { BucketEntry, ChunkEntry, ListEntry, ObjectDetails } from '../sdk/api/types.ts'
 
-export type { BucketDetails } from '../sdk/api/bucket-types.ts'
-
 /** What the page may offer to its visitor. */
 export interface SessionView {
   readonly hasLogin: boolean

@@ -172,7 +172,9 @@ compact-rate: 10M/s
 
   it('knows every variable that the source names', () => {
     const files = readdirSync('src', { recursive: true, encoding: 'utf8' }).filter((file) => file.endsWith('.ts'))
-    const names = files.flatMap((file) => readFileSync(join('src', file), 'utf8').match(/HOLDFAST_[A-Z_]+/g) ?? [])
+    const names = files.flatMap(
+      (file) => readFileSync(join('src', file), 'utf8').match(/HOLDFAST_[A-Z][A-Z0-9_]*/g) ?? [],
+    )
     expect(names).to.include('HOLDFAST_LANE')
     expect(unknownVariableWarnings(Object.fromEntries(names.map((name) => [name, '1'])))).to.deep.equal([])
   })

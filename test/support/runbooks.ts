@@ -89,6 +89,9 @@ export const runbooks: readonly Runbook[] = [
   ['grant', { by: 'test/long/securing.test.ts' }],
   ['storage --config **', { by: 'test/long/securing.test.ts' }],
   ...['s3', 's3 **'].map((pattern): Runbook => [pattern, { by: 'test/long/gateway.test.ts' }]),
+  ...['bucket', 'bucket **', 'revert **', 'share **'].map(
+    (pattern): Runbook => [pattern, { by: 'test/cli/data/versions.test.ts' }],
+  ),
   ['profile **', { by: 'test/cli/shell/profiles.test.ts' }],
   ['status --profile *', { by: 'test/cli/shell/profiles.test.ts' }],
   ['completion **', { by: 'test/cli/shell/help.test.ts' }],

@@ -69,6 +69,7 @@ export const layers: Readonly<Record<string, Layer>> = {
       'cli/format.ts',
       'cli/bucket-settings.ts',
       'sdk/api/types.ts',
+      'sdk/api/bucket-types.ts',
       'sdk/api/access-types.ts',
       'sdk/api/admin-types.ts',
       'sdk/api/incident-types.ts',

@@ -1,16 +1,5 @@
 /** The actions that policies allow or deny. Data actions have the names that S3 uses, so that one policy serves both. */
 
-/** Their resource is `arn:aws:s3:::BUCKET` or `arn:aws:s3:::BUCKET/KEY`. */
-export const dataActions = [
-  's3:ListAllMyBuckets',
-  's3:CreateBucket',
-  's3:DeleteBucket',
-  's3:ListBucket',
-  's3:GetObject',
-  's3:PutObject',
-  's3:DeleteObject',
-] as const
-
 /** Their resource is the cluster, which a policy names as `*`. The texts appear in the manual. */
 export const clusterActions = {
   'holdfast:Monitor': 'Read the status of the cluster, its nodes, repair, scrub and incidents',
@@ -24,7 +13,6 @@ export const clusterActions = {
   'holdfast:ManageAccess': 'Change users, keys, policies and the security mode, which can grant any other right',
 } as const
 
-export type DataAction = (typeof dataActions)[number]
 /** Any action of S3, spelt as in core/auth/vocabulary.ts. */
 export type S3Action = `s3:${string}`
 export type ClusterAction = keyof typeof clusterActions

@@ -6,7 +6,6 @@ import { readJson } from '../../../src/core/auth/json.ts'
 import { parsePolicy } from '../../../src/core/auth/policy.ts'
 import { knownActions } from '../../../src/core/auth/vocabulary.ts'
 import { accessLimits } from '../../../src/model/access/rules.ts'
-import { dataActions } from '../../../src/model/access/actions.ts'
 import { isStoreError } from '../../../src/model/errors.ts'
 import { allow, allows, pick, policyOf } from './kit.ts'
 
@@ -35,7 +34,15 @@ describe('policy parser', () => {
     }
     const policy = parsePolicy('test', `\uFEFF${JSON.stringify({ Id: 'x', Statement: statement })}`)
     expect(allows(policy, 's3:GetObject', 'photos/a')).to.equal(true)
-    expect(knownActions).to.include.members([...dataActions])
+    expect(knownActions).to.include.members([
+      's3:ListAllMyBuckets',
+      's3:CreateBucket',
+      's3:DeleteBucket',
+      's3:ListBucket',
+      's3:GetObject',
+      's3:PutObject',
+      's3:DeleteObject',
+    ])
     expect(new Set(knownActions).size).to.equal(knownActions.length)
   })
 

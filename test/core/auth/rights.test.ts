@@ -6,9 +6,18 @@ import { builtInPolicy, grantPolicy } from '../../../src/core/auth/built-in.ts'
 import type { Policy } from '../../../src/core/auth/policy.ts'
 import { mayPutAnywhere, maySeeBucket } from '../../../src/core/auth/reach.ts'
 import { builtInPolicyNames, type GrantLevel } from '../../../src/model/access/rules.ts'
-import { clusterActions, dataActions } from '../../../src/model/access/actions.ts'
+import { clusterActions } from '../../../src/model/access/actions.ts'
 import { allow, allows, arn, deny, pick, policyOf, textOf } from './kit.ts'
 
+const dataActions = [
+  'ListAllMyBuckets',
+  'CreateBucket',
+  'DeleteBucket',
+  'ListBucket',
+  'GetObject',
+  'PutObject',
+  'DeleteObject',
+].map((name) => `s3:${name}`)
 const actions = [...dataActions, ...Object.keys(clusterActions)]
 const grant = (level: GrantLevel, prefix = ''): Policy => grantPolicy({ level, bucket: 'photos', prefix })
 

@@ -195,10 +195,13 @@ describe('TLS in the network drivers', () => {
       it('are UNAVAILABLE, without a fallback, if the connection is refused, reset or silent', async () => {
         const gone = await network.serve()
         await gone.server.close(0)
-        let connections = 0
+        const firstBytes: unknown[] = []
         const resets = createServer((socket) => {
-          connections++
-          socket.once('data', () => socket.resetAndDestroy())
+          socket.on('error', () => undefined)
+          socket.once('data', (piece) => {
+            firstBytes.push(piece[0])
+            socket.resetAndDestroy()
+          })
         })
         const addresses = [gone.address, await listen(resets), await listen(createServer())]
         for (const address of addresses) {
@@ -207,7 +210,11 @@ describe('TLS in the network drivers', () => {
           assert.equal(error.code, 'UNAVAILABLE', error.message)
           await client.close()
         }
-        assert.ok(connections <= 1)
+        // grpc-js may connect again. Each attempt must start with a TLS handshake record.
+        assert.deepEqual(
+          firstBytes.filter((byte) => byte !== 0x16),
+          [],
+        )
       })
     })
   }

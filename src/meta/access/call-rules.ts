@@ -16,6 +16,8 @@ import {
   showOpened,
   updateNeeds,
   versionListNeeds,
+  withAllowedSources,
+  withAllowedTarget,
 } from './object-rules.ts'
 import { checkBucketName, keyBytesMax } from '../../model/names.ts'
 import type { holdfast } from '../../wire/messages.ts'
@@ -32,7 +34,7 @@ export interface CallRule<Request, Reply> {
   /** The writer lease that the request uses, which must be the caller's. 0: none. */
   readonly lease?: (request: Request) => number
   /** The request as the handler gets it, with its ids in the caller's namespace. May change it in place. */
-  readonly request?: (request: Request, scope: CallerScope) => Request
+  readonly request?: (request: Request, scope: CallerScope, nowMs: number) => Request
   /** The reply as the caller gets it. */
   readonly reply?: (reply: Reply, request: Request, scope: CallerScope) => Reply
   /** The reply depends on all of the caller's rights, so they are read again after a barrier. */
@@ -123,7 +125,12 @@ export const callRules: CallRules = {
   releaseLease: { lease: ({ id }) => id },
   place: byPermission,
   stagePage: { lease: ({ lease }) => lease, request: withCommitId },
-  commit: { needs: commitNeeds, lease: ({ lease }) => lease, request: withCommitId, reply: hideDeleted },
+  commit: {
+    needs: commitNeeds,
+    lease: ({ lease }) => lease,
+    request: (request, scope) => withCommitId(withAllowedSources(request, scope.rights), scope),
+    reply: hideDeleted,
+  },
   checkCommit: { needs: commitNeeds },
   openObject: {
     needs: ({ bucket, key, versionId }) => [readNeed(bucket, key, versionId)],
@@ -151,7 +158,11 @@ export const callRules: CallRules = {
     },
   },
   listVersions: { needs: versionListNeeds },
-  updateObject: { needs: updateNeeds, request: withCommitId, reply: hideUpdated },
+  updateObject: {
+    needs: updateNeeds,
+    request: (request, scope, nowMs) => withCommitId(withAllowedTarget(request, scope.rights, nowMs), scope),
+    reply: hideUpdated,
+  },
   removeObjects: { needs: removeNeeds, request: withCommitId },
   ...uploadRules,
   manifestParts: { needs: pageNeeds, request: withManifest },

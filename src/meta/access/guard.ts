@@ -188,7 +188,10 @@ export class ConnectionGuard {
     return this.#audited(call, principal, async () => {
       const ownTicket = ticket && { ...ticket, session: scope.id(ticket.session, 'session') }
       try {
-        const reply = await proceed(rule.request?.(request, scope) ?? request, ownTicket)
+        const reply = await proceed(
+          rule.request?.(request, scope, this.#guard.deps.clock.wallMs()) ?? request,
+          ownTicket,
+        )
         return rule.reply?.(reply, request, scope) ?? reply
       } catch (error) {
         if (!(error instanceof MissingBucket) || error.details.suggestion === undefined) throw error
@@ -271,11 +274,11 @@ function sharedRightsOf(points: GuardDeps['machine']['points']): SharedRights {
   return {
     bucketRules: (bucket) => points.bucketRules(bucket),
     isBucketWriter: (user) => points.isBucketWriter(user),
-    objectFacts: (name, key, versionId) => {
+    object: (name, key, versionId) => {
       const bucket = points.bucket(name)
       const isValid = bucket !== undefined && (versionId === '' || isVersionId(versionId))
       const found = isValid ? points.version(bucket.number, key, versionId) : undefined
-      return found?.isMarker === false ? (found.object.attributes ?? {}) : undefined
+      return found?.isMarker === false ? found.object : undefined
     },
   }
 }

@@ -8,9 +8,10 @@ import { checkBucketName, checkKey, keyBytesMax } from '../../model/names.ts'
 import { attributeLimits } from '../../model/objects/attributes.ts'
 import { attributesFromWire } from '../../wire/attributes.ts'
 import type { holdfast } from '../../wire/messages.ts'
+import type { AllowedSource } from '../rpc/data/object-requests.ts'
 import { boundedCount } from '../rpc/requests.ts'
 import type { CallerScope } from './caller-scope.ts'
-import { type Need, onKey, onListing, onObject, type Rights } from './rights.ts'
+import { type Need, noVersion, onKey, onListing, onObject, type Rights } from './rights.ts'
 import { attributeContext, type WrittenAttributes } from './write-context.ts'
 
 interface Named {
@@ -106,6 +107,31 @@ export function updateNeeds(request: holdfast.v1.UpdateObjectRequest, nowMs: num
   if (bypassGovernance) actions.push('s3:BypassGovernanceRetention')
   const context = { ...read.context, ...attributeContext(request, nowMs) }
   return actions.map((action) => ({ ...read, action, context }))
+}
+
+/** Makes each copy read the source that was authorized. */
+export function withAllowedSources<Request extends holdfast.v1.CommitRequest>(
+  request: Request,
+  rights: Rights,
+): Request {
+  for (const { copy } of request.operations) {
+    const fromVersion = copy && rights.allowingVersion(readNeed(copy.fromBucket, copy.fromKey, copy.fromVersionId))
+    if (copy && fromVersion) Object.assign(copy, { fromVersion } satisfies AllowedSource)
+  }
+  return request
+}
+
+/** Makes an update change the object that was authorized. A condition on an older version still fails by itself. */
+export function withAllowedTarget(
+  request: holdfast.v1.UpdateObjectRequest,
+  rights: Rights,
+  nowMs: number,
+): holdfast.v1.UpdateObjectRequest {
+  const allowed = updateNeeds(request, nowMs)
+    .map((need) => rights.allowingVersion(need))
+    .find((version) => version !== undefined)
+  if (allowed === undefined) return request
+  return Object.assign(request, { ifVersion: request.ifVersion > allowed ? noVersion : request.ifVersion || allowed })
 }
 
 /** The call is refused as a whole unless every target is allowed. */

@@ -5,6 +5,7 @@ import type { BucketRules } from '../../core/auth/ownership.ts'
 import type { Policy } from '../../core/auth/policy.ts'
 import { mayPutAnywhere } from '../../core/auth/reach.ts'
 import { arnPrefix, bucketResource, clusterResource, type Context, objectResource } from '../../core/auth/request.ts'
+import type { ObjectRecord } from '../../core/meta/schema/records.ts'
 import { isSameUser } from '../../model/access/acl.ts'
 import type { ClusterAction, S3Action } from '../../model/access/actions.ts'
 import { StoreError } from '../../model/errors.ts'
@@ -32,6 +33,9 @@ export interface Need {
   /** A right that is enough too. */
   readonly otherwise?: Need | undefined
 }
+
+/** The first entry of the log makes no object. */
+export const noVersion = 1
 
 export const asGateway: Need = { action: 'gateway', resource: clusterResource }
 
@@ -67,7 +71,8 @@ export function onListing(bucket: string, prefix: string, delimiter = '', limit 
 /** What buckets and objects say about access, read from the current state. */
 export interface SharedRights {
   bucketRules(bucket: string): BucketRules
-  objectFacts(bucket: string, key: string, versionId: string): ObjectFacts | undefined
+  /** Undefined for a delete marker too. */
+  object(bucket: string, key: string, versionId: string): ObjectRecord | undefined
   /** True if the owner, policy or ACL of some bucket may allow this user to put. */
   isBucketWriter(user: string): boolean
 }
@@ -107,9 +112,24 @@ export class Rights {
     if (need.isNewBucket === true) return decide(this.#subject, request, { bucket: { owner: user } })
     const find = (): ObjectFacts | undefined => {
       this.hasReadObjects = true
-      return need.facts ?? (object && this.#shared.objectFacts(bucket, object.key, object.versionId))
+      if (need.facts !== undefined) return need.facts
+      const record = this.#objectOf(need)
+      return record && (record.attributes ?? {})
     }
     return decide(this.#subject, request, { bucket: this.#shared.bucketRules(bucket), object: object && find })
+  }
+
+  #objectOf({ bucket, object }: Need): ObjectRecord | undefined {
+    return bucket === undefined ? undefined : object && this.#shared.object(bucket, object.key, object.versionId)
+  }
+
+  /**
+   * For an allowed need whose right comes from the object's owner, ACL or tags: the native version of that object. A put
+   * may replace it before the command is applied, so the command must name this version.
+   */
+  allowingVersion(need: Need): number | undefined {
+    if (!this.hasReadObjects || this.allows({ ...need, facts: {} })) return undefined
+    return this.#objectOf(need)?.version ?? noVersion
   }
 
   /** True if the caller may take a lease and write chunks. A new bucket can make it true without a new epoch. */

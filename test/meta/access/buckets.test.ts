@@ -99,6 +99,29 @@ describe('meta guard: owners and settings of buckets', () => {
     expect((await failureOf(writer.commit(0, { copy }))).code).to.equal(denied)
   })
 
+  it("keeps a guest's copy and update off an object that replaces its own before they are applied", async () => {
+    await configure(policy(allow('s3:PutObject', 'mine/*', { Principal: { AWS: 'bob' } })))
+    const copy = () => bob.commit(0, { copy: { fromBucket: 'mine', fromKey: 'k', bucket: 'mine', key: 'copy' } })
+    const update = (commitId = kit.nextId()) => bob.call('updateObject', { ...object, commitId, acl: publicRead })
+    const { replicator } = kit.meta.deps
+    const propose = replicator.propose.bind(replicator)
+    const overtaken = async (call: () => Promise<unknown>): Promise<string> => {
+      await bob.put('mine', 'k')
+      replicator.propose = async (...args) => {
+        replicator.propose = propose
+        await ann.put('mine', 'k')
+        return propose(...args)
+      }
+      return (await failureOf(call())).code
+    }
+    expect([await overtaken(copy), await overtaken(update)]).to.deep.equal(['CHANGED', 'CONDITION_FAILED'])
+    await bob.put('mine', 'k')
+    await copy()
+    const commitId = kit.nextId()
+    const [first, repeated] = [await update(commitId), await update(commitId)]
+    expect(repeated.object?.version).to.equal(first.object?.version)
+  })
+
   it("opens an object by its ACL, and ends that right with the ACL's change", async () => {
     await putWith(ann, { acl: publicRead })
     const { manifest, object: entry } = await bob.call('openObject', object)

@@ -213,6 +213,9 @@ function sourceOf(tx: Transaction, { fromBucket, fromKey }: Copy, options: Opera
   const found = findVersion(tx, mustBucket(tx, fromBucket).number, fromKey, fromVersionId)
   const { object } = mustHaveContent(found, fromBucket, fromKey, fromVersionId)
   const name = quote(`${fromBucket}/${fromKey}`)
+  if ((options.fromVersion ?? object.version) !== object.version) {
+    refuse('CHANGED', `the source ${name} changed after the copy was authorized: copy it again`)
+  }
   if (options.attributes?.encryption !== undefined) {
     demand(object.attributes?.encryption !== undefined, `the source ${name} is not encrypted: read and put it instead`)
     // A data key fits only the stored bytes that it came with. Another put of the same text has the same S3 ETag.

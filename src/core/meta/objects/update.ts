@@ -20,7 +20,8 @@ import { checkVersionId, findVersion, mustHaveContent, rewriteVersion } from './
 export function updateObject(tx: Transaction, body: Extract<Command, { kind: 'updateObject' }>): Reply {
   const { commitId, update, bypassGovernance } = body
   const { bucket, key, versionId, change, removesRetention } = update
-  const fingerprint = crc32c(encode(objectUpdate, update))
+  // The guard may set `ifVersion`, and finds a newer version for a retry.
+  const fingerprint = crc32c(encode(objectUpdate, { ...update, ifVersion: 0 }))
   const known = knownOutcome(tx, commitId, fingerprint)
   if (known !== undefined) return repeatedReply(commitId, known, [update])
   checkKey(key)

@@ -14,6 +14,8 @@ export const operationOptions = sparse({
   metadata: userMetadata,
   /** The put is a part of this multipart upload. */
   part: struct({ id: hexId, number: uint }),
+  /** The native version that the source must have. */
+  fromVersion: uint,
 })
 export type OperationOptions = TypeOf<typeof operationOptions>
 

@@ -26,6 +26,11 @@ import type { Caller } from '../callers.ts'
 
 type Calling = Pick<Caller, 'principal'>
 
+/** What the guard adds to a copy that may read only one native version of its source. It is not on the wire. */
+export interface AllowedSource {
+  readonly fromVersion?: number
+}
+
 const contentTypeBytesMax = 255
 /** Longer than any ETag or version id, so that a value which is cut here stays wrong. */
 const tokenCharactersMax = 64
@@ -104,6 +109,7 @@ export function toOptions(operation: holdfast.v1.ObjectOperation, caller: Callin
     attributes,
     fromVersionId: optionalToken(copy.fromVersionId),
     fromIfMatch: optionalToken(copy.fromIfMatch),
+    fromVersion: (copy as AllowedSource).fromVersion,
     contentType: copy.contentType === '' ? undefined : toContentType(copy.contentType),
     metadata: copy.metadata ? userMetadataOf(toMetadata(copy.metadata.entries ?? {})) : undefined,
   }

@@ -109,6 +109,8 @@ async function put(serve: Serve, stream: PutStream, first: holdfast.v1.PutObject
       metadata,
       ifAbsent,
       md5: true,
+      // The caller decides how long its content takes, and the name may belong to another user's bucket by now.
+      digests: () => call.authorize({ action: objectsMethods.put.permission }).then(() => ({})),
       owner: config.ownership === 'BucketOwnerEnforced' ? owner : call.user,
       signal: call.signal,
     })

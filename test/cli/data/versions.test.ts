@@ -92,6 +92,16 @@ describe('versions, bucket settings and links', () => {
     await ok(`rm ${bucket}/a --version-id ${versionId} --bypass-governance`)
   })
 
+  it('moves a plain object into a bucket with default encryption', async () => {
+    const [plain, encrypted] = [await kit.bucket(), await kit.bucket()]
+    await ok(`bucket encryption ${encrypted} on`)
+    await kit.store.put(plain, 'a', 'secret')
+    await ok(`mv ${plain}/a ${encrypted}/a`)
+    const { encryption } = await kit.store.head(encrypted, 'a')
+    expect([encryption, await ok(`cat ${encrypted}/a`)]).to.deep.equal(['cluster', 'secret'])
+    expect((await kit.store.listPage(plain)).entries).to.deep.equal([])
+  })
+
   it('prints links that work, with the gateway of cluster.json or of the environment', async () => {
     const { bucket, one } = await versioned()
     const { directory: dir, meta } = kit.cluster

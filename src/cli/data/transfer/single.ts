@@ -3,7 +3,7 @@
 import { lstat, stat } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { assert } from '../../../base/assert.ts'
-import { StoreError } from '../../../model/errors.ts'
+import { isStoreError, StoreError } from '../../../model/errors.ts'
 import type { ByteRange, PutOptions, PutResult, StoredVersion } from '../../../sdk/api/types.ts'
 import { type Run, suggestBelow, suggestBucket } from '../../context.ts'
 import { makeDirectory, openSource, writeTarget } from '../local/files.ts'
@@ -140,6 +140,8 @@ export async function copyOne(single: Single, source: RemotePlace, target: Remot
   const advice = `use ${moves ? 'mv' : 'cp'} -r`
   const open = (): Promise<StoredVersion> =>
     withAdvice(single, source, advice, () => stores.from.get(from.bucket, from.key, run.limits))
+  // The options of a put would replace the source's metadata.
+  const conditions = { ...run.limits, ifAbsent: options.ifAbsent, ifMatch: options.ifMatch }
   let result: PutResult | undefined
   if (dryRun) {
     const { size } = await open()
@@ -163,12 +165,15 @@ export async function copyOne(single: Single, source: RemotePlace, target: Remot
     }
     ;[result] = await withAdvice(single, source, advice, () =>
       stores.to.commit([{ copy }, { delete: from }], run.limits),
-    )
-  } else {
-    // The options of a put would replace the source's metadata.
-    const conditions = { ...run.limits, ifAbsent: options.ifAbsent, ifMatch: options.ifMatch }
-    result = await withAdvice(single, source, advice, () => stores.to.copy(from, to, conditions))
-  }
+    ).catch(async (error: unknown) => {
+      if (!isStoreError(error) || error.details.reason !== 'encryption-required') throw error
+      // Plain chunks cannot move into a bucket with default encryption, so the copy stores the bytes again.
+      const { version } = await open()
+      const copied = await stores.to.copy(from, to, conditions)
+      await stores.from.delete(from.bucket, from.key, { ...run.limits, ifMatch: version })
+      return [copied]
+    })
+  } else result = await withAdvice(single, source, advice, () => stores.to.copy(from, to, conditions))
   assert(result !== undefined, 'a copy has a result')
   run.result(result, showStored(result))
 }

@@ -9,28 +9,35 @@ import { join, resolve } from 'node:path'
 import { expect } from 'chai'
 import { type MetricName, metricTable } from '../../src/model/metrics.ts'
 import { TestCluster } from '../support/cluster.ts'
-import { freePort, isInstalled, runCommand, until } from '../support/processes.ts'
+import { stopUp } from '../support/local-cluster.ts'
+import { freePort, isInstalled, type Running, runCommand, spawnCli, until } from '../support/processes.ts'
 
 const httpOf = (listen: string): string => listen.replace(/\d+$/, (port) => String(Number(port) + 1000))
 
 describe('metrics of real nodes', () => {
   let cluster: TestCluster
+  let gateway: Running | undefined
+  /** Listen addresses of the nodes and the gateway. */
+  let listens: string[]
 
   before(async () => {
     cluster = await TestCluster.start({ storage: 3 })
     await cluster.ok(['mb', 'bucket'])
     await cluster.ok(['put', '-', 'bucket/key'], 'some bytes')
     await cluster.ok(['get', 'bucket/key', '-'])
+    const s3 = `127.0.0.1:${await freePort()}`
+    gateway = spawnCli(['s3', '--meta', cluster.meta.join(','), '--listen', s3])
+    await until('the gateway refuses a request', async () => (await fetch(`http://${s3}/bucket/key`)).status === 403)
+    listens = [...cluster.nodes.map(({ listen }) => listen), s3]
   })
 
   after(async () => {
+    await stopUp(gateway)
     await cluster?.stop()
   })
 
   const pages = async (): Promise<string[]> =>
-    await Promise.all(
-      cluster.nodes.map(async ({ listen }) => await (await fetch(`http://${httpOf(listen)}/metrics`)).text()),
-    )
+    await Promise.all(listens.map(async (listen) => await (await fetch(`http://${httpOf(listen)}/metrics`)).text()))
 
   it('match the metric table in names and labels', async () => {
     const named = new Set<string>()
@@ -64,7 +71,7 @@ describe('metrics of real nodes', () => {
 
   it('answer every dashboard and alert query in a real Prometheus', async () => {
     const address = `127.0.0.1:${await freePort()}`
-    const prometheus = await startPrometheus(cluster, address)
+    const prometheus = await startPrometheus(cluster.directory, listens, address)
     const ask = async (query: string): Promise<readonly unknown[]> => {
       const answer = await fetch(`http://${address}/api/v1/query?${new URLSearchParams({ query }).toString()}`)
       const { data, error } = (await answer.json()) as { data?: { result: unknown[] }; error?: string }
@@ -74,12 +81,17 @@ describe('metrics of real nodes', () => {
     try {
       await until('two scrapes of every node', async () => {
         const scraped = await ask('count_over_time(up{job="test"}[1m]) > 1 and up{job="test"} == 1')
-        return scraped.length === cluster.nodes.length
+        return scraped.length === listens.length
+      })
+      await until('the gateway has traffic', async () => {
+        await (await fetch(`http://${listens.at(-1)}/bucket/key`)).text()
+        return (await ask('rate(holdfast_s3_errors_total[1m]) > 0')).length > 0
       })
       const silent: string[] = []
       for (const { title, expr } of await panelQueries()) {
         const asked = expr.replaceAll('$__rate_interval', '1m').replaceAll('$__range', '1h').replaceAll('$job', 'test')
-        if ((await ask(asked)).length === 0) silent.push(title)
+        // No download breaks in this test.
+        if ((await ask(asked)).length === 0 && !expr.includes('broken_responses')) silent.push(title)
       }
       // These panels are empty for a healthy, idle cluster.
       const quiet = [
@@ -107,15 +119,13 @@ describe('metrics of real nodes', () => {
 })
 
 /** Starts Prometheus with this repository's alerts, scraping all nodes. */
-async function startPrometheus(cluster: TestCluster, address: string): Promise<ChildProcess> {
-  const directory = join(cluster.directory, 'prometheus')
+async function startPrometheus(parent: string, listens: readonly string[], address: string): Promise<ChildProcess> {
+  const directory = join(parent, 'prometheus')
   await mkdir(directory)
   const config = {
     global: { scrape_interval: '1s', evaluation_interval: '1s' },
     rule_files: [resolve('deploy/alerts.yml')],
-    scrape_configs: [
-      { job_name: 'test', static_configs: [{ targets: cluster.nodes.map(({ listen }) => httpOf(listen)) }] },
-    ],
+    scrape_configs: [{ job_name: 'test', static_configs: [{ targets: listens.map(httpOf) }] }],
   }
   const path = join(directory, 'prometheus.yml')
   await writeFile(path, JSON.stringify(config))

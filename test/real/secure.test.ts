@@ -70,7 +70,8 @@ describe('real processes: a secure cluster', () => {
       .and.include(adminKey)
       .and.not.include(readAdminKey(adminKey)?.secretAccessKey)
     const keys = readdirSync(certificates).flatMap((name) => (name.endsWith('.key') ? [join(certificates, name)] : []))
-    expect(keys).to.have.length(5)
+    // The CA, four nodes and the gateway.
+    expect(keys).to.have.length(6)
     for (const path of [adminKey, masterKey, join(dir, 'cluster.json'), ...keys]) {
       expect(statSync(path).mode & 0o777, path).to.equal(0o600)
     }

@@ -1,7 +1,7 @@
 /**
  * The cost of TLS and authorization: a cluster in mode `required` against an open one and against bare Node.js TLS.
  *
- * Usage: npm run bench -- security [--rounds 5] [--seconds 3] [--before CHECKOUT]
+ * Usage: npm run bench -- security [--part small,large] [--rounds 5] [--seconds 3] [--before CHECKOUT]
  * All stores stay up and take turns in each round, and the medians are reported. `--before` adds an open cluster of
  * another built checkout, which shows whether mode `off` has become slower.
  */
@@ -15,23 +15,25 @@ import { startHoldfast } from './lib/holdfast-store.ts'
 import { runInScratch } from './lib/processes.ts'
 import { measureRows, type Row, showRows } from './lib/rows.ts'
 import type { Work } from './lib/store.ts'
-import { countOf } from './lib/words.ts'
+import { countOf, wordsOf } from './lib/words.ts'
 
-const loads = [
-  { bytes: 4 << 10, inFlight: 64 },
-  { bytes: 4 << 20, inFlight: 16 },
-] as const
+const loads = {
+  small: { bytes: 4 << 10, inFlight: 64 },
+  large: { bytes: 4 << 20, inFlight: 16 },
+} as const
 const warmSeconds = 6
 const recycledBytesMin = 1 << 20
 
 async function main(): Promise<never> {
   const { values } = parseArgs({
     options: {
+      part: { type: 'string', default: 'small,large' },
       rounds: { type: 'string', default: '5' },
       seconds: { type: 'string', default: '3' },
       before: { type: 'string' },
     },
   })
+  const parts = wordsOf('--part', values.part, ['small', 'large'])
   const rounds = countOf('--rounds', values.rounds)
   const seconds = countOf('--seconds', values.seconds)
   return runInScratch(tmpdir(), async (scratch) => {
@@ -51,9 +53,9 @@ async function main(): Promise<never> {
       stores.push(await startHoldfast(join(scratch, 'before'), options))
     }
     const rows: Row[] = []
-    for (const load of loads) {
+    for (const part of parts) {
       for (const kind of ['put', 'get'] as const) {
-        const work: Work = { ...load, kind, seconds, write: 'all', chunks: false }
+        const work: Work = { ...loads[part], kind, seconds, write: 'all', chunks: false }
         const measured = await measureRows(stores, work, rounds, warmSeconds)
         rows.push(...measured)
         process.stdout.write(`${showRows(measured)}\n`)

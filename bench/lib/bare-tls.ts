@@ -20,6 +20,7 @@ const copies = 3
 const headBytes = 5
 const host = '127.0.0.1'
 const largeBytes = 1 << 20
+const pieceBytes = 256 << 10
 
 interface LoadTask {
   readonly ca: string
@@ -27,7 +28,26 @@ interface LoadTask {
   readonly work: Work
 }
 
+/** Writes one piece at a time. Node.js would otherwise encrypt all queued bytes at once, which is much slower. */
+function senderOf(socket: TLSSocket): (bytes: Buffer) => void {
+  const pieces: Buffer[] = []
+  const next = (): void => {
+    const [piece] = pieces
+    if (piece === undefined) return
+    socket.write(piece, () => {
+      pieces.shift()
+      next()
+    })
+  }
+  return (bytes) => {
+    const isIdle = pieces.length === 0
+    for (let at = 0; at < bytes.length; at += pieceBytes) pieces.push(bytes.subarray(at, at + pieceBytes))
+    if (isIdle) next()
+  }
+}
+
 function serve(socket: TLSSocket, payload: Buffer): void {
+  const send = senderOf(socket)
   let head: Buffer = Buffer.alloc(0)
   let left = 0
   socket.on('error', () => socket.destroy())
@@ -37,7 +57,7 @@ function serve(socket: TLSSocket, payload: Buffer): void {
         const taken = Math.min(left, piece.length - at)
         at += taken
         left -= taken
-        if (left === 0) socket.write(payload.subarray(0, 1))
+        if (left === 0) send(payload.subarray(0, 1))
         continue
       }
       const part = piece.subarray(at, at + headBytes - head.length)
@@ -45,7 +65,7 @@ function serve(socket: TLSSocket, payload: Buffer): void {
       head = Buffer.concat([head, part])
       if (head.length < headBytes) continue
       if (head[0] === 1) left = head.readUInt32LE(1)
-      else socket.write(payload.subarray(0, head.readUInt32LE(1)))
+      else send(payload.subarray(0, head.readUInt32LE(1)))
       head = Buffer.alloc(0)
     }
   })
@@ -68,6 +88,7 @@ async function dial({ ca, work }: LoadTask, port: number, payload: Buffer): Prom
   head.writeUInt32LE(work.bytes, 1)
   const socket = connect({ host, port, ca }).setNoDelay(true)
   await once(socket, 'secureConnect')
+  const send = senderOf(socket)
   const waiting: (() => void)[] = []
   let received = 0
   socket.on('data', (piece: Buffer) => {
@@ -76,8 +97,8 @@ async function dial({ ca, work }: LoadTask, port: number, payload: Buffer): Prom
   return () =>
     new Promise((done) => {
       waiting.push(done)
-      socket.write(head)
-      if (isPut) socket.write(payload)
+      send(head)
+      if (isPut) send(payload)
     })
 }
 

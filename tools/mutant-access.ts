@@ -36,8 +36,8 @@ export const access: readonly Mutant[] = [
     'true',
   ]),
   mutant('guard: a copy needs no right on its source', 'meta/access/object-rules.js', isolation, [
-    'readNeed(copy.fromBucket, copy.fromKey, copy.fromVersionId)',
-    '',
+    'needs.push(readNeed(copy.fromBucket, copy.fromKey, copy.fromVersionId))',
+    'needs.push()',
   ]),
   mutant("guard: a list continues from another user's snapshot", rules, isolation, [
     'scope.ownsCursor(request, request.index)',

@@ -1,0 +1,26 @@
+/** MinIO as one process with four drives and erasure code 2+2. In a container it refuses several processes on loopback. */
+
+import { randomBytes } from 'node:crypto'
+import { join } from 'node:path'
+import { Daemons, fetchText, freePorts, loopback } from './daemons.ts'
+import type { S3Store } from './s3-store.ts'
+
+export async function startMinio(directory: string): Promise<S3Store> {
+  const key = { accessKeyId: 'bench', secretAccessKey: randomBytes(16).toString('hex') }
+  const daemons = new Daemons(directory, {
+    MINIO_ROOT_USER: key.accessKeyId,
+    MINIO_ROOT_PASSWORD: key.secretAccessKey,
+    MINIO_STORAGE_CLASS_STANDARD: 'EC:2',
+    MINIO_UPDATE: 'off',
+    MINIO_CALLHOME_ENABLE: 'off',
+    MINIO_BROWSER: 'off',
+    // Without this, MinIO refuses drives on the root filesystem.
+    MINIO_CI_CD: '1',
+  })
+  const [port] = await freePorts(1)
+  const endpoint = `${loopback}:${port}`
+  daemons.start('minio', 'minio', ['server', '--quiet', '--address', endpoint, join(directory, 'drive{1...4}')])
+  await daemons.until('MinIO has a write quorum', () => fetchText(`http://${endpoint}/minio/health/cluster`))
+  const dataDirectories = [1, 2, 3, 4].map((drive) => join(directory, `drive${drive}`))
+  return { ...key, endpoints: [endpoint], pids: daemons.pids, dataDirectories, stop: () => daemons.stop() }
+}

@@ -1,0 +1,96 @@
+/** The benchmark's client of one bucket. It is the same for every store. */
+
+import { type IncomingMessage, request } from 'node:http'
+import { text } from 'node:stream/consumers'
+import type { S3Access } from '../peers/s3-store.ts'
+import { Connection } from './connection.ts'
+import { newPayload, type Payload } from './payload.ts'
+import { queryOf, Signer } from './signer.ts'
+
+export const bucketPath = '/bench'
+
+export interface StoredObject {
+  readonly path: string
+  readonly payload: Payload
+}
+
+/** The keys below one prefix sort by `number`. */
+export const keyOf = (prefix: string, number: number): string => `${prefix}/${String(number).padStart(9, '0')}`
+
+export function newObject(prefix: string, number: number, bytes: number): StoredObject {
+  return { path: `${bucketPath}/${keyOf(prefix, number)}`, payload: newPayload(bytes) }
+}
+
+/** The texts of all elements `name`. */
+export function elements(xml: string, name: string): string[] {
+  return Array.from(xml.matchAll(new RegExp(`<${name}>([^<]*)<`, 'g')), (match) => match[1] ?? '')
+}
+
+export class Client {
+  readonly #endpoints: readonly string[]
+  readonly #signer: Signer
+
+  constructor(access: S3Access) {
+    this.#endpoints = access.endpoints
+    this.#signer = new Signer(access)
+  }
+
+  /** Sends a request whose answer is XML or empty. Rejects unless the status is 200. */
+  async call(method: string, target: string, body = ''): Promise<string> {
+    const host = this.#endpoints[0] ?? ''
+    const headers = this.#signer.headers(method, host, target)
+    const response = await new Promise<IncomingMessage>((resolve, reject) => {
+      request(`http://${host}${target}`, { method, headers, signal: AbortSignal.timeout(120_000) }, resolve)
+        .on('error', reject)
+        .end(body)
+    })
+    const answer = await text(response)
+    if (response.statusCode !== 200) throw new Error(`${method} ${target} answered ${response.statusCode}: ${answer}`)
+    return answer
+  }
+
+  /** Opens `count` connections for the duration of `work`. */
+  async connected<T>(count: number, work: (connections: Connection[]) => Promise<T>): Promise<T> {
+    const connections = Array.from(
+      { length: count },
+      (_, index) => new Connection(this.#signer, this.#endpoints[index % this.#endpoints.length] ?? ''),
+    )
+    try {
+      return await work([...connections])
+    } finally {
+      for (const connection of connections) connection.close()
+    }
+  }
+
+  /** Stores `count` new objects below `prefix`. */
+  async fill(prefix: string, count: number, bytes: number, inFlight: number): Promise<StoredObject[]> {
+    const objects = Array.from({ length: count }, (_, number) => newObject(prefix, number, bytes))
+    const queue = objects.values()
+    const putAll = async (connection: Connection): Promise<void> => {
+      for (const { path, payload } of queue) await connection.put(path, payload)
+    }
+    await this.connected(inFlight, (connections) => Promise.all(connections.map(putAll)))
+    return objects
+  }
+
+  /** Reads the objects, which checks their content. */
+  verify(objects: readonly StoredObject[]): Promise<void> {
+    return this.connected(1, async ([connection]) => {
+      for (const { path, payload } of objects) await connection!.get(path, payload)
+    })
+  }
+
+  /** All keys below `prefix`, by ListObjectsV2 in pages of 1,000. */
+  async list(prefix: string): Promise<string[]> {
+    const keys: string[] = []
+    let token: string | undefined
+    do {
+      const from = token === undefined ? {} : { 'continuation-token': token }
+      const query = queryOf({ 'list-type': '2', 'max-keys': '1000', prefix: `${prefix}/`, ...from })
+      const page = await this.call('GET', `${bucketPath}?${query}`)
+      keys.push(...elements(page, 'Key'))
+      token = elements(page, 'IsTruncated')[0] === 'true' ? elements(page, 'NextContinuationToken')[0] : undefined
+    } while (token !== undefined)
+    return keys
+  }
+}

@@ -1,0 +1,120 @@
+/**
+ * One keep-alive connection for puts and gets. It shares the cores with the servers, so it writes HTTP itself and reads
+ * into a shared buffer. It checks the status and length of every answer, and every byte of every get.
+ */
+
+import { connect, type Socket } from 'node:net'
+import { hasAt, type Payload, piecesOf } from './payload.ts'
+import type { Signer } from './signer.ts'
+
+const readBuffer = Buffer.allocUnsafe(1 << 20)
+const silenceMs = 120_000
+const nothing: Payload = { start: 0, bytes: 0 }
+
+interface Exchange {
+  readonly what: string
+  /** The body that the answer must have. */
+  readonly expected: Payload
+  readonly resolve: (head: string) => void
+  readonly reject: (error: Error) => void
+  head: string
+  /** Bytes of the body so far. Undefined until the head is complete. */
+  received: number | undefined
+}
+
+export class Connection {
+  readonly #signer: Signer
+  readonly #endpoint: string
+  readonly #socket: Socket
+  #exchange: Exchange | undefined
+  #failure: Error | undefined
+  #stallsInBody = false
+
+  constructor(signer: Signer, endpoint: string) {
+    this.#signer = signer
+    this.#endpoint = endpoint
+    const [host, port] = endpoint.split(':') as [string, string]
+    const onread = { buffer: readBuffer, callback: (bytes: number) => this.#read(readBuffer.subarray(0, bytes)) }
+    this.#socket = connect({ host, port: Number(port), noDelay: true, timeout: silenceMs, onread })
+    this.#socket.on('error', (error) => this.#fail(error.message))
+    this.#socket.on('timeout', () => this.#fail(`the server was silent for ${silenceMs / 1000} s`))
+    this.#socket.on('close', () => this.#fail('the connection was closed'))
+  }
+
+  /** Whether the body of an answer has begun to arrive and is not complete. */
+  get isInBody(): boolean {
+    return (this.#exchange?.received ?? 0) > 0
+  }
+
+  /** Resolves with the head of the answer. Only the first `sent` bytes go out: `send` continues the body. */
+  put(target: string, payload: Payload, sent: number = payload.bytes): Promise<string> {
+    this.#socket.cork()
+    const answer = this.#request('PUT', target, `content-length: ${payload.bytes}\r\n`, nothing)
+    this.send({ start: payload.start, bytes: sent })
+    this.#socket.uncork()
+    return answer
+  }
+
+  /** The socket queues only references to the payload, so even a large one needs no backpressure. */
+  send(payload: Payload): void {
+    for (const piece of piecesOf(payload)) this.#socket.write(piece)
+  }
+
+  /** With `stalls`, the connection stops reading after the first bytes of the body. */
+  get(target: string, expected: Payload, stalls = false): Promise<string> {
+    this.#stallsInBody = stalls
+    return this.#request('GET', target, '', expected)
+  }
+
+  close(): void {
+    this.#fail('the client closed the connection')
+  }
+
+  #request(method: string, target: string, moreHeaders: string, expected: Payload): Promise<string> {
+    if (this.#failure !== undefined) return Promise.reject(this.#failure)
+    let head = `${method} ${target} HTTP/1.1\r\n${moreHeaders}`
+    const headers = this.#signer.headers(method, this.#endpoint, target)
+    for (const name in headers) head += `${name}: ${headers[name]}\r\n`
+    this.#socket.write(`${head}\r\n`, 'latin1')
+    return new Promise((resolve, reject) => {
+      this.#exchange = { what: `${method} ${target}`, expected, resolve, reject, head: '', received: undefined }
+    })
+  }
+
+  /** Returns whether to go on reading. */
+  #read(piece: Buffer): boolean {
+    const exchange = this.#exchange
+    if (exchange === undefined) return this.#fail('the server sent bytes that answer no request')
+    let body = piece
+    if (exchange.received === undefined) {
+      const text = exchange.head + piece.toString('latin1', 0, 2048)
+      const end = text.indexOf('\r\n\r\n')
+      if (end < 0) {
+        exchange.head = text
+        return piece.length <= 2048 || this.#fail('the head of the answer is too long')
+      }
+      body = piece.subarray(end + 4 - exchange.head.length)
+      exchange.head = text.slice(0, end)
+      exchange.received = 0
+      const length = Number(/\r\ncontent-length: *(\d+)/i.exec(exchange.head)?.[1])
+      if (!text.startsWith('HTTP/1.1 200')) return this.#fail(`the answer is ${text}`)
+      if (length !== exchange.expected.bytes) return this.#fail(`the length is wrong: ${exchange.head}`)
+    }
+    if (!hasAt(exchange.expected, exchange.received, body)) {
+      return this.#fail(`the content is wrong after byte ${exchange.received}`)
+    }
+    exchange.received += body.length
+    if (exchange.received < exchange.expected.bytes) return !(this.#stallsInBody && this.isInBody)
+    this.#exchange = undefined
+    exchange.resolve(exchange.head)
+    return true
+  }
+
+  #fail(reason: string): false {
+    this.#failure ??= new Error(`${this.#exchange?.what ?? 'between requests'} at ${this.#endpoint}: ${reason}`)
+    this.#exchange?.reject(this.#failure)
+    this.#exchange = undefined
+    this.#socket.destroy()
+    return false
+  }
+}

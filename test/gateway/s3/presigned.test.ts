@@ -1,5 +1,6 @@
 /** Presigned URLs, into whose query the AWS SDK moves the `x-amz-*` headers of a request. */
 
+import { createHash } from 'node:crypto'
 import {
   CopyObjectCommand,
   CreateMultipartUploadCommand,
@@ -10,6 +11,11 @@ import {
 import { getSignedUrl } from '@aws-sdk/s3-request-presigner'
 import { expect } from 'chai'
 import { useGateway } from '../../support/s3/gateway.ts'
+import { sendRaw } from '../../support/s3/requests.ts'
+
+interface Presigner {
+  presign(request: object, options: object): Promise<{ query: Record<string, string> }>
+}
 
 describe('a presigned URL with headers in its query', () => {
   const kit = useGateway()
@@ -43,6 +49,31 @@ describe('a presigned URL with headers in its query', () => {
     )
     const { Parts } = await kit.main.send(new ListPartsCommand({ ...target, UploadId }))
     expect(Parts?.map(({ Size }) => Size)).to.deep.equal(['the source'.length])
+  })
+
+  it('keeps the hash in its query, whatever header the sender adds', async () => {
+    const { host, hostname, protocol } = new URL(kit.endpoint)
+    const path = `/${target.Bucket}/${target.Key}`
+    const hash = createHash('sha256').update('signed').digest('hex')
+    const unsigned = { 'x-amz-content-sha256': 'UNSIGNED-PAYLOAD' }
+    const names = new Set(Object.keys(unsigned))
+    const request = { method: 'PUT', protocol, hostname, path, headers: { host, ...unsigned } }
+    const signer = await kit.main.config.signer()
+    const { query } = await (signer as unknown as Presigner).presign(
+      { ...request, query: { 'x-amz-content-sha256': hash } },
+      { unhoistableHeaders: names, unsignableHeaders: names },
+    )
+    const url = `${path}?${new URLSearchParams(query).toString()}`
+    const send = async (body: string, headers = {}): Promise<string | undefined> =>
+      (await sendRaw(kit.endpoint, { method: 'PUT', path: url, headers, body })).code
+    expect([await send('other', unsigned), await stored()]).to.deep.equal(['InvalidArgument', 'old'])
+    expect([await send('other'), await stored()]).to.deep.equal(['XAmzContentSHA256Mismatch', 'old'])
+    expect([await send('signed'), await stored()]).to.deep.equal([undefined, 'signed'])
+  })
+
+  it('refuses two spellings of a parameter with different values, because their order is not signed', async () => {
+    const path = `/${target.Bucket}/${target.Key}?x-amz-meta-a=1&X-Amz-Meta-A=2`
+    expect((await kit.send({ method: 'PUT', path })).code).to.equal('InvalidArgument')
   })
 
   it('refuses to append, and keeps the object', async () => {

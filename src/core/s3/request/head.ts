@@ -138,7 +138,10 @@ export function isHeaderName(name: string): boolean {
   return /^[\w!#$%&'*+.^`|~-]+$/.test(name)
 }
 
-/** The headers, and the `x-amz-*` parameters that stand for headers in a presigned URL. A real header wins. */
+/**
+ * The headers, and the `x-amz-*` parameters that stand for headers in a presigned URL. All values of one name must
+ * agree, because a signature may cover only one of them.
+ */
 export function withQueryHeaders({ headers, pairs }: Pick<RequestHead, 'headers' | 'pairs'>): HeaderValues {
   let all: Record<string, string | undefined> | undefined
   for (const [given, text] of pairs) {
@@ -149,7 +152,10 @@ export function withQueryHeaders({ headers, pairs }: Pick<RequestHead, 'headers'
       throw new S3Error('InvalidArgument', 'A query parameter cannot be used as a header.', { fields })
     }
     all ??= Object.assign(Object.create(null) as Record<string, string | undefined>, headers)
-    all[name] ??= value
+    if ((all[name] ??= value) !== value) {
+      const fields = { ArgumentName: given }
+      throw new S3Error('InvalidArgument', 'A query parameter and its header have different values.', { fields })
+    }
   }
   return all ?? headers
 }

@@ -21,6 +21,7 @@ import { parseCertificates, readPem } from '../../drivers/tls/pem.ts'
 import { StoreError } from '../../model/errors.ts'
 import type { Credentials, NodeRole } from '../../model/access/security.ts'
 import { generateKey } from '../../sdk/access/access.ts'
+import type { UserEntry } from '../../sdk/api/access-types.ts'
 import type { Store } from '../../sdk/api/types.ts'
 import { hostOf } from '../../sdk/transport/addresses.ts'
 import { authorityFiles, initCertificates, issueNodeFiles, nodeFiles } from '../certs/directory.ts'
@@ -187,8 +188,8 @@ export function s3User(dir: string): LocalUser {
 }
 
 /**
- * Gives the user the key in its file, creating both if necessary. On a secure cluster, `store` must have a meta
- * certificate. `note` is a line for the operator, if there is something to say.
+ * Gives the user the key in its file, creating both if necessary. It never changes the policies of an existing user.
+ * On a secure cluster, `store` must have a meta certificate. `note` is a line for the operator, if there is something to say.
  */
 export async function ensureUser(
   { access }: Store,
@@ -198,21 +199,33 @@ export async function ensureUser(
 ): Promise<{ readonly credentials: Credentials; readonly note?: string | undefined }> {
   const { clusterId: acceptedBy, ...credentials }: AdminKey =
     readAdminKey(path, name) ?? generateKey(createNodeEntropy())
-  const user = (await access.users.list({ signal })).find((one) => one.name === name)
+  const users = await access.users.list({ signal })
+  const holder = users.find(({ keys }) => keys.some(({ accessKeyId }) => accessKeyId === credentials.accessKeyId))
   if (acceptedBy === clusterId) {
-    const hasKey = user?.keys.some(({ accessKeyId }) => accessKeyId === credentials.accessKeyId) === true
-    if (hasKey && user?.policies.includes(policy) === true) return { credentials }
-    const problem = hasKey ? `no longer has the policy ${policy}` : 'was revoked'
+    if (holder?.policies.includes(policy) === true) return { credentials }
+    const problem = holder === undefined ? 'was revoked' : `no longer has the policy ${policy}`
     const advice = 'to get a new one, delete the file and restart "holdfast up"'
     return { credentials, note: `the ${name} key in ${path} ${problem}, and stays so: ${advice}` }
   }
-  // The file comes first: a key that only the cluster knows would be lost in a crash.
-  await writeAdminKey(path, credentials)
-  if (user === undefined) await access.users.add(name, { credentials, policies: [policy], signal })
-  else {
-    await access.keys.add(name, { credentials, signal })
-    await access.policies.attach(policy, name, { signal })
+  const owner = holder?.name ?? fittingName(users, name, policy)
+  if (holder === undefined) {
+    // The file comes first: a key that only the cluster knows would be lost in a crash.
+    await writeAdminKey(path, credentials)
+    if (users.some((user) => user.name === owner)) await access.keys.add(owner, { credentials, signal })
+    else await access.users.add(owner, { credentials, policies: [policy], signal })
   }
   await writeAdminKey(path, { ...credentials, clusterId })
-  return { credentials, note: user && `the existing user ${name} now has the policy ${policy} and the key in ${path}` }
+  if (owner === name) return { credentials }
+  return {
+    credentials,
+    note: `the user ${name} has other policies, so the key in ${path} belongs to the user ${owner}`,
+  }
+}
+
+/** The first of `name`, `name-2` and so on that is free, or whose user has `policy` and no other. */
+function fittingName(users: readonly UserEntry[], name: string, policy: string): string {
+  const taken = new Set(users.filter(({ policies }) => policies.join() !== policy).map((user) => user.name))
+  let candidate = name
+  for (let number = 2; taken.has(candidate); number++) candidate = `${name}-${number}`
+  return candidate
 }

@@ -6,8 +6,11 @@ import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { CreateBucketCommand, GetObjectCommand, PutObjectCommand, type S3Client } from '@aws-sdk/client-s3'
+import { credentials, Client as GrpcClient, Metadata } from '@grpc/grpc-js'
 import { expect } from 'chai'
 import { type ClusterFile, readClusterFile } from '../../src/main/local/cluster-file.ts'
+import { accessKeyHeader, secretKeyHeader } from '../../src/model/access/security.ts'
+import { objectsMethods } from '../../src/wire/objects-methods.ts'
 import { startUp, stopUp } from '../support/local-cluster.ts'
 import { freePort, type Running, runCli, spawnCli, until } from '../support/processes.ts'
 import { s3Client, sendRaw } from '../support/s3/requests.ts'
@@ -43,6 +46,19 @@ describe('the S3 gateway as a process', function () {
     const log = (): string => readFileSync(join(dir, 'logs', 'gateway.log'), 'utf8')
     await until('the put is in the access log', () => log().includes('"operation":"PutObject"'))
     expect(log()).to.not.include(s3.secretAccessKey)
+  })
+
+  it('serves the Objects service at the address in cluster.json', async () => {
+    const { grpc = '', accessKeyId, secretAccessKey } = file().s3!
+    const client = new GrpcClient(grpc, credentials.createInsecure())
+    const key = Metadata.fromHttp2Headers({ [accessKeyHeader]: accessKeyId, [secretKeyHeader]: secretAccessKey })
+    const { path, encodeRequest, decodeReply } = objectsMethods.stat
+    const name = Buffer.from(encodeRequest({ bucket: 'photos', key: 'a' }))
+    const replies = await client
+      .makeServerStreamRequest(path, () => name, decodeReply, {}, key)
+      .toArray()
+      .finally(() => client.close())
+    expect(replies[0]).to.include({ size: 5 })
   })
 
   it('is reported when it dies, and restarted on SIGUSR2', async () => {

@@ -47,6 +47,8 @@ export interface ClusterFile {
 /** The S3 gateway, and a key that may use all buckets. */
 export interface ClusterS3 {
   readonly endpoint: string
+  /** `host:port` of the Objects service. It speaks TLS if `endpoint` does. */
+  readonly grpc?: string | undefined
   readonly accessKeyId: string
   readonly secretAccessKey: string
   readonly pid: number

@@ -17,7 +17,7 @@ import { findPorts, isPortFree } from './ports.ts'
 import { ensureUser, gatewayFlags, gatewayId, s3User } from './secure.ts'
 import { plannedPort, type UpPlan, upHost } from './up-plan.ts'
 
-/** The gateway of a cluster whose first node is at 7400 is at 7480. */
+/** The gateway of a cluster whose first node is at 7400 is at 7480, and its Objects service at 7481. */
 const portOffset = 80
 /** Another process can take a port between the check and the gateway's start. */
 const portTries = 3
@@ -50,6 +50,7 @@ export class LocalGateway {
   readonly #say: (line: string) => void
   /** The port of the last start, so that clients keep their endpoint. */
   readonly #portBefore: number | undefined
+  readonly #grpcPortBefore: number | undefined
   #running: { readonly child: NodeProcess; readonly entry: Omit<ClusterS3, 'pid'> } | undefined
   #isStopping = false
   /** Called when `entry` has changed. */
@@ -62,6 +63,7 @@ export class LocalGateway {
     this.#say = say
     const before = readClusterFile(plan.dir)?.s3
     this.#portBefore = before && plannedPort(before.endpoint)
+    this.#grpcPortBefore = typeof before?.grpc === 'string' ? plannedPort(before.grpc) : undefined
   }
 
   /** The entry `s3` of cluster.json. */
@@ -81,25 +83,29 @@ export class LocalGateway {
       }
       const { credentials, note } = await ensureUser(store, s3User(this.#plan.dir), clusterId, signal)
       if (note !== undefined) this.#say(note)
-      const { child, port } = await this.#startOnFreePort(signal)
+      const { child, port, grpc } = await this.#startOnFreePort(signal)
       const endpoint = `${this.#plan.secure ? 'https' : 'http'}://${upHost}:${port}`
-      this.#running = { child, entry: { endpoint, ...credentials } }
+      this.#running = { child, entry: { endpoint, grpc, ...credentials } }
       this.#watch(child)
     } catch (error) {
       if (!signal.aborted) this.#say(`there is no S3 gateway: ${asStoreError(error, 'start it').message}`)
     }
   }
 
-  async #startOnFreePort(signal: AbortSignal): Promise<{ child: NodeProcess; port: number }> {
+  async #startOnFreePort(signal: AbortSignal): Promise<{ child: NodeProcess; port: number; grpc: string }> {
     const plan = this.#plan
     const taken = nodePorts(plan)
     const first = this.#portBefore ?? Math.min(plannedPort(plan.meta[0]?.address ?? '') + portOffset, 64_400)
     for (let attempt = 1; ; attempt++) {
       const [port = 0] = typeof this.#asked === 'number' ? [this.#asked] : await findPorts(upHost, first, 1, taken)
+      const firstGrpc = (port === this.#portBefore && this.#grpcPortBefore) || (port < 64_400 ? port + 1 : 64_000)
+      const [grpcPort = 0] = await findPorts(upHost, firstGrpc, 1, new Set([...taken, port]))
+      const grpc = `${upHost}:${grpcPort}`
+      const listen = ['--listen', `${upHost}:${port}`, '--grpc-listen', grpc]
       const meta = plan.meta.map(({ address }) => address).join(',')
-      const args = ['s3', '--listen', `${upHost}:${port}`, '--meta', meta, '--drain', '5s', ...gatewayFlags(plan)]
+      const args = ['s3', ...listen, '--meta', meta, '--drain', '5s', ...gatewayFlags(plan)]
       const child = new NodeProcess(gatewayId, 'gateway', args, join(plan.dir, 'logs'))
-      if (await isReady(child, port, signal)) return { child, port }
+      if (await isReady(child, port, signal)) return { child, port, grpc }
       await stopProcess(child)
       const why = child.lastLine().replace(/^holdfast: /, '')
       if (attempt === portTries || !why.includes('the port is taken')) {

@@ -53,7 +53,8 @@ const gatewayFaults: ReadonlySet<ErrorCode> = new Set(['UNAUTHENTICATED', 'PERMI
 
 /** For errors of the cluster and of authorization. As in S3, messages that name nodes are replaced. */
 export function errorForCaller(thrown: unknown): StoreError {
-  if (thrown instanceof S3Error) return new StoreError(codesByStatus[thrown.status] ?? 'INTERNAL', thrown.message)
+  if (thrown instanceof S3Error)
+    return new StoreError(codesByStatus[thrown.status] ?? 'INTERNAL', thrown.message, { cause: thrown })
   const error = asStoreError(thrown, 'serve a call')
   const { status, message } = asS3Error(error)
   if (status < 500) return error

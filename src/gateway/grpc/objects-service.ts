@@ -1,7 +1,7 @@
 /** The Objects service (proto/holdfast/v1/gateway.proto). The store has the gateway's rights, so each call authorizes first. */
 
 import { asStoreError, isStoreError, StoreError } from '../../model/errors.ts'
-import { checkBucketName, checkKey } from '../../model/names.ts'
+import { checkBucketName, checkKey, keyBytesMax } from '../../model/names.ts'
 import type { Clock } from '../../ports/clock.ts'
 import type { CallContext, Duplex, NetServer } from '../../ports/net.ts'
 import type { ObjectHead, PageEntry } from '../../sdk/api/object-types.ts'
@@ -17,6 +17,7 @@ import {
   type Lookup,
   type Reader,
 } from '../s3/objects/shared/existing-object.ts'
+import type { CallProgress, CallRecords } from './call-records.ts'
 import { CallStream } from './call-stream.ts'
 import { authenticate, errorForCaller, sourceIpOf } from './caller.ts'
 
@@ -28,10 +29,11 @@ export interface ObjectsParts {
   readonly store: Store
   readonly access: GatewayAccess
   readonly clock: Clock
+  readonly records: CallRecords
   readonly silenceMs?: number | undefined
 }
 
-type Call = Reader & Pick<S3Call, 'user' | 'bucket'>
+type Call = Reader & Pick<S3Call, 'user' | 'bucket'> & { readonly progress: CallProgress }
 type Info = holdfast.v1.ObjectInfo.$Properties
 type PutStream = CallStream<Info, holdfast.v1.PutObjectRequest>
 type GetStream = CallStream<holdfast.v1.GetObjectReply.$Properties, holdfast.v1.GetObjectRequest>
@@ -47,15 +49,24 @@ interface Target {
 /** Authenticates the caller, and runs `work` for the target. */
 type Serve = <T>(target: Target, work: (call: Call) => Promise<T>) => Promise<T>
 
-function servingOf({ store, access, clock }: ObjectsParts, context: CallContext): Serve {
+function servingOf({ store, access, clock }: ObjectsParts, context: CallContext, progress: CallProgress): Serve {
   return async ({ bucket: bucketName, key, headers = {}, query = {} }, work) => {
+    // The names are not checked yet, and must not make a log line of any length.
+    progress.bucket = bucketName.slice(0, keyBytesMax)
+    progress.key = key?.slice(0, keyBytesMax) ?? ''
     const signer = await authenticate(access, context)
+    progress.signer = signer
     checkBucketName(bucketName)
     if (key !== undefined) checkKey(key)
     const facts = { bucketName, key: key ?? '', headers, query: new Map(Object.entries(query)) }
     const connection = { isTls: context.tls !== undefined, sourceIp: sourceIpOf(context), nowMs: clock.wallMs() }
     try {
-      return await work({ ...access.authorizer({ signer, ...facts, ...connection }), store, signal: context.signal })
+      return await work({
+        ...access.authorizer({ signer, ...facts, ...connection }),
+        store,
+        signal: context.signal,
+        progress,
+      })
     } catch (error) {
       throw errorForCaller(error)
     }
@@ -82,8 +93,10 @@ function lookupOf(
 async function* contentOf(
   stream: PutStream,
   first: holdfast.v1.PutObjectRequest,
+  progress: CallProgress,
 ): AsyncGenerator<Uint8Array, void, void> {
   let { last } = first
+  progress.receivedBytes += first.data.length
   yield first.data
   for (let next = await stream.read(); next !== undefined; next = await stream.read()) {
     if (last) throw invalid('a message follows the one with "last"')
@@ -92,6 +105,7 @@ async function* contentOf(
       throw invalid('only the first message of a put may have fields other than "data" and "last"')
     }
     last = next.last
+    progress.receivedBytes += next.data.length
     yield next.data
   }
   if (!last && first.size === null)
@@ -103,7 +117,7 @@ async function put(serve: Serve, stream: PutStream, first: holdfast.v1.PutObject
   const stored = await serve({ bucket, key, headers: ifAbsent ? { 'if-none-match': '*' } : {} }, async (call) => {
     await call.authorize({ action: objectsMethods.put.permission })
     const { owner, config } = await call.bucket()
-    return call.store.put(bucket, key, contentOf(stream, first), {
+    return call.store.put(bucket, key, contentOf(stream, first, call.progress), {
       size: size ?? undefined,
       contentType: contentType || undefined,
       metadata,
@@ -129,6 +143,7 @@ function get(serve: Serve, stream: GetStream, request: holdfast.v1.GetObjectRequ
     for await (const piece of whole.range(offset, end - 1).stream()) {
       for (let at = 0; at < piece.length; at += replyBytesMax)
         await stream.write({ data: piece.subarray(at, at + replyBytesMax) })
+      call.progress.sentBytes += piece.length
     }
   })
 }
@@ -160,28 +175,30 @@ function remove(serve: Serve, name: holdfast.v1.ObjectName): Promise<holdfast.v1
   })
 }
 
+function stat(serve: Serve, name: holdfast.v1.ObjectName): Promise<Info> {
+  return serve(name, async (call) => infoOf(await authorizedHead(call, lookupOf(name, objectsMethods.stat.permission))))
+}
+
 export function bindObjects(server: NetServer, parts: ObjectsParts): void {
+  const recorded = <T>(rpc: string, context: CallContext, work: (serve: Serve) => Promise<T>): Promise<T> =>
+    parts.records.during(rpc, context, (progress) => work(servingOf(parts, context, progress)))
   const streaming =
-    <Out, In>(handle: (serve: Serve, stream: CallStream<Out, In>, first: In) => Promise<void>) =>
+    <Out, In>(rpc: string, handle: (serve: Serve, stream: CallStream<Out, In>, first: In) => Promise<void>) =>
     (duplex: Duplex<Out, In>, context: CallContext): void => {
       const stream = new CallStream(duplex, parts.clock, parts.silenceMs ?? silenceMsDefault)
-      const run = async (): Promise<void> => {
+      const run = async (serve: Serve): Promise<void> => {
         const first = await stream.read()
         if (first === undefined) throw invalid('the call has no message')
-        await handle(servingOf(parts, context), stream, first)
+        await handle(serve, stream, first)
         // The stream closes only when its end has been read.
         if ((await stream.read()) !== undefined) throw invalid('the call has more than one request')
         duplex.end()
       }
-      run().catch((error: unknown) => duplex.destroy(asStoreError(error, 'serve a call')))
+      recorded(rpc, context, run).catch((error: unknown) => duplex.destroy(asStoreError(error, 'serve a call')))
     }
-  server.stream(objectsMethods.put, streaming(put))
-  server.stream(objectsMethods.get, streaming(get))
-  server.unary(objectsMethods.stat, (name, context) =>
-    servingOf(parts, context)(name, async (call) =>
-      infoOf(await authorizedHead(call, lookupOf(name, objectsMethods.stat.permission))),
-    ),
-  )
-  server.unary(objectsMethods.list, (request, context) => list(servingOf(parts, context), request))
-  server.unary(objectsMethods.delete, (name, context) => remove(servingOf(parts, context), name))
+  server.stream(objectsMethods.put, streaming('Put', put))
+  server.stream(objectsMethods.get, streaming('Get', get))
+  server.unary(objectsMethods.stat, (name, context) => recorded('Stat', context, (serve) => stat(serve, name)))
+  server.unary(objectsMethods.list, (request, context) => recorded('List', context, (serve) => list(serve, request)))
+  server.unary(objectsMethods.delete, (name, context) => recorded('Delete', context, (serve) => remove(serve, name)))
 }

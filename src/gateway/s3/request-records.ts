@@ -1,14 +1,24 @@
 /**
- * The metrics and the access log of S3 requests.
+ * The metrics and the access log of S3 requests and of the calls of the Objects service.
  *
  * Invariant: the log has no query and no header but the user agent, because those carry signatures and keys.
  */
 
 import type { Histogram } from '../../base/histogram.ts'
 import type { S3ErrorCode } from '../../core/s3/errors.ts'
+import type { RequestHead } from '../../core/s3/request/head.ts'
 import type { Log } from '../../ports/log.ts'
 import type { Metrics } from '../../ports/metrics.ts'
-import type { Progress } from './calls.ts'
+
+/** What is known of a request, or of a call of the Objects service, at its end. */
+export interface Recorded {
+  readonly id?: string
+  readonly request: { readonly from: string; readonly method: string }
+  readonly head?: Pick<RequestHead, 'sourceIp' | 'bucket' | 'key' | 'headers'>
+  readonly operation?: { readonly name: string }
+  readonly key?: { readonly user: { readonly name: string } } | undefined
+  readonly payload?: { readonly receivedBytes: number }
+}
 
 export interface Outcome {
   /** 499 if the client left before there was an answer. */
@@ -27,7 +37,7 @@ export class RequestRecords {
     this.#accessLog = accessLog
   }
 
-  record(progress: Progress, { status, code, sentBytes }: Outcome, isSent: boolean, ms: number): void {
+  record(progress: Recorded, { status, code, sentBytes }: Outcome, isSent: boolean, ms: number): void {
     const { id, request, head, key } = progress
     const metrics = this.#metrics
     const operation = progress.operation?.name ?? 'Unknown'

@@ -10,6 +10,7 @@ import { createBatchedLog, createJsonLog } from '../../drivers/telemetry/log-jso
 import { watchMaterial } from '../../drivers/tls/reloading-material.ts'
 import { watchWebCertificate } from '../../drivers/tls/web-certificate.ts'
 import { GatewayAccess } from '../../gateway/access/gateway-access.ts'
+import { CallRecords } from '../../gateway/grpc/call-records.ts'
 import { errorXml, xmlDeclaration, xmlType } from '../../gateway/s3/answers.ts'
 import { s3Cors, s3Operations } from '../../gateway/s3/operations.ts'
 import { S3Server, type S3ServerParts } from '../../gateway/s3/server.ts'
@@ -120,6 +121,7 @@ async function listen(
     times: overrides.times,
     malformed: { type: xmlType, text: xmlDeclaration + errorXml(notHttp, { id: '' }).markup },
   })
+  const records = new CallRecords(env.clock, env.metrics, overrides.accessLog ?? accessLog?.log)
   let objects: ObjectsPort | undefined
   cleanups.push(
     () => Promise.all([server.drain(settings.drainMs), objects?.close(settings.drainMs)]),
@@ -128,11 +130,18 @@ async function listen(
   if (settings.grpcListen !== undefined) {
     const ready = (): boolean => notReady() === undefined
     const { silenceMs } = overrides
-    objects = await listenObjects(settings.grpcListen, certificate, { ...env, store, access, ready, silenceMs })
+    objects = await listenObjects(settings.grpcListen, certificate, {
+      ...env,
+      store,
+      access,
+      records,
+      ready,
+      silenceMs,
+    })
   }
   env.metrics.onScrape(() => [
     { name: 'holdfast_s3_connections', value: server.connections() },
-    { name: 'holdfast_s3_inflight_requests', value: s3.inFlight },
+    { name: 'holdfast_s3_inflight_requests', value: s3.inFlight + records.inFlight },
     { name: 'holdfast_s3_ready', value: Number(notReady() === undefined) },
   ])
   return { port: server.port, ready: (waitMs) => watch.start(waitMs), notReady, metrics }

@@ -22,8 +22,9 @@ import { authenticate } from '../../../src/gateway/grpc/caller.ts'
 import { accessKeyHeader, type Credentials, secretKeyHeader } from '../../../src/model/access/security.ts'
 import { objectsMethods } from '../../../src/wire/objects-methods.ts'
 import { testAuthority } from '../../support/certificates.ts'
-import { freePort } from '../../support/processes.ts'
-import { useGateway } from '../../support/s3/gateway.ts'
+import { recordingLog } from '../../support/fakes/recording-log.ts'
+import { freePort, until } from '../../support/processes.ts'
+import { type TestGateway, useGateway } from '../../support/s3/gateway.ts'
 
 type Message = Record<string, unknown>
 const definition = loadSync('holdfast/v1/gateway.proto', { includeDirs: [protoRoot()], longs: Number })
@@ -34,10 +35,12 @@ describe('the Objects service', () => {
   const kit = useGateway()
   let client: Client
   let bucket = ''
+  let gateway: TestGateway
+  const { log: accessLog, events } = recordingLog()
 
   before(async () => {
     const grpcListen = `127.0.0.1:${await freePort()}`
-    await kit.addGateway({ settings: { grpcListen } })
+    gateway = await kit.addGateway({ settings: { grpcListen }, accessLog })
     client = new Objects(grpcListen, credentials.createInsecure())
     bucket = await kit.bucket()
   })
@@ -93,6 +96,31 @@ describe('the Objects service', () => {
     )
   const read = async (request: Message): Promise<Buffer> =>
     Buffer.concat((await call('Get', [{ bucket, ...request }])).slice(1).map(({ data }) => data as Buffer))
+
+  it('records each call in the access log and the metrics, with the status that S3 would give it', async () => {
+    const name = { bucket, key: 'logged' }
+    await call('Put', [{ ...name, data: Buffer.from('hello'), last: true }])
+    await read(name)
+    await codeOf(call('Stat', [{ bucket, key: 'missing' }]))
+    await codeOf(call('List', [{ bucket }], kit.keys.alt))
+    await codeOf(call('Delete', [name], { ...kit.keys.main, secretAccessKey: kit.keys.alt.secretAccessKey }))
+    await call('Delete', [name])
+    await until('the calls are logged', () => events.length === 6)
+    const columns = ['operation', 'user', 'key', 'status', 'code', 'receivedBytes', 'sentBytes']
+    expect(events.map((event) => columns.map((column) => event[column]))).to.have.deep.members([
+      ['Objects.Put', 'main', 'logged', 200, undefined, 5, 0],
+      ['Objects.Get', 'main', 'logged', 200, undefined, 0, 5],
+      ['Objects.Stat', 'main', 'missing', 404, 'NoSuchKey', 0, 0],
+      ['Objects.List', 'alt', undefined, 403, 'AccessDenied', 0, 0],
+      ['Objects.Delete', undefined, 'logged', 403, 'InvalidAccessKeyId', 0, 0],
+      ['Objects.Delete', 'main', 'logged', 200, undefined, 0, 0],
+    ])
+    expect(JSON.stringify(events)).to.not.include(kit.keys.main.secretAccessKey)
+    expect(await gateway.metrics())
+      .to.include('holdfast_s3_requests_total{operation="Objects.List",status="403"} 1')
+      .and.include('holdfast_s3_sent_bytes_total 5')
+      .and.include('holdfast_s3_inflight_requests 0')
+  })
 
   it('puts, gets, describes, lists and deletes an object of several chunks', async () => {
     const content = randomBytes(9 << 20)

@@ -35,9 +35,13 @@ const policyActions: ReadonlySet<string> = new Set([
   's3:DeleteBucketPolicy',
 ])
 
+/** True if a policy that applies has a condition on the tags of existing objects. */
+export function readsObjectTags({ policies }: Subject, bucket: BucketRules | undefined): boolean {
+  return bucket?.policy?.readsObjectTags === true || policies.some((one) => one.readsObjectTags)
+}
+
 export function decide(subject: Subject, asked: AccessRequest, { bucket, object }: Target): boolean {
-  const needsTags = bucket?.policy?.readsObjectTags === true || subject.policies.some((one) => one.readsObjectTags)
-  const request = needsTags ? withTags(asked, object?.()?.tags) : asked
+  const request = readsObjectTags(subject, bucket) ? withTags(asked, object?.()?.tags) : asked
   const own = evaluate(subject.policies, request).reason
   if (own === 'explicit-deny') return false
   if (bucket === undefined) return own === 'allowed'
@@ -48,6 +52,11 @@ export function decide(subject: Subject, asked: AccessRequest, { bucket, object 
   }
   return own === 'allowed' || ownershipAllows(subject.user, request.action, bucket, object)
 }
+
+/** With `s3:PutObject`: the request makes an object, as a put, a copy and the completion of an upload do. */
+export const createsObject: Context = { 's3:ObjectCreationOperation': 'true' }
+/** With `s3:PutObject`: the request starts or fills an upload. It has no conditions that a policy could demand. */
+export const preparesObject: Context = { 's3:ObjectCreationOperation': 'false' }
 
 /** The condition keys that hold tags, such as `s3:RequestObjectTag/NAME`. */
 export function tagContext(kind: 'Existing' | 'Request', tags: Tags): Context {

@@ -5,7 +5,7 @@
 
 import { parseStoredBucketPolicy } from '../../core/auth/bucket-policy.ts'
 import { builtInPolicy, grantPolicy, parseStoredPolicy } from '../../core/auth/built-in.ts'
-import { decide } from '../../core/auth/decide.ts'
+import { createsObject, decide } from '../../core/auth/decide.ts'
 import type { BucketRules } from '../../core/auth/ownership.ts'
 import type { Policy } from '../../core/auth/policy.ts'
 import { allBucketsResource, bucketResource, type Context, objectResource } from '../../core/auth/request.ts'
@@ -94,7 +94,8 @@ export class GatewayAccess {
   async #allows(request: AuthorizerRequest, shared: Context, intent: Intent): Promise<boolean> {
     const { action, bucket: name = request.bucketName, key = request.key } = intent
     const isListing = action.startsWith('s3:ListBucket')
-    const context = { ...shared, ...(isListing && listingContext(request)), ...intent.context }
+    const ofAction = isListing ? listingContext(request) : action === 's3:PutObject' && createsObject
+    const context = { ...shared, ...ofAction, ...intent.context }
     const asked = { action, resource: resourceOf(action, name, key), context }
     const needsBucket = intent.isNewBucket !== true && action !== 's3:CreateBucket' && action !== 's3:ListAllMyBuckets'
     const decideBy = (signer: Signer | undefined, bucket: KnownBucket | undefined): boolean =>

@@ -25,12 +25,15 @@ import type { metaCalls } from '../../wire/methods.ts'
 import { configureNeeds, createConfiguredNeeds, createNeed, hideSettings, readNeeds } from './bucket-rules.ts'
 import type { CallerScope } from './caller-scope.ts'
 import { parseHandle } from './manifest-handles.ts'
-import { asGateway, type Need, onBucket, onCluster, onListing } from './rights.ts'
+import { asGateway, type Need, onBucket, onCluster, onListing, type Rights } from './rights.ts'
 import { uploadRules, withManifest } from './upload-rules.ts'
 
 export interface CallRule<Request, Reply> {
-  /** Replaces the row's permission. All needs must be allowed. Throws INVALID_ARGUMENT for a malformed name. */
-  readonly needs?: (request: Request, nowMs: number) => readonly Need[]
+  /**
+   * Replaces the row's permission. All needs must be allowed. Throws INVALID_ARGUMENT for a malformed name. Without
+   * `rights`, the needs that depend on stored objects are left out.
+   */
+  readonly needs?: (request: Request, nowMs: number, rights?: Rights) => readonly Need[]
   /** The writer lease that the request uses, which must be the caller's. 0: none. */
   readonly lease?: (request: Request) => number
   /** The request as the handler gets it, with its ids in the caller's namespace. May change it in place. */
@@ -72,7 +75,9 @@ function hideBuckets(
     buckets: (buckets ?? [])
       .filter(({ name }) => rights.seesBucket(name ?? ''))
       .map((bucket) =>
-        rights.allows(onListing(bucket.name ?? '', '')) ? bucket : { ...bucket, objects: 0, bytes: 0 },
+        rights.allows(onListing(bucket.name ?? '', ''))
+          ? bucket
+          : { ...bucket, objects: 0, bytes: 0, totalsHidden: true },
       ),
   }
 }

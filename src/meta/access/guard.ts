@@ -27,7 +27,7 @@ import type { CallRule } from './call-rules.ts'
 import { CallerScope, Scopes } from './caller-scope.ts'
 import { Freshness } from './freshness.ts'
 import { anonymous, ownerOf, type Principal } from './principal.ts'
-import { asGateway, denial, type Need, onCluster, type SharedRights } from './rights.ts'
+import { asGateway, denial, type Need, onCluster, type Rights, type SharedRights } from './rights.ts'
 
 /** Calls that may wait for a barrier. Callers without a valid credential have their own, smaller share. */
 const waitingMax = { identified: 4_096, unknown: 256 }
@@ -167,7 +167,7 @@ export class ConnectionGuard {
     if (principal.kind === 'node' && principal.role === 'storage') {
       return { error: new StoreError('PERMISSION_DENIED', 'the certificate of a storage node allows no client call') }
     }
-    const need = needsOf(call, this.#guard.deps.clock.wallMs()).find((one) => !rights.allows(one))
+    const need = needsOf(call, this.#guard.deps.clock.wallMs(), rights).find((one) => !rights.allows(one))
     if (need !== undefined) return { error: denial(principal, need), need }
     if (call.method.permission === 'writer' && !rights.mayWrite()) {
       return { error: denial(principal, anyPut), need: anyPut }
@@ -288,10 +288,12 @@ const anyPut: Need = { action: 's3:PutObject', resource: '*' }
 function needsOf<Request, Reply>(
   { method, rule, request }: GuardedCall<Request, Reply>,
   nowMs: number,
+  rights?: Rights,
 ): readonly Need[] {
   if (method.permission === 'gateway') return [asGateway]
   return (
-    rule.needs?.(request, nowMs) ?? (isAdmin(method.permission) ? [onCluster(method.permission as ClusterAction)] : [])
+    rule.needs?.(request, nowMs, rights) ??
+    (isAdmin(method.permission) ? [onCluster(method.permission as ClusterAction)] : [])
   )
 }
 

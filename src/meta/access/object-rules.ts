@@ -1,5 +1,6 @@
 /** What the calls on objects need, and what their replies may show. The actions are those that S3 asks for. */
 
+import { createsObject, preparesObject, tagContext } from '../../core/auth/decide.ts'
 import type { Context } from '../../core/auth/request.ts'
 import type { S3Action } from '../../model/access/actions.ts'
 import { StoreError } from '../../model/errors.ts'
@@ -61,38 +62,61 @@ function attributeNeeds({ bucket, key }: Named, attributes: WrittenAttributes | 
 }
 
 /** What writing a new object with these attributes needs. `more` holds further condition keys. */
-export function putNeeds(target: Named, attributes: WrittenAttributes | null, nowMs: number, more?: Context): Need[] {
+export function putNeeds(target: Named, attributes: WrittenAttributes | null, nowMs: number, more: Context): Need[] {
   const needs = [objectNeed('s3:PutObject', target.bucket, target.key), ...attributeNeeds(target, attributes)]
-  if (!attributes && more === undefined) return needs
-  const context = { ...(attributes && attributeContext(attributes, nowMs)), ...more }
+  const context = attributes ? { ...attributeContext(attributes, nowMs), ...more } : more
   return needs.map((need) => ({ ...need, context }))
 }
 
-function conditionContext(condition: holdfast.v1.Condition | null): Context | undefined {
-  if (condition?.ifAbsent === true) return { 's3:if-none-match': '*' }
+/** The condition keys of a call that makes an object. */
+export function creationContext(
+  condition: Pick<holdfast.v1.Condition, 'ifAbsent' | 'ifMatch' | 'ifS3Match'> | null,
+): Context {
+  if (condition?.ifAbsent === true) return { ...createsObject, 's3:if-none-match': '*' }
   const tag = condition?.ifS3Match || condition?.ifMatch
-  return tag ? { 's3:if-match': tag.slice(0, keyBytesMax) } : undefined
+  return tag ? { ...createsObject, 's3:if-match': tag.slice(0, keyBytesMax) } : createsObject
 }
 
 function copyContext(copy: holdfast.v1.CopyObject): Context {
   return {
-    ...conditionContext(copy.condition),
+    ...creationContext(copy.condition),
     's3:x-amz-copy-source': `${copy.fromBucket}/${copy.fromKey}`,
     's3:x-amz-metadata-directive': copy.metadata || copy.contentType !== '' ? 'REPLACE' : 'COPY',
   }
 }
 
+function sourceNeed(copy: holdfast.v1.CopyObject): Need {
+  return readNeed(copy.fromBucket, copy.fromKey, copy.fromVersionId)
+}
+
+/** What a copy needs to inherit tags: the rights to read them and to set them. */
+function inheritNeeds(copy: holdfast.v1.CopyObject): Need[] {
+  const action = copy.fromVersionId === '' ? 's3:GetObjectTagging' : 's3:GetObjectVersionTagging'
+  return [{ ...sourceNeed(copy), action }, objectNeed('s3:PutObjectTagging', copy.bucket, copy.key)]
+}
+
+/** A policy sees inherited tags as tags that the request sets. */
+function copyTargetNeeds(copy: holdfast.v1.CopyObject, nowMs: number, rights: Rights | undefined): Need[] {
+  const needs = putNeeds(copy, copy.attributes, nowMs, copyContext(copy))
+  const tags = copy.attributes?.tags ? undefined : rights?.objectOf(sourceNeed(copy))?.attributes?.tags
+  if (tags === undefined || Object.keys(tags).length === 0) return needs
+  const context = { ...needs[0]?.context, ...tagContext('Request', tags) }
+  return [...needs, ...inheritNeeds(copy)].map((need) => (need.object ? need : { ...need, context }))
+}
+
 export function commitNeeds(
   { operations }: { readonly operations: readonly holdfast.v1.ObjectOperation[] },
   nowMs: number,
+  rights?: Rights,
 ): Need[] {
   boundedCount(operations, 'operations', 1, limits.commitObjectsMax)
   const needs: Need[] = []
   for (const { put, delete: removal, copy } of operations) {
-    if (put) needs.push(...putNeeds(put, put.attributes, nowMs, conditionContext(put.condition)))
+    if (put)
+      needs.push(...putNeeds(put, put.attributes, nowMs, put.part ? preparesObject : creationContext(put.condition)))
     if (removal) needs.push(objectNeed('s3:DeleteObject', removal.bucket, removal.key))
     if (copy) needs.push(readNeed(copy.fromBucket, copy.fromKey, copy.fromVersionId))
-    if (copy) needs.push(...putNeeds(copy, copy.attributes, nowMs, copyContext(copy)))
+    if (copy) needs.push(...copyTargetNeeds(copy, nowMs, rights))
     for (const change of [put, removal, copy]) if (change) needs.push(...conditionNeeds(change, change.condition))
   }
   return needs
@@ -115,8 +139,12 @@ export function withAllowedSources<Request extends holdfast.v1.CommitRequest>(
   rights: Rights,
 ): Request {
   for (const { copy } of request.operations) {
-    const fromVersion = copy && rights.allowingVersion(readNeed(copy.fromBucket, copy.fromKey, copy.fromVersionId))
-    if (copy && fromVersion) Object.assign(copy, { fromVersion } satisfies AllowedSource)
+    if (!copy) continue
+    const source = sourceNeed(copy)
+    // A source without tags may get some before the copy is applied.
+    const mayInherit = Boolean(copy.attributes?.tags) || inheritNeeds(copy).every((need) => rights.allows(need))
+    const fromVersion = mayInherit ? rights.allowingVersion(source) : (rights.objectOf(source)?.version ?? noVersion)
+    if (fromVersion) Object.assign(copy, { fromVersion } satisfies AllowedSource)
   }
   return request
 }

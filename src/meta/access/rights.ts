@@ -1,6 +1,6 @@
 /** What a call needs, and whether its caller has that right (core/auth decides). */
 
-import { decide, type ObjectFacts, seesBucket, type Subject } from '../../core/auth/decide.ts'
+import { decide, type ObjectFacts, readsObjectTags, seesBucket, type Subject } from '../../core/auth/decide.ts'
 import type { BucketRules } from '../../core/auth/ownership.ts'
 import type { Policy } from '../../core/auth/policy.ts'
 import { mayPutAnywhere } from '../../core/auth/reach.ts'
@@ -113,23 +113,27 @@ export class Rights {
     const find = (): ObjectFacts | undefined => {
       this.hasReadObjects = true
       if (need.facts !== undefined) return need.facts
-      const record = this.#objectOf(need)
+      const record = this.objectOf(need)
       return record && (record.attributes ?? {})
     }
     return decide(this.#subject, request, { bucket: this.#shared.bucketRules(bucket), object: object && find })
   }
 
-  #objectOf({ bucket, object }: Need): ObjectRecord | undefined {
+  /** The existing object that the need names. */
+  objectOf({ bucket, object }: Need): ObjectRecord | undefined {
     return bucket === undefined ? undefined : object && this.#shared.object(bucket, object.key, object.versionId)
   }
 
   /**
-   * For an allowed need whose right comes from the object's owner, ACL or tags: the native version of that object. A put
-   * may replace it before the command is applied, so the command must name this version.
+   * For an allowed need whose decision may depend on the object's owner, ACL or tags: the native version of that object.
+   * It may change before the command is applied, so the command must name this version.
    */
   allowingVersion(need: Need): number | undefined {
-    if (!this.hasReadObjects || this.allows({ ...need, facts: {} })) return undefined
-    return this.#objectOf(need)?.version ?? noVersion
+    if (!this.hasReadObjects) return undefined
+    const bucket = need.bucket === undefined ? undefined : this.#shared.bucketRules(need.bucket)
+    // An object without tags passes a Deny that a later tag would fail.
+    if (!readsObjectTags(this.#subject, bucket) && this.allows({ ...need, facts: {} })) return undefined
+    return this.objectOf(need)?.version ?? noVersion
   }
 
   /** True if the caller may take a lease and write chunks. A new bucket can make it true without a new epoch. */

@@ -1,11 +1,12 @@
 /** The rules of the calls on multipart uploads and on the parts of objects. The actions are those that S3 asks for. */
 
+import { preparesObject } from '../../core/auth/decide.ts'
 import type { S3Action } from '../../model/access/actions.ts'
 import { StoreError } from '../../model/errors.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import type { CallerScope } from './caller-scope.ts'
 import { parseHandle } from './manifest-handles.ts'
-import { objectNeed, putNeeds, toSee, versionListNeeds } from './object-rules.ts'
+import { creationContext, objectNeed, putNeeds, toSee, versionListNeeds } from './object-rules.ts'
 import type { Need } from './rights.ts'
 
 function onUpload(action: S3Action, upload: holdfast.v1.UploadName | null): Need {
@@ -23,18 +24,22 @@ export function withManifest<Request extends { manifest: string }>(request: Requ
 export const uploadRules = {
   createUpload: {
     needs: (request: holdfast.v1.CreateUploadRequest, nowMs: number): Need[] =>
-      putNeeds(request, request.attributes, nowMs),
+      putNeeds(request, request.attributes, nowMs, preparesObject),
     request: (request: holdfast.v1.CreateUploadRequest, scope: CallerScope): holdfast.v1.CreateUploadRequest =>
       Object.assign(request, { commitId: scope.id(request.commitId, 'commit_id') }),
   },
   // The reply holds the key that a writer of parts needs.
-  getUpload: { needs: (upload: holdfast.v1.UploadName): Need[] => [onUpload('s3:PutObject', upload)] },
+  getUpload: {
+    needs: (upload: holdfast.v1.UploadName): Need[] => [
+      { ...onUpload('s3:PutObject', upload), context: preparesObject },
+    ],
+  },
   listParts: {
     needs: ({ upload }: holdfast.v1.ListPartsRequest): Need[] => [onUpload('s3:ListMultipartUploadParts', upload)],
   },
   completeUpload: {
-    needs: ({ upload, ifMatch, ifS3Match }: holdfast.v1.CompleteUploadRequest): Need[] => {
-      const write = onUpload('s3:PutObject', upload)
+    needs: ({ upload, ifAbsent, ifMatch, ifS3Match }: holdfast.v1.CompleteUploadRequest): Need[] => {
+      const write = { ...onUpload('s3:PutObject', upload), context: creationContext({ ifAbsent, ifMatch, ifS3Match }) }
       return upload && (ifMatch || ifS3Match) ? [write, toSee(upload.bucket, upload.key)] : [write]
     },
   },

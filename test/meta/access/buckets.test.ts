@@ -122,6 +122,75 @@ describe('meta guard: owners and settings of buckets', () => {
     expect(repeated.object?.version).to.equal(first.object?.version)
   })
 
+  const copyAs = (client: Client, more = {}) =>
+    client.commit(0, { copy: { fromBucket: 'mine', fromKey: 'k', bucket: 'mine', key: 'copy', ...more } })
+  const tag = (entries: Record<string, string>, client = ann) =>
+    client.call('updateObject', { ...object, commitId: kit.nextId(), tags: { entries } })
+
+  /** The code with which `call` fails if the object gets a tag between its authorization and its commit. */
+  async function taggedMeanwhile(call: () => Promise<unknown>): Promise<string> {
+    const { replicator } = kit.meta.deps
+    const propose = replicator.propose.bind(replicator)
+    await ann.put('mine', 'k')
+    replicator.propose = async (...args) => {
+      replicator.propose = propose
+      await tag({ level: 'secret' })
+      return propose(...args)
+    }
+    return (await failureOf(call())).code
+  }
+
+  it('keeps a copy and an update off an object that gets a denied tag before they are applied', async () => {
+    const Condition = { StringEquals: { 's3:ExistingObjectTag/level': 'secret' } }
+    await configure(
+      policy(
+        allow('s3:*', 'mine/*', { Principal: { AWS: 'bob' } }),
+        deny('s3:*', 'mine/*', { Principal: { AWS: 'bob' }, Condition }),
+      ),
+    )
+    expect(await taggedMeanwhile(() => copyAs(bob))).to.equal('CHANGED')
+    expect(await taggedMeanwhile(() => tag({}, bob))).to.equal('CONDITION_FAILED')
+    await ann.put('mine', 'k')
+    await Promise.all([copyAs(bob), copyAs(bob)])
+    await tag({ a: 'b' }, bob)
+  })
+
+  it('needs the rights to read and to set the tags that a copy inherits', async () => {
+    const userWith = (name: string, ...more: string[]) =>
+      kit.user(name, allow(['s3:GetObject', 's3:PutObject', 's3:DeleteObject', ...more], 'mine/*'))
+    const plain = await userWith('plain')
+    const reader = await userWith('reader', 's3:GetObjectTagging')
+    const setter = await userWith('setter', 's3:PutObjectTagging')
+    const both = await userWith('both', 's3:GetObjectTagging', 's3:PutObjectTagging')
+    expect(await taggedMeanwhile(() => copyAs(plain))).to.equal('CHANGED')
+    for (const client of [plain, reader, setter]) expect((await failureOf(copyAs(client))).code).to.equal(denied)
+    await copyAs(setter, { attributes: { tags: { entries: { a: 'b' } } } })
+    await copyAs(both)
+    const Condition = { StringEquals: { 's3:RequestObjectTag/level': 'secret' } }
+    await configure(policy(deny('s3:PutObject', 'mine/copy', { Principal: '*', Condition })))
+    expect((await failureOf(copyAs(both))).code).to.equal(denied)
+    await ann.put('mine', 'k')
+    const copy = { fromBucket: 'mine', fromKey: 'k', bucket: 'mine', key: 'moved' }
+    const move = { commitId: kit.nextId(), operations: [{ copy }, { delete: object }] }
+    const [first, repeated] = [await plain.call('commit', move), await plain.call('commit', move)]
+    expect(repeated.objects[0]?.version).to.equal(first.objects[0]?.version)
+  })
+
+  it('lets a policy demand if-absent of only the calls that create an object', async () => {
+    const Condition = { Null: { 's3:if-none-match': 'true' }, Bool: { 's3:ObjectCreationOperation': 'true' } }
+    await configure(policy(deny('s3:PutObject', 'mine/*', { Principal: '*', Condition })))
+    expect((await failureOf(ann.put('mine', 'k'))).code).to.equal(denied)
+    const { uploadId } = await ann.call('createUpload', { ...object, commitId: kit.nextId() })
+    const upload = { ...object, uploadId }
+    await ann.call('getUpload', upload)
+    const lease = await ann.lease()
+    const attributes = { s3Etag: 'ab'.repeat(16) }
+    await ann.commit(lease, { put: { ...putOf('mine', 'k', lease).put, attributes, part: { uploadId, number: 1 } } })
+    const completion = { upload, parts: [{ number: 1, ...attributes }] }
+    expect((await ann.refused('completeUpload', completion)).code).to.equal(denied)
+    await ann.call('completeUpload', { ...completion, ifAbsent: true })
+  })
+
   it("opens an object by its ACL, and ends that right with the ACL's change", async () => {
     await putWith(ann, { acl: publicRead })
     const { manifest, object: entry } = await bob.call('openObject', object)

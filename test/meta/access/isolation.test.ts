@@ -194,10 +194,12 @@ describe('meta guard: isolation of users', () => {
   describe('names', () => {
     it('lists only buckets with rights, and usage only of those that may be listed whole (security rule 4)', async () => {
       const usage = async (client: Client): Promise<string[]> =>
-        (await client.call('listBuckets', {})).buckets.map(({ name, objects, bytes }) => `${name} ${objects} ${bytes}`)
+        (await client.call('listBuckets', {})).buckets.map(
+          ({ name, objects, bytes, totalsHidden }) => `${name} ${objects} ${bytes}${totalsHidden ? ' hidden' : ''}`,
+        )
       expect(await usage(ann)).to.deep.equal(['secrets 1 10'])
       expect(await usage(bob)).to.deep.equal(['photos 0 0'])
-      expect(await usage(await kit.user('cam', 'read secrets/public/'))).to.deep.equal(['secrets 0 0'])
+      expect(await usage(await kit.user('cam', 'read secrets/public/'))).to.deep.equal(['secrets 0 0 hidden'])
       expect(await usage(await kit.user('dan', 'operator'))).to.deep.equal([])
       expect(await usage(await kit.user('eve', 'readonly'))).to.deep.equal(['photos 0 0', 'secrets 1 10'])
     })

@@ -2,8 +2,9 @@
 
 import type { Context } from '../../../core/auth/request.ts'
 import { uploadExpiry } from '../../../core/lifecycle/expiry.ts'
+import { isStoreError } from '../../../model/errors.ts'
 import type { UploadEntry, UploadName } from '../../../sdk/api/upload-types.ts'
-import type { S3Call } from '../call.ts'
+import type { Intent, S3Call } from '../call.ts'
 import { httpDate, type ResponseHeaders } from '../objects/shared/response-headers.ts'
 
 export function uploadNameOf(call: S3Call): UploadName {
@@ -11,15 +12,30 @@ export function uploadNameOf(call: S3Call): UploadName {
 }
 
 /** Only the first request states SSE-S3, so a policy that demands it must find it in the upload. */
-function contextOf(upload: UploadEntry | undefined): Context {
-  if (upload?.encryption === 'cluster') return { 's3:x-amz-server-side-encryption': 'AES256' }
-  return upload?.encryption === 'customer' ? { 's3:x-amz-server-side-encryption-customer-algorithm': 'AES256' } : {}
+const encryptionContexts: Readonly<Record<'cluster' | 'customer', Context>> = {
+  cluster: { 's3:x-amz-server-side-encryption': 'AES256' },
+  customer: { 's3:x-amz-server-side-encryption-customer-algorithm': 'AES256' },
+}
+
+/** True if the lookup found no open upload. An upload never opens again. */
+export function isClosed(lookup: Promise<UploadEntry>): Promise<boolean> {
+  return lookup.then(
+    () => false,
+    (error: unknown) => isStoreError(error) && error.details.reason === 'no-upload',
+  )
 }
 
 /** Authorizes `s3:PutObject`. The result rejects if the lookup failed, which only an authorized caller may learn. */
-export async function authorizeWrite(call: S3Call): Promise<{ readonly upload: Promise<UploadEntry> }> {
+export async function authorizeWrite(call: S3Call, step: Context): Promise<{ readonly upload: Promise<UploadEntry> }> {
   const upload = call.store.uploads.get(uploadNameOf(call), { signal: call.signal })
-  await call.authorize({ action: 's3:PutObject', context: contextOf(await upload.catch(() => undefined)) })
+  const intentFor = (encryption?: Context): Intent => ({ action: 's3:PutObject', context: { ...step, ...encryption } })
+  if (await isClosed(upload)) {
+    // Its encryption is no longer known, and a repeated completion must still get its answer.
+    for (const context of Object.values(encryptionContexts))
+      if (await call.allows(intentFor(context))) return { upload }
+  }
+  const encryption = (await upload.catch(() => undefined))?.encryption
+  await call.authorize(intentFor(encryption && encryptionContexts[encryption]))
   return { upload }
 }
 

@@ -1,5 +1,6 @@
 /** UploadPart and UploadPartCopy. A copied part passes through the gateway, because its ETag is its MD5. */
 
+import { preparesObject } from '../../../core/auth/decide.ts'
 import { S3Error } from '../../../core/s3/errors.ts'
 import { parsePartNumber } from '../../../core/s3/multipart/part-list.ts'
 import { selectCopyRange } from '../../../core/s3/objects/range.ts'
@@ -24,7 +25,7 @@ interface Content extends Pick<Payload, 'size' | 'digests'> {
 }
 
 async function targetOf(call: S3Call): Promise<Target> {
-  const found = await authorizeWrite(call)
+  const found = await authorizeWrite(call, preparesObject)
   const number = parsePartNumber(call.query.get('partNumber'))
   const customerKey = customerKeyOf(call)
   const upload = await found.upload

@@ -1,22 +1,24 @@
 /** CreateMultipartUpload, CompleteMultipartUpload and AbortMultipartUpload. */
 
+import { createsObject, preparesObject } from '../../../core/auth/decide.ts'
 import { S3Error } from '../../../core/s3/errors.ts'
 import { parsePartList } from '../../../core/s3/multipart/part-list.ts'
 import { keyEncoder } from '../../../core/s3/objects/listing.ts'
 import { element, root } from '../../../core/s3/xml.ts'
+import type { Conditions } from '../../../sdk/api/types.ts'
 import type { S3Call, S3Response } from '../call.ts'
 import { customerKeyOf, encryptionHeaders } from '../objects/shared/encryption.ts'
 import { authorizeNewObject } from '../objects/shared/new-object.ts'
 import { checksumXml, quoted, writtenHeaders } from '../objects/shared/response-headers.ts'
 import { writeConditions } from '../objects/shared/write-conditions.ts'
 import { objectDigests, requestedChecksum } from './digests.ts'
-import { abortHeaders, authorizeWrite, uploadNameOf } from './open-upload.ts'
+import { abortHeaders, authorizeWrite, isClosed, uploadNameOf } from './open-upload.ts'
 
 /** Of every part but the last. */
 const partBytesMin = 5 * 1024 * 1024
 
 export async function createMultipartUpload(call: S3Call): Promise<S3Response> {
-  const attributes = await authorizeNewObject(call)
+  const attributes = await authorizeNewObject(call, undefined, preparesObject)
   const checksum = requestedChecksum(call.headers)
   const upload = await call.store.uploads.create(call.bucketName, call.key, {
     ...attributes,
@@ -38,13 +40,26 @@ export async function createMultipartUpload(call: S3Call): Promise<S3Response> {
   }
 }
 
+/**
+ * The conditions of a repeated completion fail on the object that the first one made. A closed upload writes nothing, so
+ * the store can repeat its answer, or refuse, without them.
+ */
+async function completionConditions(call: S3Call): Promise<Conditions> {
+  try {
+    return await writeConditions(call)
+  } catch (error) {
+    if (await isClosed(call.store.uploads.get(uploadNameOf(call), { signal: call.signal }))) return {}
+    throw error
+  }
+}
+
 export async function completeMultipartUpload(call: S3Call): Promise<S3Response> {
   const { bucketName, key, headers } = call
-  await authorizeWrite(call)
+  await authorizeWrite(call, createsObject)
   const customerKey = customerKeyOf(call)
   const listed = parsePartList(await call.payload.xml('CompleteMultipartUpload'))
   const written = await call.store.uploads.complete(uploadNameOf(call), listed, {
-    ...(await writeConditions(call)),
+    ...(await completionConditions(call)),
     partBytesMin,
     customerKey,
     signal: call.signal,

@@ -12,6 +12,7 @@ import {
   GetObjectCommand,
   ListMultipartUploadsCommand,
   ListPartsCommand,
+  PutBucketPolicyCommand,
   PutObjectCommand,
   UploadPartCommand,
   type UploadPartCommandInput,
@@ -108,6 +109,44 @@ describe('S3 multipart uploads', function () {
     const outcomes = results.map((result) => (result.status === 'fulfilled' ? 'won' : (result.reason as Error).name))
     expect(outcomes.toSorted()).to.deep.equal([...Array(3).fill('PreconditionFailed'), 'won'])
     expect((await bytesOf(names[0]!)).equals(content(outcomes.indexOf('won') + 1, 10))).to.equal(true)
+  })
+
+  async function denyPuts(Bucket: string, Condition: object): Promise<void> {
+    const Resource = `arn:aws:s3:::${Bucket}/*`
+    const Statement = [{ Effect: 'Deny', Principal: '*', Action: 's3:PutObject', Resource, Condition }]
+    await kit.main.send(new PutBucketPolicyCommand({ Bucket, Policy: JSON.stringify({ Statement }) }))
+  }
+
+  it('repeats the answer to a completion with If-Match, whose own object no longer matches', async () => {
+    const name = await create()
+    const parts = [await part(name, 1, small)]
+    const { ETag: IfMatch } = await kit.main.send(new PutObjectCommand({ Bucket: name.Bucket, Key: 'a', Body: 'old' }))
+    expect(await s3Failure(complete(name, parts, { IfMatch: '"other"' }))).to.equal('412 PreconditionFailed')
+    const { ETag } = await complete(name, parts, { IfMatch })
+    expect(await complete(name, parts, { IfMatch })).to.include({ ETag })
+    expect(await s3Failure(complete({ ...name, UploadId: 'x' }, parts, { IfMatch }))).to.equal('404 NoSuchUpload')
+  })
+
+  it('repeats the answer to a completion under a policy that demands encryption', async () => {
+    const Bucket = await kit.bucket()
+    await denyPuts(Bucket, { Null: { 's3:x-amz-server-side-encryption': 'true' } })
+    const name = await create({ Bucket, ServerSideEncryption: 'AES256' })
+    const parts = [await part(name, 1, small)]
+    const { ETag } = await complete(name, parts)
+    expect(await complete(name, parts)).to.include({ ETag })
+  })
+
+  it('lets a policy demand If-None-Match of only the requests that create an object', async () => {
+    const Bucket = await kit.bucket()
+    const source = { Bucket, Key: 'source', Body: small }
+    await denyPuts(Bucket, { Null: { 's3:if-none-match': 'true' }, Bool: { 's3:ObjectCreationOperation': 'true' } })
+    expect(await s3Failure(kit.main.send(new PutObjectCommand(source)))).to.equal('403 AccessDenied')
+    await kit.main.send(new PutObjectCommand({ ...source, IfNoneMatch: '*' }))
+    const name = await create({ Bucket })
+    await kit.main.send(new UploadPartCopyCommand({ ...name, PartNumber: 2, CopySource: `${Bucket}/source` }))
+    const parts = [await part(name, 1, small)]
+    expect(await s3Failure(complete(name, parts))).to.equal('403 AccessDenied')
+    await complete(name, parts, { IfNoneMatch: '*' })
   })
 
   it('computes composite and full-object checksums from those of the parts', async () => {

@@ -50,16 +50,17 @@ function storedTagContext(headers: RequestHeaders, tags: Tags | undefined): Cont
 
 /**
  * Needs `s3:PutObject`. Tags, a lock and an ACL that shares the object each need their own action too. A policy's
- * refusal comes before that of an unsupported value, as in S3.
+ * refusal comes before that of an unsupported value, as in S3. `putContext` holds further keys for `s3:PutObject`.
  */
 export async function authorizeNewObject(
   call: S3Call,
   tags = tagsOfHeader(call.headers['x-amz-tagging']),
+  putContext?: Context,
 ): Promise<NewObject> {
   const { headers } = call
   const lock = lockOfHeaders(headers, call.nowMs)
   const context = storedTagContext(headers, tags)
-  await call.authorize({ action: 's3:PutObject', context })
+  await call.authorize({ action: 's3:PutObject', context: putContext ? { ...context, ...putContext } : context })
 
   refuseUnsupported(headers)
   const encryption = encryptionOf(call)

@@ -68,7 +68,11 @@ export function userIdOf({ name, number }: holdfast.v1.UserId.$Properties): Owne
 }
 
 export function bucketEntryOf(entry: holdfast.v1.BucketEntry): BucketEntry {
-  return { ...bucketOf(entry), ...(entry.owner && { owner: userIdOf(entry.owner) }) }
+  return {
+    ...bucketOf(entry),
+    ...(entry.owner && { owner: userIdOf(entry.owner) }),
+    ...(entry.totalsHidden && { totalsHidden: true }),
+  }
 }
 
 function detailsOf({ name, createdMs, owner, config, hidden }: holdfast.v1.BucketDetails): BucketDetails {

@@ -43,14 +43,14 @@ function Buckets({ stored }: { readonly stored: number }): VNode {
   const { canChange } = useRights()
   const [version, reload] = useReload()
   const { value, error } = useQuery<BucketsPage>('/api/buckets', version + stored)
-  const rows = (value?.buckets ?? []).map(({ name, objects, bytes, createdMs }) => ({
+  const rows = (value?.buckets ?? []).map(({ name, objects, bytes, totalsHidden, createdMs }) => ({
     key: name,
     cells: [
       <a key="name" href={linkTo('objects', name)}>
         {name}
       </a>,
-      showCount(objects),
-      showBytes(bytes),
+      totalsHidden ? '-' : showCount(objects),
+      totalsHidden ? '-' : showBytes(bytes),
       showTime(createdMs),
       ...(canChange ? [<DeleteBucket key="delete" bucket={name} reload={reload} />] : []),
     ],

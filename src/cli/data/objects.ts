@@ -53,11 +53,13 @@ interface RemoveFlags extends ListFlags, ChangeFlags {
 }
 
 async function listBuckets(run: Run): Promise<void> {
-  const buckets = await run.store.buckets.list(run.limits)
+  const buckets = (await run.store.buckets.list(run.limits)).map((bucket) =>
+    bucket.totalsHidden === true ? { ...bucket, objects: null, bytes: null } : bucket,
+  )
   const rows = buckets.map((bucket) => [
     bucket.name,
-    String(bucket.objects),
-    showBytes(bucket.bytes),
+    String(bucket.objects ?? '-'),
+    bucket.bytes === null ? '-' : showBytes(bucket.bytes),
     showTime(bucket.createdMs),
   ])
   const text = table(['BUCKET', 'OBJECTS', 'SIZE', 'CREATED'], rows, ['OBJECTS', 'SIZE'])

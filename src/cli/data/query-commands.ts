@@ -13,6 +13,7 @@ import {
   suggestBucket,
   type Surroundings,
   withCommon,
+  warn,
 } from '../context.ts'
 import { examples, plural, showBytes, showName } from '../format.ts'
 import { parseSize } from '../admin/cluster.ts'
@@ -116,7 +117,11 @@ async function du(run: Run, place: RemotePlace | undefined, flags: DuFlags): Pro
   const filter = new Filter(flags)
   async function* rows(): AsyncGenerator<Usage, void, void> {
     if (place !== undefined) return yield* usageOf(run, place, filter, Number(depth))
-    for (const { name, objects, bytes } of await run.store.buckets.list(run.limits)) {
+    for (const { name, objects, bytes, totalsHidden } of await run.store.buckets.list(run.limits)) {
+      if (totalsHidden === true) {
+        warn(run.surroundings, `${name} is left out, because you may not list all of it: name a prefix in it`)
+        continue
+      }
       // The cluster keeps the totals of whole buckets.
       if (Number(depth) === 0 && flags.rules === undefined) yield { bucket: name, prefix: '', objects, bytes }
       else yield* usageOf(run, remotePlace(name), filter, Number(depth))

@@ -95,6 +95,8 @@ export interface BucketEntry {
   readonly createdMs: number
   readonly objects: number
   readonly bytes: number
+  /** True if the caller may not list the whole bucket. `objects` and `bytes` are then 0, whatever it holds. */
+  readonly totalsHidden?: boolean | undefined
   /** Undefined if the bucket was created without a user's key. */
   readonly owner?: Owner | undefined
 }

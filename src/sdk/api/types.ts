@@ -268,7 +268,8 @@ export interface Store {
   contentTag(body: Body, options?: CallLimits): Promise<ContentTag>
   /**
    * Applies up to 128 operations atomically, on distinct keys and with at most 512 new chunks (2 GiB) in total. Returns
-   * one result per operation, in order; undefined for a delete.
+   * one result per operation, in order; undefined for a delete. A copy here moves no bytes, so a bucket with default
+   * encryption refuses a source in plain text (reason `encryption-required`): use `copy`, or a put.
    */
   commit(operations: readonly CommitOperation[], options?: CallLimits): Promise<(PutResult | undefined)[]>
   readonly buckets: Buckets

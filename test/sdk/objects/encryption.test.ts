@@ -1,6 +1,6 @@
 /** Encrypted objects through the SDK, on a simulated cluster with a master key. */
 
-import { createHash } from 'node:crypto'
+import { createHash, randomBytes } from 'node:crypto'
 import { expect } from 'chai'
 import fc from 'fast-check'
 import { concatBytes } from '../../../src/base/bytes.ts'
@@ -10,6 +10,7 @@ import { withDataKey, wrapClusterKey } from '../../../src/meta/state/object-keys
 import { StoreError } from '../../../src/model/errors.ts'
 import type { HeadOptions } from '../../../src/sdk/api/object-types.ts'
 import type { Store } from '../../../src/sdk/api/types.ts'
+import { encryptBlocks } from '../../../src/sdk/encryption/encrypt.ts'
 import { content } from '../../support/content.ts'
 import { codeOf, failureOf } from '../../support/outcomes.ts'
 import { collect, simulated, streamOf } from './kit.ts'
@@ -180,6 +181,19 @@ describe('encrypted objects', () => {
       expect([...codes]).to.have.members(['none', 'CHANGED'])
     }),
   )
+
+  it('uses a new block key for each put of a part', async () => {
+    const env = { crypto: nodeCrypto, entropy: { bytes: (length: number) => randomBytes(length), unit: () => 0 } }
+    const cipherText = async (): Promise<number[]> => {
+      const blocks = [{ bytes: content(1, 100), recycle: () => undefined }]
+      const source = { next: () => Promise.resolve(blocks.pop()) }
+      const stored = []
+      for await (const piece of encryptBlocks(env, { dataKey: otherKey, part: 1 }, source)) stored.push(...piece)
+      // The 24 bytes before the cipher text are the block's header.
+      return stored.slice(24, 124)
+    }
+    expect(await cipherText()).to.not.deep.equal(await cipherText())
+  })
 
   it('reports an object under a replaced master key as lost', () => {
     const under = (seed: number): Parameters<typeof withDataKey>[0] => ({

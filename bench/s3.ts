@@ -3,7 +3,7 @@
  *
  * Usage: npm run bench -- s3 [--stores holdfast,minio,seaweedfs,garage] [--cells put-4k,list] [--rounds 1] [--seconds 3]
  *          [--warm 5] [--workers 1]
- *        npm run bench -- s3 --part memory [--cases object,busy] [--size 10GiB] [--seconds 10] [--workers 1]
+ *        npm run bench -- s3 --part memory [--cases object,busy] [--size 10GiB] [--replicas 3] [--seconds 10]
  * bench/README.md describes the method.
  */
 
@@ -38,6 +38,7 @@ const { values } = parseArgs({
     seconds: { type: 'string' },
     warm: { type: 'string', default: '5' },
     workers: { type: 'string', default: '1' },
+    replicas: { type: 'string', default: '3' },
     size: { type: 'string', default: '10GiB' },
   },
 })
@@ -57,6 +58,7 @@ const speed = {
 const memory = {
   ...common,
   cases: [...wordsOf('--cases', values.cases, caseNames)],
+  replicas: Number(wordOf('--replicas', values.replicas, ['2', '3'])),
   objectBytes: positive('--size', values.size, parseBytes(values.size), '10GiB'),
 }
 

@@ -1,6 +1,5 @@
 /**
- * The gateway's peak memory with one large object and with many connections. Each case has a new gateway process. The
- * cluster has one storage node and so keeps one replica, which saves time and disk space.
+ * The gateway's peak memory with one large object and with many connections. Each case has a new gateway process.
  */
 
 import { table } from '../../src/cli/format.ts'
@@ -23,6 +22,8 @@ const stalledObjectBytes = 64 * mebibyte
 export interface MemoryPlan {
   readonly cases: readonly CaseName[]
   readonly objectBytes: number
+  /** The number of storage nodes. The gateway's write concern needs at least two. */
+  readonly replicas: number
   /** How long the connections are busy or stalled. */
   readonly seconds: number
   readonly workers: number
@@ -121,7 +122,7 @@ export interface MemoryRun {
 }
 
 export async function measureMemory(directory: string, plan: MemoryPlan): Promise<MemoryRun[]> {
-  const cluster = await startUp(directory, 1)
+  const cluster = await startUp(directory, plan.replicas)
   const runs: MemoryRun[] = []
   for (const name of plan.cases) {
     const gateway = await startGateway(cluster, plan.workers)
@@ -138,7 +139,7 @@ export async function measureMemory(directory: string, plan: MemoryPlan): Promis
   const rows = runs.map(({ name, what, peakMebibytes: peak }) => {
     return [name, String(peak), peak < targetMebibytes ? 'met' : 'missed', what]
   })
-  const header = ['CASE', 'PEAK MIB', `UNDER ${targetMebibytes}`, 'LOAD (ONE REPLICA)']
+  const header = ['CASE', 'PEAK MIB', `UNDER ${targetMebibytes}`, `LOAD (${plan.replicas} REPLICAS)`]
   process.stdout.write(`${table(header, rows, ['PEAK MIB'])}\n`)
   return runs
 }

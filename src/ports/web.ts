@@ -60,7 +60,9 @@ export type WebAnswer = WebPage | WebDownload | WebFeed
 export type WebHandler = (request: WebRequest) => Promise<WebAnswer>
 
 /** A request as it was sent, for a front end that verifies signatures over its bytes. */
-export interface RawWebRequest extends Pick<WebRequest, 'method' | 'body' | 'from' | 'signal'> {
+export interface RawWebRequest extends Pick<WebRequest, 'method' | 'body' | 'from'> {
+  /** Aborts if the request ends before its body is read and its answer is sent. It may outlive the request. */
+  readonly signal: AbortSignal
   /** The path and query, still encoded. */
   readonly target: string
   /** Names and values in turn. Each character is one byte. */
@@ -68,7 +70,7 @@ export interface RawWebRequest extends Pick<WebRequest, 'method' | 'body' | 'fro
   readonly isTls: boolean
   /** Sends "100 Continue" if the client waits for it. Reading the body does so too. */
   proceed(): void
-  /** Sets the function to call when `signal` aborts. `isSent` is false if the client did not get the whole answer. */
+  /** Sets the function to call when the request ends. `isSent` is false if the client did not get the whole answer. */
   onEnd(listener: (isSent: boolean) => void): void
 }
 

@@ -24,14 +24,17 @@ function escaped(text: string): string {
 }
 
 function markupOf(content: NonNullable<XmlContent>): string {
-  if (typeof content !== 'object') return escaped(String(content))
-  return 'markup' in content ? content.markup : content.map((child) => child?.markup ?? '').join('')
+  if (typeof content !== 'object') return typeof content === 'string' ? escaped(content) : String(content)
+  if ('markup' in content) return content.markup
+  let markup = ''
+  for (const child of content) markup += child?.markup ?? ''
+  return markup
 }
 
 export function element(name: string, content: XmlContent, attributes?: Readonly<Record<string, string>>): Xml {
   if (content === undefined) return { markup: '' }
-  const pairs = attributes === undefined ? [] : Object.entries(attributes)
-  const head = name + pairs.map(([key, value]) => ` ${key}="${escaped(value)}"`).join('')
+  let head = name
+  for (const key in attributes) head += ` ${key}="${escaped(attributes[key] ?? '')}"`
   return { markup: `<${head}>${markupOf(content)}</${name}>` }
 }
 

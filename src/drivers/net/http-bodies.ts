@@ -4,11 +4,15 @@
  */
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
+import { onAbort } from '../../base/async/on-abort.ts'
 import { StoreError } from '../../model/errors.ts'
 import type { WebBody } from '../../ports/web.ts'
 
 /** Progress is seen once per write, so a large piece is written in parts. */
 export const writeBytesMax: number = 128 * 1024
+/** A peer that took the last part within `fastWriteMs` gets larger parts, which need fewer system calls. */
+const fastWriteBytesMax = 1024 * 1024
+const fastWriteMs = 200
 
 export interface BodyTimes {
   /** How long the peer may send or accept nothing. */
@@ -17,33 +21,34 @@ export interface BodyTimes {
   readonly smallBodyMs: number
 }
 
-/** Rejects with TIMEOUT after `ms`, or with the signal's reason. */
-function waitForPeer<T>(work: Promise<T>, ms: number, signal: AbortSignal): Promise<T> {
+/** Waits for the `done` of `start`. Rejects with its error, with TIMEOUT after `ms`, or with the signal's reason. */
+function waitForPeer(start: (done: (error?: unknown) => void) => void, ms: number, signal: AbortSignal): Promise<void> {
   return new Promise((resolve, reject) => {
-    const release = (): void => {
+    if (signal.aborted) return reject(signal.reason)
+    const done = (error?: unknown): void => {
       clearTimeout(timer)
-      signal.removeEventListener('abort', onAbort)
+      stopListening()
+      if (error) reject(error)
+      else resolve()
     }
-    const fail = (error: unknown): void => {
-      release()
-      reject(error)
-    }
-    const onAbort = (): void => fail(signal.reason)
-    const timer = setTimeout(() => fail(new StoreError('TIMEOUT', 'the HTTP client has stalled')), ms)
-    signal.addEventListener('abort', onAbort)
-    if (signal.aborted) onAbort()
-    work.finally(release).then(resolve, reject)
+    const timer = setTimeout(() => done(new StoreError('TIMEOUT', 'the HTTP client has stalled')), ms)
+    const stopListening = onAbort(signal, () => done(signal.reason))
+    start(done)
   })
 }
 
 /** Resolves when the request has more to read, has ended or is destroyed. */
-function waitForInput(request: IncomingMessage, ms: number, signal: AbortSignal): Promise<void> {
+async function waitForInput(request: IncomingMessage, ms: number, signal: AbortSignal): Promise<void> {
   let wake = (): void => undefined
-  const input = new Promise<void>((resolve) => {
-    wake = resolve
-  })
-  request.on('readable', wake).on('close', wake)
-  return waitForPeer(input, ms, signal).finally(() => request.off('readable', wake).off('close', wake))
+  const listen = (done: () => void): void => {
+    wake = () => done()
+    request.on('readable', wake).on('close', wake)
+  }
+  try {
+    await waitForPeer(listen, ms, signal)
+  } finally {
+    request.off('readable', wake).off('close', wake)
+  }
 }
 
 /** `onRead` is called before the first read. */
@@ -95,14 +100,16 @@ export async function sendBody(
   { stallMs }: BodyTimes,
 ): Promise<void> {
   let sent = 0
+  let partBytes = writeBytesMax
   for await (const piece of pieces) {
     sent += piece.length
     if (length !== undefined && sent > length) break
-    for (let at = 0; at < piece.length; at += writeBytesMax) {
-      const written = new Promise<void>((resolve, reject) => {
-        response.write(piece.subarray(at, at + writeBytesMax), (error) => (error ? reject(error) : resolve()))
-      })
-      await waitForPeer(written, stallMs, signal)
+    for (let at = 0; at < piece.length; ) {
+      const part = piece.subarray(at, at + partBytes)
+      const startMs = performance.now()
+      await waitForPeer((done) => response.write(part, done), stallMs, signal)
+      partBytes = performance.now() - startMs < fastWriteMs ? fastWriteBytesMax : writeBytesMax
+      at += part.length
     }
   }
   if (length !== undefined && sent !== length)

@@ -66,6 +66,19 @@ function exchangesOf(socket: Duplex): Set<Exchange> {
   return exchanges
 }
 
+/** For each connection, a controller that has not aborted and that no request uses. */
+const spareControllers = new WeakMap<Duplex, AbortController>()
+
+export interface ExchangeOptions {
+  readonly times: BodyTimes
+  /**
+   * The signal of a request that ends normally does not abort, and the next request of the connection gets it. Creating,
+   * aborting and collecting a signal costs a tenth of a small request.
+   */
+  readonly reusesSignals: boolean
+  readonly awaitsContinue: boolean
+}
+
 export class Exchange implements RawWebRequest {
   readonly method: string
   readonly target: string
@@ -77,14 +90,19 @@ export class Exchange implements RawWebRequest {
   readonly request: IncomingMessage
   readonly #response: ServerResponse
   readonly #times: BodyTimes
-  readonly #ended = new AbortController()
+  readonly #ended: AbortController
+  readonly #reusesSignal: boolean
   readonly #siblings: Set<Exchange>
   #awaitsContinue: boolean
   #listener: ((isSent: boolean) => void) | undefined
   #stallTimer: NodeJS.Timeout | undefined
 
-  constructor(request: IncomingMessage, response: ServerResponse, times: BodyTimes, awaitsContinue: boolean) {
+  constructor(request: IncomingMessage, response: ServerResponse, options: ExchangeOptions) {
     const { socket } = request
+    const { times } = options
+    this.#ended = spareControllers.get(socket) ?? new AbortController()
+    spareControllers.delete(socket)
+    this.#reusesSignal = options.reusesSignals
     this.method = request.method ?? 'GET'
     this.target = request.url ?? '/'
     this.rawHeaders = request.rawHeaders
@@ -96,7 +114,7 @@ export class Exchange implements RawWebRequest {
     this.request = request
     this.#response = response
     this.#times = times
-    this.#awaitsContinue = awaitsContinue
+    this.#awaitsContinue = options.awaitsContinue
     this.#siblings = exchangesOf(socket).add(this)
     const destroy = (): void => void response.destroy()
     request.on('error', destroy)
@@ -120,8 +138,11 @@ export class Exchange implements RawWebRequest {
   end(): void {
     if (!this.#siblings.delete(this)) return
     clearTimeout(this.#stallTimer)
-    this.#ended.abort(endedReason)
-    this.#listener?.(this.#response.writableFinished)
+    const { socket, complete } = this.request
+    const isSent = this.#response.writableFinished
+    if (this.#reusesSignal && isSent && complete && !socket.destroyed) spareControllers.set(socket, this.#ended)
+    else this.#ended.abort(endedReason)
+    this.#listener?.(isSent)
   }
 
   /** Never rejects. `isLast` tells whether the connection should close after the answer. */

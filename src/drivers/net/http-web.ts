@@ -41,6 +41,7 @@ export interface WebServer extends HttpServer {
 interface Audience extends Pick<HttpUse, 'purpose' | 'whenTaken' | 'connectionsMax'> {
   readonly tlsVersionMin: SecureVersion
   readonly options?: ServerOptions
+  readonly reusesSignals?: boolean
   /** Adds listeners. `serve` handles a request whose client does not wait for "100 Continue". */
   readonly prepare?: (server: Server, serve: RequestListener) => void
 }
@@ -81,11 +82,12 @@ async function listen(
   const sockets = new Set<Duplex>()
   let server: Server
   let isDraining = false
+  const reusesSignals = audience.reusesSignals === true
   const isLast = (): boolean => isDraining
   const serving =
     (awaitsContinue: boolean): RequestListener =>
     (request, response) => {
-      new Exchange(request, response, times, awaitsContinue).run(handler, isLast).catch(() => response.destroy())
+      new Exchange(request, response, { times, reusesSignals, awaitsContinue }).run(handler, isLast).catch(() => response.destroy())
     }
   const create: HttpUse['create'] = (limits, onRequest) => {
     const options = { ...limits, requestTimeout: 0, ...audience.options }
@@ -159,6 +161,7 @@ export function listenRawWeb(
     connectionsMax,
     whenTaken: ': give another --listen',
     tlsVersionMin: 'TLSv1.2',
+    reusesSignals: true,
     options: { keepAliveTimeout: idleMs, maxHeaderSize: headerBytesMax },
     prepare: (server, serve) => {
       server.on('checkExpectation', serve).on('clientError', ({ code }: NodeJS.ErrnoException, socket) => {

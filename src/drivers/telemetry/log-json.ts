@@ -39,7 +39,8 @@ function create(threshold: number, fields: LogFields, write: (line: string) => v
   function emit(level: LogLevel, event: string, more: LogFields | undefined): void {
     if (logLevels.indexOf(level) < threshold) return
     const own = { time: new Date().toISOString(), level, event }
-    write(`${JSON.stringify({ ...own, ...fields, ...more, ...own })}\n`)
+    // Spreads would take several times as long, which shows in an access log.
+    write(`${JSON.stringify(Object.assign({}, own, fields, more, own))}\n`)
   }
   return {
     debug: (event, more) => emit('debug', event, more),

@@ -2,6 +2,7 @@
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Duplex } from 'node:stream'
+import { merged } from '../../base/merged.ts'
 import { StoreError } from '../../model/errors.ts'
 import type { FeedReader, RawWebRequest, WebAnswer, WebBody, WebFeed, WebStream } from '../../ports/web.ts'
 import { type BodyTimes, type OutgoingBody, requestBody, sendBody, writeBytesMax } from './http-bodies.ts'
@@ -172,7 +173,7 @@ export class Exchange implements RawWebRequest {
     const hasNoBody = status === 204 || status === 304
     // The length comes last, because Node re-encodes a Content-Disposition that follows it.
     const hasLength = body.length !== undefined && !hasNoBody
-    response.writeHead(status, hasLength ? { ...headers, 'content-length': body.length } : headers)
+    response.writeHead(status, hasLength ? merged(headers, { 'content-length': body.length }) : headers)
     if (this.method === 'HEAD' || hasNoBody) response.end()
     else if ('pieces' in content || content.length > writeBytesMax)
       return sendBody(response, body, this.signal, this.#times)

@@ -30,8 +30,8 @@ const headerKeys: readonly (readonly [string, string])[] = [
 const authTypes = { header: 'REST-HEADER', query: 'REST-QUERY-STRING', form: 'POST' } as const
 
 export function requestContext(request: RequestFacts, user: Owner | undefined): Context {
-  const { headers, query, signature, nowMs } = request
-  const context: Record<string, Context[string]> = contextOf({ ...request, user })
+  const { headers, query, signature, nowMs, sourceIp, isTls } = request
+  const context: Record<string, Context[string]> = contextOf({ user, sourceIp, isTls, nowMs })
   for (const [key, header] of headerKeys) if (headers[header] !== undefined) context[key] = headers[header]
   const source = headers['x-amz-copy-source']
   if (source !== undefined) context['s3:x-amz-copy-source'] = plainSource(source)

@@ -3,6 +3,7 @@
  * values that are at most a second old, and reloads them before it denies.
  */
 
+import { merged } from '../../base/merged.ts'
 import { parseStoredBucketPolicy } from '../../core/auth/bucket-policy.ts'
 import { builtInPolicy, grantPolicy, parseStoredPolicy } from '../../core/auth/built-in.ts'
 import { createsObject, decide } from '../../core/auth/decide.ts'
@@ -95,7 +96,7 @@ export class GatewayAccess {
     const { action, bucket: name = request.bucketName, key = request.key } = intent
     const isListing = action.startsWith('s3:ListBucket')
     const ofAction = isListing ? listingContext(request) : action === 's3:PutObject' && createsObject
-    const context = { ...shared, ...ofAction, ...intent.context }
+    const context = merged(shared, { ...ofAction, ...intent.context })
     const asked = { action, resource: resourceOf(action, name, key), context }
     const needsBucket = intent.isNewBucket !== true && action !== 's3:CreateBucket' && action !== 's3:ListAllMyBuckets'
     const decideBy = (signer: Signer | undefined, bucket: KnownBucket | undefined): boolean =>

@@ -9,6 +9,7 @@ import { PauseAwareClock } from '../../base/async/pause-aware-clock.ts'
 import { ChurnMap } from '../../base/churn-map.ts'
 import { DeadlineTimer } from '../../base/async/deadline-timer.ts'
 import { onAbort } from '../../base/async/on-abort.ts'
+import { merged } from '../../base/merged.ts'
 import { StoreError, withOutcome } from '../../model/errors.ts'
 import type { Clock } from '../../ports/clock.ts'
 import type { Env } from '../../ports/env.ts'
@@ -216,7 +217,7 @@ export async function askLink<K extends SessionCall>(
     readonly waitedMs?: number | undefined
   },
 ): Promise<MetaReplyOf<K>> {
-  const message: Record<string, unknown> = { ...options.ticket }
+  const message: Record<string, unknown> = merged({}, options.ticket ?? {})
   if (options.trace !== undefined) {
     const { number, context } = options.trace
     message['trace'] = number

@@ -7,6 +7,7 @@
 
 import { Semaphore } from '../../base/async/semaphore.ts'
 import { toHex } from '../../base/bytes.ts'
+import { merged } from '../../base/merged.ts'
 import { asStoreError, type Outcome, type StoreError, withOutcome } from '../../model/errors.ts'
 import { limits } from '../../model/limits.ts'
 import type { holdfast } from '../../wire/messages.ts'
@@ -344,6 +345,6 @@ function resultsOf(operations: readonly CommitOperation[], reply: Answer): (Writ
     const entry = Object.assign(objectOf(object, bucket), factsOf(object))
     if (!('put' in operation) || entry.chunks === 0) return entry
     const zones = reply.zones[at] ?? 0
-    return zones === 0 ? { ...entry, durable: reply.durable } : { ...entry, durable: reply.durable, zones }
+    return merged(entry, zones === 0 ? { durable: reply.durable } : { durable: reply.durable, zones })
   })
 }

@@ -8,6 +8,7 @@
 
 import { assert } from '../../../base/assert.ts'
 import { toHex } from '../../../base/bytes.ts'
+import { merged } from '../../../base/merged.ts'
 import { checkBucketName, quote } from '../../../model/names.ts'
 import { s3Version } from '../../../model/objects/attributes.ts'
 import { limits } from '../../../model/limits.ts'
@@ -257,7 +258,10 @@ function store(tx: Transaction, body: CommitBody, planned: Planned, position: nu
       (attributes?.encryption?.plainSize ?? 0) <= record.size,
       'the plain text is longer than its chunks: send its size',
     )
-    return { written: putCurrent(tx, slot, attributes === undefined ? record : { ...record, attributes }), durable }
+    return {
+      written: putCurrent(tx, slot, attributes === undefined ? record : merged(record, { attributes })),
+      durable,
+    }
   }
   const durable = Number.MAX_SAFE_INTEGER
   if (operation.kind === 'delete') {

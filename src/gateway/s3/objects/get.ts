@@ -1,5 +1,6 @@
 /** GetObject and HeadObject. */
 
+import { merged } from '../../../base/merged.ts'
 import type { ByteRange } from '../../../core/object/range.ts'
 import { S3Error } from '../../../core/s3/errors.ts'
 import { failedCondition, preconditionFailed, rangeApplies } from '../../../core/s3/objects/conditions.ts'
@@ -93,7 +94,7 @@ export async function getObject(call: S3Call): Promise<S3Response> {
     throw new S3Error('InvalidRequest', 'Request specific response headers cannot be used for anonymous GET requests')
   }
   const partNumber = partNumberOf(call)
-  const lookup: Lookup = { ...versionNameOf(call), action: 's3:GetObject', customerKey: readingKeyOf(call) }
+  const lookup: Lookup = merged(versionNameOf(call), { action: 's3:GetObject', customerKey: readingKeyOf(call) })
   const { head, object, part }: Opened & { part?: Selection } =
     partNumber === undefined ? await open(call, lookup) : await openPart(call, lookup, partNumber)
 

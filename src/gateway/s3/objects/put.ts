@@ -12,10 +12,10 @@ export async function putObject(call: S3Call): Promise<S3Response> {
   if (call.query.has('versionId')) throw new S3Error('InvalidArgument', 'This operation does not accept a version id')
   const { createdMs } = await call.bucket()
   const written = await call.store.put(call.bucketName, call.key, payload.stream(), {
-    ...attributes,
-    ...(await writeConditions(call)),
     size: payload.size,
     signal: call.signal,
+    ...attributes,
+    ...(await writeConditions(call)),
     digests: async () => {
       // The client decides how long its body takes, and the name may belong to another user's bucket by now.
       if ((await call.bucket()).createdMs !== createdMs) await authorizeNewObject(call)

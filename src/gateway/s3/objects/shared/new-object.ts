@@ -76,5 +76,5 @@ export async function authorizeNewObject(
     lock.legalHold !== undefined && 's3:PutObjectLegalHold',
   ]
   for (const action of further) if (action) await call.authorize({ action, context })
-  return { ...describedBy(headers), ...lock, tags, owner, acl, encryption }
+  return { tags, owner, acl, encryption, ...describedBy(headers), ...lock }
 }

@@ -19,16 +19,21 @@ export type XmlContent = string | number | boolean | Xml | readonly (Xml | undef
 
 const entities: Readonly<Record<string, string>> = { '&': '&amp;', '<': '&lt;', '>': '&gt;', '"': '&quot;' }
 
+const plainText = /^[\w./:-]*$/
+
 function escaped(text: string): string {
+  if (plainText.test(text)) return text
   return text.replaceAll(/[&<>"]|[^\t\n -\uffff]/g, (one) => entities[one] ?? `&#x${one.charCodeAt(0).toString(16)};`)
 }
 
 function markupOf(content: NonNullable<XmlContent>): string {
   if (typeof content !== 'object') return typeof content === 'string' ? escaped(content) : String(content)
-  if ('markup' in content) return content.markup
-  let markup = ''
-  for (const child of content) markup += child?.markup ?? ''
-  return markup
+  return 'markup' in content ? content.markup : content.map((child) => child?.markup ?? '').join('')
+}
+
+/** `text` between quotation marks. Faster than escaping the marks, which shows in a listing's ETags. */
+export function inQuotes(text: string): Xml {
+  return { markup: `&quot;${escaped(text)}&quot;` }
 }
 
 export function element(name: string, content: XmlContent, attributes?: Readonly<Record<string, string>>): Xml {

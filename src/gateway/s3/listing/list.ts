@@ -3,10 +3,10 @@
 import { S3Error } from '../../../core/s3/errors.ts'
 import { ownerXml } from '../../../core/s3/objects/acl.ts'
 import { continuationToken, keyEncoder, keyOfToken, pageLimitOf } from '../../../core/s3/objects/listing.ts'
-import { element, root, type Xml } from '../../../core/s3/xml.ts'
+import { element, inQuotes, root, type Xml } from '../../../core/s3/xml.ts'
 import type { Page, PageEntry, PageOptions, VersionEntry } from '../../../sdk/api/object-types.ts'
 import type { S3Call, S3Response } from '../call.ts'
-import { isoDate, quoted } from '../objects/shared/response-headers.ts'
+import { isoDate } from '../objects/shared/response-headers.ts'
 
 /** What the three listings share. */
 interface Listing<Entry> {
@@ -56,7 +56,7 @@ async function list<Entry>(
 
 function contentXml({ s3Etag, size, checksum }: PageEntry): Xml[] {
   return [
-    element('ETag', quoted(s3Etag)),
+    element('ETag', inQuotes(s3Etag)),
     element('ChecksumAlgorithm', checksum?.algorithm),
     element('ChecksumType', checksum?.type),
     element('Size', size),

@@ -7,18 +7,20 @@
  * Nothing is written outside the root: names are checked as keys, and no link below the root is followed.
  */
 
-import type { Stats } from 'node:fs'
+import { lstatSync, type Stats } from 'node:fs'
 import { chmod, lstat, mkdir, rename, stat, utimes } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { StoreError } from '../../../model/errors.ts'
 import { checkStrictKey } from '../../../model/names.ts'
 import { fileError, makeDirectory } from './files.ts'
 import { type Attributes, utimesValue } from './attributes.ts'
+import { blocking } from './blocking.ts'
 import { forEachBounded, Spool, uninterrupted } from '../transfer/bounded.ts'
 import { type FileItem, walk } from '../transfer/entries.ts'
 import type { Filter } from '../filter.ts'
 import { flushAll, flushDirectory, flushFile } from './flush.ts'
 import { encodeName, joinPath, quotePath } from './names.ts'
+import { smallFileBytes, writeSmallTemporary } from './small-files.ts'
 import { type Directory, discard, permitted, removeLeftovers, type TemporaryFile, writeTemporary } from './temporary.ts'
 
 /** A batch ends at the first of these bounds. They limit the extra disk space, and the work that a killed run loses. */
@@ -48,7 +50,9 @@ function inTheWay(path: string, what: string, advice = 'move it away'): StoreErr
   return new StoreError('IO', `${quotePath(path)} is ${what}: ${advice}`, { outcome: 'definite' })
 }
 
-function ifPresent(path: string): Promise<Stats | undefined> {
+async function ifPresent(path: string): Promise<Stats | undefined> {
+  const found = await blocking.attempt(() => ({ stats: lstatSync(encodeName(path), { throwIfNoEntry: false }) }))
+  if (found !== undefined) return found.stats
   return lstat(encodeName(path)).catch((error: NodeJS.ErrnoException) => {
     if (error.code !== 'ENOENT') throw error
     return undefined
@@ -155,9 +159,10 @@ export class DirectoryWriter {
       if (isHeld) await this.#checkReplaceable(blockedBy ?? name, blockedBy === undefined)
       else if (old?.isFile() === false) throw inTheWay(path, 'something that is not a file')
       if (this.#options.dryRun) return
-      const written = await writeTemporary(directory, pieces, attributes, isHeld ? undefined : old)
+      const write = size <= smallFileBytes ? writeSmallTemporary : writeTemporary
+      const written = await write(directory, pieces, attributes, isHeld ? undefined : old)
       if (!written.hasAttributes) this.#warnOfAttributes()
-      const staged = { ...written, name, size, dev: directory.dev }
+      const staged = { name, size, dev: directory.dev, ...written }
       if (isHeld) this.#held.push(staged)
       else await this.#add(staged)
     } catch (error) {

@@ -13,7 +13,7 @@ import { dirname, isAbsolute, sep } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import { type ErrorCode, isStoreError, StoreError } from '../../../model/errors.ts'
-import type { FillSource } from '../../../sdk/api/types.ts'
+import type { Body, FillSource } from '../../../sdk/api/types.ts'
 import { type Attributes, attributesOfFile } from './attributes.ts'
 import { flushDirectory, flushFile } from './flush.ts'
 import { decodeName, encodeName, quotePath } from './names.ts'
@@ -54,6 +54,17 @@ export interface SourceFile {
   /** Reads from the start. A pipe can be read only once. */
   body(): FillSource
   close(): Promise<void>
+}
+
+/** A file as the SDK takes it. */
+export interface Source extends Pick<SourceFile, 'size' | 'attributes'> {
+  readonly body: Body
+}
+
+/** The SDK can read a file of known size again, and so repeat its put. */
+export function sourceOf(file: SourceFile): Source {
+  const { size, attributes } = file
+  return { size, attributes, body: size === undefined ? file.body() : () => file.body() }
 }
 
 /** True for a file that reports size 0 but has content, as in /proc. */

@@ -103,18 +103,23 @@ export interface TemporaryFile {
   readonly isFlushed: boolean
 }
 
+/** A new name in `directory`. */
+export function temporaryPath(directory: Directory): string {
+  const stem = `.holdfast-${thisHost}-${process.pid}-${thisRun}-${created++}`
+  return joinPath(directory.path, `${stem}-${checksum(`${stem}/${directory.ino}`)}.part`)
+}
+
 /**
  * Writes a temporary file in `directory`, and removes it on failure. Without a mode in `attributes` it gets the mode of
  * `old`, the file it will replace, or else the default mode.
  */
 export async function writeTemporary(
   directory: Directory,
-  pieces: AsyncIterable<Uint8Array>,
+  pieces: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
   attributes: Attributes,
   old: Stats | undefined,
 ): Promise<TemporaryFile> {
-  const stem = `.holdfast-${thisHost}-${process.pid}-${thisRun}-${created++}`
-  const path = joinPath(directory.path, `${stem}-${checksum(`${stem}/${directory.ino}`)}.part`)
+  const path = temporaryPath(directory)
   // Nobody else may open the file before it has its final mode.
   const handle = await open(encodeName(path), 'wx', old === undefined && attributes.mode === undefined ? 0o666 : 0o600)
   try {

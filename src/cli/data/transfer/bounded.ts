@@ -22,7 +22,13 @@ export async function forEachBounded<T>(
   const onOuter = (): void => controller.abort(outer.reason)
   if (outer.aborted) onOuter()
   else outer.addEventListener('abort', onOuter, { once: true })
-  const running = new Set<Promise<void>>()
+  let running = 0
+  let onEnd = (): void => undefined
+  const oneEnded = (): Promise<void> => new Promise((resolve) => (onEnd = resolve))
+  const ended = (): void => {
+    running--
+    onEnd()
+  }
   let failure: StoreError | undefined
   const fail = (error: unknown): void => {
     failure ??= asStoreError(error, 'transfer')
@@ -31,16 +37,16 @@ export async function forEachBounded<T>(
   try {
     for await (const item of items) {
       if (controller.signal.aborted) break
-      const one: Promise<void> = work(item, controller.signal)
-        .catch(fail)
-        .finally(() => running.delete(one))
-      running.add(one)
-      if (running.size >= atOnce) await Promise.race(running)
+      work(item, controller.signal).then(ended, (error: unknown) => {
+        fail(error)
+        ended()
+      })
+      if (++running >= atOnce) await oneEnded()
     }
   } catch (error) {
     fail(error)
   }
-  await Promise.all(running)
+  while (running > 0) await oneEnded()
   outer.removeEventListener('abort', onOuter)
   if (failure !== undefined) throw failure
   if (outer.aborted) throw asStoreError(outer.reason, 'transfer')

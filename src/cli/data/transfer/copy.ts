@@ -2,12 +2,13 @@
 
 import { lstat, rmdir, unlink } from 'node:fs/promises'
 import { dirname } from 'node:path'
+import { merged } from '../../../base/merged.ts'
 import { StoreError } from '../../../model/errors.ts'
 import { limits } from '../../../model/limits.ts'
 import { quote } from '../../../model/names.ts'
 import { nativeS3Etag } from '../../../model/objects/attributes.ts'
 import type { Conditions, PutOptions, PutResult, Store, StoredObject, StoredVersion } from '../../../sdk/api/types.ts'
-import { fileError, type SourceFile } from '../local/files.ts'
+import { fileError, type Source } from '../local/files.ts'
 import type { Progress } from '../../progress.ts'
 import { type Attributes, attributesOfObject, withAttributes } from '../local/attributes.ts'
 import { stampOf } from './entries.ts'
@@ -35,12 +36,11 @@ export function progressOf(progress: Progress): (bytes: number) => void {
 }
 
 /** Stores a file with its mode and modification time. */
-export function upload(file: SourceFile, to: Destination, warn: (text: string) => void): Promise<PutResult> {
+export function upload(file: Source, to: Destination, warn: (text: string) => void): Promise<PutResult> {
   const { metadata, isComplete } = withAttributes(to.options.metadata ?? {}, file.attributes)
   if (!isComplete) warn('--metadata leaves no room for the mode or the modification time, so they are not stored')
-  const body = file.size === undefined ? file.body() : () => file.body()
   const onProgress = progressOf(to.progress)
-  return to.store.put(to.bucket, to.key, body, { ...to.options, metadata, size: file.size, onProgress })
+  return to.store.put(to.bucket, to.key, file.body, merged(to.options, { metadata, size: file.size, onProgress }))
 }
 
 export async function* readObject(object: StoredObject, progress: Progress): AsyncGenerator<Uint8Array, void, void> {

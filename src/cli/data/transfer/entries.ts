@@ -5,12 +5,13 @@
  * transferred is still listed, as skipped or failed: the caller must never take it for absent.
  */
 
-import type { Dirent, Stats } from 'node:fs'
+import { type Dirent, lstatSync, type Stats } from 'node:fs'
 import { lstat, readdir, stat } from 'node:fs/promises'
 import { StoreError } from '../../../model/errors.ts'
 import type { ObjectEntry, Store } from '../../../sdk/api/types.ts'
 import { fileError } from '../local/files.ts'
 import { type Attributes, attributesOfFile } from '../local/attributes.ts'
+import { blocking } from '../local/blocking.ts'
 import type { Filter } from '../filter.ts'
 import { decodeName, encodeName, joinPath, notUtf8, quotePath } from '../local/names.ts'
 import type { Place } from '../places.ts'
@@ -59,7 +60,7 @@ export function stampOf({ dev, ino, size, mtimeMs, mode }: Stats): string {
 /** Examines a path that is not a directory. A link to a file counts as that file. */
 export async function fileEntry(name: string, path: string, root?: string): Promise<Entry> {
   try {
-    const own = await lstat(encodeName(path))
+    const own = (await blocking.attempt(() => lstatSync(encodeName(path)))) ?? (await lstat(encodeName(path)))
     const isLink = own.isSymbolicLink()
     const stats = isLink ? await stat(encodeName(path)) : own
     if (stats.isFile()) {

@@ -6,7 +6,7 @@ import { assert } from '../../../base/assert.ts'
 import { isStoreError, StoreError } from '../../../model/errors.ts'
 import type { ByteRange, PutOptions, PutResult, StoredVersion } from '../../../sdk/api/types.ts'
 import { type Run, suggestBelow, suggestBucket } from '../../context.ts'
-import { makeDirectory, openSource, writeTarget } from '../local/files.ts'
+import { makeDirectory, openSource, sourceOf, writeTarget } from '../local/files.ts'
 import { plural, showBytes } from '../../format.ts'
 import { attributesToRestore, checkConditions, progressOf, readObject, relay, removeFile, upload } from './copy.ts'
 import { fileEntry } from './entries.ts'
@@ -59,7 +59,7 @@ export async function putOne(single: Single, path: string, target: RemotePlace):
     const result = await suggestBucket(run, bucket, () =>
       file === undefined
         ? stores.to.put(bucket, key, run.surroundings.stdin, { ...options, onProgress: progressOf(progress) })
-        : upload(file, { store: stores.to, bucket, key, options, progress }, warn),
+        : upload(sourceOf(file), { store: stores.to, bucket, key, options, progress }, warn),
     )
     progress.end()
     if (seen?.kind === 'file') await removeFile(path, seen.stamp)

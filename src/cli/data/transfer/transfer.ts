@@ -10,12 +10,14 @@
 
 import { dirname } from 'node:path'
 import { assert } from '../../../base/assert.ts'
+import { Semaphore } from '../../../base/async/semaphore.ts'
+import { merged } from '../../../base/merged.ts'
 import { StoreError } from '../../../model/errors.ts'
 import { checkStrictKey, isCleanPath, quote } from '../../../model/names.ts'
 import type { PutOptions, PutResult, Store, StoredVersion } from '../../../sdk/api/types.ts'
 import type { Run } from '../../context.ts'
 import { Failures } from '../../failures.ts'
-import { fileError, openSource } from '../local/files.ts'
+import { fileError } from '../local/files.ts'
 import { plural, showBytes } from '../../format.ts'
 import type { Progress } from '../../progress.ts'
 import { attributesOfObject, hasAttributes, withoutAttributes } from '../local/attributes.ts'
@@ -36,9 +38,12 @@ import { type Entry, type FileItem, listObjects, type ObjectItem, type Pair, pai
 import type { Filter } from '../filter.ts'
 import { checkedUtf8, quotePath, showPath } from '../local/names.ts'
 import { checkBucket, type Place, type Stores } from '../places.ts'
+import { smallFileBytes, withSource } from '../local/small-files.ts'
 import { removeIfLeftover } from '../local/temporary.ts'
 
-const transfersAtOnce = 16
+/** Small files need many in progress to share the cluster's syncs and commits. They hold at most 32 MiB. */
+const transfersAtOnce = 256
+const largeAtOnce = 16
 const removalsAtOnce = 32
 
 export interface Job {
@@ -119,6 +124,7 @@ export class Transfer {
   readonly #failures: Failures
   readonly #writer: DirectoryWriter | undefined
   readonly #removals = new Spool<Removal>()
+  readonly #large = new Semaphore(largeAtOnce)
   readonly #warned = new Set<string>()
   /** Removals of files and objects that have not run. */
   #pending = 0
@@ -219,7 +225,10 @@ export class Transfer {
   }
 
   async #settle({ source, target }: Pair, signal: AbortSignal): Promise<void> {
-    if (isItem(source)) return this.#transferItem(source, isItem(target) ? target : undefined, signal)
+    if (isItem(source)) {
+      const release = source.size > smallFileBytes ? await this.#large.acquire(1, signal) : undefined
+      return this.#transferItem(source, isItem(target) ? target : undefined, signal).finally(release)
+    }
     if (source?.kind === 'failed') throw source.error
     if (source?.kind === 'marker' && source.isSelected) this.totals.skipped++
     if (source?.kind === 'skipped') this.#skip(source.path, source.why)
@@ -281,7 +290,7 @@ export class Transfer {
     const kept = isSame ? await this.#matchAttributes(source, target, signal) : {}
     if (kept !== undefined) {
       this.#progress.grow(source.size)
-      const copied = await this.#copy(source, { ...this.#job.options, ...kept, signal })
+      const copied = await this.#copy(source, merged(this.#job.options, { signal, ...kept }))
       if (copied === undefined) return
       this.#showPlan(`${verb === 'mv' ? 'move' : 'copy'}  ${showPath(source.name)}  ${showBytes(copied.size)}`)
       this.totals.copied++
@@ -309,12 +318,7 @@ export class Transfer {
   /** A file is read to compute its etag. Sizes and times alone would take a damaged file for a good one. */
   async #etagOf(item: Item, signal: AbortSignal): Promise<string> {
     if (item.kind === 'object') return item.object.etag
-    const opened = await openSource(item.path)
-    try {
-      return (await this.#run.store.contentTag(() => opened.body(), { signal })).etag
-    } finally {
-      await opened.close()
-    }
+    return (await withSource(item, signal, ({ body }) => this.#run.store.contentTag(body, { signal }))).etag
   }
 
   /**
@@ -377,12 +381,7 @@ export class Transfer {
     const to = { store: stores.to, bucket: target.bucket, key, options, progress: this.#progress }
     if (dryRun) await checkConditions(stores.to, to, options)
     else if (source.kind === 'file') {
-      const file = await openSource(source.path)
-      try {
-        this.#note(await upload(file, to, (text) => this.#warn(text)))
-      } finally {
-        await file.close()
-      }
+      this.#note(await withSource(source, options.signal, (file) => upload(file, to, (text) => this.#warn(text))))
     } else if (stores.isWithin) {
       const { signal, timeoutMs, ifAbsent, ifMatch } = options
       await stores.to.copy(source.object, to, { signal, timeoutMs, ifAbsent, ifMatch })

@@ -11,8 +11,9 @@ COPY package.json package-lock.json .npmrc tsconfig.json ./
 RUN npm ci --ignore-scripts
 COPY proto proto
 COPY src src
-# The tests and tools are not in the image; the compiler only needs the folders to be there.
-RUN mkdir -p test tools bench && npm run build
+COPY tools tools
+# The tests and benchmarks are not in the image; the compiler only needs the folders to be there.
+RUN mkdir -p test bench && npm run build
 
 FROM node:20-bookworm-slim AS packages
 LABEL org.opencontainers.image.title=holdfast
@@ -26,6 +27,7 @@ ENV NODE_ENV=production
 WORKDIR /opt/holdfast
 COPY --from=packages /src/node_modules node_modules
 COPY --from=build /src/dist/src dist/src
+COPY --from=build /src/dist/bundle dist/bundle
 COPY bin bin
 # For `holdfast help TOPIC`.
 COPY docs docs

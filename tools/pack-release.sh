@@ -11,7 +11,8 @@ trap 'rm -rf "$work"' EXIT
 git archive --prefix=package/ "$commit" | tar -x -C "$work"
 (
   cd "$work/package"
-  rm -r test tools bench src/sim
+  rm -r test bench src/sim
+  find tools -mindepth 1 -maxdepth 1 ! -name build.sh ! -name bundle -exec rm -r {} +
   npm ci --ignore-scripts
   sed -i 's/"sourceMap": true/"removeComments": true/' tsconfig.json
   npm run -s build

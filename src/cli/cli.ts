@@ -30,7 +30,7 @@ import { addClusterCommands } from './admin/cluster.ts'
 import { addRepairCommands } from './admin/repair.ts'
 import { addScrubCommands } from './admin/scrub.ts'
 import { addCompletionCommand, answerCompletion, completionRequest } from './shell/completion-command.ts'
-import { displayWidth } from './shell/display-width.ts'
+import { loadDisplayWidth } from './shell/display-width.ts'
 import { addProfileCommands } from './shell/profile-commands.ts'
 import { addStatusCommands } from './admin/status.ts'
 import { addSyncCommand } from './data/sync.ts'
@@ -152,7 +152,7 @@ export function createProgram(surroundings: Surroundings, options: CliOptions): 
 
 /** Runs `args` (without node and script); resolves to the exit code and never rejects. */
 export async function runCli(args: readonly string[], given: Surroundings, options: CliOptions): Promise<number> {
-  measureTablesWith(displayWidth)
+  measureTablesWith(await loadDisplayWidth())
   const surroundings = surroundingsFor(args, given)
   const program = createProgram(surroundings, options)
   const verbose = args.includes('--verbose')

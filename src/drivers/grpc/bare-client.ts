@@ -16,7 +16,8 @@ import {
   sensitiveHeaders,
 } from 'node:http2'
 import type { Socket } from 'node:net'
-import { Metadata, status as Status } from '@grpc/grpc-js'
+import { Status } from '@grpc/grpc-js/build/src/constants.js'
+import { Metadata } from '@grpc/grpc-js/build/src/metadata.js'
 import { StoreError } from '../../model/errors.ts'
 import { secretKeyHeader } from '../../model/access/security.ts'
 import type { DuplexEnd } from '../net/duplex.ts'

@@ -8,7 +8,10 @@
  * Invariants: every call settles once, within its timeout. Every stream's `onClose` is called once.
  */
 
-import { connectivityState, Metadata, type ServiceError, status as Status } from '@grpc/grpc-js'
+import type { ServiceError } from '@grpc/grpc-js'
+import { ConnectivityState } from '@grpc/grpc-js/build/src/connectivity-state.js'
+import { Status } from '@grpc/grpc-js/build/src/constants.js'
+import { Metadata } from '@grpc/grpc-js/build/src/metadata.js'
 import { AssertionError } from '../../base/assert.ts'
 import { onAbort } from '../../base/async/on-abort.ts'
 import { isAddress } from '../../model/address.ts'
@@ -21,7 +24,7 @@ import { asBuffer, createDuplex, type DuplexCodec, failedDuplex } from '../net/d
 import { DeferredDuplex } from '../net/deferred-duplex.ts'
 import { Dialer } from '../tls/dialer.ts'
 import type { ClientSecurity } from '../tls/types.ts'
-import { ChannelPool } from './channels.ts'
+import type { ChannelPool } from './channels.ts'
 import { errorOfDial, errorOfStatus } from './status.ts'
 import { processWindows, type WindowPool } from './windows.ts'
 import { connectLane, type LaneCall } from '../lane/client.ts'
@@ -82,7 +85,8 @@ function clientCodec<QI, RI, QO, RO>(method: Method<QI, RI, QO, RO>): DuplexCode
 
 class GrpcClientDriver implements NetClient {
   readonly #dialer: Dialer | undefined
-  readonly #pool: ChannelPool
+  /** Made for the first unary call. Most clients make none, and so never load grpc-js. */
+  #pool: ChannelPool | undefined
   readonly #bare: BareConnections
   readonly #openMs: number
   readonly #lane: boolean
@@ -94,7 +98,6 @@ class GrpcClientDriver implements NetClient {
   constructor(options: GrpcClientOptions) {
     this.#openMs = options.openMs ?? openMsDefault
     this.#dialer = options.security && new Dialer(options.security, this.#openMs)
-    this.#pool = new ChannelPool(this.#dialer)
     this.#bare = new BareConnections(options.windows ?? processWindows, this.#dialer)
     this.#lane = options.lane ?? true
   }
@@ -105,6 +108,8 @@ class GrpcClientDriver implements NetClient {
     request: QO,
     options: CallOptions,
   ): Promise<RI> {
+    const pool = this.#pool
+    if (pool === undefined) return this.#makePool().then(() => this.call(address, method, request, options))
     const doing = `${method.path} at ${address}`
     return new Promise<RI>((resolve, reject) => {
       if (options.signal?.aborted === true)
@@ -113,19 +118,19 @@ class GrpcClientDriver implements NetClient {
       checkPeer(address, method.path)
       const body = asBuffer(method.encodeRequest(request))
       const metadata = this.#metadataFor(method.path)
-      const channel = this.#pool.acquire(address, method.path)
+      const channel = pool.acquire(address, method.path)
       const unlisten = options.signal && onAbort(options.signal, () => call.cancel())
       const done = (error: ServiceError | null, reply?: Buffer): void => {
         unlisten?.()
-        this.#pool.release(channel)
+        pool.release(channel)
         if (error !== null) {
           // Still connecting at the deadline: the host is down, and the attempt would continue for minutes.
-          const stuck = channel.client.getChannel().getConnectivityState(false) === connectivityState.CONNECTING
-          if (error.code === Status.DEADLINE_EXCEEDED && stuck) this.#pool.discard(channel)
+          const stuck = channel.client.getChannel().getConnectivityState(false) === ConnectivityState.CONNECTING
+          if (error.code === Status.DEADLINE_EXCEEDED && stuck) pool.discard(channel)
           const { tlsFailure } = channel
           const isUntrusted = tlsFailure !== undefined && error.code === Status.UNAVAILABLE
           // The next call dials again, where grpc-js would repeat this error until its backoff ends.
-          if (isUntrusted) this.#pool.discard(channel)
+          if (isUntrusted) pool.discard(channel)
           reject(isUntrusted ? errorOfDial(tlsFailure, doing) : errorOfStatus(error, doing))
           return
         }
@@ -138,6 +143,11 @@ class GrpcClientDriver implements NetClient {
       const deadline = Date.now() + options.timeoutMs
       const call = channel.client.makeUnaryRequest(method.path, identity, identity, body, metadata, { deadline }, done)
     })
+  }
+
+  async #makePool(): Promise<void> {
+    const { ChannelPool } = await import('./channels.ts')
+    this.#pool ??= new ChannelPool(this.#dialer)
   }
 
   #metadataFor(path: string): Metadata {
@@ -256,7 +266,7 @@ class GrpcClientDriver implements NetClient {
   async close(): Promise<void> {
     this.#closed = true
     for (const stream of this.#streams) stream.destroy()
-    this.#pool.close()
+    this.#pool?.close()
     this.#bare.close()
     this.#dialer?.close()
   }

@@ -5,14 +5,16 @@
  * when it reads again; nothing queues for it.
  */
 
+import { createRequire } from 'node:module'
 import {
+  type MethodDefinition,
   type sendUnaryData,
   type Server,
   type ServerUnaryCall,
   type ServerWritableStream,
   status as Status,
 } from '@grpc/grpc-js'
-import { service, type ServingStatus } from 'grpc-health-check'
+import type * as HealthCheck from 'grpc-health-check'
 
 const pollMs = 100
 export const watchersMax = 1024
@@ -20,8 +22,26 @@ export const watchersMax = 1024
 const nameLengthMax = 1024
 
 type Request = { readonly service: string }
-type Reply = { readonly status: ServingStatus | 'SERVICE_UNKNOWN' }
+type Reply = { readonly status: HealthCheck.ServingStatus | 'SERVICE_UNKNOWN' }
 type Watch = ServerWritableStream<Request, Reply>
+
+/** The library parses a .proto file while it loads, which costs a node megabytes. It is loaded for the first request. */
+function method(name: string, responseStream: boolean): MethodDefinition<unknown, unknown> {
+  let known: MethodDefinition<unknown, unknown> | undefined
+  const loaded = (): MethodDefinition<unknown, unknown> =>
+    (known ??= (createRequire(import.meta.url)('grpc-health-check') as typeof HealthCheck).service[name] as never)
+  return {
+    path: `/grpc.health.v1.Health/${name}`,
+    requestStream: false,
+    responseStream,
+    requestSerialize: (message) => loaded().requestSerialize(message),
+    requestDeserialize: (bytes) => loaded().requestDeserialize(bytes),
+    responseSerialize: (message) => loaded().responseSerialize(message),
+    responseDeserialize: (bytes) => loaded().responseDeserialize(bytes),
+  }
+}
+
+const service = { check: method('Check', false), list: method('List', false), watch: method('Watch', true) }
 
 export interface HealthSource {
   /** Full names of the server's services. */

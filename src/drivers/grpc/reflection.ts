@@ -1,18 +1,20 @@
 /**
- * Server reflection, so that tools such as grpcurl need no .proto files. The files are loaded on the first request,
- * because that costs tens of milliseconds and megabytes of memory.
+ * Server reflection, so that tools such as grpcurl need no .proto files. The files and the libraries are loaded on the
+ * first request, because that costs tens of milliseconds and megabytes of memory.
  */
 
 import { readdirSync, statSync } from 'node:fs'
+import { createRequire } from 'node:module'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import type { handleBidiStreamingCall, Server, ServerDuplexStream } from '@grpc/grpc-js'
-import { loadSync, type PackageDefinition } from '@grpc/proto-loader'
-import { ReflectionService } from '@grpc/reflection'
-import { protoPath as healthProtoPath } from 'grpc-health-check'
-import descriptor, { type IDescriptorProto, type IFileDescriptorProto } from 'protobufjs/ext/descriptor.js'
+import type * as ProtoLoader from '@grpc/proto-loader'
+import type * as Reflection from '@grpc/reflection'
+import type * as HealthCheck from 'grpc-health-check'
+import type * as Descriptor from 'protobufjs/ext/descriptor.js'
 import { StoreError } from '../../model/errors.ts'
 
+const require = createRequire(import.meta.url)
 const healthService = 'grpc.health.v1.Health'
 const protoFolder = join('holdfast', 'v1')
 
@@ -45,7 +47,7 @@ function mapEntryName(field: string): string {
   return `${field.replace(/(?:^|_)+(.?)/g, (_, letter: string) => letter.toUpperCase())}Entry`
 }
 
-function renameMapEntries(message: IDescriptorProto): void {
+function renameMapEntries(message: Descriptor.IDescriptorProto): void {
   for (const nested of message.nestedType ?? []) {
     renameMapEntries(nested)
     if (nested.options?.mapEntry !== true) continue
@@ -57,21 +59,25 @@ function renameMapEntries(message: IDescriptorProto): void {
 }
 
 /** proto-loader names the entry type of a map after its field alone. Clients that validate descriptors refuse such a file. */
-function withProtocNames(definition: PackageDefinition): PackageDefinition {
+function withProtocNames(definition: ProtoLoader.PackageDefinition): ProtoLoader.PackageDefinition {
+  const descriptor = require('protobufjs/ext/descriptor.js') as typeof Descriptor
   // Every type carries the descriptors of all files, so one type is enough.
   for (const [name, type] of Object.entries(definition)) {
     if (!Array.isArray(type.fileDescriptorProtos)) continue
     const fileDescriptorProtos = type.fileDescriptorProtos.map((bytes: Buffer) => {
       const file = descriptor.FileDescriptorProto.decode(bytes)
-      for (const message of (file as IFileDescriptorProto).messageType ?? []) renameMapEntries(message)
+      for (const message of (file as Descriptor.IFileDescriptorProto).messageType ?? []) renameMapEntries(message)
       return Buffer.from(descriptor.FileDescriptorProto.encode(file).finish())
     })
-    return { [name]: { ...type, fileDescriptorProtos } } as PackageDefinition
+    return { [name]: { ...type, fileDescriptorProtos } } as ProtoLoader.PackageDefinition
   }
   return definition
 }
 
 function loadReflection(services: readonly string[]): Map<string, ReflectionMethod> {
+  const { loadSync } = require('@grpc/proto-loader') as typeof ProtoLoader
+  const { ReflectionService } = require('@grpc/reflection') as typeof Reflection
+  const { protoPath: healthProtoPath } = require('grpc-health-check') as typeof HealthCheck
   const root = protoRoot()
   const files = readdirSync(join(root, protoFolder))
     .filter((name) => name.endsWith('.proto'))

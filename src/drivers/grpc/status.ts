@@ -6,7 +6,9 @@
  */
 
 import type { OutgoingHttpHeaders } from 'node:http2'
-import { type Metadata, Metadata as GrpcMetadata, status as Status } from '@grpc/grpc-js'
+// The whole of grpc-js takes long to load, and most clients need only these two files of it.
+import { Status } from '@grpc/grpc-js/build/src/constants.js'
+import { Metadata } from '@grpc/grpc-js/build/src/metadata.js'
 import {
   type ErrorCode,
   errorTable,
@@ -54,7 +56,7 @@ export function detailOf(error: StoreError): Buffer {
 }
 
 export function statusOf(error: StoreError): FailedStatus {
-  const metadata = new GrpcMetadata()
+  const metadata = new Metadata()
   metadata.set(trailerName, detailOf(error))
   return { code: errorTable[error.code].grpc, details: shortened(error.message), metadata }
 }

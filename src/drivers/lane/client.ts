@@ -15,7 +15,7 @@ import { alpn } from '../tls/peer.ts'
 import { errorOfDetail, errorOfDial, errorOfStatus } from '../grpc/status.ts'
 import { isWelcome, encodeHello, startsLane, welcomeBytes } from './frames.ts'
 import { LaneStream } from './stream.ts'
-import { status as Status } from '@grpc/grpc-js'
+import { Status } from '@grpc/grpc-js/build/src/constants.js'
 
 /** A peer that is silent for this long may be waiting for HTTP. The time starts after any TLS handshake. */
 const welcomeMs = 1000

@@ -1,52 +1,5 @@
-/** The program of a worker of `holdfast s3 --workers N`. It obeys its parent (workers.ts). */
+/** Entry point of a worker of `holdfast s3 --workers N` (worker.ts). */
 
-import { tuneV8 } from '../../drivers/system/v8-compiler.ts'
-import { asStoreError } from '../../model/errors.ts'
-import { type Serving, startServing } from './serving.ts'
-import type { WorkerMessage, WorkerRequest } from './workers.ts'
+import { launch } from '../launch/launch.ts'
 
-const stateMs = 500
-let serving: Serving | undefined
-
-function send(message: WorkerMessage): void {
-  // node:cluster ends this process when the channel closes.
-  process.send?.(message, undefined, undefined, () => undefined)
-}
-
-function sendState(): void {
-  if (serving !== undefined) send({ kind: 'state', notReady: serving.notReady() })
-}
-
-async function obey(request: WorkerRequest): Promise<unknown> {
-  switch (request.kind) {
-    case 'listen':
-      serving = await startServing(request.settings, { by: 'gateway', worker: request.worker })
-      return serving.port
-    case 'ready':
-      await serving?.ready(request.waitMs)
-      return sendState()
-    case 'metrics':
-      return serving?.metrics()
-    case 'stop':
-      await serving?.stop()
-      // The callback comes when the earlier log lines have been written.
-      process.stderr.write('', () => process.exit(0))
-      return undefined
-  }
-}
-
-tuneV8()
-// Ctrl-C and systemd signal every process of the group. The parent then tells its workers to drain.
-process.on('SIGINT', () => undefined).on('SIGTERM', () => undefined)
-process.on('message', (request: WorkerRequest & { readonly id: number }) => {
-  const { id } = request
-  obey(request).then(
-    (value) => send({ kind: 'reply', id, value }),
-    (error: unknown) => {
-      const { code, message } = asStoreError(error, 'run a worker')
-      send({ kind: 'reply', id, error: { code, message } })
-    },
-  )
-})
-setInterval(sendState, stateMs)
-send({ kind: 'loaded' })
+await launch('gatewayWorker')

@@ -1,0 +1,81 @@
+/**
+ * The program of the `holdfast` command. Connects src/cli to the drivers and adds the node commands
+ * (main/commands/all.ts). Commands load their code lazily, so that `--help` is fast.
+ */
+
+import { isatty } from 'node:tty'
+import { endTracing } from '../drivers/telemetry/open-telemetry.ts'
+import { runCli } from '../cli/cli.ts'
+import { reportError, type Surroundings } from '../cli/context.ts'
+import { exactArguments } from '../cli/data/local/names.ts'
+import { asStoreError, StoreError } from '../model/errors.ts'
+import { addMainCommands } from './commands/all.ts'
+import { clusterDirDefault, readClusterFile } from './local/cluster-file.ts'
+import { readRecentLogs } from './local/logs.ts'
+import { packageVersion } from './process/package-version.ts'
+import { exitAfterOutput, readStdin, watchStdout, writeStdout } from './process/standard-streams.ts'
+
+/** How long the exit waits for trace spans to be exported. */
+const spansMs = 2_000
+
+/** Warns if HOLDFAST_META overrides a --dir of another cluster, because a delete would hit the wrong one. */
+function warnOfOtherCluster(used: readonly string[], dir: string): void {
+  const named = readClusterFile(dir)?.meta ?? []
+  if (named.length === 0 || named.some(({ address }) => used.includes(address))) return
+  const addresses = used.join(',')
+  process.stderr.write(
+    `holdfast: HOLDFAST_META overrides --dir: using the cluster at ${addresses}, not the one in ${dir}\n`,
+  )
+}
+
+function processSurroundings(): Surroundings {
+  return {
+    connect: async (options) => {
+      const { connect, findMeta } = await import('./index.ts')
+      const { meta, dir } = options
+      // Otherwise `rm -r ... --meta "$UNSET"` would fall back to another cluster.
+      if (meta === '') throw new StoreError('USAGE', '--meta is empty: give host:port, or leave it out')
+      if (meta === undefined && dir !== undefined) warnOfOtherCluster(findMeta({ dir }), dir)
+      return connect(options)
+    },
+    stdout: process.stdout,
+    stderr: process.stderr,
+    stdin: readStdin(),
+    promptSecret: isatty(0) ? async (prompt) => (await import('./process/prompt.ts')).promptSecret(prompt) : undefined,
+    writeOut: writeStdout,
+    recentLogs: (dir) =>
+      // HOLDFAST_META names a cluster that need not be the one of the directory.
+      dir === undefined && process.env['HOLDFAST_META'] !== undefined ? [] : readRecentLogs(dir ?? clusterDirDefault),
+    onInterrupt: (handler) => {
+      let times = 0
+      const on = (exitCode: number) => (): void => {
+        times++
+        if (times > 1) process.exit(exitCode)
+        handler(exitCode)
+      }
+      const onInt = on(130)
+      const onTerm = on(143)
+      process.on('SIGINT', onInt).on('SIGTERM', onTerm)
+      return () => {
+        process.off('SIGINT', onInt).off('SIGTERM', onTerm)
+      }
+    },
+  }
+}
+
+export async function main(): Promise<void> {
+  const bug = (error: unknown): void => {
+    const failure = asStoreError(error, 'bug in Holdfast, please report it')
+    const trace = error instanceof Error ? new StoreError(failure.code, failure.message, { cause: error }) : failure
+    process.exit(reportError({ stderr: process.stderr }, trace, true))
+  }
+  process.on('uncaughtException', bug).on('unhandledRejection', bug)
+  watchStdout()
+  const surroundings = processSurroundings()
+  const code = await runCli(exactArguments(process.argv.slice(2)), surroundings, {
+    version: packageVersion(),
+    extend: (program) => addMainCommands(program, surroundings),
+  })
+  await endTracing(spansMs)
+  exitAfterOutput(code)
+}

@@ -1,0 +1,63 @@
+/**
+ * Starts a program from the bundle (tools/bundle), or else from the compiled modules. Both behave the same. The bundle
+ * starts sooner and needs less memory.
+ *
+ * Invariant: a bundle is not used if the compiler has produced other code since it was made.
+ */
+
+import { readFileSync } from 'node:fs'
+import { createRequire } from 'node:module'
+import { fileURLToPath } from 'node:url'
+import { crc32 } from 'node:zlib'
+import { CachedScript } from './cached-script.ts'
+import type * as Programs from './programs.ts'
+
+/** The start of a process ends after this time. */
+const startMs = 500
+
+/** A preloaded module may patch or instrument other modules, and source maps exist only for the modules. */
+const needsModules = /(^|[\s"])(-r|--require|--import|--(experimental[-_])?loader|--enable[-_]source[-_]maps)\b/
+
+function readIfThere(path: string): Buffer | undefined {
+  try {
+    return readFileSync(path)
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined
+    throw error
+  }
+}
+
+/** A bundle's first line. The compiler's state has a hash of each source file. Undefined in a package, which has no state. */
+export function bundleHeader(dist: string): string | undefined {
+  const state = readIfThere(`${dist}/.tsbuildinfo`)
+  return (
+    state && `// Holdfast, compilation ${crc32(state)}. The licences of the bundled packages are in licences.txt.\n`
+  )
+}
+
+function openBundle(dist: string, cacheName: string): CachedScript | undefined {
+  if (needsModules.test([...process.execArgv, process.env['NODE_OPTIONS']].join(' '))) return undefined
+  const path = `${dist}/bundle/holdfast.js`
+  const source = readIfThere(path)
+  const header = bundleHeader(dist) ?? ''
+  if (source?.toString('latin1', 0, header.length) !== header) return undefined
+  return new CachedScript(path, source, `${dist}/bundle/${cacheName}.cache`)
+}
+
+export async function launch(program: 'cli' | 'gatewayWorker'): Promise<void> {
+  const dist = fileURLToPath(new URL('../../..', import.meta.url)).slice(0, -1)
+  // Each command has its own cache, which holds only the functions that it calls.
+  const command = /^[a-z][a-z3-]{0,20}$/.exec(process.argv[2] ?? '')?.[0]
+  const bundle = openBundle(dist, command ?? program)
+  const evaluate = bundle?.run() as ((require: NodeJS.Require, dist: URL) => typeof Programs) | undefined
+  const programs =
+    evaluate?.(createRequire(import.meta.url), new URL('../../..', import.meta.url)) ?? (await import('./programs.ts'))
+  // A command that failed may be misspelled, and has not called its usual functions.
+  process.once('exit', (code) => code === 0 && bundle?.saveCache())
+  // V8 rejects a code cache that was made with other flags. That includes the caches of Node's own modules.
+  setTimeout(() => {
+    bundle?.saveCache()
+    programs.tune()
+  }, startMs).unref()
+  await programs[program]()
+}

@@ -14,7 +14,7 @@ import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { inParallel, openBenchDisk, putChunk } from './lib/engine.ts'
+import { inParallel, openBenchDisk, putChunk } from './disk/engine.ts'
 
 const MiB = 1024 * 1024
 const options = { extentBytes: 256 * MiB, reserveBytes: 64 * MiB }

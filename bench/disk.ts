@@ -13,7 +13,7 @@ import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { createXxHasher } from '../src/drivers/system/hasher.ts'
 import { dropPageCache } from '../src/cli/bench/baselines.ts'
-import { BareFile, bareReads, timed, type Work } from './lib/disk-floors.ts'
+import { BareFile, bareReads, timed, type Work } from './disk/disk-floors.ts'
 import {
   type BenchDisk,
   bytesToStorage,
@@ -22,7 +22,7 @@ import {
   putChunk,
   readChunk,
   receiveChunk,
-} from './lib/engine.ts'
+} from './disk/engine.ts'
 import { circumstances, median, pause, rounded, say, writeResults } from './lib/figures.ts'
 import { wordsOf } from './lib/words.ts'
 

@@ -4,7 +4,7 @@
  *
  * Usage: npm run bench -- failures [--part leader,recovery,small,repair,writes,reads] [--gib 3] [--objects 20000]
  * [--runs 5] [--rounds 1] [--with ceph,moosefs,moosefs-default]
- * See lib/repair-cost.ts for `recovery`, `small` and `repair`, and lib/storage-loss.ts for `writes` and `reads`. Peers
+ * See bench/repair/repair-cost.ts for `recovery`, `small` and `repair`, and bench/repair/storage-loss.ts for `writes` and `reads`. Peers
  * run only `recovery`, alternating with Holdfast for `--rounds` rounds.
  * The gap is the longest time between two acknowledged small puts around the kill, as a client sees it.
  */
@@ -15,10 +15,10 @@ import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { connect, type Store } from '../src/main/index.ts'
 import { circumstances, median, rounded, say, writeResults } from './lib/figures.ts'
-import { MachineWatch } from './lib/machine-watch.ts'
+import { MachineWatch } from './repair/machine-watch.ts'
 import { alone, runInScratch, startCluster } from './lib/processes.ts'
-import { clientsDuringRepair, repairSteps, smallRepairSteps } from './lib/repair-cost.ts'
-import { readsWithout, writesWithout } from './lib/storage-loss.ts'
+import { clientsDuringRepair, repairSteps, smallRepairSteps } from './repair/repair-cost.ts'
+import { readsWithout, writesWithout } from './repair/storage-loss.ts'
 import { wordsOf } from './lib/words.ts'
 import { cephRepair, cephVersion } from './peers/ceph.ts'
 import { moosefsRepair, moosefsVersion } from './peers/moosefs.ts'

@@ -5,7 +5,7 @@
  * 6] [--seconds 5] [--write all] [--dir DIR]
  * - `file`: CLI put and get of one file, against 4 MiB objects with 16 in flight: rate, total CPU per GB, peak memory.
  * - `stream`: time and CPU per GiB of one long generated stream, against 1 GiB streams before and after it.
- * - `objects`: time per put in a full cluster, against an empty one (lib/many-objects.ts).
+ * - `objects`: time per put in a full cluster, against an empty one (bench/data/many-objects.ts).
  */
 
 import { createHash, randomBytes } from 'node:crypto'
@@ -18,7 +18,7 @@ import type { LoopFigures } from '../src/cli/bench/closed-loop.ts'
 import { connect, type FillSource, type Store } from '../src/main/index.ts'
 import { type WriteConcern, writeConcerns } from '../src/model/states.ts'
 import { circumstances, cpuOf, nowMs, rounded, say, writeResults } from './lib/figures.ts'
-import { manyObjects } from './lib/many-objects.ts'
+import { manyObjects } from './data/many-objects.ts'
 import {
   alone,
   type BenchCluster,

@@ -12,13 +12,14 @@ import { rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
-import { compare } from './lib/compare.ts'
-import type { Contender } from './lib/contender.ts'
-import { etcdVersion, startEtcd } from './lib/etcd.ts'
-import { circumstances, residentMebibytes, say, writeResults } from './lib/figures.ts'
-import { gapsAfter, gapsAtTransfer, termsUnderLoad } from './lib/leader-loss.ts'
-import { load, runLoad } from './lib/load.ts'
-import { startMeta } from './lib/meta-cluster.ts'
+import { compare } from './meta/compare.ts'
+import type { Contender } from './meta/contender.ts'
+import { etcdVersion, startEtcd } from './meta/etcd.ts'
+import { circumstances, say, writeResults } from './lib/figures.ts'
+import { gapsAfter, gapsAtTransfer, termsUnderLoad } from './meta/leader-loss.ts'
+import { load, runLoad } from './meta/load.ts'
+import { startMeta } from './meta/meta-cluster.ts'
+import { memoryOf } from './lib/memory.ts'
 import { countsOf, wordOf, wordsOf } from './lib/words.ts'
 
 type Kind = Contender['kind']
@@ -87,7 +88,7 @@ async function measureLoad(kinds: readonly Kind[], scratch: string, plan: Plan) 
       results.push(await compare(contenders, { ...plan, kind: 'put', clients }))
     }
     if (plan.parts.has('read')) results.push(await compare(contenders, { ...plan, kind: 'read', clients: readClients }))
-    const memory = contenders.map(({ name, members }) => [name, members.map(({ pid }) => residentMebibytes(pid))])
+    const memory = contenders.map(({ name, members }) => [name, members.map(({ pid }) => memoryOf(pid).residentMiB)])
     return { load: results, residentMebibytes: Object.fromEntries(memory) as Record<string, number[]> }
   } finally {
     for (const contender of contenders) await contender.stop()

@@ -44,9 +44,9 @@ import {
   OneLeader,
   StandInNode,
   watchLog,
-} from './lib/one-leader.ts'
+} from './repair/one-leader.ts'
 import { alone, endProcess, outputOf, runInScratch, stopAtEnd } from './lib/processes.ts'
-import { type LongestTurn, Turns } from './lib/turns.ts'
+import { type LongestTurn, Turns } from './repair/turns.ts'
 import { wordsOf } from './lib/words.ts'
 
 const firstChunk = 1 << 16

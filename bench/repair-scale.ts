@@ -22,9 +22,17 @@ import { SimProcess, simClock, World } from '../src/sim/world/clock.ts'
 import { Seeded } from '../src/sim/world/seed.ts'
 import { simEntropy, simHasher, simMetrics } from '../src/sim/world/sinks.ts'
 import { turns } from '../tools/turns.ts'
-import { chunkBytes, ChunkImage, ImageStore, noFiles } from './lib/chunk-image.ts'
+import { chunkBytes, ChunkImage, ImageStore, noFiles } from './repair/chunk-image.ts'
 import { circumstances, rounded, say, writeResults } from './lib/figures.ts'
-import { type CopyWork, deadNet, foundState, leaderConfig, OneLeader, StandInNode, watchLog } from './lib/one-leader.ts'
+import {
+  type CopyWork,
+  deadNet,
+  foundState,
+  leaderConfig,
+  OneLeader,
+  StandInNode,
+  watchLog,
+} from './repair/one-leader.ts'
 import { wordsOf } from './lib/words.ts'
 
 /** The stubs send heartbeats as rarely as the health checks allow, because heartbeats are most of the events. */

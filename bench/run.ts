@@ -47,7 +47,7 @@ function refuse(what: string): void {
 const [name] = process.argv.slice(2)
 if (name === undefined) {
   process.stderr.write(
-    'bench data, with its default matrix: about a quarter of an hour, 30 GiB of scratch space, and root for the gets. ' +
+    'bench data, with its default matrix: about a quarter of an hour, 30 GiB of scratch space, and root for the gets from disk. ' +
       '"npm run bench -- --help" lists the others\n',
   )
   await run('data')

@@ -1,36 +1,37 @@
 /**
  * A metadata service with ten million chunks, compared with an empty one in the same run.
  *
- * Usage: npm run bench scale [-- --chunks 10000000] [--runs 3] [--seconds 5] [--part state,object] [--pages 2560]
- * [--keep DIR]
- * - `state` fills a stopped three-node cluster (lib/state-image.ts). It measures the time from restart to the first
+ * Usage: npm run bench scale [-- --chunks 10000000] [--runs 3] [--seconds 5] [--part state,object,sizing]
+ * [--pages 2560] [--objects 10000,1000000] [--keep DIR]
+ * - `state` fills a stopped three-node cluster (bench/meta/state-image.ts). It measures the time from restart to the first
  *   commit, resident memory, put rate, and put latency while a new member receives a snapshot.
  * - `object` commits and deletes one object of `pages` full pages on real nodes.
+ * - `sizing` measures the service's ceiling with states of `objects` objects (bench/meta/sizing.ts). It is off by default.
  * Results go to bench/results/. `--keep DIR` keeps the filled directories for another run.
  */
 
 import { type ChildProcess, spawn } from 'node:child_process'
-import { cpSync, existsSync, mkdtempSync, openSync, readFileSync, writeFileSync } from 'node:fs'
-import { rm } from 'node:fs/promises'
+import { cpSync, existsSync, openSync, readFileSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { connect } from '../src/main/index.ts'
 import { nodeSettings } from '../src/main/node/node-settings.ts'
-import { compare } from './lib/compare.ts'
-import type { Contender } from './lib/contender.ts'
+import { compare } from './meta/compare.ts'
+import type { Contender } from './meta/contender.ts'
 import { circumstances, nowMs, pause, rounded, say, writeResults } from './lib/figures.ts'
-import { attachIdleNodes } from './lib/idle-nodes.ts'
-import { measureLargeObject } from './lib/large-object.ts'
-import { runLoad } from './lib/load.ts'
+import { attachIdleNodes } from './meta/idle-nodes.ts'
+import { measureLargeObject } from './meta/large-object.ts'
+import { runLoad } from './meta/load.ts'
 import { memoryOf } from './lib/memory.ts'
-import { connectMeta, startMeta } from './lib/meta-cluster.ts'
-import { cliPath, endProcess } from './lib/processes.ts'
-import { type Filled, fillState } from './lib/state-image.ts'
-import { runSteadyLoad, type SpanFigures, SteadyLoad } from './lib/steady-load.ts'
-import { wordsOf } from './lib/words.ts'
+import { connectMeta, startMeta } from './meta/meta-cluster.ts'
+import { cliPath, endProcess, runInScratch } from './lib/processes.ts'
+import { measureSizing } from './meta/sizing.ts'
+import { type Filled, fillState, largeObjectChunks } from './meta/state-image.ts'
+import { runSteadyLoad, type SpanFigures, SteadyLoad } from './meta/steady-load.ts'
+import { countsOf, wordsOf } from './lib/words.ts'
 
-const partsKnown = ['state', 'object']
+const partsKnown = ['state', 'object', 'sizing']
 const clients = 64
 /** Timeout for a new member to receive the snapshot and catch up. */
 const memberMs = 400_000
@@ -42,6 +43,7 @@ interface Plan {
   readonly runs: number
   readonly seconds: number
   readonly pages: number
+  readonly objects: readonly number[]
   readonly keep: string | undefined
 }
 
@@ -49,11 +51,12 @@ function planOf(args: readonly string[]): Plan {
   const { values } = parseArgs({
     args: [...args],
     options: {
-      part: { type: 'string', default: partsKnown.join(',') },
+      part: { type: 'string', default: 'state,object' },
       chunks: { type: 'string', default: '10000000' },
       runs: { type: 'string', default: '3' },
       seconds: { type: 'string', default: '5' },
       pages: { type: 'string', default: '2560' },
+      objects: { type: 'string', default: '10000,1000000' },
       keep: { type: 'string' },
     },
   })
@@ -63,6 +66,7 @@ function planOf(args: readonly string[]): Plan {
     runs: Number(values.runs),
     seconds: Number(values.seconds),
     pages: Number(values.pages),
+    objects: countsOf('--objects', values.objects),
     keep: values.keep,
   }
 }
@@ -70,8 +74,13 @@ function planOf(args: readonly string[]): Plan {
 const secondsSince = (startMs: number): number => rounded((nowMs() - startMs) / 1000, 2)
 
 /** Makes a founded cluster of `chunks` chunks in `directory`, or takes the one that `keep` holds. */
-async function filled(directory: string, plan: Plan, basePort: number): Promise<Filled> {
-  const kept = plan.keep === undefined ? undefined : join(plan.keep, `${plan.chunks}`)
+async function filled(
+  directory: string,
+  plan: Plan,
+  basePort: number,
+  chunksEach = largeObjectChunks,
+): Promise<Filled> {
+  const kept = plan.keep === undefined ? undefined : join(plan.keep, `${plan.chunks}-by-${chunksEach}`)
   const factsOf = (from: string): string => join(from, 'filled.json')
   if (kept !== undefined && existsSync(factsOf(kept))) {
     cpSync(kept, directory, { recursive: true })
@@ -82,6 +91,7 @@ async function filled(directory: string, plan: Plan, basePort: number): Promise<
   const made = await fillState(
     members.map((id) => join(directory, id)),
     plan.chunks,
+    chunksEach,
   )
   say(`${plan.chunks} chunks made in ${secondsSince(startMs)} s: ${made.writes} records`)
   writeFileSync(factsOf(directory), JSON.stringify(made))
@@ -133,7 +143,10 @@ async function wipeAndAdd(cluster: Contender, directory: string, load: SteadyLoa
     for (;;) {
       const member = (await store.admin.status()).meta.find((one) => one.id === 'm4')
       if (member?.role === 'follower') break
-      if (child.exitCode !== null) throw new Error(`m4 ended with ${child.exitCode}: see ${directory}/meta.log`)
+      if (child.exitCode !== null)
+        throw new Error(
+          `m4 ended with ${child.exitCode}: ${readFileSync(join(directory, 'meta.log'), 'utf8').slice(-1000)}`,
+        )
       if (nowMs() - startMs > memberMs) throw new Error(`m4 is not a member after ${memberMs / 1000} s`)
       await pause(500)
     }
@@ -218,24 +231,25 @@ async function measureState(scratch: string, plan: Plan) {
   }
 }
 
-async function main(): Promise<void> {
-  const plan = planOf(process.argv.slice(2))
-  const scratch = mkdtempSync(join(tmpdir(), 'holdfast-scale-'))
-  try {
-    const results: Record<string, unknown> = {}
-    if (plan.parts.has('state')) results['state'] = await measureState(scratch, plan)
-    if (plan.parts.has('object')) {
-      results['object'] = await measureLargeObject(join(scratch, 'object'), 17_760, plan.pages)
-    }
-    say(JSON.stringify(results, undefined, 2))
-    say(`results in ${writeResults('scale', { ...circumstances(), ...results })}`)
-    await rm(scratch, { recursive: true, force: true })
-  } catch (error) {
-    say(`the files are kept in ${scratch}`)
-    throw error
+async function measureAll(scratch: string, plan: Plan): Promise<void> {
+  const results: Record<string, unknown> = {}
+  if (plan.parts.has('state')) results['state'] = await measureState(scratch, plan)
+  if (plan.parts.has('object')) {
+    results['object'] = await measureLargeObject(join(scratch, 'object'), 17_760, plan.pages)
   }
+  if (plan.parts.has('sizing')) {
+    const basePort = 17_780
+    const fill = (directory: string, chunks: number, chunksEach: number): Promise<Filled> =>
+      filled(directory, { ...plan, chunks }, basePort, chunksEach)
+    results['sizing'] = await measureSizing(join(scratch, 'sizing'), { ...plan, basePort, fill })
+  }
+  say(JSON.stringify(results, undefined, 2))
+  say(`results in ${writeResults('scale', { ...circumstances(), ...results })}`)
 }
 
 if (process.argv[2] === '--load') await runLoad(process.argv[3] ?? '')
 else if (process.argv[2] === '--steady') await runSteadyLoad(process.argv[3] ?? '')
-else await main()
+else {
+  const plan = planOf(process.argv.slice(2))
+  await runInScratch(tmpdir(), (scratch) => measureAll(scratch, plan))
+}

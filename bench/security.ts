@@ -9,12 +9,12 @@
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
-import { runTlsLoad, runTlsServer, startBareTls } from './lib/bare-tls.ts'
+import { runTlsLoad, runTlsServer, startBareTls } from './data/bare-tls.ts'
 import { circumstances, say, writeResults } from './lib/figures.ts'
-import { startHoldfast } from './lib/holdfast-store.ts'
+import { startHoldfast } from './data/holdfast-store.ts'
 import { runInScratch } from './lib/processes.ts'
-import { measureRows, type Row, showRows } from './lib/rows.ts'
-import type { Work } from './lib/store.ts'
+import { measureRows, type Row, showRows } from './data/rows.ts'
+import type { Work } from './data/store.ts'
 import { countOf, wordsOf } from './lib/words.ts'
 
 const loads = {

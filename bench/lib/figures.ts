@@ -1,7 +1,7 @@
 /** Benchmark statistics and result files: quantiles, CPU accounting by process, and the machine description. */
 
 import { execFileSync } from 'node:child_process'
-import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { mkdirSync, writeFileSync } from 'node:fs'
 import { cpus, release, totalmem } from 'node:os'
 import { join, resolve } from 'node:path'
 import { cpuSeconds } from './processes.ts'
@@ -34,16 +34,6 @@ export function rounded(value: number, digits = 0): number {
 /** CPU seconds of several processes together. */
 export function cpuOf(pids: readonly number[]): number {
   return pids.reduce((sum, pid) => sum + cpuSeconds(pid), 0)
-}
-
-/** Resident memory of the process now, in MiB; 0 when it is gone. */
-export function residentMebibytes(pid: number): number {
-  try {
-    const match = /VmRSS:\s+(\d+) kB/.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))
-    return match === null ? 0 : Math.round(Number(match[1]) / 1024)
-  } catch {
-    return 0
-  }
 }
 
 const root = resolve(import.meta.dirname, '../../..')

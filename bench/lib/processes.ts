@@ -60,8 +60,13 @@ export async function runInScratch(parent: string, bench: (scratch: string) => P
 }
 
 export const cliPath: string = resolve(import.meta.dirname, '../../src/main/cli.js')
+/** The command as users run it. */
+export const binPath: string = resolve(import.meta.dirname, '../../../bin/holdfast')
 
-/** Starts `holdfast up` in `directory` and resolves when it says that it is ready. */
+/**
+ * Starts `holdfast up` in `directory` and resolves when it says that it is ready. `cli` is a built `cli.js`, or a
+ * `bin/holdfast`, which runs as it does from a shell.
+ */
 export async function startCluster(
   directory: string,
   args: readonly string[] = [],
@@ -70,7 +75,8 @@ export async function startCluster(
 ): Promise<BenchCluster> {
   // Another build may not know the flag. A later --s3 in `args` overrides it.
   const noGateway = cli === cliPath ? ['--s3', 'off'] : []
-  const child = spawn(process.execPath, [cli, 'up', '--dir', directory, ...noGateway, ...args], {
+  const [program, ...script] = cli.endsWith('.js') ? [process.execPath, cli] : [cli]
+  const child = spawn(program, [...script, 'up', '--dir', directory, ...noGateway, ...args], {
     stdio: ['ignore', 'pipe', 'inherit'],
     env: { ...process.env, ...env },
   })
@@ -108,9 +114,10 @@ export async function outputOf(child: ChildProcess): Promise<string> {
 }
 
 /** CPU seconds, user and system, that the process has used; 0 when it is gone. */
-export function cpuSeconds(pid: number): number {
+export function cpuSeconds(pid: number, of: 'process' | 'main thread' = 'process'): number {
+  const path = of === 'process' ? `/proc/${pid}/stat` : `/proc/${pid}/task/${pid}/stat`
   try {
-    const fields = readFileSync(`/proc/${pid}/stat`, 'utf8').split(') ')[1]?.split(' ') ?? []
+    const fields = readFileSync(path, 'utf8').split(') ')[1]?.split(' ') ?? []
     return (Number(fields[11]) + Number(fields[12])) / 100
   } catch {
     return 0

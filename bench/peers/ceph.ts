@@ -15,7 +15,7 @@ import { promisify } from 'node:util'
 import { dropPageCache } from '../../src/cli/bench/baselines.ts'
 import { pause } from '../lib/figures.ts'
 import { endProcess, outputOf, stopAtEnd } from '../lib/processes.ts'
-import { type BenchStore, type Figures, figuresOf, type Work } from '../lib/store.ts'
+import { type BenchStore, type Figures, figuresOf, type Work } from '../data/store.ts'
 import { ProcessWatch } from '../lib/watch.ts'
 import { type PeerRepair, peerRepair } from './repair.ts'
 

@@ -1,32 +1,28 @@
 /**
- * MooseFS (Debian packages) in the data benchmark: one master, three chunk servers on plain directories, goal 3, and
+ * MooseFS (Debian packages) in the repair benchmark: one master, four chunk servers on plain directories, goal 3, and
  * its FUSE mount. It rejects 127.0.0.0/8, so it runs in a temporary network namespace with another loopback address.
  * Needs root, `ip`, `nsenter`, `setpriv` and /dev/fuse.
  *
  * Each object is a file. Acknowledgements are weaker than Holdfast's: chunk servers sync a chunk on close, but the
- * master never syncs. Gets run after a remount, with a cold page cache.
+ * master never syncs.
  */
 
 import { type ChildProcess, execFile, execFileSync, spawn } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import { existsSync, mkdirSync, openSync, readFileSync, writeFileSync } from 'node:fs'
-import { mkdir, open, readdir, rm, writeFile } from 'node:fs/promises'
+import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { closedLoop, type LoopFigures } from '../../src/cli/bench/closed-loop.ts'
-import { dropPageCache } from '../../src/cli/bench/baselines.ts'
+import { closedLoop } from '../../src/cli/bench/closed-loop.ts'
 import { pause } from '../lib/figures.ts'
-import { endProcess, outputOf, stopAtEnd } from '../lib/processes.ts'
-import { type BenchStore, type Figures, figuresOf, type Work } from '../lib/store.ts'
-import { ProcessWatch } from '../lib/watch.ts'
+import { endProcess, stopAtEnd } from '../lib/processes.ts'
 import { type PeerRepair, peerRepair } from './repair.ts'
 
 const run = promisify(execFile)
 const address = '10.99.0.1'
 /** Of the chunk servers. */
-const dataPorts = [9501, 9502, 9503]
+const ports = [9501, 9502, 9503, 9504]
 const patienceMs = 20_000
-const warmSeconds = 0.5
 
 /** What is installed, or undefined. */
 export function moosefsVersion(): string | undefined {
@@ -60,14 +56,12 @@ class MooseFs {
   readonly #network = `holdfast-bench-${process.pid}`
   readonly mountPoint: string
   readonly daemons: ChildProcess[] = []
-  readonly #ports: readonly number[]
   /** Of the master, beside those that it needs. */
   readonly #settings: Readonly<Record<string, number>>
   #mount: ChildProcess | undefined
 
-  constructor(directory: string, ports = dataPorts, settings: Readonly<Record<string, number>> = {}) {
+  constructor(directory: string, settings: Readonly<Record<string, number>>) {
     this.#directory = directory
-    this.#ports = ports
     this.#settings = settings
     this.mountPoint = join(directory, 'mount')
   }
@@ -89,12 +83,12 @@ class MooseFs {
     await inside('link', 'set', 'lo', 'up')
     await inside('address', 'add', `${address}/32`, 'dev', 'lo')
     this.#startMaster()
-    for (const port of this.#ports) this.#startServer(port)
+    for (const port of ports) this.#startServer(port)
     await this.mount()
     await until('all chunk servers', async () => {
       const servers = await this.#tool('mfscli', '-H', address, '-SCS')
       // A server receives no chunks until it has reported its space.
-      return this.#ports.every((port) => new RegExp(`\\t${port}\\t.*\\t\\d{6,}\\t\\d{6,}\\t`).test(servers))
+      return ports.every((port) => new RegExp(`\\t${port}\\t.*\\t\\d{6,}\\t\\d{6,}\\t`).test(servers))
     })
     await this.#tool('mfssetgoal', '-r', '3', this.mountPoint)
     await this.#tool('mfssettrashtime', '-r', '0', this.mountPoint)
@@ -164,69 +158,6 @@ class MooseFs {
       })
     if (this.#mount !== undefined) await endProcess(this.#mount, 'SIGTERM')
   }
-
-  pids(): { mount: number[]; moosefs: number[] } {
-    return { mount: [this.#mount?.pid as number], moosefs: this.daemons.map(({ pid }) => pid as number) }
-  }
-}
-
-interface LoadTask {
-  readonly directory: string
-  readonly work: Work
-}
-
-/** The client's process: prints its figures. */
-export async function runFileLoad(text: string): Promise<never> {
-  const { directory, work } = JSON.parse(text) as LoadTask
-  const payload = randomBytes(work.bytes)
-  const names = work.kind === 'get' ? await readdir(directory) : []
-  const figures = await closedLoop({ ...work, warmSeconds }, async (number) => {
-    const name = work.kind === 'put' ? `${number}` : names[number]
-    if (name === undefined) return false
-    const file = await open(join(directory, name), work.kind === 'put' ? 'wx' : 'r')
-    try {
-      if (work.kind === 'put') await file.writeFile(payload)
-      else await file.readFile()
-    } finally {
-      await file.close()
-    }
-    return true
-  })
-  process.stdout.write(`${JSON.stringify(figures)}\n`, () => process.exit(0))
-  return new Promise(() => undefined)
-}
-
-async function measure(moosefs: MooseFs, work: Work): Promise<Figures> {
-  const directory = join(moosefs.mountPoint, `${work.bytes}`)
-  if (work.kind === 'put') {
-    await rm(directory, { recursive: true, force: true })
-    await mkdir(directory)
-  } else {
-    await moosefs.unmount()
-    await dropPageCache()
-    await moosefs.mount()
-  }
-  const watch = new ProcessWatch(moosefs.pids())
-  try {
-    const task: LoadTask = { directory, work }
-    const load = spawn(process.execPath, [process.argv[1] as string, '--file-load', JSON.stringify(task)], {
-      stdio: ['ignore', 'pipe', 'inherit'],
-      env: { ...process.env, UV_THREADPOOL_SIZE: `${work.inFlight}` },
-    })
-    return figuresOf(work, JSON.parse(await outputOf(load)) as LoopFigures, watch)
-  } finally {
-    watch.stop()
-  }
-}
-
-export async function startMoosefs(directory: string): Promise<BenchStore> {
-  const moosefs = new MooseFs(directory)
-  await moosefs.start()
-  return {
-    name: 'moosefs',
-    can: (work) => work.write === 'all' && !work.chunks,
-    run: (work) => measure(moosefs, work),
-  }
 }
 
 /** The master's replication throttles: lifted for maximum speed, or left at their defaults. */
@@ -248,7 +179,7 @@ export async function moosefsRepair(
   store: keyof typeof replicationLimits,
 ): Promise<PeerRepair> {
   const startMs = Date.now()
-  const moosefs = new MooseFs(directory, [...dataPorts, 9504], {
+  const moosefs = new MooseFs(directory, {
     ...replicationLimits[store],
     REPLICATIONS_DELAY_INIT: 5,
   })
@@ -268,7 +199,7 @@ export async function moosefsRepair(
   const killedMs = Date.now()
   await endProcess(moosefs.daemons.at(-1) as ChildProcess, 'SIGKILL')
   let held = await moosefs.held()
-  while (held.servers > dataPorts.length) held = await moosefs.held()
+  while (held.servers === ports.length) held = await moosefs.held()
   const noticedMs = Date.now()
   for (; held.copies < files * 3; await pause(100)) held = await moosefs.held()
   const wholeMs = Date.now()

@@ -1,4 +1,4 @@
-/** A peer's time to restore full redundancy after a server is killed, in the terms of lib/repair-cost.ts. */
+/** A peer's time to restore full redundancy after a server is killed, in the terms of bench/repair/repair-cost.ts. */
 
 import { rounded } from '../lib/figures.ts'
 

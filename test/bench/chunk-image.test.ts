@@ -1,8 +1,8 @@
 /** The state that `repair-scale` begins with: made by one machine, measured with another. */
 
 import { expect } from 'chai'
-import { ChunkImage, ImageStore, noFiles } from '../../bench/lib/chunk-image.ts'
-import { foundState, StandInNode } from '../../bench/lib/one-leader.ts'
+import { ChunkImage, ImageStore, noFiles } from '../../bench/repair/chunk-image.ts'
+import { foundState, StandInNode } from '../../bench/repair/one-leader.ts'
 import { createMachine } from '../../src/meta/state/machine.ts'
 
 describe('bench: the image of a state', () => {

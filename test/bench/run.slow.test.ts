@@ -28,12 +28,14 @@ describe('npm run bench', () => {
   })
 
   const typos = {
-    'data --with floors,cehp': '--with "cehp" is unknown: use floors, ceph, moosefs',
+    'data --with minio,cehp': '--with "cehp" is unknown: use ceph, minio, seaweedfs, garage',
     'data --kind putt': '--kind "putt" is unknown: use put, get',
     'data --kind get --write al': '--write "al" is unknown: use ',
     'data --flight 1,many': '--flight "many" is no count',
     'failures --part leader --with cehp': '--with "cehp" is unknown: use ceph, moosefs',
     'failures --part leeder': '--part "leeder" is unknown: use leader, recovery',
+    'footprint --part idel': '--part "idel" is unknown: use start, idle, ls, put-r',
+    'footprint --before /nowhere': '--before "/nowhere" is not a built checkout',
     'large-file --part fiel': '--part "fiel" is unknown: use file, stream',
     'large-file --write al': '--write "al" is unknown: use ',
     'disk --part reads': '--part "reads" is unknown: use large, medium',

@@ -4,7 +4,7 @@
  */
 
 import type { Contender } from './contender.ts'
-import { median, pause, rounded, say } from './figures.ts'
+import { median, pause, rounded, say } from '../lib/figures.ts'
 import { load, type LoadFigures } from './load.ts'
 
 export interface ComparePlan {

@@ -1,14 +1,15 @@
 /** Runs one data workload on each store that supports it. Reports medians and Holdfast's ratio to each other store. */
 
 import { table } from '../../src/cli/format.ts'
-import { median, rounded } from './figures.ts'
+import { median, rounded } from '../lib/figures.ts'
 import type { BenchStore, Figures, Work } from './store.ts'
 
 const sizeName = (bytes: number): string => (bytes >= 1 << 20 ? `${bytes / (1 << 20)} MiB` : `${bytes / 1024} KiB`)
 
-function nameOf({ kind, bytes, inFlight, write, chunks }: Work): string {
+function nameOf({ kind, bytes, inFlight, write, chunks, fresh }: Work): string {
   const concern = kind === 'put' ? `, ${write}` : chunks ? ', chunks' : ''
-  return `${kind} ${sizeName(bytes)}, ${inFlight} in flight${concern}`
+  const method = fresh === true ? (kind === 'put' ? ', fresh space' : ', repeated') : ''
+  return `${kind} ${sizeName(bytes)}, ${inFlight} in flight${concern}${method}`
 }
 
 function mediansOf(runs: readonly Figures[]): Figures {
@@ -52,7 +53,7 @@ export function showRows(rows: readonly Row[]): string {
  * Large objects are rewritten for each round of gets, because a store reads chunks that it knows are hot differently.
  */
 async function runOnce(store: BenchStore, work: Work): Promise<Figures> {
-  if (work.kind === 'get' && !work.chunks && work.bytes >= 1 << 20)
+  if (work.kind === 'get' && !work.chunks && work.fresh !== true && work.bytes >= 1 << 20)
     await store.run({ ...work, kind: 'put', inFlight: 16 })
   return store.run(work)
 }

@@ -11,7 +11,7 @@ import { spawn } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import type { Connection, Contender } from './contender.ts'
 import { connectEtcd, type EtcdConnection } from './etcd-client.ts'
-import { cpuOf, nowMs, pause, quantile } from './figures.ts'
+import { cpuOf, nowMs, pause, quantile } from '../lib/figures.ts'
 import { connectMeta } from './meta-cluster.ts'
 
 const valueBytes = 1024

@@ -1,18 +1,21 @@
 /** Holdfast in the data benchmark: a local cluster of real processes, with `holdfast bench` as its client. */
 
 import { spawn } from 'node:child_process'
+import { randomBytes } from 'node:crypto'
 import { prefixOf } from '../../src/cli/bench/bench.ts'
 import type { LoopFigures } from '../../src/cli/bench/closed-loop.ts'
 import { type CommitOperation, connect, type Store } from '../../src/main/index.ts'
-import { pause } from './figures.ts'
-import { type BenchCluster, outputOf, startCluster, stopAtEnd } from './processes.ts'
-import { type BenchStore, figuresOf, type Figures, type Work } from './store.ts'
-import { ProcessWatch } from './watch.ts'
+import { pause } from '../lib/figures.ts'
+import { type BenchCluster, outputOf, startCluster, stopAtEnd } from '../lib/processes.ts'
+import { type BenchStore, figuresOf, type Figures, readSetSize, type Work } from './store.ts'
+import { ProcessWatch } from '../lib/watch.ts'
 
 /** The grace period of deleted chunks. It is short, so that their space is reused within the run. */
 const grace = '1s'
 /** The bucket of `holdfast bench`. */
 const bucket = 'holdfast-bench'
+/** Holds only the objects of repeated gets, because `holdfast bench get` reads all objects of a size. */
+const readSetBucket = 'read-set'
 const deletesAtOnce = 128
 /** Limits the wait for deletion, which takes too long for many small objects. */
 const emptyMs = 60_000
@@ -21,7 +24,7 @@ function argumentsOf(work: Work, dir: string): string[] {
   const args = ['bench', work.kind, '--dir', dir, '--json', '--no-floors', '--keep', '--time', `${work.seconds}s`]
   args.push('--size', `${work.bytes}`, '--parallel', `${work.inFlight}`, '--write', work.write)
   if (work.chunks) args.push('--chunks')
-  else if (work.kind === 'get') args.push('--cold')
+  else if (work.kind === 'get') args.push(...(work.fresh === true ? ['--bucket', readSetBucket] : ['--cold']))
   return args
 }
 
@@ -39,6 +42,13 @@ async function recycle(store: Store, bytes: number): Promise<void> {
   for (const endMs = Date.now() + emptyMs; Date.now() < endMs; await pause(100)) {
     const { objects, nodes } = await store.admin.status()
     if (nodes.every((node) => node.disks.every((disk) => disk.chunks <= objects))) return
+  }
+}
+
+async function putReadSet(store: Store, bytes: number): Promise<void> {
+  if (!(await store.buckets.list()).some((one) => one.name === readSetBucket)) await store.buckets.create(readSetBucket)
+  for (let number = 0; number < readSetSize(bytes); number++) {
+    await store.put(readSetBucket, `${prefixOf({ bytes })}${number}`, randomBytes(bytes), { write: 'all' })
   }
 }
 
@@ -76,7 +86,7 @@ export interface HoldfastOptions {
   readonly profile?: string | undefined
 }
 
-/** Three storage nodes, so that each holds a replica of everything, as with the baselines and peers. */
+/** Three storage nodes, so that each holds a replica of everything, as with the peers. */
 export async function startHoldfast(directory: string, options: HoldfastOptions): Promise<BenchStore> {
   const { name = 'holdfast', port = 17_400, secure = false, cli, recycledBytesMin = 0, profile } = options
   const args = ['--port', `${port}`, '--storage', '3', '--zones', '3', ...(secure ? ['--secure'] : [])]
@@ -84,8 +94,14 @@ export async function startHoldfast(directory: string, options: HoldfastOptions)
   const nodeArgs = profile === undefined ? [] : ['--cpu-prof', '--cpu-prof-dir', profile]
   const store = await connect({ dir: directory })
   stopAtEnd(() => store.close())
+  const readSets = new Set<number>()
   const run = async (work: Work): Promise<Figures> => {
-    if (work.kind === 'put' && work.bytes >= recycledBytesMin) await recycle(store, work.bytes)
+    const { kind, bytes, fresh = false } = work
+    if (kind === 'put' && !fresh && bytes >= recycledBytesMin) await recycle(store, bytes)
+    if (kind === 'get' && fresh && !readSets.has(bytes)) {
+      await putReadSet(store, bytes)
+      readSets.add(bytes)
+    }
     return measureCluster(cluster, work, nodeArgs)
   }
   return { name, can: () => true, run }

@@ -4,7 +4,7 @@
  */
 
 import { readFileSync } from 'node:fs'
-import { rounded } from './figures.ts'
+import { rounded } from '../lib/figures.ts'
 
 const everyMs = 100
 const ticksPerSecond = 100

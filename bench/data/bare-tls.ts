@@ -12,9 +12,9 @@ import type { AddressInfo } from 'node:net'
 import { connect, createServer, type TLSSocket } from 'node:tls'
 import { closedLoop, type LoopFigures } from '../../src/cli/bench/closed-loop.ts'
 import { createAuthority, issueCertificate } from '../../src/drivers/tls/issue.ts'
-import { endProcess, outputOf, stopAtEnd } from './processes.ts'
+import { endProcess, outputOf, stopAtEnd } from '../lib/processes.ts'
 import { type BenchStore, type Figures, figuresOf, type Work } from './store.ts'
-import { ProcessWatch } from './watch.ts'
+import { ProcessWatch } from '../lib/watch.ts'
 
 const copies = 3
 const headBytes = 5

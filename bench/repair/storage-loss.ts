@@ -6,8 +6,8 @@
 import { randomBytes } from 'node:crypto'
 import { closedLoop } from '../../src/cli/bench/closed-loop.ts'
 import { connect, type Store } from '../../src/main/index.ts'
-import { nowMs, pause, rounded, say } from './figures.ts'
-import { type BenchCluster, startCluster, stopAtEnd } from './processes.ts'
+import { nowMs, pause, rounded, say } from '../lib/figures.ts'
+import { type BenchCluster, startCluster, stopAtEnd } from '../lib/processes.ts'
 
 const writers = 16
 const writeBytes = 64 * 1024

@@ -14,7 +14,7 @@ import type { MetaMachine } from '../../src/meta/state/machine.ts'
 import type { AppliedReply, Replicator, ReplicatorStatus } from '../../src/meta/common/types.ts'
 import type { holdfast } from '../../src/wire/messages.ts'
 import { v1 } from '../../src/wire/messages.ts'
-import { say } from './figures.ts'
+import { say } from '../lib/figures.ts'
 
 const gib = 2 ** 30
 /** An id of 32 hex digits from a small number. */

@@ -4,7 +4,7 @@
  */
 
 import { closeSync, openSync, readSync } from 'node:fs'
-import { rounded } from './figures.ts'
+import { rounded } from '../lib/figures.ts'
 
 export interface LongestTurn {
   readonly wallMs: number

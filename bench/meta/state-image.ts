@@ -33,18 +33,19 @@ import { leaseSpan } from '../../src/model/ids.ts'
 import type { Kv, KvOperation } from '../../src/ports/kv.ts'
 import { type LogFormat, readIdentity } from '../../src/meta/common/identity.ts'
 import { openBackend } from '../../src/meta/wal/backend.ts'
-import { pause } from './figures.ts'
+import { pause } from '../lib/figures.ts'
 
 const stateName = 'state'
 /** Writes of one batch: about what a group of commits writes. */
 const batchOperations = 4096
 const copies = 3
-/** Chunks of one object: files of 64 MiB. */
-const chunksEach = 16
+/** Chunks of an object of 64 MiB. */
+export const largeObjectChunks = 16
 const settledMs = 500
 const settledLooks = 6
 const chunkBytes = 4 * 1024 * 1024
-const filledBucket = 'filled'
+export const filledBucket = 'filled'
+export const filledKey = (number: number): string => `path/to/some/object-${number}`
 
 /** A storage node that the state knows, with one disk. */
 export interface FilledNode {
@@ -143,7 +144,8 @@ function writeNodes(writer: Writer, bytesEach: number): FilledNode[] {
 /** One object of `count` chunks from `first` on, with everything that its commit leaves. */
 function writeObject(writer: Writer, bucket: number, number: number, first: number, count: number): void {
   const nowMs = Date.now()
-  const commitId = numberedId(3, number)
+  // Real ids are random, so LevelDB cannot compress them.
+  const commitId = toHex(randomFillSync(new Uint8Array(16)))
   const sums = randomFillSync(new Uint8Array(8 * count))
   const page = Array.from({ length: count }, (_, i) => ({
     id: first + i,
@@ -172,10 +174,14 @@ function writeObject(writer: Writer, bucket: number, number: number, first: numb
   writer.put(keys.manifest(commitId), manifestRecord, { state: 'committed', ...manifest })
   const facts = { size, etag: sums.subarray(0, 8), version: 100, modifiedMs: nowMs, chunks: count, commitId }
   const named = { manifest: commitId, contentType: 'application/octet-stream', metadata: userMetadataOf([]) }
-  writer.put(keys.object(bucket, `path/to/some/object-${number}`), objectRecord, { ...named, ...facts })
+  writer.put(keys.object(bucket, filledKey(number)), objectRecord, { ...named, ...facts })
 }
 
-async function fill(kv: Kv, chunks: number): Promise<{ filled: Filled; index: number; writes: number }> {
+async function fill(
+  kv: Kv,
+  chunks: number,
+  chunksEach: number,
+): Promise<{ filled: Filled; index: number; writes: number }> {
   const writer = new Writer(kv)
   const before = readApplied(kv)
   const clusterValue = kv.getSync(keys.cluster())
@@ -237,10 +243,14 @@ async function settled(directory: string): Promise<void> {
 }
 
 /** Fills the stopped nodes in `directories`, the members of one founded cluster, with `chunks` chunks of three copies. */
-export async function fillState(directories: readonly string[], chunks: number): Promise<Filled & { writes: number }> {
+export async function fillState(
+  directories: readonly string[],
+  chunks: number,
+  chunksEach: number,
+): Promise<Filled & { writes: number }> {
   const first = directories[0] as string
   const kv = await createLevelFactory(first).open(stateName)
-  const { filled, index, writes } = await fill(kv, chunks)
+  const { filled, index, writes } = await fill(kv, chunks, chunksEach)
   await settled(join(first, stateName))
   await kv.close()
   for (const directory of directories.slice(1)) {

@@ -9,7 +9,7 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import { connectMeta } from './meta-cluster.ts'
-import { nowMs, pause, rounded } from './figures.ts'
+import { nowMs, pause, rounded } from '../lib/figures.ts'
 
 const valueBytes = 1024
 const keysEach = 1024

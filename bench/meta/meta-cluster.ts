@@ -14,8 +14,8 @@ import { nodeSettings } from '../../src/main/node/node-settings.ts'
 import { MetaClient } from '../../src/sdk/meta/session.ts'
 import { toHex } from '../../src/base/bytes.ts'
 import type { Connection, Contender, MemberProcess } from './contender.ts'
-import { pause } from './figures.ts'
-import { cliPath, endProcess } from './processes.ts'
+import { pause } from '../lib/figures.ts'
+import { cliPath, endProcess } from '../lib/processes.ts'
 
 export const benchBucket = 'bench'
 

@@ -11,9 +11,9 @@ import { closedLoop } from '../../src/cli/bench/closed-loop.ts'
 import { appendBaseline } from '../../src/cli/bench/baselines.ts'
 import type { Store } from '../../src/main/index.ts'
 import type { Incident } from '../../src/sdk/api/incident-types.ts'
-import { bareCopies } from './disk-floors.ts'
-import { pause, rounded, say } from './figures.ts'
-import type { BenchCluster } from './processes.ts'
+import { bareCopies } from '../disk/disk-floors.ts'
+import { pause, rounded, say } from '../lib/figures.ts'
+import type { BenchCluster } from '../lib/processes.ts'
 import { withCluster } from './storage-loss.ts'
 
 const chunkBytes = 4 << 20

@@ -4,9 +4,9 @@ import { randomBytes } from 'node:crypto'
 import { Readable } from 'node:stream'
 import { connect, type Store } from '../../src/main/index.ts'
 import type { Contender } from './contender.ts'
-import { median, nowMs, pause, rounded, say } from './figures.ts'
+import { median, nowMs, pause, rounded, say } from '../lib/figures.ts'
 import { gapUnder } from './load.ts'
-import { startCluster } from './processes.ts'
+import { startCluster } from '../lib/processes.ts'
 
 function summary(values: readonly number[]) {
   return { medianMs: rounded(median(values)), eachMs: values.map((value) => rounded(value)) }

@@ -8,8 +8,8 @@ import { mkdirSync, openSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Contender, MemberProcess } from './contender.ts'
 import { connectEtcd } from './etcd-client.ts'
-import { pause } from './figures.ts'
-import { endProcess } from './processes.ts'
+import { pause } from '../lib/figures.ts'
+import { endProcess } from '../lib/processes.ts'
 
 /** What `etcd --version` says first, or undefined where it is not installed. */
 export function etcdVersion(): string | undefined {

@@ -1,8 +1,8 @@
-/** The interface of a store in the data benchmark: Holdfast, a baseline or a peer. All keep three replicas. */
+/** The interface of a store in the data benchmark: Holdfast, a baseline or a peer. */
 
 import type { LoopFigures } from '../../src/cli/bench/closed-loop.ts'
 import type { WriteConcern } from '../../src/model/states.ts'
-import type { ProcessWatch } from './watch.ts'
+import type { ProcessWatch } from '../lib/watch.ts'
 
 export interface Work {
   readonly kind: 'put' | 'get'
@@ -12,9 +12,17 @@ export interface Work {
   readonly seconds: number
   /** The write concern. Baselines and peers support only `all`. */
   readonly write: WriteConcern
-  /** Single chunks by id, and not objects by name; of Holdfast only. */
+  /** Single chunks by id, and not objects by name. */
   readonly chunks: boolean
+  /**
+   * Selects the method of the comparison with S3 stores: nothing is deleted, so puts go into fresh space, and gets read
+   * the same objects repeatedly. Otherwise puts reuse space, and gets read each object once from disk.
+   */
+  readonly fresh?: boolean
 }
+
+/** How many objects the gets of a `fresh` workload read. */
+export const readSetSize = (bytes: number): number => (bytes >= 1 << 20 ? 48 : 500)
 
 export interface Figures {
   readonly perSecond: number
@@ -33,7 +41,7 @@ export interface Figures {
 /** The store's processes are stopped when the benchmark ends (`stopAtEnd`). */
 export interface BenchStore {
   readonly name: string
-  /** Whether it can do the work; gets read what puts of the same size left. */
+  /** Whether it can do the work; gets that are not `fresh` read what puts of the same size left. */
   can(work: Work): boolean
   run(work: Work): Promise<Figures>
 }

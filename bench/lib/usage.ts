@@ -1,0 +1,75 @@
+/** What processes and directories take from the machine (Linux). */
+
+import { lstatSync, readdirSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { cpuOf, nowMs, pause } from './figures.ts'
+
+/** Stores preallocate files in the background, so a size counts once it has stayed the same for this long. */
+const steadyMs = 3000
+const steadyWaitMaxMs = 20_000
+
+export interface Idle {
+  readonly processes: number
+  /** Percent of one core. */
+  readonly cpuPercent: number
+  readonly rssMiB: number
+  /** Like RSS, but each shared page is divided among the processes that map it. */
+  readonly pssMiB: number
+}
+
+/** The process and all its descendants. */
+export function familyOf(pid: number): number[] {
+  const parents = readdirSync('/proc').flatMap((name) => {
+    if (!/^\d+$/.test(name)) return []
+    try {
+      return [
+        [Number(name), Number(/^PPid:\s+(\d+)/m.exec(readFileSync(`/proc/${name}/status`, 'utf8'))?.[1])] as const,
+      ]
+    } catch {
+      return [] // The process has exited.
+    }
+  })
+  const family = [pid]
+  for (const member of family) family.push(...parents.filter(([, parent]) => parent === member).map(([child]) => child))
+  return family
+}
+
+/** Throws if a process has ended, because the sum would be too low. */
+function mebibytesOf(pids: readonly number[], field: 'Rss' | 'Pss'): number {
+  const pattern = new RegExp(`^${field}:\\s+(\\d+) kB`, 'm')
+  return pids.reduce(
+    (sum, pid) => sum + Number(pattern.exec(readFileSync(`/proc/${pid}/smaps_rollup`, 'utf8'))?.[1]) / 1024,
+    0,
+  )
+}
+
+/** CPU use over the next `seconds`, and memory at their end. */
+export async function idleOf(pids: readonly number[], seconds: number): Promise<Idle> {
+  const [startMs, before] = [nowMs(), cpuOf(pids)]
+  await pause(seconds * 1000)
+  const cpuPercent = (100 * (cpuOf(pids) - before)) / ((nowMs() - startMs) / 1000)
+  return { processes: pids.length, cpuPercent, rssMiB: mebibytesOf(pids, 'Rss'), pssMiB: mebibytesOf(pids, 'Pss') }
+}
+
+/** The allocated blocks of a file or directory tree. */
+export function allocatedBytes(path: string): number {
+  try {
+    const stat = lstatSync(path)
+    const entries = stat.isDirectory() ? readdirSync(path) : []
+    return entries.reduce((sum, name) => sum + allocatedBytes(join(path, name)), stat.blocks * 512)
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return 0
+    throw error
+  }
+}
+
+/** The allocated blocks below `directory` in MiB, once they have stopped changing by a MiB or more. */
+export async function diskTaken(directory: string): Promise<number> {
+  const endMs = nowMs() + steadyWaitMaxMs
+  for (let last = allocatedBytes(directory); ; ) {
+    await pause(steadyMs)
+    const now = allocatedBytes(directory)
+    if (Math.abs(now - last) < 1 << 20 || nowMs() > endMs) return now / (1 << 20)
+    last = now
+  }
+}

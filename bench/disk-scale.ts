@@ -9,12 +9,12 @@
  */
 
 import { fork } from 'node:child_process'
-import { readFileSync } from 'node:fs'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { inParallel, openBenchDisk, putChunk } from './disk/engine.ts'
+import { memoryOf } from './lib/memory.ts'
 
 const MiB = 1024 * 1024
 const options = { extentBytes: 256 * MiB, reserveBytes: 64 * MiB }
@@ -31,16 +31,6 @@ interface Figures {
   readonly residentMiB: number
 }
 
-/** A figure of /proc/self/status in MiB; 0 where there is none. */
-function memoryMiB(name: 'VmHWM' | 'VmRSS'): number {
-  try {
-    const found = new RegExp(`^${name}:\\s+(\\d+) kB`, 'm').exec(readFileSync('/proc/self/status', 'utf8'))
-    return Math.round(Number(found?.[1] ?? 0) / 1024)
-  } catch {
-    return 0
-  }
-}
-
 async function step(what: string, directory: string, from: number, count: number): Promise<void> {
   const start = performance.now()
   const { disk } = await openBenchDisk(directory, options)
@@ -54,7 +44,8 @@ async function step(what: string, directory: string, from: number, count: number
     })
   } else await inParallel(count, inFlight, (i) => putChunk(disk, from + i, chunk))
   const { chunks } = disk.status()
-  const figures: Figures = { openMs, chunks, peakMiB: memoryMiB('VmHWM'), residentMiB: memoryMiB('VmRSS') }
+  const { peakMiB, residentMiB } = memoryOf(process.pid)
+  const figures: Figures = { openMs, chunks, peakMiB, residentMiB }
   await disk.close()
   process.send?.(figures)
 }

@@ -4,8 +4,8 @@
  *
  * Usage: npm run bench -- failures [--part leader,recovery,small,repair,writes,reads] [--gib 3] [--objects 20000]
  * [--runs 5] [--rounds 1] [--with ceph,moosefs,moosefs-default]
- * See bench/repair/repair-cost.ts for `recovery`, `small` and `repair`, and bench/repair/storage-loss.ts for `writes` and `reads`. Peers
- * run only `recovery`, alternating with Holdfast for `--rounds` rounds.
+ * See repair/repair-cost.ts for `recovery`, `small` and `repair`, and repair/storage-loss.ts for `writes` and `reads`.
+ * Peers run only `recovery`, alternating with Holdfast for `--rounds` rounds.
  * The gap is the longest time between two acknowledged small puts around the kill, as a client sees it.
  */
 
@@ -14,7 +14,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { connect, type Store } from '../src/main/index.ts'
-import { circumstances, median, rounded, say, writeResults } from './lib/figures.ts'
+import { circumstances, median, nowMs, pause, rounded, say, writeResults } from './lib/figures.ts'
 import { MachineWatch } from './repair/machine-watch.ts'
 import { alone, runInScratch, startCluster } from './lib/processes.ts'
 import { clientsDuringRepair, repairSteps, smallRepairSteps } from './repair/repair-cost.ts'
@@ -26,16 +26,13 @@ import type { PeerRepair } from './peers/repair.ts'
 
 const partsKnown = ['leader', 'recovery', 'small', 'repair', 'writes', 'reads']
 
-const now = (): number => Number(process.hrtime.bigint()) / 1e6
-const pause = (ms: number): Promise<void> => new Promise((done) => setTimeout(done, ms))
-
 async function leaderGap(store: Store, pidOf: (id: string) => number): Promise<number> {
   const acknowledged: number[] = []
   let running = true
   const writer = (async () => {
     for (let i = 0; running; i++) {
       await store.put('bench', `gap-${i % 100}`, randomBytes(1024))
-      acknowledged.push(now())
+      acknowledged.push(nowMs())
     }
   })()
   await pause(500)
@@ -43,7 +40,7 @@ async function leaderGap(store: Store, pidOf: (id: string) => number): Promise<n
   const leader = status.meta.find((node) => node.role === 'leader')
   if (leader === undefined) throw new Error('no leader')
   process.kill(pidOf(leader.id), 'SIGKILL')
-  const killed = now()
+  const killed = nowMs()
   while ((acknowledged.at(-1) ?? 0) < killed + 1000) await pause(20)
   running = false
   await writer

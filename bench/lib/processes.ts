@@ -5,6 +5,7 @@ import { mkdtempSync, readFileSync } from 'node:fs'
 import { readFile, rm } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import type { ClusterFile } from '../../src/main/local/cluster-file.ts'
+import { memoryOf } from './memory.ts'
 
 export interface BenchCluster {
   readonly directory: string
@@ -125,14 +126,7 @@ export function cpuSeconds(pid: number, of: 'process' | 'main thread' = 'process
 }
 
 /** Peak resident memory of the process in MiB; 0 when it is gone. */
-export function peakMebibytes(pid: number): number {
-  try {
-    const match = /VmHWM:\s+(\d+) kB/.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))
-    return match === null ? 0 : Math.round(Number(match[1]) / 1024)
-  } catch {
-    return 0
-  }
-}
+export const peakMebibytes = (pid: number): number => memoryOf(pid).peakMiB
 
 export function clusterPids(file: ClusterFile): number[] {
   return [...file.meta, ...file.storage].map((node) => node.pid)

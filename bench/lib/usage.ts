@@ -17,21 +17,22 @@ export interface Idle {
   readonly pssMiB: number
 }
 
-/** The process and all its descendants. */
-export function familyOf(pid: number): number[] {
-  const parents = readdirSync('/proc').flatMap((name) => {
-    if (!/^\d+$/.test(name)) return []
+export function childrenOf(parent: number): number[] {
+  const isChild = (pid: string): boolean => {
     try {
-      return [
-        [Number(name), Number(/^PPid:\s+(\d+)/m.exec(readFileSync(`/proc/${name}/status`, 'utf8'))?.[1])] as const,
-      ]
+      return readFileSync(`/proc/${pid}/status`, 'utf8').includes(`\nPPid:\t${parent}\n`)
     } catch {
-      return [] // The process has exited.
+      return false
     }
-  })
-  const family = [pid]
-  for (const member of family) family.push(...parents.filter(([, parent]) => parent === member).map(([child]) => child))
-  return family
+  }
+  return readdirSync('/proc')
+    .filter((name) => /^\d+$/.test(name) && isChild(name))
+    .map(Number)
+}
+
+/** The process, followed by all its descendants. */
+export function familyOf(pid: number): number[] {
+  return [pid, ...childrenOf(pid).flatMap(familyOf)]
 }
 
 /** Throws if a process has ended, because the sum would be too low. */

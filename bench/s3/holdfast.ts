@@ -1,10 +1,11 @@
 /** Holdfast as an S3 store: `holdfast up` with its gateway, and further gateways on the same cluster. */
 
 import { spawn } from 'node:child_process'
-import { closeSync, openSync, readdirSync, readFileSync } from 'node:fs'
+import { closeSync, openSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { nodeSettings } from '../../src/main/node/node-settings.ts'
 import { type BenchCluster, endProcess, startCluster, stopAtEnd } from '../lib/processes.ts'
+import { childrenOf } from '../lib/usage.ts'
 import { freePorts, loopback } from '../peers/daemons.ts'
 import type { S3Access, S3Store } from '../peers/s3-store.ts'
 
@@ -28,19 +29,6 @@ function gatewayOfUp({ file }: BenchCluster): Omit<Gateway, 'stop'> {
   if (file.s3 === undefined) throw new Error('holdfast up started no gateway')
   const { endpoint, pid, ...key } = file.s3
   return { ...key, endpoints: [new URL(endpoint).host], pids: { gateway: pid } }
-}
-
-function childrenOf(parent: number): number[] {
-  const isChild = (pid: string): boolean => {
-    try {
-      return readFileSync(`/proc/${pid}/status`, 'utf8').includes(`\nPPid:\t${parent}\n`)
-    } catch {
-      return false
-    }
-  }
-  return readdirSync('/proc')
-    .filter((name) => /^\d+$/.test(name) && isChild(name))
-    .map(Number)
 }
 
 /** Starts `holdfast s3` with the settings that `holdfast up` gives its own gateway, which then stays idle. */

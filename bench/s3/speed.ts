@@ -3,17 +3,15 @@
 import { join } from 'node:path'
 import { nowMs, pause, say } from '../lib/figures.ts'
 import { alone } from '../lib/processes.ts'
-import { isOnPath } from '../peers/daemons.ts'
 import { startGarage } from '../peers/garage.ts'
-import { startMinio } from '../peers/minio.ts'
+import { isInstalled, s3Peers, startPeer } from '../peers/s3-peers.ts'
 import type { S3Store } from '../peers/s3-store.ts'
-import { startSeaweedfs } from '../peers/seaweedfs.ts'
 import { type Cell, CellRunner, smallRequests } from './cells.ts'
 import { bucketPath, Client } from './client.ts'
 import { startHoldfast } from './holdfast.ts'
 import { type Run, showCells, showRun, showTargets } from './report.ts'
 
-export const storeNames = ['holdfast', 'minio', 'seaweedfs', 'garage'] as const
+export const storeNames = ['holdfast', ...s3Peers] as const
 type StoreName = (typeof storeNames)[number]
 
 export interface SpeedPlan {
@@ -31,17 +29,9 @@ interface Turn {
   readonly cells: readonly Cell[]
 }
 
-const programs = { minio: 'minio', seaweedfs: 'weed', garage: 'garage' }
-
-function isInstalled(store: StoreName): boolean {
-  if (store === 'holdfast' || isOnPath(programs[store])) return true
-  say(`${store} is skipped: there is no "${programs[store]}" on the path`)
-  return false
-}
-
 function turnsOf(store: StoreName, { cells, workers }: SpeedPlan): Turn[] {
   if (store === 'holdfast') return [{ start: (directory) => startHoldfast(directory, workers), cells }]
-  if (store !== 'garage') return [{ start: store === 'minio' ? startMinio : startSeaweedfs, cells }]
+  if (store !== 'garage') return [{ start: (directory) => startPeer(store, directory), cells }]
   // With fsync, Garage needs minutes to store the keys of the listing. A listing itself syncs nothing.
   return [
     { start: (directory) => startGarage(directory), cells: cells.filter(({ kind }) => kind !== 'list') },
@@ -67,7 +57,7 @@ async function runTurn(name: StoreName, turn: Turn, plan: SpeedPlan, directory: 
 }
 
 export async function measureSpeed(scratch: string, plan: SpeedPlan): Promise<Run[]> {
-  const stores = plan.stores.filter(isInstalled)
+  const stores = plan.stores.filter((store) => store === 'holdfast' || isInstalled(store))
   const runs: Run[] = []
   for (let round = 0; round < plan.rounds; round++) {
     for (const store of round % 2 === 0 ? stores : stores.toReversed()) {

@@ -1,5 +1,8 @@
 /** Node addresses (`host:port`). Every address from outside is checked here before it is used, stored or replicated. */
 
+/** A node's HTTP port is its gRPC port plus this. */
+export const adminPortOffset = 1000
+
 /** 253 characters of host, a colon and a port, or brackets around an IPv6 address. */
 const addressMax = 261
 

@@ -20,6 +20,14 @@ export interface JsonLogOptions {
 
 /** Shared by all logs of the process, as stderr is. */
 let stderr: LogOutput | undefined
+/** Other destinations, by the field `by`. */
+const redirected = new Map<unknown, (text: string) => void>()
+let droppedRedirected = 0
+
+/** For nodes that share a process: the lines of the node `by` go to `write` instead of stderr. A line is dropped if it throws. */
+export function redirectLog(by: string, write: (text: string) => void): void {
+  redirected.set(by, write)
+}
 
 function droppedNotice(fields: LogFields, lines: number): string {
   let notice = ''
@@ -30,9 +38,9 @@ function droppedNotice(fields: LogFields, lines: number): string {
   return notice
 }
 
-/** Lines that this process could not write to stderr. */
+/** Lines that this process could not write. */
 export function droppedLogLines(): number {
-  return stderr?.dropped ?? 0
+  return (stderr?.dropped ?? 0) + droppedRedirected
 }
 
 function create(threshold: number, fields: LogFields, write: (line: string) => void): Log {
@@ -51,14 +59,23 @@ function create(threshold: number, fields: LogFields, write: (line: string) => v
   }
 }
 
-function writeStderr(fields: LogFields, text: string, lines?: number): void {
-  stderr ??= new LogOutput(process.stderr, (dropped) => droppedNotice(fields, dropped))
-  stderr.write(text, lines)
+function output(fields: LogFields, text: string, lines = 1): void {
+  const write = redirected.get(fields['by'])
+  if (write === undefined) {
+    stderr ??= new LogOutput(process.stderr, (dropped) => droppedNotice(fields, dropped))
+    stderr.write(text, lines)
+    return
+  }
+  try {
+    write(text)
+  } catch {
+    droppedRedirected += lines
+  }
 }
 
 export function createJsonLog(options: JsonLogOptions): Log {
   const { level, fields = {} } = options
-  return create(logLevels.indexOf(level), fields, options.write ?? ((line) => writeStderr(fields, line)))
+  return create(logLevels.indexOf(level), fields, options.write ?? ((line) => output(fields, line)))
 }
 
 /** A pipe keeps a write of this size in one piece, so the lines of several processes do not mix. */
@@ -70,7 +87,7 @@ export function createBatchedLog(fields: LogFields): { readonly log: Log; flush(
   let batch = { text: '', bytes: 0, lines: 0 }
   let timer: NodeJS.Timeout | undefined
   const flush = (): void => {
-    if (batch.lines > 0) writeStderr(fields, batch.text, batch.lines)
+    if (batch.lines > 0) output(fields, batch.text, batch.lines)
     batch = { text: '', bytes: 0, lines: 0 }
   }
   const log = create(0, fields, (line) => {

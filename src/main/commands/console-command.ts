@@ -14,8 +14,22 @@ import { examples } from '../../cli/format.ts'
 import { securityOfFlags, usesTls } from '../../config/client-security.ts'
 import type { WatchedCertificate } from '../../drivers/tls/web-certificate.ts'
 import { StoreError } from '../../model/errors.ts'
+import { quote } from '../../model/names.ts'
 import type { Connection } from '../find-cluster.ts'
 import { findGateway } from './share-command.ts'
+
+/** The console of a cluster whose first node is at 7400 is at 7490. */
+const portOffset = 90
+const portsTried = 10
+
+/** Ports to try: the requested one, none for `off`, or a range from `first` + 90. Throws USAGE. */
+export function consolePorts(asked: string | undefined, first = 7400): readonly number[] {
+  if (asked === 'off') return []
+  if (asked === undefined) return Array.from({ length: portsTried }, (_, at) => (first + portOffset + at) % 65_536)
+  const port = /^\d{1,5}$/.test(asked) ? Number(asked) : Number.NaN
+  if (port <= 65_535) return [port]
+  throw new StoreError('USAGE', `port ${quote(asked)} of the console is out of bounds: use 0 (any free one) to 65535`)
+}
 
 interface ConsoleFlags extends CommonOptions {
   readonly port?: string
@@ -44,7 +58,7 @@ async function watchCertificate(
 }
 
 async function serve(surroundings: Surroundings, flags: ConsoleFlags): Promise<void> {
-  const { consolePorts, serveConsole } = await import('./console.ts')
+  const { serveConsole } = await import('./console.ts')
   const { port, listen, name = '' } = flags
   const address = { host: listen, ports: consolePorts(port), names: name.split(',').filter((one) => one !== '') }
   const certificate = await watchCertificate(surroundings, flags)

@@ -6,11 +6,11 @@
  */
 
 import { connect } from 'node:net'
+import { adminPortOffset } from '../../model/address.ts'
 import { asStoreError, StoreError } from '../../model/errors.ts'
 import type { NetClient } from '../../ports/net.ts'
 import type { Presence } from '../../meta/recovery/recover.ts'
 import { raftMethods } from '../../wire/methods.ts'
-import { adminPortOffset } from '../node/listen.ts'
 import { clusterServed } from '../local/node-http.ts'
 
 const connectMs = 1500

@@ -6,15 +6,13 @@
 import { execFile } from 'node:child_process'
 import { resolve } from 'node:path'
 import { promisify } from 'node:util'
-import { portOf } from '../../model/address.ts'
 import { StoreError } from '../../model/errors.ts'
 import { type FaultAction, type FaultInjector, faultActions } from '../../ports/fault-injector.ts'
 import type { ClusterStatus } from '../../sdk/api/admin-types.ts'
 import { type ClusterFile, clusterFilePath, readClusterFile, reviveSignal } from '../local/cluster-file.ts'
-import { adminPortOffset } from '../node/listen.ts'
 import { flipPieces } from './damage.ts'
 import { DrillPauses } from './pauses.ts'
-import { cpuOf, untilReady } from '../local/node-http.ts'
+import { cpuOf, httpOf, untilReady } from '../local/node-http.ts'
 
 const run = promisify(execFile)
 const commandTimeoutMs = 120_000
@@ -62,11 +60,6 @@ function liveInjector({ abilities, http, act, resume, disks }: LiveParts): Fault
   }
 }
 
-function httpOf(address: string): string {
-  const at = address.lastIndexOf(':')
-  return `${address.slice(0, at)}:${(portOf(address) ?? 0) + adminPortOffset}`
-}
-
 const signals: Partial<Readonly<Record<Act, NodeJS.Signals>>> = {
   kill: 'SIGKILL',
   stop: 'SIGTERM',
@@ -76,6 +69,10 @@ const signals: Partial<Readonly<Record<Act, NodeJS.Signals>>> = {
 
 function readNow(dir: string): ClusterFile {
   const file = readClusterFile(dir)
+  if (file?.single === true) {
+    const message = `--live: the cluster in ${dir} was started with --single, so its nodes cannot fail one by one: restart "holdfast up" without --single, or drill a temporary cluster without --live`
+    throw new StoreError('USAGE', message)
+  }
   if (file !== undefined) return file
   const path = clusterFilePath(dir)
   const message = `--live: there is no ${path}: name the cluster of "holdfast up" with --dir, or give --meta and --fault-command`
@@ -106,7 +103,7 @@ async function untilPid(dir: string, id: string, isThere: boolean): Promise<void
   }
 }
 
-/** The cluster that `holdfast up` runs in `dir`. Throws USAGE when there is none. */
+/** The cluster that `holdfast up` runs in `dir`. Throws USAGE when there is none, or if it is one process. */
 export function upCluster(dir: string): LiveCluster {
   const file = readNow(dir)
   const { pid = 0 } = file

@@ -6,6 +6,14 @@ import { examples } from '../../cli/format.ts'
 import { endWithStdin, stopSignal, stopWithStdin } from '../process/stop-signal.ts'
 import type { GatewayFlags } from './settings.ts'
 
+export const gatewayDefaults: GatewayFlags = {
+  listen: '127.0.0.1:7480',
+  region: 'us-east-1',
+  workers: '1',
+  accessLog: 'on',
+  drain: '25s',
+}
+
 function collect(value: string, earlier: readonly string[] = []): string[] {
   return [...earlier, value]
 }
@@ -29,7 +37,7 @@ export function addGatewayCommand(program: Command, surroundings: Surroundings):
   const command = withCommon(program.command('s3'))
   command
     .description('run a stateless S3 gateway; --timeout limits only its wait for the cluster')
-    .option('--listen <host:port>', 'listen address; port 0 is any free port', '127.0.0.1:7480')
+    .option('--listen <host:port>', 'listen address; port 0 is any free port', gatewayDefaults.listen)
     .option('--grpc-listen <host:port>', 'also serve the gRPC Objects service, with the same certificate')
     .option('--tls-cert <file>', 'serve HTTPS with this certificate, which is reloaded when the file changes')
     .option('--tls-key <file>', 'private key of --tls-cert')
@@ -39,13 +47,13 @@ export function addGatewayCommand(program: Command, surroundings: Surroundings):
       'believe the X-Forwarded-For, -Host and -Proto headers of these peers',
       collect,
     )
-    .option('--region <name>', 'region to report; requests may be signed for any', 'us-east-1')
+    .option('--region <name>', 'region to report; requests may be signed for any', gatewayDefaults.region)
     .option('--zone <name>', 'read from replicas in this zone first')
-    .option('--workers <n>', 'processes that share the port', '1')
-    .option('--access-log <on|off>', 'write a JSON line on stderr for each request', 'on')
+    .option('--workers <n>', 'processes that share the port', gatewayDefaults.workers)
+    .option('--access-log <on|off>', 'write a JSON line on stderr for each request', gatewayDefaults.accessLog)
     .option('--admin-port <port|off>', 'port of /livez, /readyz and /metrics (default: the S3 port + 1000)')
     .option('--metrics-token-file <file>', '/metrics then needs this bearer token, over HTTPS')
-    .option('--drain <time>', 'how long requests in progress may take after SIGTERM', '25s')
+    .option('--drain <time>', 'how long requests in progress may take after SIGTERM', gatewayDefaults.drain)
     .addOption(command.createOption(`--${endWithStdin}`).hideHelp())
     .addHelpText(
       'after',

@@ -8,10 +8,10 @@ import { parseBoolean } from '../../config/units.ts'
 import { parseRange } from '../../core/auth/ip-address.ts'
 import { checkAddress } from '../../drivers/grpc/server.ts'
 import type { WebCertificate } from '../../drivers/net/http-web.ts'
+import { adminPortOffset } from '../../model/address.ts'
 import { StoreError } from '../../model/errors.ts'
 import { quote } from '../../model/names.ts'
 import { type Connection, findConnection } from '../find-cluster.ts'
-import { adminPortOffset } from '../node/listen.ts'
 
 const workersMax = 64
 

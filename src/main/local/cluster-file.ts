@@ -34,6 +34,8 @@ export interface ClusterFile {
   readonly clusterId: string
   /** Pid of `holdfast up` itself; 0 after it has stopped. */
   readonly pid?: number | undefined
+  /** Present with `up --single`: every node that runs has the pid of `holdfast up`, so a signal reaches them all. */
+  readonly single?: true | undefined
   readonly meta: readonly ClusterMeta[]
   readonly storage: readonly ClusterStorage[]
   /** URL of the console, while it runs. */
@@ -98,7 +100,7 @@ export function readClusterFile(dir: string): ClusterFile | undefined {
     throw new StoreError('IO', `read ${path}: ${(error as Error).message}`, { cause: error, outcome: 'definite' })
   }
   const fields = (typeof parsed === 'object' && parsed !== null ? parsed : {}) as Record<string, unknown>
-  const { clusterId, pid, meta, storage, security, s3 } = fields
+  const { clusterId, pid, single, meta, storage, security, s3 } = fields
   if (
     typeof clusterId === 'string' &&
     Array.isArray(meta) &&
@@ -107,7 +109,11 @@ export function readClusterFile(dir: string): ClusterFile | undefined {
     storage.every(isStorage) &&
     (security === undefined || isSecurity(security))
   ) {
-    const optional = { ...(isS3(s3) && { s3 }), ...(security && { security }) }
+    const optional = {
+      ...(single === true && { single: true as const }),
+      ...(isS3(s3) && { s3 }),
+      ...(security && { security }),
+    }
     return { clusterId, ...(typeof pid === 'number' ? { pid } : {}), meta, storage, ...optional }
   }
   throw new StoreError('USAGE', `${path} is not a cluster file: remove it, "holdfast up" writes it again`)

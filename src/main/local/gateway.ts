@@ -4,15 +4,16 @@
  * Invariant: only a port that the user named can stop `up`. Any other failure is reported, and the cluster runs.
  */
 
-import { join } from 'node:path'
+import { adminPortOffset } from '../../model/address.ts'
 import { asStoreError, StoreError } from '../../model/errors.ts'
 import { quote } from '../../model/names.ts'
 import { s3Version } from '../../model/objects/attributes.ts'
+import type { ClusterStatus } from '../../sdk/api/admin-types.ts'
 import type { Store } from '../../sdk/api/types.ts'
-import { adminPortOffset } from '../node/listen.ts'
 import { typedCommand } from '../process/typed-command.ts'
 import { type ClusterS3, readClusterFile } from './cluster-file.ts'
-import { NodeProcess } from './node-process.ts'
+import { type LocalNode, startFailureOf, startNode, stopLocalNode } from './local-node.ts'
+import { httpOf, isReady } from './node-http.ts'
 import { findPorts, isPortFree } from './ports.ts'
 import { ensureUser, gatewayFlags, gatewayId, s3User } from './secure.ts'
 import { plannedPort, type UpPlan, upHost } from './up-plan.ts'
@@ -22,6 +23,7 @@ const portOffset = 80
 /** Another process can take a port between the check and the gateway's start. */
 const portTries = 3
 const readyMs = 30_000
+const pollMs = 25
 const stopMs = 8_000
 
 /** `off`, a port that must be used, or undefined for any. */
@@ -51,7 +53,7 @@ export class LocalGateway {
   /** The port of the last start, so that clients keep their endpoint. */
   readonly #portBefore: number | undefined
   readonly #grpcPortBefore: number | undefined
-  #running: { readonly child: NodeProcess; readonly entry: Omit<ClusterS3, 'pid'> } | undefined
+  #running: { readonly child: LocalNode; readonly entry: Omit<ClusterS3, 'pid'> } | undefined
   #isStopping = false
   /** Called when `entry` has changed. */
   onChange: () => void = () => undefined
@@ -72,18 +74,22 @@ export class LocalGateway {
   }
 
   /** Resolves when the gateway serves, or when it was reported that there is none. */
-  async start(store: Store, signal: AbortSignal): Promise<void> {
+  async start(store: Store, { clusterVersion, clusterId }: ClusterStatus, signal: AbortSignal): Promise<void> {
     if (this.#asked === 'off' || signal.aborted) return
     try {
-      const { clusterVersion, clusterId } = await store.admin.status({ signal })
       if (clusterVersion < s3Version) {
         const steps = `run "${typedCommand()} upgrade --yes" and restart "holdfast up"`
         this.#say(`there is no S3 gateway, because the cluster has version ${clusterVersion}: to get one, ${steps}`)
         return
       }
-      const { credentials, note } = await ensureUser(store, s3User(this.#plan.dir), clusterId, signal)
+      const starting = this.#startOnFreePort(signal)
+      const admitting = ensureUser(store, s3User(this.#plan.dir), clusterId, signal)
+      const [started, admitted] = await Promise.allSettled([starting, admitting])
+      if (admitted.status === 'rejected' && started.status === 'fulfilled')
+        await stopLocalNode(started.value.child, stopMs)
+      const { credentials, note } = await admitting
       if (note !== undefined) this.#say(note)
-      const { child, port, grpc } = await this.#startOnFreePort(signal)
+      const { child, port, grpc } = await starting
       const endpoint = `${this.#plan.secure ? 'https' : 'http'}://${upHost}:${port}`
       this.#running = { child, entry: { endpoint, grpc, ...credentials } }
       this.#watch(child)
@@ -92,7 +98,7 @@ export class LocalGateway {
     }
   }
 
-  async #startOnFreePort(signal: AbortSignal): Promise<{ child: NodeProcess; port: number; grpc: string }> {
+  async #startOnFreePort(signal: AbortSignal): Promise<{ child: LocalNode; port: number; grpc: string }> {
     const plan = this.#plan
     const taken = nodePorts(plan)
     const first = this.#portBefore ?? Math.min(plannedPort(plan.meta[0]?.address ?? '') + portOffset, 64_400)
@@ -104,18 +110,17 @@ export class LocalGateway {
       const listen = ['--listen', `${upHost}:${port}`, '--grpc-listen', grpc]
       const meta = plan.meta.map(({ address }) => address).join(',')
       const args = ['s3', ...listen, '--meta', meta, '--drain', '5s', ...gatewayFlags(plan)]
-      const child = new NodeProcess(gatewayId, 'gateway', args, join(plan.dir, 'logs'))
-      if (await isReady(child, port, signal)) return { child, port, grpc }
-      await stopProcess(child)
-      const why = child.lastLine().replace(/^holdfast: /, '')
-      if (attempt === portTries || !why.includes('the port is taken')) {
-        throw new StoreError('UNAVAILABLE', `it did not start (${child.exitReason}): ${why || `see ${child.logPath}`}`)
-      }
+      const child = startNode(plan, gatewayId, 'gateway', args)
+      if (await becomesReady(child, port, signal)) return { child, port, grpc }
+      await stopLocalNode(child, stopMs)
+      const failure = startFailureOf(child)
+      if (attempt === portTries || !failure.includes('the port is taken'))
+        throw new StoreError('UNAVAILABLE', `it ${failure}`)
       taken.add(port)
     }
   }
 
-  #watch(child: NodeProcess): void {
+  #watch(child: LocalNode): void {
     const report = (): void => {
       if (this.#isStopping) return
       this.onChange()
@@ -135,23 +140,14 @@ export class LocalGateway {
 
   async stop(): Promise<void> {
     this.#isStopping = true
-    if (this.#running !== undefined) await stopProcess(this.#running.child)
+    if (this.#running !== undefined) await stopLocalNode(this.#running.child, stopMs)
   }
 }
 
-async function isReady(child: NodeProcess, port: number, signal: AbortSignal): Promise<boolean> {
-  const url = `http://${upHost}:${port + adminPortOffset}/readyz`
+async function becomesReady(child: LocalNode, port: number, signal: AbortSignal): Promise<boolean> {
   for (const endMs = performance.now() + readyMs; child.alive && !signal.aborted && performance.now() < endMs; ) {
-    const response = await fetch(url, { method: 'HEAD', signal: AbortSignal.timeout(1000) }).catch(() => undefined)
-    if (response?.ok === true) return child.alive
-    await new Promise((resolve) => setTimeout(resolve, 50))
+    if (await isReady(httpOf(`${upHost}:${port}`))) return child.alive
+    await new Promise((resolve) => setTimeout(resolve, pollMs))
   }
   return false
-}
-
-async function stopProcess(child: NodeProcess): Promise<void> {
-  child.signal('SIGTERM')
-  const timer = setTimeout(() => child.signal('SIGKILL'), stopMs)
-  await child.ended
-  clearTimeout(timer)
 }

@@ -1,6 +1,8 @@
 /** Reads the readiness and CPU time of nodes from their HTTP ports. */
 
+import { get, type IncomingMessage } from 'node:http'
 import { clusterHeader } from '../../drivers/net/http-admin.ts'
+import { adminPortOffset, portOf } from '../../model/address.ts'
 import { StoreError } from '../../model/errors.ts'
 
 const answerMs = 500
@@ -8,10 +10,42 @@ const answerMs = 500
 const longTimeoutMs = 3000
 const readyMs = 120_000
 const askEveryMs = 50
+const answerLengthMax = 16 * 1024 * 1024
 
-/** `http`: `host:port` of the node's HTTP port. */
-async function ask(http: string, page: string, timeoutMs = answerMs): Promise<Response | undefined> {
-  return fetch(`http://${http}/${page}`, { signal: AbortSignal.timeout(timeoutMs) }).catch(() => undefined)
+interface Answer {
+  readonly status: number | undefined
+  readonly cluster: string
+  readonly text: string
+}
+
+/** `host:port` of the HTTP port of the node at `address`. */
+export function httpOf(address: string): string {
+  return `${address.slice(0, address.lastIndexOf(':'))}:${(portOf(address) ?? 0) + adminPortOffset}`
+}
+
+/** `http`: `host:port` of the node's HTTP port. This avoids `fetch`, whose first use loads a large module. */
+async function ask(http: string, page: string, timeoutMs = answerMs): Promise<Answer | undefined> {
+  try {
+    const response = await new Promise<IncomingMessage>((resolve, reject) => {
+      get(`http://${http}/${page}`, { agent: false, signal: AbortSignal.timeout(timeoutMs) }, resolve).on(
+        'error',
+        reject,
+      )
+    })
+    let text = ''
+    for await (const part of response.setEncoding('utf8')) {
+      text += String(part)
+      if (text.length > answerLengthMax) break
+    }
+    return { status: response.statusCode, cluster: String(response.headers[clusterHeader.toLowerCase()] ?? ''), text }
+  } catch {
+    return undefined
+  }
+}
+
+/** True if the node has opened its HTTP port. */
+export async function isLive(http: string): Promise<boolean> {
+  return (await ask(http, 'livez')) !== undefined
 }
 
 /** True if the node accepts traffic. A storage node is ready when it has contact with a meta leader. */
@@ -21,8 +55,8 @@ export async function isReady(http: string): Promise<boolean> {
 
 /** The cluster id of a ready node. Empty for versions before 0.2.0; undefined if the node is not ready. */
 export async function clusterServed(http: string): Promise<string | undefined> {
-  const response = await ask(http, 'readyz', longTimeoutMs)
-  return response?.status === 200 ? (response.headers.get(clusterHeader) ?? '') : undefined
+  const answer = await ask(http, 'readyz', longTimeoutMs)
+  return answer?.status === 200 ? answer.cluster : undefined
 }
 
 /** Waits until the node is ready. Rejects with the error that `failure` returns, or with TIMEOUT after two minutes. */
@@ -42,7 +76,7 @@ export async function untilReady(id: string, http: string, failure?: () => Store
 export async function cpuOf(nodes: ReadonlyMap<string, string>): Promise<ReadonlyMap<string, number>> {
   const used = new Map<string, number>()
   const look = async ([id, http]: readonly [string, string]): Promise<void> => {
-    const text = await (await ask(http, 'metrics'))?.text().catch(() => '')
+    const text = (await ask(http, 'metrics'))?.text
     const found = /^process_cpu_seconds_total (\S+)$/m.exec(text ?? '')
     if (found !== null) used.set(id, Number(found[1]) * 1000)
   }

@@ -1,8 +1,8 @@
 /** Finds free local ports. A node needs both its port and port + 1000 (HTTP). */
 
 import { createServer } from 'node:net'
+import { adminPortOffset } from '../../model/address.ts'
 import { StoreError } from '../../model/errors.ts'
-import { adminPortOffset } from '../node/listen.ts'
 
 function canListen(host: string, port: number): Promise<boolean> {
   return new Promise((resolve) => {

@@ -14,6 +14,7 @@ import { metaOptions, storageOptions } from '../../config/options.ts'
 import { numberOf, unitWarning } from '../../config/values.ts'
 import { plural } from '../../cli/format.ts'
 import { StoreError } from '../../model/errors.ts'
+import { copiesDefault, majority } from '../../model/limits.ts'
 import { quote } from '../../model/names.ts'
 import type { NodeRole } from '../../model/access/security.ts'
 import type { StatusMeta } from '../../sdk/api/admin-types.ts'
@@ -36,6 +37,8 @@ export interface UpPlan {
   readonly clusterId: string
   readonly meta: readonly ClusterMeta[]
   readonly storage: readonly ClusterStorage[]
+  /** True if all nodes run in this process. */
+  readonly single?: boolean
   /** Further flags of the meta nodes. */
   readonly metaFlags?: readonly string[]
   /** True if the nodes run in the mode `required`. */
@@ -88,7 +91,13 @@ export async function planUp(flags: UpFlags): Promise<UpPlan> {
     typeof value === 'string' ? [`--${name}`, value] : [],
   )
   const wasSecure = saved?.security !== undefined
-  return { ...plan, metaFlags, wasSecure, secure: wasSecure || flags['secure'] === true }
+  return {
+    ...plan,
+    metaFlags,
+    wasSecure,
+    secure: wasSecure || flags['secure'] === true,
+    single: flags['single'] === true,
+  }
 }
 
 /**
@@ -119,6 +128,11 @@ export function upWarnings(flags: UpFlags, environment: Environment): string[] {
       `${values.places[name]} ${minimum} cannot be met: the cluster has ${plural(count, noun)}, so puts that ask for more replicas than that are refused. Lower it, or raise ${flag}`,
     )
   }
+  if (flags['single'] === true && wanted.storage < majority(copiesDefault)) {
+    warnings.add(
+      `a default put needs ${majority(copiesDefault)} storage nodes, so S3 puts and puts without "--replicas 1" are refused. Raise --storage: all nodes still share one process`,
+    )
+  }
   return [...warnings]
 }
 
@@ -130,7 +144,9 @@ function readRequest(flags: UpFlags): UpRequest {
     throw new StoreError('USAGE', `${quote(dir)} has a comma, which separates the disks of a node: use another --dir`)
   const saved = readRebased(dir)
   const zonesNow = Math.max(1, new Set(saved?.storage.map((node) => node.zone)).size || 2)
-  const storage = countOf(text('storage'), saved?.storage.length ?? 4, 'storage', 1, storageMax)
+  // The smallest cluster on which every put with default replicas behaves as it does on a large one.
+  const shape = flags['single'] === true ? { meta: 1, storage: copiesDefault } : { meta: 3, storage: 4 }
+  const storage = countOf(text('storage'), saved?.storage.length ?? shape.storage, 'storage', 1, storageMax)
   const zones = countOf(text('zones'), zonesNow, 'zones', 1, storageMax)
   const port = countOf(text('port'), 7400, 'port', 1, 64_535)
   const witness = flags['witness'] === true
@@ -140,7 +156,7 @@ function readRequest(flags: UpFlags): UpRequest {
     const meta = countOf(text('meta'), count, 'meta', 1, metaMax)
     return { dir, saved, wanted: { ...rest, meta, witness: witness || count < saved.meta.length } }
   }
-  const meta = countOf(text('meta'), witness ? 2 : 3, 'meta', 1, metaMax)
+  const meta = countOf(text('meta'), witness ? 2 : shape.meta, 'meta', 1, metaMax)
   if (witness && meta !== 2)
     throw new StoreError('USAGE', `--witness with --meta ${meta}: a witness requires exactly 2 meta nodes`)
   if (!witness && meta % 2 === 0)

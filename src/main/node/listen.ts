@@ -1,5 +1,6 @@
 /** Binds a node's gRPC and HTTP ports, and shuts the node down cleanly. */
 
+import { adminPortOffset } from '../../model/address.ts'
 import { asStoreError, StoreError } from '../../model/errors.ts'
 import { checkAddress, createGrpcServer, type GrpcServer } from '../../drivers/grpc/server.ts'
 import { listenAdmin } from '../../drivers/net/http-admin.ts'
@@ -7,8 +8,6 @@ import type { HttpServer } from '../../drivers/net/http-listen.ts'
 import { lane } from '../compose.ts'
 import type { SecuredEnv } from './node-env.ts'
 
-/** A node's HTTP port is its gRPC port plus this. */
-export const adminPortOffset = 1000
 /** Attempts to find a free pair for port 0. */
 const pairTries = 50
 

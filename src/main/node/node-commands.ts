@@ -87,16 +87,21 @@ function checkWords(command: Command): void {
 const upHelp = `
 A node or gateway that dies is reported and stays down, so that you can watch the cluster react. To restart them,
 send SIGUSR2 to this process, whose "pid" is in cluster.json:
-  kill -USR2 PID`
+  kill -USR2 PID
+
+With --single, the nodes, the gateway and the console share one process. Acknowledged writes survive a crash or
+kill -9 of that process, but nothing is served until it is started again. A node that fails stops them all, and the
+data does not survive the loss of the disk. The same directory also starts without --single.`
 
 function addUp(program: Command): void {
   program
     .command('up')
-    .description('run a local cluster in the foreground, one process per node; Ctrl-C stops it')
+    .description('run a local cluster in the foreground, by default one process per node; Ctrl-C stops it')
     .option('--dir <dir>', 'data directory', './.holdfast')
-    .option('--meta <n>', 'meta nodes: 1, 3 or 5 (default: 3)')
+    .option('--single', 'run the whole cluster in one process, for laptops and CI')
+    .option('--meta <n>', 'meta nodes: 1, 3 or 5 (default: 3, or 1 with --single)')
     .option('--witness', '2 meta nodes and a witness, which keeps no data')
-    .option('--storage <n>', 'storage nodes (default: 4)')
+    .option('--storage <n>', 'storage nodes (default: 4, or 3 with --single)')
     .option('--zones <n>', 'zones the storage nodes are spread over (default: 2)')
     .option('--min-copies <n>', 'refuse a put that cannot be stored on this many nodes (default: 1)')
     .option('--min-zones <n>', 'refuse a put that cannot be stored in this many zones (default: 1)')

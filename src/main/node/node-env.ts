@@ -7,7 +7,10 @@ import { createNodeEnv, type NodeEnv } from '../compose.ts'
 import { type OpenSecurity, openSecurity, type SecuritySetup } from './node-security.ts'
 
 /** What a node command knows about security before it has read any file. */
-export type SecurityOptions = Pick<SecuritySetup, 'config' | 'environment'>
+export interface SecurityOptions extends Pick<SecuritySetup, 'config' | 'environment'> {
+  /** The node runs inside `holdfast up --single`, which must end when its terminal closes. */
+  readonly sharesProcess?: boolean
+}
 
 export interface SecuredEnv extends NodeEnv {
   /** What the node's ports need, beyond the `security` of its services. */
@@ -15,13 +18,13 @@ export interface SecuredEnv extends NodeEnv {
 }
 
 /** Rejects as `openSecurity` does. */
-export async function createSecuredEnv(setup: SecuritySetup): Promise<SecuredEnv> {
+export async function createSecuredEnv(setup: SecuritySetup & SecurityOptions): Promise<SecuredEnv> {
   const fields = { by: setup.id }
   const log = createJsonLog({ level: 'info', fields })
   for (const warning of setup.config.warnings) log.warn('configuration warning', { warning })
   const security = await openSecurity({ clock: createNodeClock(), log }, setup)
   // Without a certificate there is nothing to reload, and SIGHUP ends the process.
-  if (security.server !== undefined) process.on('SIGHUP', () => void security.reload())
+  if (security.server !== undefined && setup.sharesProcess !== true) process.on('SIGHUP', () => void security.reload())
   const role = setup.kind === 'storage' ? 'storage' : 'meta'
   const env = await createNodeEnv({ role, fields, clientSecurity: security.client })
   env.metrics.onScrape(() => securitySamples(security.node))

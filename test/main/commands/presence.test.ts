@@ -3,7 +3,7 @@
 import { expect } from 'chai'
 import { listenAdmin } from '../../../src/drivers/net/http-admin.ts'
 import type { HttpServer } from '../../../src/drivers/net/http-listen.ts'
-import { adminPortOffset } from '../../../src/main/node/listen.ts'
+import { adminPortOffset } from '../../../src/model/address.ts'
 import { checkNoLiveLeader } from '../../../src/main/commands/presence.ts'
 
 const [own, other] = ['a'.repeat(32), 'b'.repeat(32)]

@@ -14,7 +14,7 @@ import {
   writeClusterFile,
 } from '../../../src/main/local/cluster-file.ts'
 import { findPorts } from '../../../src/main/local/ports.ts'
-import { followMembers, planUp, plannedPort } from '../../../src/main/local/up-plan.ts'
+import { followMembers, planUp, plannedPort, upWarnings } from '../../../src/main/local/up-plan.ts'
 
 describe('plan of up', () => {
   let dir: string
@@ -54,6 +54,19 @@ describe('plan of up', () => {
     const storage = [{ id: 's1', address: `127.0.0.1:${ports[9]}`, pid: 0, zone: 'z1', disks: [join(dir, 's1')] }]
     writeClusterFile(dir, { clusterId: 'c1', meta: nodes, storage })
   }
+
+  it('plans 1 meta and 3 storage nodes for --single, unless flags or the directory say otherwise', async () => {
+    const shapeOf = async (flags: Record<string, string>): Promise<number[]> => {
+      const planned = await plan({ single: true, ...flags })
+      return [planned.meta.length, planned.storage.length]
+    }
+    expect(await shapeOf({})).to.deep.equal([1, 3])
+    expect(await shapeOf({ meta: '3', storage: '2' })).to.deep.equal([3, 2])
+    expect(upWarnings({ dir, single: true }, {})).to.deep.equal([])
+    save(meta('m1', 0), meta('m2', 1), meta('m3', 2))
+    expect(await shapeOf({})).to.deep.equal([3, 1])
+    expect(upWarnings({ dir, single: true }, {}).join()).to.include('a default put needs 2 storage nodes')
+  })
 
   it('starts 3 meta nodes, or 5, or 2 and a witness', async () => {
     expect((await plan()).meta.map(({ id, witness }) => [id, witness])).to.deep.equal([

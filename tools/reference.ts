@@ -26,7 +26,7 @@ function page(title: string, source: string, blocks: readonly string[]): string 
   return `${[`# ${title}`, `<!-- Generated from ${source} by "npm run docs". Do not edit. -->`, ...blocks].join('\n\n')}\n`
 }
 
-function commandTree(): Command {
+function commandTree(): Promise<Command> {
   const unused = (): never => {
     throw new Error('the reference runs no command')
   }
@@ -36,6 +36,7 @@ function commandTree(): Command {
   return createProgram(surroundings, { version: '', extend: (program) => addMainCommands(program, surroundings) })
 }
 
+const program = await commandTree()
 const help = new Help()
 const nodeCommands = ['meta', 'witness', 'storage']
 
@@ -91,7 +92,7 @@ function exitCodes(): string {
 }
 
 function cliPage(): string {
-  const top = subcommands(commandTree())
+  const top = subcommands(program)
   const commands = top.flatMap(withSubcommands)
   const all = commands.map(optionLines)
   const isCommon = (line: string): boolean => all.filter((lines) => lines.includes(line)).length > all.length / 2

@@ -8,37 +8,21 @@ import { closest } from '../base/suggest.ts'
 import { unknownVariableWarnings } from '../config/environment.ts'
 import { StoreError } from '../model/errors.ts'
 import { quote } from '../model/names.ts'
-import { addPolicyCommands } from './access/policies.ts'
-import { addSecurityCommands } from './access/security.ts'
-import { addUserCommands } from './access/users.ts'
-import { addBenchCommands } from './bench/bench.ts'
-import { addBucketCommands } from './data/bucket-commands.ts'
-import { addChunkCommands } from './data/chunks.ts'
 import { environmentOf, reportError, type Surroundings, warn } from './context.ts'
-import { addBalanceCommands } from './admin/balance.ts'
-import { addDoctorCommand } from './admin/doctor.ts'
 import { measureTablesWith } from './format.ts'
-import { addFsckCommand } from './admin/fsck.ts'
 import { groupCommands } from './help/groups.ts'
-import { addHelpCommand, subcommandOf } from './help/help-command.ts'
+import { subcommandOf } from './help/help-command.ts'
 import { withHelpCommands } from './help/topics.ts'
-import { addIncidentCommands } from './admin/incidents.ts'
-import { addMetaCommands } from './admin/meta.ts'
-import { addNodeCommands } from './admin/nodes.ts'
+import { isObjectCommand } from './object-commands.ts'
 import { addObjectCommands } from './data/objects.ts'
-import { addClusterCommands } from './admin/cluster.ts'
-import { addRepairCommands } from './admin/repair.ts'
-import { addScrubCommands } from './admin/scrub.ts'
-import { addCompletionCommand, answerCompletion, completionRequest } from './shell/completion-command.ts'
+import { answerCompletion, completionRequest } from './shell/completion-command.ts'
 import { loadDisplayWidth } from './shell/display-width.ts'
-import { addProfileCommands } from './shell/profile-commands.ts'
-import { addStatusCommands } from './admin/status.ts'
 import { addSyncCommand } from './data/sync.ts'
 
 export interface CliOptions {
   readonly version: string
   /** Adds further commands. */
-  readonly extend?: (program: Command) => void
+  readonly extend?: (program: Command) => void | Promise<void>
 }
 
 /** These print the cluster's health messages. Other commands print names of objects and files, which must stay as they are. */
@@ -106,7 +90,8 @@ function surroundingsFor(args: readonly string[], surroundings: Surroundings): S
   return { ...surroundings, stdout, stderr: withHelpCommands(surroundings.stderr) }
 }
 
-export function createProgram(surroundings: Surroundings, options: CliOptions): Command {
+/** Has all commands, unless `first`, the first argument, names an object command. */
+export async function createProgram(surroundings: Surroundings, options: CliOptions, first = ''): Promise<Command> {
   const program = new Command('holdfast')
     .description('a replicated object store that verifies every read and repairs itself')
     .version(options.version, '--version', 'print the version')
@@ -126,26 +111,10 @@ export function createProgram(surroundings: Surroundings, options: CliOptions): 
     })
   addObjectCommands(program, surroundings)
   addSyncCommand(program, surroundings)
-  addBucketCommands(program, surroundings)
-  addChunkCommands(program, surroundings)
-  addStatusCommands(program, surroundings)
-  addDoctorCommand(program, surroundings)
-  addNodeCommands(program, surroundings)
-  addFsckCommand(program, surroundings)
-  addBalanceCommands(program, surroundings)
-  addMetaCommands(program, surroundings)
-  addClusterCommands(program, surroundings)
-  addScrubCommands(program, surroundings)
-  addRepairCommands(program, surroundings)
-  addIncidentCommands(program, surroundings)
-  addUserCommands(program, surroundings)
-  addPolicyCommands(program, surroundings)
-  addSecurityCommands(program, surroundings)
-  addBenchCommands(program, surroundings)
-  addProfileCommands(program, surroundings)
-  addCompletionCommand(program, surroundings)
-  addHelpCommand(program, surroundings)
-  options.extend?.(program)
+  if (isObjectCommand(first)) return program
+  const { addOtherCommands } = await import('./other-commands.ts')
+  addOtherCommands(program, surroundings)
+  await options.extend?.(program)
   groupCommands(program)
   return program
 }
@@ -154,7 +123,7 @@ export function createProgram(surroundings: Surroundings, options: CliOptions): 
 export async function runCli(args: readonly string[], given: Surroundings, options: CliOptions): Promise<number> {
   measureTablesWith(await loadDisplayWidth())
   const surroundings = surroundingsFor(args, given)
-  const program = createProgram(surroundings, options)
+  const program = await createProgram(surroundings, options, args[0])
   const verbose = args.includes('--verbose')
   const named = namedCommand(program, args)
   program.hook('preAction', () => {

@@ -9,7 +9,6 @@ import { runCli } from '../cli/cli.ts'
 import { reportError, type Surroundings } from '../cli/context.ts'
 import { exactArguments } from '../cli/data/local/names.ts'
 import { asStoreError, StoreError } from '../model/errors.ts'
-import { addMainCommands } from './commands/all.ts'
 import { clusterDirDefault, readClusterFile } from './local/cluster-file.ts'
 import { readRecentLogs } from './local/logs.ts'
 import { packageVersion } from './process/package-version.ts'
@@ -74,7 +73,7 @@ export async function main(): Promise<void> {
   const surroundings = processSurroundings()
   const code = await runCli(exactArguments(process.argv.slice(2)), surroundings, {
     version: packageVersion(),
-    extend: (program) => addMainCommands(program, surroundings),
+    extend: async (program) => (await import('./commands/all.ts')).addMainCommands(program, surroundings),
   })
   await endTracing(spansMs)
   exitAfterOutput(code)

@@ -24,6 +24,8 @@ function expectKept(released: readonly string[], current: readonly string[], atL
 
 async function commandTree(cli: string): Promise<string[]> {
   const { code, output } = await runCommand(process.execPath, [
+    // With this flag the modules run and not the bundle, which has its own copy of commander.
+    '--enable-source-maps',
     join(import.meta.dirname, 'command-tree-program.js'),
     cli,
   ])

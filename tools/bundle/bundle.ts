@@ -1,6 +1,7 @@
 /**
- * The last step of the build. Joins the compiled modules and their packages into dist/bundle/holdfast.js, which
- * src/main/launch runs, and makes a CommonJS copy of the launcher for bin/holdfast.
+ * The last step of the build. Joins the compiled modules and their packages into the files of dist/bundle, which
+ * src/main/launch runs. holdfast.js has all programs, and objects.js only the commands of src/cli/object-commands.ts.
+ * launch.cjs is a CommonJS copy of the launcher for bin/holdfast.
  *
  * A bundled module cannot use top-level `await`. What it loads through `createRequire` stays outside the bundle.
  */
@@ -26,18 +27,48 @@ const external = [
   'hash-wasm',
 ]
 
-/** Gives each module the `import.meta.url` of its compiled file, so that paths relative to it stay valid. */
-const moduleUrls: Plugin = {
-  name: 'module-urls',
+/**
+ * On Node 20, a literal that starts with a spread and adds properties is ten times as slow as one that starts with its
+ * default prototype (src/base/merged.ts). A plain copy is fast, and looks like a rest pattern, so it stays.
+ * esbuild replaces the marker only in code. A marker that remains was put into a string, and fails the build.
+ */
+const leadingSpread = /\{(?=\s+\.\.\.(?![\w$.#]+\s*\}))/g
+const marker = 'defaultPrototypeMarker'
+
+/** Rewrites leading spreads. Gives each module the `import.meta.url` of its compiled file, so that relative paths stay valid. */
+const ownModules: Plugin = {
+  name: 'own-modules',
   setup: (bundler) =>
     bundler.onLoad({ filter: /\.js$/ }, ({ path }) => {
       if (!path.startsWith(`${dist}/`)) return undefined
       const url = `new URL(${JSON.stringify(relative(dist, path))}, distUrl).href`
-      return { contents: readFileSync(path, 'utf8').replaceAll('import.meta.url', url) }
+      const text = readFileSync(path, 'utf8').replaceAll('import.meta.url', url)
+      return { contents: text.replaceAll(leadingSpread, `{ __proto__: ${marker},`) }
     }),
 }
 
-async function bundled(entry: string, options: BuildOptions): Promise<{ text: string; inputs: string[] }> {
+/** wire/setup.ts turns protobufjs's Long off, and the package compiles WebAssembly while it loads. */
+const withoutLong: Plugin = {
+  name: 'without-long',
+  setup: (bundler) => bundler.onLoad({ filter: /node_modules\/long\// }, () => ({ contents: '' })),
+}
+
+/** Lets the launcher's copy fall back to the compiled modules. */
+const modulesOutside: Plugin = {
+  name: 'modules-outside',
+  setup: (bundler) =>
+    bundler.onResolve({ filter: /^\.\/programs\.js$/ }, () => ({
+      path: '../src/main/launch/programs.js',
+      external: true,
+    })),
+}
+
+interface Bundled {
+  readonly text: string
+  readonly inputs: readonly string[]
+}
+
+async function bundled(entry: string, options: BuildOptions): Promise<Bundled> {
   const { outputFiles, metafile } = await build({
     entryPoints: [join(dist, 'src/main/launch', entry)],
     bundle: true,
@@ -45,13 +76,17 @@ async function bundled(entry: string, options: BuildOptions): Promise<{ text: st
     format: 'cjs',
     target: 'node20.19',
     legalComments: 'none',
-    plugins: [moduleUrls],
+    plugins: [ownModules, withoutLong],
+    define: { [marker]: 'Object.prototype' },
     logOverride: { 'empty-import-meta': 'error' },
     ...options,
     write: false,
     metafile: true,
   })
-  return { text: outputFiles[0]?.text ?? '', inputs: Object.keys(metafile.inputs) }
+  const text = outputFiles[0]?.text ?? ''
+  const misplaced = new RegExp(`${marker}.{0,60}`).exec(text)?.[0]
+  if (misplaced !== undefined) throw new Error(`a string looks like an object spread: remove the space in ${misplaced}`)
+  return { text, inputs: Object.keys(metafile.inputs) }
 }
 
 /** The licence files of the packages that `inputs` belong to. */
@@ -75,9 +110,11 @@ function replaceFile(name: string, text: string): void {
 }
 
 const header = bundleHeader(dist) ?? ''
-const [programs, launcher] = await Promise.all([
-  bundled('programs.js', {
-    external,
+
+/** A script whose value is a function that evaluates programs.ts. It lacks the modules of `omitted` imports. */
+async function programs(omitted: readonly string[]): Promise<Bundled> {
+  const result = await bundled('programs.js', {
+    external: [...external, ...omitted],
     // Names are kept for stack traces.
     minifyWhitespace: true,
     lineLimit: 200,
@@ -85,26 +122,23 @@ const [programs, launcher] = await Promise.all([
     supported: { 'dynamic-import': false },
     banner: { js: `${header}(function (require, distUrl) { 'use strict'; const module = {};` },
     footer: { js: 'return module.exports })' },
-  }),
+  })
+  // esbuild escapes other characters everywhere but in regular expressions and tagged templates.
+  const foreign = /[^\p{ASCII}].{0,40}/u.exec(result.text)?.[0]
+  if (foreign !== undefined) throw new Error(`the bundle must be ASCII: use a \\u escape in ${foreign}`)
+  return result
+}
+
+const [all, objects, launcher] = await Promise.all([
+  programs([]),
+  programs(['./other-commands.js', './commands/all.js', '../gateway/worker.js']),
   bundled('launch.js', {
-    plugins: [
-      moduleUrls,
-      {
-        name: 'modules-outside',
-        setup: (bundler) =>
-          bundler.onResolve({ filter: /^\.\/programs\.js$/ }, () => ({
-            path: '../src/main/launch/programs.js',
-            external: true,
-          })),
-      },
-    ],
+    plugins: [ownModules, modulesOutside],
     banner: { js: `'use strict'; const distUrl = require('node:url').pathToFileURL(__dirname + '/../');` },
   }),
 ])
-// esbuild escapes other characters everywhere but in regular expressions and tagged templates.
-const foreign = /[^\p{ASCII}].{0,40}/u.exec(programs.text)?.[0]
-if (foreign !== undefined) throw new Error(`the bundle must be ASCII: use a \\u escape in ${foreign}`)
 mkdirSync(folder, { recursive: true })
-replaceFile('licences.txt', licences(programs.inputs))
-replaceFile('holdfast.js', programs.text)
+replaceFile('licences.txt', licences(all.inputs))
+replaceFile('holdfast.js', all.text)
+replaceFile('objects.js', objects.text)
 replaceFile('launch.cjs', launcher.text)

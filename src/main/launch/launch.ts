@@ -9,6 +9,7 @@ import { readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { fileURLToPath } from 'node:url'
 import { crc32 } from 'node:zlib'
+import { isObjectCommand } from '../../cli/object-commands.ts'
 import { CachedScript } from './cached-script.ts'
 import type * as Programs from './programs.ts'
 
@@ -35,18 +36,18 @@ export function bundleHeader(dist: string): string | undefined {
   )
 }
 
-function openBundle(dist: string, cacheName: string): CachedScript | undefined {
+function openBundle(dist: string, command: string): CachedScript | undefined {
   if (needsModules.test([...process.execArgv, process.env['NODE_OPTIONS']].join(' '))) return undefined
-  const path = `${dist}/bundle/holdfast.js`
+  const path = `${dist}/bundle/${isObjectCommand(command) ? 'objects' : 'holdfast'}.js`
   const source = readIfThere(path)
   const header = bundleHeader(dist) ?? ''
   if (source?.toString('latin1', 0, header.length) !== header) return undefined
-  return new CachedScript(path, source, `${dist}/bundle/${cacheName}.cache`)
+  // Each command has its own cache, which holds only the functions that it calls.
+  return new CachedScript(path, source, `${dist}/bundle/${command}.cache`)
 }
 
 export async function launch(program: 'cli' | 'gatewayWorker'): Promise<void> {
   const dist = fileURLToPath(new URL('../../..', import.meta.url)).slice(0, -1)
-  // Each command has its own cache, which holds only the functions that it calls.
   const command = /^[a-z][a-z3-]{0,20}$/.exec(process.argv[2] ?? '')?.[0]
   const bundle = openBundle(dist, command ?? program)
   const evaluate = bundle?.run() as ((require: NodeJS.Require, dist: URL) => typeof Programs) | undefined

@@ -1,0 +1,45 @@
+/** The commands of this layer that are not in object-commands.ts. They load only when they may be needed. */
+
+import type { Command } from 'commander'
+import type { Surroundings } from './context.ts'
+import { addPolicyCommands } from './access/policies.ts'
+import { addSecurityCommands } from './access/security.ts'
+import { addUserCommands } from './access/users.ts'
+import { addBenchCommands } from './bench/bench.ts'
+import { addBucketCommands } from './data/bucket-commands.ts'
+import { addChunkCommands } from './data/chunks.ts'
+import { addBalanceCommands } from './admin/balance.ts'
+import { addDoctorCommand } from './admin/doctor.ts'
+import { addFsckCommand } from './admin/fsck.ts'
+import { addHelpCommand } from './help/help-command.ts'
+import { addIncidentCommands } from './admin/incidents.ts'
+import { addMetaCommands } from './admin/meta.ts'
+import { addNodeCommands } from './admin/nodes.ts'
+import { addClusterCommands } from './admin/cluster.ts'
+import { addRepairCommands } from './admin/repair.ts'
+import { addScrubCommands } from './admin/scrub.ts'
+import { addCompletionCommand } from './shell/completion-command.ts'
+import { addProfileCommands } from './shell/profile-commands.ts'
+import { addStatusCommands } from './admin/status.ts'
+
+export function addOtherCommands(program: Command, surroundings: Surroundings): void {
+  addBucketCommands(program, surroundings)
+  addChunkCommands(program, surroundings)
+  addStatusCommands(program, surroundings)
+  addDoctorCommand(program, surroundings)
+  addNodeCommands(program, surroundings)
+  addFsckCommand(program, surroundings)
+  addBalanceCommands(program, surroundings)
+  addMetaCommands(program, surroundings)
+  addClusterCommands(program, surroundings)
+  addScrubCommands(program, surroundings)
+  addRepairCommands(program, surroundings)
+  addIncidentCommands(program, surroundings)
+  addUserCommands(program, surroundings)
+  addPolicyCommands(program, surroundings)
+  addSecurityCommands(program, surroundings)
+  addBenchCommands(program, surroundings)
+  addProfileCommands(program, surroundings)
+  addCompletionCommand(program, surroundings)
+  addHelpCommand(program, surroundings)
+}

@@ -46,6 +46,8 @@ const MiB = 1024 * 1024
 const uploadBytesMax = 24 * MiB
 /** Sixteen chunks. Gets beyond the budget continue in small parts. A single read uses less (read/download.ts). */
 const downloadBytesMax = 64 * MiB
+/** Enough for 128 reads that get no share of `downloadBytesMax`. */
+const partsBytesMax = 32 * MiB
 const releaseMs = 1_000
 
 export interface ClientOptions {
@@ -110,7 +112,7 @@ export function createClient(env: Env, options: ClientOptions): Store {
     traces: new Traces(env),
     upload,
     commits: new Commits(upload),
-    download: { ...shared, budget: new ByteBudget(downloadBytesMax) },
+    download: { ...shared, budget: new ByteBudget(downloadBytesMax), parts: new ByteBudget(partsBytesMax) },
   }
   const objects = new Objects(deps)
   let closing: Promise<void> | undefined

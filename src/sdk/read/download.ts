@@ -5,7 +5,7 @@
  * current chunk never waits for budget, so idle readers cannot starve others: without budget it is read in small parts.
  * Only bytes that fit in memory are requested, so a stalled reader blocks nobody. Manifest pages are fetched one ahead.
  *
- * Invariants: memory is the budget plus `partBytes` per open stream. A read cancels everything that it started when it
+ * Invariants: memory is both budgets plus one block per large stream. A read cancels everything that it started when it
  * ends, fails, times out while idle, or is garbage collected half read.
  */
 
@@ -36,6 +36,8 @@ const wholeWorkers = 6
 
 export interface DownloadDeps extends ReadDeps {
   readonly budget: ByteBudget
+  /** For reads that get nothing of `budget`. A read that gets nothing here either takes one block at a time. */
+  readonly parts: ByteBudget
 }
 
 export interface Reading extends DownloadDeps {
@@ -207,6 +209,8 @@ class ReadAhead {
   /** The next slice, which has not fitted the budget yet. */
   #waiting: WantedSlice | undefined
   #more = true
+  /** Whether the first slice counts against `parts`. It does until the consumer is done with its last piece. */
+  #hasPart = false
 
   constructor(deps: DownloadDeps, wanted: AsyncGenerator<WantedSlice, void, void>, signal: AbortSignal) {
     this.#deps = deps
@@ -230,7 +234,9 @@ class ReadAhead {
     if (!isHead && this.#bytes + bytes > aheadBytesMax) return false
     const admitted = this.#deps.budget.tryTake(bytes)
     if (!admitted && !isHead) return false
-    const partEnd = Math.floor(wanted.from / limits.blockBytes) * limits.blockBytes + partBytes
+    if (!admitted) this.#hasPart = this.#deps.parts.tryTake(partBytes)
+    const blockStart = Math.floor(wanted.from / limits.blockBytes) * limits.blockBytes
+    const partEnd = blockStart + (this.#hasPart ? partBytes : limits.blockBytes)
     const to = admitted ? wanted.to : Math.min(wanted.to, partEnd)
     const slice = new Slice(this.#deps.budget, admitted ? bytes : 0, to - wanted.from, wanted.at)
     this.#slices.push(slice)
@@ -249,11 +255,18 @@ class ReadAhead {
     if (slice === undefined) return
     this.#bytes -= slice.bytes
     slice.close()
+    this.#releasePart()
     this.#chunks = Math.min(aheadChunksMax, 2 * this.#chunks)
   }
 
   close(): void {
     for (const slice of this.#slices) slice.close()
+    this.#releasePart()
+  }
+
+  #releasePart(): void {
+    if (this.#hasPart) this.#deps.parts.release(partBytes)
+    this.#hasPart = false
   }
 }
 

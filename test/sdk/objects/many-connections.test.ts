@@ -53,4 +53,24 @@ describe('a client with many stalled callers', () => {
     await Promise.all(readers.map((reader) => reader.return()))
     await store.close()
   })
+
+  it('reads single blocks while hundreds of readers stall, and larger parts when they have left', async () => {
+    const { env } = await createFakeCluster(1, 1)
+    const store = createClient(env, { meta: ['meta:7400'] })
+    const body = content(1, 4 * MiB)
+    await store.put('photos', 'a', body, { replicas: 1 })
+    const object = await store.get('photos', 'a')
+    const firstPieceBytes = async (): Promise<number> => {
+      for await (const piece of object.stream()) return piece.length
+      return 0
+    }
+    const readers = Array.from({ length: 200 }, () => object.stream())
+    for (const reader of readers) await reader.next()
+    expect(await firstPieceBytes()).to.equal(64 * KiB)
+    expect(await collect(object.stream())).to.deep.equal(body)
+    await Promise.all(readers.slice(30).map((reader) => reader.return()))
+    expect(await firstPieceBytes()).to.equal(256 * KiB)
+    await Promise.all(readers.map((reader) => reader.return()))
+    await store.close()
+  })
 })

@@ -22,6 +22,7 @@ const MiB = 1 << 20
 const chunkBytes = 300_000
 const options = {
   extentBytes: 4 * MiB,
+  extentStepBytes: MiB / 4,
   reserveBytes: 6 * MiB,
   compaction: { liveRatio: 0.8, bytesPerSecond: 256 * MiB, idleMs: 200 },
 }
@@ -151,7 +152,7 @@ if (tried !== undefined) {
     it('has space to replay a long write-ahead log of the index', async () => {
       const small = (await smallFilesystem(256)) as SmallFilesystem
       const [before, after] = [join(small.directory, 'before'), join(small.directory, 'after')]
-      const large = { extentBytes: 16 * MiB, reserveBytes: 64 * MiB }
+      const large = { extentBytes: 16 * MiB, extentStepBytes: 4 * MiB, reserveBytes: 64 * MiB }
       const ids = Array.from({ length: 5000 }, (_, i) => i + 1)
       try {
         const disk = await openRealDisk(before, large)

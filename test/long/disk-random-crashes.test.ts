@@ -10,6 +10,7 @@ import { equalBytes } from '../../src/base/bytes.ts'
 import { codeOf } from '../support/outcomes.ts'
 
 const cases = 60
+const growing = { extentStepBytes: 32 * 1024 }
 
 interface Expected {
   readonly acknowledged: Set<number>
@@ -63,7 +64,7 @@ async function checkAll(disk: DiskEngine, expected: Expected, seed: number): Pro
 
 async function runCase(seed: number): Promise<void> {
   const chance = seeded(seed)
-  const world = new DiskWorld(seed, { extentBytes: 512 * 1024 })
+  const world = new DiskWorld(seed, { extentBytes: 512 * 1024, ...(seed % 2 === 0 ? {} : growing) })
   const expected: Expected = { acknowledged: new Set(), deleted: new Set(), attempted: new Set() }
   for (let life = 0; life < 3; life++) {
     const lives = world.faults

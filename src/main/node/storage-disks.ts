@@ -18,6 +18,7 @@ import { createFiles, fileError, systemCode } from '../../drivers/fs/files.ts'
 import { createLevelFactory } from '../../drivers/leveldb/kv.ts'
 import { filesystemId, machineId } from '../../drivers/system/machine-id.ts'
 import { asStoreError, isStoreError, StoreError } from '../../model/errors.ts'
+import { limits } from '../../model/limits.ts'
 import type { Clock } from '../../ports/clock.ts'
 import type { DiskFault, Machine, OpenedDisks } from '../../storage/disks.ts'
 import { openDisk } from '../../storage/engine/open.ts'
@@ -144,6 +145,7 @@ async function openOne(
       path,
       nodeId: config.id,
       extentBytes: extentBytesOf(config.extentBytes, reserveBytes),
+      extentStepBytes: limits.chunkBytesDefault,
       reserveBytes,
       compaction,
       scrub,

@@ -22,7 +22,7 @@ import { type ChunkId, formatChunkId } from '../../model/ids.ts'
 import type { ChunkReader, ChunkWriter, DiskEngine, DiskStatus, PutRequest, PutResult, ScrubStatus } from '../types.ts'
 import type { DiskSpace } from '../../core/chunk/compaction.ts'
 import { Arena, type Slot } from './arena.ts'
-import { maintainBallast } from './space/ballast.ts'
+import { Ballast } from './space/ballast.ts'
 import { compactionDefaults, Compactor } from './space/compactor.ts'
 import { placeUnknown } from './scrub/damaged-records.ts'
 import { WriteBudget } from './space/write-budget.ts'
@@ -67,6 +67,7 @@ export class Disk implements DiskEngine {
   readonly #bulk = new Semaphore(bulkReadsMax)
   readonly #work: TaskTracker
   readonly #budget: WriteBudget
+  readonly #ballast: Ballast
   readonly #replicas: Replicas
   readonly #probe: Probe
   readonly #scrubber: Scrubber
@@ -91,6 +92,7 @@ export class Disk implements DiskEngine {
     this.#arena = new Arena(deps.extents.arena(options.arenaBytes ?? arenaBytesDefault))
     this.#work = new TaskTracker(gate)
     this.#budget = new WriteBudget(options.path, parts, options.reserveBytes)
+    this.#ballast = new Ballast(deps.extents, parts, options.reserveBytes)
     const { clock, extents } = deps
     this.#reading = this.#readParts(extents.scratch ?? ((bytes) => new Uint8Array(bytes)))
     this.#readingCold = { directScratch: extents.directScratch?.bind(extents), ...this.#reading }
@@ -113,13 +115,13 @@ export class Disk implements DiskEngine {
     this.#identity = parts.identity
     this.#idMax = idMax
     const { diskId } = parts.identity
-    const { reserveBytes, probeMs: everyMs = probeMsDefault } = options
+    const { probeMs: everyMs = probeMsDefault } = options
     const onRun = (): void => {
       parts.table.retryRefused()
       // Other programs may have used up free space since the last change.
       this.#compactor.schedule()
     }
-    this.#probe = new Probe({ ...shared, diskId, table: parts.table, everyMs, reserveBytes, onRun })
+    this.#probe = new Probe({ ...shared, diskId, table: parts.table, everyMs, ballast: this.#ballast, onRun })
     this.#countRead(0)
   }
 
@@ -135,11 +137,15 @@ export class Disk implements DiskEngine {
 
   /** Starts background work. */
   async begin(): Promise<void> {
-    // Not awaited, because it is slow on a busy disk. Every probe repeats it.
-    this.#work.run(() => maintainBallast(this.#deps.extents, this.#options.reserveBytes)).catch(() => undefined)
+    this.#growBallast()
     await this.#scrubber.start()
     this.#replicas.recheck.all()
     this.#compactor.schedule()
+  }
+
+  /** Not awaited, because it is slow on a busy disk. Every probe repeats it. */
+  #growBallast(): void {
+    this.#work.run(() => this.#ballast.maintain()).catch(() => undefined)
   }
 
   /** Records client activity, which throttles background work. */
@@ -267,6 +273,7 @@ export class Disk implements DiskEngine {
       if (known.kind === 'damaged') this.#replicas.damaged.forget(id)
       this.#compactor.recordClientActivity(clock.monotonicMs() - startMs)
       this.#idMax = Math.max(this.#idMax, id)
+      if (this.#ballast.isOutgrown) this.#growBallast()
       this.#deps.metrics.count('holdfast_disk_written_bytes_total', length)
     })
   }

@@ -144,8 +144,8 @@ async function assembleWithIndex(
   assert(diskId !== undefined, 'a disk id is hex')
   const space = new FilesystemSpace(deps.extents, deps.clock)
   await space.refresh()
-  const { extentBytes, reserveBytes } = options
-  const sizes = { extentBytes, reserveBytes, diskId }
+  const { extentBytes, extentStepBytes, reserveBytes } = options
+  const sizes = { extentBytes, extentStepBytes, reserveBytes, diskId }
   const table = new ExtentTable(deps.extents, sizes, space, deps.entropy, sum, deps.clock)
   const payloadMax = Math.min(limits.chunkBytesMax + sectorBytes + urgentTailBytes, extentBytes / 2 + extentBytes / 16)
   try {
@@ -194,6 +194,7 @@ async function assembleOver(
   await dropTail({ table, index, ledger, sum }, replayed, deps.extents.arena(sectorBytes))
   // Later records free records that are lost, so the log's accounting is wrong. Recount from the index.
   if (replayed.damage.length > 0 || lost.size > 0) ledger.recount(await index.recount())
+  table.addLiveBytes(ledger.totalLiveBytes)
 
   const checkpointer = new Checkpointer({ index, ledger, table, gate, clock: deps.clock }, replayed.end, replayed.chain)
   const begun = { index, ledger, table, checkpointer }

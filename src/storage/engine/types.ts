@@ -61,6 +61,8 @@ export interface DiskOptions {
   readonly nodeId?: string
   /** Size of a new extent file; smaller ones are made when the disk is nearly full. */
   readonly extentBytes: number
+  /** If set, extents start at about this size and grow to `extentBytes` with use. */
+  readonly extentStepBytes?: number
   /** New chunks are refused when less than this would be left on the filesystem. */
   readonly reserveBytes: number
   /** For tools: rebuild the index from the log, whatever its state. */

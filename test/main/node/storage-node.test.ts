@@ -1,6 +1,6 @@
 /** Decisions made when a storage node is assembled: disk reserve, I/O threads and opening disks. */
 
-import { cp, mkdir, mkdtemp, rm, symlink } from 'node:fs/promises'
+import { cp, mkdir, mkdtemp, readdir, rm, stat, symlink } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect } from 'chai'
@@ -10,6 +10,7 @@ import { storageConfig } from '../../../src/config/node-config.ts'
 import { storageOptions } from '../../../src/config/options.ts'
 import { createNodeEnv } from '../../../src/main/compose.ts'
 import { settleWithin, ioShare, openDisks, reserveOf } from '../../../src/main/node/storage-disks.ts'
+import { content, put } from '../../support/disk/world.ts'
 import { ManualClock } from '../../support/fakes/manual-clock.ts'
 import { codeOf } from '../../support/outcomes.ts'
 
@@ -74,17 +75,25 @@ describe('disks at the start', () => {
 
     afterEach(() => rm(directory, { recursive: true, force: true }))
 
-    /** Opens these disks and closes them again. */
+    /** Opens these disks, stores three bytes on each and closes them again. */
     async function openAll(...disks: readonly string[]): Promise<void> {
       const env = { ...(await createNodeEnv({ level: 'error' })), underWay: new ChurnSet<object>() }
       const flags = { id: 's1', listen: '127.0.0.1:1', disk: disks.join(','), meta: '127.0.0.1:1' }
       try {
         const { engines } = await openDisks(env, storageConfig(loadConfig(storageOptions, { flags, environment: {} })))
+        await Promise.all(engines.map((engine) => put(engine, 1, content(1, 3))))
         await Promise.all(engines.map((engine) => engine.close()))
       } finally {
         await env.net.close()
       }
     }
+
+    it('take less than 10 MiB for a chunk of three bytes', async () => {
+      await openAll(one)
+      let taken = 0
+      for (const name of await readdir(one, { recursive: true })) taken += (await stat(join(one, name))).blocks * 512
+      expect(taken).to.be.within(1, 10 * MiB)
+    })
 
     it('are refused when a link makes them the same directory', async () => {
       await symlink(one, other)

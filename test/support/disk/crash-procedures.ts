@@ -16,10 +16,7 @@ const punching = { liveRatio: 0.3, bytesPerSecond: 64 << 20, idleMs: 1000, punch
 export const procedures: readonly Procedure[] = [
   {
     name: 'a new disk: identity and index (rule 3)',
-    run: async (life) => {
-      await life.open()
-      await life.adopt(cluster, 1)
-    },
+    run: (life) => life.open().then(() => life.adopt(cluster, 1)),
   },
   {
     name: 'a disk that learns of a new incarnation of its cluster (rule 3)',
@@ -42,6 +39,12 @@ export const procedures: readonly Procedure[] = [
       await life.put(1, small)
       await life.put(2, large)
     },
+  },
+  {
+    name: 'extents that grow (rule 18)',
+    options: { extentStepBytes: 32 * 1024, extentBytes: 160 * 1024 },
+    prepare: (life) => life.put(1, small),
+    run: async (life) => void (await fill(life, 2, 4, 40_000)),
   },
   {
     name: 'small chunks in one group (rule 6)',

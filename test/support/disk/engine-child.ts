@@ -133,6 +133,7 @@ async function main(task: ChildTask): Promise<void> {
   const { directory, extentBytes, reserveBytes = 0 } = task
   const disk = await openRealDisk(directory, {
     extentBytes,
+    extentStepBytes: extentBytes / 8,
     reserveBytes,
     nodeId: 'n1',
     compaction: { liveRatio: 0.9, bytesPerSecond: 256 << 20, idleMs: 50 },

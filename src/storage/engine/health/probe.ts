@@ -12,7 +12,7 @@ import { sectorBytes } from '../../../core/chunk/position.ts'
 import { isStoreError } from '../../../model/errors.ts'
 import type { Timer } from '../../../ports/clock.ts'
 import type { ExtentFile } from '../../../ports/extents.ts'
-import { maintainBallast } from '../space/ballast.ts'
+import type { Ballast } from '../space/ballast.ts'
 import type { ExtentTable } from '../log/extent-table.ts'
 import { readIdentity } from '../recovery/identity-file.ts'
 import type { OpenDisk } from '../parts.ts'
@@ -21,8 +21,7 @@ export interface ProbeParts extends Pick<OpenDisk, 'path' | 'deps' | 'gate' | 's
   readonly diskId: string
   readonly table: ExtentTable
   readonly everyMs: number
-  /** The disk's reserve. The probe maintains the ballast, which is part of it. */
-  readonly reserveBytes: number
+  readonly ballast: Ballast
   /** Periodic maintenance hook, called with each probe of a writable disk. */
   onRun(): void
 }
@@ -65,7 +64,7 @@ export class Probe {
 
   /** One probe; `close` waits for it. */
   async run(): Promise<void> {
-    const { deps, gate, work, reserveBytes } = this.#parts
+    const { deps, gate, work, ballast } = this.#parts
     if (gate.failure !== undefined || gate.closing) return
     await work.run(async () => {
       await this.#checkIdentity()
@@ -73,7 +72,7 @@ export class Probe {
       await this.#checkExtents()
       if (gate.refusal !== undefined) return
       // First, because the probe's write may need the space.
-      await maintainBallast(deps.extents, reserveBytes)
+      await ballast.maintain()
       this.#parts.onRun()
       const file = await deps.extents.openProbe?.()
       if (file === undefined) return

@@ -34,6 +34,7 @@ export class Checkpointer {
   #chain: Uint8Array
   #applying = false
   #headBytes = 0
+  #headBytesTotal = 0
   #logBytes = 0
   #running: Promise<void> | undefined
   #reclaim: Timer | undefined
@@ -55,6 +56,11 @@ export class Checkpointer {
     return this.#position
   }
 
+  /** Bytes of the group heads indexed since the start. The index has written about as much, or less. */
+  get headBytesTotal(): number {
+    return this.#headBytesTotal
+  }
+
   /** An index batch is about to be written: no position can be taken until `applied`. */
   applying(): void {
     this.#applying = true
@@ -66,6 +72,7 @@ export class Checkpointer {
     const before = this.#position
     this.#logBytes += position.extent === before.extent ? position.offset - before.offset : position.offset
     this.#headBytes += headBytes
+    this.#headBytesTotal += headBytes
     this.#position = position
     this.#chain = chain
     if (this.#headBytes >= headBytesMax || this.#logBytes >= logBytesMax || this.#reclaimDue) this.#start()

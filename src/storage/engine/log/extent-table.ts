@@ -108,6 +108,11 @@ export class ExtentTable {
     this.#free.reserve(sequence)
   }
 
+  /** At startup: counts the live bytes, so that extents do not start small again. */
+  addLiveBytes(bytes: number): void {
+    this.#free.addUse(bytes)
+  }
+
   /** At startup: registers a free file. */
   addFree(number: number, size: number): void {
     this.#free.add(number, size)
@@ -293,12 +298,13 @@ export class ExtentTable {
       throw error
     })
     assert(held !== undefined, 'an extent that was just made is in use')
+    this.#free.addUse(size)
     return held
   }
 
   /** Prepares the next extent, so that no write waits for it. Failures surface when it is needed. */
   prepareAhead(): void {
-    if (!this.isRefused) this.#makeAhead(this.#options.extentBytes)
+    if (!this.isRefused) this.#makeAhead(this.#free.aheadBytesMin)
   }
 
   /** Retries after the filesystem refused a file. Puts are refused meanwhile, so nothing else would. */

@@ -8,6 +8,7 @@
  */
 
 import { encodeExtentHeader } from '../../../core/chunk/extent-header.ts'
+import { type ExtentSizes, nextExtentBytes } from '../../../core/chunk/extent-size.ts'
 import { sectorBytes } from '../../../core/chunk/position.ts'
 import type { Sum } from '../../../core/chunk/sums.ts'
 import { ioErrorClass } from '../../../core/health/disk.ts'
@@ -33,8 +34,7 @@ export type Purpose = 'chunk' | 'move' | 'note'
 /** Fraction of the reserve that each purpose leaves untouched. Moves leave enough for the index and tombstones. */
 export const keptOfReserve: Readonly<Record<Purpose, number>> = { chunk: 1, move: 1 / 4, note: 0 }
 
-export interface ExtentOptions {
-  readonly extentBytes: number
+export interface ExtentOptions extends ExtentSizes {
   readonly reserveBytes: number
   readonly diskId: Uint8Array
 }
@@ -49,6 +49,7 @@ export class FreeExtents {
   #free: { number: number; size: number }[] = []
   #nextSequence = 1
   #refused = false
+  #usedBytes = 0
 
   constructor(files: ExtentFiles, options: ExtentOptions, space: FilesystemSpace, entropy: Entropy, sum: Sum) {
     this.#files = files
@@ -61,6 +62,17 @@ export class FreeExtents {
 
   get bytes(): number {
     return this.#free.reduce((sum, { size }) => sum + size, 0)
+  }
+
+  /** The smallest file worth preparing as the next extent. While extents grow, every free file is below their size. */
+  get aheadBytesMin(): number {
+    const size = nextExtentBytes(this.#options, this.#usedBytes)
+    return size < this.#options.extentBytes ? size / 2 : size
+  }
+
+  /** Counts use of the disk, which makes new extents larger. */
+  addUse(bytes: number): void {
+    this.#usedBytes += bytes
   }
 
   /** True while the filesystem refuses new files despite free bytes: it is out of inodes or quota. */
@@ -156,7 +168,8 @@ export class FreeExtents {
 
   async #sizeOfNew(needed: number, purpose: Purpose): Promise<number> {
     if (this.#space.stale) await this.#space.refresh()
-    const { extentBytes, reserveBytes } = this.#options
+    const { reserveBytes } = this.#options
+    const extentBytes = nextExtentBytes(this.#options, this.#usedBytes)
     const room = this.#space.freeBytes - reserveBytes * keptOfReserve[purpose]
     const tight = purpose === 'note' && room - reserveBytes < extentBytes
     const wanted = tight ? Math.min(urgentBytes, extentBytes) : extentBytes

@@ -2,19 +2,25 @@
  * The ballast is a filler file that holds part of the reserve, so that a disk can open after other programs filled its
  * filesystem. LevelDB must write to open, and refuses all writes after one runs out of space.
  *
+ * It starts small and doubles as the index grows, so that a new disk takes little space.
+ *
  * When space is low, the ballast is halved, repeatedly if needed. It is not released at once, because the other program
  * may take that space too and the next start needs some. It grows back when there is space. It holds no data, so any
  * size, including none, is valid after a crash.
  */
 
+import { Mutex } from '../../../base/async/mutex.ts'
 import { firstGroupOffset, sectorBytes } from '../../../core/chunk/position.ts'
 import type { Sum } from '../../../core/chunk/sums.ts'
+import { limits } from '../../../model/limits.ts'
 import type { ExtentFiles } from '../../../ports/extents.ts'
 import { useOf } from '../log/read-header.ts'
 
 /** A sixth of the smallest reserve exceeds LevelDB's largest log, which it rewrites as a table on opening. */
 const partOfReserve = 1 / 6
 export const ballastBytesMax: number = 64 * 1024 * 1024
+/** The ballast of an empty index. */
+const firstBytes = 4 * 1024 * 1024
 /** A ballast this small is released entirely. */
 const bytesMin = 64 * 1024
 /** A running disk stops shrinking the ballast at this fraction, which the next start needs. */
@@ -41,17 +47,51 @@ export async function makeIndexRoom(extents: ExtentFiles): Promise<void> {
   if (held > 0 && (await extents.space()).free < held) await shrinkBallast(extents)
 }
 
-/** Shrinks the ballast if the index may soon run out of space, or restores it. The next call retries any failure. */
-export async function maintainBallast(extents: ExtentFiles, reserveBytes: number): Promise<void> {
-  if (extents.ballast === undefined) return
-  const wanted = Math.floor(Math.min(ballastBytesMax, reserveBytes * partOfReserve) / sectorBytes) * sectorBytes
-  try {
+interface IndexFigures {
+  readonly ledger: { readonly totalLiveBytes: number; readonly chunks: number }
+  readonly checkpointer: { readonly headBytesTotal: number }
+}
+
+/** Keeps the ballast of a running disk at the size that its index may need. */
+export class Ballast {
+  readonly #extents: ExtentFiles
+  readonly #parts: IndexFigures
+  readonly #bytesMax: number
+  readonly #resizing = new Mutex()
+  #wanted = 0
+
+  constructor(extents: ExtentFiles, parts: IndexFigures, reserveBytes: number) {
+    this.#extents = extents
+    this.#parts = parts
+    this.#bytesMax = Math.floor(Math.min(ballastBytesMax, reserveBytes * partOfReserve) / sectorBytes) * sectorBytes
+  }
+
+  /** True if the index has grown so much since the last `maintain` that the ballast should follow. */
+  get isOutgrown(): boolean {
+    return this.#wanted < Math.min(this.#bytesMax, this.#neededBytes())
+  }
+
+  /** The part that a running disk keeps must hold the index, both what it stores and what it has logged. */
+  #neededBytes(): number {
+    const { ledger, checkpointer } = this.#parts
+    const storedBytes = Math.min(ledger.totalLiveBytes, ledger.chunks * limits.inlineBytesMax)
+    return Math.max(firstBytes, Math.max(storedBytes, checkpointer.headBytesTotal) / keptInUse)
+  }
+
+  /** Shrinks the ballast if the index may soon run out of space, or grows it. The next call retries any failure. */
+  maintain(): Promise<void> {
+    const wanted = Math.min(this.#bytesMax, 2 ** Math.ceil(Math.log2(this.#neededBytes())))
+    this.#wanted = wanted
+    return this.#resizing.run(() => this.#resize(wanted)).catch(() => undefined)
+  }
+
+  async #resize(wanted: number): Promise<void> {
+    const extents = this.#extents
+    if (extents.ballast === undefined) return
     const held = await extents.ballast()
     const { free } = await extents.space()
     if (free < held / 2 && held > wanted * keptInUse) await shrinkBallast(extents)
     else if (held < wanted && free + held >= 2 * wanted) await extents.ballast(wanted)
-  } catch {
-    return
   }
 }
 

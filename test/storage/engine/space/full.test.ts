@@ -43,6 +43,20 @@ describe('a full disk', () => {
     })
   }
 
+  it('has space again after deletes alone when it filled up while its extents were growing', async () => {
+    const options = { extentBytes: 12 * mib, extentStepBytes: mib, reserveBytes: 16 * mib, compaction }
+    const world = new DiskWorld(1, options, 48 * mib)
+    world.extents.punches = false
+    const disk = await world.open()
+    const count = await fill(disk)
+    expect(count).to.be.greaterThan(7)
+    await disk.delete((await disk.list(1, 1e6, 1000)).ids.filter((id) => id % 4 !== 0))
+    await world.until(() => !isFull(disk))
+    await put(disk, 1000, content(1000, chunkBytes))
+    expect(Buffer.compare(await get(disk, 4), content(4, chunkBytes))).to.equal(0)
+    await disk.close()
+  })
+
   it('regains its full capacity each time it is emptied, also after a restart', async () => {
     const options = { extentBytes: 12 * mib, reserveBytes: 16 * mib, compaction }
     const world = new DiskWorld(1, options, 32 * mib)

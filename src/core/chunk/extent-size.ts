@@ -1,0 +1,23 @@
+/**
+ * The size of a disk's next extent. Extents are preallocated, so they start small and grow with the disk's use. The
+ * unwritten space of the active and the prepared extent then stays near a quarter of what was written.
+ */
+
+export interface ExtentSizes {
+  /** Size of an extent on a disk that has seen much use. */
+  readonly extentBytes: number
+  /** Extents grow to `extentBytes` in multiples of this size. If omitted, they have that size from the start. */
+  readonly extentStepBytes?: number | undefined
+}
+
+/** The second extent has this many steps, so that sustained writes do not wait for one small file after another. */
+const stepsMin = 4
+const partOfUsed = 1 / 8
+
+/** `usedBytes` is the live bytes at the start, plus the sizes of the extents begun since. */
+export function nextExtentBytes({ extentBytes, extentStepBytes: step }: ExtentSizes, usedBytes: number): number {
+  if (step === undefined) return extentBytes
+  const steps = usedBytes < step ? 1 : Math.max(stepsMin, Math.ceil((usedBytes * partOfUsed) / step))
+  // The extra eighth is for headers, so that each step holds a chunk of its size.
+  return Math.min(extentBytes, steps * step + step / 8)
+}

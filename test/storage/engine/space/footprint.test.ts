@@ -1,0 +1,115 @@
+/** Extents and the ballast start small and grow with use. */
+
+import { expect } from 'chai'
+import { nextExtentBytes } from '../../../../src/core/chunk/extent-size.ts'
+import { StoreError } from '../../../../src/model/errors.ts'
+import type { DiskEngine } from '../../../../src/storage/types.ts'
+import { content, DiskWorld, get, put } from '../../../support/disk/world.ts'
+import { codeOf } from '../../../support/outcomes.ts'
+import { turns } from '../../../support/turns.ts'
+
+const KiB = 1024
+const MiB = 1024 * KiB
+const step = 256 * KiB
+/** A step holds one chunk. Steps this small need the difference for headers and tombstones. */
+const chunkBytes = 228 * KiB
+
+function newWorld(extentBytes = 16 * MiB): DiskWorld {
+  return new DiskWorld(1, { extentBytes, extentStepBytes: step, reserveBytes: 384 * MiB })
+}
+
+async function sizesOf({ extents }: DiskWorld): Promise<number[]> {
+  await turns(40)
+  return [...extents.files.values()].map(({ current }) => current.length)
+}
+
+async function putRange(disk: DiskEngine, from: number, count: number): Promise<void> {
+  for (let id = from; id < from + count; id++) await put(disk, id, content(id, chunkBytes))
+}
+
+async function expectRange(disk: DiskEngine, from: number, count: number): Promise<void> {
+  for (let id = from; id < from + count; id++)
+    expect(Buffer.compare(await get(disk, id), content(id, chunkBytes))).to.equal(0)
+}
+
+describe('the space that a disk takes', () => {
+  it('stays within a third of its chunks and two small extents', async () => {
+    const world = newWorld()
+    const disk = await world.open()
+    for (let count = 1; count <= 100; count++) {
+      await putRange(disk, count, 1)
+      const taken = (await sizesOf(world)).reduce((sum, size) => sum + size, 0)
+      expect(taken, `${count} chunks`).to.be.at.most(((count * 4) / 3 + 10) * step)
+    }
+    expect(world.extents.ballastBytes).to.be.at.most(8 * MiB)
+    await disk.close()
+  })
+
+  it('grows in extents that reach the configured size and never pass it', () => {
+    const sizes = { extentBytes: 256 * MiB, extentStepBytes: 4 * MiB }
+    const used = [0, 4.5 * MiB, 512 * MiB, 2048 * MiB, 2 ** 50]
+    expect(used.map((bytes) => nextExtentBytes(sizes, bytes) / MiB)).to.deep.equal([4.5, 16.5, 64.5, 256, 256])
+  })
+
+  it('grows from its live bytes after a restart', async () => {
+    const world = newWorld()
+    const first = await world.open()
+    await putRange(first, 1, 60)
+    await first.close()
+    const before = await sizesOf(world)
+    const disk = await world.open()
+    await putRange(disk, 61, 20)
+    const added = (await sizesOf(world)).slice(before.length)
+    expect(Math.min(...added)).to.be.within(6 * step, 16 * step)
+    await disk.close()
+  })
+
+  it('grows to full extents when chunks are deleted as fast as they come', async () => {
+    const world = newWorld(2 * MiB)
+    const disk = await world.open()
+    for (let id = 1; id <= 120; id++) {
+      await putRange(disk, id, 1)
+      await disk.delete([id])
+      await world.pass(500)
+    }
+    expect(await sizesOf(world)).to.include(2 * MiB)
+    await disk.close()
+  })
+
+  it('rejects a put with NO_SPACE at each step at which it cannot grow, and loses nothing', async () => {
+    const world = newWorld()
+    const { create } = world.extents
+    const disk = await world.open()
+    let id = 1
+    for (let round = 0; round < 12; round++) {
+      world.extents.create = () => Promise.reject(new StoreError('NO_SPACE', 'make an extent: ENOSPC'))
+      let code = 'none'
+      while ((code = await codeOf(putRange(disk, id, 1))) === 'none') id++
+      expect([code, disk.status().state]).to.deep.equal(['NO_SPACE', 'ok'])
+      Object.assign(world.extents, { create })
+      await world.until(() => disk.status().reason === '')
+      await putRange(disk, id++, 1)
+    }
+    world.crash()
+    const again = await world.open()
+    expect(again.status().chunks).to.equal(id - 1)
+    await expectRange(again, 1, id - 1)
+    await again.close()
+  })
+
+  it('includes a ballast that grows with the index, without waiting for a probe', async () => {
+    const world = newWorld()
+    const disk = await world.open()
+    await put(disk, 1, content(1, 3))
+    expect(world.extents.ballastBytes).to.equal(4 * MiB)
+    for (let id = 2; id <= 200; id++) await put(disk, id, content(id, 16 * KiB))
+    await turns(40)
+    expect(world.extents.ballastBytes).to.equal(16 * MiB)
+    await disk.close()
+    world.extents.ballastBytes = 0
+    const again = await world.open()
+    await turns(40)
+    expect(world.extents.ballastBytes).to.equal(16 * MiB)
+    await again.close()
+  })
+})

@@ -215,6 +215,8 @@ export class Transaction {
   /** Caches the last key's name, because a read is often followed by a write of the same key. */
   #lastKey: Uint8Array = clusterKey
   #lastName: string = clusterName
+  /** Every operation asks for the cluster version several times. */
+  #cluster: ClusterRecord | undefined
 
   constructor(view: StateView, index: number, term: number, nowMs: number) {
     this.#view = view
@@ -267,6 +269,7 @@ export class Transaction {
   /** An existing slot keeps its position, because the digest depends on first-touch order. */
   #set(key: Uint8Array, schema: Schema<unknown> | undefined, value: unknown): void {
     const name = this.#nameOf(key)
+    if (name === clusterName) this.#cluster = undefined
     const slot = this.#slots.find(name)
     if (slot === undefined) {
       this.#slots.add({ key, name, schema, value, written: true })
@@ -287,7 +290,7 @@ export class Transaction {
 
   /** The cluster record; every command but `found` needs it. */
   cluster(): ClusterRecord {
-    const cluster = this.#get(clusterKey, clusterName, clusterRecord)
+    const cluster = (this.#cluster ??= this.#get(clusterKey, clusterName, clusterRecord))
     if (cluster === undefined) {
       throw new StoreError('UNAVAILABLE', 'the cluster is not initialized yet: try again', { outcome: 'definite' })
     }

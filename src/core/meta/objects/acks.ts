@@ -21,7 +21,7 @@ import {
   type LeaseRecord,
   type ReplicaRecord,
 } from '../schema/records.ts'
-import { demand, refuse } from '../refuse.ts'
+import { refuse } from '../refuse.ts'
 import type { Transaction } from '../view.ts'
 
 /** The parameters for admitting a writer's chunks. */
@@ -66,20 +66,16 @@ export function takeChunk(tx: Transaction, chunk: CommittedChunk, intake: Intake
 }
 
 function checkChunk(chunk: CommittedChunk, intake: Intake): void {
-  const name = `chunk ${formatChunkId(chunk.id)}`
-  demand(
-    chunk.id >= intake.leaseId && chunk.id < intake.lease.end,
-    `${name} is outside the lease: use ids of the lease`,
-  )
-  demand(
-    chunk.length >= 1 && chunk.length <= limits.chunkBytesMax,
-    `${name} has a bad length: use 1 to 8,388,608 bytes`,
-  )
-  demand(intake.copies >= 1 && intake.copies <= limits.replicasMax, `${name} wants ${intake.copies} copies: use 1 to 8`)
-  demand(
-    chunk.acks.length + chunk.copying.length <= limits.replicasMax,
-    `${name} names too many disks: use at most ${limits.replicasMax}`,
-  )
+  const problem = problemOf(chunk, intake)
+  if (problem !== undefined) refuse('INVALID_ARGUMENT', `chunk ${formatChunkId(chunk.id)} ${problem}`)
+}
+
+function problemOf({ id, length, acks, copying }: CommittedChunk, intake: Intake): string | undefined {
+  if (id < intake.leaseId || id >= intake.lease.end) return 'is outside the lease: use ids of the lease'
+  if (length < 1 || length > limits.chunkBytesMax) return 'has a bad length: use 1 to 8,388,608 bytes'
+  if (intake.copies < 1 || intake.copies > limits.replicasMax) return `wants ${intake.copies} copies: use 1 to 8`
+  if (acks.length + copying.length <= limits.replicasMax) return undefined
+  return `names too many disks: use at most ${limits.replicasMax}`
 }
 
 /** The disk's record, if it is live. */

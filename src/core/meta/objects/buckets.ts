@@ -4,6 +4,7 @@ import { checkBucketName } from '../../../model/names.ts'
 import type { CommitId } from '../../../model/ids.ts'
 import { initSettings, removeSettings } from '../access/bucket-settings.ts'
 import type { Command, Reply } from '../schema/commands.ts'
+import type { BucketSettings } from '../schema/bucket-settings.ts'
 import { keys } from '../schema/keys.ts'
 import { type BucketRecord, bucketRecord, clusterRecord, type ObjectRecord } from '../schema/records.ts'
 import { refuse, totalLeft } from '../refuse.ts'
@@ -75,6 +76,8 @@ export interface Changed {
   readonly name: string
   readonly at: Uint8Array
   readonly before: BucketRecord
+  /** Read once for all operations on the bucket. */
+  settings: BucketSettings | undefined
   objects: number
   bytes: number
 }
@@ -94,7 +97,7 @@ export class Totals {
   bucket(tx: Transaction, name: string): Changed {
     for (const one of this.#buckets) if (one.name === name) return one
     const at = keys.bucket(name)
-    const changed = { name, at, before: mustBucket(tx, name, at), objects: 0, bytes: 0 }
+    const changed = { name, at, before: mustBucket(tx, name, at), settings: undefined, objects: 0, bytes: 0 }
     this.#buckets.push(changed)
     return changed
   }

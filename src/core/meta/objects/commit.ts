@@ -16,7 +16,7 @@ import type { CommitId, LeaseId } from '../../../model/ids.ts'
 import type { CommittedChunk, Operation, Reply } from '../schema/commands.ts'
 import type { StoredAttributes } from '../schema/attributes.ts'
 import type { OperationOptions } from '../schema/object-commands.ts'
-import { takeChunk } from './acks.ts'
+import { type Intake, takeChunk } from './acks.ts'
 import { count, mustBucket, Totals } from './buckets.ts'
 import {
   checkCondition,
@@ -84,6 +84,15 @@ interface Planned<T extends Change = Operation> {
   readonly source: ObjectRecord | undefined
 }
 
+/** A commit in progress, with the records that all its puts need. */
+interface Storing {
+  readonly commitId: CommitId
+  readonly lease: LeaseId
+  /** Read for the first put that has chunks. */
+  open: Intake['lease'] | undefined
+  readonly disks: Intake['disks']
+}
+
 const noOptions: OperationOptions = {}
 
 /** Makes all operations visible, or none. A repeated commit id gets the original reply. */
@@ -96,8 +105,9 @@ export function commit(tx: Transaction, body: CommitBody): Reply {
   const totals = new Totals(tx)
   const planned = operations.map((operation, i) => plan(tx, totals, operation, body.options?.[i]))
   let durable = Number.MAX_SAFE_INTEGER
+  const storing: Storing = { commitId, lease: body.lease, open: undefined, disks: new Map() }
   const results = planned.map((one, i) => {
-    const taken = store(tx, body, one, i)
+    const taken = store(tx, storing, one, i)
     durable = Math.min(durable, taken.durable)
     return taken.written
   })
@@ -248,7 +258,7 @@ interface Stored {
   readonly durable: number
 }
 
-function store(tx: Transaction, body: CommitBody, planned: Planned, position: number): Stored {
+function store(tx: Transaction, body: Storing, planned: Planned, position: number): Stored {
   const { operation, options, slot, source } = planned
   if (operation.kind === 'put') {
     const { record, durable } = storePut(tx, body, operation, position)
@@ -302,7 +312,7 @@ function copyOf(tx: Transaction, source: ObjectRecord, options: OperationOptions
 
 function storePut(
   tx: Transaction,
-  body: CommitBody,
+  body: Storing,
   put: Put,
   position: number,
 ): { readonly record: ObjectRecord; readonly durable: number } {
@@ -344,7 +354,7 @@ export function manifestIdsOf(commitId: CommitId): string[] {
 
 function takeStaged(
   tx: Transaction,
-  body: CommitBody,
+  body: Storing,
   put: Put,
   id: string,
 ): { readonly chunks: number; readonly durable: number } {
@@ -366,7 +376,7 @@ function takeStaged(
 
 function takeInline(
   tx: Transaction,
-  body: CommitBody,
+  body: Storing,
   put: Put,
   id: string,
 ): { readonly chunks: number; readonly durable: number } {
@@ -374,7 +384,7 @@ function takeInline(
   const chunks = put.chunks.length
   let durable = 0
   if (chunks > 0) {
-    const lease = openLease(tx, body.lease)
+    const lease = (body.open ??= openLease(tx, body.lease))
     const intake = {
       commitId: body.commitId,
       leaseId: body.lease,
@@ -383,7 +393,7 @@ function takeInline(
       concern: put.concern,
       pin: false,
       own: false,
-      disks: new Map(),
+      disks: body.disks,
     }
     durable = takePage(tx, id, 0, put.chunks, intake).durable
   }

@@ -58,7 +58,8 @@ export function settingsOf(tx: Transaction, bucket: string): BucketSettings {
 export function openSlot(tx: Transaction, totals: Totals, { bucket: name, key }: Named): KeySlot {
   const bucket = totals.bucket(tx, name)
   const at = keys.object(bucket.before.number, key)
-  return { bucket, settings: settingsOf(tx, name), key, at, current: tx.get(at, objectRecord) }
+  const settings = (bucket.settings ??= settingsOf(tx, name))
+  return { bucket, settings, key, at, current: tx.get(at, objectRecord) }
 }
 
 /** A key whose latest version is a delete marker counts as absent. */

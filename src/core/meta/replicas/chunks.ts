@@ -76,10 +76,9 @@ export function putChunk(
   before: ChunkRecord | undefined = getChunk(tx, id),
 ): void {
   const replicas = tidyReplicas(next)
-  assert(
-    replicas.length <= limits.replicasMax,
-    `chunk ${formatChunkId(id)} lists at most ${limits.replicasMax} replicas`,
-  )
+  if (replicas.length > limits.replicasMax) {
+    assert(false, `chunk ${formatChunkId(id)} lists at most ${limits.replicasMax} replicas`)
+  }
   const referenced = isReferenced(next)
   if (!referenced && replicas.length === 0) {
     forgetChunk(tx, id, before)
@@ -123,9 +122,8 @@ function updateDiskIndex(
   before: ChunkRecord | undefined,
   after: ChunkRecord | undefined,
 ): void {
-  const kept = new Set(after?.replicas.map((replica) => replica.disk))
-  for (const replica of before?.replicas ?? []) {
-    if (!kept.has(replica.disk)) tx.del(keys.diskChunk(replica.disk, id))
+  for (const { disk } of before?.replicas ?? []) {
+    if (after?.replicas.some((kept) => kept.disk === disk) !== true) tx.del(keys.diskChunk(disk, id))
   }
   if (after === undefined) return
   if (before !== undefined && before.copies === after.copies && sameReplicas(before.replicas, after.replicas)) return

@@ -16,6 +16,15 @@ export interface WritePolicy {
   readonly concern: WriteConcern
 }
 
+/** Reads each disk and node once. Use it only within one synchronous step. */
+export function cachedPoints(points: Points): Points {
+  const cached = <Key, Value>(read: (key: Key) => Value | undefined): typeof read => {
+    const known = new Map<Key, Value | undefined>()
+    return (key) => known.get(key) ?? known.set(key, read(key)).get(key)
+  }
+  return { disk: cached((number) => points.disk(number)), node: cached((id) => points.node(id)) }
+}
+
 function countZones(points: Points, replicas: readonly { readonly disk: DiskNumber }[]): number {
   return new Set(replicas.map(({ disk }) => points.node(points.disk(disk)?.node ?? '')?.zone)).size
 }

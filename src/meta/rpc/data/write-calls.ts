@@ -9,7 +9,7 @@ import type { Command, CommitCommand as Commit, CommittedChunk, Operation } from
 import { isStoreError, StoreError } from '../../../model/errors.ts'
 import type { holdfast } from '../../../wire/messages.ts'
 import type { Caller } from '../callers.ts'
-import { acknowledgedZones, leastZones, type WritePolicy, zoneRefusal } from './commit-zones.ts'
+import { acknowledgedZones, cachedPoints, leastZones, type WritePolicy, zoneRefusal } from './commit-zones.ts'
 import type { HandlerDeps, MetaCalls, Ticket } from '../deps.ts'
 import { type Accepted, finish, proposeTo, unexpected } from '../propose.ts'
 import { committedEntry } from './entries.ts'
@@ -38,10 +38,11 @@ export function createWriteCalls(deps: HandlerDeps): Pick<MetaCalls, 'stagePage'
       const puts = command.operations.filter((operation) => operation.kind === 'put')
       const reply = await proposeUnless(deps, checkZones(deps, puts), command, ticket, caller)
       const { points } = deps.machine
+      const cached = cachedPoints(points)
       const zones = command.operations.map((operation) =>
         operation.kind === 'put'
           ? leastZones(
-              points,
+              cached,
               operation.chunks.map(({ id }) => points.chunk(id)),
             )
           : 0,

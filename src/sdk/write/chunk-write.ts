@@ -147,11 +147,9 @@ export class ChunkWrite implements WatchedWrite {
     })
     const { signal } = options
     this.#stopListening = onAbort(signal, () => this.#fail(abortReason(signal)))
+    deps.writes.began(this)
     if (signal.aborted) this.#fail(abortReason(signal))
-    else {
-      for (const target of targets) this.#ask(target)
-      deps.writes.began(this)
-    }
+    else for (const target of targets) this.#ask(target)
     this.#checkDone()
   }
 

@@ -16,8 +16,11 @@ import { Scope, sleep, withSignal } from '../call/scope.ts'
 import type { Target } from '../transport/target.ts'
 import type { WritePolicy } from './write-policy.ts'
 
-const batchChunks = 32
-const aheadChunks = 8
+const batchChunksMin = 32
+/** The most that a leader places in one call. */
+const batchChunksMax = 256
+/** The next batch is requested when this part of the current one is left. */
+const aheadPart = 1 / 4
 const freshMs = 2_000
 /** How long the client believes that only one zone is up. Puts use a zone that has returned after this time at the latest. */
 const zonesFreshMs = 100
@@ -45,6 +48,8 @@ interface Offer {
 }
 
 interface Batch extends Offer {
+  /** Placements that were requested. */
+  readonly chunks: number
   readonly fetchedMs: number
   readonly freshMs: number
   /** The batch may include avoided disks, because there were too few disks or zones without them. */
@@ -149,7 +154,7 @@ export class Placements {
     if (batch === undefined || nowMs - batch.fetchedMs > batch.freshMs) return undefined
     let set = batch.sets.pop()
     while (set !== undefined && !batch.isLastResort && !this.#writes.admits(set)) set = batch.sets.pop()
-    if (batch.sets.length < aheadChunks) this.#fetch(copies).catch(() => undefined) // asked again when it is needed
+    if (batch.sets.length < aheadPart * batch.chunks) this.#fetch(copies).catch(() => undefined) // asked again when it is needed
     return set
   }
 
@@ -164,17 +169,32 @@ export class Placements {
     return fetching
   }
 
+  /** Doubles while batches are used up long before they expire, so that a busy client does not wait for the leader. */
+  #nextChunks(copies: number): number {
+    const batch = this.#batches.get(copies)
+    if (batch === undefined || batch.sets.length >= aheadPart * batch.chunks) return batchChunksMin
+    const isBusy = this.#env.clock.monotonicMs() - batch.fetchedMs < batch.freshMs / 4
+    return isBusy ? Math.min(2 * batch.chunks, batchChunksMax) : batchChunksMin
+  }
+
   async #place(copies: number): Promise<void> {
+    const chunks = this.#nextChunks(copies)
     const avoided = this.#writes.avoided()
-    let offer = await this.#ask(batchChunks, copies, avoided, [])
+    let offer = await this.#ask(chunks, copies, avoided, [])
     // A recently slow disk is better than none.
     const isLastResort =
       avoided.length > 0 &&
       offer.sets.some((set) => set.length < copies || countZones(set) < Math.min(this.zonesWanted, copies))
-    if (isLastResort) offer = await this.#ask(batchChunks, copies, [], [])
+    if (isLastResort) offer = await this.#ask(chunks, copies, [], [])
     const lacksZone = this.#zonesUp < survivingZones && this.#zonesAway > 0
     const fetchedMs = this.#env.clock.monotonicMs()
-    this.#batches.set(copies, { fetchedMs, freshMs: lacksZone ? zonesFreshMs : freshMs, ...offer, isLastResort })
+    this.#batches.set(copies, {
+      chunks,
+      fetchedMs,
+      freshMs: lacksZone ? zonesFreshMs : freshMs,
+      ...offer,
+      isLastResort,
+    })
   }
 
   async #ask(chunks: number, copies: number, exclude: readonly number[], have: readonly number[]): Promise<Offer> {

@@ -1,8 +1,9 @@
 /**
- * Group commit: puts that become ready in the same event-loop iteration share one commit.
+ * Group commit: puts that become ready at about the same time share one commit.
  *
- * A commit costs every meta node a log entry, a transaction and three of a small object's nine records. Concurrent puts
- * become ready in groups, because storage nodes acknowledge in groups. A lone put does not wait for others.
+ * A commit costs every meta node a log entry, a sync, a transaction and three of a small object's nine records. Ready
+ * puts therefore wait briefly while a larger number of small chunks are still being written. The callers then start
+ * their next puts together, so these also share the syncs of the storage nodes. A lone put does not wait for others.
  *
  * Invariants:
  * - A put gets the result that it would have got alone. A rejected shared commit changes nothing, so each of its puts
@@ -15,6 +16,7 @@ import { onAbort } from '../../base/async/on-abort.ts'
 import type { Semaphore } from '../../base/async/semaphore.ts'
 import { toHex } from '../../base/bytes.ts'
 import { asStoreError, withOutcome } from '../../model/errors.ts'
+import type { Timer } from '../../ports/clock.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import { retryFenced, storedBy } from './fenced.ts'
 import type { MetaCaller, MetaRequestOf } from '../meta/calls.ts'
@@ -26,6 +28,8 @@ import type { Uploaded } from './upload.ts'
 
 /** Puts per commit. The leader applies them without yielding, which delays other calls. */
 const sharedMax = 32
+/** The longest time that a put waits for others. */
+const gatherMs = 10
 
 /** A put whose chunks are stored. */
 export interface ReadyPut {
@@ -65,6 +69,8 @@ export class SharedCommits {
   readonly #deps: SharedDeps
   readonly #slots: Semaphore
   #waiting: Waiting[] = []
+  #timer: Timer | undefined
+  #isDue = false
 
   /** `slots` limits the commits in flight. */
   constructor(deps: SharedDeps, slots: Semaphore) {
@@ -78,8 +84,15 @@ export class SharedCommits {
       const copies = put.upload.named.reduce((least, { acks }) => Math.min(least, acks.length), Number.MAX_SAFE_INTEGER)
       this.#waiting.push({ put, copies, settle, fail })
     })
-    if (this.#waiting.length === 1) this.#afterTurn(() => this.#send())
+    if (this.#waiting.length >= Math.min(sharedMax, this.#deps.writes.smallWrites)) this.#sendSoon()
+    else this.#timer ??= this.#deps.env.clock.after(gatherMs, () => this.#sendSoon())
     return withSignal(answer, put.call.signal)
+  }
+
+  #sendSoon(): void {
+    if (this.#isDue) return
+    this.#isDue = true
+    this.#afterTurn(() => this.#send())
   }
 
   #afterTurn(handler: () => void): void {
@@ -93,6 +106,9 @@ export class SharedCommits {
   #send(): void {
     const waiting = this.#waiting.filter(({ put }) => !put.call.signal.aborted)
     this.#waiting = []
+    this.#timer?.cancel()
+    this.#timer = undefined
+    this.#isDue = false
     for (const group of groupsOf(waiting)) {
       if (group.length === 1) group[0]?.settle(undefined)
       else this.#share(group).catch((error: unknown) => group.forEach(({ fail }) => fail(error as Error)))

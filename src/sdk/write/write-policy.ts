@@ -63,6 +63,8 @@ export class WritePolicy {
   #newestDisk = 0
   #newestMs = Number.NEGATIVE_INFINITY
   #otherMs = Number.NEGATIVE_INFINITY
+  /** Writes of small chunks that have not ended. */
+  smallWrites = 0
 
   constructor({ clock, entropy }: Pick<Env, 'clock' | 'entropy'>) {
     this.#clock = clock
@@ -101,6 +103,7 @@ export class WritePolicy {
   /** Starts watching the write for slow replicas. */
   began(write: WatchedWrite): void {
     this.#budget.earn()
+    if (write.length <= smallBytes) this.smallWrites++
     this.#kind(write).watched.watch(write)
   }
 
@@ -114,7 +117,9 @@ export class WritePolicy {
     this.#straggling.watch(write)
   }
 
+  /** Call once after `began`. */
   ended(write: WatchedWrite): void {
+    if (write.length <= smallBytes) this.smallWrites--
     this.#kind(write).watched.forget(write)
     this.#straggling.forget(write)
   }

@@ -4,6 +4,7 @@
  */
 
 import { ChurnSet } from '../churn-map.ts'
+import { LightSignal } from './light-signal.ts'
 
 const fanOut = new WeakMap<AbortSignal, ChurnSet<() => void>>()
 
@@ -23,9 +24,13 @@ function fanOutOf(signal: AbortSignal): ChurnSet<() => void> {
 
 /** Calls `handler` when the signal aborts, but not if it already has. Returns a function that unsubscribes. */
 export function onAbort(signal: AbortSignal, handler: () => void): () => void {
-  const handlers = fanOut.get(signal) ?? fanOutOf(signal)
   // Two registrations of one function are two entries.
   const entry = (): void => handler()
+  if (signal instanceof LightSignal) {
+    signal.addEventListener('abort', entry)
+    return () => signal.removeEventListener('abort', entry)
+  }
+  const handlers = fanOut.get(signal) ?? fanOutOf(signal)
   handlers.add(entry)
   return () => {
     handlers.delete(entry)

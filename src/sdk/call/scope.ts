@@ -17,12 +17,19 @@ export function deadlineOf(signal: AbortSignal): number {
   return deadlines.get(signal) ?? Number.POSITIVE_INFINITY
 }
 
+/** An AbortController or a LightSignal. */
+interface Controller {
+  readonly signal: AbortSignal
+  abort(reason: StoreError): void
+}
+
 export class Scope {
-  readonly #controller = new AbortController()
+  readonly #controller: Controller
   readonly #stopListening: () => void
   readonly #timer: Timer | undefined
 
-  constructor(clock: Clock, limits: CallLimits, doing: string) {
+  constructor(clock: Clock, limits: CallLimits, doing: string, controller: Controller = new AbortController()) {
+    this.#controller = controller
     const { signal, timeoutMs } = limits
     const follow = (): void => this.#controller.abort(reasonOf(signal, doing))
     if (signal?.aborted === true) follow()

@@ -3,7 +3,7 @@
  * invalid call fails with INVALID_ARGUMENT and a definite outcome, never halfway through.
  */
 
-import { utf8 } from '../../base/bytes.ts'
+import { utf8Length } from '../../base/bytes.ts'
 import { isAddress } from '../../model/address.ts'
 import { StoreError } from '../../model/errors.ts'
 import { copiesDefault, limits } from '../../model/limits.ts'
@@ -85,9 +85,9 @@ export function checkMetadata(metadata: unknown): void {
   checkRecord(metadata, 'metadata')
   let bytes = 0
   for (const [name, value] of Object.entries(metadata)) {
-    checkText(name, `the metadata name ${JSON.stringify(name)}`)
-    checkText(value, `metadata ${JSON.stringify(name)}`)
-    bytes += utf8(name).length + utf8(value).length
+    if (!name.isWellFormed()) checkText(name, `the metadata name ${JSON.stringify(name)}`)
+    if (typeof value !== 'string' || !value.isWellFormed()) checkText(value, `metadata ${JSON.stringify(name)}`)
+    bytes += utf8Length(name) + utf8Length(value)
   }
   if (bytes > limits.userMetadataBytesMax) {
     refuse(`metadata has ${bytes} bytes: use at most ${limits.userMetadataBytesMax}`)

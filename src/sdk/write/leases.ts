@@ -83,13 +83,10 @@ export class Leases {
       held.reserved -= reserved
       reserved = 0
     }
-    return {
-      get lease() {
-        return held.id
-      },
-      get capabilities() {
-        return held.capabilities
-      },
+    // Plain fields, because a literal with getters is slow to create.
+    const use = {
+      lease: held.id,
+      capabilities: held.capabilities,
       take: () => {
         // Chunks under a lost lease cannot be committed, so fail now instead of after the last byte.
         if (held.lost) {
@@ -109,17 +106,19 @@ export class Leases {
         held.used = true
         return held.next++
       },
-      turnPage: async (pageSignal) => {
+      turnPage: async (pageSignal: AbortSignal) => {
         giveBack()
         // Keep the current lease while it lasts. Before cluster version 2 an upload cannot change leases.
         if (this.#lasts(held, limits.pageChunksMax)) held.reserved += limits.pageChunksMax
         else {
           held = await this.#acquire(limits.pageChunksMax, pageSignal)
           all.push(held)
+          use.lease = held.id
+          use.capabilities = held.capabilities
         }
         reserved = limits.pageChunksMax
       },
-      close: (failed) => {
+      close: (failed: boolean) => {
         giveBack()
         for (const one of all.splice(0)) {
           one.users--
@@ -128,6 +127,7 @@ export class Leases {
         }
       },
     }
+    return use
   }
 
   /** True while `ids` more ids can be reserved. */

@@ -9,6 +9,7 @@
  * before the caller commits. The chunks of a failed upload are collected with its lease.
  */
 
+import { LightSignal } from '../../base/async/light-signal.ts'
 import { toHex } from '../../base/bytes.ts'
 import { blockSumsOf, chunkRoot } from '../../core/chunk/sums.ts'
 import { EtagBuilder } from '../../core/object/sums.ts'
@@ -197,7 +198,7 @@ export class Upload {
     this.#options = options
     this.#source = source
     this.#lease = lease
-    this.#scope = new Scope(deps.env.clock, { signal: options.signal }, 'put')
+    this.#scope = new Scope(deps.env.clock, { signal: options.signal }, 'put', new LightSignal())
     this.#startMs = deps.env.clock.monotonicMs()
   }
 
@@ -219,7 +220,10 @@ export class Upload {
     // Budget charge per byte.
     const part = source.isHeldByCaller && this.#options.concern === 'all' ? heldByCallerPart : 1
     for (;;) {
-      const piece = await withSignal(this.#options.sourced(source.next()), this.#scope.signal)
+      throwIfAborted(this.#scope.signal)
+      // Bytes in memory cannot keep the put waiting.
+      const next = source.next()
+      const piece = await (source.isHeldByCaller ? next : withSignal(this.#options.sourced(next), this.#scope.signal))
       if (piece === undefined) break
       if (this.#page.length === this.#options.chunksMax) throw tooManyTogether(this.#deps.chunkBytes)
       const bytes = this.#etag.size + piece.bytes.length

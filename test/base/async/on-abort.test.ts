@@ -3,6 +3,7 @@
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { expect } from 'chai'
+import { LightSignal } from '../../../src/base/async/light-signal.ts'
 import { onAbort } from '../../../src/base/async/on-abort.ts'
 
 const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
@@ -15,6 +16,24 @@ describe('onAbort', () => {
     stops[1]?.()
     controller.abort()
     expect(called).deep.equal(['a', 'c'])
+  })
+
+  it('treats a light signal like a real one', () => {
+    for (const controller of [new AbortController(), new LightSignal()]) {
+      const { signal } = controller
+      const [first, second] = [new Error('first'), new Error('second')]
+      const called: string[] = []
+      const twice = (): number => called.push('twice')
+      onAbort(signal, twice)
+      onAbort(signal, twice)
+      onAbort(signal, () => stop())
+      const stop = onAbort(signal, () => called.push('removed'))
+      controller.abort(first)
+      onAbort(signal, () => called.push('late'))
+      controller.abort(second)
+      expect([called, signal.aborted, signal.reason]).deep.equal([['twice', 'twice'], true, first])
+      expect(() => signal.throwIfAborted()).to.throw(first)
+    }
   })
 
   it('retains no removed handler, however long the signal lives', async () => {

@@ -6,6 +6,7 @@
  */
 
 import type { Stats } from 'node:fs'
+import { merged } from '../../../base/merged.ts'
 import { limits } from '../../../model/limits.ts'
 
 export type Metadata = Readonly<Record<string, string>>
@@ -65,7 +66,7 @@ export function withAttributes(
   for (const [name, value] of Object.entries(values)) {
     if (value === undefined) continue
     const free = [name, fallbackPrefix + name].find((key) => !(key in own))
-    const extended = free === undefined ? undefined : { ...metadata, [free]: value }
+    const extended = free === undefined ? undefined : merged(metadata, { [free]: value })
     if (extended !== undefined && fits(extended)) metadata = extended
     else isComplete = false
   }

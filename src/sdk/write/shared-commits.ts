@@ -27,9 +27,9 @@ import type { Call } from '../call/trace.ts'
 import type { Uploaded } from './upload.ts'
 
 /** Puts per commit. The leader applies them without yielding, which delays other calls. */
-const sharedMax = 32
-/** The longest time that a put waits for others. */
-const gatherMs = 10
+const sharedMax = 64
+/** A put waits for others as long as a slow write takes, but no longer than this. */
+const gatherMs = 25
 
 /** A put whose chunks are stored. */
 export interface ReadyPut {
@@ -84,8 +84,9 @@ export class SharedCommits {
       const copies = put.upload.named.reduce((least, { acks }) => Math.min(least, acks.length), Number.MAX_SAFE_INTEGER)
       this.#waiting.push({ put, copies, settle, fail })
     })
-    if (this.#waiting.length >= Math.min(sharedMax, this.#deps.writes.smallWrites)) this.#sendSoon()
-    else this.#timer ??= this.#deps.env.clock.after(gatherMs, () => this.#sendSoon())
+    const { env, writes } = this.#deps
+    if (this.#waiting.length >= Math.min(sharedMax, writes.smallWrites)) this.#sendSoon()
+    else this.#timer ??= env.clock.after(Math.min(gatherMs, writes.smallWriteMs), () => this.#sendSoon())
     return withSignal(answer, put.call.signal)
   }
 

@@ -87,6 +87,11 @@ export class WritePolicy {
     )
   }
 
+  /** Nearly all recent writes of small chunks took less than this. */
+  get smallWriteMs(): number {
+    return this.#small.time.lateMs
+  }
+
   #kind({ length }: WatchedWrite): Kind {
     return length <= smallBytes ? this.#small : this.#large
   }

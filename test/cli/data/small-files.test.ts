@@ -9,31 +9,37 @@ import { smallFileBytes, withSource } from '../../../src/cli/data/local/small-fi
 import { files, Kit, read } from './kit.ts'
 
 describe('blocking calls', () => {
-  /** Each call takes `ms`, and is true if it ran. */
-  function callsOf(ms: number): { call(): Promise<true | undefined>; wait(ms: number): void } {
+  /** A call takes `ms`, and is true if it ran. */
+  function calls(): { call: (ms: number) => Promise<true | undefined>; wait: (ms: number) => void } {
     let nowMs = 0
     const blocking = new BlockingCalls(() => nowMs)
     const wait = (more: number): void => void (nowMs += more)
-    const work = (): true => {
+    const work = (ms: number): true => {
       wait(ms)
       return true
     }
-    return { call: () => blocking.attempt(work), wait }
+    return { call: (ms) => blocking.attempt(() => work(ms)), wait }
   }
 
   it('lets the event loop run between slices of fast calls', async () => {
-    const { call } = callsOf(0.5)
+    const { call } = calls()
     let hasRun = false
     setImmediate(() => (hasRun = true))
-    for (let count = 0; count < 21; count++) expect(await call()).to.equal(true)
+    for (let count = 0; count < 21; count++) expect(await call(0.5)).to.equal(true)
     expect(hasRun).to.equal(true)
   })
 
   it('leaves a slow filesystem to the thread pool, and tries it again later', async () => {
-    const { call, wait } = callsOf(5)
-    expect([await call(), await call(), await call()]).to.deep.equal([true, true, undefined])
-    wait(100)
-    expect(await call()).to.equal(true)
+    const { call, wait } = calls()
+    for (let count = 0; count < 8; count++) expect(await call(5)).to.equal(true)
+    expect(await call(5)).to.equal(undefined)
+    wait(2000)
+    expect([await call(5), await call(5)]).to.deep.equal([true, undefined])
+  })
+
+  it('does not take occasional pauses for a slow filesystem', async () => {
+    const { call } = calls()
+    for (let count = 0; count < 100; count++) expect(await call(count % 10 === 0 ? 50 : 0.1)).to.equal(true)
   })
 })
 

@@ -47,9 +47,8 @@ export function withoutAttributes(metadata: Metadata): Metadata {
   return rest
 }
 
-function fits(metadata: Metadata): boolean {
-  const bytes = Object.entries(metadata).reduce((sum, [name, value]) => sum + Buffer.byteLength(name + value), 0)
-  return bytes <= limits.userMetadataBytesMax
+function bytesOf(metadata: Metadata): number {
+  return Object.entries(metadata).reduce((sum, [name, value]) => sum + Buffer.byteLength(name + value), 0)
 }
 
 /** Adds the attributes that fit. The user's metadata is never changed; `isComplete` is false if an attribute was left out. */
@@ -61,14 +60,19 @@ export function withAttributes(
     mode: mode === undefined ? undefined : (regularFile | mode).toString(8),
     mtime: modifiedMs === undefined ? undefined : (modifiedMs / 1000).toFixed(6).replace(/000$/, ''),
   }
-  let metadata = own
+  const metadata: Record<string, string> = merged(own, {})
+  let freeBytes = limits.userMetadataBytesMax - bytesOf(own)
   let isComplete = true
   for (const [name, value] of Object.entries(values)) {
     if (value === undefined) continue
-    const free = [name, fallbackPrefix + name].find((key) => !(key in own))
-    const extended = free === undefined ? undefined : merged(metadata, { [free]: value })
-    if (extended !== undefined && fits(extended)) metadata = extended
-    else isComplete = false
+    const key = name in own ? fallbackPrefix + name : name
+    // Both are ASCII.
+    const bytes = key.length + value.length
+    if (key in own || bytes > freeBytes) isComplete = false
+    else {
+      metadata[key] = value
+      freeBytes -= bytes
+    }
   }
   return { metadata, isComplete }
 }

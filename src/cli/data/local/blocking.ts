@@ -9,15 +9,21 @@ import { setImmediate as nextIteration } from 'node:timers/promises'
 
 /** The event loop runs after this much blocking time. */
 const sliceMs = 10
-/** A filesystem is slow if the work for one file takes longer than this on average. */
+/** The work for one file is slow if it takes longer than this. */
 const slowMs = 1
-/** After a slow slice, the pool is used for this many times its duration. */
-const backOffFactor = 10
+/**
+ * Slow work adds to a score and fast work takes 1 from it, so the limit is reached if over a fifth of the work is slow.
+ * Durations are not summed, because one garbage collection or preemption would then look like a slow filesystem.
+ */
+const slowScore = 4
+const scoreMax = 32
+/** How long a slow filesystem is left to the pool. */
+const backOffMs = 2000
 
 export class BlockingCalls {
   readonly #nowMs: () => number
   #spentMs = 0
-  #calls = 0
+  #score = 0
   #slowUntilMs = 0
   #pause: Promise<void> | undefined
 
@@ -43,12 +49,11 @@ export class BlockingCalls {
   }
 
   #account(startMs: number, endMs: number): void {
-    this.#calls++
+    this.#score = endMs - startMs > slowMs ? Math.min(scoreMax, this.#score + slowScore) : Math.max(0, this.#score - 1)
+    if (this.#score === scoreMax) this.#slowUntilMs = endMs + backOffMs
     this.#spentMs += endMs - startMs
     if (this.#spentMs < sliceMs) return
-    if (this.#spentMs > slowMs * this.#calls) this.#slowUntilMs = endMs + backOffFactor * this.#spentMs
     this.#spentMs = 0
-    this.#calls = 0
     this.#pause = nextIteration().then(() => (this.#pause = undefined))
   }
 }

@@ -1,6 +1,6 @@
 /**
  * Reads and writes small files whole, with blocking calls where blocking.ts allows them. No file stays open during a
- * request to the cluster, so a transfer can have hundreds of them in progress.
+ * request to the cluster, so a transfer can have many of them in progress.
  *
  * The blocking calls handle only the ordinary case. Everything else, and every error, is left to files.ts and temporary.ts.
  */

@@ -41,8 +41,8 @@ import { checkBucket, type Place, type Stores } from '../places.ts'
 import { smallFileBytes, withSource } from '../local/small-files.ts'
 import { removeIfLeftover } from '../local/temporary.ts'
 
-/** Small files need many in progress to share the cluster's syncs and commits. They hold at most 32 MiB. */
-const transfersAtOnce = 256
+/** Small files need many in progress to share the cluster's syncs and commits. They hold at most 16 MiB. */
+const transfersAtOnce = 128
 const largeAtOnce = 16
 const removalsAtOnce = 32
 

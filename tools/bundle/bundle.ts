@@ -27,23 +27,14 @@ const external = [
   'hash-wasm',
 ]
 
-/**
- * On Node 20, a literal that starts with a spread and adds properties is ten times as slow as one that starts with its
- * default prototype (src/base/merged.ts). A plain copy is fast, and looks like a rest pattern, so it stays.
- * esbuild replaces the marker only in code. A marker that remains was put into a string, and fails the build.
- */
-const leadingSpread = /\{(?=\s+\.\.\.(?![\w$.#]+\s*\}))/g
-const marker = 'defaultPrototypeMarker'
-
-/** Rewrites leading spreads. Gives each module the `import.meta.url` of its compiled file, so that relative paths stay valid. */
-const ownModules: Plugin = {
-  name: 'own-modules',
+/** Gives each module the `import.meta.url` of its compiled file, so that paths relative to it stay valid. */
+const moduleUrls: Plugin = {
+  name: 'module-urls',
   setup: (bundler) =>
     bundler.onLoad({ filter: /\.js$/ }, ({ path }) => {
       if (!path.startsWith(`${dist}/`)) return undefined
       const url = `new URL(${JSON.stringify(relative(dist, path))}, distUrl).href`
-      const text = readFileSync(path, 'utf8').replaceAll('import.meta.url', url)
-      return { contents: text.replaceAll(leadingSpread, `{ __proto__: ${marker},`) }
+      return { contents: readFileSync(path, 'utf8').replaceAll('import.meta.url', url) }
     }),
 }
 
@@ -76,17 +67,13 @@ async function bundled(entry: string, options: BuildOptions): Promise<Bundled> {
     format: 'cjs',
     target: 'node20.19',
     legalComments: 'none',
-    plugins: [ownModules, withoutLong],
-    define: { [marker]: 'Object.prototype' },
+    plugins: [moduleUrls, withoutLong],
     logOverride: { 'empty-import-meta': 'error' },
     ...options,
     write: false,
     metafile: true,
   })
-  const text = outputFiles[0]?.text ?? ''
-  const misplaced = new RegExp(`${marker}.{0,60}`).exec(text)?.[0]
-  if (misplaced !== undefined) throw new Error(`a string looks like an object spread: remove the space in ${misplaced}`)
-  return { text, inputs: Object.keys(metafile.inputs) }
+  return { text: outputFiles[0]?.text ?? '', inputs: Object.keys(metafile.inputs) }
 }
 
 /** The licence files of the packages that `inputs` belong to. */
@@ -133,7 +120,7 @@ const [all, objects, launcher] = await Promise.all([
   programs([]),
   programs(['./other-commands.js', './commands/all.js', '../gateway/worker.js']),
   bundled('launch.js', {
-    plugins: [ownModules, modulesOutside],
+    plugins: [moduleUrls, modulesOutside],
     banner: { js: `'use strict'; const distUrl = require('node:url').pathToFileURL(__dirname + '/../');` },
   }),
 ])

@@ -79,7 +79,9 @@ async function measureState(directory: string, objects: number, plan: SizingPlan
   const lookups = await load('lookups', 64, () => store.stat(filledBucket, anyKey()))
   const listings = await load('listings', 4, () => store.listPage(filledBucket, { after: anyKey(), limit: pageKeys }))
   const commits = await load('commits', 64, () => session.put(randomBytes(12).toString('hex')))
-  return { objects, bytesPerObject, lookups, listings, commits, memoryIdle, memoryLoaded: memoryOf(pid) }
+  const sizes = { bytesPerObject, memoryIdle, memoryLoaded: memoryOf(pid) }
+  say(`${objects} objects: ${JSON.stringify(sizes)}`)
+  return { objects, lookups, listings, commits, ...sizes }
 }
 
 /** Whole puts need real storage nodes, so they run in a new cluster. The SDK shares commits among them. */

@@ -89,6 +89,7 @@ describe('long: holdfast up', () => {
       const now = await read()
       return now.pid === again.pid && now.storage.map(({ pid }) => pid)
     })
+    expect(storage).to.not.include(0)
     for (const pid of storage) process.kill(pid, 'SIGSTOP')
     try {
       await until('the leader misses them', async () => {

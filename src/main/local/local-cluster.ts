@@ -53,7 +53,7 @@ export class LocalCluster {
     return this.#meta
   }
 
-  /** Starts all nodes of one kind. Throws if their logs or cluster.json cannot be written. */
+  /** Starts all nodes of one kind, `meta` first. Throws if their logs or cluster.json cannot be written. */
   start(kind: 'meta' | 'storage'): void {
     const plan = this.#plan
     const commands =
@@ -62,7 +62,8 @@ export class LocalCluster {
         : plan.storage.map((node) => ({ id: node.id, args: storageArguments(plan, node) }))
     try {
       for (const { id, args } of commands) this.children.push(startNode(plan, id, kind, args))
-      writeClusterFile(plan.dir, this.content())
+      // Scripts signal the pids as soon as they appear, and pid 0 would be their own process group.
+      if (kind === 'storage') writeClusterFile(plan.dir, this.content())
     } catch (error) {
       throw fileError(error, `start the cluster in ${quote(plan.dir)}`)
     }

@@ -15,6 +15,9 @@ import type * as Programs from './programs.ts'
 
 /** The start of a process ends after this time. */
 const startMs = 500
+/** A server's start lasts longer: it waits for its peers, and shares the processors with them. */
+const serverStartMs = 2500
+const servers = ['up', 'meta', 'witness', 'storage', 's3']
 
 /** A preloaded module may patch or instrument other modules, and source maps exist only for the modules. */
 const needsModules = /(^|[\s"])(-r|--require|--import|--(experimental[-_])?loader|--enable[-_]source[-_]maps)\b/
@@ -56,9 +59,12 @@ export async function launch(program: 'cli' | 'gatewayWorker'): Promise<void> {
   // A command that failed may be misspelled, and has not called its usual functions.
   process.once('exit', (code) => code === 0 && bundle?.saveCache())
   // V8 rejects a code cache that was made with other flags. That includes the caches of Node's own modules.
-  setTimeout(() => {
-    bundle?.saveCache()
-    programs.tune()
-  }, startMs).unref()
+  setTimeout(
+    () => {
+      bundle?.saveCache()
+      programs.tune()
+    },
+    servers.includes(command ?? '') ? serverStartMs : startMs,
+  ).unref()
   await programs[program]()
 }

@@ -17,6 +17,15 @@ const hiddenFromGateway = Object.fromEntries(
   [caVariable, accessKeyVariable, secretKeyVariable, masterKeyVariable].map((name) => [name, undefined]),
 )
 
+/**
+ * Node.js parses these certificates at every start, which costs 60 ms for a system's bundle. A local node needs them
+ * only for a trace exporter, a preloaded module or a health command.
+ */
+export function withoutUnusedCertificates(environment: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
+  const mayUse = (name: string): boolean => /^(OTEL_|NODE_OPTIONS$|HOLDFAST_HEALTH_COMMAND$)/.test(name)
+  return Object.keys(environment).some(mayUse) ? environment : { ...environment, NODE_EXTRA_CA_CERTS: undefined }
+}
+
 export class NodeProcess {
   readonly id: string
   readonly kind: NodeKind
@@ -61,7 +70,7 @@ export class NodeProcess {
       stdio: ['pipe', log, log],
       detached: true,
       env: {
-        ...process.env,
+        ...withoutUnusedCertificates(process.env),
         ...nodeSettings(this.kind, process.env),
         ...(this.kind === 'gateway' && hiddenFromGateway),
       },

@@ -19,7 +19,8 @@ import { httpOf, isLive, isReady } from './node-http.ts'
 import { adminUser, ensureUser, renewRevoked, securityEntry } from './secure.ts'
 import type { UpPlan } from './up-plan.ts'
 
-const pollMs = 25
+/** More frequent polls would slow the nodes that they wait for. */
+const pollMs = 50
 /** The order of the start only saves time, so it is given up when the meta nodes take longer than this. */
 const orderedMs = 5_000
 
@@ -63,7 +64,9 @@ export class Startup {
     for (const page of pages) await this.#until(() => isLive(page))
     if (signal.aborted) return
     this.#cluster.start('storage')
-    await this.#until(async () => pages.length === 0 || (await Promise.all(pages.map(isReady))).includes(true))
+    // A meta node is ready when it knows a leader. The client would find that out later, because it backs off.
+    const [first] = pages
+    if (first !== undefined) await this.#until(() => isReady(first))
     let hasAnswered = false
     for (;;) {
       const status = await store.admin.status({ timeoutMs: 2000, signal }).catch(throwIfRefused)
@@ -83,7 +86,7 @@ export class Startup {
           `the cluster was not ready within ${this.#readyMs / 1000} s: allow more with --timeout, or see the logs in ${join(this.#plan.dir, 'logs')}`,
         )
       }
-      await sleep(2 * pollMs)
+      await sleep(pollMs)
     }
   }
 

@@ -4,6 +4,7 @@
  */
 
 import { Semaphore } from '../base/async/semaphore.ts'
+import { TurnEnd } from '../base/async/turn-end.ts'
 import { asStoreError, type ErrorCode, StoreError } from '../model/errors.ts'
 import { quote } from '../model/names.ts'
 import type { holdfast } from '../wire/messages.ts'
@@ -70,12 +71,14 @@ export class Objects {
   readonly #deps: ObjectDeps
   readonly #commits: Commits
   readonly #opens = new Semaphore(opensMax)
+  readonly #turnEnd: TurnEnd
   /** Recently opened objects by name. An entry is reused when meta confirms its version. */
   readonly #opened: TtlCache<string, OpenedObject>
 
   constructor(deps: ObjectDeps) {
     this.#deps = deps
     this.#commits = deps.commits
+    this.#turnEnd = new TurnEnd(deps.upload.env.clock)
     this.#opened = new TtlCache(deps.upload.env.clock, openedBytes)
   }
 
@@ -164,9 +167,11 @@ export class Objects {
     )
   }
 
+  /** The lookups of one event-loop iteration leave in one write, so they also share the leader's read barrier. */
   async #open(request: MetaRequestOf<'openObject'>, call: Call): Promise<holdfast.v1.OpenObjectReply> {
-    const release = await this.#opens.acquire(1, call.signal)
+    const release = this.#opens.tryAcquire() ?? (await this.#opens.acquire(1, call.signal))
     try {
+      await this.#turnEnd.wait()
       return await this.#deps.upload.meta.call('openObject', request, call)
     } finally {
       release()

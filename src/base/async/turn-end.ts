@@ -1,0 +1,24 @@
+/** Holds callers until the event loop has handled its pending input, and then lets them continue together. */
+
+import type { Clock } from '../../ports/clock.ts'
+
+export class TurnEnd {
+  readonly #clock: Pick<Clock, 'turn'>
+  #next: Promise<void> | undefined
+
+  constructor(clock: Pick<Clock, 'turn'>) {
+    this.#clock = clock
+  }
+
+  /** Undefined if the clock has no turns. */
+  wait(): Promise<void> | undefined {
+    if (this.#clock.turn === undefined) return undefined
+    this.#next ??= new Promise((resolve) => {
+      this.#clock.turn?.(() => {
+        this.#next = undefined
+        resolve()
+      })
+    })
+    return this.#next
+  }
+}

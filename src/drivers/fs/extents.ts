@@ -13,6 +13,7 @@ import { StoreError } from '../../model/errors.ts'
 import type { ExtentFile, ExtentFiles } from '../../ports/extents.ts'
 import { pieceMemory } from '../../wire/byte-pool.ts'
 import { alignedMemory, hugeMemory } from './aligned-memory.ts'
+import { CachedReads, type FileReads } from './cached-reads.ts'
 import { preallocate, punch, resizeBallast } from './file-space.ts'
 import { changeNames, fileError, isFull, makeDirectory, syncDirectory, systemCode } from './files.ts'
 import { filesystemSpace } from './filesystem-space.ts'
@@ -35,6 +36,7 @@ const openFd = promisify(open)
 const closeFd = promisify(close)
 const syncFd = promisify(fdatasync)
 const statFd = promisify(fstat)
+const cachedReads = new CachedReads()
 
 function nameOf(number: number): string {
   assert(number <= numberMax, 'an extent has a number that a listing knows')
@@ -129,6 +131,7 @@ class NodeExtentFile implements ExtentFile {
   readonly #path: string
   readonly #writeFd: number
   readonly #readFd: number
+  readonly #reads: FileReads
   readonly #readOnly: Error | undefined
 
   constructor({ number, size, path, writeFd, readFd, direct, durable, readOnly }: Opened) {
@@ -138,6 +141,7 @@ class NodeExtentFile implements ExtentFile {
     this.#path = path
     this.#writeFd = writeFd
     this.#readFd = readFd
+    this.#reads = cachedReads.open(readFd, (into, offset) => readAt(readFd, into, offset))
     this.#readOnly = readOnly
     if (direct) this.readDirect = (into, offset) => readAt(writeFd, into, offset)
   }
@@ -181,7 +185,11 @@ class NodeExtentFile implements ExtentFile {
   }
 
   read(into: Uint8Array, offset: number): Promise<number> {
-    return readAt(this.#readFd, into, offset)
+    return this.#reads.read(into, offset)
+  }
+
+  isCached(offset: number, length: number): boolean {
+    return this.#reads.isCached(offset, length)
   }
 
   async hasName(): Promise<boolean> {

@@ -7,8 +7,9 @@
  *   an idle disk a client's first bytes would come much later. A bad whole read is repeated in frames, so that the
  *   frames before the bad one are delivered.
  * - Repair reads a slow disk frame by frame, so that all copies progress and none times out.
- * - Frames are read out of order to avoid kernel readahead (up to 8 MiB) into the next chunk, which is most likely read
- *   from another node. In-order reads cost 2.4 disk bytes per wanted byte and took a third longer.
+ * - Buffered frames are read out of order to avoid kernel readahead (up to 8 MiB) into the next chunk, which is most
+ *   likely read from another node. In-order reads cost 2.4 disk bytes per wanted byte and took a third longer.
+ * - Frames in the page cache are read only two at a time, so that they are verified and sent from the CPU cache.
  *
  * Every block is verified. A mismatch calls `onBad` and then fails with CORRUPT. The reader holds its extent until
  * closed, which prevents recycling.
@@ -51,6 +52,9 @@ const rememberedMin = 32_768
 const wholeBytes = limits.chunkBytesDefault
 /** A disk is slow if `wholeBytes` takes longer. Others would queue behind such a read, and a client would hedge. */
 const wholeMsMax = 400
+
+/** Read at once from the page cache. One frame costs more socket writes, and more frames leave the CPU cache. */
+const cachedBytesMax = 2 * limits.frameBytes
 
 /** Distinguishes the first large read of a chunk from repeated ones. */
 export class RecentReads {
@@ -158,14 +162,20 @@ export class ExtentReader implements ChunkReader {
     return this.#pieces.shift() ?? Promise.resolve(undefined)
   }
 
-  /** Starts reading the next `room` bytes: the first frame, then the rest in reverse order. */
+  /** Starts reading the next `room` bytes: the first frame, then the rest, in reverse order if the kernel could read ahead. */
   #start(room: number): void {
     if (this.#closed) return
     const first = this.#at
-    const count = Math.ceil(Math.min(this.#end - first, Math.max(room, 1)) / limits.frameBytes)
-    if (count === 0) return
-    this.#pieces[0] = this.#read(first, Math.min(first + limits.frameBytes, this.#end), false)
-    for (let piece = count - 1; piece > 0; piece--) {
+    if (first === this.#end) return
+    const { file } = this.#held
+    const firstEnd = Math.min(first + limits.frameBytes, this.#end)
+    const isDirect = this.#parts.directScratch !== undefined && file.readDirect !== undefined
+    const isCached = !isDirect && file.isCached?.(this.#record.location.payload + first, firstEnd - first) === true
+    const bytes = Math.min(this.#end - first, Math.max(isCached ? Math.min(room, cachedBytesMax) : room, 1))
+    const count = Math.ceil(bytes / limits.frameBytes)
+    this.#pieces[0] = this.#read(first, firstEnd, false)
+    for (let started = 1; started < count; started++) {
+      const piece = isDirect || isCached ? started : count - started
       const from = first + piece * limits.frameBytes
       const read = this.#read(from, Math.min(from + limits.frameBytes, this.#end), true)
       // Avoids an unhandled rejection. A later `await` still sees the failure.

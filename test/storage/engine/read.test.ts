@@ -24,12 +24,16 @@ class SlowReads {
   readonly asked: Asked[] = []
   holds = false
   fails = false
+  isCached = false
+  /** Applies to a disk that is opened afterwards. */
+  readsDirect = false
 
   over(files: ExtentFiles): ExtentFiles {
     return new Proxy(files, {
       get: (target, name) => {
         if (name === 'open') return async (number: number) => this.#slow(await target.open(number))
         if (name === 'create') return async (...of: [number, number]) => this.#slow(await target.create(...of))
+        if (name === 'directScratch' && this.readsDirect) return (bytes: number) => new Uint8Array(bytes)
         const value: unknown = Reflect.get(target, name)
         return typeof value === 'function' ? value.bind(target) : value
       },
@@ -43,13 +47,16 @@ class SlowReads {
       if (this.fails) throw Object.assign(new Error('EIO: it says so'), { code: 'EIO' })
       return read(into, offset)
     }
+    if (this.readsDirect) file.readDirect = file.read.bind(file)
+    file.isCached = () => this.isCached
     return file
   }
 }
 
-async function slowDisk() {
+async function slowDisk({ readsDirect = false } = {}) {
   const world = new DiskWorld(1, { extentBytes: 32 << 20, arenaBytes: 16 << 20 })
   const reads = new SlowReads()
+  reads.readsDirect = readsDirect
   const disk = await openDisk({ ...world.deps, extents: reads.over(world.deps.extents) }, world.options)
   return { disk, reads, clock: world.clock }
 }
@@ -84,6 +91,38 @@ describe('reads of a chunk', () => {
       const before = whole[i - 1]
       if (before !== undefined) expect(offset).to.not.equal(before.offset + before.bytes)
     }
+    reader.close()
+    await disk.close()
+  })
+
+  it('start in order if they bypass the page cache, so that each frame can be sent when it arrives', async () => {
+    const { disk, reads } = await slowDisk({ readsDirect: true })
+    await stored(disk, 1, content(1, chunkBytes))
+    const reader = await disk.openRead(1, 0, 0)
+    reads.holds = true
+    const first = reader.next(4 * limits.frameBytes)
+    await turnsUntil(() => reads.asked.length === 4)
+    const offsets = reads.asked.map(({ offset }) => offset)
+    expect(offsets).to.deep.equal(offsets.toSorted((a, b) => a - b))
+    for (const { answer } of reads.asked) answer()
+    await first
+    reader.close()
+    await disk.close()
+  })
+
+  it('take two frames at a time from the page cache', async () => {
+    const { disk, reads } = await slowDisk()
+    await stored(disk, 1, content(1, chunkBytes))
+    const reader = await disk.openRead(1, 0, 0)
+    reads.holds = true
+    reads.isCached = true
+    const first = reader.next(chunkBytes)
+    await turns(5)
+    expect(reads.asked).to.have.length(2)
+    reads.holds = false
+    for (const { answer } of reads.asked) answer()
+    const pieces = [(await first) ?? new Uint8Array(0), ...(await rest(reader, chunkBytes))]
+    expect(Buffer.concat(pieces).equals(content(1, chunkBytes))).to.equal(true)
     reader.close()
     await disk.close()
   })

@@ -256,6 +256,10 @@ class MonitoredFile implements ExtentFile {
     })
   }
 
+  isCached(offset: number, length: number): boolean {
+    return this.#file.isCached?.(offset, length) ?? false
+  }
+
   write(bytes: Uint8Array, offset: number): Promise<void> {
     return this.#run('write', offset, () => this.#file.write(bytes, offset))
   }

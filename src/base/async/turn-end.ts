@@ -1,12 +1,14 @@
 /** Holds callers until the event loop has handled its pending input, and then lets them continue together. */
 
-import type { Clock } from '../../ports/clock.ts'
+interface Turns {
+  turn?(handler: () => void): void
+}
 
 export class TurnEnd {
-  readonly #clock: Pick<Clock, 'turn'>
+  readonly #clock: Turns
   #next: Promise<void> | undefined
 
-  constructor(clock: Pick<Clock, 'turn'>) {
+  constructor(clock: Turns) {
     this.#clock = clock
   }
 

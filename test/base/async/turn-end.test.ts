@@ -1,3 +1,5 @@
+/** Callers that wait for the end of an event-loop iteration. */
+
 import { expect } from 'chai'
 import { TurnEnd } from '../../../src/base/async/turn-end.ts'
 

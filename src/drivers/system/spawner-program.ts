@@ -2,11 +2,8 @@
 
 import { type Child, type ChildEnd, type ChildRequest, runChild } from './child-run.ts'
 
-/** Without `request`, an order to kill the child `id`. */
-export interface SpawnerOrder {
-  readonly id: number
-  readonly request?: ChildRequest
-}
+/** Without `request`, an order to kill the child `id`. `end` comes only when no child runs. */
+export type SpawnerOrder = { readonly id: number; readonly request?: ChildRequest } | 'end'
 
 export interface SpawnerReply extends ChildEnd {
   readonly id: number
@@ -23,7 +20,9 @@ async function run(id: number, request: ChildRequest): Promise<void> {
   process.send?.(reply, () => undefined)
 }
 
-process.on('message', ({ id, request }: SpawnerOrder) => {
+process.on('message', (order: SpawnerOrder) => {
+  if (order === 'end') process.exit(0)
+  const { id, request } = order
   if (request === undefined) children.get(id)?.kill()
   else run(id, request).catch(() => process.exit(1))
 })

@@ -5,16 +5,24 @@
  * with fork. So a process starts one small helper, the spawner, before its first direct I/O, and the spawner starts all later
  * children. Disk I/O never waits for a child.
  *
- * Invariant: this process forks only while no transfer is in flight. After `useSpawner`, it forks only to start a spawner.
+ * The spawner is a Node process of 40 MiB that is rarely needed. A shell therefore stays in its place, and runs it only
+ * while there are requests.
+ *
+ * Invariant: this process forks only while no transfer is in flight. After `useSpawner`, it forks only to start that shell.
  */
 
 import { type ChildProcess, spawn } from 'node:child_process'
+import type { Socket } from 'node:net'
 import { fileURLToPath } from 'node:url'
 import { type Child, type ChildEnd, type ChildRequest, runChild } from './child-run.ts'
 import type { SpawnerOrder, SpawnerReply } from './spawner-program.ts'
 
 /** A request waits this long for a moment without transfers in which a spawner can be started. */
 const replaceMs = 5000
+/** The spawner ends after this time without requests. */
+const idleMs = 5000
+/** Runs the spawner for each line of input, and prints a line when it has ended. If the spawner dies, so does the shell. */
+const launcherScript = 'trap : TERM; while read -r line; do "$@" </dev/null >/dev/null || exit; echo; done'
 
 interface Pending {
   readonly request: ChildRequest
@@ -23,16 +31,38 @@ interface Pending {
 }
 
 let isUsed = false
-let spawner: ChildProcess | undefined
+/** The shell. Each spawner inherits its IPC channel. */
+let launcher: ChildProcess | undefined
+/** A spawner that is `ending` would lose the orders that it reads. */
+let phase: 'absent' | 'running' | 'ending' = 'absent'
+let idleTimer: NodeJS.Timeout | undefined
 let transfers = 0
 let lastId = 0
-/** With a spawner, the requests that it runs. Without one, the requests that wait for it. */
+/** The requests that the spawner runs, or that wait for it. */
 const pending = new Map<number, Pending>()
 
 function send(order: SpawnerOrder): void {
   // The send fails only when the spawner is gone, and 'disconnect' reports that.
-  spawner?.send(order, () => undefined)
-  if (pending.size > 0) spawner?.channel?.ref()
+  launcher?.send(order, () => undefined)
+}
+
+/** Starts the spawner for the requests that wait. */
+function runPending(): void {
+  if (launcher === undefined || phase !== 'absent' || pending.size === 0) return
+  phase = 'running'
+  launcher.stdin?.write('\n')
+  for (const [id, { request, timer }] of pending) {
+    clearTimeout(timer)
+    send({ id, request })
+  }
+  launcher.channel?.ref()
+}
+
+/** Ends the spawner unless it has requests. The next request starts another. */
+export function endIdleSpawner(): void {
+  if (phase !== 'running' || pending.size > 0) return
+  phase = 'ending'
+  send('end')
 }
 
 function finish(id: number, end: ChildEnd): void {
@@ -40,50 +70,59 @@ function finish(id: number, end: ChildEnd): void {
   pending.delete(id)
   clearTimeout(request?.timer)
   request?.resolve(end)
-  if (pending.size === 0) spawner?.channel?.unref()
+  if (pending.size > 0) return
+  launcher?.channel?.unref()
+  idleTimer = idleTimer?.refresh() ?? setTimeout(endIdleSpawner, idleMs).unref()
 }
 
 function failAll(reason: string): void {
   for (const id of pending.keys()) finish(id, { exitCode: undefined, output: reason })
 }
 
-function startSpawner(): void {
+function startLauncher(): void {
   const program = fileURLToPath(new URL('./spawner-program.js', import.meta.url))
   // The node's preloads and memory tuning would only make the spawner larger. Each request carries its own environment.
   const { NODE_OPTIONS: _options, GLIBC_TUNABLES: _tunables, ...env } = process.env
   let child: ChildProcess
   try {
-    child = spawn(process.execPath, ['--v8-pool-size=1', program], {
-      detached: true,
-      env,
-      stdio: ['ignore', 'ignore', 'ignore', 'ipc'],
-    })
+    child = spawn(
+      '/bin/sh',
+      ['-c', launcherScript, 'holdfast-spawner', process.execPath, '--v8-pool-size=1', program],
+      {
+        detached: true,
+        env,
+        stdio: ['pipe', 'pipe', 'ignore', 'ipc'],
+      },
+    )
   } catch (error) {
     failAll(`cannot start the spawner process: ${String(error)}`)
     return
   }
   child.on('error', ({ message }) => {
-    if (spawner === undefined) failAll(`cannot start the spawner process: ${message}`)
+    if (launcher === undefined) failAll(`cannot start the spawner process: ${message}`)
   })
   if (child.pid === undefined) return
-  spawner = child
+  launcher = child
   child.on('message', ({ id, exitCode, output }: SpawnerReply) => finish(id, { exitCode, output }))
   child.once('disconnect', () => {
-    spawner = undefined
+    launcher = undefined
+    phase = 'absent'
     failAll('the spawner process ended')
   })
+  child.stdout?.on('data', () => {
+    phase = 'absent'
+    runPending()
+  })
+  for (const pipe of [child.stdin, child.stdout] as Socket[]) pipe.on('error', () => undefined).unref()
   child.unref()
   child.channel?.unref()
-  for (const [id, { request, timer }] of pending) {
-    clearTimeout(timer)
-    send({ id, request })
-  }
+  runPending()
 }
 
 /** Call before the first direct I/O. From then on the spawner starts this process's children. */
 export function useSpawner(): void {
   isUsed = true
-  if (spawner === undefined && transfers === 0) startSpawner()
+  if (launcher === undefined && transfers === 0) startLauncher()
 }
 
 /** Call when a read or write that may be direct has been submitted. */
@@ -93,7 +132,7 @@ export function transferBegan(): void {
 
 /** Call when a read or write announced by `transferBegan` has returned. */
 export function transferEnded(): void {
-  if (--transfers === 0 && spawner === undefined && pending.size > 0) startSpawner()
+  if (--transfers === 0 && launcher === undefined && pending.size > 0) startLauncher()
 }
 
 /** Runs a program in its own process group. */
@@ -105,13 +144,15 @@ export function startChild(command: string, args: readonly string[], env: NodeJS
   const ended = new Promise<ChildEnd>((resolve) => {
     const entry: Pending = { request, resolve }
     pending.set(id, entry)
-    if (spawner !== undefined) send({ id, request })
+    launcher?.channel?.ref()
+    if (phase === 'running') send({ id, request })
+    else if (launcher !== undefined) runPending()
     else {
       entry.timer = setTimeout(giveUp, replaceMs, 'disk I/O left no moment to start the spawner process')
       useSpawner()
     }
   })
-  return { ended, kill: () => (spawner === undefined ? giveUp('killed before it started') : send({ id })) }
+  return { ended, kill: () => (phase === 'running' ? send({ id }) : giveUp('killed before it started')) }
 }
 
 /** Runs a system tool to its end. The tool answers in English, because callers read its output. */

@@ -8,7 +8,7 @@ import { promisify } from 'node:util'
 import { expect } from 'chai'
 import { createCommand } from '../../../src/drivers/system/command.ts'
 import { openExtentFiles } from '../../../src/drivers/fs/extents.ts'
-import { startChild, transferBegan, transferEnded } from '../../../src/drivers/system/spawner.ts'
+import { endIdleSpawner, startChild, transferBegan, transferEnded } from '../../../src/drivers/system/spawner.ts'
 import { until } from '../../support/processes.ts'
 
 const drivers = new URL('../../../src/drivers/', import.meta.url).href
@@ -94,15 +94,34 @@ describe('children of a process with extent files', () => {
     await until('the command runs again', async () => (await command.run(60_000)).exitCode === 0)
   })
 
+  it('get a new spawner after an idle one has ended, even during a transfer', async () => {
+    const spawnerPid = async (): Promise<string> => (await startChild('sh', ['-c', 'echo $PPID']).ended).output.trim()
+    const first = await spawnerPid()
+    transferBegan()
+    try {
+      endIdleSpawner()
+      // This request arrives while the first spawner is still ending.
+      const second = await spawnerPid()
+      expect(second).to.match(/^\d+$/).and.not.equal(first)
+      expect(await isRunning(first)).to.equal(false)
+      endIdleSpawner()
+      await until('the spawner has ended', async () => !(await isRunning(second)))
+      expect(await spawnerPid()).to.match(/^\d+$/)
+    } finally {
+      transferEnded()
+    }
+  })
+
   it('get a new spawner after the first one died, once no transfer is in flight', async () => {
     const parent = Number((await startChild('sh', ['-c', 'echo $PPID']).ended).output)
     expect(parent).to.be.above(1).and.not.equal(process.pid)
+    const launcher = /PPid:\s+(\d+)/.exec(await readFile(`/proc/${parent}/status`, 'utf8'))?.[1] ?? ''
     process.kill(parent, 'SIGSTOP')
     const lost = startChild('true', [])
     process.kill(parent, 'SIGKILL')
     expect(await lost.ended).to.deep.equal({ exitCode: undefined, output: 'the spawner process ended' })
     const children = (): Promise<string> => readFile(`/proc/self/task/${process.pid}/children`, 'utf8').catch(() => '')
-    await until('the spawner is gone', async () => !(await children()).split(' ').includes(String(parent)))
+    await until('the spawner is gone', async () => !(await children()).split(' ').includes(launcher))
     const before = await children()
     transferBegan()
     const next = startChild('echo', ['again'])

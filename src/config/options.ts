@@ -164,7 +164,7 @@ export const metaOptions: readonly ConfigOption[] = [
     doc: 'all meta nodes, including this one; use the same list on each',
   },
   duration('raft-tick', '25ms', 5, 10 * secondMs, 'length of one Raft tick'),
-  count('raft-heartbeat-ticks', '2', 1, 1000, 'ticks between leader heartbeats'),
+  count('raft-heartbeat-ticks', '2', 1, 1000, 'ticks between leader heartbeats; up to twice as many when idle'),
   count('raft-election-ticks', '10', 3, 10_000, 'election timeout in ticks'),
   count(
     'raft-election-spread',

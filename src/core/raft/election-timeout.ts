@@ -49,12 +49,12 @@ export class AdaptiveTimeout {
     this.#lastHeard.set(id, this.#now)
   }
 
-  /** A message from `id` ends its silence. Adjusts the extension to the length of that silence. */
-  heard(id: NodeId): void {
+  /** A message from `id` ends its silence. Adjusts the extension to that silence, less `idleTicks` that were intended. */
+  heard(id: NodeId, idleTicks = 0): void {
     const spoke = this.#lastHeard.get(id)
     if (spoke === undefined || spoke === this.#now) return
     this.#lastHeard.delete(id)
-    const silence = this.#now - spoke
+    const silence = this.#now - spoke - idleTicks
     if (silence > busyMax * this.#electionTicks) return
     const wanted = Math.min(2 * silence, (1 + extensionMax) * this.#electionTicks) - this.#electionTicks
     if (wanted <= 0 || wanted * 2 < this.#extra) return

@@ -9,6 +9,7 @@
 
 import { emptyBytes } from '../../base/bytes.ts'
 import type { NodeId } from '../../model/ids.ts'
+import { heartbeatInterval } from './idle.ts'
 import type { AppendReply, HeartbeatReply, ReadIndexRequest } from './messages.ts'
 import { hasQuorum, quorumIndex } from './membership/quorum.ts'
 import { trackRemovalNotice, settleConfig, tickDepartures, tickRemoved } from './membership/reconfigure.ts'
@@ -159,5 +160,5 @@ export function tickLeader(state: RaftState): void {
   tickDisk(state)
   considerSolo(state, 1)
   tickDepartures(state)
-  if (++state.heartbeatElapsed >= state.heartbeatTicks) broadcastHeartbeat(state)
+  if (++state.heartbeatElapsed >= heartbeatInterval(state)) broadcastHeartbeat(state)
 }

@@ -10,6 +10,7 @@ import { assert } from '../../base/assert.ts'
 import type { NodeId } from '../../model/ids.ts'
 import { campaign, leaderLost, hardStateSaved, tickElection } from './election.ts'
 import { acknowledge, retryReadIndex, flushFollower, mayApply, readThroughLeader } from './follower.ts'
+import { tickIdle, ticksUntilDue } from './idle.ts'
 import * as leading from './leader.ts'
 import type { RaftLog } from './log/log.ts'
 import type { Message, SnapshotOffer } from './messages.ts'
@@ -155,6 +156,7 @@ export class Raft {
   tick(): void {
     const state = this.#state
     state.adaptiveTimeout.tick()
+    tickIdle(state)
     if (state.role === 'leader') leading.tickLeader(state)
     else {
       state.applyDue = true
@@ -162,6 +164,11 @@ export class Raft {
       tickElection(state)
     }
     state.check()
+  }
+
+  /** The host may wait this many ticks and then deliver them together, unless a message or a call comes first. */
+  get ticksUntilDue(): number {
+    return ticksUntilDue(this.#state)
   }
 
   /** The host's monotonic clock, in ticks. Only lease reads need it, and there are none without it. */

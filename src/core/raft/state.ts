@@ -43,6 +43,7 @@ export class RaftState {
   readonly electionTicks: number
   readonly electionSpreadTicks: number
   readonly heartbeatTicks: number
+  readonly idleHeartbeatTicks: number
   readonly leaseReads: boolean
   readonly #paranoid: boolean
   readonly log: RaftLog
@@ -64,6 +65,9 @@ export class RaftState {
   /** Ticks spent without a leader, waiting for term and vote to become durable. */
   savingElapsed = 0
   heartbeatElapsed = 0
+  /** The last index at the previous tick, and the ticks for which it has not changed. */
+  idleIndex = 0
+  idleElapsed = 0
   electionTimeout: number
   /** The timeout was shortened because the leader seems to be gone. */
   timeoutShortened = false
@@ -122,6 +126,7 @@ export class RaftState {
     this.electionTicks = options.electionTicks
     this.electionSpreadTicks = options.electionSpreadTicks
     this.heartbeatTicks = options.heartbeatTicks
+    this.idleHeartbeatTicks = options.idleHeartbeatTicks ?? options.heartbeatTicks
     this.leaseReads = options.leaseReads
     this.clusterVersion = options.clusterVersion
     this.#paranoid = options.paranoid ?? false

@@ -11,6 +11,7 @@
 
 import { handleVoteReply, handleVoteRequest, supportsLeader } from './election.ts'
 import { handleAppend, handleHeartbeat, handleReadReply, handleSnapshotOffer, handleTimeoutNow } from './follower.ts'
+import { heartbeatInterval } from './idle.ts'
 import { handleAppendReply, handleHeartbeatReply, handleReadRequest } from './leader.ts'
 import type { Message } from './messages.ts'
 import type { RaftState } from './state.ts'
@@ -22,7 +23,7 @@ type FromLeader = Extract<Message, { kind: 'append' | 'heartbeat' | 'snapshot' }
 
 export function step(state: RaftState, message: Message): void {
   if (message.to !== state.id || message.from === state.id) return
-  state.adaptiveTimeout.heard(message.from)
+  state.adaptiveTimeout.heard(message.from, heartbeatInterval(state) - state.heartbeatTicks)
   if (message.term > state.term) {
     if (supportsLeader(state, message) || !mayRaiseTerm(state, message)) return
     // A pre-vote and its grant carry a future term, which must not be adopted.

@@ -139,6 +139,8 @@ export interface RaftOptions {
   readonly electionTicks: number
   readonly electionSpreadTicks: number
   readonly heartbeatTicks: number
+  /** The heartbeat interval while the log does not change (idle.ts). Default: `heartbeatTicks`. */
+  readonly idleHeartbeatTicks?: number
   /**
    * The leader serves reads from its lease instead of asking a quorum. Needs low clock drift, `Raft.clock`, and the
    * same setting on all members, which then withhold votes while a leader may be alive.

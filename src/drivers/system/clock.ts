@@ -8,12 +8,15 @@ import type { Clock, Timer } from '../../ports/clock.ts'
 
 /** Longest delay a Node timer takes; a longer one would fire at once. */
 const delayMsMax = 0x7fff_ffff
+/** Longer waits get 1 ms more, which saves the second wake-up. */
+const marginFromMs = 50
 
 function after(delayMs: number, handler: () => void): Timer {
   const due = performance.now() + delayMs
   let timeout: NodeJS.Timeout
   function arm(waitMs: number): void {
-    timeout = setTimeout(fire, Math.min(Math.max(0, Math.ceil(waitMs)), delayMsMax))
+    const marginMs = waitMs >= marginFromMs ? 1 : 0
+    timeout = setTimeout(fire, Math.min(Math.max(0, Math.ceil(waitMs)) + marginMs, delayMsMax))
   }
   function fire(): void {
     const left = due - performance.now()

@@ -65,6 +65,8 @@ interface Link {
   /** The peer accepted our first frame. */
   welcome: boolean
   blocked: boolean
+  /** Messages were sent since the last `keep`, so no keepalive is needed. */
+  active: boolean
   attempts: number
   /** A refusal was logged since the peer last accepted this node. */
   refusalLogged: boolean
@@ -156,7 +158,9 @@ export class Transport {
     if (this.#stopped) return
     for (const id of peers) {
       const link = this.#linkTo(id)
-      if (link.retry !== undefined || link.blocked) continue
+      const isAlive = link.active && link.stream !== undefined
+      link.active = false
+      if (isAlive || link.retry !== undefined || link.blocked) continue
       link.stream ??= this.#open(link)
       if (link.stream !== undefined && link.queue.length === 0) this.#sendFrame(link, link.stream, [])
     }
@@ -181,6 +185,7 @@ export class Transport {
       begun: false,
       welcome: false,
       blocked: false,
+      active: false,
       attempts: 0,
       refusalLogged: false,
       retry: undefined,
@@ -202,6 +207,7 @@ export class Transport {
       } while (count < link.queue.length && size + (link.queue[count] as Uint8Array).length <= frameBytesMax)
       const messages = link.queue.splice(0, count)
       link.queueBytes -= size
+      link.active = true
       this.#sendFrame(link, link.stream, messages)
     }
   }

@@ -7,6 +7,7 @@ import type { NodeId } from '../../model/ids.ts'
 import type { Env } from '../../ports/env.ts'
 import type { MetaConfig } from '../../config/types.ts'
 import type { Message } from '../../core/raft/messages.ts'
+import { idleHeartbeatTicks } from '../../core/raft/idle.ts'
 import { Raft } from '../../core/raft/raft.ts'
 import type { ClusterConfig, Member, RaftLimits } from '../../core/raft/types.ts'
 import type { Formation } from '../peers/formation.ts'
@@ -81,7 +82,8 @@ export async function launch(host: LaunchHost): Promise<Running> {
   machine.onFailure((error) => host.fatal(error))
   const { electionTicks, electionSpreadTicks, heartbeatTicks, leaseReads } = config.raft
   const seed = Math.floor(env.entropy.unit() * 0x1_0000_0000)
-  const times = { electionTicks, electionSpreadTicks, heartbeatTicks, leaseReads }
+  const idleTicks = idleHeartbeatTicks(heartbeatTicks, electionTicks)
+  const times = { electionTicks, electionSpreadTicks, heartbeatTicks, idleHeartbeatTicks: idleTicks, leaseReads }
   const newest = start.configs.at(-1)?.config ?? start.base.config.config
   const own = newest.members.find((member) => member.id === config.id)
   const others = newest.members.flatMap(({ id, addresses }) => {

@@ -58,6 +58,10 @@ export function createReplicator(
 const waitersMax = 32768
 /** Ticks between free-space checks, and between keepalives to peers. */
 const housekeepingTicks = 20
+/** While the log does not grow, only one in this many rounds of housekeeping checks the free space. */
+const idleSpaceRounds = 4
+/** Limit on the ticks that an idle node sleeps through, because housekeeping waits for them. */
+const sleepTicksMax = 6
 
 class RaftHost implements RaftReplicator {
   readonly #env: Env
@@ -82,6 +86,8 @@ class RaftHost implements RaftReplicator {
   #fatalReason: Error | undefined
   #version = 1
   #ticks = 0
+  /** The last index at the last free-space check, and the rounds of housekeeping since. */
+  #spaceCheck = { index: 0, skipped: 0 }
   /** Wall time at which the previous process last ran; 0 after a clean shutdown. */
   #diedMs = 0
   readonly #onTurn = (): void => {
@@ -106,7 +112,12 @@ class RaftHost implements RaftReplicator {
     this.#formation = new Formation(env, stores.files, config, versionMax)
     this.#leaderWatch = new LeaderWatch(env, config.id, config.raft.tickMs, () => this.#outageSince())
     this.#space = new SpaceWatch(stores.files, env.log, config.reserveBytes)
-    this.#ticker = new Ticker(env.clock, config.raft.tickMs, () => this.#tick())
+    this.#ticker = new Ticker(
+      env.clock,
+      config.raft.tickMs,
+      (count) => this.#tick(count),
+      () => this.#ticksUntilDue(),
+    )
   }
 
   clusterId(): ClusterId | undefined {
@@ -177,10 +188,12 @@ class RaftHost implements RaftReplicator {
       notLeader: () => this.#notLeader(),
       use: (step) => this.#core(step),
       pump: () => this.#pump(),
-      receive: (messages) =>
+      receive: (messages) => {
+        this.#ticker.catchUp()
         this.#core((raft) => {
           for (const message of messages) raft.step(message)
-        }),
+        })
+      },
       applied: (entries, results) => this.#applied(entries, results),
       // Tasks that began before a stop still run to completion.
       failed: () => this.#fatalReason !== undefined,
@@ -212,21 +225,30 @@ class RaftHost implements RaftReplicator {
     return died.sort((a, b) => b - a)[Math.floor(voters.length / 2)] || undefined
   }
 
-  #tick(): void {
+  #ticksUntilDue(): number {
+    return Math.min(this.#running?.core.ticksUntilDue ?? 1, sleepTicksMax)
+  }
+
+  #tick(count: number): void {
     const running = this.#running
     if (running === undefined || (this.#phase !== 'running' && this.#phase !== 'stopping')) return
     this.#core((raft) => {
       raft.clock(this.#nowTicks())
-      raft.tick()
+      for (let tick = 0; tick < count; tick++) raft.tick()
     })
+    for (let tick = 0; tick < count; tick++) this.#waiters.tick(readExpired)
     running.pipelines.tick()
     running.members.tick()
     running.contact.tick()
-    this.#waiters.tick(readExpired)
-    if (++this.#ticks % housekeepingTicks !== 0) return
+    this.#ticks += count
+    if (this.#ticks < housekeepingTicks) return
+    this.#ticks %= housekeepingTicks
     running.transport.keep(running.others())
-    running.pipelines.run(() => this.#space.check())
     this.#quorumLacksSpace = quorumLacksSpace(this.status().peers)
+    const { lastIndex } = running.core.view
+    if (lastIndex === this.#spaceCheck.index && ++this.#spaceCheck.skipped < idleSpaceRounds) return
+    this.#spaceCheck = { index: lastIndex, skipped: 0 }
+    running.pipelines.run(() => this.#space.check())
   }
 
   /** Longest time that proposals wait during a leadership transfer. */
@@ -285,6 +307,7 @@ class RaftHost implements RaftReplicator {
       this.#waiters.serveReads(running.core.view.applied)
       if (this.#waiters.holds && isSettled(running.core.view)) this.#waiters.release()
       running.transport.flush()
+      this.#ticker.replan()
     } catch (error) {
       this.#fatal(error)
     }

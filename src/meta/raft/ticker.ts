@@ -1,6 +1,9 @@
 /**
  * Drives Raft's ticks from the monotonic clock, without drift. Missed ticks are skipped, so that a paused process does
  * not mistake its pause for leader silence. After a late timer, pending messages are processed before the tick.
+ *
+ * An idle node sleeps through several ticks and gets them together: when its timer fires, or before its next message.
+ * Invariant: no tick is delivered before its time.
  */
 
 import type { Clock, Timer } from '../../ports/clock.ts'
@@ -8,43 +11,79 @@ import type { Clock, Timer } from '../../ports/clock.ts'
 export class Ticker {
   readonly #clock: Clock
   readonly #tickMs: number
-  readonly #onTick: () => void
+  readonly #onTicks: (count: number) => void
+  readonly #ticksUntilDue: () => number
   #timer: Timer | undefined
-  #dueMs = 0
+  #isRunning = false
+  /** The time of the last tick that was delivered or skipped. */
+  #lastMs = 0
+  /** The timer fires this many ticks after `#lastMs`. */
+  #planned = 1
   #deferred = false
 
-  constructor(clock: Clock, tickMs: number, onTick: () => void) {
+  constructor(clock: Clock, tickMs: number, onTicks: (count: number) => void, ticksUntilDue: () => number = () => 1) {
     this.#clock = clock
     this.#tickMs = tickMs
-    this.#onTick = onTick
+    this.#onTicks = onTicks
+    this.#ticksUntilDue = ticksUntilDue
   }
 
   start(): void {
-    this.#dueMs = this.#clock.monotonicMs() + this.#tickMs
-    this.#arm()
+    this.#isRunning = true
+    this.#lastMs = this.#clock.monotonicMs()
+    this.#arm(1)
   }
 
   stop(): void {
+    this.#isRunning = false
     this.#timer?.cancel()
-    this.#timer = undefined
   }
 
-  #arm(): void {
-    const delayMs = Math.max(0, this.#dueMs - this.#clock.monotonicMs())
+  /** Delivers the ticks that were slept through. Call before a message, so that they do not count as silence after it. */
+  catchUp(): void {
+    if (this.#planned === 1) return
+    const count = Math.min(this.#elapsedTicks(), this.#planned - 1)
+    if (count === 0) return
+    this.#lastMs += count * this.#tickMs
+    this.#planned -= count
+    this.#onTicks(count)
+  }
+
+  /** Moves the timer if `ticksUntilDue` has changed. */
+  replan(): void {
+    const ticks = this.#ticksUntilDue()
+    if (ticks === this.#planned || this.#deferred) return
+    // Ticks that are overdue now precede the event that changed the plan, so they must not count after it.
+    this.#lastMs += this.#elapsedTicks() * this.#tickMs
+    this.#arm(ticks)
+  }
+
+  #elapsedTicks(): number {
+    return Math.max(0, Math.floor((this.#clock.monotonicMs() - this.#lastMs) / this.#tickMs))
+  }
+
+  #arm(ticks: number): void {
+    if (!this.#isRunning) return
+    this.#timer?.cancel()
+    this.#planned = ticks
+    const delayMs = Math.max(0, this.#lastMs + ticks * this.#tickMs - this.#clock.monotonicMs())
     this.#timer = this.#clock.after(delayMs, () => this.#fire())
   }
 
   #fire(): void {
     const nowMs = this.#clock.monotonicMs()
-    const lateMs = nowMs - this.#dueMs
-    if (lateMs > this.#tickMs && !this.#deferred) {
+    const count = this.#planned
+    const dueMs = this.#lastMs + count * this.#tickMs
+    const isLate = nowMs - dueMs > this.#tickMs
+    if (isLate && !this.#deferred) {
       this.#deferred = true
       this.#timer = this.#clock.after(0, () => this.#fire())
       return
     }
     this.#deferred = false
-    this.#dueMs = lateMs > this.#tickMs ? nowMs + this.#tickMs : this.#dueMs + this.#tickMs
-    this.#arm()
-    this.#onTick()
+    this.#lastMs = isLate ? nowMs : dueMs
+    this.#planned = 1
+    this.#onTicks(count)
+    this.#arm(this.#ticksUntilDue())
   }
 }

@@ -32,6 +32,8 @@ import {
 } from './overview.ts'
 
 const tickMs = 1000
+/** Ticks between polls while every member answers. A member's report rarely changes while it runs. */
+const pollTicks = 10
 const helloTimeoutMs = 1000
 
 export interface SecurityParts {
@@ -58,6 +60,7 @@ export class ClusterSecurity {
   #applying: Promise<void> = Promise.resolve()
   #timer: Timer | undefined
   #stopped = false
+  #ticksSincePoll = 0
 
   /** `env` has the machine's own wall clock, by which TLS judges certificates too. */
   constructor(env: Env, config: MetaConfig, parts: SecurityParts) {
@@ -125,11 +128,21 @@ export class ClusterSecurity {
       // Certificates expire without any event.
       this.#guard?.recheck()
       this.#recordIfConfigured(security)
-        .then(() => this.refresh())
+        .then(() => (this.#isPollDue() ? this.refresh() : this.#follow(security)))
         .catch((error: unknown) => {
           this.#env.log.debug('security mode not refreshed', { reason: asStoreError(error, 'refresh').message })
         })
         .finally(() => this.#schedule(security))
+    })
+  }
+
+  #isPollDue(): boolean {
+    const { control, replicator } = this.#parts
+    if (control.current === undefined || ++this.#ticksSincePoll >= pollTicks) return true
+    return replicator.status().peers.some(({ id, role, reachable }) => {
+      // The poll is how a witness learns of revocations.
+      const needsRecord = role === 'witness' && this.#guard !== undefined
+      return id !== this.#config.id && (needsRecord || !reachable || !this.#reports.has(id))
     })
   }
 
@@ -212,6 +225,7 @@ export class ClusterSecurity {
   }
 
   async #poll(): Promise<void> {
+    this.#ticksSincePoll = 0
     const { machine, replicator } = this.#parts
     const peers = replicator.status().peers.filter(({ id }) => id !== this.#config.id)
     const revoked = machine.points.revocations().filter(({ role }) => role === 'meta')

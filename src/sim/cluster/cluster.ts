@@ -42,6 +42,8 @@ export interface SimOptions extends SwarmOverrides {
   readonly healMs: number
   /** Stops the run at this virtual time and skips the final checks. */
   readonly untilMs?: number | undefined
+  /** After the final checks, the cluster settles for this long and is then observed for as long, without clients. */
+  readonly idleMs?: number | undefined
 }
 
 /** The run was asked to end early. */
@@ -58,6 +60,8 @@ export interface SimResult {
   /** Highest Raft index applied. */
   readonly applied: number
   readonly plan: string
+  /** Timers, messages and disk operations a second during `idleMs`. */
+  readonly idleEventsPerSecond: number | undefined
 }
 
 /** A failed run, with the options that reproduce it. */
@@ -98,6 +102,7 @@ class Simulation implements SimContext {
   readonly #operator: Operator
   readonly #keys: readonly string[]
   #failure: Error | undefined
+  #idleEventsPerSecond: number | undefined
 
   constructor(options: SimOptions) {
     this.#options = options
@@ -329,6 +334,14 @@ class Simulation implements SimContext {
     await this.#probeVersions('read all versions', (client) => client.readAll())
     await this.#during('all nodes apply the same', healMs, () => this.#until(() => this.#isLevel()))
     checkHistory(this.#history)
+    if (this.#options.idleMs !== undefined) await this.#idle(this.#options.idleMs)
+  }
+
+  async #idle(forMs: number): Promise<void> {
+    await this.world.run(this.world.nowMs + forMs, () => this.#check())
+    const before = this.world.events
+    await this.world.run(this.world.nowMs + forMs, () => this.#check())
+    this.#idleEventsPerSecond = ((this.world.events - before) * 1000) / forMs
   }
 
   get #plan(): string {
@@ -344,6 +357,7 @@ class Simulation implements SimContext {
       operations: this.#clients.reduce((sum, client) => sum + client.done, 0),
       applied: this.invariants.highestApplied,
       plan: this.#plan,
+      idleEventsPerSecond: this.#idleEventsPerSecond,
     }
   }
 

@@ -54,6 +54,21 @@ describe('raft failover', () => {
     }
   })
 
+  it('an idle cluster keeps its leader through a pause of the whole machine', async () => {
+    for (let seed = 1; seed <= 10; seed++) {
+      const { cluster, leader } = await formed(seed)
+      const { term } = leader.running.status()
+      const followers = ['m1', 'm2', 'm3'].map((id) => cluster.host(id)).filter((host) => host !== leader)
+      for (const host of [leader, ...followers]) cluster.pause(host)
+      await cluster.run(5000)
+      for (const host of followers) cluster.resume(host)
+      await cluster.run(50)
+      cluster.resume(leader)
+      await cluster.run(1000)
+      expect(leader.running.status(), `seed ${seed}`).to.include({ role: 'leader', term })
+    }
+  })
+
   it('writes resume within seconds after the disk of the leader hangs', async () => {
     const { cluster, leader } = await formed(4)
     leader.device.stall(600_000)
@@ -124,6 +139,8 @@ describe('raft failover', () => {
     ] as const) {
       const { cluster } = await formed(5)
       await cluster.run(10_000)
+      // The wall clock shows whole milliseconds.
+      await cluster.run(Math.ceil(cluster.world.nowMs) - cluster.world.nowMs)
       const startMs = simClock(cluster.world, cluster.host('m1').process).wallMs() - cluster.world.nowMs
       for (const host of cluster.hosts) cluster.crash(host)
       await cluster.run(60_000)
@@ -138,7 +155,7 @@ describe('raft failover', () => {
         expect(losses[0]?.leader).to.equal(undefined)
         // A majority existed until the second of three nodes stopped. The node not yet heard from may have stopped
         // first.
-        expect(Math.round(losses[0]?.lastHeardMs ?? 0)).to.be.oneOf([4000, 8000])
+        expect(Math.floor(losses[0]?.lastHeardMs ?? 0)).to.be.oneOf([4000, 8000])
       }
     }
   })

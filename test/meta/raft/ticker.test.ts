@@ -52,6 +52,37 @@ describe('raft ticker', () => {
     expect(ticks()).to.be.within(398, 400)
   })
 
+  it('sleeps through idle ticks, and never delivers one early or after the event that it preceded', () => {
+    const clock = new LateClock()
+    const counts: number[] = []
+    let due = 4
+    const ticker = new Ticker(
+      clock,
+      25,
+      (count) => counts.push(count),
+      () => due,
+    )
+    const runUntil = (endMs: number): void => {
+      while (clock.nowMs < endMs) {
+        clock.nowMs++
+        clock.fire()
+      }
+    }
+    ticker.start()
+    runUntil(185)
+    expect(counts).to.deep.equal([1, 4])
+    ticker.catchUp()
+    ticker.replan()
+    expect(counts).to.deep.equal([1, 4, 2])
+    runUntil(260)
+    due = 1
+    ticker.replan()
+    runUntil(274)
+    expect(counts).to.deep.equal([1, 4, 2])
+    runUntil(300)
+    expect(counts).to.deep.equal([1, 4, 2, 1, 1])
+  })
+
   it('ticks once after a pause, after the messages that arrived meanwhile', () => {
     const { clock, ticks } = ticking()
     clock.nowMs = 25

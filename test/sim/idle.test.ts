@@ -1,0 +1,14 @@
+/** An idle cluster does little more than its heartbeats. A new polling loop in a meta node fails this test. */
+
+import { expect } from 'chai'
+import { simulate } from '../../src/sim/cluster/cluster.ts'
+import { turns } from '../../tools/turns.ts'
+
+describe('sim: idle cluster', () => {
+  it('stays within its budget of timers and messages after a load', async () => {
+    const options = { seed: 1, turns, chaosMs: 500, healMs: 120_000, faults: ['reset'], storage: 'model' } as const
+    const { idleEventsPerSecond, plan } = await simulate({ ...options, idleMs: 20_000 })
+    // Raft needs 12.5 timers and 55 messages a second, and five storage nodes need 25 and 50.
+    expect(idleEventsPerSecond, plan).to.be.within(130, 145)
+  })
+})

@@ -6,6 +6,8 @@
 import { parseBoolean } from '../config/units.ts'
 import type { Env } from '../ports/env.ts'
 import type { LogFields } from '../ports/log.ts'
+import { watchActivity } from '../drivers/system/activity.ts'
+import { releaseWhenIdle } from '../drivers/system/idle-memory.ts'
 import { createNodeClock } from '../drivers/system/clock.ts'
 import { nodeCrypto } from '../drivers/system/crypto.ts'
 import { createNodeEntropy } from '../drivers/system/entropy.ts'
@@ -14,9 +16,10 @@ import { createXxHasher } from '../drivers/system/hasher.ts'
 import { createJsonLog, type LogLevel } from '../drivers/telemetry/log-json.ts'
 import { findTracer } from '../drivers/telemetry/open-telemetry.ts'
 import { createTextMetrics, type NodeRole, type TextMetrics } from '../drivers/telemetry/metrics-text.ts'
-import { processSamples, watchEventLoop } from '../drivers/telemetry/process-metrics.ts'
+import { processSamples } from '../drivers/telemetry/process-metrics.ts'
 import { adaptCompileMode } from '../drivers/system/v8-compiler.ts'
 import type { ClientSecurity } from '../drivers/tls/types.ts'
+import { pieceMemory } from '../wire/byte-pool.ts'
 import { packageVersion } from './process/package-version.ts'
 
 /** False if `HOLDFAST_LANE=off`: this process then transfers chunks over gRPC instead of the TCP lane. */
@@ -38,13 +41,28 @@ export interface NodeEnv extends Env {
   readonly metrics: TextMetrics
 }
 
+/** One for the process, which may run several nodes. */
+const releaseMemory = releaseWhenIdle(
+  () => performance.now(),
+  () => pieceMemory.clear(),
+)
+
+function followActivity(metrics: TextMetrics): void {
+  const delay = metrics.histogram('holdfast_event_loop_delay_seconds')
+  const adaptCompiler = adaptCompileMode((name) => metrics.total(name))
+  watchActivity((sample) => {
+    delay.observe(sample.delayMs / 1000)
+    adaptCompiler(sample.idleMs > 0)
+    releaseMemory(sample)
+  })
+}
+
 export async function createNodeEnv(options: NodeEnvOptions = {}): Promise<NodeEnv> {
   const metrics = createTextMetrics(options.role)
   if (options.role !== undefined) {
     const version = packageVersion()
     metrics.onScrape(() => processSamples(version))
-    watchEventLoop(metrics)
-    adaptCompileMode((name) => metrics.total(name))
+    followActivity(metrics)
   }
   const log = createJsonLog({ level: options.level ?? 'info', ...(options.fields ? { fields: options.fields } : {}) })
   const dialing = { log, lane, security: options.clientSecurity }

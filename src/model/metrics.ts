@@ -33,7 +33,10 @@ export const metricTable = {
   // The process.
   holdfast_build_info: gauge('all', 'Always 1; the labels give the versions.', 'version', 'runtime'),
   holdfast_clock_timestamp_seconds: gauge('all', 'Wall clock of the node, as Unix time.'),
-  holdfast_event_loop_delay_seconds: latency('all', 'Event loop delay, sampled ten times a second.'),
+  holdfast_event_loop_delay_seconds: latency(
+    'all',
+    'Event loop delay, sampled ten times a second, or once a second in an idle process.',
+  ),
   holdfast_log_dropped_lines_total: counter('all', 'Log lines dropped because stderr failed or was not read.'),
   holdfast_metrics_dropped_total: counter('all', 'Observations dropped because there were too many series.'),
   holdfast_rpc_broken_connections_total: counter('all', 'Connections that broke or did not speak HTTP/2.'),

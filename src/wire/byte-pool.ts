@@ -62,6 +62,12 @@ export class BytePool {
     if (this.#keptBytes > this.#keptBytesMax) this.#makeRoom(out.shelf)
   }
 
+  /** Leaves all free buffers to the garbage collector. */
+  clear(): void {
+    for (const shelf of [...this.#free, ...this.#freeAligned]) shelf?.splice(0)
+    this.#keptBytes = 0
+  }
+
   /** Evicts other sizes first, so that the leftovers of a burst do not displace the size in use. */
   #makeRoom(inUse: FreeList): void {
     const others = [...this.#free, ...this.#freeAligned].filter((shelf) => shelf !== undefined && shelf !== inUse)

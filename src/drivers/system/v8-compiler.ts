@@ -8,6 +8,8 @@
  *
  * A repair without client load uses `late`, because it ends before compilation pays off: the compiler took 3.0 of its
  * 10.1 CPU seconds. Two runs reached 449 and 476 MB/s with `late`, and 440 and 456 without.
+ *
+ * An idle process does not optimize. Compiling its heartbeats would cost more than running them, for many minutes.
  */
 
 import { setFlagsFromString } from 'node:v8'
@@ -18,7 +20,6 @@ export type CompileMode = 'early' | 'late'
 /** Bytecode that a function executes between V8's optimization checks. The default is 67,584. */
 const budgets: Readonly<Record<CompileMode, number>> = { early: 20_000, late: 200_000 }
 const needsTuning = Number.parseInt(process.versions.node, 10) < 22
-const sampleMs = 100
 /** A node is mostly copying if it moves at least this many bytes per sample and per client call. */
 const bulkBytesMin = 8 * 1024 * 1024
 
@@ -60,14 +61,17 @@ export function followWork(total: (name: MetricName) => number): () => CompileMo
   }
 }
 
-/** Adapts the mode to a node's workload. Does not keep the process alive. */
-export function adaptCompileMode(total: (name: MetricName) => number): void {
-  if (!needsTuning) return
+/** Returns a function, to be called with each activity sample, that adapts the mode to a node's workload. */
+export function adaptCompileMode(total: (name: MetricName) => number): (isIdle: boolean) => void {
+  if (!needsTuning) return () => undefined
   const sample = followWork(total)
   let current: CompileMode = 'early'
-  setInterval(() => {
+  let wasIdle = false
+  return (isIdle) => {
+    if (isIdle !== wasIdle) setFlagsFromString(isIdle ? '--no-turbofan' : '--turbofan')
+    wasIdle = isIdle
     const when = sample()
     if (when !== current) compile(when)
     current = when
-  }, sampleMs).unref()
+  }
 }

@@ -1,10 +1,8 @@
-/** The standard Prometheus process metrics, read at scrape time, and the event loop delay, sampled every 100 ms. */
+/** The standard Prometheus process metrics, read at scrape time. */
 
 import { readdirSync, readFileSync } from 'node:fs'
-import type { Metrics, Sample } from '../../ports/metrics.ts'
+import type { Sample } from '../../ports/metrics.ts'
 import { droppedLogLines } from './log-json.ts'
-
-const sampleMs = 100
 
 /** Undefined where the system has no /proc. */
 function openFiles(): number | undefined {
@@ -40,15 +38,4 @@ export function processSamples(version: string): readonly Sample[] {
     ...(open === undefined ? [] : [{ name: 'process_open_fds', value: open } as const]),
     ...(max === undefined ? [] : [{ name: 'process_max_fds', value: max } as const]),
   ]
-}
-
-/** Starts sampling the event loop delay. Does not keep the process alive. */
-export function watchEventLoop(metrics: Metrics): void {
-  const delay = metrics.histogram('holdfast_event_loop_delay_seconds')
-  let dueMs = performance.now() + sampleMs
-  setInterval(() => {
-    const nowMs = performance.now()
-    delay.observe(Math.max(0, nowMs - dueMs) / 1000)
-    dueMs = nowMs + sampleMs
-  }, sampleMs).unref()
 }

@@ -17,6 +17,8 @@ const waitersMax = 4096
 const smallBytesMax = 64 * 1024 + sectorBytes
 /** Fraction of the arena reserved for small slots. */
 const smallPart = 1 / 16
+/** An idle arena keeps this much resident. */
+const keptBytes = 4 * 1024 * 1024
 
 export interface Slot {
   readonly bytes: Uint8Array
@@ -29,17 +31,35 @@ interface Run {
   length: number
 }
 
+function split(memory: Uint8Array): { readonly common: Region; readonly small: Region | undefined } {
+  const smallBytes = alignUp(memory.length * smallPart)
+  // An arena this small takes no large chunks, so it needs no split.
+  const isSplit = smallBytes >= smallBytesMax
+  const end = isSplit ? memory.length - smallBytes : memory.length
+  return { common: new Region(memory.subarray(0, end)), small: isSplit ? new Region(memory.subarray(end)) : undefined }
+}
+
 export class Arena {
-  readonly #common: Region
-  readonly #small: Region | undefined
+  readonly #bytes: number
+  #regions: ReturnType<typeof split>
 
   constructor(memory: Uint8Array) {
-    const smallBytes = alignUp(memory.length * smallPart)
-    // An arena this small takes no large chunks, so it needs no split.
-    const isSplit = smallBytes >= smallBytesMax
-    const end = isSplit ? memory.length - smallBytes : memory.length
-    this.#common = new Region(memory.subarray(0, end))
-    this.#small = isSplit ? new Region(memory.subarray(end)) : undefined
+    this.#bytes = memory.length
+    this.#regions = split(memory)
+  }
+
+  get #common(): Region {
+    return this.#regions.common
+  }
+
+  /**
+   * Replaces the memory if a load has touched it and no slot was used since the previous call. Node cannot release
+   * pages of a buffer, but those of a new one are not resident.
+   */
+  trim(allocate: (bytes: number) => Uint8Array): void {
+    const { common, small } = this.#regions
+    const unused = [common.stayedUnused(), small?.stayedUnused() ?? true]
+    if (common.touchedBytes > keptBytes && !unused.includes(false)) this.#regions = split(allocate(this.#bytes))
   }
 
   /** A slot of at least `length` bytes. Rejects with OVERLOADED if the queue is full, or when `signal` aborts. */
@@ -56,7 +76,7 @@ export class Arena {
   }
 
   #smallFor(length: number): Region | undefined {
-    return alignUp(length) <= smallBytesMax ? this.#small : undefined
+    return alignUp(length) <= smallBytesMax ? this.#regions.small : undefined
   }
 }
 
@@ -65,6 +85,9 @@ class Region {
   readonly #memory: Uint8Array
   #free: Run[]
   readonly #waiters = new WaitQueue((length) => this.#fit(length), abortErrorFor('memory'))
+  #wasUsed = false
+  /** The end of the highest slot so far. */
+  touchedBytes = 0
 
   constructor(memory: Uint8Array) {
     assert(memory.length % sectorBytes === 0 && memory.length > 0, 'the arena is whole sectors')
@@ -86,11 +109,20 @@ class Region {
     return this.#waiters.tryAcquire(alignUp(length))
   }
 
+  /** True if no slot has been held since the previous call. */
+  stayedUnused(): boolean {
+    const wasUsed = this.#wasUsed
+    this.#wasUsed = this.#free[0]?.length !== this.#memory.length
+    return !wasUsed
+  }
+
   #fit(length: number): Slot | undefined {
     const index = this.#free.findIndex((run) => run.length >= length)
     const run = this.#free[index]
     if (run === undefined) return undefined
     const start = run.start
+    this.#wasUsed = true
+    this.touchedBytes = Math.max(this.touchedBytes, start + length)
     if (run.length === length) this.#free.splice(index, 1)
     else {
       run.start += length

@@ -117,6 +117,7 @@ export class Disk implements DiskEngine {
     const { diskId } = parts.identity
     const { probeMs: everyMs = probeMsDefault } = options
     const onRun = (): void => {
+      this.#arena.trim((bytes) => deps.extents.arena(bytes))
       parts.table.retryRefused()
       // Other programs may have used up free space since the last change.
       this.#compactor.schedule()

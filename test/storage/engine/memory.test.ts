@@ -18,6 +18,23 @@ describe('write buffers of a disk', () => {
     second.release()
   })
 
+  it('are replaced once after a load, and only when no slot is held', () => {
+    const arena = new Arena(new Uint8Array(8 * 1024 * 1024))
+    const made: Uint8Array[] = []
+    const trim = (times: number): number => {
+      for (let call = 0; call < times; call++)
+        arena.trim((bytes) => made[made.push(new Uint8Array(bytes)) - 1] as Uint8Array)
+      return made.length
+    }
+    expect(trim(3)).equal(0)
+    const slot = arena.tryTake(6 * 1024 * 1024)
+    expect(trim(3)).equal(0)
+    slot?.release()
+    expect(trim(1)).equal(0)
+    expect(trim(3)).equal(1)
+    expect(arena.tryTake(1)?.bytes.buffer).equal(made[0]?.buffer)
+  })
+
   it('stay available for small chunks when slow clients hold the rest with large ones', async () => {
     const arena = new Arena(new Uint8Array(8 * 1024 * 1024))
     const { signal } = new AbortController()

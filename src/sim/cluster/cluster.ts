@@ -42,7 +42,7 @@ export interface SimOptions extends SwarmOverrides {
   readonly healMs: number
   /** Stops the run at this virtual time and skips the final checks. */
   readonly untilMs?: number | undefined
-  /** After the final checks, the cluster settles for this long and is then observed for as long, without clients. */
+  /** After the final checks, the cluster is observed for this long without clients. */
   readonly idleMs?: number | undefined
 }
 
@@ -60,7 +60,7 @@ export interface SimResult {
   /** Highest Raft index applied. */
   readonly applied: number
   readonly plan: string
-  /** Timers, messages and disk operations a second during `idleMs`. */
+  /** Timers, messages and disk operations a second during `idleMs`. The median, since a load leaves some cleanup. */
   readonly idleEventsPerSecond: number | undefined
 }
 
@@ -338,10 +338,13 @@ class Simulation implements SimContext {
   }
 
   async #idle(forMs: number): Promise<void> {
-    await this.world.run(this.world.nowMs + forMs, () => this.#check())
-    const before = this.world.events
-    await this.world.run(this.world.nowMs + forMs, () => this.#check())
-    this.#idleEventsPerSecond = ((this.world.events - before) * 1000) / forMs
+    const rates: number[] = []
+    for (let ms = 0; ms < forMs; ms += 2000) {
+      const before = this.world.events
+      await this.world.run(this.world.nowMs + 2000, () => this.#check())
+      rates.push((this.world.events - before) / 2)
+    }
+    this.#idleEventsPerSecond = rates.sort((a, b) => a - b)[rates.length >> 1]
   }
 
   get #plan(): string {

@@ -6,8 +6,8 @@ import { turns } from '../../tools/turns.ts'
 
 describe('sim: idle cluster', () => {
   it('stays within its budget of timers and messages after a load', async () => {
-    const options = { seed: 1, turns, chaosMs: 500, healMs: 160_000, faults: ['reset'], storage: 'model' } as const
-    const { idleEventsPerSecond, plan } = await simulate({ ...options, idleMs: 20_000 })
+    const options = { seed: 1, turns, chaosMs: 500, healMs: 120_000, faults: ['reset'], storage: 'model' } as const
+    const { idleEventsPerSecond, plan } = await simulate({ ...options, idleMs: 120_000 })
     // Raft needs 12.5 timers and 55 messages a second, and five storage nodes need 25 and 50.
     expect(idleEventsPerSecond, plan).to.be.within(130, 145)
   })

@@ -19,7 +19,7 @@ const pageKeys = 1000
 /** Enough for the cost of a chunk to stand out from that of an empty state. */
 const largeStateChunks = 320_000
 const idleCpuShare = 0.1
-const idleWaitMaxSeconds = 600
+const idleWaitMaxSeconds = 120
 
 export interface SizingPlan {
   readonly objects: readonly number[]
@@ -45,14 +45,19 @@ async function measure(name: string, leader: number, inFlight: number, seconds: 
   return figures
 }
 
-/** A new leader scans the chunks of all disks, which would count as the cost of calls. */
-async function untilIdle(pid: number): Promise<void> {
-  for (let waited = 0; waited < idleWaitMaxSeconds; waited++) {
+/**
+ * A new leader scans the chunks of all disks, which counts as the cost of calls. Waits a limited time for that to end,
+ * and returns the share of a core that the leader still uses.
+ */
+async function settle(pid: number): Promise<number> {
+  for (let waited = 1; ; waited++) {
     const before = cpuSeconds(pid)
     await pause(1000)
-    if (cpuSeconds(pid) - before < idleCpuShare) return
+    const share = rounded(cpuSeconds(pid) - before, 2)
+    if (share >= idleCpuShare && waited < idleWaitMaxSeconds) continue
+    say(`after ${waited} s, the leader uses ${share} of a core without load`)
+    return share
   }
-  throw new Error(`the leader is still busy after ${idleWaitMaxSeconds} s`)
 }
 
 const stateBytes = (directory: string): number => allocatedBytes(join(directory, 'm1', 'state'))
@@ -71,7 +76,7 @@ async function measureState(directory: string, objects: number, plan: SizingPlan
   const session = await connectMeta(meta, '')
   stopAtEnd(() => session.close())
   const { pid } = await cluster.leader()
-  await untilIdle(pid)
+  const backgroundCpu = await settle(pid)
   const memoryIdle = memoryOf(pid)
   const load = (name: string, inFlight: number, call: () => Promise<unknown>) =>
     measure(`${objects} objects, ${name}`, pid, inFlight, plan.seconds, call)
@@ -79,7 +84,7 @@ async function measureState(directory: string, objects: number, plan: SizingPlan
   const lookups = await load('lookups', 64, () => store.stat(filledBucket, anyKey()))
   const listings = await load('listings', 4, () => store.listPage(filledBucket, { after: anyKey(), limit: pageKeys }))
   const commits = await load('commits', 64, () => session.put(randomBytes(12).toString('hex')))
-  const sizes = { bytesPerObject, memoryIdle, memoryLoaded: memoryOf(pid) }
+  const sizes = { bytesPerObject, backgroundCpu, memoryIdle, memoryLoaded: memoryOf(pid) }
   say(`${objects} objects: ${JSON.stringify(sizes)}`)
   return { objects, lookups, listings, commits, ...sizes }
 }

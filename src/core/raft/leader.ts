@@ -69,7 +69,8 @@ export function flushLeader(state: RaftState): void {
   const { reads, log } = state
   if (reads.waiting > 0 && reads.inFlight < state.limits.readBatches && log.commit >= state.firstOwnIndex) {
     reads.begin(log.commit, state.id)
-    broadcastHeartbeat(state)
+    // Only a quorum must answer. If one of these members is silent, the next heartbeat to all confirms the batch.
+    broadcastHeartbeat(state, state.leaseReads ? undefined : reads.toAsk(state.voters))
   }
   for (const { index, tokens, remote } of reads.takeConfirmed(state.voters)) {
     for (const token of tokens) state.confirmedReads.push({ token, index })
@@ -100,12 +101,14 @@ export function handleReadRequest(state: RaftState, request: ReadIndexRequest): 
   reads.addRemote({ from: request.from, context: request.context })
 }
 
-function broadcastHeartbeat(state: RaftState): void {
-  state.heartbeatElapsed = 0
+/** A heartbeat to `only` some members does not postpone the next one to all. */
+function broadcastHeartbeat(state: RaftState, only?: ReadonlySet<NodeId>): void {
+  if (only === undefined) state.heartbeatElapsed = 0
   const { id: from, term } = state
   if (state.leaseReads) state.lease.sent(state.reads.newRound())
   const context = state.leaseReads ? state.reads.newest : state.reads.context
   for (const [to, progress] of state.progress) {
+    if (only?.has(to) === false) continue
     const commit = Math.min(progress.match, state.log.commit)
     state.emit({ kind: 'heartbeat', from, to, term, commit, context }, false)
     trackRemovalNotice(state, to, progress, false)
@@ -145,6 +148,7 @@ export function handleAppendReply(state: RaftState, reply: AppendReply): void {
 }
 
 export function tickLeader(state: RaftState): void {
+  state.reads.forgetQuickest()
   tickTransfer(state)
   if (tickRemoved(state)) return
   for (const progress of state.progress.values()) progress.silence++

@@ -30,12 +30,24 @@ export interface ConfirmedReads {
   readonly remote: readonly RemoteRead[]
 }
 
+/** The shortest prefix of `members` that is a quorum. */
+function firstQuorum(voters: VoterGroups, members: Iterable<NodeId>): Set<NodeId> {
+  const first = new Set<NodeId>()
+  for (const member of members) {
+    first.add(member)
+    if (hasQuorum(voters, (id) => first.has(id))) break
+  }
+  return first
+}
+
 /** The leader's reads: its own and those of followers. */
 export class Reads {
   #waiting: number[] = []
   #remote: RemoteRead[] = []
   #batches: Batch[] = []
   #contexts = 0
+  /** The quorum that confirmed the latest batch first. */
+  #quickest: ReadonlySet<NodeId> | undefined
 
   get waiting(): number {
     return this.#waiting.length + this.#remote.length
@@ -89,12 +101,28 @@ export class Reads {
   takeConfirmed(voters: VoterGroups): readonly ConfirmedReads[] {
     if (this.#batches.length === 0) return []
     const newest = this.#batches.findLastIndex((batch) => hasQuorum(voters, (id) => batch.confirmed.has(id)))
+    const confirmed = this.#batches[newest]?.confirmed
+    if (confirmed !== undefined) this.#quickest = firstQuorum(voters, confirmed)
     return this.#batches.splice(0, newest + 1)
+  }
+
+  /** The members to ask for the newest batch; undefined means all. A follower that reads needs the commit index. */
+  toAsk(voters: VoterGroups): ReadonlySet<NodeId> | undefined {
+    const quickest = this.#quickest
+    if (quickest === undefined || !hasQuorum(voters, (id) => quickest.has(id))) return undefined
+    const remote = this.#batches.at(-1)?.remote ?? []
+    return remote.length === 0 ? quickest : new Set([...quickest, ...remote.map(({ from }) => from)])
+  }
+
+  /** Makes the next batch ask all members. */
+  forgetQuickest(): void {
+    this.#quickest = undefined
   }
 
   /** Cancels all reads and returns the local tokens. The context counter is not reset. */
   drop(): number[] {
     const tokens = [...this.#batches.flatMap((batch) => batch.tokens), ...this.#waiting]
+    this.#quickest = undefined
     this.#batches = []
     this.#waiting = []
     this.#remote = []

@@ -36,6 +36,42 @@ describe('raft read index', () => {
     expect(heartbeats).to.equal(2)
   })
 
+  it('further batches within a tick ask only the quorum that answered first', () => {
+    const net = TestNetwork.of(three)
+    const leader = net.elect('a')
+    const askedBy = (token: number, reader = leader): string[] => {
+      const asked: string[] = []
+      net.drops = (message) => {
+        if (message.kind === 'heartbeat') asked.push(message.to)
+        return false
+      }
+      reader.raft.readIndex(token)
+      net.settle()
+      return asked
+    }
+    expect([askedBy(1), askedBy(2), askedBy(3)]).to.deep.equal([['b', 'c'], ['b'], ['b']])
+    expect(askedBy(9, net.node('c')), 'a follower that reads learns the commit index').to.deep.equal(['b', 'c'])
+    net.tick(1)
+    expect(askedBy(4)).to.deep.equal(['b', 'c'])
+    expect(leader.reads.map((read) => read.token)).to.deep.equal([1, 2, 3, 4])
+  })
+
+  it('a read waits for one heartbeat at most if the follower that it asked is gone', () => {
+    const net = TestNetwork.of(three)
+    const leader = net.elect('a')
+    const read = (token: number): number => {
+      leader.raft.readIndex(token)
+      net.settle()
+      return leader.reads.length
+    }
+    read(1)
+    net.isolate('b')
+    expect(read(2), 'no quorum has answered').to.equal(1)
+    net.tick(2)
+    expect(leader.reads).to.have.length(2)
+    expect(read(3), 'the other follower is asked at once').to.equal(3)
+  })
+
   it('a deposed leader in the minority confirms no read (scenario 40)', () => {
     const net = TestNetwork.of(three)
     const old = net.elect('a')

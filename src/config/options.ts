@@ -53,7 +53,13 @@ function count(name: string, fallback: string, min: number, max: number, doc: st
   return { name, type: 'count', fallback, min, max, value: 'N', doc }
 }
 
-const heartbeatOption = duration('heartbeat', '500ms', 50, 60 * secondMs, 'heartbeat interval of storage nodes')
+const heartbeatOption = duration(
+  'heartbeat',
+  '500ms',
+  50,
+  60 * secondMs,
+  'heartbeat interval of storage nodes; up to twice as long when idle',
+)
 
 function file(name: string, doc: string): ConfigOption {
   return { name, type: 'text', fallback: undefined, value: 'FILE', doc }
@@ -164,7 +170,7 @@ export const metaOptions: readonly ConfigOption[] = [
     doc: 'all meta nodes, including this one; use the same list on each',
   },
   duration('raft-tick', '25ms', 5, 10 * secondMs, 'length of one Raft tick'),
-  count('raft-heartbeat-ticks', '2', 1, 1000, 'ticks between leader heartbeats; up to twice as many when idle'),
+  count('raft-heartbeat-ticks', '2', 1, 1000, 'ticks between leader heartbeats; up to four times as many when idle'),
   count('raft-election-ticks', '10', 3, 10_000, 'election timeout in ticks'),
   count(
     'raft-election-spread',

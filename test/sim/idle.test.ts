@@ -8,7 +8,7 @@ describe('sim: idle cluster', () => {
   it('stays within its budget of timers and messages after a load', async () => {
     const options = { seed: 1, turns, chaosMs: 500, healMs: 120_000, faults: ['reset'], storage: 'model' } as const
     const { idleEventsPerSecond, plan } = await simulate({ ...options, idleMs: 120_000 })
-    // Raft needs 12.5 timers and 55 messages a second, and five storage nodes need 25 and 50.
-    expect(idleEventsPerSecond, plan).to.be.within(130, 145)
+    // Raft needs about 35 timers and messages a second, and the five model storage nodes need 75.
+    expect(idleEventsPerSecond, plan).to.be.within(100, 112)
   })
 })

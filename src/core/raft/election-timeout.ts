@@ -20,7 +20,7 @@ const halfLifeTimeouts = 240
 export class AdaptiveTimeout {
   readonly #electionTicks: number
   #now = 0
-  /** Tick of the last message from each member that is expected to send regularly. */
+  /** Tick from which silence counts, for each member that is expected to send regularly. */
   readonly #lastHeard = new Map<NodeId, number>()
   #extra = 0
   /** One long silence was seen, so the next one extends the timeout. */
@@ -44,17 +44,17 @@ export class AdaptiveTimeout {
     this.#updatedAt = this.#now
   }
 
-  /** Records a message from `id` and expects another by the next heartbeat. */
-  expect(id: NodeId): void {
-    this.#lastHeard.set(id, this.#now)
+  /** Records a message from `id` and expects another by the next heartbeat, which is `idleTicks` later than usual. */
+  expect(id: NodeId, idleTicks: number): void {
+    this.#lastHeard.set(id, this.#now + idleTicks)
   }
 
-  /** A message from `id` ends its silence. Adjusts the extension to that silence, less `idleTicks` that were intended. */
-  heard(id: NodeId, idleTicks = 0): void {
+  /** A message from `id` ends its silence. Adjusts the extension to that silence. */
+  heard(id: NodeId): void {
     const spoke = this.#lastHeard.get(id)
-    if (spoke === undefined || spoke === this.#now) return
+    if (spoke === undefined || spoke >= this.#now) return
     this.#lastHeard.delete(id)
-    const silence = this.#now - spoke - idleTicks
+    const silence = this.#now - spoke
     if (silence > busyMax * this.#electionTicks) return
     const wanted = Math.min(2 * silence, (1 + extensionMax) * this.#electionTicks) - this.#electionTicks
     if (wanted <= 0 || wanted * 2 < this.#extra) return

@@ -13,6 +13,7 @@
 
 import { termMax } from '../../model/fence.ts'
 import type { Message, VoteReply, VoteRequest } from './messages.ts'
+import { currentTimeout } from './idle.ts'
 import { lead } from './leader.ts'
 import { isFull, isWitness } from './membership/membership.ts'
 import { voteOutcome } from './membership/quorum.ts'
@@ -63,7 +64,7 @@ export function tickElection(state: RaftState): void {
   }
   // The adaptive extension applies only while a leader is known.
   const extra = state.leader === '' ? 0 : state.adaptiveTimeout.extra
-  if (++state.electionElapsed < state.electionTimeout + extra) return
+  if (++state.electionElapsed < currentTimeout(state, state.electionTimeout) + extra) return
   state.electionElapsed = 0
   if (mayCampaign(state)) campaign(state, 'pre')
   else state.forgetLeader()

@@ -8,6 +8,7 @@
 
 import { assert } from '../../base/assert.ts'
 import { StoreError } from '../../model/errors.ts'
+import { expectHeartbeat } from './idle.ts'
 import type { AppendRequest, Heartbeat, ReadIndexReply, SnapshotOffer, TimeoutNow } from './messages.ts'
 import { campaign } from './election.ts'
 import type { RaftState } from './state.ts'
@@ -15,7 +16,9 @@ import type { RaftState } from './state.ts'
 function follow(state: RaftState, leader: string): void {
   assert(state.role !== 'leader', 'one leader per term')
   if (state.role !== 'follower') state.becomeFollower(state.term, leader)
+  state.heartbeatGap = state.electionElapsed
   state.hearLeader(leader)
+  expectHeartbeat(state, leader)
 }
 
 /**

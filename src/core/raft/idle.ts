@@ -1,9 +1,17 @@
 /**
  * Saves work while the log does not change. The leader then sends fewer heartbeats, and the host may deliver several
- * ticks at once instead of waking for each. Election timeouts run from the last heartbeat, so failover is no slower.
+ * ticks at once instead of waking for each.
+ *
+ * The interval doubles up to twice. For the second, sparse step, followers draw their election timeout from the upper
+ * half of its range. They know that the step may come because the first one has widened the gap between heartbeats.
+ *
+ * Invariant: no election timeout exceeds its usual maximum, and it runs from the last heartbeat.
  */
 
 import type { RaftState } from './state.ts'
+
+/** Members of older versions would time out too early for sparse heartbeats. */
+const sparseVersion = 3
 
 /** The heartbeat interval of an idle leader: up to twice the usual one, while one heartbeat may still be lost. */
 export function idleHeartbeatTicks(heartbeatTicks: number, electionTicks: number): number {
@@ -23,9 +31,31 @@ function isIdle(state: RaftState): boolean {
   return idleElapsed >= (role === 'leader' ? 2 : 1) * electionTicks
 }
 
-/** The current interval between heartbeats. */
+/** Reads bring heartbeats of their own and so end this step. A member that has seen stalls does not send sparsely. */
+function isSparse(state: RaftState): boolean {
+  const { role, heartbeatGap, heartbeatTicks, idleHeartbeatTicks: idleTicks } = state
+  if (state.clusterVersion < sparseVersion || idleTicks === heartbeatTicks || !isIdle(state)) return false
+  if (role === 'leader') return heartbeatGap >= idleTicks && state.adaptiveTimeout.extra === 0
+  // A follower may see a shorter gap than the leader has left.
+  return heartbeatGap >= idleTicks / 2 && !state.timeoutShortened
+}
+
+/** Moves a timeout to the upper half of the range of election timeouts, while heartbeats may be sparse. */
+export function currentTimeout(state: RaftState, ticks: number): number {
+  return isSparse(state) ? Math.floor((ticks + state.electionTicks + state.electionSpreadTicks) / 2) : ticks
+}
+
+/** The current interval between heartbeats. A sparse heartbeat may be late by half an election timeout. */
 export function heartbeatInterval(state: RaftState): number {
-  return isIdle(state) ? state.idleHeartbeatTicks : state.heartbeatTicks
+  const { electionTicks, heartbeatTicks, idleHeartbeatTicks: idleTicks } = state
+  if (!isSparse(state)) return isIdle(state) ? idleTicks : heartbeatTicks
+  const longest = currentTimeout(state, electionTicks) - Math.ceil(electionTicks / 2)
+  return Math.max(idleTicks, Math.min(2 * idleTicks, longest))
+}
+
+/** Tells the adaptive timeout when the next message of `id` is due. */
+export function expectHeartbeat(state: RaftState, id: string): void {
+  state.adaptiveTimeout.expect(id, heartbeatInterval(state) - state.heartbeatTicks)
 }
 
 /** A follower's timer leaves a heartbeat this much time to be late. */
@@ -34,8 +64,9 @@ const graceTicks = 2
 /** Ticks until the next one that must be on time; at least 1. */
 export function ticksUntilDue(state: RaftState): number {
   if (!isIdle(state)) return 1
-  if (state.role === 'leader') return Math.max(1, state.idleHeartbeatTicks - state.heartbeatElapsed)
-  // Far short of the election timeout, because a host cannot tell how many of these ticks it spent paused.
-  const waitTicks = Math.min(state.idleHeartbeatTicks + graceTicks, state.electionTicks - graceTicks)
+  const interval = heartbeatInterval(state)
+  if (state.role === 'leader') return Math.max(1, interval - state.heartbeatElapsed)
+  // Short of the election timeout, because a host cannot tell how many of these ticks it spent paused.
+  const waitTicks = Math.min(interval + graceTicks, currentTimeout(state, state.electionTicks) - graceTicks)
   return Math.max(1, waitTicks - state.electionElapsed)
 }

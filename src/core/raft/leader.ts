@@ -9,7 +9,7 @@
 
 import { emptyBytes } from '../../base/bytes.ts'
 import type { NodeId } from '../../model/ids.ts'
-import { heartbeatInterval } from './idle.ts'
+import { currentTimeout, expectHeartbeat, heartbeatInterval } from './idle.ts'
 import type { AppendReply, HeartbeatReply, ReadIndexRequest } from './messages.ts'
 import { hasQuorum, quorumIndex } from './membership/quorum.ts'
 import { trackRemovalNotice, settleConfig, tickDepartures, tickRemoved } from './membership/reconfigure.ts'
@@ -103,6 +103,7 @@ export function handleReadRequest(state: RaftState, request: ReadIndexRequest): 
 
 /** A heartbeat to `only` some members does not postpone the next one to all. */
 function broadcastHeartbeat(state: RaftState, only?: ReadonlySet<NodeId>): void {
+  state.heartbeatGap = only === undefined ? state.heartbeatElapsed : 0
   if (only === undefined) state.heartbeatElapsed = 0
   const { id: from, term } = state
   if (state.leaseReads) state.lease.sent(state.reads.newRound())
@@ -119,7 +120,7 @@ export function handleHeartbeatReply(state: RaftState, reply: HeartbeatReply): v
   const progress = state.progress.get(reply.from)
   if (progress === undefined) return
   progress.heard()
-  state.adaptiveTimeout.expect(reply.from)
+  expectHeartbeat(state, reply.from)
   state.reads.confirm(reply.from, reply.context)
   state.lease.answered(reply.from, reply.context)
   probeAgain(state, reply.from, progress)
@@ -152,7 +153,7 @@ export function tickLeader(state: RaftState): void {
   tickTransfer(state)
   if (tickRemoved(state)) return
   for (const progress of state.progress.values()) progress.silence++
-  if (++state.electionElapsed >= state.electionTicks + state.adaptiveTimeout.extra) {
+  if (++state.electionElapsed >= currentTimeout(state, state.electionTicks) + state.adaptiveTimeout.extra) {
     state.electionElapsed = 0
     const heard = hasQuorum(state.voters, (id) => id === state.id || state.progress.get(id)?.active === true)
     if (!heard) {

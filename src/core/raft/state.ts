@@ -65,6 +65,8 @@ export class RaftState {
   /** Ticks spent without a leader, waiting for term and vote to become durable. */
   savingElapsed = 0
   heartbeatElapsed = 0
+  /** Ticks between the last two heartbeats that were sent or received. */
+  heartbeatGap = 0
   /** The last index at the previous tick, and the ticks for which it has not changed. */
   idleIndex = 0
   idleElapsed = 0
@@ -203,7 +205,6 @@ export class RaftState {
     this.sinceLeader = 0
     this.electionElapsed = 0
     this.aheadOfCandidate = false
-    this.adaptiveTimeout.expect(leader)
     if (!this.timeoutShortened) return
     this.timeoutShortened = false
     this.electionTimeout = this.#drawTimeout()

@@ -11,7 +11,6 @@
 
 import { handleVoteReply, handleVoteRequest, supportsLeader } from './election.ts'
 import { handleAppend, handleHeartbeat, handleReadReply, handleSnapshotOffer, handleTimeoutNow } from './follower.ts'
-import { heartbeatInterval } from './idle.ts'
 import { handleAppendReply, handleHeartbeatReply, handleReadRequest } from './leader.ts'
 import type { Message } from './messages.ts'
 import type { RaftState } from './state.ts'
@@ -23,7 +22,7 @@ type FromLeader = Extract<Message, { kind: 'append' | 'heartbeat' | 'snapshot' }
 
 export function step(state: RaftState, message: Message): void {
   if (message.to !== state.id || message.from === state.id) return
-  state.adaptiveTimeout.heard(message.from, heartbeatInterval(state) - state.heartbeatTicks)
+  state.adaptiveTimeout.heard(message.from)
   if (message.term > state.term) {
     if (supportsLeader(state, message) || !mayRaiseTerm(state, message)) return
     // A pre-vote and its grant carry a future term, which must not be adopted.

@@ -87,7 +87,9 @@ async function listen(
   const serving =
     (awaitsContinue: boolean): RequestListener =>
     (request, response) => {
-      new Exchange(request, response, { times, reusesSignals, awaitsContinue }).run(handler, isLast).catch(() => response.destroy())
+      new Exchange(request, response, { times, reusesSignals, awaitsContinue })
+        .run(handler, isLast)
+        .catch(() => response.destroy())
     }
   const create: HttpUse['create'] = (limits, onRequest) => {
     const options = { ...limits, requestTimeout: 0, ...audience.options }

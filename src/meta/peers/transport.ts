@@ -24,6 +24,8 @@ import type { Checkpoint } from '../raft/digests.ts'
 const queueMessagesMax = 4096
 const queueBytesMax = 8 * 1024 * 1024
 const frameBytesMax = 1024 * 1024
+/** A link that sent a frame more recently needs no keepalive. Peers count a member as silent after 2 s. */
+const keepaliveMs = 750
 const backoffMinMs = 10
 const backoffMaxMs = 1000
 
@@ -65,8 +67,8 @@ interface Link {
   /** The peer accepted our first frame. */
   welcome: boolean
   blocked: boolean
-  /** Messages were sent since the last `keep`, so no keepalive is needed. */
-  active: boolean
+  /** When the last frame was sent. */
+  sentMs: number
   attempts: number
   /** A refusal was logged since the peer last accepted this node. */
   refusalLogged: boolean
@@ -158,8 +160,7 @@ export class Transport {
     if (this.#stopped) return
     for (const id of peers) {
       const link = this.#linkTo(id)
-      const isAlive = link.active && link.stream !== undefined
-      link.active = false
+      const isAlive = link.stream !== undefined && this.#env.clock.monotonicMs() - link.sentMs < keepaliveMs
       if (isAlive || link.retry !== undefined || link.blocked) continue
       link.stream ??= this.#open(link)
       if (link.stream !== undefined && link.queue.length === 0) this.#sendFrame(link, link.stream, [])
@@ -185,7 +186,7 @@ export class Transport {
       begun: false,
       welcome: false,
       blocked: false,
-      active: false,
+      sentMs: Number.NEGATIVE_INFINITY,
       attempts: 0,
       refusalLogged: false,
       retry: undefined,
@@ -207,7 +208,6 @@ export class Transport {
       } while (count < link.queue.length && size + (link.queue[count] as Uint8Array).length <= frameBytesMax)
       const messages = link.queue.splice(0, count)
       link.queueBytes -= size
-      link.active = true
       this.#sendFrame(link, link.stream, messages)
     }
   }
@@ -235,6 +235,7 @@ export class Transport {
     })
     if (news !== undefined) link.sentCheckpoint = news.index
     link.begun = true
+    link.sentMs = this.#env.clock.monotonicMs()
     if (!sent) link.blocked = true
   }
 

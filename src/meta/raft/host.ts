@@ -61,7 +61,7 @@ const housekeepingTicks = 20
 /** While the log does not grow, only one in this many rounds of housekeeping checks the free space. */
 const idleSpaceRounds = 4
 /** Limit on the ticks that an idle node sleeps through, because housekeeping waits for them. */
-const sleepTicksMax = 6
+const sleepTicksMax = 10
 
 class RaftHost implements RaftReplicator {
   readonly #env: Env

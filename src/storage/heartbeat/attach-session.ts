@@ -15,6 +15,7 @@ import { safeCounter } from '../../wire/checks.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import { nodeMethods } from '../../wire/methods.ts'
 import type { Disks } from '../disks.ts'
+import { HeartbeatPace } from './heartbeat-pace.ts'
 import { Orders } from './orders.ts'
 
 type NodeMessageOut = holdfast.v1.NodeMessage.$Properties
@@ -69,6 +70,7 @@ export class Session {
   readonly #orders: Orders
   readonly #sent = new Map<number, number>()
   readonly #openedMs: number
+  readonly #pace: HeartbeatPace
   #lastBeatMs: number
   #timer: Timer
   #drained: (() => void)[] = []
@@ -84,6 +86,7 @@ export class Session {
     this.#disks = disks
     this.#options = options
     this.#owner = owner
+    this.#pace = new HeartbeatPace(options.heartbeatMs, options.metaSilenceMs)
     this.#openedMs = env.clock.monotonicMs()
     this.#lastBeatMs = this.#openedMs
     this.#stream = env.net.open(address, nodeMethods.attach)
@@ -184,6 +187,7 @@ export class Session {
     const sequence = safeCounter(beat.sequence, 'sequence')
     const sentMs = this.#sent.get(sequence)
     this.#lastBeatMs = this.#env.clock.monotonicMs()
+    this.#pace.suspectAfterMs = beat.suspectAfterMs
     if (beat.security) this.#owner.secure(beat.security)
     if (sentMs !== undefined) this.#disks.contact(sentMs)
     this.#disks.ids.update(safeCounter(beat.idsEnd, 'ids_end'), sentMs ?? Number.NEGATIVE_INFINITY)
@@ -218,7 +222,7 @@ export class Session {
     const heartbeat = this.#owner.nextHeartbeat()
     if (this.#sent.size < beatsKept) this.#sent.set(heartbeat.sequence, nowMs)
     this.#send({ heartbeat: heartbeat.message })
-    this.#timer = this.#env.clock.after(this.#options.heartbeatMs, () => this.heartbeat())
+    this.#timer = this.#env.clock.after(this.#pace.delayAfter(heartbeat.message), () => this.heartbeat())
   }
 
   leave(reason: StoreError): void {

@@ -13,9 +13,11 @@ const times = { tickMs: 25, heartbeatTicks: 2, electionTicks: 10, electionSpread
 async function formed(
   seed: number,
   ids: readonly string[] = ['m1', 'm2', 'm3'],
+  version = 2,
 ): Promise<{ cluster: Cluster; leader: Host }> {
   const cluster = new Cluster(ids, {}, seed)
   cluster.times = times
+  for (const host of cluster.hosts) host.options = { version, versionMax: version }
   await cluster.startAll()
   const leader = await cluster.untilLeader()
   await cluster.propose(leader, 'x')
@@ -54,9 +56,27 @@ describe('raft failover', () => {
     }
   })
 
+  it('sparse heartbeats do not slow the replacement of a paused leader, and survive a stall of 100 ms', async () => {
+    const gaps: number[] = []
+    for (let seed = 1; seed <= 40; seed++) {
+      const { cluster, leader } = await formed(seed, undefined, 3)
+      const { term } = leader.running.status()
+      cluster.pause(leader)
+      await cluster.run(100)
+      cluster.resume(leader)
+      await cluster.run(1000 + seed * 5)
+      expect(leader.running.status(), `seed ${seed}`).to.include({ role: 'leader', term })
+      cluster.pause(leader)
+      gaps.push(await gap(cluster, leader))
+    }
+    expect(Math.max(...gaps)).to.be.below(550)
+    // With a heartbeat every 50 ms, the mean is 306 ms.
+    expect(gaps.reduce((sum, ms) => sum + ms) / gaps.length).to.be.below(300)
+  })
+
   it('an idle cluster keeps its leader through a pause of the whole machine', async () => {
     for (let seed = 1; seed <= 10; seed++) {
-      const { cluster, leader } = await formed(seed)
+      const { cluster, leader } = await formed(seed, undefined, 2 + (seed % 2))
       const { term } = leader.running.status()
       const followers = ['m1', 'm2', 'm3'].map((id) => cluster.host(id)).filter((host) => host !== leader)
       for (const host of [leader, ...followers]) cluster.pause(host)

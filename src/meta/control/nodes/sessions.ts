@@ -222,7 +222,8 @@ export class Sessions {
     const answer = (): void => {
       if (this.#byNode.get(session.node) !== session) return
       const { idsEnd } = this.#events
-      const beat = { sequence: heartbeat.sequence, meta: this.#metaAddresses(), idsEnd }
+      const suspectAfterMs = this.#context.config.health.suspectMs
+      const beat = { sequence: heartbeat.sequence, meta: this.#metaAddresses(), idsEnd, suspectAfterMs }
       stream.send({ term: this.#context.fence, beat })
     }
     if (waits === undefined) answer()

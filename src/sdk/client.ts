@@ -8,6 +8,7 @@
 
 import { StoreError } from '../model/errors.ts'
 import { limits } from '../model/limits.ts'
+import type { WriteConcern } from '../model/states.ts'
 import type { Env } from '../ports/env.ts'
 import { createAccess } from './access/access.ts'
 import { createAdmin } from './admin/admin.ts'
@@ -71,6 +72,8 @@ export interface ClientOptions {
   readonly zone?: string | undefined
   /** Bounds the memory of chunks that are being gathered from streams (body/gather-budget.ts). Default: no bound. */
   readonly gatherBytes?: number | undefined
+  /** The write concern of objects and parts that name none. Default `quorum`. */
+  readonly write?: WriteConcern | undefined
 }
 
 /** Opens a client. Nothing is sent before the first call. Throws INVALID_ARGUMENT. */
@@ -111,7 +114,7 @@ export function createClient(env: Env, options: ClientOptions): Store {
   const deps = {
     traces: new Traces(env),
     upload,
-    commits: new Commits(upload),
+    commits: new Commits(upload, options.write),
     download: { ...shared, budget: new ByteBudget(downloadBytesMax), parts: new ByteBudget(partsBytesMax) },
   }
   const objects = new Objects(deps)

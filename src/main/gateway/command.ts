@@ -9,6 +9,7 @@ import type { GatewayFlags } from './settings.ts'
 export const gatewayDefaults: GatewayFlags = {
   listen: '127.0.0.1:7480',
   region: 'us-east-1',
+  write: 'quorum',
   workers: '1',
   accessLog: 'on',
   drain: '25s',
@@ -49,6 +50,7 @@ export function addGatewayCommand(program: Command, surroundings: Surroundings):
     )
     .option('--region <name>', 'region to report; requests may be signed for any', gatewayDefaults.region)
     .option('--zone <name>', 'read from replicas in this zone first')
+    .option('--write <all|quorum|one>', 'replicas that are synced before a write is answered', gatewayDefaults.write)
     .option('--workers <n>', 'processes that share the port', gatewayDefaults.workers)
     .option('--access-log <on|off>', 'write a JSON line on stderr for each request', gatewayDefaults.accessLog)
     .option('--admin-port <port|off>', 'port of /livez, /readyz and /metrics (default: the S3 port + 1000)')

@@ -82,11 +82,11 @@ async function listen(
   overrides: ServingOverrides,
   cleanups: Cleanup[],
 ): Promise<Omit<Serving, 'stop'>> {
-  const { connection, region, zone } = settings
+  const { connection, region, zone, write } = settings
   const env = await openEnv(settings, fields, cleanups)
   const store: Store = createClient(
     { ...env, log: overrides.log ?? env.log },
-    { meta: connection.meta, zone, gatherBytes },
+    { meta: connection.meta, zone, write, gatherBytes },
   )
   cleanups.push(() => store.close())
   const certificate = settings.tls && (await watchCertificate(settings.tls, env.log))

@@ -11,6 +11,7 @@ import type { WebCertificate } from '../../drivers/net/http-web.ts'
 import { adminPortOffset } from '../../model/address.ts'
 import { StoreError } from '../../model/errors.ts'
 import { quote } from '../../model/names.ts'
+import { type WriteConcern, writeConcerns } from '../../model/states.ts'
 import { type Connection, findConnection } from '../find-cluster.ts'
 
 const workersMax = 64
@@ -24,6 +25,7 @@ export interface GatewayFlags extends CommonOptions {
   readonly trustedProxy?: readonly string[]
   readonly region: string
   readonly zone?: string
+  readonly write: string
   readonly workers: string
   readonly accessLog: string
   readonly adminPort?: string
@@ -44,6 +46,7 @@ export interface ServingSettings {
   readonly trustedProxies: readonly string[]
   readonly region: string
   readonly zone?: string | undefined
+  readonly write?: WriteConcern | undefined
   readonly hasAccessLog: boolean
   /** Whether a client on this machine may read /metrics on the S3 port. */
   readonly showsMetrics: boolean
@@ -110,6 +113,8 @@ export function gatewaySettings(flags: GatewayFlags, environment: Environment): 
   if (!/^[\w-]{1,64}$/.test(region)) throw usage('region', region, 'use letters, digits and dashes')
   const hasAccessLog = parseBoolean(flags.accessLog)
   if (hasAccessLog === undefined) throw usage('access-log', flags.accessLog, 'use on or off')
+  const write = writeConcerns.find((concern) => concern === flags.write)
+  if (write === undefined) throw usage('write', flags.write, `use ${writeConcerns.join(', ')}`)
   const workers = numberOf('workers', flags.workers, 1, workersMax)
   const isRange = (text: string): boolean => parseRange(text) !== undefined
   const { adminPort, grpcListen } = flags
@@ -124,6 +129,7 @@ export function gatewaySettings(flags: GatewayFlags, environment: Environment): 
     trustedProxies: listOf('trusted-proxy', flags.trustedProxy, isRange, 'give an IP address or a CIDR range'),
     region,
     zone: flags.zone,
+    write,
     hasAccessLog,
     showsMetrics: workers === 1 && metricsTokenFile === undefined,
     drainMs: parseTime(flags.drain, '--drain'),

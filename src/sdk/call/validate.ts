@@ -66,7 +66,10 @@ export function checkAddress(address: unknown, what = 'the address'): asserts ad
 }
 
 /** Validates the write options shared by objects and chunks, and applies their defaults. */
-export function checkedWrite(options: Pick<PutOptions, 'replicas' | 'write'>): {
+export function checkedWrite(
+  options: Pick<PutOptions, 'replicas' | 'write'>,
+  fallback: PutOptions['write'] = 'quorum',
+): {
   copies: number
   concern: (typeof writeConcerns)[number]
 } {
@@ -74,7 +77,7 @@ export function checkedWrite(options: Pick<PutOptions, 'replicas' | 'write'>): {
   if (!Number.isInteger(copies) || copies < 1 || copies > limits.replicasMax) {
     refuse(`replicas ${copies} is out of range: use 1 to ${limits.replicasMax}`)
   }
-  const concern = options.write ?? 'quorum'
+  const concern = options.write ?? fallback
   if (!writeConcerns.includes(concern)) {
     refuse(`write ${JSON.stringify(concern)} is unknown: use ${writeConcerns.join(', ')}`)
   }

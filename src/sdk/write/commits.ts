@@ -10,6 +10,7 @@ import { toHex } from '../../base/bytes.ts'
 import { merged } from '../../base/merged.ts'
 import { asStoreError, type Outcome, type StoreError, withOutcome } from '../../model/errors.ts'
 import { limits } from '../../model/limits.ts'
+import type { WriteConcern } from '../../model/states.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import { closeUnread, holdBody, isInMemory, isReplayable } from './body.ts'
 import { present } from '../call/required-fields.ts'
@@ -107,9 +108,12 @@ export class Commits {
   /** Commits in progress, from their first byte to their reply. */
   #running = 0
   readonly #preflight: Preflight
+  /** The write concern of a put that names none. */
+  readonly #write: WriteConcern | undefined
 
-  constructor(deps: UploadDeps) {
+  constructor(deps: UploadDeps, write?: WriteConcern) {
     this.#deps = deps
+    this.#write = write
     this.#shared = new SharedCommits(deps, this.#slots)
     this.#nothing = uploadedNothing(deps.env)
     this.#preflight = new Preflight(deps.meta, deps.chunkBytes)
@@ -237,7 +241,7 @@ export class Commits {
               admit: (bytes) => this.#preflight.admit(operation, bytes, planned, call),
               sourced: (chunk) => slot.sourced(chunk),
               onProgress: put.onProgress,
-              ...checkedWrite(put),
+              ...checkedWrite(put, this.#write),
               ...call,
             },
             present(lease, 'lease'),
@@ -262,7 +266,8 @@ export class Commits {
     const put = this.#running > 1 && upload !== undefined ? this.#sharablePut(operations, upload) : undefined
     if (put !== undefined && upload !== undefined) {
       const { bucket, key } = put.put
-      const operation = (): holdfast.v1.ObjectOperation.$Properties => wireOperation(put, attempts.get(put))
+      const operation = (): holdfast.v1.ObjectOperation.$Properties =>
+        wireOperation(put, attempts.get(put), this.#write)
       const reply = await this.#shared.commit({ bucket, key, upload, call, operation, sent: () => tell('unknown') })
       if (reply !== undefined) return reply
       tell('definite')
@@ -272,7 +277,7 @@ export class Commits {
       const request = {
         commitId,
         lease: upload?.lease ?? 0,
-        operations: operations.map((operation) => wireOperation(operation, attempts.get(operation))),
+        operations: operations.map((operation) => wireOperation(operation, attempts.get(operation), this.#write)),
       }
       const release = await this.#slots.acquire(1, call.signal)
       tell('unknown')
@@ -315,10 +320,11 @@ function sum(counts: readonly (number | undefined)[], unknown: number): number {
 function wireOperation(
   operation: CommitOperation,
   attempt: Attempt | undefined,
+  write: WriteConcern | undefined,
 ): holdfast.v1.ObjectOperation.$Properties {
   if (!('put' in operation)) return removalOrCopyOf(operation)
   const { bucket, key, contentType, metadata } = operation.put
-  const { copies, concern } = checkedWrite(operation.put)
+  const { copies, concern } = checkedWrite(operation.put, write)
   const { size, etag, chunks, stagedPages } = present(attempt?.upload, 'upload').content()
   const put: holdfast.v1.PutObject.$Properties = {
     bucket,

@@ -5,7 +5,7 @@ import { nowMs, pause } from '../lib/figures.ts'
 import { ProcessWatch } from '../lib/watch.ts'
 import { type S3Peer, startPeer } from '../peers/s3-peers.ts'
 import { loopOver } from '../s3/cells.ts'
-import { bucketPath, Client, newObject, type StoredObject } from '../s3/client.ts'
+import { Client, newObject, type StoredObject } from '../s3/client.ts'
 import type { Connection } from '../s3/connection.ts'
 import { type BenchStore, type Figures, figuresOf, readSetSize, type Work } from './store.ts'
 
@@ -16,7 +16,7 @@ export async function startS3Peer(name: S3Peer, directory: string): Promise<Benc
   const store = await startPeer(name, directory)
   await pause(Math.max(0, startMs + (store.settleMs ?? 0) - nowMs()))
   const client = new Client(store)
-  await client.call('PUT', bucketPath)
+  await client.makeBucket()
   const readSets = new Map<number, StoredObject[]>()
   let putRuns = 0
 

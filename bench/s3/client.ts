@@ -1,6 +1,7 @@
 /** The benchmark's client of one bucket. It is the same for every store. */
 
 import { type IncomingMessage, request } from 'node:http'
+import { setTimeout as pause } from 'node:timers/promises'
 import { text } from 'node:stream/consumers'
 import type { S3Access } from '../peers/s3-store.ts'
 import { Connection } from './connection.ts'
@@ -36,8 +37,7 @@ export class Client {
   }
 
   /** Sends a request whose answer is XML or empty. Rejects unless the status is 200. */
-  async call(method: string, target: string, body = ''): Promise<string> {
-    const host = this.#endpoints[0] ?? ''
+  async call(method: string, target: string, body = '', host = this.#endpoints[0] ?? ''): Promise<string> {
     const headers = this.#signer.headers(method, host, target)
     const response = await new Promise<IncomingMessage>((resolve, reject) => {
       request(`http://${host}${target}`, { method, headers, signal: AbortSignal.timeout(120_000) }, resolve)
@@ -47,6 +47,19 @@ export class Client {
     const answer = await text(response)
     if (response.statusCode !== 200) throw new Error(`${method} ${target} answered ${response.statusCode}: ${answer}`)
     return answer
+  }
+
+  /** Creates the bucket, and waits until every endpoint knows it. Garage's nodes learn of it a moment later. */
+  async makeBucket(): Promise<void> {
+    await this.call('PUT', bucketPath)
+    for (const host of this.#endpoints) {
+      const isKnown = (): Promise<boolean> =>
+        this.call('HEAD', bucketPath, '', host).then(
+          () => true,
+          () => false,
+        )
+      for (let tries = 0; tries < 100 && !(await isKnown()); tries++) await pause(100)
+    }
   }
 
   /** Opens `count` connections for the duration of `work`. */

@@ -7,7 +7,7 @@ import { startGarage } from '../peers/garage.ts'
 import { isInstalled, s3Peers, startPeer } from '../peers/s3-peers.ts'
 import type { S3Store } from '../peers/s3-store.ts'
 import { type Cell, CellRunner, smallRequests } from './cells.ts'
-import { bucketPath, Client } from './client.ts'
+import { Client } from './client.ts'
 import { startHoldfast } from './holdfast.ts'
 import { type Run, showCells, showRun, showTargets } from './report.ts'
 
@@ -44,7 +44,7 @@ async function runTurn(name: StoreName, turn: Turn, plan: SpeedPlan, directory: 
   const store = await turn.start(directory)
   const client = new Client(store)
   await pause(Math.max(0, startMs + (store.settleMs ?? 0) - nowMs()))
-  await client.call('PUT', bucketPath)
+  await client.makeBucket()
   await smallRequests(client, 'warm', 16, plan.warmSeconds)
   const runner = new CellRunner(store)
   const runs: Run[] = []

@@ -1,6 +1,8 @@
+/** `holdfast s3 --write` sets how many replicas a write needs. */
+
 import { CreateMultipartUploadCommand, PutObjectCommand, UploadPartCommand } from '@aws-sdk/client-s3'
 import { expect } from 'chai'
-import { silentLog } from '../fakes/sinks.ts'
+import { silentLog } from '../../support/fakes/sinks.ts'
 import { useGateway } from '../../support/s3/gateway.ts'
 
 describe('the write concern of a gateway', () => {

@@ -1,3 +1,5 @@
+/** An idle storage node sends fewer heartbeats, but never so few that its leader suspects it. */
+
 import { expect } from 'chai'
 import { HeartbeatPace } from '../../../src/storage/heartbeat/heartbeat-pace.ts'
 

@@ -14,6 +14,8 @@ import type { ActivitySample } from './activity.ts'
 const afterIdleMs = 1500
 /** Long enough for the collections that V8 schedules 8 s after the first one. */
 const shrinkMs = 11_000
+/** Reading the resident size costs an idle process about as much as a heartbeat. */
+const recheckMs = 10_000
 /** More than the collections use, so load has returned. */
 const loadShare = 0.25
 /** A process that has grown by less since the last release is left alone. */
@@ -48,9 +50,13 @@ export function releaseWhenIdle(
 ): (sample: Pick<ActivitySample, 'cpuShare' | 'idleMs'>) => void {
   let releasedBytes = 0
   let endMs: number | undefined
+  let checkAtIdleMs = afterIdleMs
   return ({ cpuShare, idleMs }) => {
+    if (idleMs === 0) checkAtIdleMs = afterIdleMs
     if (endMs === undefined) {
-      if (idleMs < afterIdleMs || heap.residentBytes() < releasedBytes + growthBytes) return
+      if (idleMs < checkAtIdleMs) return
+      checkAtIdleMs = idleMs + recheckMs
+      if (heap.residentBytes() < releasedBytes + growthBytes) return
       endMs = nowMs() + shrinkMs
       dropBuffers()
       heap.preferSmall(true)

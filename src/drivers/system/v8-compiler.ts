@@ -6,6 +6,10 @@
  * (64 in flight) from 4,485 to 2,522 us in the first 6 s, and from 1,748 to 1,536 us after 30 s. Lower budgets gained
  * no more.
  *
+ * A new node starts with `late` and moves to `early` in steps, because a short burst ends before compilation pays off.
+ * With `early`, the compiler took half of the nodes' CPU time while a new cluster stored 5,000 small files. The steps
+ * stored them a quarter faster, and cost 10 to 15 % in the next 20 s of load.
+ *
  * A repair without client load uses `late`, because it ends before compilation pays off: the compiler took 3.0 of its
  * 10.1 CPU seconds. Two runs reached 449 and 476 MB/s with `late`, and 440 and 456 without.
  *
@@ -18,7 +22,9 @@ import type { MetricName } from '../../model/metrics.ts'
 export type CompileMode = 'early' | 'late'
 
 /** Bytecode that a function executes between V8's optimization checks. The default is 67,584. */
-const budgets: Readonly<Record<CompileMode, number>> = { early: 20_000, late: 200_000 }
+const budgets: Readonly<Record<CompileMode, number>> = { early: 20_000, late: 300_000 }
+/** A new node halves its budget after each such time of work. In one step, compiling would slow it for seconds. */
+const halvingMs = 8000
 const needsTuning = Number.parseInt(process.versions.node, 10) < 22
 /** A node is mostly copying if it moves at least this many bytes per sample and per client call. */
 const bulkBytesMin = 8 * 1024 * 1024
@@ -33,9 +39,19 @@ const ofCalls: readonly MetricName[] = ['holdfast_chunk_seconds', 'holdfast_meta
 const quietSamplesMax = 5
 
 /** Takes effect at each function's next optimization check. */
-function compile(when: CompileMode): void {
-  if (needsTuning) setFlagsFromString(`--interrupt-budget=${budgets[when]}`)
+function setBudget(budget: number): void {
+  if (needsTuning) setFlagsFromString(`--interrupt-budget=${budget}`)
 }
+
+/** The budget of a node that has been busy for `busyMs` in total. */
+export function budgetOf(mode: CompileMode, busyMs: number): number {
+  return Math.max(budgets[mode], Math.floor(budgets.late / 2 ** Math.floor(busyMs / halvingMs)))
+}
+
+/** True if a node in this process chooses the budget. */
+let isAdaptive = false
+/** A flag that changes before `tuneV8` would make V8 reject the code cache. */
+let isTuned = false
 
 /** Sets the V8 flags that every Holdfast process uses. */
 export function tuneV8(): void {
@@ -43,7 +59,8 @@ export function tuneV8(): void {
   // by 14 to 16 % over all processes (for example 1,438 to 1,202 us); gets and large objects were unchanged.
   // --v8-pool-size=1 and --single-threaded-gc gained less or nothing.
   setFlagsFromString('--no-parallel-scavenge')
-  compile('early')
+  if (!isAdaptive) setBudget(budgets.early)
+  isTuned = true
 }
 
 /** Returns a function, to be called at regular intervals, that picks the mode from the change in metric totals. */
@@ -65,13 +82,20 @@ export function followWork(total: (name: MetricName) => number): () => CompileMo
 export function adaptCompileMode(total: (name: MetricName) => number): (isIdle: boolean) => void {
   if (!needsTuning) return () => undefined
   const sample = followWork(total)
-  let current: CompileMode = 'early'
+  isAdaptive = true
+  let current = 0
+  let lastMs = performance.now()
+  let busyMs = 0
   let wasIdle = false
   return (isIdle) => {
     if (isIdle !== wasIdle) setFlagsFromString(isIdle ? '--no-turbofan' : '--turbofan')
     wasIdle = isIdle
-    const when = sample()
-    if (when !== current) compile(when)
-    current = when
+    const nowMs = performance.now()
+    if (!isIdle) busyMs += nowMs - lastMs
+    lastMs = nowMs
+    const budget = budgetOf(sample(), busyMs)
+    if (budget === current || !isTuned) return
+    setBudget(budget)
+    current = budget
   }
 }

@@ -75,7 +75,8 @@ export class ClusterWatch {
     for (;;) {
       await sleep(clock, checkMs, signal)
       try {
-        await this.#store.admin.meta.ls({ timeoutMs: checkMs, signal })
+        // The cheapest call that only a leader answers.
+        await this.#store.admin.version.status({ timeoutMs: checkMs, signal })
         this.#reachedMs = clock.monotonicMs()
       } catch (error) {
         this.#reason = asStoreError(error, 'reach the cluster').message

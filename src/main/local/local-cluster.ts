@@ -17,8 +17,8 @@ import { securityEntry } from './secure.ts'
 import { followMembers, metaArguments, storageArguments, type UpPlan } from './up-plan.ts'
 
 const stopMs = 10_000
-/** Interval between membership checks. */
-const followMs = 2_000
+/** Interval between membership checks. Each costs the leader a full status, and a removal is noticed without them. */
+const followMs = 15_000
 /** A meta node that exits may have been removed. The leader confirms that within this time. */
 export const verdictMs = 5_000
 
@@ -111,7 +111,7 @@ export class LocalCluster {
       if (members !== undefined && !signal.aborted) this.setMembers(members)
     }
     while (!signal.aborted) {
-      await this.#refreshMembers(followMs)
+      await this.#refreshMembers(verdictMs)
       await new Promise<void>((resolve) => {
         const timer = setTimeout(done, followMs)
         function done(): void {

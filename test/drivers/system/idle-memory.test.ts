@@ -28,7 +28,7 @@ describe('memory of an idle process', () => {
     expect(run(60, 0)).to.equal('drop,small,collect,fast')
     expect(run(5, 1) + run(60, 0)).to.equal('')
     mebibytes = 150
-    expect(run(3, 0)).to.equal('drop,small,collect')
+    expect(run(10, 0)).to.equal('drop,small,collect')
     expect(run(1, 1)).to.equal('fast')
     expect(run(3, 0)).to.equal('drop,small,collect')
   })

@@ -1,8 +1,8 @@
-/** V8 is told to compile late only while a node copies much data and has little client traffic. */
+/** V8 is told to compile late only in a new node, and while a node copies much data with little client traffic. */
 
 import { expect } from 'chai'
 import { createTextMetrics } from '../../../src/drivers/telemetry/metrics-text.ts'
-import { type CompileMode, followWork } from '../../../src/drivers/system/v8-compiler.ts'
+import { budgetOf, type CompileMode, followWork } from '../../../src/drivers/system/v8-compiler.ts'
 
 const MiB = 1024 * 1024
 
@@ -25,6 +25,12 @@ describe('when V8 compiles', () => {
   it('is late during a repair, also between its commits, and early again soon after it', () => {
     const quiet = Array.from({ length: 5 }, (): [number, number] => [0, 0])
     expect(said([40, 0], [0, 1], [40, 1], ...quiet).join()).to.equal('late,late,late,late,late,late,late,early')
+  })
+
+  it('moves from late to early in steps during the first half minute of work', () => {
+    const budgets = [0, 7, 8, 16, 24, 32, 1e7].map((seconds) => budgetOf('early', seconds * 1000))
+    expect(budgets).to.deep.equal([300_000, 300_000, 150_000, 75_000, 37_500, 20_000, 20_000])
+    expect(budgetOf('late', 1e10)).to.equal(300_000)
   })
 
   it('is early as soon as clients come', () => {

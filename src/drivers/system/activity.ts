@@ -1,8 +1,10 @@
 /** One timer for everything that samples this process. It slows down while the process is idle. */
 
 const busySampleMs = 100
-/** The time over which CPU use is measured, and the interval of an idle process's samples. */
+/** The time over which CPU use is measured, and the first interval of an idle process's samples. */
 const windowMs = 1000
+/** The interval grows to this while the process stays idle. New load is noticed that much later. */
+const idleSampleMaxMs = 3000
 /** A process is idle below this share of one core. */
 const idleShare = 0.05
 
@@ -22,14 +24,14 @@ function cpuMs(): number {
   return (user + system) / 1000
 }
 
-/** Calls `onSample` ten times a second, or once a second in an idle process. Does not keep the process alive. */
+/** Calls `onSample` ten times a second, or every 1 to 3 s in an idle process. Does not keep the process alive. */
 export function watchActivity(onSample: (sample: ActivitySample) => void): void {
   if (listeners.push(onSample) > 1) return
   let window = { startMs: performance.now(), cpuMs: cpuMs() }
   let cpuShare = 1
   let idleMs = 0
   const wait = (): void => {
-    const waitMs = idleMs > 0 ? windowMs : busySampleMs
+    const waitMs = idleMs > 0 ? Math.min(idleSampleMaxMs, Math.max(windowMs, idleMs / 2)) : busySampleMs
     setTimeout(sample, waitMs, performance.now() + waitMs).unref()
   }
   const sample = (dueMs: number): void => {

@@ -243,8 +243,10 @@ class RaftHost implements RaftReplicator {
     this.#ticks += count
     if (this.#ticks < housekeepingTicks) return
     this.#ticks %= housekeepingTicks
-    running.transport.keep(running.others())
-    this.#quorumLacksSpace = quorumLacksSpace(this.status().peers)
+    const others = running.others()
+    running.transport.keep(others)
+    const isAnyLow = this.#space.low || others.some((id) => running.transport.infoOf(id)?.lowSpace === true)
+    this.#quorumLacksSpace = isAnyLow && quorumLacksSpace(this.status().peers)
     const { lastIndex } = running.core.view
     if (lastIndex === this.#spaceCheck.index && ++this.#spaceCheck.skipped < idleSpaceRounds) return
     this.#spaceCheck = { index: lastIndex, skipped: 0 }

@@ -200,7 +200,8 @@ export class Disk implements DiskEngine {
   status(): DiskStatus {
     const { space, ledger } = this.#parts
     this.#gate.evaluate()
-    if (space.stale && !this.#gate.closing && this.#gate.failure === undefined) space.refresh().catch(() => undefined)
+    const isOpen = !this.#gate.closing && this.#gate.failure === undefined
+    if (isOpen && space.staleForReport) space.refresh().catch(() => undefined)
     return {
       state: this.#gate.state,
       reason: this.#gate.reason || this.#budget.whyRefused,

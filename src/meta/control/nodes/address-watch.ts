@@ -16,7 +16,7 @@ import { Alarm, type LeaderContext } from '../runtime/leader-context.ts'
 import type { Topology } from './topology.ts'
 
 const probeTimeoutMs = 3000
-const intervalMs = 15_000
+const intervalMs = 60_000
 /** The interval after a failed probe. */
 const retryMs = 1000
 /** Changes within this time are judged together, because every node attaches to a new leader at once. */

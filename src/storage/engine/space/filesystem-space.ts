@@ -7,6 +7,8 @@ import type { Clock } from '../../../ports/clock.ts'
 import type { ExtentFiles } from '../../../ports/extents.ts'
 
 const freshMs = 1000
+/** A report tolerates an older figure than a write does. The query is a third of an idle node's work. */
+const reportMs = 5000
 
 export class FilesystemSpace {
   readonly #extents: ExtentFiles
@@ -38,6 +40,10 @@ export class FilesystemSpace {
 
   get stale(): boolean {
     return this.#clock.monotonicMs() - this.#seenMs > freshMs
+  }
+
+  get staleForReport(): boolean {
+    return this.#clock.monotonicMs() - this.#seenMs > reportMs
   }
 
   /** Concurrent callers share one query. */

@@ -58,7 +58,7 @@ const heartbeatOption = duration(
   '500ms',
   50,
   60 * secondMs,
-  'heartbeat interval of storage nodes; up to twice as long when idle',
+  'heartbeat interval of storage nodes; up to three times as long when idle',
 )
 
 function file(name: string, doc: string): ConfigOption {

@@ -1,12 +1,12 @@
 /**
- * The time until a storage node's next heartbeat. An idle node sends half as many, because they are most of its CPU time.
+ * The time until a storage node's next heartbeat. An idle node sends a third as many, because they are most of its CPU time.
  * The leader's timeouts run from the last heartbeat, so it notices a failure no later.
  */
 
 import type { holdfast } from '../../wire/messages.ts'
 
-/** A timeout must span this many intervals. */
-const beatsPerTimeout = 3
+/** A timeout must span this many intervals. The stream loses no heartbeat, so this only allows for a late one. */
+const beatsPerTimeout = 2
 /** The first idle heartbeats keep the usual interval, because the leader follows the end of a load with them. */
 const idleBeatsMin = 4
 
@@ -29,7 +29,7 @@ export class HeartbeatPace {
       liveBytes === this.#liveBytes && !inflightBytes && !clients?.puts && !clients?.gets && !clients?.failures
     this.#liveBytes = liveBytes
     this.#idleBeats = isIdle ? this.#idleBeats + 1 : 0
-    const idleMs = 2 * this.#heartbeatMs
+    const idleMs = 3 * this.#heartbeatMs
     const isAllowed = beatsPerTimeout * idleMs <= Math.min(this.suspectAfterMs, this.#metaSilenceMs)
     return isAllowed && this.#idleBeats > idleBeatsMin ? idleMs : this.#heartbeatMs
   }

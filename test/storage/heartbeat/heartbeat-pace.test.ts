@@ -12,8 +12,8 @@ function paceOf(suspectAfterMs: number, metaSilenceMs = 5000) {
 }
 
 describe('the interval of storage heartbeats', () => {
-  it('doubles on an idle node, and returns with clients or changed disks', () => {
-    expect(paceOf(3000).delays).to.deep.equal([500, 500, 500, 500, 500, 1000, 1000])
+  it('triples on an idle node, and returns with clients or changed disks', () => {
+    expect(paceOf(3000).delays).to.deep.equal([500, 500, 500, 500, 500, 1500, 1500])
     for (const change of [{ clients: { gets: 1 } }, { inflightBytes: 1 }, { disks: [{ liveBytes: 11 }] }]) {
       expect(paceOf(3000).pace.delayAfter({ ...idle, ...change })).to.equal(500)
     }

@@ -61,6 +61,7 @@ export function handleHeartbeat(state: RaftState, message: Heartbeat): void {
   follow(state, message.from)
   // The leader caps commit at this node's match index, but that may predate a loss of the log's tail.
   state.log.commitTo(Math.min(message.commit, state.log.lastIndex))
+  if (message.oneWay === true) return
   const { from: to, context } = message
   state.emit({ kind: 'heartbeatReply', from: state.id, to, term: state.term, context }, false)
 }

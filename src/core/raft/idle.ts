@@ -5,6 +5,9 @@
  * The interval doubles up to twice. For the second, sparse step, followers draw their election timeout from the upper
  * half of its range. They know that the step may come because the first one has widened the gap between heartbeats.
  *
+ * Every second sparse heartbeat is one-way: followers do not reply, and the leader counts them as having replied.
+ * An isolated leader therefore steps down one interval later. No read or lease rests on such a heartbeat.
+ *
  * Invariant: no election timeout exceeds its usual maximum, and it runs from the last heartbeat.
  */
 
@@ -51,6 +54,16 @@ export function heartbeatInterval(state: RaftState): number {
   if (!isSparse(state)) return isIdle(state) ? idleTicks : heartbeatTicks
   const longest = currentTimeout(state, electionTicks) - Math.ceil(electionTicks / 2)
   return Math.max(idleTicks, Math.min(2 * idleTicks, longest))
+}
+
+/** True if the heartbeat that is due needs no reply. Every member must be up to date and have answered the last one. */
+export function mayBeOneWay(state: RaftState): boolean {
+  const { sentOneWay, leaseReads, reads, log, heartbeatElapsed } = state
+  if (sentOneWay || leaseReads || reads.inFlight > 0 || !isSparse(state)) return false
+  for (const { silence, match, departing } of state.progress.values()) {
+    if (silence > heartbeatElapsed || match !== log.lastIndex || departing !== 0) return false
+  }
+  return true
 }
 
 /** Tells the adaptive timeout when the next message of `id` is due. */

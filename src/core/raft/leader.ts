@@ -9,7 +9,7 @@
 
 import { emptyBytes } from '../../base/bytes.ts'
 import type { NodeId } from '../../model/ids.ts'
-import { currentTimeout, expectHeartbeat, heartbeatInterval } from './idle.ts'
+import { currentTimeout, expectHeartbeat, heartbeatInterval, mayBeOneWay } from './idle.ts'
 import type { AppendReply, HeartbeatReply, ReadIndexRequest } from './messages.ts'
 import { hasQuorum, quorumIndex } from './membership/quorum.ts'
 import { trackRemovalNotice, settleConfig, tickDepartures, tickRemoved } from './membership/reconfigure.ts'
@@ -105,6 +105,7 @@ export function handleReadRequest(state: RaftState, request: ReadIndexRequest): 
 function broadcastHeartbeat(state: RaftState, only?: ReadonlySet<NodeId>): void {
   state.heartbeatGap = only === undefined ? state.heartbeatElapsed : 0
   if (only === undefined) state.heartbeatElapsed = 0
+  state.sentOneWay = false
   const { id: from, term } = state
   if (state.leaseReads) state.lease.sent(state.reads.newRound())
   const context = state.leaseReads ? state.reads.newest : state.reads.context
@@ -113,6 +114,18 @@ function broadcastHeartbeat(state: RaftState, only?: ReadonlySet<NodeId>): void 
     const commit = Math.min(progress.match, state.log.commit)
     state.emit({ kind: 'heartbeat', from, to, term, commit, context }, false)
     trackRemovalNotice(state, to, progress, false)
+  }
+}
+
+function broadcastOneWay(state: RaftState): void {
+  state.heartbeatGap = state.heartbeatElapsed
+  state.heartbeatElapsed = 0
+  state.sentOneWay = true
+  const { id: from, term, log } = state
+  for (const [to, progress] of state.progress) {
+    state.emit({ kind: 'heartbeat', from, to, term, commit: log.commit, context: 0, oneWay: true }, false)
+    progress.heard()
+    expectHeartbeat(state, to)
   }
 }
 
@@ -165,5 +178,7 @@ export function tickLeader(state: RaftState): void {
   tickDisk(state)
   considerSolo(state, 1)
   tickDepartures(state)
-  if (++state.heartbeatElapsed >= heartbeatInterval(state)) broadcastHeartbeat(state)
+  if (++state.heartbeatElapsed < heartbeatInterval(state)) return
+  if (mayBeOneWay(state)) broadcastOneWay(state)
+  else broadcastHeartbeat(state)
 }

@@ -77,6 +77,8 @@ export interface Heartbeat extends Envelope {
   readonly commit: number
   /** Newest read batch; the reply confirms it and all older ones. */
   readonly context: number
+  /** The leader expects no reply (idle.ts). */
+  readonly oneWay?: true
 }
 
 export interface HeartbeatReply extends Envelope {
@@ -192,9 +194,13 @@ const body = union({
   timeoutNow: { tag: 8, body: struct({ term: uint, lastIndex: uint, lastTerm: uint }) },
   readIndex: { tag: 9, body: struct({ term: uint, context: uint }) },
   readIndexReply: { tag: 10, body: struct({ term: uint, context: uint, index: uint }) },
+  oneWayHeartbeat: { tag: 11, body: struct({ term: uint, commit: uint }) },
 })
 
 export function encodeMessage(message: Message): Uint8Array {
+  if (message.kind === 'heartbeat' && message.oneWay === true) {
+    return encode(body, { kind: 'oneWayHeartbeat', term: message.term, commit: message.commit })
+  }
   return encode(body, message)
 }
 
@@ -232,6 +238,9 @@ const viewBytesMax = 64 * 1024
 export function decodeMessage(encoded: Uint8Array, from: NodeId, to: NodeId): Message {
   const value = decode(body, encoded)
   if (value.term > termMax) throw new SchemaError('the term is out of bounds')
+  if (value.kind === 'oneWayHeartbeat') {
+    return { kind: 'heartbeat', from, to, term: value.term, commit: value.commit, context: 0, oneWay: true }
+  }
   if (value.kind === 'append') {
     checkEntries(value.prevIndex, value.prevTerm, value.term, value.entries)
     if (encoded.length <= viewBytesMax) return addressed(value, from, to)
@@ -244,9 +253,11 @@ export function decodeMessage(encoded: Uint8Array, from: NodeId, to: NodeId): Me
   return addressed(value, from, to)
 }
 
+type Unaddressed = Exclude<TypeOf<typeof body>, { kind: 'oneWayHeartbeat' }>
+
 /** Adds the addresses in place, because a copy costs as much as the decoding. */
-function addressed(value: TypeOf<typeof body>, from: NodeId, to: NodeId): Message {
-  const message = value as TypeOf<typeof body> & { from: NodeId; to: NodeId }
+function addressed(value: Unaddressed, from: NodeId, to: NodeId): Message {
+  const message = value as Unaddressed & { from: NodeId; to: NodeId }
   message.from = from
   message.to = to
   return message

@@ -67,6 +67,8 @@ export class RaftState {
   heartbeatElapsed = 0
   /** Ticks between the last two heartbeats that were sent or received. */
   heartbeatGap = 0
+  /** The leader's last heartbeat asked for no reply. */
+  sentOneWay = false
   /** The last index at the previous tick, and the ticks for which it has not changed. */
   idleIndex = 0
   idleElapsed = 0

@@ -74,6 +74,16 @@ describe('raft failover', () => {
     expect(gaps.reduce((sum, ms) => sum + ms) / gaps.length).to.be.below(300)
   })
 
+  it('an idle leader that gets no replies steps down, although half of its heartbeats ask for none', async () => {
+    for (let seed = 1; seed <= 20; seed++) {
+      const { cluster, leader } = await formed(seed, undefined, 3)
+      await cluster.run(1000 + seed * 20)
+      for (const host of cluster.hosts) cluster.net.cut(host.process, leader.process)
+      await cluster.run(900)
+      expect(leader.running.status().role, `seed ${seed}`).to.not.equal('leader')
+    }
+  })
+
   it('an idle cluster keeps its leader through a pause of the whole machine', async () => {
     for (let seed = 1; seed <= 10; seed++) {
       const { cluster, leader } = await formed(seed, undefined, 2 + (seed % 2))

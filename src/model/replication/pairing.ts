@@ -1,0 +1,69 @@
+/** The pairing of two buckets in different clusters (docs/RULES.md, rule 23). It needs cluster version 3. */
+
+import type { Side } from './sequence.ts'
+
+/** Clients write to a `primary`. Under the pairing's prefix, a `replica` accepts only imports. Stored by position. */
+export const bucketRoles = ['primary', 'replica'] as const
+export type BucketRole = (typeof bucketRoles)[number]
+
+export interface PairingTerms {
+  /** 32 hex digits, the same on both sides. */
+  readonly id: string
+  /** 0 in the cluster that has the replication rule. */
+  readonly side: Side
+  readonly role: BucketRole
+  readonly prefix: string
+  /** Both sides are primaries. */
+  readonly twoWay: boolean
+  /** Names the other bucket in messages. */
+  readonly peer: string
+}
+
+export interface Promotion {
+  readonly atMs: number
+  /** The pairing's `completeToMs` at the promotion. */
+  readonly completeToMs: number
+  /** The position of this bucket's feed at the promotion. */
+  readonly cursor: string
+  /** True if the former primary was not drained first. */
+  readonly forced: boolean
+}
+
+export interface Pairing extends PairingTerms {
+  /** The number of failovers that this side knows of. */
+  readonly failovers: number
+  /** This bucket has every change that the peer committed before this time of the peer. 0 until the first copy ends. */
+  readonly completeToMs: number
+  /** The latest promotion. A demotion removes it. */
+  readonly promotion?: Promotion | undefined
+}
+
+/** A version or delete marker, with all that two sides compare. */
+export interface ReplicaVersion {
+  readonly key: string
+  /** `null` for the null version, also in a bucket that never had versioning. */
+  readonly versionId: string
+  readonly sequence: number
+  /** The sequence of the latest change of its tags or lock since the pairing. 0 if there was none. */
+  readonly updated: number
+  readonly isDeleteMarker: boolean
+  readonly size: number
+  /** The native etag, which the cluster computed from the stored bytes. */
+  readonly etag: string
+  readonly s3Etag: string
+  readonly isEncrypted: boolean
+  readonly modifiedMs: number
+}
+
+/**
+ * `applied`: the bucket changed. `present`: it already had that state. `superseded`: it has a newer null version, or newer
+ * attributes. `absent`: the version to update or remove is not there.
+ */
+export const importOutcomes = ['applied', 'present', 'superseded', 'absent'] as const
+export type ImportOutcome = (typeof importOutcomes)[number]
+
+export interface Imported {
+  readonly outcome: ImportOutcome
+  /** The key's latest version or marker before the import. */
+  readonly latest?: { readonly sequence: number; readonly versionId: string } | undefined
+}

@@ -1,0 +1,42 @@
+/** What the functions that copy and compare versions work on. */
+
+import type { Imported, ReplicaVersion } from '../../model/replication/pairing.ts'
+import type { ImportOptions, ImportSession } from '../../sdk/api/replication/replica-types.ts'
+import type { Store } from '../../sdk/api/types.ts'
+
+/** A bucket in one of the two clusters. */
+export interface Site {
+  readonly store: Store
+  readonly bucket: string
+}
+
+/** One direction of a rule. */
+export interface Link {
+  readonly source: Site
+  readonly destination: Site
+  readonly session: ImportSession
+  /** Resolves when the rule's rate allows that many more bytes. */
+  throttle(bytes: number): Promise<void>
+  readonly signal: AbortSignal
+}
+
+export interface CopyOptions extends Pick<ImportOptions, 'replace'> {
+  /** Changes the attributes of a version that the destination has, and creates none. */
+  readonly updateOnly?: boolean | undefined
+}
+
+/** `gone`: the source no longer has the version. */
+export type Copied = { readonly outcome: 'gone' } | (Imported & { readonly version: ReplicaVersion })
+
+/**
+ * `missing`: only the source has the version id. `extra`: only the destination has it. `content`: both have it, with
+ * another sequence, size or checksum. `attributes`: only `updated` differs. `equal`: nothing differs.
+ */
+export type Comparison =
+  | { readonly kind: 'missing'; readonly source: ReplicaVersion; readonly destination?: undefined }
+  | { readonly kind: 'extra'; readonly source?: undefined; readonly destination: ReplicaVersion }
+  | {
+      readonly kind: 'content' | 'attributes' | 'equal'
+      readonly source: ReplicaVersion
+      readonly destination: ReplicaVersion
+    }

@@ -1,0 +1,38 @@
+/** What the replicator gives to the code that runs one job. */
+
+import type { Env } from '../../ports/env.ts'
+import type { Job, JobSave } from '../../sdk/api/replication/job-types.ts'
+import type { Store } from '../../sdk/api/types.ts'
+
+export type JobEnv = Pick<Env, 'clock' | 'entropy' | 'log' | 'metrics'>
+
+export interface JobRun {
+  readonly env: JobEnv
+  /** The cluster that stores the job. */
+  readonly store: Store
+  /** The job as it was when this run got its lease. */
+  readonly job: Job
+  readonly secret: string | undefined
+  readonly generation: number
+  /** Aborts when the lease is lost, an operator changes or removes the job, or the replicator stops. */
+  readonly signal: AbortSignal
+  /** Saves run one at a time, in the order of the calls. */
+  save(save: JobSave): Promise<Job>
+}
+
+/**
+ * Runs until the signal aborts. The replicator renews the lease meanwhile, and does not run a paused job. After a return or an
+ * error it starts a new run with a new generation: at once after a return, and with backoff after an error. It stores the
+ * error in the job's flows, where the runner's next save of `flows` clears it.
+ */
+export type JobRunner = (run: JobRun) => Promise<void>
+
+/** How to reach the other cluster of a replication rule. It is the job's secret, as JSON. */
+export interface Remote {
+  readonly meta: readonly string[]
+  /** PEM text, so that a replicator needs no file. */
+  readonly ca?: string | undefined
+  readonly credentials?: { readonly accessKeyId: string; readonly secretAccessKey: string } | undefined
+}
+
+export type OpenRemote = (remote: Remote) => Promise<Store>

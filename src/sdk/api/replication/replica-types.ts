@@ -1,0 +1,96 @@
+/** The types of `store.replica`: the calls with which a replicator writes another cluster's versions into a bucket. */
+
+import type { Digests, ObjectAttributes } from '../../../model/objects/attributes.ts'
+import type { Imported, Pairing, PairingTerms, ReplicaVersion } from '../../../model/replication/pairing.ts'
+import type { CallLimits } from '../call-limits.ts'
+import type { ObjectHead } from '../object-types.ts'
+import type { Body } from '../put-types.ts'
+
+export type * from '../../../model/replication/pairing.ts'
+
+export interface VersionName {
+  readonly key: string
+  /** `null` for the null version. */
+  readonly versionId: string
+}
+
+export interface ImportOptions extends CallLimits {
+  /**
+   * What to do if the bucket has another null version, or other content under the version id. `older` (default) replaces a
+   * null version with a lower sequence. `never` replaces nothing, and gives CONFLICT. `always` replaces either.
+   */
+  readonly replace?: 'older' | 'never' | 'always' | undefined
+}
+
+/** A version with content. Owners and ACLs name the users of one cluster, so they are not copied. */
+export interface ImportedObject
+  extends Pick<ObjectHead, 'contentType' | 'metadata'>,
+    Pick<ObjectAttributes, 'headers' | 'tags' | 'retention' | 'legalHold'>,
+    Pick<Digests, 'checksum'> {
+  readonly version: ReplicaVersion
+}
+
+export interface ImportedPart extends Digests {
+  readonly size: number
+  readonly body: Body
+}
+
+/** Writes to a paired bucket. Once a newer session is open or the role changed, every call gives FENCED. */
+export interface ImportSession {
+  readonly pairing: Pairing
+  put(object: ImportedObject, body: Body, options?: ImportOptions): Promise<Imported>
+  /** For an object that a multipart upload made. It keeps the parts' boundaries. */
+  putParts(object: ImportedObject, parts: AsyncIterable<ImportedPart>, options?: ImportOptions): Promise<Imported>
+  putMarker(version: ReplicaVersion, options?: ImportOptions): Promise<Imported>
+  /** Sets the tags and lock of the version with the same sequence, unless its own `updated` is as high. */
+  update(object: ImportedObject, options?: ImportOptions): Promise<Imported>
+  /** Removes a version permanently, unless its sequence is above `sequence`. */
+  remove(version: VersionName & { readonly sequence: number }, options?: CallLimits): Promise<Imported>
+  /** Raises the pairing's `completeToMs`. */
+  reportComplete(completeToMs: number, options?: CallLimits): Promise<void>
+}
+
+export interface SessionOptions extends CallLimits {
+  readonly id: string
+  /** The generation of the job's lease. FENCED if the bucket has seen a higher one. */
+  readonly generation: number
+  /**
+   * Imports the writes that a former primary never sent. Each gets a version id, and leaves the key's current state as it
+   * is. The feed shows them as local changes, so that they reach the former primary in their new form.
+   */
+  readonly stranded?: boolean | undefined
+}
+
+export interface ReplicaListOptions extends CallLimits {
+  readonly prefix?: string | undefined
+  /** Only keys after this one. */
+  readonly after?: string | undefined
+}
+
+export interface Replica {
+  /** Undefined if the bucket is not paired. */
+  pairing(bucket: string, options?: CallLimits): Promise<Pairing | undefined>
+  /** Also switches the bucket's feed on. ALREADY_EXISTS if the bucket has a pairing with another id. */
+  pair(bucket: string, terms: PairingTerms, options?: CallLimits): Promise<Pairing>
+  /** Makes the bucket an ordinary one. With `id`, it leaves another pairing alone. */
+  unpair(bucket: string, options?: CallLimits & { readonly id?: string | undefined }): Promise<void>
+  /** Makes a replica the primary, and counts a failover. It changes nothing in a primary. */
+  promote(
+    bucket: string,
+    options: CallLimits & { readonly id: string; readonly forced: boolean },
+  ): Promise<Pairing>
+  /**
+   * Sets the role without a promotion, and raises `failovers` to the given number. CONDITION_FAILED if the bucket's
+   * `failovers` is higher, so that a late call cannot undo a promotion. FENCED if it has seen a higher generation.
+   */
+  setRole(
+    bucket: string,
+    options: CallLimits & Pick<Pairing, 'id' | 'role' | 'failovers'> & { readonly generation: number },
+  ): Promise<Pairing>
+  /** Fences all earlier sessions. A one-way primary refuses with the reason `promoted`, unless `stranded` is set. */
+  open(bucket: string, options: SessionOptions): Promise<ImportSession>
+  /** Undefined if the bucket has no such version or marker. */
+  version(bucket: string, name: VersionName, options?: CallLimits): Promise<ReplicaVersion | undefined>
+  /** All versions and markers: keys in byte order, and the highest sequence of each key first. */
+  versions(bucket: string, options?: ReplicaListOptions): AsyncGenerator<ReplicaVersion, void, void>
+}

@@ -51,14 +51,15 @@ export const layers: Readonly<Record<string, Layer>> = {
     ],
   },
   sim: { folders: [...ground, 'config/types.ts', 'meta', 'storage', 'sdk'], packages: [] },
-  drills: { folders: ['base', 'model', 'ports', 'core', 'sdk'], packages: [] },
+  replication: { folders: [...ground, 'sdk', 'telemetry'], packages: [] },
+  drills: { folders: ['base', 'model', 'ports', 'core', 'sdk', 'replication'], packages: [] },
   gateway: { folders: [...ground, 'sdk', 'telemetry'], packages: ['node:*', '@fastify/busboy'] },
   console: {
     folders: ['base', 'model', 'ports', 'sdk', 'drills', 'cli', 'core/s3/signature/presign.ts'],
     packages: ['node:*'],
   },
   cli: {
-    folders: ['base', 'model', 'ports', 'config', 'sdk', 'drills', 'core/s3/signature/presign.ts'],
+    folders: ['base', 'model', 'ports', 'config', 'sdk', 'replication', 'drills', 'core/s3/signature/presign.ts'],
     packages: ['node:*', 'commander', 'string-width'],
   },
   // Browser code may import only the types of the server's protocol.
@@ -91,6 +92,7 @@ export const layers: Readonly<Record<string, Layer>> = {
       'cli',
       'console',
       'gateway',
+      'replication',
     ],
     packages: ['node:*', 'commander'],
   },

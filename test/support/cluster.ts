@@ -41,6 +41,8 @@ export interface ClusterOptions {
   readonly zones?: number
   /** Puts a proxy in front of every meta node: `cluster.links`. */
   readonly links?: boolean
+  /** Puts a proxy of the caller in front of every node that listens on `port`. Resolves to the port that others use. */
+  readonly front?: (port: number, cluster: TestCluster) => Promise<number>
   /** The command line of the build to start with; this one by default. */
   readonly build?: string
   /** Environment of every node. */
@@ -156,10 +158,11 @@ export class TestCluster {
     return cluster
   }
 
-  /** A free place for a meta node, behind a proxy when the cluster has links. */
-  async #place(id: string): Promise<{ id: string; listen: string; address: string }> {
+  /** A free place for a node, behind its proxy if it has one. */
+  async #place(id: string, kind: TestNode['kind'] = 'meta'): Promise<{ id: string; listen: string; address: string }> {
     const port = await freePort()
-    const seen = this.#links === undefined ? port : await this.#links.add(id, port)
+    const links = kind === 'meta' ? this.#links : undefined
+    const seen = (await (links?.add(id, port) ?? this.#options.front?.(port, this))) ?? port
     return { id, listen: `127.0.0.1:${port}`, address: `127.0.0.1:${seen}` }
   }
 
@@ -209,16 +212,17 @@ export class TestCluster {
 
   async #makeStorage(i: number): Promise<void> {
     const id = `s${i + 1}`
-    const address = `127.0.0.1:${await freePort()}`
+    const { listen, address } = await this.#place(id, 'storage')
     const directory = this.#options.directories?.[id] ?? join(this.directory, id)
     const zone = `z${(i % (this.#options.zones ?? 2)) + 1}`
-    const place = ['--id', id, '--listen', address, '--disk', directory, '--zone', zone]
+    const place = ['--id', id, '--listen', listen, '--disk', directory, '--zone', zone]
+    if (address !== listen) place.push('--advertise', address)
     place.push(...(await this.#securityFlags('storage', id)))
     this.nodes.push({
       id,
       kind: 'storage',
       address,
-      listen: address,
+      listen,
       directory,
       args: ['storage', ...place, '--meta', this.meta.join(','), ...(this.#options.storageFlags ?? [])],
       build: this.#options.build ?? cliPath,

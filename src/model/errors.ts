@@ -91,6 +91,10 @@ export const errorReasons = [
   'public-blocked',
   'malformed-policy',
   'no-master-key',
+  'read-only',
+  'not-paired',
+  'promoted',
+  'import-fenced',
 ] as const
 export type ErrorReason = (typeof errorReasons)[number]
 

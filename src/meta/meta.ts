@@ -160,6 +160,7 @@ class Node implements MetaNode {
     this.#security.stop()
     this.#masterKey.stop()
     this.#stopBackups()
+    this.#control.current?.feedWaiters.close()
     await this.#drain()
     await this.#control.stop()
     await this.#replicator.stop()

@@ -21,6 +21,7 @@ import { createChunks } from './chunks.ts'
 import { contentTag } from './write/content-tag.ts'
 import { ClientSession } from './meta/client-session.ts'
 import { createBuckets } from './buckets.ts'
+import { createChangeFeed } from './feed/changes.ts'
 import { createUploads } from './uploads/uploads.ts'
 import { createVersionCalls } from './versions.ts'
 import { GatherBudget } from './body/gather-budget.ts'
@@ -143,6 +144,7 @@ export function createClient(env: Env, options: ClientOptions): Store {
     get: objects.get.bind(objects),
     head: objects.head.bind(objects),
     ...createVersionCalls(deps),
+    ...createChangeFeed(deps),
     stat: objects.stat.bind(objects),
     delete: objects.delete.bind(objects),
     // `bind` keeps only the last overload.

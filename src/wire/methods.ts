@@ -179,6 +179,7 @@ export const metaCalls = {
   manifestPage: metaCall('ManifestPage', 'per-object', v1.ManifestPageRequest, v1.ManifestPageReply),
   listObjects: metaCall('ListObjects', 's3:ListBucket', v1.ListObjectsRequest, v1.ListObjectsReply),
   listVersions: metaCall('ListVersions', 'per-object', v1.ListVersionsRequest, v1.ListVersionsReply),
+  readChanges: metaCall('ReadChanges', 'per-object', v1.ReadChangesRequest, v1.ReadChangesReply),
   updateObject: metaCall('UpdateObject', 'per-object', v1.UpdateObjectRequest, v1.UpdateObjectReply),
   removeObjects: metaCall('RemoveObjects', 'per-object', v1.RemoveObjectsRequest, v1.RemoveObjectsReply),
   createUpload: metaCall('CreateUpload', 'per-object', v1.CreateUploadRequest, v1.UploadEntry),

@@ -9,6 +9,7 @@ import { unreachable } from '../../base/assert.ts'
 import { SchemaError } from '../../base/schema.ts'
 import { type ErrorCode, isStoreError, type StoreError } from '../../model/errors.ts'
 import { executeAccessCommand } from './access/execute.ts'
+import { trimFeed } from './feed/trim.ts'
 import { createBucket, deleteBucket } from './objects/buckets.ts'
 import { unpinChunk } from './replicas/chunks.ts'
 import { initCluster, raiseVersion, recovered, reserveChunkIds, resumeDeletes } from './cluster.ts'
@@ -251,6 +252,10 @@ function executeWithoutResult(tx: Transaction, command: CommandWithoutResult): v
       return abortMultipart(tx, command)
     case 'sweepUploads':
       return sweepUploads(tx, command)
+    case 'trimFeed':
+      return trimFeed(tx, command.bucket)
+    case 'advanceTime':
+      return
     case 'dropPage':
       return dropPage(tx, command.manifest, command.page)
     case 'reclaim':

@@ -163,6 +163,7 @@ export const callRules: CallRules = {
     },
   },
   listVersions: { needs: versionListNeeds },
+  readChanges: { needs: (request) => versionListNeeds({ ...request, delimiter: '', afterVersionId: '' }) },
   updateObject: {
     needs: updateNeeds,
     request: (request, scope, nowMs) => withCommitId(withAllowedTarget(request, scope.rights, nowMs), scope),

@@ -34,6 +34,8 @@ import { HealthControl } from './nodes/health-control.ts'
 import { latestIncidents } from './incidents/list.ts'
 import { Incidents } from './incidents/incidents.ts'
 import { Leases } from './gc/leases.ts'
+import { FeedTrimmer } from '../feed/trimmer.ts'
+import { FeedWaiters } from '../feed/waiters.ts'
 import { Lifecycle } from './lifecycle/lifecycle.ts'
 import { Modes } from './nodes/modes.ts'
 import { Reconcile } from './reconcile/reconcile.ts'
@@ -75,6 +77,7 @@ export class Leadership {
   readonly balance: Balance
   readonly repairReport: RepairReport
   readonly nodeAdmin: NodeAdmin
+  readonly feedWaiters: FeedWaiters
   /** Concurrent callers share a run: the status may read many chunks, and callers that time out ask again. */
   readonly status = new Coalescer(() => this.#readStatus())
   /** Resolves when the topology is loaded. Rejects with NOT_LEADER if the term ends first. */
@@ -86,6 +89,7 @@ export class Leadership {
   readonly #restart: ClusterRestart
   readonly #garbage: Garbage
   readonly #lifecycle: Lifecycle
+  readonly #feedTrimmer: FeedTrimmer
   readonly #discards: Discards
   readonly #scan: DiskScan
   readonly #clientSessions: ClientSessions
@@ -152,6 +156,8 @@ export class Leadership {
     })
     this.#garbage = new Garbage(context)
     this.#lifecycle = new Lifecycle(context)
+    this.#feedTrimmer = new FeedTrimmer(context)
+    this.feedWaiters = new FeedWaiters(context.env.clock)
     this.#discards = new Discards(context, this.repair)
     this.#modes = new Modes(context, this.topology, hasNoTarget)
     this.#scan = this.#makeScan()
@@ -190,6 +196,7 @@ export class Leadership {
   end(): void {
     this.context.end()
     this.sessions.end()
+    this.feedWaiters.close()
   }
 
   onApplied(results: readonly AppliedReply[]): void {
@@ -310,6 +317,7 @@ export class Leadership {
     new SlowDisks(this.context, this.topology).start()
     this.#garbage.start()
     this.#lifecycle.start()
+    this.#feedTrimmer.start()
     this.#modes.start()
     for (const disk of [...this.topology.disks.values()].sort((a, b) => a.number - b.number)) {
       this.#scan.add(disk.number, !disk.record.live)
@@ -434,6 +442,9 @@ export class Leadership {
       case 'repair':
         this.repair.holds.settingsChanged()
         return this.balance.settingsChanged()
+      case 'feed':
+        this.feedWaiters.changed(effect.bucket)
+        return this.#feedTrimmer.changed(effect.bucket)
       case 'lifecycle':
         return this.#lifecycle.rulesSet(effect.bucket)
       case 'corrupt':

@@ -54,6 +54,7 @@ import { createSecurityCalls } from './admin/security-calls.ts'
 import { createBucketCalls } from './data/bucket-calls.ts'
 import { createCallerCalls } from './data/caller-calls.ts'
 import { createGatewayCalls } from './data/gateway-calls.ts'
+import { createFeedCalls } from '../feed/calls.ts'
 import { createUploadCalls } from '../uploads/calls.ts'
 import { createWriteCalls } from './data/write-calls.ts'
 
@@ -93,6 +94,7 @@ function storedFormCalls(deps: HandlerDeps): MetaCalls {
     ...createBucketCalls(deps, barrier),
     ...createGatewayCalls(deps, { barrier, listBuckets: (caller) => bucketList(deps, caller) }),
     ...createUploadCalls(deps, barrier),
+    ...createFeedCalls(deps, barrier),
     deleteBucket: (request, ticket, caller) => finish(write(toDeleteBucket(request, now()), ticket, caller)),
     grantLease: async (request, ticket, caller) => {
       if ((control.current?.leases.openCount ?? 0) >= leasesMax) throw tooManyLeases()

@@ -218,7 +218,8 @@ class Gate {
     }
     const ms = clock.monotonicMs() - startedMs
     seconds.observe(ms / 1000)
-    if (ms >= slowMs && trace > 0) {
+    // A reader of changes asks to wait.
+    if (ms >= slowMs && trace > 0 && name !== 'readChanges') {
       this.#troubles.info('slow call', { trace: formatTrace(trace), call: name, ms: Math.round(ms) })
     }
     if (this.#running === 0) for (const wake of this.#idle.splice(0)) wake()

@@ -60,6 +60,7 @@ import {
 import { HotRecords, keyName } from '../../core/meta/view.ts'
 import type { ChunkId, CommitId, DiskNumber, LeaseId, NodeId } from '../../model/ids.ts'
 import type { KvEntry, KvRange } from '../../ports/kv.ts'
+import { bucketsWithFeed, createFeedPoints, type FeedPoints } from '../feed/queries.ts'
 import { compositePage } from '../uploads/composite.ts'
 import { createUploadQueries, type UploadQueries } from '../uploads/queries.ts'
 import { type AccessPoints, createAccessPoints } from './access-points.ts'
@@ -76,7 +77,7 @@ export interface KvReader {
  * Synchronous reads of single records. They are consistent with each other and cheaper than asynchronous reads, but may
  * block on the disk, so use them for only a few records.
  */
-export interface MetaPoints extends AccessPoints {
+export interface MetaPoints extends FeedPoints, AccessPoints {
   cluster(): ClusterRecord | undefined
   /** The cluster's count of disk losses. */
   losses(): number
@@ -114,6 +115,7 @@ export function createPoints(
   }
   return {
     ...createAccessPoints(often, one),
+    ...createFeedPoints({ get: one }),
     cluster: () => often(keys.cluster(), clusterRecord),
     losses: () => one(keys.losses(), lossesRecord)?.count ?? 0,
     bucket: (name) => often(keys.bucket(name), bucketRecord),
@@ -147,6 +149,7 @@ export interface MetaQueries extends UploadQueries {
   lifecycleRules(bucket: string): Promise<DocumentRecord | undefined>
   /** The names of the buckets that have lifecycle rules. */
   bucketsWithLifecycle(): Promise<string[]>
+  bucketsWithFeed(): Promise<number[]>
   object(bucketNumber: number, key: string): Promise<ObjectRecord | undefined>
   /** Objects of a bucket with keys in [fromKey, end of `prefix`), at most `limit`. `fromKey` are key bytes, inclusive. */
   objects(
@@ -237,6 +240,7 @@ export function createQueries(current: () => KvReader): MetaQueries {
     ...single,
     ...scanQueries(current),
     ...uploads,
+    bucketsWithFeed: () => bucketsWithFeed(current()),
     page: async (manifest, page) =>
       (await single.page(manifest, page)) ?? compositePage(uploads, single.page, manifest, page),
   }
@@ -338,7 +342,7 @@ function diskEntryOf({ key, value }: KvEntry): DiskEntry {
   return { chunk: keyParts.diskChunk(key).chunk, record: decode(diskChunkRecord, value) }
 }
 
-function scanQueries(current: () => KvReader): Omit<MetaQueries, Single | keyof UploadQueries> {
+function scanQueries(current: () => KvReader): Omit<MetaQueries, 'bucketsWithFeed' | Single | keyof UploadQueries> {
   async function scan<T>(range: KvRange, take: (entry: KvEntry) => T): Promise<T[]> {
     const out: T[] = []
     for await (const entry of current().iterate(range)) out.push(take(entry))

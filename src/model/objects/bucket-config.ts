@@ -1,5 +1,6 @@
 /** The settings of a bucket. All of them need cluster version 3. */
 
+import type { FeedConfig } from '../replication/changes.ts'
 import type { AclGrant, RetentionMode, Tags } from './attributes.ts'
 
 export interface ObjectLockConfig {
@@ -70,6 +71,8 @@ export interface BucketConfig {
   readonly tags?: Tags
   /** The location constraint that the bucket was created with. */
   readonly region?: string
+  /** Keeps the bucket's changes for `store.watch` and `store.changes`. */
+  readonly feed?: FeedConfig
 }
 
 /** Settings to replace. `null` removes one. */
@@ -91,5 +94,6 @@ export const settingNames = [
   'cors',
   'tags',
   'region',
+  'feed',
 ] as const
 export type SettingName = (typeof settingNames)[number]

@@ -7,6 +7,7 @@ import { utf8Length } from '../../base/bytes.ts'
 import { checkAccessName, checkPolicySize } from '../access/rules.ts'
 import { StoreError } from '../errors.ts'
 import { keyBytesMax, quote } from '../names.ts'
+import { feedLimits } from '../replication/changes.ts'
 import { aclGroups, aclPermissions, type Owner, retentionModes } from './attributes.ts'
 import {
   type BucketChange,
@@ -201,6 +202,10 @@ const settings: Readonly<Record<SettingName, Check>> = {
   cors: list(corsRule, 1, bucketLimits.corsRulesMax),
   tags,
   region: matching(/^[\w.:-]{1,64}$/, '1 to 64 letters, digits and _.:-'),
+  feed: object({
+    maxAgeMs: integer(feedLimits.ageMinMs, feedLimits.ageMaxMs),
+    maxChanges: integer(1, feedLimits.changesMax),
+  }),
 }
 
 export function checkBucketChange(change: unknown): asserts change is BucketChange {

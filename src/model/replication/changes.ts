@@ -8,6 +8,14 @@ export interface FeedConfig {
 
 export const feedDefault: FeedConfig = { maxAgeMs: 7 * 86_400_000, maxChanges: 1_000_000 }
 
+export const feedLimits = {
+  ageMinMs: 1_000,
+  ageMaxMs: 3_650 * 86_400_000,
+  changesMax: 1_000_000_000,
+  pageMax: 1_000,
+  waitMaxMs: 30_000,
+} as const
+
 /**
  * `put`: a new version with content. `delete-marker`: a new delete marker. `delete`: a version or marker was removed
  * permanently. `update`: a version's tags, ACL or lock changed. A null version that a newer one replaces gets no `delete`.

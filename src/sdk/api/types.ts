@@ -9,6 +9,7 @@ import type { Access } from './access-types.ts'
 import type { Admin } from './admin-types.ts'
 import type { BucketChange, BucketDetails, CreateBucketOptions } from './bucket-types.ts'
 import type { CallLimits } from './call-limits.ts'
+import type { ChangeFeed } from './replication/change-types.ts'
 import type {
   AttributeOptions,
   DigestOptions,
@@ -231,7 +232,7 @@ export interface Buckets {
 }
 
 /** A connection to one cluster. */
-export interface Store {
+export interface Store extends ChangeFeed {
   put(
     bucket: string,
     key: string,

@@ -44,6 +44,7 @@ export type OperationName =
   | 'head'
   | 'update'
   | 'list versions'
+  | 'read changes'
   | `${'get' | 'configure'} bucket`
   | `${'create' | 'get' | 'complete' | 'abort'} upload`
   | `list ${'uploads' | 'parts'}`

@@ -8,6 +8,7 @@
 import { grantsOthers, includesPermission, isPublicAcl, isPublicGrant, isSameUser } from '../../../model/access/acl.ts'
 import type { ObjectAttributes, Owner } from '../../../model/objects/attributes.ts'
 import { documentNames, type SettingName } from '../../../model/objects/bucket-config.ts'
+import { announceFeed, startFeed } from '../feed/record.ts'
 import { refuse } from '../refuse.ts'
 import {
   bucketKeys,
@@ -51,6 +52,7 @@ function storeChange(tx: Transaction, bucket: string, before: BucketSettings, ch
   const { set, removed, documents } = change
   const next = <Name extends keyof typeof set & SettingName>(name: Name): (typeof set)[Name] =>
     removed.includes(name) ? undefined : (set[name] ?? (before as typeof set)[name])
+  const feed = removed.includes('feed') ? undefined : (change.feed ?? before.feed)
   const after: BucketSettings = {
     owner: before.owner,
     versioning: next('versioning'),
@@ -60,6 +62,7 @@ function storeChange(tx: Transaction, bucket: string, before: BucketSettings, ch
     acl: next('acl'),
     ownership: next('ownership'),
     publicAccessBlock: next('publicAccessBlock'),
+    ...(feed && { feed }),
   }
   checkVersioning(bucket, before, after)
   checkSharing(bucket, set, after)
@@ -72,6 +75,8 @@ function storeChange(tx: Transaction, bucket: string, before: BucketSettings, ch
   }
   countWriters(tx, getBucketSettings(tx, bucket), after)
   tx.put(bucketKeys.settings(bucket), bucketSettingsRecord, after)
+  if (feed !== undefined && before.feed === undefined) startFeed(tx, bucket)
+  if (feed !== before.feed) announceFeed(tx, bucket)
   for (const name of documentNames) if (removed.includes(name)) tx.del(bucketKeys.document(name, bucket))
   for (const { name, json } of documents) {
     tx.put(bucketKeys.document(name, bucket), documentRecord, { json, index: tx.index })

@@ -2,7 +2,8 @@
 
 import { checkBucketName } from '../../../model/names.ts'
 import type { CommitId } from '../../../model/ids.ts'
-import { initSettings, removeSettings } from '../access/bucket-settings.ts'
+import { getBucketSettings, initSettings, removeSettings } from '../access/bucket-settings.ts'
+import { announceFeed } from '../feed/record.ts'
 import type { Command, Reply } from '../schema/commands.ts'
 import type { BucketSettings } from '../schema/bucket-settings.ts'
 import { keys } from '../schema/keys.ts'
@@ -56,6 +57,7 @@ export function deleteBucket(tx: Transaction, name: string): void {
   if (bucket.objects > 0) {
     refuse('CONDITION_FAILED', `bucket ${name} has ${bucket.objects} objects: remove them first`, 'not-empty')
   }
+  if (getBucketSettings(tx, name).feed !== undefined) announceFeed(tx, name)
   tx.del(keys.bucket(name))
   orphanUploads(tx, bucket.number)
   const cluster = tx.cluster()

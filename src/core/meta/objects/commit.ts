@@ -205,7 +205,7 @@ function checkPut(put: Put, operations: number): void {
 }
 
 function plan<T extends Change>(tx: Transaction, totals: Totals, operation: T, options = noOptions): Planned<T> {
-  const slot = openSlot(tx, totals, operation)
+  const slot = openSlot(tx, totals, operation, operation.kind === 'copy' ? 'copy' : 'client')
   checkCondition(slot, operation.condition, options.ifS3Match)
   // The bucket's settings were checked when the part's upload was created.
   if (operation.kind === 'put' && options.part !== undefined) return { operation, options, slot, source: undefined }

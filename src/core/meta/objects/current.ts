@@ -7,6 +7,7 @@ import { fromHex, toHex } from '../../../base/bytes.ts'
 import type { CommitId } from '../../../model/ids.ts'
 import { checkKey, checkStrictKey, quote } from '../../../model/names.ts'
 import { type Owner, s3Version } from '../../../model/objects/attributes.ts'
+import type { ChangeCause } from '../../../model/replication/changes.ts'
 import { checkObjectAcl, getBucketSettings } from '../access/bucket-settings.ts'
 import { demand, refuse } from '../refuse.ts'
 import type { StoredAttributes, VersionFacts } from '../schema/attributes.ts'
@@ -55,11 +56,16 @@ export function settingsOf(tx: Transaction, bucket: string): BucketSettings {
 }
 
 /** Throws NOT_FOUND if the bucket does not exist. */
-export function openSlot(tx: Transaction, totals: Totals, { bucket: name, key }: Named): KeySlot {
+export function openSlot(
+  tx: Transaction,
+  totals: Totals,
+  { bucket: name, key }: Named,
+  cause: ChangeCause = 'client',
+): KeySlot {
   const bucket = totals.bucket(tx, name)
   const at = keys.object(bucket.before.number, key)
   const settings = (bucket.settings ??= settingsOf(tx, name))
-  return { bucket, settings, key, at, current: tx.get(at, objectRecord) }
+  return { bucket, settings, key, at, current: tx.get(at, objectRecord), cause }
 }
 
 /** A key whose latest version is a delete marker counts as absent. */
@@ -153,7 +159,7 @@ export function release(tx: Transaction, destroyed: ObjectRecord | undefined): v
 }
 
 /**
- * Makes `record` the current version of a key, for a command that writes one object. It checks the conditions and the
+ * Makes `record` the current version of a key, for the completion of a multipart upload. It checks the conditions and the
  * quotas, and writes `totals`. The caller has taken the record's reference to its manifest.
  */
 export function makeCurrent(
@@ -162,7 +168,7 @@ export function makeCurrent(
   record: ObjectRecord,
   totals: Totals = new Totals(tx),
 ): Omit<Written, 'destroyed'> {
-  const slot = openSlot(tx, totals, target)
+  const slot = openSlot(tx, totals, target, 'multipart')
   checkCondition(slot, target.condition, target.ifS3Match)
   const { object, facts, destroyed } = putCurrent(tx, slot, record)
   checkQuotas(tx, totals.write(tx))

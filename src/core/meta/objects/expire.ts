@@ -56,7 +56,7 @@ function expireVersion(
   target: Exclude<Expired, { kind: 'upload' }>,
 ): void {
   const totals = new Totals(tx)
-  const slot = openSlot(tx, totals, { bucket, key: target.key })
+  const slot = openSlot(tx, totals, { bucket, key: target.key }, 'lifecycle')
   const found = findVersion(
     tx,
     slot.bucket.before.number,

@@ -9,10 +9,12 @@
  * Every version and marker counts as an object, and every version holds one reference to its manifest.
  */
 
-import { toHex } from '../../../base/bytes.ts'
+import { emptyBytes, toHex } from '../../../base/bytes.ts'
 import type { Schema } from '../../../base/schema.ts'
 import { quote } from '../../../model/names.ts'
 import { isVersionId, nativeS3Etag, nullVersionId } from '../../../model/objects/attributes.ts'
+import type { ChangeCause, ChangeKind } from '../../../model/replication/changes.ts'
+import { appendChange } from '../feed/record.ts'
 import { demand, expectLost, refuse } from '../refuse.ts'
 import type { BucketSettings } from '../schema/bucket-settings.ts'
 import { keys } from '../schema/keys.ts'
@@ -37,6 +39,8 @@ export interface KeySlot {
   readonly at: Uint8Array
   /** The current version, before the change. */
   readonly current: ObjectRecord | undefined
+  /** What the change feed says about the change. */
+  readonly cause: ChangeCause
 }
 
 /** A version or a delete marker. */
@@ -132,6 +136,42 @@ export function replacedBy(tx: Transaction, { bucket, key, settings, current }: 
 }
 
 /**
+ * Adds a change of `object` to the bucket's feed, if it has one. Call it once nothing can refuse the change. `previous` is
+ * as in `Change`.
+ */
+export function recordChange(
+  tx: Transaction,
+  { bucket, key, settings, cause }: KeySlot,
+  kind: ChangeKind,
+  { object, isMarker }: Pick<Version, 'object' | 'isMarker'>,
+  previous = 0,
+): void {
+  if (settings.feed === undefined) return
+  const s3Etag = object.attributes?.s3Etag
+  appendChange(tx, bucket.name, bucket.before.number, (bytesBefore) => ({
+    key,
+    kind,
+    cause,
+    id: settings.versioning === undefined ? 'none' : object.hasId === true ? 'sequence' : 'null',
+    index: tx.index,
+    timeMs: tx.nowMs,
+    sequence: sequenceOf(object),
+    previous,
+    size: plainSizeOf(object),
+    etag: isMarker || s3Etag !== undefined ? emptyBytes : object.etag,
+    s3Etag: s3Etag ?? '',
+    bytesBefore,
+  }))
+}
+
+/** The sequence of the key's latest version or marker, before the change. 0 if it has none. */
+export function latestSequence(tx: Transaction, { bucket, key, settings, current }: KeySlot): number {
+  if (current !== undefined) return sequenceOf(current)
+  if (settings.versioning === undefined) return 0
+  return tx.get(keys.historyHead(bucket.before.number, key), historyHead)?.newest ?? 0
+}
+
+/**
  * Writes a new version or delete marker on top of the key's versions. Returns it as stored, and the version that it
  * destroyed. The caller releases that one's manifest. A refusal comes before any write.
  */
@@ -146,6 +186,9 @@ export function addVersion(
   const stored = hasId ? { ...made, hasId } : made
   const destroyed = replacedBy(tx, slot)
   if (destroyed !== undefined) checkUnlocked(tx, key, destroyed, false)
+  if (settings.feed !== undefined) {
+    recordChange(tx, slot, isMarker ? 'delete-marker' : 'put', { object: stored, isMarker }, latestSequence(tx, slot))
+  }
   if (settings.versioning !== undefined) {
     const history = new History(tx, slot)
     if (destroyed !== undefined && destroyed !== current) history.unlink(sequenceOf(destroyed))
@@ -167,6 +210,10 @@ export function destroyVersion(tx: Transaction, slot: KeySlot, object: ObjectRec
   checkUnlocked(tx, slot.key, object, bypassGovernance)
   count(slot.bucket, object, undefined)
   const isCurrent = object === slot.current
+  if (slot.settings.feed !== undefined) {
+    const at = keys.history(slot.bucket.before.number, slot.key, sequenceOf(object))
+    recordChange(tx, slot, 'delete', { object, isMarker: !isCurrent && tx.get(at, historyRecord)?.isMarker === true })
+  }
   if (isCurrent) tx.del(slot.at)
   if (slot.settings.versioning === undefined && isCurrent) return
   const history = new History(tx, slot)
@@ -180,6 +227,7 @@ export function rewriteVersion(tx: Transaction, slot: KeySlot, object: ObjectRec
   const sequence = sequenceOf(object)
   if (slot.current !== undefined && sequenceOf(slot.current) === sequence) tx.put(slot.at, objectRecord, stored)
   else new History(tx, slot).change(sequence, { object: stored })
+  recordChange(tx, slot, 'update', { object: stored, isMarker: false })
   return stored
 }
 

@@ -9,7 +9,7 @@
  */
 
 import { allocateBytes, utf8 } from '../../../base/bytes.ts'
-import { bool, list, oneOf, type Schema, struct, text, type TypeOf, uint } from '../../../base/schema.ts'
+import { bool, list, oneOf, type Schema, struct, text, trailing, type TypeOf, uint } from '../../../base/schema.ts'
 import {
   type AclGrant,
   aclGroups,
@@ -23,6 +23,7 @@ import {
   objectOwnerships,
   settingNames,
 } from '../../../model/objects/bucket-config.ts'
+import { feedConfig } from '../feed/schema.ts'
 import { hexId } from './records.ts'
 
 function optional<T>(item: Schema<T>): Schema<T | undefined> {
@@ -73,7 +74,7 @@ const settingFields = {
 }
 
 /** If absent, `noSettings` applies. */
-export const bucketSettingsRecord = struct({ owner: optional(owner), ...settingFields })
+export const bucketSettingsRecord = trailing(struct({ owner: optional(owner), ...settingFields }), { feed: feedConfig })
 export type BucketSettings = TypeOf<typeof bucketSettingsRecord>
 export const noSettings: BucketSettings = {
   owner: undefined,
@@ -92,11 +93,14 @@ export type DocumentRecord = TypeOf<typeof documentRecord>
 export const writerRecord = struct({ buckets: uint })
 
 /** A setting that is neither set, a document nor removed stays as it is. */
-const settingsChange = struct({
-  set: struct(settingFields),
-  documents: list(struct({ name: oneOf(documentNames), json: text })),
-  removed: list(oneOf(settingNames)),
-})
+const settingsChange = trailing(
+  struct({
+    set: struct(settingFields),
+    documents: list(struct({ name: oneOf(documentNames), json: text })),
+    removed: list(oneOf(settingNames)),
+  }),
+  { feed: feedConfig },
+)
 export type SettingsChange = TypeOf<typeof settingsChange>
 
 export const bucketCommands = {

@@ -23,6 +23,7 @@ import {
 import type { ErrorCode, ErrorReason } from '../../../model/errors.ts'
 import { diskStates, incidentKinds, modeStates, repairPresets, writeConcerns } from '../../../model/states.ts'
 import type { ChunkId, DiskNumber, NodeId } from '../../../model/ids.ts'
+import { feedCommands } from '../feed/schema.ts'
 import { bucketCommands } from './bucket-settings.ts'
 import { grantLevels } from '../../../model/access/rules.ts'
 import { nodeRoles, securityVersion } from '../../../model/access/security.ts'
@@ -285,6 +286,7 @@ export const command = union({
   },
   ...objectCommands,
   ...lifecycleCommands,
+  ...feedCommands,
   ...uploadCommands,
   ...accessCommands,
   /** Like `grantLease`, and records the principal that may use the lease. */
@@ -298,6 +300,7 @@ const versionThree: ReadonlySet<string> = new Set([
   ...Object.keys(accessCommands),
   ...Object.keys(objectCommands),
   ...Object.keys(lifecycleCommands),
+  ...Object.keys(feedCommands),
   ...Object.keys(uploadCommands),
   'commitObjects',
   'grantOwnedLease',
@@ -425,6 +428,7 @@ export type Effect =
   | { readonly kind: 'cluster' }
   | { readonly kind: 'orphanedUploads' }
   | { readonly kind: 'repair' }
+  | { readonly kind: 'feed'; readonly bucket: number }
   | { readonly kind: 'lifecycle'; readonly bucket: string }
   | { readonly kind: 'session'; readonly session: string; readonly open: boolean; readonly expiresMs: number }
   | { readonly kind: 'incident'; readonly incident: number }

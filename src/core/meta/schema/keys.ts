@@ -39,6 +39,7 @@
  * | `P` | policy name | policy |
  * | `V` | - | revoked certificates |
  * | `O` | lease u64 | owner of a writer lease |
+ * | `f` | see feed/schema.ts | change feeds |
  * | `M`, `T`, `N`, `D` | see upload-records.ts | multipart uploads and their parts |
  */
 

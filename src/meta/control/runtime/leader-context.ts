@@ -15,7 +15,7 @@ import type { Log } from '../../../ports/log.ts'
 import { fenceOf } from '../../../model/fence.ts'
 import type { MetaMachine } from '../../state/machine.ts'
 import { checkProposal } from '../../rpc/proposals.ts'
-import type { MetaQueries } from '../../state/queries.ts'
+import type { MetaPoints, MetaQueries } from '../../state/queries.ts'
 import type { Replicator } from '../../common/types.ts'
 
 type WithoutNow<C> = C extends unknown ? Omit<C, 'nowMs'> : never
@@ -24,7 +24,7 @@ export type Proposal = WithoutNow<Command>
 
 export interface ControlDeps {
   readonly replicator: Replicator
-  readonly machine: Pick<MetaMachine, 'queries' | 'cluster'>
+  readonly machine: Pick<MetaMachine, 'queries' | 'points' | 'cluster'>
 }
 
 const retryMs = 100
@@ -35,6 +35,7 @@ export class LeaderContext {
   readonly log: Log
   readonly config: MetaConfig
   readonly queries: MetaQueries
+  readonly points: MetaPoints
   readonly replicator: Replicator
   readonly #machine: ControlDeps['machine']
   readonly #abort = new AbortController()
@@ -46,6 +47,7 @@ export class LeaderContext {
     this.log = env.log.with({ term: number })
     this.config = config
     this.queries = deps.machine.queries
+    this.points = deps.machine.points
     this.replicator = deps.replicator
     this.#machine = deps.machine
   }

@@ -89,6 +89,7 @@ function toChange(bucket: string, change: BucketChange): SettingsChange {
     },
     documents: documentNames.flatMap((name) => (change[name] ? [{ name, json: JSON.stringify(change[name]) }] : [])),
     removed: settingNames.filter((name) => change[name] === null),
+    feed: change.feed ?? undefined,
   }
 }
 

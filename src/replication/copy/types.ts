@@ -23,6 +23,8 @@ export interface Link {
 export interface CopyOptions extends Pick<ImportOptions, 'replace'> {
   /** Changes the attributes of a version that the destination has, and creates none. */
   readonly updateOnly?: boolean | undefined
+  /** A version that turns out to be a delete marker is not copied, and gives `gone`. */
+  readonly skipMarkers?: boolean | undefined
 }
 
 /** `gone`: the source no longer has the version. */

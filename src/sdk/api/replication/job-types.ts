@@ -14,7 +14,7 @@ import type { CallLimits } from '../call-limits.ts'
 export type * from '../../../model/replication/jobs.ts'
 
 export interface NewJob extends Pick<Job, 'kind' | 'name' | 'bucket' | 'target' | 'spec' | 'state' | 'flows'> {
-  /** Stored encrypted under the master key. Only `acquire` returns it. */
+  /** Stored encrypted under the master key. Only `acquire` and `secret` return it. */
   readonly secret?: string | undefined
 }
 
@@ -52,6 +52,8 @@ export interface JobsAdmin {
   list(options?: CallLimits & { readonly waitMs?: number; readonly after?: number }): Promise<JobList>
   change(name: JobName, change: JobChange, options?: CallLimits): Promise<Job>
   remove(name: JobName, options?: CallLimits): Promise<void>
+  /** For administrators only. It lets a command reach a rule's remote cluster without taking the lease. */
+  secret(name: JobName, options?: CallLimits): Promise<string | undefined>
   lag(options?: CallLimits): Promise<JobLag[]>
   /** In byte order of their keys. */
   notes(name: JobName, kind: NoteKind, options?: CallLimits): AsyncGenerator<JobNote, void, void>

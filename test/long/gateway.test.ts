@@ -95,9 +95,36 @@ describe('the S3 gateway as a process', function () {
     for (const pid of pids) expect(() => process.kill(pid, 0)).to.throw('ESRCH')
   })
 
+  for (const workers of ['1', '2']) {
+    it(`serves during --drain-delay while /readyz fails, with ${workers} workers`, async () => {
+      const flags = ['--listen', '127.0.0.1:0', '--workers', workers, '--drain-delay', '3s', '--json']
+      const gateway = spawnCli(['s3', '--dir', dir, ...flags])
+      started.push(gateway)
+      const line = await until('it is ready', () => /^\{"ready".*/m.exec(gateway.output())?.[0])
+      const { endpoint, admin } = JSON.parse(line) as { endpoint: string; admin: string }
+      const probe = async (origin: string, path: string): Promise<unknown[]> => {
+        const reply = await fetch(origin + path)
+        await reply.text()
+        return [reply.status, reply.headers.get('connection')]
+      }
+      expect(await probe(endpoint, '/readyz')).to.deep.equal([200, 'keep-alive'])
+      gateway.child.kill('SIGTERM')
+      await until('the drain begins', () => gateway.output().includes('s3 gateway drains'))
+      expect((await probe(admin, '/readyz'))[0]).to.equal(503)
+      await until('the S3 port is not ready', async () => (await probe(endpoint, '/readyz'))[0] === 503)
+      // New connections go to the workers in turn.
+      for (let round = 0; round < 4; round++) {
+        expect(await read(s3Client(endpoint, file().s3!, { maxAttempts: 1 }))).to.equal('hello')
+        expect(await probe(endpoint, '/livez')).to.deep.equal([200, 'close'])
+      }
+      expect((await gateway.ended).code).to.equal(0)
+    })
+  }
+
   it('refuses bad flags and a taken port', async () => {
     for (const flags of [
       ['--workers', '0'],
+      ['--drain-delay', '5'],
       ['--domain', 'a:1'],
       ['--trusted-proxy', 'all'],
       ['--tls-cert', 'a.pem'],

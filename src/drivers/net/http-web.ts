@@ -33,6 +33,8 @@ export interface WebOptions {
 export interface WebServer extends HttpServer {
   /** Open connections. */
   connections(): number
+  /** From now on, every answer carries `Connection: close`. New connections are still accepted. */
+  endKeepAlive(): void
   /** Accepts no more connections, and closes each one when it is idle, or after `graceMs`. */
   drain(graceMs: number): Promise<void>
 }
@@ -110,6 +112,9 @@ async function listen(
       const closed = listening.close()
       destroyAll()
       await closed
+    },
+    endKeepAlive: () => {
+      isDraining = true
     },
     drain: async (graceMs) => {
       isDraining = true

@@ -13,6 +13,7 @@ export const gatewayDefaults: GatewayFlags = {
   workers: '1',
   accessLog: 'on',
   drain: '25s',
+  drainDelay: '0',
 }
 
 function collect(value: string, earlier: readonly string[] = []): string[] {
@@ -55,7 +56,12 @@ export function addGatewayCommand(program: Command, surroundings: Surroundings):
     .option('--access-log <on|off>', 'write a JSON line on stderr for each request', gatewayDefaults.accessLog)
     .option('--admin-port <port|off>', 'port of /livez, /readyz and /metrics (default: the S3 port + 1000)')
     .option('--metrics-token-file <file>', '/metrics then needs this bearer token, over HTTPS')
-    .option('--drain <time>', 'how long requests in progress may take after SIGTERM', gatewayDefaults.drain)
+    .option(
+      '--drain-delay <time>',
+      'how long to keep serving after SIGTERM while /readyz fails, so that a load balancer notices first',
+      gatewayDefaults.drainDelay,
+    )
+    .option('--drain <time>', 'how long requests in progress may take after the port has closed', gatewayDefaults.drain)
     .addOption(command.createOption(`--${endWithStdin}`).hideHelp())
     .addHelpText(
       'after',

@@ -1,8 +1,10 @@
 /**
  * Runs `holdfast s3`. The ports open before the cluster is reached, so that /livez answers while the gateway waits for
- * it. On SIGTERM or SIGINT, /readyz fails, the S3 port closes, and the requests in progress finish.
+ * it. On SIGTERM or SIGINT, /readyz fails at once. After the drain delay the S3 port closes, and the requests in progress
+ * finish.
  */
 
+import { setTimeout as delay } from 'node:timers/promises'
 import { type AdminSecurity, listenAdmin } from '../../drivers/net/http-admin.ts'
 import type { HttpServer } from '../../drivers/net/http-listen.ts'
 import type { ServerCertificate } from '../../drivers/net/http-or-https.ts'
@@ -91,11 +93,17 @@ export async function runGateway(
   const origin = `${certificate ? 'https' : 'http'}://${host.includes(':') ? `[${host}]` : host}`
   const addresses = { endpoint: `${origin}:${serving.port}`, admin: admin && `${origin}:${admin.port}` }
   try {
-    if ((await Promise.race([serving.ready(settings.waitMs), stopped])) === undefined) {
+    const wasReady = (await Promise.race([serving.ready(settings.waitMs), stopped])) === undefined
+    if (wasReady) {
       log.info('s3 gateway is ready', { ...addresses, workers })
       onReady(addresses)
     }
     log.info('s3 gateway drains', { why: await stopped })
+    // No load balancer sends requests to a gateway that was never ready.
+    if (wasReady && settings.drainDelayMs > 0) {
+      serving.retire()
+      await delay(settings.drainDelayMs)
+    }
   } finally {
     await serving.stop()
     await admin?.close()

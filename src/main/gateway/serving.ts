@@ -38,6 +38,8 @@ export interface Serving {
   ready(waitMs: number | undefined): Promise<void>
   notReady(): string | undefined
   metrics(): string | Promise<string>
+  /** Makes /readyz fail and ends each connection after its next answer. Requests are still served. */
+  retire(): void
   /** Lets the requests in progress finish, and releases everything. */
   stop(): Promise<void>
 }
@@ -144,7 +146,11 @@ async function listen(
     { name: 'holdfast_s3_inflight_requests', value: s3.inFlight + records.inFlight },
     { name: 'holdfast_s3_ready', value: Number(notReady() === undefined) },
   ])
-  return { port: server.port, ready: (waitMs) => watch.start(waitMs), notReady, metrics }
+  const retire = (): void => {
+    watch.stop()
+    server.endKeepAlive()
+  }
+  return { port: server.port, ready: (waitMs) => watch.start(waitMs), notReady, metrics, retire }
 }
 
 /** `fields` go into every log line. Throws PORT_IN_USE or USAGE. */

@@ -4,7 +4,7 @@ import { type CommonOptions, parseTime } from '../../cli/context.ts'
 import { securityOfFlags } from '../../config/client-security.ts'
 import type { Environment } from '../../config/environment.ts'
 import { readMetricsToken } from '../../config/secrets.ts'
-import { parseBoolean } from '../../config/units.ts'
+import { parseBoolean, parseDuration } from '../../config/units.ts'
 import { parseRange } from '../../core/auth/ip-address.ts'
 import { checkAddress } from '../../drivers/grpc/server.ts'
 import type { WebCertificate } from '../../drivers/net/http-web.ts'
@@ -31,6 +31,7 @@ export interface GatewayFlags extends CommonOptions {
   readonly adminPort?: string
   readonly metricsTokenFile?: string
   readonly drain: string
+  readonly drainDelay: string
 }
 
 /** What one process needs to serve S3. */
@@ -55,6 +56,8 @@ export interface ServingSettings {
 
 export interface GatewaySettings extends ServingSettings {
   readonly workers: number
+  /** How long the port stays open after a stop signal. */
+  readonly drainDelayMs: number
   /** Undefined: the S3 port + 1000. */
   readonly adminPort: number | 'off' | undefined
   readonly metricsToken: string | undefined
@@ -87,6 +90,10 @@ function listOf(
 /** A name that ends in a digit could match an IP address. */
 function isDomain(name: string): boolean {
   return /^([a-z\d-]+\.)*[a-z][a-z\d-]*$/.test(name)
+}
+
+function isZero(time: string): boolean {
+  return time === '0' || parseDuration(time) === 0
 }
 
 /** Throws USAGE. */
@@ -133,6 +140,7 @@ export function gatewaySettings(flags: GatewayFlags, environment: Environment): 
     hasAccessLog,
     showsMetrics: workers === 1 && metricsTokenFile === undefined,
     drainMs: parseTime(flags.drain, '--drain'),
+    drainDelayMs: isZero(flags.drainDelay) ? 0 : parseTime(flags.drainDelay, '--drain-delay'),
     workers,
     adminPort:
       adminPort === undefined || adminPort === 'off' ? adminPort : numberOf('admin-port', adminPort, 0, 65_535),

@@ -26,6 +26,8 @@ async function obey(request: WorkerRequest): Promise<unknown> {
       return sendState()
     case 'metrics':
       return serving?.metrics()
+    case 'retire':
+      return serving?.retire()
     case 'stop':
       await serving?.stop()
       // The callback comes when the earlier log lines have been written.

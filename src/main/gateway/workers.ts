@@ -14,7 +14,7 @@ import type { ServingSettings } from './settings.ts'
 export type WorkerRequest =
   | { readonly kind: 'listen'; readonly settings: ServingSettings; readonly worker: number }
   | { readonly kind: 'ready'; readonly waitMs: number | undefined }
-  | { readonly kind: 'metrics' | 'stop' }
+  | { readonly kind: 'metrics' | 'retire' | 'stop' }
 
 export type WorkerMessage =
   | { readonly kind: 'loaded' }
@@ -134,6 +134,10 @@ export async function startWorkers(settings: ServingSettings, count: number, log
     metrics: async () => {
       const texts = workers.map((worker) => worker.ask({ kind: 'metrics' }, metricsMs).then(String, () => ''))
       return mergeMetrics(await Promise.all(texts), 'worker')
+    },
+    retire: () => {
+      isStopping = true
+      for (const worker of workers) worker.ask({ kind: 'retire' }).catch(() => undefined) // it has died
     },
     stop,
   }

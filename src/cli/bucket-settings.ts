@@ -1,7 +1,8 @@
 /** The settings of a bucket in words, for the CLI and the console's page. */
 
 import type { BucketDetails, LifecycleRule, ObjectLockConfig, SettingName } from '../sdk/api/bucket-types.ts'
-import { plural, showBytes, showTime } from './format.ts'
+import type { FeedConfig } from '../sdk/api/replication/change-types.ts'
+import { plural, showBytes, showSeconds, showTime } from './format.ts'
 
 function describeLock({ defaultRetention: retention }: ObjectLockConfig): string {
   if (retention === undefined) return 'on, without a default retention'
@@ -30,6 +31,12 @@ function describeRule(rule: LifecycleRule): string {
   return `${rule.id}${rule.enabled ? '' : ' (disabled)'}: ${scope}: ${actions.filter(Boolean).join(', ') || 'nothing'}`
 }
 
+function describeFeed({ maxAgeMs, maxChanges }: FeedConfig): string {
+  const days = maxAgeMs / 86_400_000
+  const age = Number.isInteger(days) ? plural(days, 'day') : showSeconds(maxAgeMs / 1000)
+  return `on, keeps at most ${plural(maxChanges, 'change')} for ${age}`
+}
+
 /** Pairs of a name and a text. The texts hold users' input. */
 export function describeSettings({ owner, config, hidden = [] }: BucketDetails): [string, string][] {
   const fact = (label: string, name: SettingName, text: string): [string, string] => [
@@ -47,5 +54,6 @@ export function describeSettings({ owner, config, hidden = [] }: BucketDetails):
     fact('object lock', 'objectLock', config.objectLock === undefined ? 'off' : describeLock(config.objectLock)),
     ...(config.lifecycle?.map(describeRule) ?? ['none']).map((text) => fact('lifecycle', 'lifecycle', text)),
     fact('policy', 'policy', config.policy === undefined ? 'none' : 'set'),
+    fact('change feed', 'feed', config.feed === undefined ? 'off' : describeFeed(config.feed)),
   ]
 }

@@ -8,6 +8,7 @@ import { addUserCommands } from './access/users.ts'
 import { addBenchCommands } from './bench/bench.ts'
 import { addBucketCommands } from './data/bucket-commands.ts'
 import { addChunkCommands } from './data/chunks.ts'
+import { addWatchCommand } from './data/watch.ts'
 import { addBalanceCommands } from './admin/balance.ts'
 import { addDoctorCommand } from './admin/doctor.ts'
 import { addFsckCommand } from './admin/fsck.ts'
@@ -24,6 +25,7 @@ import { addStatusCommands } from './admin/status.ts'
 
 export function addOtherCommands(program: Command, surroundings: Surroundings): void {
   addBucketCommands(program, surroundings)
+  addWatchCommand(program, surroundings)
   addChunkCommands(program, surroundings)
   addStatusCommands(program, surroundings)
   addDoctorCommand(program, surroundings)

@@ -89,6 +89,7 @@ export const runbooks: readonly Runbook[] = [
   ['grant', { by: 'test/long/securing.test.ts' }],
   ['storage --config **', { by: 'test/long/securing.test.ts' }],
   ...['s3', 's3 **'].map((pattern): Runbook => [pattern, { by: 'test/long/gateway.test.ts' }]),
+  ['watch **', { by: 'test/cli/data/watch.test.ts' }],
   ...['bucket', 'bucket **', 'revert **', 'share **'].map(
     (pattern): Runbook => [pattern, { by: 'test/cli/data/versions.test.ts' }],
   ),

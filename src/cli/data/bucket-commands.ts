@@ -5,9 +5,19 @@ import { Argument, type Command, Option } from 'commander'
 import { StoreError } from '../../model/errors.ts'
 import { retentionModes, type RetentionMode } from '../../model/objects/attributes.ts'
 import { bucketLimits, checkBucketChange } from '../../model/objects/check-settings.ts'
+import { quote } from '../../model/names.ts'
+import { feedDefault, feedLimits } from '../../model/replication/changes.ts'
 import type { BucketChange, BucketDetails } from '../../sdk/api/bucket-types.ts'
 import { describeSettings } from '../bucket-settings.ts'
-import { type CommonOptions, type Run, runWithStore, suggestBucket, type Surroundings, withCommon } from '../context.ts'
+import {
+  type CommonOptions,
+  parseTime,
+  type Run,
+  runWithStore,
+  suggestBucket,
+  type Surroundings,
+  withCommon,
+} from '../context.ts'
 import { examples, showName, table } from '../format.ts'
 import { fileError } from './local/files.ts'
 import { encodeName, quotePath } from './local/names.ts'
@@ -17,6 +27,11 @@ interface LockFlags extends CommonOptions {
   readonly days?: string
   readonly years?: string
   readonly yes?: boolean
+}
+
+interface FeedFlags extends CommonOptions {
+  readonly maxAge?: string
+  readonly maxChanges?: string
 }
 
 function show(run: Run, details: BucketDetails): void {
@@ -81,6 +96,39 @@ function lockChange({ mode, days, years, yes }: LockFlags): BucketChange {
   return { versioning: 'Enabled', objectLock: mode === undefined ? {} : { defaultRetention: { mode, ...period } } }
 }
 
+function parseFeedAge(text: string): number {
+  const ms = Math.round(parseTime(text, '--max-age', feedLimits.ageMaxMs))
+  if (ms >= feedLimits.ageMinMs) return ms
+  throw new StoreError('USAGE', `--max-age ${quote(text)} is too short: use at least ${feedLimits.ageMinMs / 1000}s`)
+}
+
+function parseFeedCount(text: string): number {
+  if (/^[1-9][0-9]*$/.test(text) && Number(text) <= feedLimits.changesMax) return Number(text)
+  throw new StoreError('USAGE', `--max-changes ${quote(text)} is not a count: use 1 to ${feedLimits.changesMax}`)
+}
+
+function feed(surroundings: Surroundings, bucket: string, state: string | undefined, flags: FeedFlags): Promise<void> {
+  const given = {
+    ...(flags.maxAge !== undefined && { maxAgeMs: parseFeedAge(flags.maxAge) }),
+    ...(flags.maxChanges !== undefined && { maxChanges: parseFeedCount(flags.maxChanges) }),
+  }
+  const count = Object.keys(given).length
+  if (state !== 'on' && count > 0) throw new StoreError('USAGE', '--max-age and --max-changes need the state "on"')
+  if (state === 'off') return configure(surroundings, flags, bucket, { feed: null })
+  if (count === 2) return configure(surroundings, flags, bucket, { feed: given })
+  return runWithStore(surroundings, flags, async (run) => {
+    const details = await read(run, bucket)
+    if (state === undefined) return show(run, details)
+    // The defaults could be lower than the limits in force, and would then discard changes.
+    if (details.hidden?.includes('feed')) {
+      const advice = 'give both --max-age and --max-changes'
+      throw new StoreError('PERMISSION_DENIED', `you may not read the feed limits of ${bucket}: ${advice}`)
+    }
+    const change = { feed: { ...(details.config.feed ?? feedDefault), ...given } }
+    show(run, await run.store.buckets.configure(bucket, change, run.limits))
+  })
+}
+
 function addDocumentCommand(
   parent: Command,
   surroundings: Surroundings,
@@ -113,7 +161,7 @@ function addDocumentCommand(
 export function addBucketCommands(program: Command, surroundings: Surroundings): void {
   const parent = program
     .command('bucket')
-    .description('show and set versioning, encryption, object lock, lifecycle rules and the policy')
+    .description('show and set versioning, encryption, object lock, lifecycle rules, the policy and the change feed')
   withCommon(parent.command('show <bucket>'))
     .description('show the owner and the settings of a bucket')
     .action((bucket: string, flags: CommonOptions) =>
@@ -139,6 +187,13 @@ export function addBucketCommands(program: Command, surroundings: Surroundings):
     .option('--yes', 'confirm that this cannot be undone')
     .addHelpText('after', examples('holdfast bucket lock backups --mode GOVERNANCE --days 30 --yes'))
     .action((bucket: string, flags: LockFlags) => configure(surroundings, flags, bucket, lockChange(flags)))
+  withCommon(parent.command('feed <bucket>'))
+    .addArgument(new Argument('[state]').choices(['on', 'off']))
+    .description('keep the changes of a bucket for "holdfast watch"; off discards them')
+    .option('--max-age <time>', 'trim older changes (default: as it is, or 7d)')
+    .option('--max-changes <n>', 'keep at most this many changes (default: as it is, or 1000000)')
+    .addHelpText('after', examples('holdfast bucket feed photos on --max-age 24h'))
+    .action((bucket: string, state: string | undefined, flags: FeedFlags) => feed(surroundings, bucket, state, flags))
   addDocumentCommand(parent, surroundings, 'lifecycle', 'lifecycle configuration')
   addDocumentCommand(parent, surroundings, 'policy', 'bucket policy')
 }

@@ -5,7 +5,7 @@
 import type { Command } from 'commander'
 
 const groups: Readonly<Record<string, readonly string[]>> = {
-  'Store and read data:': 'mb rb bucket put get cat ls find du stat cp mv rm revert sync share chunk'.split(' '),
+  'Store and read data:': 'mb rb bucket put get cat ls find du stat cp mv rm revert sync watch share chunk'.split(' '),
   'Run a cluster:': ['up', 'meta', 'witness', 'storage', 's3'],
   'Check health:': ['status', 'doctor', 'console', 'incident', 'fsck'],
   'Maintain a cluster:': ['node', 'repair', 'scrub', 'balance', 'quota', 'upgrade'],

@@ -70,6 +70,7 @@ export const matrix: Readonly<Record<string, readonly Entry[]>> = {
   'Meta/ManifestPage': [[clients, { manifest: id }]],
   'Meta/ListObjects': [[readers, { bucket: 'missing' }]],
   'Meta/ListVersions': [[readers, { bucket: 'missing' }]],
+  'Meta/ReadChanges': [[readers, { bucket: 'missing' }]],
   'Meta/UpdateObject': [[owners, { ...object, commitId: id, tags: {} }]],
   'Meta/RemoveObjects': [[owners, { bucket: 'missing', commitId: id, targets: [{ key: 'k' }] }]],
   'Meta/CreateUpload': [

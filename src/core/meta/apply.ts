@@ -42,6 +42,8 @@ import { setQuota } from './objects/quotas.ts'
 import { expire } from './objects/expire.ts'
 import { removeObjects } from './objects/remove.ts'
 import { updateObject } from './objects/update.ts'
+import { importChange } from './replica/import-change.ts'
+import { changePairing } from './replica/pairing.ts'
 import { demand, refuse } from './refuse.ts'
 import { pauseRepair, resumeRepair, setBalance, setRepair } from './replicas/repair.ts'
 import { decodeReply, encodeReply, isSessionCommand, type SessionCommand } from './schema/replies.ts'
@@ -172,6 +174,10 @@ function execute(tx: Transaction, command: Command): Reply {
       return createUpload(tx, command)
     case 'completeUpload':
       return completeUpload(tx, command)
+    case 'changePairing':
+      return changePairing(tx, command)
+    case 'importChange':
+      return importChange(tx, command)
     case 'commitChunks':
       return commitChunks(tx, command)
     case 'registerNode':
@@ -198,6 +204,8 @@ type KindWithResult =
   | 'expire'
   | 'createUpload'
   | 'completeUpload'
+  | 'changePairing'
+  | 'importChange'
   | 'commitChunks'
   | 'registerNode'
   | 'openSession'

@@ -20,6 +20,8 @@ const byReason: Readonly<Record<string, Row>> = {
   'not-empty': ['BucketNotEmpty', 'The bucket you tried to delete is not empty'],
   locked: ['AccessDenied', 'Access Denied because object protected by object lock.'],
   'no-lock-config': ['InvalidRequest', 'Bucket is missing Object Lock Configuration'],
+  // The store's message names the other site, which only the operator should see.
+  'read-only': ['AccessDenied', 'Access Denied because the bucket is a read-only replica.'],
   'bucket-state': ['InvalidBucketState'],
   'invalid-part': ['InvalidPart'],
   'part-order': ['InvalidPartOrder'],

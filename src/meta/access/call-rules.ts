@@ -23,6 +23,7 @@ import { checkBucketName, keyBytesMax } from '../../model/names.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import type { metaCalls } from '../../wire/methods.ts'
 import { configureNeeds, createConfiguredNeeds, createNeed, hideSettings, readNeeds } from './bucket-rules.ts'
+import { replicaRules, withholdRights } from '../replica/access-rules.ts'
 import type { CallerScope } from './caller-scope.ts'
 import { parseHandle } from './manifest-handles.ts'
 import { asGateway, type Need, onBucket, onCluster, onListing, type Rights } from './rights.ts'
@@ -47,7 +48,7 @@ export interface CallRule<Request, Reply> {
   /** An admin call that changes nothing although its action could. Its repeats are coalesced in the audit log. */
   readonly readsOnly?: true
   /** A call that the audit log records like an admin call, although it needs no cluster action. */
-  readonly isAudited?: true
+  readonly isAudited?: true | ((request: Request) => boolean)
 }
 
 type Table = typeof metaCalls
@@ -133,7 +134,12 @@ export const callRules: CallRules = {
   commit: {
     needs: commitNeeds,
     lease: ({ lease }) => lease,
-    request: (request, scope) => withCommitId(withAllowedSources(request, scope.rights), scope),
+    request: (request, scope, nowMs) => {
+      for (const { put } of request.operations) {
+        if (put?.imported) withholdRights(put, put.imported, put.attributes, { rights: scope.rights, nowMs })
+      }
+      return withCommitId(withAllowedSources(request, scope.rights), scope)
+    },
     reply: hideDeleted,
   },
   checkCommit: { needs: commitNeeds },
@@ -171,6 +177,7 @@ export const callRules: CallRules = {
   },
   removeObjects: { needs: removeNeeds, request: withCommitId },
   ...uploadRules,
+  ...replicaRules,
   manifestParts: { needs: pageNeeds, request: withManifest },
   seekManifest: { needs: pageNeeds, request: withManifest },
   commitChunks: {

@@ -206,7 +206,9 @@ export class ConnectionGuard {
     work: () => Promise<Reply>,
   ): Promise<Reply> {
     const { audit } = this.#guard.deps.security
-    const always = audit.recordsData || call.rule.isAudited === true || isAdmin(call.method.permission)
+    const { isAudited } = call.rule
+    const always =
+      audit.recordsData || isAudited === true || isAudited?.(call.request) === true || isAdmin(call.method.permission)
     if (!always && principal.kind === 'anonymous') return work()
     const record = (result: ErrorCode | 'ok'): void => recordCall(audit, this.#describe(call, principal), result)
     return work().then(

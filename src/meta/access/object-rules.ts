@@ -62,8 +62,14 @@ function attributeNeeds({ bucket, key }: Named, attributes: WrittenAttributes | 
 }
 
 /** What writing a new object with these attributes needs. `more` holds further condition keys. */
-export function putNeeds(target: Named, attributes: WrittenAttributes | null, nowMs: number, more: Context): Need[] {
+export function putNeeds(
+  target: Named & { readonly imported?: object | null },
+  attributes: WrittenAttributes | null,
+  nowMs: number,
+  more: Context,
+): Need[] {
   const needs = [objectNeed('s3:PutObject', target.bucket, target.key), ...attributeNeeds(target, attributes)]
+  if (target.imported) needs.push(objectNeed('s3:ReplicateObject', target.bucket, target.key))
   const context = attributes ? { ...attributeContext(attributes, nowMs), ...more } : more
   return needs.map((need) => ({ ...need, context }))
 }

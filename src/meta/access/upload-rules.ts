@@ -4,6 +4,7 @@ import { preparesObject } from '../../core/auth/decide.ts'
 import type { S3Action } from '../../model/access/actions.ts'
 import { StoreError } from '../../model/errors.ts'
 import type { holdfast } from '../../wire/messages.ts'
+import { withholdRights } from '../replica/access-rules.ts'
 import type { CallerScope } from './caller-scope.ts'
 import { parseHandle } from './manifest-handles.ts'
 import { creationContext, objectNeed, putNeeds, toSee, versionListNeeds } from './object-rules.ts'
@@ -38,9 +39,19 @@ export const uploadRules = {
     needs: ({ upload }: holdfast.v1.ListPartsRequest): Need[] => [onUpload('s3:ListMultipartUploadParts', upload)],
   },
   completeUpload: {
-    needs: ({ upload, ifAbsent, ifMatch, ifS3Match }: holdfast.v1.CompleteUploadRequest): Need[] => {
+    needs: ({ upload, ifAbsent, ifMatch, ifS3Match, imported }: holdfast.v1.CompleteUploadRequest): Need[] => {
       const write = { ...onUpload('s3:PutObject', upload), context: creationContext({ ifAbsent, ifMatch, ifS3Match }) }
-      return upload && (ifMatch || ifS3Match) ? [write, toSee(upload.bucket, upload.key)] : [write]
+      const needs: Need[] = imported ? [write, { ...write, action: 's3:ReplicateObject' }] : [write]
+      return upload && (ifMatch || ifS3Match) ? [...needs, toSee(upload.bucket, upload.key)] : needs
+    },
+    request: (
+      request: holdfast.v1.CompleteUploadRequest,
+      scope: CallerScope,
+      nowMs: number,
+    ): holdfast.v1.CompleteUploadRequest => {
+      const { upload, imported } = request
+      if (upload && imported) withholdRights(upload, imported, null, { rights: scope.rights, nowMs })
+      return request
     },
   },
   abortUpload: { needs: (upload: holdfast.v1.UploadName): Need[] => [onUpload('s3:AbortMultipartUpload', upload)] },

@@ -55,6 +55,7 @@ import { createBucketCalls } from './data/bucket-calls.ts'
 import { createCallerCalls } from './data/caller-calls.ts'
 import { createGatewayCalls } from './data/gateway-calls.ts'
 import { createFeedCalls } from '../feed/calls.ts'
+import { createReplicaCalls } from '../replica/calls.ts'
 import { createUploadCalls } from '../uploads/calls.ts'
 import { createWriteCalls } from './data/write-calls.ts'
 
@@ -94,6 +95,7 @@ function storedFormCalls(deps: HandlerDeps): MetaCalls {
     ...createBucketCalls(deps, barrier),
     ...createGatewayCalls(deps, { barrier, listBuckets: (caller) => bucketList(deps, caller) }),
     ...createUploadCalls(deps, barrier),
+    ...createReplicaCalls(deps, { barrier, newestImage: (caller) => newestImage(deps, caller) }),
     ...createFeedCalls(deps, barrier),
     deleteBucket: (request, ticket, caller) => finish(write(toDeleteBucket(request, now()), ticket, caller)),
     grantLease: async (request, ticket, caller) => {

@@ -102,6 +102,7 @@ export async function suggestBucket(queries: MetaQueries, changes: readonly Name
 function changesOf(command: Command): readonly Named[] {
   if (command.kind === 'deleteBucket' || command.kind === 'configureBucket') return [{ bucket: command.name }]
   if (command.kind === 'setQuota' || command.kind === 'removeObjects') return [command]
+  if (command.kind === 'changePairing' || command.kind === 'importChange') return [command]
   if (command.kind === 'updateObject') return [command.update]
   return isCommit(command) ? command.operations : []
 }

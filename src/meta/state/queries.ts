@@ -9,6 +9,7 @@ import { decode, type Schema } from '../../base/schema.ts'
 import { type UserRecord, userRecord } from '../../core/meta/schema/access-records.ts'
 import { bucketKeys, type DocumentRecord, documentRecord } from '../../core/meta/schema/bucket-settings.ts'
 import { keyAfterPrefix, keyParts, keys, prefixEnd } from '../../core/meta/schema/keys.ts'
+import { neverPaired, pairingKey, pairingRecord, type StoredPairing } from '../../core/meta/schema/pairing-records.ts'
 import { manifestIdsOf } from '../../core/meta/objects/commit.ts'
 import { findVersion, type Version } from '../../core/meta/objects/versions.ts'
 import {
@@ -85,6 +86,7 @@ export interface MetaPoints extends FeedPoints, AccessPoints {
   object(bucketNumber: number, key: string): ObjectRecord | undefined
   /** The version or delete marker with this id. For an empty id, the latest. */
   version(bucketNumber: number, key: string, versionId: string): Version | undefined
+  pairing(bucketNumber: number): StoredPairing | undefined
   manifest(id: string): ManifestRecord | undefined
   page(manifest: string, page: number): readonly PageChunk[] | undefined
   chunk(id: ChunkId): ChunkRecord | undefined
@@ -121,6 +123,7 @@ export function createPoints(
     bucket: (name) => often(keys.bucket(name), bucketRecord),
     object: (bucketNumber, key) => one(keys.object(bucketNumber, key), objectRecord),
     version: (bucketNumber, key, versionId) => findVersion({ get: one }, bucketNumber, key, versionId),
+    pairing: (bucketNumber) => often(pairingKey(bucketNumber), pairingRecord, neverPaired)?.pairing,
     manifest: (id) => one(keys.manifest(id), manifestRecord),
     page: (manifest, page) => one(keys.page(manifest, page), pageRecord),
     chunk: (id) => one(keys.chunk(id), chunkRecord),
@@ -166,6 +169,7 @@ export interface MetaQueries extends UploadQueries {
     limit: number,
   ): Promise<{ key: string; record: HistoryRecord }[]>
   historyHead(bucketNumber: number, key: string): Promise<HistoryHead | undefined>
+  pairing(bucketNumber: number): Promise<StoredPairing | undefined>
   manifest(id: string): Promise<ManifestRecord | undefined>
   /** The manifests created by the commit that still exist. */
   manifestsOf(commitId: CommitId): Promise<{ id: string; record: ManifestRecord }[]>
@@ -254,6 +258,7 @@ type Single =
   | 'bucketsWithLifecycle'
   | 'object'
   | 'historyHead'
+  | 'pairing'
   | 'manifest'
   | 'manifestsOf'
   | 'page'
@@ -289,6 +294,7 @@ function singleQueries(current: () => KvReader): Pick<MetaQueries, Single> {
     },
     object: (bucketNumber, key) => one(keys.object(bucketNumber, key), objectRecord),
     historyHead: (bucketNumber, key) => one(keys.historyHead(bucketNumber, key), historyHead),
+    pairing: async (bucketNumber) => (await one(pairingKey(bucketNumber), pairingRecord))?.pairing,
     manifest: (id) => one(keys.manifest(id), manifestRecord),
     manifestsOf: async (commitId) => {
       const ids = manifestIdsOf(commitId)

@@ -2,6 +2,7 @@
 
 import type { Command } from '../../core/meta/schema/commands.ts'
 import { tableIdAt } from '../../core/meta/uploads/uploads.ts'
+import { withNearVersion } from '../replica/near-version.ts'
 import type { Caller } from '../rpc/callers.ts'
 import { committedEntry } from '../rpc/data/entries.ts'
 import type { HandlerDeps, MetaCalls, Ticket } from '../rpc/deps.ts'
@@ -54,6 +55,7 @@ export function createUploadCalls(
     }),
     listParts: read(listParts),
     completeUpload: async (request, ticket, caller) => {
+      if (request.imported) await withNearVersion(queries, toUploadName(request.upload), request.imported)
       const { object, facts } = await write(toCompleteUpload(request, env.clock.wallMs(), sumInto), ticket, caller)
       return committedEntry(object, facts)
     },

@@ -11,6 +11,7 @@ import { noSuchUpload, uploadLimits } from '../../model/objects/uploads.ts'
 import { attributesFromWire } from '../../wire/attributes.ts'
 import { hexId, nameOf, safeCounter } from '../../wire/checks.ts'
 import type { holdfast } from '../../wire/messages.ts'
+import { toVersionImport } from '../replica/requests.ts'
 import type { Caller } from '../rpc/callers.ts'
 import { optionalToken, toContentType, toMetadata, withOwner } from '../rpc/data/object-requests.ts'
 import { boundedCount } from '../rpc/requests.ts'
@@ -54,6 +55,7 @@ export function toCreateUpload(
     contentType: toContentType(request.contentType),
     metadata: userMetadataOf(toMetadata(request.metadata)),
     attributes: { ...given, s3Etag: undefined, parts: undefined, checksum: checksum ?? undefined },
+    ...(request.imported && { imported: toVersionImport(request.imported) }),
   }
 }
 
@@ -81,5 +83,6 @@ export function toCompleteUpload(
     digests: { s3Etag, checksum },
     condition: { ifAbsent: request.ifAbsent, ifMatch: optionalToken(request.ifMatch) ?? '' },
     ifS3Match: optionalToken(request.ifS3Match) ?? '',
+    ...(request.imported && { imported: toVersionImport(request.imported) }),
   }
 }

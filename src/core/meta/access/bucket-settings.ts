@@ -10,6 +10,7 @@ import type { ObjectAttributes, Owner } from '../../../model/objects/attributes.
 import { documentNames, type SettingName } from '../../../model/objects/bucket-config.ts'
 import { announceFeed, startFeed } from '../feed/record.ts'
 import { refuse } from '../refuse.ts'
+import { checkPairedSettings } from '../replica/guards.ts'
 import {
   bucketKeys,
   type BucketSettings,
@@ -36,6 +37,7 @@ const accessSettings = ['policy', 'acl', 'ownership', 'publicAccessBlock'] as co
 export function changeSettings(tx: Transaction, bucket: string, change: SettingsChange): void {
   const before = getBucketSettings(tx, bucket)
   const after = storeChange(tx, bucket, before, change)
+  checkPairedSettings(tx, bucket, after)
   if (accessSettings.some((name) => before[name] !== after[name])) raiseEpoch(tx)
 }
 

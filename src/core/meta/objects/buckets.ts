@@ -9,6 +9,7 @@ import type { BucketSettings } from '../schema/bucket-settings.ts'
 import { keys } from '../schema/keys.ts'
 import { type BucketRecord, bucketRecord, clusterRecord, type ObjectRecord } from '../schema/records.ts'
 import { refuse, totalLeft } from '../refuse.ts'
+import { removePairingRecord } from '../replica/guards.ts'
 import { orphanUploads } from '../uploads/open-uploads.ts'
 import type { Transaction } from '../view.ts'
 
@@ -54,6 +55,7 @@ export function createOwnedBucket(tx: Transaction, body: Extract<Command, { kind
 
 export function deleteBucket(tx: Transaction, name: string): void {
   const bucket = mustBucket(tx, name)
+  removePairingRecord(tx, name, bucket.number)
   if (bucket.objects > 0) {
     refuse('CONDITION_FAILED', `bucket ${name} has ${bucket.objects} objects: remove them first`, 'not-empty')
   }

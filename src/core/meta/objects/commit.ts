@@ -24,15 +24,17 @@ import {
   checkNewAttributes,
   committedObject,
   deleteCurrent,
+  openAnySlot,
   openSlot,
   putCurrent,
   release,
+  retain,
   settingsOf,
   type Written,
 } from './current.ts'
 import { openLease } from './leases.ts'
 import { checkCopies } from './losses.ts'
-import { bareManifest, closeUpload, getManifest, hasManifest, putManifest, takePage } from './manifests.ts'
+import { bareManifest, closeUpload, getManifest, putManifest, takePage } from './manifests.ts'
 import {
   committedReply,
   fingerprintOf,
@@ -54,7 +56,9 @@ import {
   versionIdOf,
 } from './versions.ts'
 import type { ObjectRecord } from '../schema/records.ts'
-import { demand, expectLost, refuse } from '../refuse.ts'
+import { demand, refuse } from '../refuse.ts'
+import { admitVersion } from '../replica/admission.ts'
+import { countImport, importVersion } from '../replica/import-version.ts'
 import { addPart, countPart } from '../uploads/parts.ts'
 import type { Transaction } from '../view.ts'
 
@@ -150,6 +154,10 @@ export function dryRunCommit(tx: Transaction, changes: readonly Change[]): numbe
       countPart(tx, slot, options.part, operation.size)
       continue
     }
+    if (operation.kind === 'put' && options.imported !== undefined) {
+      countImport(tx, slot, admitVersion(tx, slot, options.imported, options.attributes), operation.size)
+      continue
+    }
     const marker = slot.settings.versioning === undefined ? undefined : { size: 0 }
     count(slot.bucket, replacedBy(tx, slot), operation.kind === 'put' ? operation : (source ?? marker))
   }
@@ -165,6 +173,9 @@ function checkShape(tx: Transaction, body: CommitBody): void {
     operations.length <= limits.commitObjectsMax,
     `the commit has ${operations.length} operations: send at most ${limits.commitObjectsMax}`,
   )
+  if (operations.length > 1 && body.options?.some(({ imported }) => imported !== undefined) === true) {
+    refuse('INVALID_ARGUMENT', 'the commit of an import must hold nothing else: send it alone')
+  }
   const seen = operations.length === 1 ? undefined : new Set<string>()
   let chunks = 0
   for (const operation of operations) {
@@ -205,10 +216,14 @@ function checkPut(put: Put, operations: number): void {
 }
 
 function plan<T extends Change>(tx: Transaction, totals: Totals, operation: T, options = noOptions): Planned<T> {
+  // A part changes no object, and the bucket's settings were checked when its upload was created. `store` checks an import.
+  if (operation.kind === 'put' && (options.part ?? options.imported) !== undefined) {
+    const slot = openAnySlot(tx, totals, operation, 'replication')
+    checkCondition(slot, operation.condition, options.ifS3Match)
+    return { operation, options, slot, source: undefined }
+  }
   const slot = openSlot(tx, totals, operation, operation.kind === 'copy' ? 'copy' : 'client')
   checkCondition(slot, operation.condition, options.ifS3Match)
-  // The bucket's settings were checked when the part's upload was created.
-  if (operation.kind === 'put' && options.part !== undefined) return { operation, options, slot, source: undefined }
   const source = operation.kind === 'copy' ? sourceOf(tx, operation, options) : undefined
   if (operation.kind !== 'delete') {
     const attributes = source === undefined ? options.attributes : copiedAttributes(source, options)
@@ -262,12 +277,14 @@ function store(tx: Transaction, body: Storing, planned: Planned, position: numbe
   const { operation, options, slot, source } = planned
   if (operation.kind === 'put') {
     const { record, durable } = storePut(tx, body, operation, position)
-    const { attributes, part } = options
+    const { attributes, part, imported } = options
     if (part !== undefined) return { written: addPart(tx, slot, part, { ...record, attributes }), durable }
     demand(
       (attributes?.encryption?.plainSize ?? 0) <= record.size,
       'the plain text is longer than its chunks: send its size',
     )
+    if (imported !== undefined)
+      return { written: importVersion(tx, slot, imported, { ...record, attributes }), durable }
     return {
       written: putCurrent(tx, slot, attributes === undefined ? record : merged(record, { attributes })),
       durable,
@@ -288,7 +305,8 @@ function store(tx: Transaction, body: Storing, planned: Planned, position: numbe
 }
 
 function copyOf(tx: Transaction, source: ObjectRecord, options: OperationOptions, commitId: CommitId): ObjectRecord {
-  const copy: ObjectRecord = {
+  retain(tx, source)
+  return {
     manifest: source.manifest,
     size: source.size,
     etag: source.etag,
@@ -300,14 +318,6 @@ function copyOf(tx: Transaction, source: ObjectRecord, options: OperationOptions
     commitId,
     attributes: copiedAttributes(source, options),
   }
-  if (!hasManifest(source)) return copy
-  const manifest = getManifest(tx, source.manifest)
-  if (manifest?.state !== 'committed') {
-    expectLost(tx, `manifest ${source.manifest} of an object is committed`)
-    return refuse('DATA_LOST', 'copy an object: the record of its chunks is lost: restore it from elsewhere')
-  }
-  putManifest(tx, source.manifest, { ...manifest, references: manifest.references + 1 })
-  return copy
 }
 
 function storePut(

@@ -9,7 +9,9 @@ import { checkKey, checkStrictKey, quote } from '../../../model/names.ts'
 import { type Owner, s3Version } from '../../../model/objects/attributes.ts'
 import type { ChangeCause } from '../../../model/replication/changes.ts'
 import { checkObjectAcl, getBucketSettings } from '../access/bucket-settings.ts'
-import { demand, refuse } from '../refuse.ts'
+import { demand, expectLost, refuse } from '../refuse.ts'
+import { peekSequence } from '../replica/clock.ts'
+import { checkWritable } from '../replica/guards.ts'
 import type { StoredAttributes, VersionFacts } from '../schema/attributes.ts'
 import { type BucketSettings, noSettings } from '../schema/bucket-settings.ts'
 import type { CommittedObject, Operation } from '../schema/commands.ts'
@@ -18,7 +20,7 @@ import { type ObjectRecord, objectRecord, userMetadataOf } from '../schema/recor
 import type { Transaction } from '../view.ts'
 import { Totals } from './buckets.ts'
 import { checkLockRequest, defaultRetention } from './lock.ts'
-import { bareManifest, hasManifest, releaseManifest } from './manifests.ts'
+import { bareManifest, getManifest, hasManifest, putManifest, releaseManifest } from './manifests.ts'
 import { checkQuotas } from './quotas.ts'
 import {
   addVersion,
@@ -55,12 +57,19 @@ export function settingsOf(tx: Transaction, bucket: string): BucketSettings {
   return tx.cluster().version < s3Version ? noSettings : getBucketSettings(tx, bucket)
 }
 
-/** Throws NOT_FOUND if the bucket does not exist. */
-export function openSlot(
+/** Throws NOT_FOUND if the bucket does not exist, and CONDITION_FAILED if only imports may change the key. */
+export function openSlot(tx: Transaction, totals: Totals, named: Named, cause: ChangeCause = 'client'): KeySlot {
+  const slot = openAnySlot(tx, totals, named, cause)
+  checkWritable(tx, named.bucket, slot.bucket.before.number, named.key)
+  return slot
+}
+
+/** Like `openSlot`, also in a replica. */
+export function openAnySlot(
   tx: Transaction,
   totals: Totals,
   { bucket: name, key }: Named,
-  cause: ChangeCause = 'client',
+  cause: ChangeCause,
 ): KeySlot {
   const bucket = totals.bucket(tx, name)
   const at = keys.object(bucket.before.number, key)
@@ -104,6 +113,14 @@ export function checkNewAttributes(
 ): void {
   if (attributes !== undefined) checkLockRequest(tx, bucket, settings, attributes)
   if (attributes !== undefined) checkObjectAcl(bucket, settings, attributes)
+  checkEncrypted(bucket, settings, attributes)
+}
+
+export function checkEncrypted(
+  bucket: string,
+  settings: BucketSettings,
+  attributes: StoredAttributes | undefined,
+): void {
   if (settings.encryption !== undefined && attributes?.encryption === undefined) {
     const advice = 'write it with a client of version 0.3 or later, or through S3'
     refuse('INVALID_ARGUMENT', `bucket ${bucket} takes only encrypted objects: ${advice}`, 'encryption-required')
@@ -120,6 +137,21 @@ export function putCurrent(tx: Transaction, slot: KeySlot, record: ObjectRecord)
 
 const noMetadata = userMetadataOf([])
 
+export function markerRecord(tx: Transaction, commitId: CommitId, owner: Owner | undefined): ObjectRecord {
+  return {
+    manifest: bareManifest(tx, commitId),
+    size: 0,
+    etag: new Uint8Array(8),
+    version: tx.index,
+    modifiedMs: tx.nowMs,
+    contentType: '',
+    metadata: noMetadata,
+    chunks: 0,
+    commitId,
+    attributes: owner && { owner },
+  }
+}
+
 /** Deletes the current version, if any. A bucket with versioning keeps it and gets a delete marker, which is returned. */
 export function deleteCurrent(
   tx: Transaction,
@@ -134,23 +166,25 @@ export function deleteCurrent(
   }
   // One entry gives a key one sequence, so a key that a command names twice gets one marker.
   const latest = findVersion(tx, slot.bucket.before.number, slot.key, '')
-  if (latest?.isMarker === true && sequenceOf(latest.object) === tx.index) {
+  if (
+    latest?.isMarker === true &&
+    sequenceOf(latest.object) === (peekSequence(tx, slot.bucket.before.number) ?? tx.index)
+  ) {
     return { marker: latest.object, destroyed: undefined }
   }
-  const made: ObjectRecord = {
-    manifest: bareManifest(tx, commitId),
-    size: 0,
-    etag: new Uint8Array(8),
-    version: tx.index,
-    modifiedMs: tx.nowMs,
-    contentType: '',
-    metadata: noMetadata,
-    chunks: 0,
-    commitId,
-    attributes: owner && { owner },
-  }
-  const { stored, destroyed } = addVersion(tx, slot, made, true)
+  const { stored, destroyed } = addVersion(tx, slot, markerRecord(tx, commitId, owner), true)
   return { marker: stored, destroyed }
+}
+
+/** Takes a further reference to a version's manifest, for a copy of it. */
+export function retain(tx: Transaction, source: ObjectRecord): void {
+  if (!hasManifest(source)) return
+  const manifest = getManifest(tx, source.manifest)
+  if (manifest?.state !== 'committed') {
+    expectLost(tx, `manifest ${source.manifest} of an object is committed`)
+    refuse('DATA_LOST', 'copy an object: the record of its chunks is lost: restore it from elsewhere')
+  }
+  putManifest(tx, source.manifest, { ...manifest, references: manifest.references + 1 })
 }
 
 /** Drops a destroyed version's reference to its manifest. */

@@ -7,6 +7,7 @@ import { checkKey, quote } from '../../../model/names.ts'
 import { checkObjectAcl } from '../access/bucket-settings.ts'
 import { raiseEpoch } from '../access/settings.ts'
 import { refuse } from '../refuse.ts'
+import { takeSequence } from '../replica/clock.ts'
 import type { Command, Reply } from '../schema/commands.ts'
 import { objectUpdate } from '../schema/object-commands.ts'
 import type { Transaction } from '../view.ts'
@@ -46,7 +47,10 @@ export function updateObject(tx: Transaction, body: Extract<Command, { kind: 'up
     legalHold: change.legalHold ?? before?.legalHold,
     retention,
   }
-  const stored = rewriteVersion(tx, slot, { ...object, attributes })
+  // An ACL is not replicated, so its change must not win over the peer's tags.
+  const isReplicated = removesRetention || (change.tags ?? change.retention ?? change.legalHold) !== undefined
+  const updated = isReplicated ? takeSequence(tx, slot.bucket.before.number) : object.updated
+  const stored = rewriteVersion(tx, slot, { ...object, attributes, ...(updated !== undefined && { updated }) })
   const reply = committedReply([committedObject(slot, stored, false)], 0, [factsOf(slot, stored)])
   keepOutcome(tx, commitId, fingerprint, 0, reply.objects, reply)
   return reply

@@ -16,6 +16,7 @@ import { isVersionId, nativeS3Etag, nullVersionId } from '../../../model/objects
 import type { ChangeCause, ChangeKind } from '../../../model/replication/changes.ts'
 import { appendChange } from '../feed/record.ts'
 import { demand, expectLost, refuse } from '../refuse.ts'
+import { takeSequence } from '../replica/clock.ts'
 import type { BucketSettings } from '../schema/bucket-settings.ts'
 import { keys } from '../schema/keys.ts'
 import {
@@ -57,7 +58,7 @@ export interface RecordReader {
 
 const noHistory: HistoryHead = { newest: 0, nullSequence: 0 }
 
-/** Orders the versions of a key: the Raft index at which this one was written. */
+/** Orders the versions of a key: the Raft index of the write, or a timestamp once the bucket was paired. */
 export function sequenceOf(object: ObjectRecord): number {
   return object.sequence ?? object.version
 }
@@ -79,11 +80,13 @@ export function plainSizeOf(object: ObjectRecord): number {
   return object.attributes?.encryption?.plainSize ?? object.size
 }
 
+export function s3EtagOf(object: ObjectRecord): string {
+  return object.attributes?.s3Etag ?? nativeS3Etag(toHex(object.etag), plainSizeOf(object))
+}
+
 /** `wanted` is an S3 ETag, or `*` for any. */
 export function hasS3Etag(object: ObjectRecord, wanted: string): boolean {
-  return (
-    wanted === '*' || wanted === (object.attributes?.s3Etag ?? nativeS3Etag(toHex(object.etag), plainSizeOf(object)))
-  )
+  return wanted === '*' || wanted === s3EtagOf(object)
 }
 
 export function checkVersionId(versionId: string): void {
@@ -182,10 +185,12 @@ export function addVersion(
   isMarker: boolean,
 ): { readonly stored: ObjectRecord; readonly destroyed: ObjectRecord | undefined } {
   const { bucket, key, settings, current } = slot
-  const hasId = settings.versioning === 'Enabled'
-  const stored = hasId ? { ...made, hasId } : made
   const destroyed = replacedBy(tx, slot)
   if (destroyed !== undefined) checkUnlocked(tx, key, destroyed, false)
+  const sequence = takeSequence(tx, bucket.before.number)
+  const placed = sequence === undefined ? made : { ...made, sequence }
+  const hasId = settings.versioning === 'Enabled'
+  const stored = hasId ? { ...placed, hasId } : placed
   if (settings.feed !== undefined) {
     recordChange(tx, slot, isMarker ? 'delete-marker' : 'put', { object: stored, isMarker }, latestSequence(tx, slot))
   }
@@ -237,12 +242,12 @@ function touched(tx: Transaction, object: ObjectRecord): ObjectRecord {
 }
 
 /** Never 0, which marks the latest. */
-function replacedNow(tx: Transaction): number {
+export function replacedNow(tx: Transaction): number {
   return Math.max(1, tx.nowMs)
 }
 
 /** The linked list of a key's older versions and delete markers. The sequence 0 stands for none. */
-class History {
+export class History {
   readonly #tx: Transaction
   readonly #slot: KeySlot
   readonly #headAt: Uint8Array
@@ -261,7 +266,11 @@ class History {
     return keys.history(this.#slot.bucket.before.number, this.#slot.key, sequence)
   }
 
-  #get(sequence: number): HistoryRecord | undefined {
+  get newest(): number {
+    return this.#head.newest
+  }
+
+  get(sequence: number): HistoryRecord | undefined {
     if (sequence === 0) return undefined
     const record = this.#tx.get(this.#at(sequence), historyRecord)
     if (record === undefined) expectLost(this.#tx, `version ${sequence} is in the history that links to it`)
@@ -269,23 +278,29 @@ class History {
   }
 
   change(sequence: number, fields: Partial<HistoryRecord>): void {
-    const record = this.#get(sequence)
+    const record = this.get(sequence)
     if (record !== undefined) this.#tx.put(this.#at(sequence), historyRecord, { ...record, ...fields })
   }
 
   push(object: ObjectRecord, isMarker: boolean, replacedMs: number): void {
+    this.insert({ newer: 0, older: this.newest, replacedMs, isMarker, object })
+  }
+
+  /** Links the record between the neighbours that it names. */
+  insert(record: HistoryRecord): void {
     const { newest, nullSequence } = this.#head
-    const sequence = sequenceOf(object)
-    this.change(newest, { newer: sequence })
-    this.#tx.put(this.#at(sequence), historyRecord, { newer: 0, older: newest, replacedMs, isMarker, object })
+    const sequence = sequenceOf(record.object)
+    this.change(record.newer, { older: sequence })
+    this.change(record.older, { newer: sequence })
+    this.#tx.put(this.#at(sequence), historyRecord, record)
     this.#tx.put(this.#headAt, historyHead, {
-      newest: sequence,
-      nullSequence: object.hasId === true ? nullSequence : sequence,
+      newest: record.newer === 0 ? sequence : newest,
+      nullSequence: record.object.hasId === true ? nullSequence : sequence,
     })
   }
 
   unlink(sequence: number): void {
-    const { newer = 0, older = 0 } = this.#get(sequence) ?? {}
+    const { newer = 0, older = 0 } = this.get(sequence) ?? {}
     this.change(newer, { older })
     this.change(older, { newer })
     this.#tx.del(this.#at(sequence))
@@ -300,13 +315,13 @@ class History {
   retireMarker(): void {
     if (this.#slot.current !== undefined) return
     const { newest } = this.#head
-    if (this.#get(newest)?.replacedMs === 0) this.change(newest, { replacedMs: replacedNow(this.#tx) })
+    if (this.get(newest)?.replacedMs === 0) this.change(newest, { replacedMs: replacedNow(this.#tx) })
   }
 
   /** Makes the newest entry the latest version. The key must have no current version. */
   promote(): void {
     const { newest } = this.#head
-    const record = this.#get(newest)
+    const record = this.get(newest)
     if (record === undefined || record.replacedMs === 0) return
     const object = touched(this.#tx, record.object)
     if (record.isMarker) return this.change(newest, { replacedMs: 0, object })

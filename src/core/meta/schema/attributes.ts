@@ -12,6 +12,7 @@ import {
   retentionModes,
   type StoredAttributes,
 } from '../../../model/objects/attributes.ts'
+import { importOutcomes } from '../../../model/replication/pairing.ts'
 
 export type { StoredAttributes } from '../../../model/objects/attributes.ts'
 
@@ -58,6 +59,30 @@ export const storedAttributes: Schema<StoredAttributes> = sparse({
   parts: uint,
 })
 
+export const replaceModes = ['older', 'never', 'always'] as const
+/** The changes of existing versions that an import needs further rights for. Stored by position. */
+export const importRights = ['destroy', 'tags', 'retention', 'legalHold', 'bypass'] as const
+export type ImportRight = (typeof importRights)[number]
+
+/** Makes a write the import of a version of the paired bucket (../replica/). */
+export const versionImport = struct({
+  epoch: uint,
+  versionId: text,
+  sequence: uint,
+  updated: uint,
+  modifiedMs: uint,
+  replace: oneOf(replaceModes),
+  /** The sequence of an entry of the key's history near the version's place, or 0. */
+  near: uint,
+  /** The rights that the caller lacks. */
+  withheld: list(oneOf(importRights)),
+})
+export type VersionImport = TypeOf<typeof versionImport>
+
+/** `latestSequence` is 0 if the key had no version or marker. */
+const importResult = struct({ outcome: oneOf(importOutcomes), latestSequence: uint, latestVersionId: text })
+export type ImportResult = TypeOf<typeof importResult>
+
 /** What the reply to a write says about a version, beside its native fields. */
 export const versionFacts = sparse({
   versionId: text,
@@ -65,6 +90,7 @@ export const versionFacts = sparse({
   s3Etag: text,
   checksum,
   encryption: oneOf(encryptionKinds),
+  imported: importResult,
 })
 export type VersionFacts = TypeOf<typeof versionFacts>
 

@@ -31,6 +31,7 @@ import { keyFields } from './access-records.ts'
 import type { Removal, VersionFacts } from './attributes.ts'
 import { lifecycleCommands } from './lifecycle-commands.ts'
 import { objectCommands, operationOptions } from './object-commands.ts'
+import { pairingCommands, type StoredPairing } from './pairing-records.ts'
 import { hexId, root, serviceLevel, userMetadata } from './records.ts'
 import { uploadCommands } from './upload-records.ts'
 
@@ -288,6 +289,7 @@ export const command = union({
   ...lifecycleCommands,
   ...feedCommands,
   ...uploadCommands,
+  ...pairingCommands,
   ...accessCommands,
   /** Like `grantLease`, and records the principal that may use the lease. */
   grantOwnedLease: { tag: 82, body: struct({ ...now, ttlMs: uint, owner: text }) },
@@ -302,6 +304,7 @@ const versionThree: ReadonlySet<string> = new Set([
   ...Object.keys(lifecycleCommands),
   ...Object.keys(feedCommands),
   ...Object.keys(uploadCommands),
+  ...Object.keys(pairingCommands),
   'commitObjects',
   'grantOwnedLease',
 ])
@@ -404,6 +407,8 @@ export type Accepted =
       readonly facts?: readonly VersionFacts[] | undefined
     }
   | { readonly ok: true; readonly kind: 'removed'; readonly removals: readonly Removal[] }
+  /** The bucket's pairing after the command: one or none. */
+  | { readonly ok: true; readonly kind: 'paired'; readonly pairing: readonly StoredPairing[] }
   | {
       readonly ok: true
       readonly kind: 'registered'

@@ -40,6 +40,7 @@
  * | `V` | - | revoked certificates |
  * | `O` | lease u64 | owner of a writer lease |
  * | `f` | see feed/schema.ts | change feeds |
+ * | `Y` | see pairing-records.ts | a bucket's pairing and clock |
  * | `M`, `T`, `N`, `D` | see upload-records.ts | multipart uploads and their parts |
  */
 

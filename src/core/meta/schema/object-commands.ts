@@ -1,7 +1,7 @@
 /** The commands that change attributes and remove versions (cluster version 3). */
 
 import { bool, list, sparse, struct, text, type TypeOf, uint } from '../../../base/schema.ts'
-import { acl, owner, retention, storedAttributes, textMap } from './attributes.ts'
+import { acl, owner, retention, storedAttributes, textMap, versionImport } from './attributes.ts'
 import { hexId, userMetadata } from './records.ts'
 
 /** What an operation of `commitObjects` has in addition to one of `commit`. `from*`, `contentType` and `metadata` are for copies. */
@@ -16,6 +16,7 @@ export const operationOptions = sparse({
   part: struct({ id: hexId, number: uint }),
   /** The native version that the source must have. */
   fromVersion: uint,
+  imported: versionImport,
 })
 export type OperationOptions = TypeOf<typeof operationOptions>
 

@@ -151,8 +151,10 @@ export const objectRecord = trailing(firstObject, {
   attributes: storedAttributes,
   /** It was written while versioning was enabled, and its sequence is its version id. Otherwise it is the null version. */
   hasId: bool,
-  /** The Raft index at which it was written, if `version` has risen since. */
+  /** Its place among the key's versions, unless that is `version` (model/replication/sequence.ts). */
   sequence: uint,
+  /** The sequence of the latest change of its tags or lock, in a bucket that was ever paired. */
+  updated: uint,
 })
 export type ObjectRecord = TypeOf<typeof objectRecord>
 

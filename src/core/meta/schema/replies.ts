@@ -11,6 +11,7 @@ import { quote } from '../../../model/names.ts'
 import { s3Version } from '../../../model/objects/attributes.ts'
 import { removal, versionFacts } from './attributes.ts'
 import { type Command, isCommit, type Refusal, type Reply } from './commands.ts'
+import { storedPairing } from './pairing-records.ts'
 import { outcomeObject } from './records.ts'
 import { refuse } from '../refuse.ts'
 
@@ -31,6 +32,7 @@ const answer = union({
   // Cluster version 3.
   refusedWithReason: { tag: 100, body: struct({ code, reason: text, versionId: text }) },
   removed: { tag: 101, body: struct({ removals: list(removal) }) },
+  paired: { tag: 130, body: struct({ pairing: list(storedPairing) }) },
 })
 
 /** The kinds of commands that a client session may carry; only ever appended to. */
@@ -67,6 +69,8 @@ const sessionKinds = [
   'createUpload',
   'completeUpload',
   'abortMultipart',
+  'changePairing',
+  'importChange',
 ] as const
 export type SessionKind = (typeof sessionKinds)[number]
 export type SessionCommand = Extract<Command, { kind: SessionKind }>
@@ -125,7 +129,7 @@ interface Named {
 /** The objects that a `committed` reply to the command describes. */
 function namesOf(asked: SessionCommand): readonly Named[] {
   if (asked.kind === 'updateObject') return [asked.update]
-  if (asked.kind === 'createUpload' || asked.kind === 'completeUpload') return [asked]
+  if (asked.kind === 'createUpload' || asked.kind === 'completeUpload' || asked.kind === 'importChange') return [asked]
   return isCommit(asked) ? asked.operations : []
 }
 

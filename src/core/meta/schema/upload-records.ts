@@ -15,8 +15,8 @@
 
 import { assert } from '../../../base/assert.ts'
 import { concatBytes, fromHex, getU32, putU32, putU64, toHex, utf8 } from '../../../base/bytes.ts'
-import { bool, fixed, list, sparse, struct, text, type TypeOf, uint } from '../../../base/schema.ts'
-import { checksum, storedAttributes, versionFacts } from './attributes.ts'
+import { bool, fixed, list, sparse, struct, text, trailing, type TypeOf, uint } from '../../../base/schema.ts'
+import { checksum, storedAttributes, versionFacts, versionImport } from './attributes.ts'
 import { keyParts } from './keys.ts'
 import { hexId, outcomeObject, userMetadata } from './records.ts'
 
@@ -66,23 +66,27 @@ export const completionOrderRecord = struct({ id: hexId, timeMs: uint })
 export const completionsRecord = struct({ from: uint, to: uint })
 
 export const listedParts = list(struct({ number: uint, s3Etag: text }))
+const importing = { imported: versionImport }
 const named = { nowMs: uint, bucket: text, key: text }
 
 /** A part is committed like an object, with the option `part` (object-commands.ts). */
 export const uploadCommands = {
-  createUpload: { tag: 110, body: struct({ ...named, commitId: hexId, ...described }) },
+  createUpload: { tag: 110, body: trailing(struct({ ...named, commitId: hexId, ...described }), importing) },
   completeUpload: {
     tag: 111,
-    body: struct({
-      ...named,
-      id: hexId,
-      parts: listedParts,
-      partBytesMin: uint,
-      etag: fixed(8),
-      digests: sparse({ s3Etag: text, checksum }),
-      condition: struct({ ifAbsent: bool, ifMatch: text }),
-      ifS3Match: text,
-    }),
+    body: trailing(
+      struct({
+        ...named,
+        id: hexId,
+        parts: listedParts,
+        partBytesMin: uint,
+        etag: fixed(8),
+        digests: sparse({ s3Etag: text, checksum }),
+        condition: struct({ ifAbsent: bool, ifMatch: text }),
+        ifS3Match: text,
+      }),
+      importing,
+    ),
   },
   /** `abortUpload` is for the staged pages of a single put. */
   abortMultipart: { tag: 112, body: struct({ ...named, id: hexId }) },

@@ -8,10 +8,13 @@ import { encode } from '../../../base/schema.ts'
 import { limits } from '../../../model/limits.ts'
 import { invalidPart, noSuchUpload, partsOutOfOrder, uploadLimits } from '../../../model/objects/uploads.ts'
 import { Totals } from '../objects/buckets.ts'
-import { makeCurrent } from '../objects/current.ts'
+import { checkCondition, makeCurrent, openAnySlot, type Written } from '../objects/current.ts'
 import { putManifest, releaseManifest } from '../objects/manifests.ts'
 import { committedReply } from '../objects/outcomes.ts'
+import { checkQuotas } from '../objects/quotas.ts'
 import { demand, refuse } from '../refuse.ts'
+import { importVersion } from '../replica/import-version.ts'
+import type { VersionImport } from '../schema/attributes.ts'
 import type { Command, Reply } from '../schema/commands.ts'
 import type { ObjectRecord } from '../schema/records.ts'
 import { type GroupTotals, listedParts, type PartRecord } from '../schema/upload-records.ts'
@@ -52,9 +55,26 @@ export function completeUpload(tx: Transaction, body: Complete): Reply {
   bucket.bytes -= closeMultipart(tx, upload)
   dropUnlisted(tx, id, groups, new Set(parts))
   const record = compose(tx, upload, body, parts)
-  const { object, facts = {} } = makeCurrent(tx, body, record, totals)
+  const { object, facts = {} } =
+    body.imported === undefined
+      ? makeCurrent(tx, body, record, totals)
+      : importUpload(tx, body, body.imported, record, totals)
   keepCompletion(tx, id, { ...identity, object, facts })
   return committedReply([object], 0, [facts])
+}
+
+function importUpload(
+  tx: Transaction,
+  body: Complete,
+  imported: VersionImport,
+  record: ObjectRecord,
+  totals: Totals,
+): Written {
+  const slot = openAnySlot(tx, totals, body, 'replication')
+  checkCondition(slot, body.condition, body.ifS3Match)
+  const written = importVersion(tx, slot, imported, record)
+  checkQuotas(tx, totals.write(tx))
+  return written
 }
 
 function chosenParts({ parts: listed, partBytesMin }: Complete, groups: readonly Group[]): PartRecord[] {

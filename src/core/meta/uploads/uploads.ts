@@ -13,10 +13,12 @@ import { crc32c } from '../../../base/crc32c.ts'
 import { checkKey, quote } from '../../../model/names.ts'
 import { noSuchUpload } from '../../../model/objects/uploads.ts'
 import { mustBucket, Totals } from '../objects/buckets.ts'
-import { checkNewAttributes } from '../objects/current.ts'
+import { checkNewAttributes, openAnySlot } from '../objects/current.ts'
 import { getManifest, putManifest, releaseManifest } from '../objects/manifests.ts'
 import { committedReply, keepOutcome, knownOutcome, repeatedReply } from '../objects/outcomes.ts'
 import { demand, expectLost, refuse, totalLeft } from '../refuse.ts'
+import { admitVersion } from '../replica/admission.ts'
+import { checkWritable } from '../replica/guards.ts'
 import type { Command, Reply } from '../schema/commands.ts'
 import type { ManifestRecord } from '../schema/records.ts'
 import {
@@ -69,7 +71,10 @@ export function createUpload(tx: Transaction, body: Of<'createUpload'>): Reply {
   if (known !== undefined) return repeatedReply(commitId, known, [body])
   checkKey(key)
   const { number } = mustBucket(tx, bucket)
-  checkNewAttributes(tx, bucket, attributes)
+  if (body.imported === undefined) {
+    checkWritable(tx, bucket, number, key)
+    checkNewAttributes(tx, bucket, attributes)
+  } else admitVersion(tx, openAnySlot(tx, new Totals(tx), body, 'replication'), body.imported, attributes)
   const id = tableIdAt(tx.index, commitId)
   createTableManifest(tx, id)
   putTable(tx, id, [])

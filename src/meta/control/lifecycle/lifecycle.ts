@@ -7,6 +7,7 @@
 
 import { toHex } from '../../../base/bytes.ts'
 import { calendarDayMs } from '../../../core/lifecycle/expiry.ts'
+import { isReadOnly } from '../../../core/meta/replica/guards.ts'
 import type { Expired } from '../../../core/meta/schema/lifecycle-commands.ts'
 import { s3Version } from '../../../model/objects/attributes.ts'
 import type { LifecycleRule } from '../../../model/objects/bucket-config.ts'
@@ -76,7 +77,10 @@ export class Lifecycle {
     const [nowMs, dayMs] = [context.env.clock.wallMs(), this.#dayMs]
     this.#midnight.setEarlier(context.fromWallMs((Math.floor(nowMs / dayMs) + 1) * dayMs) + 1)
     const rules = JSON.parse(document.json) as readonly LifecycleRule[]
-    for await (const targets of findExpired({ queries, bucketNumber: record.number, rules, nowMs, dayMs })) {
+    for await (const found of findExpired({ queries, bucketNumber: record.number, rules, nowMs, dayMs })) {
+      // The primary's rules decide what a replica keeps. Uploads are not replicated, so the replica aborts its own.
+      const pairing = await queries.pairing(record.number)
+      const targets = found.filter(({ kind, key }) => kind === 'upload' || !isReadOnly(pairing, key))
       const size = Math.floor(keptReadsMax / Math.max(1, ...targets.map((one) => ('kept' in one ? one.kept : 0))))
       for (let at = 0; at < targets.length; at += size) {
         await this.#expire(bucket, document.index, targets.slice(at, at + size))

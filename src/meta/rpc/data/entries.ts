@@ -71,6 +71,7 @@ export function committedEntry(object: CommittedObject, facts: VersionFacts | un
   const { s3Etag, checksum, encryption } = facts
   entry.versionId = facts.versionId ?? ''
   entry.sourceVersionId = facts.sourceVersionId ?? ''
+  if (facts.imported !== undefined) entry.importResult = facts.imported
   entry.attributes = attributesToWire({ s3Etag, checksum })
   if (encryption !== undefined) entry.attributes.encryption = { kind: encryption, plainSize: object.size }
   return entry

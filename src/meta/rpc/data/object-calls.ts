@@ -1,6 +1,7 @@
 /** The calls for versions and attributes: ListVersions, UpdateObject and RemoveObjects. */
 
 import { checkVersionId, shownVersionId } from '../../../core/meta/objects/versions.ts'
+import { readOnlyMessage } from '../../../core/meta/replica/guards.ts'
 import type { Removal } from '../../../core/meta/schema/attributes.ts'
 import { errorTable, isErrorCode } from '../../../model/errors.ts'
 import { quote } from '../../../model/names.ts'
@@ -53,7 +54,14 @@ export function createObjectCalls(
     removeObjects: async (request, ticket, caller) => {
       const reply = await proposeTo(deps, toRemoveObjects(request, env.clock.wallMs(), caller), ticket, caller)
       if (reply.kind !== 'removed') throw unexpected(reply)
-      return { outcomes: reply.removals.map((removal, i) => toOutcome(removal, request.targets[i]?.key ?? '')) }
+      const bucket = machine.points.bucket(request.bucket)
+      const pairing = bucket && machine.points.pairing(bucket.number)
+      const readOnly = pairing
+        ? readOnlyMessage(request.bucket, pairing)
+        : 'the bucket was a read-only replica: try again'
+      return {
+        outcomes: reply.removals.map((removal, i) => toOutcome(removal, request.targets[i]?.key ?? '', readOnly)),
+      }
     },
   }
 }
@@ -78,12 +86,14 @@ async function versionPage(
 }
 
 /** The state keeps no message for a refused target, so that binaries which word it differently store the same bytes. */
-function toOutcome(removal: Removal, key: string): holdfast.v1.RemoveOutcome.$Properties {
+function toOutcome(removal: Removal, key: string, readOnly: string): holdfast.v1.RemoveOutcome.$Properties {
   const { versionId = '', isMarker = false, code, reason = '' } = removal
   if (code === undefined) return { versionId, deleteMarker: isMarker }
   const why =
     reason === 'locked'
       ? 'the version is under a retention or a legal hold'
-      : errorTable[isErrorCode(code) ? code : 'INTERNAL'].meaning
+      : reason === 'read-only'
+        ? readOnly
+        : errorTable[isErrorCode(code) ? code : 'INTERNAL'].meaning
   return { error: { code, reason, definite: true, message: `remove ${quote(key).toWellFormed()}: ${why}` } }
 }

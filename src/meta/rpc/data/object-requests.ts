@@ -22,6 +22,7 @@ import {
 } from '../../../wire/attributes.ts'
 import { boundedCount, hexId, safeCounter } from '../../../wire/checks.ts'
 import type { holdfast } from '../../../wire/messages.ts'
+import { toVersionImport } from '../../replica/requests.ts'
 import type { Caller } from '../callers.ts'
 
 type Calling = Pick<Caller, 'principal'>
@@ -102,6 +103,7 @@ export function toOptions(operation: holdfast.v1.ObjectOperation, caller: Callin
       part: { id: put.part.uploadId, number: safeCounter(put.part.number, 'part.number') },
     }
   }
+  if (put?.imported) return { ifS3Match, attributes, imported: toVersionImport(put.imported) }
   if (!copy) return ifS3Match === undefined && attributes === undefined ? undefined : { ifS3Match, attributes }
   checkVersionId(copy.fromVersionId)
   const options: OperationOptions = {

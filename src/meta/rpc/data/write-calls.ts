@@ -8,6 +8,7 @@
 import type { Command, CommitCommand as Commit, CommittedChunk, Operation } from '../../../core/meta/schema/commands.ts'
 import { isStoreError, StoreError } from '../../../model/errors.ts'
 import type { holdfast } from '../../../wire/messages.ts'
+import { withNearVersion } from '../../replica/near-version.ts'
 import type { Caller } from '../callers.ts'
 import { acknowledgedZones, cachedPoints, leastZones, type WritePolicy, zoneRefusal } from './commit-zones.ts'
 import type { HandlerDeps, MetaCalls, Ticket } from '../deps.ts'
@@ -32,6 +33,8 @@ export function createWriteCalls(deps: HandlerDeps): Pick<MetaCalls, 'stagePage'
       return finish(proposeUnless(deps, checkZones(deps, [command]), command, ticket, caller))
     },
     commit: async (request, ticket, caller) => {
+      const first = request.operations[0]?.put
+      if (first?.imported && !first.part) await withNearVersion(deps.machine.queries, first, first.imported)
       const command = withOptions(toCommit(request, env.clock.wallMs(), sumInto), request, caller)
       const staged = stagedPut(command)
       if (staged !== undefined) return commitStaged(deps, uploads, { command, put: staged }, ticket, caller)

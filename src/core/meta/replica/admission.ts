@@ -1,0 +1,89 @@
+/** The checks that every import passes before it reads the key's versions. */
+
+import { quote } from '../../../model/names.ts'
+import { nullVersionId } from '../../../model/objects/attributes.ts'
+import { timeOfSequence } from '../../../model/replication/sequence.ts'
+import { checkEncrypted } from '../objects/current.ts'
+import { requireLock } from '../objects/lock.ts'
+import { type KeySlot, versionIdAt } from '../objects/versions.ts'
+import { demand, refuse } from '../refuse.ts'
+import type { ImportRight, StoredAttributes, VersionImport } from '../schema/attributes.ts'
+import type { Transaction } from '../view.ts'
+import { mustBeInSession } from './guards.ts'
+
+/** An imported sequence moves the bucket's clock, so a peer with a wrong clock must not move it far. */
+const aheadMaxMs = 86_400_000
+
+/** An import that its session may make. */
+export interface Admitted extends VersionImport {
+  readonly isStranded: boolean
+}
+
+/** Refuses an import whose session has ended, or whose key lies outside the pairing. */
+export function admit(tx: Transaction, { bucket, key }: KeySlot, imported: VersionImport): Admitted {
+  const { prefix, session } = mustBeInSession(tx, bucket.name, bucket.before.number, imported.epoch)
+  demand(
+    key.startsWith(prefix),
+    `${quote(key)} lies outside the paired prefix ${quote(prefix)} of bucket ${bucket.name}: import only keys under it`,
+  )
+  return { ...imported, isStranded: session[0]?.isStranded === true }
+}
+
+export function checkSequences(tx: Transaction, key: string, imported: VersionImport): void {
+  const { versionId, sequence, updated, modifiedMs } = imported
+  demand(
+    sequence > 0 && (versionId === nullVersionId || versionId === versionIdAt(sequence)),
+    `version ${quote(versionId)} of ${quote(key)} does not have the sequence ${sequence}: send both as the source lists them`,
+  )
+  const aheadMs = Math.max(timeOfSequence(Math.max(sequence, updated)), modifiedMs) - tx.nowMs
+  demand(
+    aheadMs <= aheadMaxMs,
+    `a version of ${quote(key)} is ${Math.floor(aheadMs / 3_600_000)} hours ahead of this cluster: correct the clocks of both sites`,
+  )
+}
+
+/** Unlike a client's, an import's retention may have ended. */
+export function checkImportedLock({ bucket, settings }: KeySlot, attributes: StoredAttributes | undefined): void {
+  if (attributes?.retention !== undefined || attributes?.legalHold !== undefined) requireLock(bucket.name, settings)
+}
+
+/** Like `admit`, for a new version with these attributes or for a delete marker. */
+export function admitVersion(
+  tx: Transaction,
+  slot: KeySlot,
+  imported: VersionImport,
+  attributes: StoredAttributes | undefined | 'marker',
+): Admitted {
+  const admitted = admit(tx, slot, imported)
+  const { name } = slot.bucket
+  checkSequences(tx, slot.key, imported)
+  const needsVersioning = attributes === 'marker' || admitted.isStranded || imported.versionId !== nullVersionId
+  if (needsVersioning && slot.settings.versioning === undefined) {
+    const message = `bucket ${name} never had versioning, so it cannot keep versions or delete markers: enable versioning`
+    refuse('CONDITION_FAILED', message, 'bucket-state')
+  }
+  if (attributes === 'marker') return admitted
+  checkImportedLock(slot, attributes)
+  checkEncrypted(name, slot.settings, attributes)
+  return admitted
+}
+
+const actionsOfRights: Readonly<Record<ImportRight, string>> = {
+  destroy: 's3:ReplicateDelete and s3:DeleteObjectVersion',
+  tags: 's3:PutObjectTagging and s3:PutObjectVersionTagging',
+  retention: 's3:PutObjectRetention',
+  legalHold: 's3:PutObjectLegalHold',
+  bypass: 's3:BypassGovernanceRetention',
+}
+
+/** Only `apply` knows what an import does to existing versions, so the leader passes on which rights the caller lacks. */
+export function requireRight({ withheld }: VersionImport, right: ImportRight, key: string): void {
+  if (!withheld.includes(right)) return
+  const needs = `importing this change of ${quote(key)} needs ${actionsOfRights[right]}`
+  refuse('PERMISSION_DENIED', `${needs}: ask an administrator for a grant or a policy`)
+}
+
+/** The feed shows a stranded import as a local change, so that it reaches the former primary in its new form. */
+export function slotFor(slot: KeySlot, { isStranded }: Admitted): KeySlot {
+  return { ...slot, cause: isStranded ? 'client' : 'replication' }
+}

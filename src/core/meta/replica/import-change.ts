@@ -1,0 +1,64 @@
+/** The imports that bring no content: a delete marker, new attributes, and the removal of a version. */
+
+import { utf8 } from '../../../base/bytes.ts'
+import { crc32c } from '../../../base/crc32c.ts'
+import { checkKey } from '../../../model/names.ts'
+import type { ImportOutcome } from '../../../model/replication/pairing.ts'
+import { Totals } from '../objects/buckets.ts'
+import { committedObject, markerRecord, openAnySlot, release } from '../objects/current.ts'
+import { committedReply, keepOutcome, knownOutcome, repeatedReply } from '../objects/outcomes.ts'
+import { checkQuotas } from '../objects/quotas.ts'
+import { destroyVersion, findVersion, hasS3Etag, type KeySlot, sequenceOf } from '../objects/versions.ts'
+import { demand } from '../refuse.ts'
+import type { Command, Reply } from '../schema/commands.ts'
+import type { Transaction } from '../view.ts'
+import { admit, checkImportedLock, checkSequences, slotFor } from './admission.ts'
+import { importAttributes } from './attributes.ts'
+import { importVersion, latestOf, resultOf } from './import-version.ts'
+import { versionAt } from './place.ts'
+
+type Body = Extract<Command, { kind: 'importChange' }>
+
+/** Idempotent by commit id. The reply describes an empty object, and its facts hold the result. */
+export function importChange(tx: Transaction, body: Body): Reply {
+  const { commitId, bucket, key, of, imported } = body
+  const fingerprint = crc32c(utf8(`${of} ${imported.sequence} ${bucket}/${key}`))
+  const known = knownOutcome(tx, commitId, fingerprint)
+  if (known !== undefined) return repeatedReply(commitId, known, [body])
+  checkKey(key)
+  const totals = new Totals(tx)
+  const slot = openAnySlot(tx, totals, body, 'replication')
+  const empty = markerRecord(tx, commitId, undefined)
+  const latest = latestOf(tx, slot)
+  const facts =
+    of === 'marker'
+      ? importVersion(tx, slot, imported, empty, true).facts
+      : { imported: resultOf(of === 'update' ? update(tx, slot, body) : remove(tx, slot, body), latest) }
+  const usage = totals.write(tx)
+  // No quota refuses a marker, but a stranded one can add a version with content.
+  if (slot.bucket.bytes > 0) checkQuotas(tx, usage)
+  const reply = committedReply([committedObject(slot, empty, false)], 0, [facts])
+  keepOutcome(tx, commitId, fingerprint, 0, reply.objects, reply)
+  return reply
+}
+
+function update(tx: Transaction, slot: KeySlot, { imported: given, attributes }: Body): ImportOutcome {
+  const imported = admit(tx, slot, given)
+  checkSequences(tx, slot.key, imported)
+  checkImportedLock(slot, attributes)
+  const found = versionAt(tx, slot, imported.sequence)
+  // Versions from before the pairing have the Raft indexes of two clusters, so unrelated ones can share a sequence.
+  if (found?.isMarker !== false || !hasS3Etag(found.object, attributes.s3Etag ?? '*')) return 'absent'
+  return importAttributes(tx, slotFor(slot, imported), found.object, imported, attributes)
+}
+
+function remove(tx: Transaction, slot: KeySlot, { imported: given }: Body): ImportOutcome {
+  const { versionId, sequence, isStranded } = admit(tx, slot, given)
+  demand(!isStranded, 'a session for stranded writes removes no version: skip the change')
+  const found = findVersion(tx, slot.bucket.before.number, slot.key, versionId)
+  if (found === undefined) return 'absent'
+  if (sequenceOf(found.object) > sequence) return 'superseded'
+  destroyVersion(tx, slot, found.object, false)
+  release(tx, found.object)
+  return 'applied'
+}

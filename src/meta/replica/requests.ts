@@ -1,0 +1,115 @@
+/** Validates the requests that pair buckets and import versions, and converts them for commands. */
+
+import { utf8 } from '../../base/bytes.ts'
+import { checkVersionId } from '../../core/meta/objects/versions.ts'
+import { type ImportRight, replaceModes, type VersionImport } from '../../core/meta/schema/attributes.ts'
+import type { Command } from '../../core/meta/schema/commands.ts'
+import { importKinds, type PairingChange } from '../../core/meta/schema/pairing-records.ts'
+import { StoreError } from '../../model/errors.ts'
+import { checkBucketName, checkKey } from '../../model/names.ts'
+import { bucketRoles } from '../../model/replication/pairing.ts'
+import { attributesFromWire } from '../../wire/attributes.ts'
+import { hexId, nameOf, safeCounter } from '../../wire/checks.ts'
+import type { holdfast } from '../../wire/messages.ts'
+
+/** What the leader adds to an import. It is not on the wire. */
+export interface LeaderFacts {
+  /** From the guard: the rights that the caller lacks. */
+  readonly withheld?: readonly ImportRight[]
+  /** From `withNearVersion`. */
+  readonly near?: number
+}
+
+const peerBytesMax = 512
+
+export function toVersionImport(sent: holdfast.v1.VersionImport | null): VersionImport {
+  if (!sent?.versionId) throw new StoreError('INVALID_ARGUMENT', 'the import names no version: give its id, or "null"')
+  const { versionId } = sent
+  checkVersionId(versionId)
+  const { withheld = [], near = 0 } = sent as LeaderFacts
+  return {
+    epoch: safeCounter(sent.epoch, 'epoch'),
+    versionId,
+    sequence: safeCounter(sent.sequence, 'sequence'),
+    updated: safeCounter(sent.updated, 'updated'),
+    modifiedMs: safeCounter(sent.modifiedMs, 'modified_ms'),
+    replace: nameOf(sent.replace || 'older', replaceModes, 'replace'),
+    near,
+    withheld,
+  }
+}
+
+export function toImportChange(
+  request: holdfast.v1.ImportChangeRequest,
+  nowMs: number,
+): Extract<Command, { kind: 'importChange' }> {
+  const { bucket, key } = request
+  checkBucketName(bucket)
+  checkKey(key)
+  const { s3Etag, tags, retention, legalHold } = attributesFromWire(request.attributes) ?? {}
+  return {
+    kind: 'importChange',
+    nowMs,
+    commitId: hexId(request.commitId, 'commit_id'),
+    bucket,
+    key,
+    of: nameOf(request.kind, importKinds, 'kind'),
+    imported: toVersionImport(request.version),
+    attributes: { s3Etag, tags, retention, legalHold },
+  }
+}
+
+function toPair({ id, side, role, prefix, twoWay, peer }: holdfast.v1.PairingTerms): PairingChange {
+  if (prefix !== '') checkKey(prefix)
+  // Error messages show the name as it is.
+  if (peer === '' || utf8(peer).length > peerBytesMax || /\p{C}/u.test(peer)) {
+    throw new StoreError(
+      'INVALID_ARGUMENT',
+      `field peer is not a name: use 1 to ${peerBytesMax} bytes of printable text`,
+    )
+  }
+  return {
+    kind: 'pair',
+    id: hexId(id, 'id'),
+    side: safeCounter(side, 'side', 1),
+    role: nameOf(role, bucketRoles, 'role'),
+    prefix,
+    twoWay,
+    peer,
+  }
+}
+
+function toChange(request: holdfast.v1.ChangePairingRequest): PairingChange {
+  const { pair, unpair, promote, setRole, open, reportComplete } = request
+  const id = (): string => hexId(request.id, 'id')
+  if (pair) return toPair(pair)
+  if (unpair) return { kind: 'unpair', id: request.id === '' ? '' : id() }
+  if (promote) return { kind: 'promote', id: id(), forced: promote.forced }
+  if (setRole) {
+    return {
+      kind: 'setRole',
+      id: id(),
+      role: nameOf(setRole.role, bucketRoles, 'role'),
+      failovers: safeCounter(setRole.failovers, 'failovers', 2 ** 32),
+      generation: safeCounter(setRole.generation, 'generation'),
+    }
+  }
+  if (open) {
+    return { kind: 'open', id: id(), generation: safeCounter(open.generation, 'generation'), isStranded: open.stranded }
+  }
+  if (!reportComplete)
+    throw new StoreError('INVALID_ARGUMENT', 'the request changes nothing: set one field of "change"')
+  return {
+    kind: 'reportComplete',
+    epoch: safeCounter(reportComplete.epoch, 'epoch'),
+    completeToMs: safeCounter(reportComplete.completeToMs, 'complete_to_ms'),
+  }
+}
+
+export function toChangePairing(
+  request: holdfast.v1.ChangePairingRequest,
+  nowMs: number,
+): Extract<Command, { kind: 'changePairing' }> {
+  checkBucketName(request.bucket)
+  return { kind: 'changePairing', nowMs, bucket: request.bucket, change: toChange(request) }
+}

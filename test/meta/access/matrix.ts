@@ -36,6 +36,7 @@ export type Entry = readonly [allowed: readonly CallerKind[], request: object | 
 
 const object = { bucket: 'missing', key: 'k' }
 const put = { put: { ...object, copies: 1, write: 'one' } }
+const version = { versionId: 'null' }
 const id = 'ab'.repeat(16)
 const stranger = { name: 'stranger', number: 999 }
 
@@ -61,6 +62,7 @@ export const matrix: Readonly<Record<string, readonly Entry[]>> = {
   'Meta/StagePage': [[writers, {}]],
   'Meta/Commit': [
     [writers, { commitId: id, operations: [put] }],
+    [owners, { commitId: id, operations: [{ put: { ...put.put, imported: version } }] }],
     [owners, { commitId: id, operations: [{ delete: object }] }],
     [owners, { commitId: id, operations: [{ copy: { ...object, fromBucket: 'missing', fromKey: 'from' } }] }],
   ],
@@ -76,18 +78,27 @@ export const matrix: Readonly<Record<string, readonly Entry[]>> = {
   'Meta/CreateUpload': [
     [writers, { ...object, commitId: id }],
     [owners, { ...object, commitId: id, attributes: { acl: {} } }],
+    [owners, { ...object, commitId: id, imported: version }],
   ],
   'Meta/GetUpload': [[writers, object]],
   'Meta/ListParts': [[[...readers, 'writeonly'], { upload: object }]],
   'Meta/CompleteUpload': [
     [writers, { upload: object }],
     [owners, { upload: object, ifS3Match: '*' }],
+    [owners, { upload: object, imported: version }],
   ],
   'Meta/AbortUpload': [[writers, object]],
   'Meta/ListUploads': [[readers, { bucket: 'missing' }]],
   // These two need a handle that OpenObject issued, and no caller here has one.
   'Meta/ManifestParts': [[[], { manifest: `${id}.${id}.missing/k` }]],
   'Meta/SeekManifest': [[[], { manifest: id }]],
+  'Meta/GetPairing': [[readers, { name: 'missing' }]],
+  'Meta/ChangePairing': [[owners, { bucket: 'missing', unpair: {} }]],
+  'Meta/ImportChange': ['marker', 'update', 'remove'].map((kind) => [
+    owners,
+    { ...object, commitId: id, kind, version },
+  ]),
+  'Meta/ListReplicaVersions': [[readers, { bucket: 'missing' }]],
   'Meta/CommitChunks': [[admins, {}]],
   'Meta/StatChunk': [[admins, {}]],
   'Meta/UnpinChunk': [[admins, {}]],

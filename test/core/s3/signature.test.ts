@@ -96,6 +96,23 @@ describe('SigV4 in the header', () => {
     )
   })
 
+  it('accepts a signed Expect that a proxy has removed, but no other missing header', async () => {
+    const sdk = await s3Client(endpoint, credentials).config.signer()
+    const all = {
+      host,
+      expect: '100-continue',
+      'content-type': 'text/plain',
+      'x-amz-content-sha256': 'UNSIGNED-PAYLOAD',
+    }
+    const request = { method: 'PUT', protocol: 'http:', hostname: '127.0.0.1', path: '/bucket/key', headers: all }
+    const options = { signingDate: new Date(signedMs), signableHeaders: new Set(['expect']) }
+    const sent = Object.entries((await sdk.sign(request, options)).headers)
+    const verdicts = ['expect', 'content-type'].map((removed) =>
+      verdict({ ...request, headers: Object.fromEntries(sent.filter(([name]) => name !== removed)) }),
+    )
+    expect(verdicts).to.deep.equal(['signed', 'SignatureDoesNotMatch'])
+  })
+
   it('allows a clock that is 15 minutes off', async () => {
     const request = await signed({ path: '/' })
     const verdicts = [-901, -900, 900, 901].map((seconds) => verdict(request, signedMs + seconds * 1000))

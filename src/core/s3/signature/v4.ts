@@ -56,7 +56,8 @@ function canonicalHeaders({ headers }: RequestHead, signedHeaders: string): stri
   }
   let text = ''
   for (const name of names) {
-    const value = headers[name] ?? ''
+    // A proxy such as nginx answers Expect itself and removes it. The header has only one defined value.
+    const value = headers[name] ?? (name === 'expect' ? '100-continue' : '')
     text += `${name}:${/ {2}|\t/.test(value) ? value.replaceAll(/[ \t]+/g, ' ') : value}\n`
   }
   return text

@@ -67,7 +67,7 @@ export const importKinds = ['marker', 'update', 'remove'] as const
 
 /** A version with content is imported by `commitObjects` or `completeUpload`. */
 export const pairingCommands = {
-  changePairing: { tag: 130, body: struct({ nowMs: uint, bucket: text, change: pairingChange }) },
+  changePairing: { tag: 132, body: struct({ nowMs: uint, bucket: text, change: pairingChange }) },
   importChange: {
     tag: 131,
     body: struct({

@@ -161,6 +161,7 @@ class Node implements MetaNode {
     this.#masterKey.stop()
     this.#stopBackups()
     this.#control.current?.feedWaiters.close()
+    this.#control.current?.jobs.close()
     await this.#drain()
     await this.#control.stop()
     await this.#replicator.stop()

@@ -262,6 +262,19 @@ export const metaCalls = {
     v1.SecurityStatusReply,
   ),
   revokeCertificate: metaCall('RevokeCertificate', 'holdfast:ManageAccess', v1.RevokedCertificate, v1.Empty),
+
+  createJob: metaCall('CreateJob', 'holdfast:ManageJobs', v1.CreateJobRequest, v1.Job),
+  changeJob: metaCall('ChangeJob', 'holdfast:ManageJobs', v1.ChangeJobRequest, v1.Job),
+  removeJob: metaCall('RemoveJob', 'holdfast:ManageJobs', v1.JobName, v1.Empty),
+  getJob: metaCall('GetJob', 'holdfast:Monitor', v1.JobName, v1.Job),
+  getJobSecret: metaCall('GetJobSecret', 'holdfast:ManageJobs', v1.JobName, v1.JobSecret),
+  listJobs: metaCall('ListJobs', 'holdfast:Monitor', v1.ListJobsRequest, v1.ListJobsReply),
+  waitJobs: metaCall('WaitJobs', 'holdfast:Monitor', v1.WaitJobsRequest, v1.Empty),
+  jobLags: metaCall('JobLags', 'holdfast:Monitor', v1.Empty, v1.JobLagsReply),
+  listJobNotes: metaCall('ListJobNotes', 'holdfast:ManageJobs', v1.ListJobNotesRequest, v1.ListJobNotesReply),
+  acquireJob: metaCall('AcquireJob', 'holdfast:RunJobs', v1.AcquireJobRequest, v1.AcquireJobReply),
+  saveJob: metaCall('SaveJob', 'holdfast:RunJobs', v1.SaveJobRequest, v1.Job),
+  releaseJob: metaCall('ReleaseJob', 'holdfast:RunJobs', v1.JobLeaseId, v1.Empty),
 } satisfies Record<SessionCall, unknown>
 
 export const metaMethods = {

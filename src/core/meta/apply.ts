@@ -10,6 +10,7 @@ import { SchemaError } from '../../base/schema.ts'
 import { type ErrorCode, isStoreError, type StoreError } from '../../model/errors.ts'
 import { executeAccessCommand } from './access/execute.ts'
 import { trimFeed } from './feed/trim.ts'
+import { executeJobCommand, isJobCommand, type JobCommand } from './jobs/execute.ts'
 import { createBucket, deleteBucket } from './objects/buckets.ts'
 import { unpinChunk } from './replicas/chunks.ts'
 import { initCluster, raiseVersion, recovered, reserveChunkIds, resumeDeletes } from './cluster.ts'
@@ -185,6 +186,7 @@ function execute(tx: Transaction, command: Command): Reply {
     case 'openSession':
       return openSession(tx, command.session, command.ttlMs)
     default:
+      if (isJobCommand(command)) return executeJobCommand(tx, command)
       if (isAccessCommand(command)) executeAccessCommand(tx, command)
       else executeWithoutResult(tx, command)
       return done
@@ -210,7 +212,7 @@ type KindWithResult =
   | 'registerNode'
   | 'openSession'
 
-type CommandWithoutResult = Exclude<Command, { kind: KindWithResult } | AccessCommand>
+type CommandWithoutResult = Exclude<Command, { kind: KindWithResult } | JobCommand | AccessCommand>
 
 type ClusterKind =
   | 'raiseVersion'

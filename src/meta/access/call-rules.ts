@@ -22,6 +22,7 @@ import {
 import { checkBucketName, keyBytesMax } from '../../model/names.ts'
 import type { holdfast } from '../../wire/messages.ts'
 import type { metaCalls } from '../../wire/methods.ts'
+import { jobRules } from '../jobs/call-rules.ts'
 import { configureNeeds, createConfiguredNeeds, createNeed, hideSettings, readNeeds } from './bucket-rules.ts'
 import { replicaRules, withholdRights } from '../replica/access-rules.ts'
 import type { CallerScope } from './caller-scope.ts'
@@ -177,6 +178,7 @@ export const callRules: CallRules = {
   },
   removeObjects: { needs: removeNeeds, request: withCommitId },
   ...uploadRules,
+  ...jobRules,
   ...replicaRules,
   manifestParts: { needs: pageNeeds, request: withManifest },
   seekManifest: { needs: pageNeeds, request: withManifest },

@@ -36,6 +36,7 @@ import { Incidents } from './incidents/incidents.ts'
 import { Leases } from './gc/leases.ts'
 import { FeedTrimmer } from '../feed/trimmer.ts'
 import { FeedWaiters } from '../feed/waiters.ts'
+import { JobControl } from '../jobs/control.ts'
 import { Lifecycle } from './lifecycle/lifecycle.ts'
 import { Modes } from './nodes/modes.ts'
 import { Reconcile } from './reconcile/reconcile.ts'
@@ -78,6 +79,7 @@ export class Leadership {
   readonly repairReport: RepairReport
   readonly nodeAdmin: NodeAdmin
   readonly feedWaiters: FeedWaiters
+  readonly jobs: JobControl
   /** Concurrent callers share a run: the status may read many chunks, and callers that time out ask again. */
   readonly status = new Coalescer(() => this.#readStatus())
   /** Resolves when the topology is loaded. Rejects with NOT_LEADER if the term ends first. */
@@ -158,6 +160,7 @@ export class Leadership {
     this.#lifecycle = new Lifecycle(context)
     this.#feedTrimmer = new FeedTrimmer(context)
     this.feedWaiters = new FeedWaiters(context.env.clock)
+    this.jobs = new JobControl(context)
     this.#discards = new Discards(context, this.repair)
     this.#modes = new Modes(context, this.topology, hasNoTarget)
     this.#scan = this.#makeScan()
@@ -197,6 +200,7 @@ export class Leadership {
     this.context.end()
     this.sessions.end()
     this.feedWaiters.close()
+    this.jobs.close()
   }
 
   onApplied(results: readonly AppliedReply[]): void {
@@ -318,6 +322,7 @@ export class Leadership {
     this.#garbage.start()
     this.#lifecycle.start()
     this.#feedTrimmer.start()
+    this.jobs.changed()
     this.#modes.start()
     for (const disk of [...this.topology.disks.values()].sort((a, b) => a.number - b.number)) {
       this.#scan.add(disk.number, !disk.record.live)
@@ -445,6 +450,8 @@ export class Leadership {
       case 'feed':
         this.feedWaiters.changed(effect.bucket)
         return this.#feedTrimmer.changed(effect.bucket)
+      case 'jobs':
+        return this.jobs.changed()
       case 'lifecycle':
         return this.#lifecycle.rulesSet(effect.bucket)
       case 'corrupt':

@@ -56,6 +56,7 @@ import { createCallerCalls } from './data/caller-calls.ts'
 import { createGatewayCalls } from './data/gateway-calls.ts'
 import { createFeedCalls } from '../feed/calls.ts'
 import { createReplicaCalls } from '../replica/calls.ts'
+import { createJobCalls } from '../jobs/calls.ts'
 import { createUploadCalls } from '../uploads/calls.ts'
 import { createWriteCalls } from './data/write-calls.ts'
 
@@ -88,6 +89,7 @@ function storedFormCalls(deps: HandlerDeps): MetaCalls {
     ...createMaintenanceCalls(deps),
     ...createAccessCalls(deps),
     ...createSecurityCalls(deps),
+    ...createJobCalls(deps),
     ...createCallerCalls(deps),
     ...createObjectCalls(deps, (caller) => newestImage(deps, caller)),
     ...readCalls(deps),

@@ -58,6 +58,7 @@ function grows(command: Command): boolean {
     case 'grantLease':
     case 'grantOwnedLease':
     case 'createUpload':
+    case 'createJob':
     case 'stagePage':
     case 'commitChunks':
       return true

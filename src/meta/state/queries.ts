@@ -11,7 +11,7 @@ import { bucketKeys, type DocumentRecord, documentRecord } from '../../core/meta
 import { keyAfterPrefix, keyParts, keys, prefixEnd } from '../../core/meta/schema/keys.ts'
 import { neverPaired, pairingKey, pairingRecord, type StoredPairing } from '../../core/meta/schema/pairing-records.ts'
 import { manifestIdsOf } from '../../core/meta/objects/commit.ts'
-import { findVersion, type Version } from '../../core/meta/objects/versions.ts'
+import { findVersion, type RecordReader, type Version } from '../../core/meta/objects/versions.ts'
 import {
   type AppliedRecord,
   appliedRecord,
@@ -62,6 +62,7 @@ import { HotRecords, keyName } from '../../core/meta/view.ts'
 import type { ChunkId, CommitId, DiskNumber, LeaseId, NodeId } from '../../model/ids.ts'
 import type { KvEntry, KvRange } from '../../ports/kv.ts'
 import { bucketsWithFeed, createFeedPoints, type FeedPoints } from '../feed/queries.ts'
+import { createJobQueries, type JobQueries } from '../jobs/queries.ts'
 import { compositePage } from '../uploads/composite.ts'
 import { createUploadQueries, type UploadQueries } from '../uploads/queries.ts'
 import { type AccessPoints, createAccessPoints } from './access-points.ts'
@@ -79,6 +80,8 @@ export interface KvReader {
  * block on the disk, so use them for only a few records.
  */
 export interface MetaPoints extends FeedPoints, AccessPoints {
+  /** For the readers in core. */
+  readonly records: RecordReader
   cluster(): ClusterRecord | undefined
   /** The cluster's count of disk losses. */
   losses(): number
@@ -117,6 +120,7 @@ export function createPoints(
   }
   return {
     ...createAccessPoints(often, one),
+    records: { get: one },
     ...createFeedPoints({ get: one }),
     cluster: () => often(keys.cluster(), clusterRecord),
     losses: () => one(keys.losses(), lossesRecord)?.count ?? 0,
@@ -141,7 +145,7 @@ export interface DiskEntry {
 }
 
 /** Reads of the state. Byte fields of the answers belong to the caller. */
-export interface MetaQueries extends UploadQueries {
+export interface MetaQueries extends JobQueries, UploadQueries {
   /** Undefined until the first command was applied. */
   cluster(): Promise<ClusterRecord | undefined>
   /** Undefined until the first entry was applied. */
@@ -244,6 +248,7 @@ export function createQueries(current: () => KvReader): MetaQueries {
     ...single,
     ...scanQueries(current),
     ...uploads,
+    ...createJobQueries(current),
     bucketsWithFeed: () => bucketsWithFeed(current()),
     page: async (manifest, page) =>
       (await single.page(manifest, page)) ?? compositePage(uploads, single.page, manifest, page),
@@ -348,7 +353,9 @@ function diskEntryOf({ key, value }: KvEntry): DiskEntry {
   return { chunk: keyParts.diskChunk(key).chunk, record: decode(diskChunkRecord, value) }
 }
 
-function scanQueries(current: () => KvReader): Omit<MetaQueries, 'bucketsWithFeed' | Single | keyof UploadQueries> {
+function scanQueries(
+  current: () => KvReader,
+): Omit<MetaQueries, 'bucketsWithFeed' | Single | keyof JobQueries | keyof UploadQueries> {
   async function scan<T>(range: KvRange, take: (entry: KvEntry) => T): Promise<T[]> {
     const out: T[] = []
     for await (const entry of current().iterate(range)) out.push(take(entry))

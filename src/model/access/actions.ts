@@ -2,13 +2,16 @@
 
 /** Their resource is the cluster, which a policy names as `*`. The texts appear in the manual. */
 export const clusterActions = {
-  'holdfast:Monitor': 'Read the status of the cluster, its nodes, repair, scrub and incidents',
+  'holdfast:Monitor':
+    'Read the status of the cluster, its nodes, repair, scrub, incidents, replication rules and webhooks',
   'holdfast:Operate': 'Maintain, drain and remove storage nodes; control repair, scrub, balancing and leadership',
   'holdfast:Quotas': 'List and set quotas, which shows bucket names',
   'holdfast:CheckObjects': 'List damaged objects, which shows their names',
   'holdfast:Membership': 'Add and remove meta nodes, raise the cluster version and resume deletes',
   'holdfast:Backup': 'Download the metadata, which holds every name and the encrypted secrets',
   'holdfast:Chunks': 'Put, read and remove chunks by id, which can read the bytes of any object',
+  'holdfast:ManageJobs': 'Add, change and remove replication rules and webhooks, and read their secrets and notes',
+  'holdfast:RunJobs': 'Run replication rules and webhooks as a replicator, which reads their secrets and notes',
   'holdfast:ReadAccess': 'List users, keys and policies, and check a policy',
   'holdfast:ManageAccess': 'Change users, keys, policies and the security mode, which can grant any other right',
 } as const

@@ -14,6 +14,7 @@ import { deletesOf, impactOf, membersOf, quotaOf, repairOf, scrubOf, statusOf, v
 import type { BalanceAdmin, BalanceStatus, ForceOptions, NodeDirected, NodesAdmin } from '../api/maintenance-types.ts'
 import { fsck } from './fsck.ts'
 import { createIncidents } from './incidents.ts'
+import { createJobs } from './jobs.ts'
 import type { MetaCaller } from '../meta/calls.ts'
 import { checkAddress, checkWholeNumber, checkBucket, checkText } from '../call/validate.ts'
 import { within } from '../call/scope.ts'
@@ -119,6 +120,7 @@ export function createAdmin(env: Env, caller: MetaCaller, addresses: readonly st
     nodes: createNodes(env, meta),
     balance: createBalance(env, meta),
     incidents: createIncidents(env, meta),
+    jobs: createJobs(env, meta),
     backup: (take, options = {}) =>
       within(clock, options, 'back up the metadata', (signal) => backup(env, meta, addresses, take, signal)),
     fsck: (options = {}) => within(clock, options, 'fsck', (signal) => fsck(meta, options, signal)),

@@ -2,6 +2,7 @@
 
 import type { BalanceAdmin, Fsck, FsckOptions, NodesAdmin } from './maintenance-types.ts'
 import type { Incident, IncidentsAdmin } from './incident-types.ts'
+import type { JobsAdmin } from './replication/job-types.ts'
 import type { CallLimits } from './call-limits.ts'
 import type { ScrubStatus } from '../../model/scrub.ts'
 import type { DiskState, Health, Mode, RepairClass, RepairHold, RepairPreset } from '../../model/states.ts'
@@ -436,6 +437,8 @@ export interface Admin {
   readonly nodes: NodesAdmin
   readonly balance: BalanceAdmin
   readonly incidents: IncidentsAdmin
+  /** Replication rules and webhooks. */
+  readonly jobs: JobsAdmin
   /**
    * Streams a point-in-time metadata backup to `take` while the cluster stays online. If the meta node fails midway,
    * `bytes` throws and `take` is called again with a new stream. Keep only a stream that ended without an error.

@@ -24,6 +24,8 @@ export interface MetaCallOptions<K extends SessionCall> {
   readonly afterUnknown?: (error: StoreError) => MetaReplyOf<K> | undefined
   /** Timeout of one attempt, for unusually slow calls. */
   readonly attemptMs?: number
+  /** The node is expected to stay silent, so it gets no keepalive pings for this call. */
+  readonly isLongPoll?: boolean
   /** True for failures that must not be retried. */
   readonly final?: (error: StoreError) => boolean
   /** Called before each retry, with the error that the call would end with now. */
@@ -65,6 +67,11 @@ const onceKinds: ReadonlySet<SessionCall> = new Set<SessionCall>([
   'setGrant',
   'setSecurityMode',
   'revokeCertificate',
+  'createJob',
+  'changeJob',
+  'removeJob',
+  'acquireJob',
+  'saveJob',
 ])
 
 /** Excludes object listings, because their snapshot is kept by the node that served the first page. */

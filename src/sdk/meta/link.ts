@@ -31,6 +31,7 @@ interface Waiting {
   /** Deadline on the pause-aware clock; infinite without a timeout. */
   readonly dueMs: number
   readonly timeoutMs: number
+  readonly isQuiet: boolean
 }
 
 export class Link {
@@ -44,6 +45,8 @@ export class Link {
   /** One timer for the earliest deadline of all pending calls. */
   readonly #due: DeadlineTimer
   #nextCall = 1
+  /** Pending calls that the keepalive ignores. */
+  #quiet = 0
   #closed: StoreError | undefined
   #retired = false
   /** True once the peer has sent any reply. */
@@ -65,7 +68,7 @@ export class Link {
     this.#due = new DeadlineTimer(running, (nowMs) => this.#expireCalls(nowMs))
     // The ping is a request without a body, which any node rejects immediately.
     this.#keepalive = new Keepalive(env.clock, {
-      isWaiting: () => this.#waiting.size > 0,
+      isWaiting: () => this.#waiting.size > this.#quiet,
       ask: () => this.#stream.send({ call: this.#nextCall++ }),
       onSilent: (silentMs) => {
         this.silent = true
@@ -104,6 +107,7 @@ export class Link {
     const waiting = this.#waiting.get(call)
     if (waiting === undefined) return undefined
     this.#waiting.delete(call)
+    if (waiting.isQuiet) this.#quiet--
     waiting.stopListening()
     return waiting
   }
@@ -140,6 +144,7 @@ export class Link {
     request: holdfast.v1.MetaRequest.$Properties,
     signal: AbortSignal,
     timeoutMs: number = Number.POSITIVE_INFINITY,
+    isLongPoll = false,
   ): Promise<holdfast.v1.MetaReply> {
     if (signal.aborted) return Promise.reject(abortReason(signal))
     if (this.#closed !== undefined) return Promise.reject(this.#closed)
@@ -158,8 +163,11 @@ export class Link {
       this.#stream.send(request)
       // The abort reason may be an unrelated definite failure, but this call's outcome is unknown.
       const stopListening = onAbort(signal, () => this.#abandon(call, withOutcome(abortReason(signal), 'unknown')))
-      this.#waiting.set(call, { resolve, reject, stopListening, dueMs, timeoutMs })
-      if (this.#waiting.size === 1) this.#keepalive.start()
+      // A node that has never answered may be dead, so even a long poll pings it.
+      const isQuiet = isLongPoll && this.answered
+      this.#waiting.set(call, { resolve, reject, stopListening, dueMs, timeoutMs, isQuiet })
+      if (isQuiet) this.#quiet++
+      else if (this.#waiting.size === this.#quiet + 1) this.#keepalive.start()
       this.#due.watch(dueMs)
     })
   }
@@ -215,6 +223,7 @@ export async function askLink<K extends SessionCall>(
     readonly ticket?: Ticket | undefined
     readonly trace?: Trace | undefined
     readonly waitedMs?: number | undefined
+    readonly isLongPoll?: boolean | undefined
   },
 ): Promise<MetaReplyOf<K>> {
   const message: Record<string, unknown> = merged({}, options.ticket ?? {})
@@ -225,7 +234,7 @@ export async function askLink<K extends SessionCall>(
   }
   if (options.waitedMs) message['waitedMs'] = Math.ceil(options.waitedMs)
   message[kind] = request
-  const reply = await link.call(message, options.signal, options.timeoutMs)
+  const reply = await link.call(message, options.signal, options.timeoutMs, options.isLongPoll)
   const body = reply[kind] as MetaReplyOf<K> | null | undefined
   if (body !== null && body !== undefined) return body
   throw new StoreError('INTERNAL', `${kind}: meta node ${link.address} answered something else`)

@@ -194,9 +194,9 @@ export class MetaClient implements MetaCaller {
     const timeoutMs = link.answered ? (options.attemptMs ?? attemptMs) : Math.max(options.attemptMs ?? 0, attemptMs / 2)
     try {
       const ticket = options.ticket?.()
-      const { signal, trace } = options
+      const { signal, trace, isLongPoll } = options
       const asked = options.latest?.() ?? request
-      const reply = await askLink(link, kind, asked, { signal, timeoutMs, ticket, trace, waitedMs })
+      const reply = await askLink(link, kind, asked, { signal, timeoutMs, ticket, trace, waitedMs, isLongPoll })
       this.#everAnswered = true
       this.#retries.succeeded()
       return { ok: true, reply }

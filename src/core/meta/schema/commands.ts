@@ -24,6 +24,7 @@ import type { ErrorCode, ErrorReason } from '../../../model/errors.ts'
 import { diskStates, incidentKinds, modeStates, repairPresets, writeConcerns } from '../../../model/states.ts'
 import type { ChunkId, DiskNumber, NodeId } from '../../../model/ids.ts'
 import { feedCommands } from '../feed/schema.ts'
+import { jobCommands } from '../jobs/schema.ts'
 import { bucketCommands } from './bucket-settings.ts'
 import { grantLevels } from '../../../model/access/rules.ts'
 import { nodeRoles, securityVersion } from '../../../model/access/security.ts'
@@ -289,6 +290,7 @@ export const command = union({
   ...lifecycleCommands,
   ...feedCommands,
   ...uploadCommands,
+  ...jobCommands,
   ...pairingCommands,
   ...accessCommands,
   /** Like `grantLease`, and records the principal that may use the lease. */
@@ -304,6 +306,7 @@ const versionThree: ReadonlySet<string> = new Set([
   ...Object.keys(lifecycleCommands),
   ...Object.keys(feedCommands),
   ...Object.keys(uploadCommands),
+  ...Object.keys(jobCommands),
   ...Object.keys(pairingCommands),
   'commitObjects',
   'grantOwnedLease',
@@ -414,6 +417,7 @@ export type Accepted =
       readonly kind: 'registered'
       readonly disks: readonly { readonly id: string; readonly number: DiskNumber; readonly generation: number }[]
     }
+  | { readonly ok: true; readonly kind: 'job'; readonly number: number; readonly generation: number }
   | { readonly ok: true; readonly kind: 'session'; readonly ttlMs: number; readonly callsMax: number }
 
 export type Reply = Accepted | Refusal
@@ -433,6 +437,7 @@ export type Effect =
   | { readonly kind: 'cluster' }
   | { readonly kind: 'orphanedUploads' }
   | { readonly kind: 'repair' }
+  | { readonly kind: 'jobs' }
   | { readonly kind: 'feed'; readonly bucket: number }
   | { readonly kind: 'lifecycle'; readonly bucket: string }
   | { readonly kind: 'session'; readonly session: string; readonly open: boolean; readonly expiresMs: number }

@@ -41,6 +41,7 @@
  * | `O` | lease u64 | owner of a writer lease |
  * | `f` | see feed/schema.ts | change feeds |
  * | `Y` | see pairing-records.ts | a bucket's pairing and clock |
+ * | `J`, `z` | see jobs/schema.ts | replication rules and webhooks, and their notes |
  * | `M`, `T`, `N`, `D` | see upload-records.ts | multipart uploads and their parts |
  */
 

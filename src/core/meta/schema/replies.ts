@@ -32,6 +32,7 @@ const answer = union({
   // Cluster version 3.
   refusedWithReason: { tag: 100, body: struct({ code, reason: text, versionId: text }) },
   removed: { tag: 101, body: struct({ removals: list(removal) }) },
+  job: { tag: 150, body: struct({ number: uint, generation: uint }) },
   paired: { tag: 130, body: struct({ pairing: list(storedPairing) }) },
 })
 
@@ -71,6 +72,11 @@ const sessionKinds = [
   'abortMultipart',
   'changePairing',
   'importChange',
+  'createJob',
+  'changeJob',
+  'removeJob',
+  'acquireJob',
+  'saveJob',
 ] as const
 export type SessionKind = (typeof sessionKinds)[number]
 export type SessionCommand = Extract<Command, { kind: SessionKind }>

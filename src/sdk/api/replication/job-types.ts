@@ -48,7 +48,11 @@ export interface JobsAdmin {
   /** ALREADY_EXISTS if the name is taken. */
   create(job: NewJob, options?: CallLimits): Promise<Job>
   get(name: JobName, options?: CallLimits): Promise<Job>
-  /** Empty below cluster version 3. With `waitMs`, it waits until a job is created, changed by an operator or removed. */
+  /**
+   * Empty below cluster version 3. With `waitMs`, at most 10 minutes, it waits while the revision is `after` (default 0: the
+   * cluster never had a job). The revision changes when a job is created, changed by an operator or removed. The wait
+   * sends nothing, so by itself it does not notice a leader that hangs.
+   */
   list(options?: CallLimits & { readonly waitMs?: number; readonly after?: number }): Promise<JobList>
   change(name: JobName, change: JobChange, options?: CallLimits): Promise<Job>
   remove(name: JobName, options?: CallLimits): Promise<void>

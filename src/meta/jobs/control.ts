@@ -1,0 +1,111 @@
+/**
+ * The leader's part of jobs: it answers long polls, removes dropped notes and computes the lag. It sets no timer in a
+ * cluster without jobs, other than the end of a long poll.
+ */
+
+import type { FeedBacklog } from '../../core/meta/feed/read.ts'
+import { lagOf } from '../../core/meta/jobs/lag.ts'
+import { holderOf, readJob, readJobTable, type StoredJob } from '../../core/meta/jobs/read.ts'
+import { isStoreError, StoreError } from '../../model/errors.ts'
+import type { JobLag } from '../../model/replication/jobs.ts'
+import { type LeaderContext, Worker } from '../control/runtime/leader-context.ts'
+import type { Caller } from '../rpc/callers.ts'
+import { decryptSecret, unreadableSecret } from './secrets.ts'
+
+/** Long polls hold places of the node's limit on calls in flight. */
+const waitersMax = 256
+const sweptNotesMax = 512
+/** Leaves room in the log for clients. */
+const sweepPauseMs = 20
+
+export class JobControl {
+  readonly #context: LeaderContext
+  readonly #sweeper: Worker
+  readonly #waiters = new Set<() => void>()
+  #isClosed = false
+
+  constructor(context: LeaderContext) {
+    this.#context = context
+    this.#sweeper = new Worker(context, 'remove the notes of jobs', () => this.#sweep())
+  }
+
+  /** At the start of a term, and when an operator has created, changed or removed a job. */
+  changed(): void {
+    for (const wake of this.#waiters) wake()
+    this.#sweeper.kick()
+  }
+
+  /** Ends all long polls, because this node steps down or stops. Their clients ask again and find the new leader. */
+  close(): void {
+    this.#isClosed = true
+    for (const wake of this.#waiters) wake()
+  }
+
+  /** Resolves when the table's revision is not `after`, at the latest after `waitMs`. May resolve early. */
+  async wait(after: number, waitMs: number, caller: Caller): Promise<void> {
+    if (this.#isClosed || readJobTable(this.#context.points.records).revision !== after) return
+    if (this.#waiters.size >= waitersMax) {
+      throw new StoreError('OVERLOADED', `${waitersMax} clients wait for a change of the jobs: try again later`, {
+        details: { retryAfterMs: 1000 },
+      })
+    }
+    let wake = (): void => undefined
+    const woken = new Promise<void>((resolve) => {
+      wake = resolve
+    })
+    const timer = this.#context.after(waitMs, wake)
+    this.#waiters.add(wake)
+    try {
+      await caller.wait(woken)
+    } finally {
+      timer.cancel()
+      this.#waiters.delete(wake)
+    }
+  }
+
+  /** In the order of their creation. */
+  lags(): JobLag[] {
+    const { records } = this.#context.points
+    return readJobTable(records).jobs.flatMap(({ number }) => {
+      const job = readJob(records, number)
+      return job === undefined ? [] : [this.#lagOf(job)]
+    })
+  }
+
+  #lagOf(job: StoredJob): JobLag {
+    const { env, points, appliedIncarnation } = this.#context
+    const { bucket, createdMs } = job.settings
+    const nowMs = env.clock.wallMs()
+    return lagOf(job, {
+      nowMs,
+      hasHolder: holderOf(job.lease, appliedIncarnation, nowMs) !== undefined,
+      obstacle: decryptSecret(env, job.settings) === undefined ? unreadableSecret : '',
+      // The bucket may have been deleted or replaced since.
+      bucketCreatedMs: Math.min(createdMs, points.bucket(bucket)?.createdMs ?? createdMs),
+      backlog: (cursor) => this.#backlog(bucket, cursor),
+    })
+  }
+
+  #backlog(bucket: string, cursor: string): FeedBacklog | undefined {
+    // These two name the current ends of the feed, and would hide trimmed changes.
+    if (cursor === '' || cursor === 'start') return undefined
+    try {
+      return this.#context.points.feedBacklog(bucket, cursor)
+    } catch (error) {
+      if (isStoreError(error)) return undefined
+      throw error
+    }
+  }
+
+  async #sweep(): Promise<void> {
+    for (;;) {
+      const [set] = readJobTable(this.#context.points.records).droppedNoteSets
+      if (set === undefined) return
+      const notes = await this.#context.queries.jobNotes(set, undefined, sweptNotesMax)
+      const isLast = notes.length < sweptNotesMax
+      const reply = await this.#context.propose({ kind: 'sweepJobNotes', set, notes, isLast })
+      if (!reply.ok) throw new StoreError(reply.code, reply.message)
+      await this.#context.sleep(sweepPauseMs)
+    }
+  }
+}

@@ -1,0 +1,27 @@
+/** Scans the notes of jobs. */
+
+import { concatBytes } from '../../base/bytes.ts'
+import { decode } from '../../base/schema.ts'
+import { jobKeys, jobNoteRecord, type NotePlace, notePlaceOf } from '../../core/meta/jobs/schema.ts'
+import type { JobNote } from '../../model/replication/jobs.ts'
+import type { KvEntry, KvRange } from '../../ports/kv.ts'
+
+type StoredNote = Omit<JobNote, 'kind'>
+
+export interface JobQueries {
+  /** The notes of a set that follow `after`, in byte order of their keys. */
+  jobNotes(set: number, after: NotePlace | undefined, limit: number): Promise<StoredNote[]>
+}
+
+export function createJobQueries(current: () => { iterate(range: KvRange): AsyncIterable<KvEntry> }): JobQueries {
+  return {
+    jobNotes: async (set, after, limit) => {
+      const gte = after ? concatBytes([jobKeys.note(set, after), new Uint8Array(1)]) : jobKeys.noteSet(set)
+      const notes: StoredNote[] = []
+      for await (const { key, value } of current().iterate({ gte, lt: jobKeys.noteSet(set + 1), limit })) {
+        notes.push({ ...notePlaceOf(key), ...decode(jobNoteRecord, value) })
+      }
+      return notes
+    },
+  }
+}
